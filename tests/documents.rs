@@ -1,6 +1,6 @@
 //! Checks that the documentation is true where a program can check it: the files, functions and
-//! tests that ARCHITECTURE.md and docs/security.md name exist, and links lead to an existing
-//! section.
+//! tests that ARCHITECTURE.md, CONTRIBUTING.md and docs/security.md name exist, and links lead to
+//! an existing section.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -117,9 +117,18 @@ fn has_word(source: &str, word: &str) -> bool {
 
 #[test]
 fn files_and_items_of_architecture_exist() {
+    assert_files_and_items_exist("ARCHITECTURE.md");
+}
+
+#[test]
+fn files_and_items_of_the_guide_for_contributors_exist() {
+    assert_files_and_items_exist("CONTRIBUTING.md");
+}
+
+fn assert_files_and_items_exist(page: &str) {
     let paths = paths();
-    let references = references(&read("ARCHITECTURE.md"), &paths);
-    assert!(references.len() > 20, "ARCHITECTURE.md names only {references:?}");
+    let references = references(&read(page), &paths);
+    assert!(references.len() > 20, "{page} names only {references:?}");
 
     let mut wrong = Vec::new();
     for reference in &references {
@@ -131,7 +140,7 @@ fn files_and_items_of_architecture_exist() {
             wrong.push(reference);
         }
     }
-    assert!(wrong.is_empty(), "ARCHITECTURE.md names what does not exist: {wrong:#?}");
+    assert!(wrong.is_empty(), "{page} names what does not exist: {wrong:#?}");
 }
 
 #[test]
