@@ -7,6 +7,7 @@ mod ca;
 mod cluster;
 mod fault;
 mod gameday;
+mod history;
 mod maintenance;
 mod probe;
 mod proxy;
@@ -22,6 +23,7 @@ pub(crate) use ca::{CaCommand, CaEnrolArgs, CaInitArgs, CaRevokeArgs, CaSignArgs
 pub(crate) use cluster::ClusterCommand;
 pub(crate) use fault::{FaultCommand, FaultRunArgs, InjectorArgs};
 pub(crate) use gameday::{GameDayCommand, GameDayRunArgs};
+pub(crate) use history::HistoryArgs;
 pub(crate) use maintenance::{MaintenanceCommand, MaintenanceStartArgs};
 pub(crate) use probe::ProbeArgs;
 pub(crate) use proxy::ProxyArgs;
@@ -135,6 +137,8 @@ pub(crate) enum Command {
     /// Show all details of one object
     #[command(after_help = "Example:\n  probity describe probe shop-http")]
     Describe(OneArgs),
+    /// Show the bad runs and the latency of a probe over time
+    History(HistoryArgs),
     /// Delete resources
     #[command(
         after_help = "Examples:\n  probity delete probe shop-http shop-tcp\n  probity delete \

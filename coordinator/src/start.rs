@@ -42,6 +42,7 @@ use crate::node::commit_trace::ApplyTimes;
 use crate::node::disk::{DataFile, SyncTimes, create_store};
 use crate::node::driver::{Channels, ReplicaThread};
 use crate::node::fleet_memory::FleetMemory;
+use crate::node::history_files::HistoryFiles;
 use crate::node::{Leadership, MESSAGES, Node, REQUESTS, Shared};
 use crate::operator::OperatorService;
 use crate::parsing::Parsing;
@@ -279,6 +280,8 @@ impl Member {
         stop: CancellationToken,
     ) -> Result<Member, StartError> {
         let (mut replica, sync_times) = open(config)?;
+        let history_files = HistoryFiles::new(&config.data_dir);
+        replica.keep_history(history_files.clone());
         let apply_times = ApplyTimes::follow(&mut replica, &config.otel);
         let own = own_record(config, listeners, replica.identity().id);
         let (requests_tx, requests) = mpsc::channel(REQUESTS);
@@ -288,6 +291,7 @@ impl Member {
         let shared = Arc::new(Shared {
             clock: ClusterClock::new(),
             fleet: FleetMemory::default(),
+            history_files,
             halt_latch: Default::default(),
             reported: tokio::sync::Semaphore::new(crate::node::REPORTED_BYTES as usize),
             stranger: Default::default(),

@@ -15,6 +15,7 @@ mod fault;
 mod gameday;
 mod get;
 mod halt;
+mod history;
 pub(crate) mod import;
 mod kinds;
 pub(crate) mod maintenance;
@@ -105,6 +106,7 @@ async fn run_on_cluster(
         Command::Validate(args) => apply::validate(&settings.namespace, args, format),
         Command::Get(args) => get::get(api, args, format).await,
         Command::Describe(args) => describe::describe(api, args, format).await,
+        Command::History(args) => history::show(api, args, format).await,
         Command::Delete(args) => apply::delete(api, args).await,
         Command::Status => status::status(api, format).await,
         Command::Events(args) => get::events(api, args, format).await,

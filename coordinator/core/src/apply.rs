@@ -11,8 +11,8 @@ use crate::refusal::refused;
 use crate::state::{CurrentCommand, State};
 use crate::{
     access, account, alerting, annotations, audit, bounds, desired, discovery, events, fleet,
-    gameday, maintenance, members, probe_alerts, prober_health, rebalance, requests, resources,
-    rows, slo,
+    gameday, history, maintenance, members, probe_alerts, prober_health, rebalance, requests,
+    resources, rows, slo,
 };
 
 /// The newest command version that this build understands. A cluster runs the lowest version that
@@ -152,6 +152,7 @@ fn follow_up(state: &mut State, before: i64) {
     probe_alerts::evaluate(state);
     alerting::holds::update(state);
     gameday::advance(state);
+    history::advance(state);
     requests::prune(state);
 }
 

@@ -17,7 +17,7 @@ use probity_proto::v1::*;
 use crate::alerting::tickets::{self, Ticket};
 use crate::assign::SlotSpan;
 use crate::state::State;
-use crate::{assign, events, facts, pair_key, presence, probe_alerts, slo, verdict};
+use crate::{assign, events, facts, history, pair_key, presence, probe_alerts, slo, verdict};
 
 /// How many checks must fail on this prober alone. A single one could be a broken path.
 const ALONE_MIN: usize = 2;
@@ -231,6 +231,7 @@ fn recount_since_onset(state: &mut State, check: &str, prober: &str, onset: i64)
         assign::update(state, a.id, |a| moved = move_to_sick(a, reason, count));
         let span = SlotSpan { assignment: &a, first_n, count: moved, reason, slower_than };
         slo::ledger::recount_as_missed(state, &span);
+        history::recount_as_missed(state, &span);
         probe_alerts::take_back(state, &span);
         facts::record_late_slots(state, &span, true);
     }

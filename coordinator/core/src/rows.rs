@@ -15,7 +15,7 @@ use prost::Message;
 use crate::assign::SlotSpan;
 use crate::facts::{self, Fact, Moment};
 use crate::state::State;
-use crate::{assign, closing, number_key, probe_alerts, prober_health, slo, votes};
+use crate::{assign, closing, history, lanes, number_key, probe_alerts, prober_health, slo, votes};
 
 /// A row with more slots is invalid.
 const ROW_SLOTS_MAX: u64 = 1_000_000;
@@ -269,6 +269,8 @@ fn count_as(
     let span =
         SlotSpan { assignment: a, first_n, count, reason, slower_than: reported.slower_than };
     slo::ledger::on_slots(state, &span);
+    history::on_slots(state, &span, reported.row);
+    lanes::on_slots(state, &span);
     probe_alerts::on_slots(state, &span);
     facts::record_late_slots(state, &span, false);
     if reason.class() == Class::Bad {

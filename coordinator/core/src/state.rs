@@ -61,6 +61,8 @@ macro_rules! state {
             pub(crate) placed: std::collections::BTreeMap<String, crate::ranking::CachedScores>,
             /// The working area of the command that is being applied.
             pub(crate) current: CurrentCommand,
+            /// New segments of the history, until the replica takes them. They are not replicated.
+            pub(crate) sealed: Vec<SegmentData>,
             hash: u64,
             /// The change of the hash by the tables that the current round has written completely.
             round_sum: u64,
@@ -199,6 +201,19 @@ state! {
     silences: SilenceRecord = 92, key |r| path_key([&r.namespace, &r.id]);
     /// The newest test of each receiver.
     receiver_tests: ReceiverTestRecord = 93, key |r| path_key([&r.namespace, &r.receiver]);
+    /// The newest buckets of the history of each check.
+    open_history: OpenHistoryRecord = 120, key |r| Key::from(&r.check);
+    /// The files of the history, by tier and age.
+    history_segments: HistorySegmentRecord = 121,
+        key |r| path_key([r.tier().as_str_name(), &number_key(r.number)]);
+    /// One per tier of the history.
+    history_sweeps: HistorySweepRecord = 122, key |r| Key::from(r.tier().as_str_name());
+    /// Windows of maintenances that are over, newest kept.
+    past_maintenance: PastMaintenanceRecord = 123,
+        key |r| path_key([&number_key(r.end_us.max(0) as u64), &r.namespace, &r.maintenance]);
+    /// The runs and burn rates during game days.
+    game_day_lanes: GameDayLaneRecord = 124,
+        key |r| path_key([&r.namespace, &r.subject, &r.game_day]);
 }
 
 /// The key of a resource.

@@ -159,9 +159,26 @@ pub(crate) fn keep_details(state: &mut State, a: &AssignmentRecord, row: &Report
     }
     let Some(voter) = state.voters.get_mut(&pair_key(&a.check, &a.prober)) else { return };
     voter.details.extend(row.details.iter().map(|d| d.encode_to_vec().into()));
-    let surplus = voter.details.len().saturating_sub(DETAILS_KEPT);
-    voter.details.drain(..surplus);
+    drop_old_details(voter);
     if let Some(newest) = row.details.last() {
         voter.last_duration_us = newest.duration_us;
+    }
+}
+
+/// Drops the oldest details. The newest bad run and the newest traced path stay, because people
+/// ask for them after the target has recovered.
+fn drop_old_details(voter: &mut VoterRecord) {
+    let surplus = voter.details.len().saturating_sub(DETAILS_KEPT);
+    // Most checks never failed, so their details need not be decoded.
+    let candidates = if voter.last_bad_at_us == 0 { &[][..] } else { &voter.details };
+    let runs: Vec<RunDetail> =
+        candidates.iter().map(|bytes| RunDetail::decode(&bytes[..]).unwrap_or_default()).collect();
+    let spared = [
+        runs.iter().rposition(|run| run.reason().class() == Class::Bad),
+        runs.iter().rposition(|run| !run.path.is_empty()),
+    ];
+    let oldest = (0..).filter(|place| !spared.contains(&Some(*place))).take(surplus);
+    for (dropped, place) in oldest.enumerate() {
+        voter.details.remove(place - dropped);
     }
 }

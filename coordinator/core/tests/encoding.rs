@@ -28,6 +28,8 @@ fn stored() -> BTreeMap<&'static str, Reencode> {
         MetaRecord MemberRecord Resource ProberRecord CheckRecord VoterRecord AssignmentRecord LedgerRecord AlertRecord EpisodeRecord
         OutboxRecord GameDayRecord FaultRecord EventRecord AuditRecord AnnotationRecord RequestRecord TokenRecord RevocationRecord DiscoveryRecord RetiredCheckRecord SilenceRecord ReceiverTestRecord Command CommandResult ReportRow AssignmentSpec
         HardStateRecord ConfStateRecord ConfChangeRecord RaftEntry RaftEntries StateRows SnapshotManifest BackupPart Formation
+        OpenHistoryRecord HistorySegmentRecord HistorySweepRecord PastMaintenanceRecord
+        GameDayLaneRecord
     }
 }
 

@@ -11,6 +11,7 @@ mod attention;
 mod findings;
 mod gameday;
 mod healthy;
+pub mod history;
 mod incident;
 mod marks;
 mod overview;

@@ -1,6 +1,7 @@
 //! One member: it takes inputs, persists and applies entries, and returns outputs.
 
 mod apply;
+mod history;
 mod status;
 mod write_state;
 
@@ -17,6 +18,7 @@ use crate::apply_job::Beside;
 use crate::clock_check::{ClockQuorum, HostTime};
 use crate::disk::{Full, StoreFile, is_full};
 use crate::interface::{Config, Input, Outputs, Reply};
+use crate::segments::Segments;
 use crate::slow_disk::Disks;
 use crate::snapshot::SnapshotDownload;
 use crate::store::{OpenError, Store};
@@ -74,6 +76,8 @@ pub struct Replica {
     pub(crate) staged: Option<(SnapshotManifest, Box<State>, Vec<Vec<u8>>)>,
     pub(crate) reads: Vec<(u64, u64)>,
     snapshots_made: u64,
+    /// The files of the history.
+    segments: Option<Segments>,
     /// Opens the file again after the disk was full. Without it, a full disk ends the member like
     /// any other error.
     pub(crate) medium: Option<Box<dyn StoreFile>>,
@@ -140,6 +144,7 @@ impl Replica {
             staged: None,
             reads: Vec::new(),
             snapshots_made: 0,
+            segments: None,
             medium: None,
             full: None,
             compactions: 0,
@@ -330,6 +335,7 @@ impl Replica {
                 }
                 self.end_after_removal()?;
                 self.manage_members(out);
+                self.tick_segments(out);
                 self.compact_in_turn()?;
             }
             Input::Peer(message) => self.on_peer_message(message, out)?,

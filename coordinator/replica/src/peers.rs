@@ -58,6 +58,8 @@ impl Replica {
                 out.messages.push(reply);
             }
             Some(Peer::Chunk(chunk)) => self.on_snapshot_chunk(message.from, chunk, out),
+            Some(Peer::SegmentPull(pull)) => self.on_segment_pull(message.from, pull, out),
+            Some(Peer::SegmentData(segment)) => self.on_segment_data(segment),
             None => {}
         }
         Ok(())

@@ -11,7 +11,7 @@ use super::incremental::StateReader;
 use super::read_slots::{ReadSlots, Slot, WAITING_PER_CALLER_MAX};
 use super::request::{ReadRequest, parse_request};
 use super::scope::Scope;
-use super::{listing, lists, totals};
+use super::{history, listing, lists, totals};
 use crate::node::ProposeError;
 
 /// Maximum number of concurrent long reads, for all callers together. Further reads wait for the
@@ -77,6 +77,7 @@ pub(crate) async fn answer(
         ReadRequest::Probe(query, namespace, name) => {
             listing::probes(node, Arc::new(query), Some((namespace, name))).await?
         }
+        ReadRequest::History(of, period) => history::answer(node, of, period).await?,
         ReadRequest::Probers(query) => listing::probers(node, query).await?,
         ReadRequest::List(kind, query) => lists::list(node, kind, query).await?,
         ReadRequest::One(kind, path) => lists::read_one(node, kind, path).await?,

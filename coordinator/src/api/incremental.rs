@@ -15,6 +15,7 @@ use probity_core::{Key, Record, State, Table};
 use probity_proto::key;
 use probity_proto::v1::Resource;
 
+use crate::node::history_files::HistoryFiles;
 use crate::node::query_times::function_name;
 use crate::node::{Live, Node, ProposeError};
 
@@ -36,9 +37,18 @@ pub(crate) trait StateReader: Sync {
         &self,
         work: impl FnOnce() -> T + Send + 'static,
     ) -> impl Future<Output = Result<T, ProposeError>> + Send;
+
+    /// The files of the history, if this source has any.
+    fn history_files(&self) -> Option<HistoryFiles> {
+        None
+    }
 }
 
 impl StateReader for Node {
+    fn history_files(&self) -> Option<HistoryFiles> {
+        Some(self.shared.history_files.clone())
+    }
+
     fn read_state<T: Send + 'static>(
         &self,
         name: &'static str,

@@ -11,6 +11,7 @@ mod error;
 #[cfg(any(test, feature = "fuzz"))]
 mod fixed_state;
 mod handled;
+pub(crate) mod history;
 mod incident;
 mod incremental;
 mod items;

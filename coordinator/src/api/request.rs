@@ -4,8 +4,10 @@ use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 
 use probity_core::Revisions;
+use probity_proto::units::parse_duration;
 
 use super::error::{ViewError, bad_request, not_found};
+use super::history::{HistoryOf, Period};
 use super::kind::Kind;
 use super::page::PAGE_ITEMS;
 use super::scope::Scope;
@@ -52,6 +54,7 @@ impl Query {
 #[derive(Debug)]
 pub(super) enum ReadRequest {
     Status,
+    History(HistoryOf, Period),
     Probers(Query),
     Probes(Query),
     Probe(Query, String, String),
@@ -66,6 +69,9 @@ pub(super) fn parse_request(path: &str, scope: &Scope) -> Result<ReadRequest, Vi
         return Err(bad_request(format!("the path has {length} bytes (at most {max})")));
     }
     let (path, query) = path.split_once('?').unwrap_or((path, ""));
+    if let Some(names) = path.strip_prefix("/api/v1/history/") {
+        return parse_history(names, query, scope);
+    }
     let mut query = parse_query(query, scope)?;
     if let Some(namespace) = &query.namespace {
         scope.must_see(namespace)?;
@@ -98,6 +104,37 @@ pub(super) fn parse_request(path: &str, scope: &Scope) -> Result<ReadRequest, Vi
         (kind, []) => ReadRequest::List(kind, query),
         (kind, name) => ReadRequest::One(kind, name.to_vec()),
     })
+}
+
+fn parse_history(names: &str, query: &str, scope: &Scope) -> Result<ReadRequest, ViewError> {
+    let (namespace, probe) = names
+        .split_once('/')
+        .ok_or_else(|| not_found("expected /api/v1/history/NAMESPACE/PROBE"))?;
+    let mut of = HistoryOf { namespace: decode(namespace), probe: decode(probe), target: None };
+    scope.must_see(&of.namespace)?;
+    let mut period = Period { step_us: None, ..Period::newest(86_400, 0) };
+    for pair in query.split('&').filter(|p| !p.is_empty()) {
+        let (key, value) = pair.split_once('=').unwrap_or((pair, ""));
+        let value = decode(value);
+        let invalid = |expected| bad_request(format!("{key}={value:?}: expected {expected}"));
+        let duration = || {
+            let us = parse_duration(&value).ok().and_then(|us| i64::try_from(us).ok());
+            us.ok_or_else(|| invalid("a duration such as 7d"))
+        };
+        match key {
+            "since" => period.length_us = duration()?,
+            "step" => period.step_us = Some(duration()?),
+            "until" => {
+                let time = value.parse::<jiff::Timestamp>();
+                let time = time.map_err(|_| invalid("a time such as 2026-12-17T03:00:00Z"))?;
+                period.until_us = Some(time.as_microsecond());
+            }
+            "target" => of.target = Some(value),
+            "stale" => {}
+            other => return Err(bad_request(format!("unknown parameter {other:?}"))),
+        }
+    }
+    Ok(ReadRequest::History(of, period))
 }
 
 /// Whether the answer for `path` can differ between two moments with these revisions.

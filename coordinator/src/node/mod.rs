@@ -13,6 +13,7 @@ pub(crate) mod disk;
 pub(crate) mod driver;
 pub(crate) mod fleet_memory;
 pub(crate) mod halt_latch;
+pub(crate) mod history_files;
 mod outcome;
 pub(crate) mod peer_runtime;
 pub(crate) mod peers;
@@ -125,6 +126,7 @@ pub(crate) enum Request {
 pub(crate) struct Shared {
     pub(crate) clock: ClusterClock,
     pub(crate) fleet: FleetMemory,
+    pub(crate) history_files: history_files::HistoryFiles,
     /// Halts that are not committed yet.
     pub(crate) halt_latch: HaltLatch,
     /// Permits for [`REPORTED_BYTES`], one per byte.

@@ -2,6 +2,7 @@
 //! with a latency sketch and details of a few runs.
 
 use probity_proto::reason::Class;
+use probity_proto::text::shorten;
 use probity_proto::v1::*;
 use prost::Message;
 
@@ -9,6 +10,8 @@ use crate::run::{self, RunDone};
 
 /// How many runs of a row are reported in detail.
 const DETAILS_MAX: usize = 4;
+/// How much of a traced path is reported, so that the details of a run stay below 4 KiB.
+const PATH_BYTES_MAX: usize = 768;
 /// An assignment is unsteady until this many runs in a row were good. Unsteady rows are sent
 /// sooner.
 const STEADY_AFTER: u32 = 5;
@@ -64,7 +67,7 @@ impl OpenRow {
         if good && !run.failed_attempts.is_empty() {
             row.retried += count;
         }
-        if run.reason.class() != Class::Missed {
+        if good {
             add_to_sketch(row.latency.get_or_insert_default(), run.duration_us);
         }
         if run.started_at_us == 0 && run.message.is_empty() {
@@ -140,6 +143,11 @@ fn detail(n: u64, run: RunDone) -> RunDetail {
             .map(|a| FailedAttempt { message: truncate(a.message), ..a })
             .collect(),
         certificate_expires_s: run.certificate_expires_s,
+        path: if run.reason == Reason::Good {
+            String::new()
+        } else {
+            shorten(&run.path, PATH_BYTES_MAX)
+        },
     }
 }
 

@@ -59,4 +59,6 @@ pub struct RunDone {
     pub failed_attempts: Vec<FailedAttempt>,
     /// When the first certificate of the target's chain expires, in seconds since 1970, or 0.
     pub certificate_expires_s: i64,
+    /// The hops to the target as text, if the run traced them.
+    pub path: String,
 }

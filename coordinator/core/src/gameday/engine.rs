@@ -12,7 +12,7 @@ use crate::facts::Moment;
 use crate::refusal::refused;
 use crate::state::State;
 use crate::table::path_key;
-use crate::{desired, events};
+use crate::{desired, events, lanes};
 
 /// After all faults are undone, expectations without a time limit get this much time.
 const SETTLE_US: i64 = 2 * 1_000_000;
@@ -52,6 +52,7 @@ pub(crate) fn start(state: &mut State, op: &StartGameDay, actor: &str) -> Result
     state.index.add_game_day(&day);
     state.game_days.put(day);
     desired::traces_changed(state, &plan.namespace, &watched::probes(state, &plan));
+    lanes::open(state, &plan, watched::probes(state, &plan).into_iter());
     trim(state);
     Ok(name)
 }
@@ -124,7 +125,9 @@ fn trim(state: &mut State) {
         for fault in faults {
             state.faults.remove(&fault);
         }
-        state.game_days.remove(&old);
+        if let Some(plan) = state.game_days.remove(&old).and_then(|day| day.plan) {
+            lanes::remove(state, &plan);
+        }
     }
 }
 
@@ -160,6 +163,7 @@ pub(crate) fn on_halt(state: &mut State) {
 pub(crate) fn advance(state: &mut State) {
     observe(state);
     for key in super::running(state) {
+        lanes::sample_burn_rates(state, &key);
         // Each call moves forward by one phase at most, so a few calls are enough.
         for _ in 0..8 {
             let Some(day) = state.game_days.get(&key).cloned() else { break };

@@ -77,6 +77,11 @@ impl WindowIndex {
         self.turns.iter().map(|(_, key)| key)
     }
 
+    /// The running windows of all namespaces.
+    pub(crate) fn all_running(&self) -> impl Iterator<Item = &Key> {
+        self.running.values().flatten()
+    }
+
     /// The running windows of a namespace.
     pub(crate) fn running(&self, namespace: &str) -> impl Iterator<Item = &Key> {
         self.running.get(namespace).into_iter().flatten()

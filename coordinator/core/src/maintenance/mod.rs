@@ -9,6 +9,7 @@
 //! the next windows of a recurring maintenance ([`unplanned`]).
 
 pub(crate) mod index;
+mod past;
 mod windows;
 
 use std::ops::Range;
@@ -43,7 +44,7 @@ pub(crate) fn spec_of(resource: &Resource) -> Option<&MaintenanceSpec> {
 }
 
 /// Whether a maintenance selects a probe or an SLO of its namespace by itself.
-fn selects(spec: &MaintenanceSpec, object: &Resource) -> bool {
+pub fn selects(spec: &MaintenanceSpec, object: &Resource) -> bool {
     let mut labels = spec.selector.iter().flat_map(|selector| &selector.match_labels);
     let has_name = |name: &String| name == EVERYTHING || *name == object.name;
     (spec.names.is_empty() || spec.names.iter().any(has_name))
@@ -114,6 +115,11 @@ fn running<'a>(
     let keys = state.index.windows.running(namespace);
     let windows = keys.filter_map(|key| state.maintenance_windows.get(key));
     windows.filter_map(|window| Some((window, window.spec.as_ref()?)))
+}
+
+/// Returns the running windows of all namespaces.
+pub fn all_running(state: &State) -> impl Iterator<Item = &MaintenanceWindowRecord> {
+    state.index.windows.all_running().filter_map(|key| state.maintenance_windows.get(key))
 }
 
 /// Returns the running windows that concern a probe or an SLO, in the order of their names.

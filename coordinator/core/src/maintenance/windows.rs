@@ -142,6 +142,7 @@ fn end(state: &mut State, window: MaintenanceWindowRecord, end_us: i64) {
     let spec = window.spec.clone().unwrap_or_default();
     let namespace = window.namespace.clone();
     note_event(state, &window, "ends".to_owned());
+    super::past::remember(state, &window, end_us);
     let kept_us = match (is_recurring(&spec), spec.exclude_budget) {
         (false, _) => Some(SINGLE_KEPT_US),
         (true, true) => Some(LATE_US),

@@ -122,12 +122,7 @@ pub(crate) fn budget_burnt_ppm(state: &State, namespace: &str, name: &str) -> Op
 }
 
 /// Returns the share of the SLO's error budget that `bad` runs spend, in parts per million.
-pub(crate) fn share_of_budget_ppm(
-    state: &State,
-    namespace: &str,
-    name: &str,
-    bad: u64,
-) -> Option<u64> {
+pub fn share_of_budget_ppm(state: &State, namespace: &str, name: &str, bad: u64) -> Option<u64> {
     let (_, slo) = find(state, namespace, name)?;
     let record = state.ledgers.get(&path_key([namespace, name]))?;
     let planned_milli = slots_milli(state, record, slo, slo.window_us);

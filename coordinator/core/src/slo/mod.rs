@@ -10,8 +10,8 @@ pub mod ledger;
 pub mod policy;
 mod rules;
 
-pub use burn::{Burn, budget_spent_ppm, excluded_counts, window_counts};
-pub(crate) use burn::{budget_burnt_ppm, share_of_budget_ppm};
+pub(crate) use burn::budget_burnt_ppm;
+pub use burn::{Burn, budget_spent_ppm, excluded_counts, share_of_budget_ppm, window_counts};
 pub use explain::{Explain, RuleExplain, explain};
 pub(crate) use rules::labels_of;
 
@@ -36,7 +36,7 @@ pub(crate) fn all(state: &State) -> impl Iterator<Item = (&Resource, &SloSpec)> 
 }
 
 /// Returns the SLOs on a probe.
-pub(crate) fn of_probe<'a>(
+pub fn of_probe<'a>(
     state: &'a State,
     namespace: &str,
     probe: &str,

@@ -12,6 +12,7 @@ use raft::eraftpb;
 use super::{Early, Replica};
 use crate::apply_job::{AppliedJob, ApplyJob};
 use crate::interface::{Outputs, Reply};
+use crate::segments::Segments;
 use crate::{Fatal, convert};
 
 impl Replica {
@@ -59,6 +60,7 @@ impl Replica {
                 self.waiting.clear();
                 self.beside.forget();
                 self.round = None;
+                self.segments.iter_mut().for_each(Segments::compare_soon);
                 self.applied = manifest.index;
                 out.applied = true;
             }
@@ -135,6 +137,7 @@ impl Replica {
                 out.replies.push((tag, Reply::Applied { index: entry.index, result }));
             }
         }
+        self.store_segments();
         self.applied = entry.index;
         out.applied = true;
         Ok(())
@@ -231,6 +234,7 @@ impl Replica {
             return Ok(());
         }
         self.state = job.state;
+        self.store_segments();
         let result = job.result.ok_or(Fatal::Entry { index: job.index })?;
         self.check_version()?;
         if let Some(tag) = self.own_tag(&job.context) {

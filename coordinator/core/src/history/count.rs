@@ -1,0 +1,140 @@
+//! Adds the outcomes of slots to the open buckets of their check.
+//!
+//! Each slot counts in the bucket in which it was due. A row has one histogram for all its good
+//! runs, so their durations count in the bucket of the newest one.
+
+use std::ops::Range;
+
+use probity_proto::reason::Class;
+use probity_proto::slots::Schedule;
+use probity_proto::v1::*;
+
+use super::cell::Counts;
+use super::open::{Zone, read_zones, write_zones};
+use super::tally::Tally;
+use super::tier::Tier;
+use crate::assign::{self, SlotSpan};
+use crate::state::{State, resource_key};
+use crate::{checks, maintenance};
+
+/// A check has this many zones. Further ones count in the zone without a name.
+const ZONES_MAX: usize = 16;
+/// How many checks that no longer exist can have open buckets. The daily sweep removes them.
+const GONE_CHECKS_MAX: usize = 100_000;
+
+/// Slots, and what each of them adds.
+type Part = (Range<u64>, Counts);
+
+/// Counts slots with the same outcome. `row` has reported them.
+pub(crate) fn on_slots(state: &mut State, span: &SlotSpan<'_>, row: Option<&ReportRow>) {
+    let durations = row.filter(|_| span.reason == Reason::Good).and_then(|row| {
+        let newest = row.details.iter().rfind(|run| run.reason == Reason::Good as i32);
+        row.latency.as_ref().zip(newest.filter(|run| slots(span).contains(&run.n)))
+    });
+    add(state, span, &parts(state, span), durations);
+}
+
+/// Moves slots that were counted with an outcome to "missed".
+pub(crate) fn recount_as_missed(state: &mut State, span: &SlotSpan<'_>) {
+    let mut parts = parts(state, span);
+    for (_, counts) in &mut parts {
+        counts.fields().into_iter().for_each(|count| *count = -*count);
+    }
+    parts.push((slots(span), Counts { missed: 1, ..Counts::default() }));
+    add(state, span, &parts, None);
+}
+
+fn slots(span: &SlotSpan<'_>) -> Range<u64> {
+    span.first_n..span.first_n + span.count
+}
+
+fn parts(state: &State, span: &SlotSpan<'_>) -> Vec<Part> {
+    let none = Counts::default();
+    match span.reason.class() {
+        Class::Good => vec![(slots(span), Counts { good: 1, ..none })],
+        Class::Missed => vec![(slots(span), Counts { missed: 1, ..none })],
+        Class::Bad => {
+            let probe = checks::probe_of(state, &span.assignment.check)
+                .map(|(namespace, name)| resource_key("Probe", &namespace, &name))
+                .and_then(|key| state.resources.get(&key));
+            let excused = probe.iter().flat_map(|p| maintenance::excluded_slots(state, p, span));
+            let excused = excused.map(|slots| (slots, Counts { bad: -1, excused: 1, ..none }));
+            excused.chain([(slots(span), Counts { bad: 1, ..none })]).collect()
+        }
+    }
+}
+
+fn add(
+    state: &mut State,
+    span: &SlotSpan<'_>,
+    parts: &[Part],
+    durations: Option<(&LatencySketch, &RunDetail)>,
+) {
+    let (a, now) = (span.assignment, state.now());
+    if span.count == 0 || !ensure_record(state, span) {
+        return;
+    }
+    let Some(record) = state.open_history.get_mut(&a.check) else { return };
+    let name = state.probers.get(&a.prober).and_then(|prober| prober.labels.get("zone"));
+    let mut zones = read_zones(&record.zones);
+    let zone = find_zone(&mut zones, name.map_or(&[], |name| name.as_bytes()));
+    let schedule = assign::schedule(a);
+    for (tier, buckets) in Tier::ALL.into_iter().zip(&mut zone.tiers) {
+        let mut tallies = buckets.tallies();
+        let first_kept = schedule.first_at_or_after(now - tier.kept_us);
+        for (slots, counts) in parts {
+            spread(&mut tallies, tier, schedule, slots.start.max(first_kept)..slots.end, *counts);
+        }
+        if let Some((sketch, run)) = durations.filter(|(_, run)| run.n >= first_kept) {
+            let index = schedule.due(run.n) / tier.width_us;
+            find_tally(&mut tallies, index).add_durations(sketch, run);
+        }
+        buckets.store(tier, tallies, schedule.due(slots(span).end - 1));
+    }
+    record.zones = write_zones(&zones);
+}
+
+/// Creates the record of a check. Returns false if there is no room for it.
+fn ensure_record(state: &mut State, span: &SlotSpan<'_>) -> bool {
+    let check = &span.assignment.check;
+    if state.open_history.holds(check) {
+        return true;
+    }
+    if state.open_history.len() >= state.checks.len() + GONE_CHECKS_MAX {
+        if let Some(sweep) = state.history_sweeps.get_mut(Tier::HOURS.key()) {
+            sweep.dropped_slots += span.count;
+        }
+        return false;
+    }
+    state.open_history.put(OpenHistoryRecord { check: check.clone(), zones: Vec::new() });
+    true
+}
+
+fn find_zone<'z, 'a>(zones: &'z mut Vec<Zone<'a>>, name: &'a [u8]) -> &'z mut Zone<'a> {
+    let has_room = zones.len() < ZONES_MAX || zones.iter().any(|zone| zone.name == name);
+    let name = if has_room { name } else { &[] };
+    let place = zones.iter().position(|zone| zone.name == name).unwrap_or(zones.len());
+    if place == zones.len() {
+        zones.push(Zone { name, ..Zone::default() });
+    }
+    &mut zones[place]
+}
+
+fn find_tally(tallies: &mut Vec<Tally>, index: i64) -> &mut Tally {
+    let place = tallies.binary_search_by_key(&index, |tally| tally.index).unwrap_or_else(|place| {
+        tallies.insert(place, Tally::new(index));
+        place
+    });
+    &mut tallies[place]
+}
+
+fn spread(tallies: &mut Vec<Tally>, tier: Tier, at: Schedule, slots: Range<u64>, each: Counts) {
+    let mut n = slots.start;
+    while n < slots.end {
+        let index = at.due(n) / tier.width_us;
+        let end_us = (index + 1).saturating_mul(tier.width_us);
+        let next = at.first_at_or_after(end_us).clamp(n + 1, slots.end);
+        find_tally(tallies, index).counts.add(each, (next - n) as i64);
+        n = next;
+    }
+}

@@ -1,0 +1,168 @@
+//! Moves closed buckets out of the state into segments, and removes old segments.
+//!
+//! A sweep visits the checks in the order of their names, and makes at most one segment with each
+//! command. So a segment covers a range of names, and a reader opens one file for each sweep.
+//! Sweeps ask for no tick: without commands there are no new buckets either.
+//!
+//! A segment is a sequence of two fields: the name of a check, and its zones. Each zone has two
+//! fields too: its name, and its packed cells.
+
+use std::hash::Hasher;
+
+use probity_proto::v1::*;
+use siphasher::sip::SipHasher13;
+
+use super::cell;
+use super::coding::put_field;
+use super::open::{GRACE_US, read_zones, write_zones};
+use super::tier::Tier;
+use crate::state::State;
+use crate::table::Record;
+
+/// A segment ends when it has this size...
+const SEGMENT_BYTES: usize = 120 << 10;
+/// ...or after this many checks, so that a command stays short.
+const SEGMENT_CHECKS: usize = 512;
+/// The time between two segments of a sweep. Each costs the member a sync of its disk.
+const PAUSE_US: i64 = 200_000;
+/// A sweep begins this long after the full hour, when the buckets before it are closed.
+const DELAY_US: i64 = 4 * GRACE_US;
+/// A file takes whole blocks of this size.
+const BLOCK_BYTES: u64 = 4_096;
+/// How many segments wait for [`take_sealed`]. The replica takes them after each command.
+const SEALED_MAX: usize = 16;
+
+/// Returns the hash of a segment's content.
+pub fn hash_segment(data: &[u8]) -> u64 {
+    let mut hasher = SipHasher13::new();
+    hasher.write(data);
+    hasher.finish()
+}
+
+/// Takes the new segments. The caller must store them before it stores the state that lists them.
+pub fn take_sealed(state: &mut State) -> Vec<SegmentData> {
+    std::mem::take(&mut state.sealed)
+}
+
+/// Continues the sweeps that are due.
+pub(crate) fn advance(state: &mut State) {
+    if state.open_history.is_empty() && state.history_segments.is_empty() {
+        return;
+    }
+    let now = state.now();
+    for tier in Tier::ALL {
+        let mut sweep = match state.history_sweeps.get(tier.key()) {
+            Some(sweep) if sweep.due_at_us > now => continue,
+            Some(sweep) => sweep.clone(),
+            None => HistorySweepRecord { tier: tier.id as i32, ..HistorySweepRecord::default() },
+        };
+        seal_segment(state, tier, &mut sweep);
+        remove_old_segments(state, tier, &mut sweep);
+        let next_sweep_in = tier.sweep_us - (now - DELAY_US).rem_euclid(tier.sweep_us);
+        let pause = if sweep.after.is_empty() { next_sweep_in } else { PAUSE_US };
+        sweep.due_at_us = now.saturating_add(pause);
+        state.history_sweeps.put(sweep);
+    }
+}
+
+fn seal_segment(state: &mut State, tier: Tier, sweep: &mut HistorySweepRecord) {
+    let mut data = Vec::new();
+    let mut segment = HistorySegmentRecord {
+        tier: sweep.tier,
+        number: sweep.next_number,
+        from_us: i64::MAX,
+        ..HistorySegmentRecord::default()
+    };
+    for _ in 0..SEGMENT_CHECKS {
+        let next = state.open_history.after(&sweep.after).next();
+        sweep.after = next.map(|record| record.check.clone()).unwrap_or_default();
+        let Some(zones) = take_cells(state, tier, &sweep.after, &mut segment) else { break };
+        if zones.is_empty() {
+            continue;
+        }
+        if data.is_empty() {
+            segment.first_check.clone_from(&sweep.after);
+        }
+        segment.last_check.clone_from(&sweep.after);
+        put_field(&mut data, sweep.after.as_bytes());
+        put_field(&mut data, &zones);
+        if data.len() >= SEGMENT_BYTES {
+            break;
+        }
+    }
+    if data.is_empty() {
+        return;
+    }
+    segment.hash = hash_segment(&data);
+    segment.bytes = data.len() as u64;
+    sweep.next_number += 1;
+    sweep.disk_bytes += segment.bytes.next_multiple_of(BLOCK_BYTES);
+    if state.sealed.len() < SEALED_MAX {
+        state.sealed.push(SegmentData { hash: segment.hash, data });
+    }
+    state.history_segments.put(segment);
+}
+
+/// Takes the closed buckets out of a check's record, and widens the times of `segment` to them.
+/// Returns `None` if there is no such record.
+fn take_cells(
+    state: &mut State,
+    tier: Tier,
+    check: &str,
+    segment: &mut HistorySegmentRecord,
+) -> Option<Vec<u8>> {
+    let now = state.now();
+    let record = state.open_history.get_mut(check)?;
+    let (mut zones, mut taken) = (read_zones(&record.zones), Vec::new());
+    for zone in &mut zones {
+        let buckets = &mut zone.tiers[tier.id as usize];
+        buckets.store(tier, buckets.tallies(), now);
+        let cells = std::mem::take(&mut buckets.cells);
+        // The cells are sorted, so the first one is the oldest.
+        let Some(oldest) = cell::unpack(&cells).next() else { continue };
+        segment.from_us = segment.from_us.min(oldest.index.saturating_mul(tier.width_us));
+        segment.until_us = now;
+        put_field(&mut taken, zone.name);
+        put_field(&mut taken, &cells);
+    }
+    record.zones = write_zones(&zones);
+    if record.zones.is_empty() {
+        state.open_history.remove(check);
+    }
+    Some(taken)
+}
+
+fn remove_old_segments(state: &mut State, tier: Tier, sweep: &mut HistorySweepRecord) {
+    loop {
+        let Some(oldest) = state.history_segments.prefix(tier.key()).next() else { return };
+        let is_expired = oldest.until_us <= state.now() - tier.kept_us;
+        if !is_expired && sweep.disk_bytes <= tier.disk_bytes_max {
+            return;
+        }
+        sweep.evicted_segments += u64::from(!is_expired);
+        let freed = oldest.bytes.next_multiple_of(BLOCK_BYTES);
+        sweep.disk_bytes = sweep.disk_bytes.saturating_sub(freed);
+        state.history_segments.remove(&oldest.key());
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn oldest_segments_are_removed_at_the_limit_in_bytes() {
+        let (mut state, bytes) = (State::new(), 100 << 20);
+        for number in 0..4 {
+            let segment = HistorySegmentRecord { number, bytes, ..Default::default() };
+            state.history_segments.put(segment);
+        }
+        let mut sweep = HistorySweepRecord { disk_bytes: 4 * bytes, ..Default::default() };
+
+        remove_old_segments(&mut state, Tier::MINUTES, &mut sweep);
+
+        let kept: Vec<u64> = state.history_segments.iter().map(|s| s.number).collect();
+        assert_eq!(kept, [2, 3]);
+        assert_eq!(sweep.evicted_segments, 2);
+    }
+}

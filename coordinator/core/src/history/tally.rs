@@ -1,0 +1,104 @@
+//! Buckets that still get runs. A tally has the histogram of all its durations, so the percentiles
+//! of an hour are those of its runs, and not a mean of percentiles.
+
+use probity_proto::v1::{LatencySketch, RunDetail};
+
+use super::cell::{CODE_MAX, Cell, Counts, code_of};
+use super::coding::{put_number, take_number};
+
+/// The most that one report adds to a number, so that sums cannot overflow.
+const ADDED_MAX: u64 = u32::MAX as u64;
+
+#[derive(Debug, Default)]
+pub(super) struct Tally {
+    pub(super) index: i64,
+    pub(super) counts: Counts,
+    /// How many runs were reported with their phases.
+    sampled: i64,
+    phase_sums_us: [i64; 5],
+    /// Codes of durations in ascending order, each with its number of runs.
+    histogram: Vec<(i64, i64)>,
+}
+
+impl Tally {
+    pub(super) fn new(index: i64) -> Tally {
+        Tally { index, ..Tally::default() }
+    }
+
+    /// Adds the durations of a row's good runs, and the phases of one of them.
+    pub(super) fn add_durations(&mut self, sketch: &LatencySketch, sample: &RunDetail) {
+        for (code, runs) in sketch.index.iter().zip(&sketch.count).take(CODE_MAX as usize) {
+            let (code, runs) = (i64::from(*code).min(CODE_MAX), (*runs).min(ADDED_MAX) as i64);
+            match self.histogram.binary_search_by_key(&code, |(code, _)| *code) {
+                Ok(place) => self.histogram[place].1 = self.histogram[place].1.saturating_add(runs),
+                Err(place) => self.histogram.insert(place, (code, runs)),
+            }
+        }
+        self.sampled += 1;
+        for phase in &sample.phases {
+            let sum = &mut self.phase_sums_us[match phase.name.as_str() {
+                "resolve" => 0,
+                "connect" => 1,
+                "tls" | "starttls" => 2,
+                "transfer" => 4,
+                _ => 3,
+            }];
+            *sum = sum.saturating_add(phase.duration_us.min(ADDED_MAX) as i64);
+        }
+    }
+
+    pub(super) fn to_cell(&self) -> Cell {
+        Cell {
+            index: self.index,
+            counts: self.counts,
+            quantiles: [50, 95, 99].map(|percent| self.percentile(percent)),
+            phases: self.phase_sums_us.map(|sum| code_of(sum / self.sampled.max(1))),
+        }
+    }
+
+    fn percentile(&self, percent: i128) -> i64 {
+        let all: i128 = self.histogram.iter().map(|(_, runs)| i128::from(*runs)).sum();
+        let mut below = 0;
+        for (code, runs) in &self.histogram {
+            below += i128::from(*runs);
+            if below * 100 >= all * percent {
+                return *code;
+            }
+        }
+        0
+    }
+
+    fn numbers(&mut self) -> impl Iterator<Item = &mut i64> {
+        let first = [&mut self.index, &mut self.sampled].into_iter();
+        first.chain(self.counts.fields()).chain(&mut self.phase_sums_us)
+    }
+
+    pub(super) fn write(mut self, out: &mut Vec<u8>) {
+        self.numbers().for_each(|number| put_number(out, *number));
+        put_number(out, self.histogram.len() as i64);
+        let mut before = 0;
+        for (code, runs) in self.histogram {
+            put_number(out, code.wrapping_sub(before));
+            put_number(out, runs);
+            before = code;
+        }
+    }
+
+    pub(super) fn read(bytes: &mut &[u8]) -> Option<Tally> {
+        if bytes.is_empty() {
+            return None;
+        }
+        let mut tally = Tally::default();
+        for number in tally.numbers() {
+            *number = take_number(bytes)?;
+        }
+        let length = take_number(bytes)?.clamp(0, CODE_MAX + 1);
+        tally.histogram.reserve(length as usize + 4);
+        let mut code = 0i64;
+        for _ in 0..length {
+            code = code.wrapping_add(take_number(bytes)?);
+            tally.histogram.push((code, take_number(bytes)?));
+        }
+        Some(tally)
+    }
+}

@@ -1,0 +1,48 @@
+//! The two resolutions of the history, with their limits.
+
+use probity_proto::v1::HistoryTier;
+
+const MINUTE_US: i64 = 60_000_000;
+const HOUR_US: i64 = 60 * MINUTE_US;
+const DAY_US: i64 = 24 * HOUR_US;
+
+/// A resolution of the history.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Tier {
+    /// Its name in records.
+    pub id: HistoryTier,
+    /// The width of a bucket.
+    pub width_us: i64,
+    /// How long a bucket is kept.
+    pub kept_us: i64,
+    /// The limit for the disk space of its segments. The oldest ones are removed first.
+    pub disk_bytes_max: u64,
+    /// How often closed buckets move into segments.
+    pub(super) sweep_us: i64,
+}
+
+impl Tier {
+    /// 5 minutes for 2 days.
+    pub const MINUTES: Tier = Tier {
+        id: HistoryTier::Minutes,
+        width_us: 5 * MINUTE_US,
+        kept_us: 2 * DAY_US,
+        disk_bytes_max: 250 << 20,
+        sweep_us: HOUR_US,
+    };
+    /// An hour for 90 days.
+    pub const HOURS: Tier = Tier {
+        id: HistoryTier::Hours,
+        width_us: HOUR_US,
+        kept_us: 90 * DAY_US,
+        disk_bytes_max: 750 << 20,
+        sweep_us: DAY_US,
+    };
+    /// All tiers, in the order of their ids.
+    pub const ALL: [Tier; 2] = [Tier::MINUTES, Tier::HOURS];
+
+    /// The key of the tier's sweep, and the prefix of the keys of its segments.
+    pub(super) fn key(self) -> &'static str {
+        self.id.as_str_name()
+    }
+}

@@ -1,0 +1,32 @@
+//! Remembers windows that are over, because charts show them beside the history of a probe.
+
+use probity_proto::v1::*;
+use prost::Message;
+
+use crate::state::State;
+use crate::table::Record;
+
+/// How many windows are kept. The oldest one is removed first.
+const KEPT: usize = 2_000;
+/// A window that needs more bytes to say what it selects is left out.
+const SELECTION_BYTES_MAX: usize = 2_048;
+
+/// Remembers a window that ends at `end_us`.
+pub(super) fn remember(state: &mut State, window: &MaintenanceWindowRecord, end_us: i64) {
+    let Some(MaintenanceSpec { names, selector, .. }) = window.spec.clone() else { return };
+    let spec = MaintenanceSpec { names, selector, ..MaintenanceSpec::default() };
+    if spec.encoded_len() > SELECTION_BYTES_MAX {
+        return;
+    }
+    state.past_maintenance.put(PastMaintenanceRecord {
+        namespace: window.namespace.clone(),
+        maintenance: window.maintenance.clone(),
+        start_us: window.start_us,
+        end_us,
+        spec: Some(spec),
+    });
+    let oldest = state.past_maintenance.iter().next().map(Record::key);
+    if let Some(oldest) = oldest.filter(|_| state.past_maintenance.len() > KEPT) {
+        state.past_maintenance.remove(&oldest);
+    }
+}

@@ -1,0 +1,69 @@
+//! The answer of `/api/v1/history`: columns of equal length, with one value for each step of time.
+//!
+//! The coordinator fills these types, so a page gets thousands of numbers without JSON in between.
+
+use std::collections::BTreeMap;
+
+use jiff::Timestamp;
+use serde::Serialize;
+
+/// The history of a probe.
+#[derive(Debug, Clone, Default, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct History {
+    /// When the first step begins.
+    pub from: Timestamp,
+    /// How long each step is.
+    pub step_seconds: i64,
+    /// The counts of all zones, and in each step the percentiles of the slowest one.
+    pub total: Series,
+    /// Each zone by itself.
+    pub zones: Vec<Series>,
+    /// How many targets of the probe are not included, because it has too many.
+    pub targets_left_out: usize,
+    /// How many of the needed files this coordinator does not have.
+    pub missing_files: usize,
+}
+
+/// Durations in seconds. A step without a good run has none.
+pub type Durations = Vec<Option<f64>>;
+
+/// The runs from one zone, or from all.
+#[derive(Debug, Clone, Default, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Series {
+    /// Empty for the total, and for probers without a zone.
+    pub zone: String,
+    /// Runs that met the expectations.
+    pub good: Vec<u64>,
+    /// Runs that failed, without the excused ones.
+    pub bad: Vec<u64>,
+    /// Slots without a run that counts.
+    pub missed: Vec<u64>,
+    /// Runs that failed during a maintenance that is excluded from budgets.
+    pub excused: Vec<u64>,
+    /// The median of the good runs.
+    pub p50_seconds: Durations,
+    /// Their 95th percentile.
+    pub p95_seconds: Durations,
+    /// Their 99th percentile.
+    pub p99_seconds: Durations,
+    /// The mean of each phase that occurs.
+    pub phase_seconds: BTreeMap<&'static str, Durations>,
+}
+
+impl Series {
+    /// The share of bad runs in each step. A step without runs has none.
+    pub fn bad_shares(&self) -> Vec<Option<f64>> {
+        let share =
+            |(good, bad): (&u64, &u64)| (good + bad > 0).then(|| *bad as f64 / (good + bad) as f64);
+        self.good.iter().zip(&self.bad).map(share).collect()
+    }
+
+    /// The share of good runs in the newest `steps` steps, if they have runs.
+    pub fn uptime(&self, steps: usize) -> Option<f64> {
+        let sum = |counts: &[u64]| counts.iter().rev().take(steps).sum::<u64>() as f64;
+        let (good, bad) = (sum(&self.good), sum(&self.bad));
+        (good + bad > 0.0).then(|| good / (good + bad))
+    }
+}

@@ -1,0 +1,102 @@
+//! Reads the history of probes, for `/api/v1/history` and for the pages.
+//!
+//! The replica's thread only finds out where the buckets are. Another thread reads the files.
+
+mod period;
+mod sums;
+
+use std::collections::BTreeMap;
+
+use probity_core::history::Selection;
+use probity_core::{State, checks, resource_key};
+use probity_pages::history::History;
+use probity_proto::check::CheckName;
+use probity_replica::SegmentFiles;
+use serde_json::Value;
+
+pub(crate) use period::Period;
+use sums::Sums;
+
+use super::as_of::AsOf;
+use super::error::{ViewError, not_found};
+use super::incremental::StateReader;
+use crate::node::{Live, ProposeError};
+
+/// How many checks one read adds up. Its probes share this number equally.
+const CHECKS_MAX: usize = 500;
+
+/// A probe, or one of its targets.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct HistoryOf {
+    pub(crate) namespace: String,
+    pub(crate) probe: String,
+    /// The key of the target. `None`: all present targets.
+    pub(crate) target: Option<String>,
+}
+
+impl HistoryOf {
+    /// Returns up to `limit` checks, and how many more there are.
+    fn checks(&self, state: &State, limit: usize) -> (Vec<String>, usize) {
+        let (namespace, probe) = (self.namespace.as_str(), self.probe.as_str());
+        if let Some(target) = &self.target {
+            return (vec![CheckName { namespace, probe, target }.to_string()], 0);
+        }
+        let mut all = checks::records_of_probe(state, namespace, probe);
+        (all.by_ref().take(limit).map(|check| check.check.clone()).collect(), all.count())
+    }
+}
+
+/// Reads one history for each of `probes`, in their order. The caller checks who may see them.
+pub(crate) async fn histories(
+    node: &impl StateReader,
+    probes: Vec<HistoryOf>,
+    period: Period,
+) -> Result<Vec<History>, ProposeError> {
+    let select = move |state: &State, live: &Live<'_>| {
+        let limit = (CHECKS_MAX / probes.len().max(1)).max(1);
+        let (mut owners, mut left_out) = (BTreeMap::<String, Vec<usize>>::new(), Vec::new());
+        for (place, probe) in probes.iter().enumerate() {
+            let (checks, more) = probe.checks(state, limit);
+            checks.into_iter().for_each(|check| owners.entry(check).or_default().push(place));
+            left_out.push(more);
+        }
+        let (steps, checks) = (period.steps(live.now_us), owners.keys().cloned().collect());
+        (Selection::of(state, steps.tier, checks, steps.time_us()), steps, owners, left_out)
+    };
+    let (selection, steps, owners, left_out) = node.read_state("history", select).await?;
+    let files = node.history_files();
+    node.run_blocking(move || {
+        let mut sums: Vec<Sums> = left_out.iter().map(|_| Sums::default()).collect();
+        let load = |hash| files.as_ref()?.read(hash);
+        let missing_files = selection.read(load, |check, zone, cells| {
+            for place in owners.get(check).into_iter().flatten() {
+                sums[*place].add(steps, zone, cells);
+            }
+        });
+        let finish = |(sums, targets_left_out): (Sums, usize)| History {
+            targets_left_out,
+            missing_files,
+            ..sums.into_history(steps)
+        };
+        sums.into_iter().zip(left_out).map(finish).collect()
+    })
+    .await
+}
+
+/// Answers `/api/v1/history/NAMESPACE/PROBE`.
+pub(super) async fn answer(
+    node: &impl StateReader,
+    of: HistoryOf,
+    period: Period,
+) -> Result<Result<(Value, AsOf), ViewError>, ProposeError> {
+    let key = resource_key("Probe", &of.namespace, &of.probe);
+    let find = move |state: &State, live: &Live<'_>| {
+        state.resources.get(&key).map(|_| AsOf::now(state, live))
+    };
+    let Some(as_of) = node.read_state("history", find).await? else {
+        let HistoryOf { namespace, probe, .. } = of;
+        return Ok(Err(not_found(format!("no probe {probe:?} in namespace {namespace:?}"))));
+    };
+    let history = histories(node, vec![of], period).await?.pop();
+    node.run_blocking(move || Ok((serde_json::json!(history), as_of))).await
+}

@@ -1,0 +1,21 @@
+//! The options of `probity history`.
+
+use clap::Args;
+
+#[derive(Debug, Args)]
+#[command(after_help = "Examples:\n  probity history shop-http\n  probity history shop-http \
+    --since 30d --step 1d -o json")]
+pub(crate) struct HistoryArgs {
+    /// Name of the probe
+    pub(crate) name: String,
+    /// How far to look back, at most 90d
+    #[arg(long, default_value = "24h", value_name = "DURATION")]
+    #[arg(value_parser = probity_proto::units::parse_duration)]
+    pub(crate) since: u64,
+    /// Time of one character, rounded up to whole buckets [default: a 48th of --since]
+    #[arg(long, value_name = "DURATION", value_parser = probity_proto::units::parse_duration)]
+    pub(crate) step: Option<u64>,
+    /// Show only the target with this key
+    #[arg(long, value_name = "KEY")]
+    pub(crate) target: Option<String>,
+}
