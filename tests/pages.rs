@@ -118,13 +118,13 @@ fn people_read_the_pages_and_acknowledge_what_they_may() {
         assert!(found == status && answer.contains(why), "{person}: {found} {answer}");
     }
     let (_, page) = outage.request("otto", incident, &[]);
-    assert!(page.contains("<body class=\"bad\">"), "{page}");
+    assert!(page.contains("<body class=\"bad\""), "{page}");
 
     let (status, answer) = outage.acknowledge("olga", json, "door/down");
     assert_eq!(status, "201", "{answer}");
     for path in ["/", incident] {
         let (_, page) = outage.request("otto", path, &[]);
-        assert!(page.contains("<body class=\"taken\">"), "{page}");
+        assert!(page.contains("<body class=\"taken\""), "{page}");
         assert!(page.contains("olga acknowledged it at "), "{page}");
     }
     let audit = outage.group.client.run(&["audit", "-n", "default"]).out;

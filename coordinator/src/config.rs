@@ -3,9 +3,11 @@
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::time::Duration;
 
 use crate::auth::openid::{OpenIdConfig, OpenIdFile};
+use crate::status_page::{StatusPageConfig, StatusPageFile};
 use probity_otel::Otel;
 use probity_proto::docs::FieldRow;
 use probity_proto::names::{self, Name};
@@ -57,6 +59,8 @@ pub struct CoordinatorConfig {
     pub links: LinkConfig,
     /// The identity provider whose users may read over HTTP.
     pub openid: Option<OpenIdConfig>,
+    /// The public status page.
+    pub status_page: Option<Arc<StatusPageConfig>>,
     /// Whether to form a cluster of one member if none exists. `up` sets this.
     pub auto_init: bool,
     /// The addresses that receivers and discoveries may have.
@@ -157,6 +161,8 @@ config_object! {
         trace_url: Option<TraceUrl>,
         /// Identity provider whose users may read over HTTP.
         openid: Option<OpenIdFile>,
+        /// Public page that tells users whether chosen services work.
+        status_page: Option<StatusPageFile>,
         /// Allow receivers and discovery on this host.
         allow_loopback: bool = "false",
         /// Allow receivers and discovery on link-local addresses and metadata services.
@@ -245,6 +251,7 @@ impl CoordinatorConfig {
                 trace_url: file.trace_url.map(|url| url.0).unwrap_or_default(),
             },
             openid,
+            status_page: file.status_page.map(|page| Arc::new(page.checked(&mut problems))),
             auto_init: false,
             address_policy: AddressPolicy::of(file.allow_loopback, file.allow_link_local),
             flush: Duration::from_secs(10),

@@ -98,6 +98,13 @@ impl Clients {
     }
 }
 
+/// Encodes a value for a query or a form.
+pub(crate) fn encode(value: &str) -> String {
+    use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
+    const RESERVED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.');
+    utf8_percent_encode(value, RESERVED).to_string()
+}
+
 /// Returns the host of a URL. It is empty if there is none, and then no secret is allowed for it.
 pub(crate) fn host_of(url: &str) -> String {
     reqwest::Url::parse(url).ok().and_then(|u| u.host_str().map(str::to_owned)).unwrap_or_default()

@@ -47,7 +47,7 @@ use crate::node::{Leadership, MESSAGES, Node, REQUESTS, Shared};
 use crate::operator::OperatorService;
 use crate::parsing::Parsing;
 use crate::secrets::Secrets;
-use crate::web::webhooks::Webhooks;
+use crate::web::public;
 
 /// Why a coordinator cannot start.
 #[derive(Debug, thiserror::Error)]
@@ -189,7 +189,14 @@ pub async fn start(
     let _ = rustls::crypto::ring::default_provider().install_default();
     let listeners = Listeners::open(&config).await?;
     let (http_addr, grpc_addr) = (listeners.http_addr, listeners.grpc_addr);
+    let public = match &config.status_page {
+        Some(page) => Some((bind(page.listen).await?.0, page.clone())),
+        None => None,
+    };
     let member = Member::start(&config, &listeners, stop)?;
+    if let Some((listener, page)) = public {
+        member.tasks.spawn(public::serve(listener, page, member.node.clone(), member.stop.clone()));
+    }
     let common = Common::new(&config);
     member.spawn_leader_tasks(&config, &common);
     member.spawn_member_tasks(&config, &common);
@@ -251,9 +258,11 @@ struct Common {
 impl Common {
     fn new(config: &CoordinatorConfig) -> Common {
         let policy = Policy(config.address_policy);
+        let of_heartbeats = config.heartbeats.iter().map(|h| h.url_secret_ref.as_str());
+        let of_login = config.openid.as_ref().and_then(|openid| openid.client_secret());
         let secrets = Secrets::new(
             config.secrets_dir.clone(),
-            config.heartbeats.iter().map(|h| h.url_secret_ref.clone()).collect(),
+            of_heartbeats.chain(of_login).map(str::to_owned).collect(),
             config.secrets_need_allow,
         );
         let endpoints = Endpoints::new(secrets.clone(), policy);
@@ -384,8 +393,7 @@ impl Member {
         // Links in notifications must work without another setting.
         let names: Vec<String> =
             config.http_names.iter().cloned().chain(config.links.host()).collect();
-        let webhooks = Webhooks::new(node.clone(), common.secrets, operator.forward.clone());
-        let pages = crate::web::router(operator.clone(), gate, connections, webhooks, &names);
+        let pages = crate::web::router(operator.clone(), gate, connections, common.secrets, &names);
         self.tasks.spawn(web::serve(incoming, pages, stop.clone()));
         Ok(operator)
     }

@@ -119,6 +119,7 @@ fn coordinator_config(
         http_names: Vec::new(),
         links: LinkConfig { external_url: format!("http://{http}"), ..LinkConfig::default() },
         openid: None,
+        status_page: None,
         auto_init: true,
         address_policy: AddressPolicy::Anywhere,
         flush: FLUSH_INTERVAL,

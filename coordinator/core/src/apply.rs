@@ -125,6 +125,7 @@ fn run(state: &mut State, index: u64, command: &Command) -> Result<Applied, Refu
         Op::Acknowledge(op) => alerting::acknowledgements::change(state, command, op)?,
         Op::ReceiverEvent(op) => alerting::acknowledgements::on_event(state, command, op)?,
         Op::Annotate(op) => applied.name = annotations::add(state, command, op).to_string(),
+        Op::PublishNews(op) => crate::news::publish(state, command, op)?,
         Op::RecordIssue(op) => {
             access::record_issue(state, command, op)?;
             (applied.owed_since_us, applied.name_revoked_us) =

@@ -22,6 +22,7 @@ use probity_proto::v1::*;
 use prost::Message;
 
 use crate::refusal::refused;
+pub(crate) use crate::shortening::shortened;
 
 /// Names of clusters, and names that a command looks up. A DNS name has the same limit.
 pub const NAME_BYTES_MAX: usize = 253;
@@ -57,9 +58,6 @@ pub const PLAN_BYTES_MAX: usize = 1 << 20;
 
 /// Names in the selector of a maintenance.
 pub const SELECTED_NAMES_MAX: usize = 50;
-
-/// Room for the note that a text was cut, and how long it was.
-const CUT_MARK_BYTES: usize = 40;
 
 /// Checks one field after the other, and keeps the first problem.
 #[derive(Default)]
@@ -236,6 +234,11 @@ impl FieldChecks {
         }
     }
 
+    fn publish_news(&mut self, op: &PublishNews) {
+        self.valid(Name::parse(&op.namespace)).name("the headline", &op.headline);
+        self.at_most("the text", op.text.len(), ANNOTATION_BYTES_MAX, "bytes");
+    }
+
     fn use_token(&mut self, op: &UseToken) {
         self.id("the id of a token", &op.id)
             .id("the serial number", &op.serial)
@@ -345,6 +348,7 @@ impl FieldChecks {
                 self.resource(&op.namespace, &op.receiver).episode(&op.episode);
             }
             Op::Annotate(op) => self.annotate(op),
+            Op::PublishNews(op) => self.publish_news(op),
         }
     }
 
@@ -413,6 +417,7 @@ fn texts(op: &mut Op) -> Vec<&mut String> {
         | Op::AcceptTargets(_)
         | Op::PlanMaintenance(_)
         | Op::EndMaintenance(_)
+        | Op::PublishNews(_)
         | Op::RetryNotifications(_)
         | Op::EndSilence(_)
         | Op::ReceiverEvent(_)
@@ -452,6 +457,7 @@ fn has_text(op: &Op) -> bool {
         | Op::AcceptTargets(_)
         | Op::PlanMaintenance(_)
         | Op::EndMaintenance(_)
+        | Op::PublishNews(_)
         | Op::RetryNotifications(_)
         | Op::EndSilence(_)
         | Op::ReceiverEvent(_)
@@ -480,16 +486,4 @@ pub fn truncate(text: &mut String) {
     if text.len() > TEXT_BYTES_MAX {
         *text = shortened(text, TEXT_BYTES_MAX);
     }
-}
-
-/// Returns at most `max` bytes of a text: its beginning, and a note of how long it was.
-pub(crate) fn shortened(text: &str, max: usize) -> String {
-    if text.len() <= max {
-        return text.to_owned();
-    }
-    let mut end = max - CUT_MARK_BYTES;
-    while !text.is_char_boundary(end) {
-        end -= 1;
-    }
-    format!("{}... ({} bytes)", &text[..end], text.len())
 }

@@ -191,6 +191,8 @@ state! {
     departed: DepartedProberRecord = 73, key |r| Key::from(&r.name);
     /// Changes that people announced, newest kept.
     annotations: AnnotationRecord = 98, key |r| number_key(r.sequence);
+    /// What users read on the status page, newest kept.
+    news: NewsRecord = 99, key |r| path_key([r.namespace.as_str(), &number_key(r.number)]);
     /// The windows of maintenances, and for some time those that are over.
     maintenance_windows: MaintenanceWindowRecord = 95, key |r| crate::maintenance::index::key_of(r);
     /// At most one row: the moves of checks that are still to be done after a change of the fleet.

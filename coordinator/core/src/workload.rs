@@ -48,6 +48,7 @@ pub fn is_long(state: &State, command: &Command, rows_max: usize) -> bool {
             Op::FleetChange(_)
             | Op::RemoveProber(_)
             | Op::PlanMaintenance(_)
+            | Op::PublishNews(_)
             | Op::EndMaintenance(_),
         ) => state.checks.len() > rows_max,
         Some(Op::Tick(_)) => !state.passes.is_empty() && state.checks.len() > rows_max,

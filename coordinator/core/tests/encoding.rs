@@ -26,7 +26,7 @@ fn stored() -> BTreeMap<&'static str, Reencode> {
     macro_rules! types { ($($name:ident)*) => { BTreeMap::from([$((stringify!($name), reencode::<$name> as Reencode)),*]) } }
     types! {
         MetaRecord MemberRecord Resource ProberRecord CheckRecord VoterRecord AssignmentRecord LedgerRecord AlertRecord EpisodeRecord
-        OutboxRecord GameDayRecord FaultRecord EventRecord AuditRecord AnnotationRecord RequestRecord TokenRecord RevocationRecord DiscoveryRecord RetiredCheckRecord SilenceRecord ReceiverTestRecord Command CommandResult ReportRow AssignmentSpec
+        OutboxRecord GameDayRecord FaultRecord EventRecord AuditRecord AnnotationRecord NewsRecord RequestRecord TokenRecord RevocationRecord DiscoveryRecord RetiredCheckRecord SilenceRecord ReceiverTestRecord Command CommandResult ReportRow AssignmentSpec
         HardStateRecord ConfStateRecord ConfChangeRecord RaftEntry RaftEntries StateRows SnapshotManifest BackupPart Formation
         OpenHistoryRecord HistorySegmentRecord HistorySweepRecord PastMaintenanceRecord
         GameDayLaneRecord

@@ -3,16 +3,16 @@
 
 use std::collections::BTreeSet;
 
-use jiff::Timestamp;
 use maud::{Markup, html};
 use probity_core::alerting::AlertSource;
 use probity_proto::severity::is_urgent;
 
 use crate::shell::Tone;
+use crate::times::{Now, moment};
 use crate::view::{
     Acknowledged, Alert, Delivery, Episode, Hold, Metadata, Object, Probe, RunningMaintenance,
 };
-use crate::words::{between, capitalized, moment, names, text};
+use crate::words::{between, capitalized, names, text};
 
 /// The source and the rule in the name of an alert.
 pub(crate) fn source(alert: &Metadata) -> (AlertSource<'_>, &str) {
@@ -75,7 +75,7 @@ impl<'a> Handling<'a> {
     }
 
     /// Says who takes care of it.
-    pub(crate) fn sentence(&self, now: Timestamp) -> String {
+    pub(crate) fn sentence(&self, now: Now<'_>) -> String {
         if let Some(taken) = self.acknowledged {
             return format!("{} acknowledged it at {}.", text(&taken.by), moment(taken.at, now));
         }
@@ -88,7 +88,7 @@ impl<'a> Handling<'a> {
     }
 
     /// What each receiver knows: `PagerDuty accepted it at 03:04.`
-    pub(crate) fn receivers(&self, now: Timestamp) -> Vec<(bool, String)> {
+    pub(crate) fn receivers(&self, now: Now<'_>) -> Vec<(bool, String)> {
         let knows = |delivery: &Delivery| {
             let name = text(&delivery.receiver);
             let known = match (delivery.delivered_at, self.held_by.first()) {
@@ -125,7 +125,7 @@ pub(crate) fn pause(probe: &Probe) -> Option<&RunningMaintenance> {
 
 /// Says for how long a probe has been down, and from where:
 /// `Checkout has been down for 8 min in all 5 zones.`
-pub(crate) fn outage(probe: &Object<Probe>, now: Timestamp) -> String {
+pub(crate) fn outage(probe: &Object<Probe>, now: Now<'_>) -> String {
     let Object { metadata, status } = probe;
     let name = text(&metadata.name);
     let since = between(status.since, now);
@@ -157,6 +157,8 @@ pub(crate) fn place(probe: &Probe) -> String {
 
 #[cfg(test)]
 mod tests {
+    use jiff::Timestamp;
+
     use super::*;
     use crate::view::{Check, Voter};
 
@@ -197,7 +199,8 @@ mod tests {
             let metadata = Metadata { name: "checkout".to_owned(), ..Metadata::default() };
             Object { metadata, status }
         };
-        let now = Timestamp::from_second(480).expect("a time");
+        let at = Timestamp::from_second(480).expect("a time");
+        let now = Now { at, zone: &Default::default() };
         for (voters, sentence) in [
             (&[("fra", "down")][..], "Checkout has been down for 8 min."),
             (

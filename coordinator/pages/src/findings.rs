@@ -2,13 +2,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use jiff::Timestamp;
 use probity_core::alerting::AlertSource;
 use probity_proto::severity::is_urgent;
 
 use crate::attention::{Handling, outage, source, subject};
 use crate::healthy::Group;
 use crate::search::Search;
+use crate::times::Now;
 use crate::view::{Alert, Annotation, Episode, GameDay, List, Maintenance, Object, Probe, Slo};
 use crate::words::{capitalized, text};
 
@@ -86,7 +86,7 @@ impl<'a> Firing<'a> {
     }
 
     /// What is wrong, as a sentence.
-    pub(crate) fn sentence(&self, now: Timestamp) -> String {
+    pub(crate) fn sentence(&self, now: Now<'_>) -> String {
         match (self.probe, self.alert.status.annotations.get("summary")) {
             (Some(probe), _) if probe.status.verdict == "down" => outage(probe, now),
             (_, Some(summary)) => format!("{}.", capitalized(&text(summary))),

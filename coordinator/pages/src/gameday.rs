@@ -1,12 +1,13 @@
 //! The pages of game days: would we have known in time?
 
-use jiff::Timestamp;
 use maud::{Markup, html};
 
+use crate::controls::end_faults_buttons;
 use crate::marks::{Mark, mark};
-use crate::shell::{Head, Section, Site, Tone, document, game_day_path};
-use crate::view::{GameDay, Happening, List, Measured, Object};
-use crate::words::{capitalized, duration, moment, text, thousands};
+use crate::shell::{Head, Section, Site, Tone, document};
+use crate::times::moment;
+use crate::view::{GameDay, Happening, Measured, Object};
+use crate::words::{capitalized, duration, text, thousands};
 
 /// When an event with this name happened, counted from the beginning.
 fn at(day: &GameDay, what: &str) -> Option<f64> {
@@ -14,7 +15,7 @@ fn at(day: &GameDay, what: &str) -> Option<f64> {
 }
 
 /// Says how long it took until somebody was notified.
-fn sentence(day: &GameDay) -> String {
+pub(crate) fn sentence(day: &GameDay) -> String {
     let injected = at(day, "injected").or(at(day, "effect_seen"));
     let notified = at(day, "delivered").or(at(day, "notified"));
     match (injected, notified, day.phase.as_str()) {
@@ -41,12 +42,7 @@ pub fn gameday(site: &Site, day: &Object<GameDay>) -> String {
         b { (capitalized(if status.result.is_empty() { "running" } else { &status.result })) } "."
         @if !status.reason.is_empty() { " " (capitalized(&text(&status.reason))) "." }
     };
-    if status.phase != "ended" {
-        head.more = html! {
-            (head.more) " End it now: "
-            code { "probity gameday abort " (name) " -n " (text(&day.metadata.namespace)) }
-        };
-    }
+    head.actions = html! { div.act { (end_faults_buttons(&site.may, day)) } };
     let main = html! {
         (went(status))
         (timeline(&status.timeline))
@@ -182,60 +178,4 @@ fn runs(day: &GameDay) -> Markup {
             }
         }
     }
-}
-
-/// Builds the list of game days.
-pub fn gamedays(site: &Site, days: &List<GameDay>) -> String {
-    let now = site.now();
-    let running = days.items.iter().find(|day| day.status.phase != "ended");
-    let answer = match (running, days.items.first()) {
-        (Some(day), _) => format!("{} is running.", capitalized(&text(&day.metadata.name))),
-        (None, Some(day)) => format!("The newest game day {}.", result(&day.status, now)),
-        (None, None) => "There was no game day yet.".to_owned(),
-    };
-    let mut head = Head::new(Section::GameDays, Tone::Fine, "game days", answer);
-    if days.items.is_empty() {
-        head.more = html! {
-            "Find out whether somebody would be notified: " code { "probity gameday run SCENARIO" }
-        };
-    }
-    let main = html! {
-        @if !days.items.is_empty() {
-            section.first {
-                table.t {
-                    thead { tr {
-                        th { "Game day" } th { "Result" } th { "Answer" } th { "Began" }
-                    } }
-                    tbody { @for day in &days.items { (row(day, now)) } }
-                }
-            }
-        }
-    };
-    document(site, &head, &main)
-}
-
-fn row(day: &Object<GameDay>, now: Timestamp) -> Markup {
-    let status = &day.status;
-    html! {
-        tr {
-            td {
-                a href=(game_day_path(&day.metadata)) data-row {
-                    (mark(Mark::Made)) (text(&day.metadata.name))
-                }
-            }
-            td { (text(if status.result.is_empty() { "running" } else { &status.result })) }
-            td { (sentence(status)) }
-            td.nw data-l="began" { (moment(status.started_at, now)) }
-        }
-    }
-}
-
-fn result(day: &GameDay, now: Timestamp) -> String {
-    let verb = match day.result.as_str() {
-        "passed" => "passed",
-        "failed" => "failed",
-        "aborted" => "was aborted",
-        _ => "was inconclusive",
-    };
-    format!("{verb} at {}", moment(day.ended_at.unwrap_or(day.started_at), now))
 }

@@ -9,10 +9,11 @@ use probity_proto::text::printable;
 use crate::attention::{Handling, acknowledge_button, outage};
 use crate::marks::{Mark, mark, runs_by_prober};
 use crate::runs::{failure, ladder, newest_bad, newest_bad_runs};
-use crate::shell::{Head, Section, Site, Tone, document, incident_path, probe_path};
+use crate::shell::{Head, Section, Site, document, probe_path};
+use crate::times::{Now, clock, moment};
 use crate::troubled::failing_check;
-use crate::view::{Alert, Annotation, Check, Episode, Hold, List, Object, Probe};
-use crate::words::{between, capitalized, clock, moment, text};
+use crate::view::{Annotation, Check, Episode, Hold, List, Object, Probe};
+use crate::words::{between, capitalized, text};
 
 /// What the page of an incident shows.
 #[derive(Debug, Clone, Default)]
@@ -60,7 +61,7 @@ pub fn incident(site: &Site, view: &Incident) -> String {
                     section.first.o2 { h2 { "For whom" } (runs_by_prober(failing_check(checks))) }
                 }
                 (who_knows(&handling, now))
-                @if !checks.is_empty() { div.o6 { (newest_bad_runs(kind, checks)) } }
+                @if !checks.is_empty() { div.o6 { (newest_bad_runs(kind, checks, now)) } }
             }
         }
         p.note { (text(&view.episode.metadata.name)) }
@@ -83,7 +84,7 @@ fn buttons(view: &Incident) -> Markup {
     }
 }
 
-fn head(view: &Incident, now: Timestamp) -> Head {
+fn head(view: &Incident, now: Now<'_>) -> Head {
     let episode = &view.episode.status;
     let summary = episode.annotations.get("summary").map_or("This alert fired", String::as_str);
     let handling = Handling::of_incident(episode, &view.held_by);
@@ -106,7 +107,7 @@ fn head(view: &Incident, now: Timestamp) -> Head {
 }
 
 /// In which state an incident is, and since when.
-fn state(episode: &Episode, now: Timestamp) -> String {
+fn state(episode: &Episode, now: Now<'_>) -> String {
     let fired = moment(episode.fired_at, now);
     match (episode.state.as_str(), episode.resolved_at) {
         (_, Some(at)) => {
@@ -160,7 +161,7 @@ fn why(description: &str, kind: &str, checks: &[Check]) -> Markup {
     }
 }
 
-fn who_knows(handling: &Handling<'_>, now: Timestamp) -> Markup {
+fn who_knows(handling: &Handling<'_>, now: Now<'_>) -> Markup {
     html! {
         section.o4 {
             h2 { "Who knows" }
@@ -175,7 +176,7 @@ fn who_knows(handling: &Handling<'_>, now: Timestamp) -> Markup {
 }
 
 /// What happened around the incident, newest first.
-fn timeline(view: &Incident, now: Timestamp) -> Markup {
+fn timeline(view: &Incident, now: Now<'_>) -> Markup {
     const BEFORE_S: i64 = 3_600;
     let episode = &view.episode.status;
     let mut all = vec![(episode.fired_at, "The alert fired".to_owned())];
@@ -193,7 +194,7 @@ fn timeline(view: &Incident, now: Timestamp) -> Markup {
     }
     let is_around = |at: Timestamp| {
         at.as_second() > episode.fired_at.as_second() - BEFORE_S
-            && at <= episode.resolved_at.unwrap_or(now)
+            && at <= episode.resolved_at.unwrap_or(now.at)
     };
     for change in view.changes.items.iter().filter(|change| is_around(change.status.at)) {
         all.push((change.status.at, format!("Change: {}", text(&change.status.text))));
@@ -202,62 +203,7 @@ fn timeline(view: &Incident, now: Timestamp) -> Markup {
     html! {
         section.o5 {
             h2 { "Timeline" }
-            ol.log.tl { @for (at, what) in &all { li { time { (clock(*at)) } span { (what) } } } }
-        }
-    }
-}
-
-/// Builds the list of incidents. `alerts` are those that are not inactive.
-pub fn incidents(site: &Site, episodes: &List<Episode>, alerts: &List<Alert>) -> String {
-    let now = site.now();
-    let open = episodes.items.iter().filter(|e| e.status.resolved_at.is_none()).count();
-    let sentence = match (open, episodes.items.len()) {
-        (_, 0) => "No alert has fired yet.".to_owned(),
-        (0, _) => "No incident is open.".to_owned(),
-        (1, _) => "One incident is open.".to_owned(),
-        (n, _) => format!("{n} incidents are open."),
-    };
-    let tones = alerts.items.iter().map(|alert| Handling::of(&alert.status).tone());
-    let tone = tones.max().unwrap_or(Tone::Fine);
-    let head = Head::new(Section::Incidents, tone, "incidents", sentence);
-    let main = html! {
-        @if !episodes.items.is_empty() {
-            section.first {
-                table.t {
-                    thead { tr {
-                        th { "What" } th { "Severity" } th { "Began" } th { "Lasted" }
-                        th { "Who has it" }
-                    } }
-                    tbody { @for episode in &episodes.items { (row(episode, now)) } }
-                }
-            }
-        }
-    };
-    document(site, &head, &main)
-}
-
-fn row(object: &Object<Episode>, now: Timestamp) -> Markup {
-    let Object { metadata, status: episode } = object;
-    let summary = episode.annotations.get("summary").unwrap_or(&metadata.name);
-    let state = match (episode.resolved_at, episode.state.as_str()) {
-        (Some(_), _) => Mark::Past,
-        (None, "firing") => Mark::Down,
-        (None, _) => Mark::Soon,
-    };
-    html! {
-        tr {
-            td {
-                a href=(incident_path(&metadata.name).unwrap_or_default()) data-row {
-                    (mark(state)) (text(summary))
-                }
-            }
-            td { (text(&episode.severity)) }
-            td.nw data-l="began" { (moment(episode.fired_at, now)) }
-            td.nw data-l="lasted" {
-                (between(episode.fired_at, episode.resolved_at.unwrap_or(now)))
-                @if episode.resolved_at.is_none() { " so far" }
-            }
-            td { @if let Some(taken) = &episode.acknowledged { (text(&taken.by)) } }
+            ol.log.tl { @for (at, what) in &all { li { (clock(*at, now)) span { (what) } } } }
         }
     }
 }

@@ -8,14 +8,19 @@
 //! ([`CONTENT_POLICY`]). Without the script, each page still shows everything.
 
 mod attention;
+mod controls;
 mod findings;
+mod fleet;
 mod gameday;
 mod healthy;
 pub mod history;
 mod incident;
+mod lists;
+mod login;
 mod marks;
 mod overview;
 mod probe;
+pub mod public;
 mod recent;
 mod runs;
 mod search;
@@ -23,23 +28,30 @@ mod shell;
 mod slo;
 #[cfg(test)]
 mod tests;
+mod times;
 mod troubled;
 pub mod view;
 mod words;
 
+pub use controls::{Namespaces, Permissions};
 pub use findings::Overview;
-pub use gameday::{gameday, gamedays};
+pub use fleet::{Fleet, fleet};
+pub use gameday::gameday;
 pub use healthy::Group;
-pub use incident::{Incident, Link, incident, incidents};
+pub use incident::{Incident, Link, incident};
+pub use lists::table::contains_words;
+pub use lists::{PROBES_PER_PAGE, ProbeList, ProbeRow, gamedays, incidents, probes, slos};
+pub use login::{Login, login};
 pub use overview::overview;
 pub use probe::{ProbePage, probe};
 pub use search::{Grouping, Search};
 pub use shell::{Site, message};
-pub use slo::{slo, slos};
+pub use slo::slo;
+pub use times::Zone;
 
 /// The style sheet of all pages.
-pub const STYLE: &str = include_str!("style.css");
-/// The script of all pages. It adds live updates, keys and acknowledgements.
+pub const STYLE: &str = concat!(include_str!("style.css"), include_str!("site.css"));
+/// The script of all pages. It adds live updates, keys and changes.
 pub const SCRIPT: &str = include_str!("live.js");
 /// Allows only [`STYLE`] and [`SCRIPT`], from the server itself.
 pub const CONTENT_POLICY: &str = "default-src 'none'; style-src 'self'; script-src 'self'; \

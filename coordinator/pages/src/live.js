@@ -1,12 +1,16 @@
-// Adds live updates, keys and acknowledgements. Each page also works without this script.
+// Adds live updates, keys and changes. Each page can be read without this script.
 "use strict";
-const PERIOD_MS = 2000;
+// The server sends an update every 2 s. After this time without one, the page is not live.
+const SILENCE_MS = 6000;
 // The parts of a page that change.
-const PARTS = ["main", "h1", ".more", ".act", ".live", "#stale", "footer"];
+const PARTS = ["title", "link[rel=icon]", "body > header", "main", "body > footer"];
+const isLive = "live" in document.body.dataset;
+const refusal = Object.assign(document.createElement("p"), { id: "refusal", role: "alert" });
+document.body.append(refusal);
 const all = (selector, root = document) => [...root.querySelectorAll(selector)];
 
 addEventListener("keydown", event => {
-  if (event.target.matches("input")) {
+  if (event.target.matches("input, textarea")) {
     if (event.key === "Escape") event.target.blur();
     return;
   }
@@ -15,42 +19,53 @@ addEventListener("keydown", event => {
   const at = rows.indexOf(document.activeElement);
   if (event.key === "/") {
     event.preventDefault();
-    document.getElementById("q").focus();
+    (document.getElementById("filter") ?? document.getElementById("q"))?.focus();
   }
   if (event.key === "j") (rows[at + 1] || rows[0])?.focus();
   if (event.key === "k") (rows[at - 1] || rows.at(-1))?.focus();
-  if (event.key === "?") document.getElementById("keys").togglePopover();
+  if (event.key === "?") document.getElementById("keys")?.togglePopover();
 });
 
-// Says on the server that this person takes care of an alert, or shows why that is refused.
-async function acknowledge({ namespace, alert }) {
-  document.querySelector(".refusal")?.remove();
-  const answer = await fetch("/api/v1/acknowledgements", {
+// Sends a change to the server. Shows its result, or why it is refused.
+async function post(path, fields) {
+  const answer = await fetch(path, {
     method: "POST",
     headers: { "Content-Type": "application/json" },
-    body: JSON.stringify({ namespace, alert }),
+    body: JSON.stringify(fields),
   }).catch(() => new Response("", { status: 503 }));
-  if (answer.ok) {
-    show(await fetchPage());
+  const { error, warning } = await answer.json().catch(() => ({}));
+  if (!answer.ok) {
+    refusal.textContent = `That did not work: ${error?.message ?? "the coordinator is silent"}`;
     return;
   }
-  const refused = await answer.json().catch(() => ({}));
-  const why = document.createElement("p");
-  why.className = "refusal";
-  why.setAttribute("role", "alert");
-  why.textContent = `Not acknowledged: ${refused.error?.message ?? "no coordinator answers"}`;
-  document.querySelector("header").append(why);
+  refusal.textContent = warning ?? "";
+  if (isLive) connect();
+  else location.reload();
 }
+
+addEventListener("submit", async event => {
+  const { target: form, submitter } = event;
+  const { post: path, ask } = form.dataset;
+  if (!path) return;
+  event.preventDefault();
+  if (form.ariaBusy || (ask && !confirm(ask))) return;
+  const fields = Object.fromEntries(new FormData(form, submitter));
+  for (const field of all("[type=number]", form)) fields[field.name] = field.valueAsNumber;
+  form.ariaBusy = "true";
+  await post(path, fields);
+  form.ariaBusy = null;
+});
 
 // The groups and runs that the reader opened or closed, by their first words.
 const choices = new Map();
 const nameOf = details => {
-  const [first, second] = details.querySelector("summary").children;
+  const [first, second] = details.querySelector("summary").childNodes;
   return `${first.textContent} ${details.querySelector(".run") ? second.textContent : ""}`;
 };
 
 addEventListener("click", event => {
-  if (event.target.matches(".ack")) acknowledge(event.target.dataset);
+  refusal.textContent = "";
+  if (event.target.matches(".ack")) post("/api/v1/acknowledgements", event.target.dataset);
   const details = event.target.closest("summary")?.parentElement;
   if (details) choices.set(nameOf(details), !details.open);
 });
@@ -59,46 +74,86 @@ addEventListener("click", event => {
 const showButtons = page => all(".ack", page).forEach(button => { button.hidden = false; });
 showButtons(document);
 
-// The newest state of this page, as the server draws it.
-async function fetchPage() {
-  const answer = await fetch(location.href, { signal: AbortSignal.timeout(5000) });
-  if (!answer.ok && answer.status !== 404) throw new Error(answer.statusText);
-  return new DOMParser().parseFromString(await answer.text(), "text/html");
+// Makes a node equal to another one with few changes. So the focus, a selection, typed text and the
+// place of a screen reader survive an update.
+function patch(now, next) {
+  if (now.isEqualNode(next)) return;
+  if (now.nodeName !== next.nodeName || now.id !== next.id || !now.attributes) {
+    now.replaceWith(next);
+    return;
+  }
+  for (const name of now.getAttributeNames()) {
+    if (!next.hasAttribute(name)) now.removeAttribute(name);
+  }
+  for (const { name, value } of next.attributes) {
+    if (now.getAttribute(name) !== value) now.setAttribute(name, value);
+  }
+  const [old, wanted] = [[...now.childNodes], [...next.childNodes]];
+  wanted.forEach((node, i) => (old[i] ? patch(old[i], node) : now.append(node)));
+  old.slice(wanted.length).forEach(node => node.remove());
 }
 
-// Replaces the parts that changed. What the reader opened stays open, and the focus stays.
-function show(page) {
+let stream;
+let shownAt = Date.now();
+let connectedAt = Date.now();
+
+// Shows a newer state of this page, as the server draws it.
+function show(html) {
+  const page = new DOMParser().parseFromString(html, "text/html");
+  // A coordinator of another version has another style sheet or script.
+  const assets = root => all("script, [rel=stylesheet]", root).map(node => node.outerHTML).join();
+  if (assets(page) !== assets(document)) location.reload();
   showButtons(page);
   for (const details of all("details", page)) {
     details.open = choices.get(nameOf(details)) ?? details.open;
   }
-  const canFocus = "main :is(a, button, summary), .act > *";
-  const focused = all(canFocus).indexOf(document.activeElement);
-  for (const part of PARTS) {
-    const [now, next] = [document.querySelector(part), page.querySelector(part)];
-    if (now && next && now.innerHTML !== next.innerHTML) now.replaceWith(document.adoptNode(next));
-    else if (now && !next) now.remove();
-    else if (!now && next) document.querySelector("header").append(document.adoptNode(next));
+  const link = document.activeElement?.getAttribute("href");
+  for (const part of PARTS) patch(document.querySelector(part), page.querySelector(part));
+  // The focus follows a row that has moved.
+  if (link && document.activeElement?.getAttribute("href") !== link) {
+    all("main a").find(a => a.getAttribute("href") === link)?.focus({ preventScroll: true });
   }
-  if (focused >= 0) all(canFocus)[focused]?.focus({ preventScroll: true });
   document.body.className = page.body.className;
-  document.title = page.title;
-  document.querySelector("link[rel=icon]").href = page.querySelector("link[rel=icon]").href;
+  shownAt = Date.now();
+  dispatchEvent(new Event("updated"));
 }
 
-let failures = 0;
-async function update() {
-  const isReading = document.activeElement?.matches("input") || !getSelection().isCollapsed;
-  if (!document.hidden && !isReading) {
-    try {
-      show(await fetchPage());
-      failures = 0;
-    } catch {
-      failures += 1;
-      // One failure can be a change of leader.
-      if (failures > 1) document.body.classList.add("old");
-    }
-  }
-  setTimeout(update, PERIOD_MS);
+function listen() {
+  stream?.close();
+  stream = new EventSource(location.href);
+  stream.onmessage = event => show(event.data);
 }
-setTimeout(update, PERIOD_MS);
+
+// Fetches the page at once, and then listens for updates. A hidden tab does neither, because a
+// browser has only six connections to a server.
+async function connect() {
+  stream?.close();
+  if (document.hidden) return;
+  connectedAt = Date.now();
+  try {
+    const answer = await fetch(location.href, { signal: AbortSignal.timeout(SILENCE_MS) });
+    if (answer.status === 401) location.reload();
+    if (answer.ok) show(await answer.text());
+    listen();
+  } catch {
+    // The next call of checkAge tries again.
+  }
+}
+
+function checkAge() {
+  if (Date.now() - shownAt < SILENCE_MS) return;
+  document.body.classList.add("old");
+  if (Date.now() - connectedAt > SILENCE_MS) connect();
+}
+
+// The server writes times in the zone that this cookie names.
+const zone = `probity-zone=${Intl.DateTimeFormat().resolvedOptions().timeZone}`;
+const isZoneKnown = document.cookie.split("; ").includes(zone);
+document.cookie = `${zone}; Path=/; Max-Age=31536000; SameSite=Lax`;
+
+if (isLive) {
+  if (isZoneKnown && !document.hidden) listen();
+  else connect();
+  document.addEventListener("visibilitychange", connect);
+  setInterval(checkAge, 1000);
+}

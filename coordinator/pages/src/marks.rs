@@ -6,8 +6,9 @@ use maud::{Markup, html};
 use probity_proto::reason::Class;
 use probity_proto::text::shorten;
 
+use crate::times::Now;
 use crate::view::{Outcomes, Voter};
-use crate::words::{clock, reason, text};
+use crate::words::{reason, text};
 
 /// A state, which has its own shape.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -129,16 +130,17 @@ const ROW: usize = 17;
 const NAME_MAX: usize = 32;
 
 /// The last 12 hours: a row for each problem, maintenance and game day, and a mark for each change.
-pub(crate) fn horizon(now: Timestamp, bars: &[Bar], changes: &[Timestamp]) -> Markup {
-    let start = now.as_second() - HORIZON_S;
+pub(crate) fn horizon(now: Now<'_>, bars: &[Bar], changes: &[Timestamp]) -> Markup {
+    let start = now.at.as_second() - HORIZON_S;
     let x = |at: Timestamp| {
         ((at.as_second() - start) as f64 / HORIZON_S as f64 * 100.0).clamp(0.0, 100.0)
     };
     let height = ROW * bars.len();
-    let first_hour = (start / (2 * HOUR_S) + 1) * 2 * HOUR_S;
+    let offset_s = i64::from(now.local(now.at).offset().seconds());
+    let first_hour = ((start + offset_s) / (2 * HOUR_S) + 1) * 2 * HOUR_S - offset_s;
     // The last one would collide with "now".
     let hours = (0..6).map(|i| first_hour + i * 2 * HOUR_S);
-    let hours = hours.filter(|at| *at < now.as_second() - HOUR_S * 3 / 2);
+    let hours = hours.filter(|at| *at < now.at.as_second() - HOUR_S * 3 / 2);
     let names: Vec<&str> = bars.iter().map(|bar| bar.name.as_str()).collect();
     let label = match names.is_empty() {
         true => "The last 12 hours: nothing happened".to_owned(),
@@ -159,7 +161,7 @@ pub(crate) fn horizon(now: Timestamp, bars: &[Bar], changes: &[Timestamp]) -> Ma
                 @for at in hours {
                     @let at = Timestamp::from_second(at).unwrap_or_default();
                     text x=(format!("{:.1}%", x(at))) y=(height + 21) text-anchor="middle" {
-                        (clock(at)[..5])
+                        (now.format(at, "%R").to_string())
                     }
                 }
                 text x="100%" y=(height + 21) text-anchor="end" { "now" }
@@ -213,13 +215,14 @@ mod tests {
 
     #[test]
     fn horizon_has_a_row_for_each_event_and_a_name_beside_it() {
-        let now = Timestamp::from_second(1_798_013_304).expect("a time");
-        let from = Timestamp::from_second(now.as_second() - 6 * HOUR_S).expect("a time");
-        let bar = Bar { from, to: now, class: "down", name: "shop <b>".to_owned() };
+        let at = Timestamp::from_second(1_798_013_304).expect("a time");
+        let now = Now { at, zone: &Default::default() };
+        let from = Timestamp::from_second(now.at.as_second() - 6 * HOUR_S).expect("a time");
+        let bar = Bar { from, to: at, class: "down", name: "shop <b>".to_owned() };
         let drawn = horizon(now, &[bar], &[from]).into_string();
         assert!(drawn.contains("x=\"50.00%\"") && drawn.contains("width=\"50.00%\""), "{drawn}");
         assert!(drawn.contains("shop &lt;b&gt;"), "{drawn}");
-        let just_now = Bar { from: now, to: now, class: "down", name: "shop".to_owned() };
+        let just_now = Bar { from: at, to: at, class: "down", name: "shop".to_owned() };
         let drawn = horizon(now, &[just_now], &[]).into_string();
         assert!(drawn.contains("x=\"99.60%\"") && drawn.contains("width=\"0.40%\""), "{drawn}");
     }

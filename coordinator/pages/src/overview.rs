@@ -1,6 +1,5 @@
 //! The first page: does anything need me?
 
-use jiff::Timestamp;
 use maud::{Markup, html};
 
 use crate::attention::{Handling, outage, pause};
@@ -8,6 +7,7 @@ use crate::findings::{Findings, Firing, Overview};
 use crate::healthy::healthy;
 use crate::recent::{last_hours, what_changed};
 use crate::shell::{Head, Section, Site, Tone, document};
+use crate::times::Now;
 use crate::troubled::{actions, needs_you, not_paging};
 use crate::view::{Alert, Object, Probe};
 use crate::words::{capitalized, count, names, names_of, text};
@@ -34,7 +34,7 @@ pub fn overview(site: &Site, view: &Overview) -> String {
     document(site, &head(now, view, &found), &main)
 }
 
-fn head(now: Timestamp, view: &Overview, found: &Findings<'_>) -> Head {
+fn head(now: Now<'_>, view: &Overview, found: &Findings<'_>) -> Head {
     let (tone, title, sentence) = match &found.urgent[..] {
         [] => calm(now, view, found),
         [first, rest @ ..] => {
@@ -59,7 +59,7 @@ fn head(now: Timestamp, view: &Overview, found: &Findings<'_>) -> Head {
 }
 
 /// The answer while nobody is needed at once.
-fn calm(now: Timestamp, view: &Overview, found: &Findings<'_>) -> (Tone, String, String) {
+fn calm(now: Now<'_>, view: &Overview, found: &Findings<'_>) -> (Tone, String, String) {
     let words = text(&view.search.words);
     let named = |verdict: &str| -> Vec<&str> {
         let of = found.probes.iter().filter(|p| p.status.verdict == verdict);
@@ -113,7 +113,7 @@ fn all_up(view: &Overview, words: &str) -> String {
 }
 
 /// The sentences below the head.
-fn more(now: Timestamp, view: &Overview, found: &Findings<'_>) -> Markup {
+fn more(now: Now<'_>, view: &Overview, found: &Findings<'_>) -> Markup {
     let healthy: usize = view.groups.values().map(|group| group.count).sum();
     let others = found.probes.len() + view.troubled_more + found.other_tickets().count();
     let total = count(view.total as u64, "probe");

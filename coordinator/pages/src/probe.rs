@@ -1,6 +1,5 @@
 //! The page of a probe: what is wrong with it, and since when?
 
-use jiff::Timestamp;
 use maud::{Markup, html};
 use probity_core::alerting::AlertSource;
 use probity_proto::text::printable_lines;
@@ -9,9 +8,10 @@ use crate::attention::{Handling, outage, pause, source};
 use crate::marks::{Mark, mark, ticks};
 use crate::runs::{failure, newest_bad, newest_bad_runs, reach};
 use crate::shell::{Head, Section, Site, Tone, document, incident_path, slo_path};
+use crate::times::{Now, ago, moment};
 use crate::troubled::state_mark;
 use crate::view::{Alert, Check, Episode, List, Object, Probe, Runs, Slo};
-use crate::words::{ago, between, capitalized, count, duration, moment, percent, text, thousands};
+use crate::words::{between, capitalized, count, duration, percent, text, thousands};
 
 /// What the page of a probe shows.
 #[derive(Debug, Clone, Default)]
@@ -58,7 +58,7 @@ pub fn probe(site: &Site, view: &ProbePage) -> String {
         (account(&probe.runs))
         @if probe.check_count > 1 { (targets(probe, now)) }
         div.half {
-            (newest_bad_runs(&probe.kind, &probe.checks))
+            (newest_bad_runs(&probe.kind, &probe.checks, now))
             div {
                 (probers(&probe.checks, now))
                 (budgets(view))
@@ -73,7 +73,7 @@ pub fn probe(site: &Site, view: &ProbePage) -> String {
     document(site, &head(view, now), &main)
 }
 
-fn head(view: &ProbePage, now: Timestamp) -> Head {
+fn head(view: &ProbePage, now: Now<'_>) -> Head {
     let (metadata, probe) = (&view.probe.metadata, &view.probe.status);
     let name = text(&metadata.name);
     let alert = view.alert().map(Handling::of);
@@ -88,7 +88,7 @@ fn head(view: &ProbePage, now: Timestamp) -> Head {
         _ => (tone.max(Tone::Finding), "unknown", format!("Whether {name} is up is not known.")),
     };
     let title = format!("{name} is {state}");
-    let mut head = Head::new(Section::Overview, tone, &title, capitalized(&sentence));
+    let mut head = Head::new(Section::Probes, tone, &title, capitalized(&sentence));
     head.more = html! {
         @if let (Some((_, run)), "down") = (newest_bad(&probe.checks), probe.verdict.as_str()) {
             @let (step, what) = failure(&probe.kind, run);
@@ -122,7 +122,7 @@ fn account(runs: &Runs) -> Markup {
 }
 
 /// The targets of a probe that has several. Those that are not up come first.
-fn targets(probe: &Probe, now: Timestamp) -> Markup {
+fn targets(probe: &Probe, now: Now<'_>) -> Markup {
     const SHOWN: usize = 50;
     let mut checks: Vec<&Check> = probe.checks.iter().collect();
     checks.sort_by_key(|check| check.verdict == "up");
@@ -160,7 +160,7 @@ fn check_mark(check: &Check) -> Mark {
 }
 
 /// What each prober saw last.
-fn probers(checks: &[Check], now: Timestamp) -> Markup {
+fn probers(checks: &[Check], now: Now<'_>) -> Markup {
     const SHOWN: usize = 12;
     let voters = || checks.iter().flat_map(|check| &check.probers);
     html! {
@@ -210,7 +210,7 @@ fn budgets(view: &ProbePage) -> Markup {
     }
 }
 
-fn incidents(view: &ProbePage, now: Timestamp) -> Markup {
+fn incidents(view: &ProbePage, now: Now<'_>) -> Markup {
     const SHOWN: usize = 10;
     let is_of_probe = |e: &&Object<Episode>| view.concerns(AlertSource::parse(&e.status.slo));
     let found: Vec<_> = view.episodes.items.iter().filter(is_of_probe).take(SHOWN).collect();

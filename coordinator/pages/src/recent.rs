@@ -9,29 +9,30 @@ use crate::attention::subject;
 use crate::findings::Overview;
 use crate::marks::{Bar, HORIZON_S, horizon};
 use crate::shell::game_day_path;
+use crate::times::{Now, ago};
 use crate::view::Annotation;
-use crate::words::{ago, text};
+use crate::words::text;
 
 /// Incidents, maintenances, game days and changes on one time axis.
-pub(crate) fn last_hours(now: Timestamp, view: &Overview) -> Markup {
+pub(crate) fn last_hours(now: Now<'_>, view: &Overview) -> Markup {
     const ROWS: usize = 8;
-    let is_within = |end: Timestamp| end.as_second() > now.as_second() - HORIZON_S;
+    let is_within = |end: Timestamp| end.as_second() > now.at.as_second() - HORIZON_S;
     let incidents = view.episodes.items.iter().map(|episode| Bar {
         from: episode.status.fired_at,
-        to: episode.status.resolved_at.unwrap_or(now),
+        to: episode.status.resolved_at.unwrap_or(now.at),
         class: if is_urgent(&episode.status.severity) { "down" } else { "path" },
         name: subject(AlertSource::parse(&episode.status.slo)),
     });
     let game_days = view.game_days.items.iter().map(|day| Bar {
         from: day.status.started_at,
-        to: day.status.ended_at.unwrap_or(now),
+        to: day.status.ended_at.unwrap_or(now.at),
         class: "made",
         name: format!("game day {}", text(&day.status.scenario)),
     });
     let maintenances = view.maintenances.items.iter().filter_map(|window| {
         let (from, end) = (window.status.start?, window.status.end?);
         let name = format!("maintenance {}", text(&window.metadata.name));
-        (from <= now).then(|| Bar { from, to: end.min(now), class: "plan", name })
+        (from <= now.at).then(|| Bar { from, to: end.min(now.at), class: "plan", name })
     });
     let mut bars: Vec<Bar> = incidents.chain(game_days).chain(maintenances).collect();
     bars.retain(|bar| is_within(bar.to));
@@ -39,12 +40,12 @@ pub(crate) fn last_hours(now: Timestamp, view: &Overview) -> Markup {
     bars.sort_by_key(|bar| std::cmp::Reverse(bar.from));
     bars.truncate(ROWS);
     let changes = view.changes.items.iter().map(|change| change.status.at);
-    let changes: Vec<Timestamp> = changes.filter(|at| is_within(*at) && *at <= now).collect();
+    let changes: Vec<Timestamp> = changes.filter(|at| is_within(*at) && *at <= now.at).collect();
     horizon(now, &bars, &changes)
 }
 
 /// Announced changes, maintenances and game days, newest first.
-pub(crate) fn what_changed(now: Timestamp, view: &Overview) -> Markup {
+pub(crate) fn what_changed(now: Now<'_>, view: &Overview) -> Markup {
     const SHOWN: usize = 8;
     let mut all: Vec<(Timestamp, Markup)> = Vec::new();
     for change in &view.changes.items {
@@ -76,7 +77,7 @@ pub(crate) fn what_changed(now: Timestamp, view: &Overview) -> Markup {
             } @else {
                 ol.log.ago {
                     @for (at, what) in all.iter().take(SHOWN) {
-                        li { time { (ago(*at, now)) } span { (what) } }
+                        li { (ago(*at, now)) span { (what) } }
                     }
                 }
             }

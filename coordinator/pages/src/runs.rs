@@ -4,8 +4,9 @@ use maud::{Markup, html};
 use probity_proto::reason::Class;
 
 use crate::marks::{Mark, class, mark};
+use crate::times::{Now, clock};
 use crate::view::{Check, Run, Voter};
-use crate::words::{clock, duration, text};
+use crate::words::{duration, text};
 
 /// The step in which a run failed, and what happened there: `("TCP", "refused")` or
 /// `("HTTP", "502")`.
@@ -96,7 +97,7 @@ fn bad_runs(checks: &[Check]) -> Vec<(&Voter, &Run)> {
 }
 
 /// The newest bad runs as bars of phases on one scale, with their details.
-pub(crate) fn newest_bad_runs(kind: &str, checks: &[Check]) -> Markup {
+pub(crate) fn newest_bad_runs(kind: &str, checks: &[Check], now: Now<'_>) -> Markup {
     const SHOWN: usize = 8;
     let bad = bad_runs(checks);
     let shown = &bad[..bad.len().min(SHOWN)];
@@ -108,7 +109,7 @@ pub(crate) fn newest_bad_runs(kind: &str, checks: &[Check]) -> Markup {
             @for (i, (voter, run)) in shown.iter().enumerate() {
                 details open[i == 0] {
                     summary.run data-row {
-                        time { (clock(run.at)) }
+                        (clock(run.at, now))
                         span { (text(&voter.prober)) }
                         span.bad-t { (failure(kind, run).1) }
                         (bar(run, longest))

@@ -1,12 +1,13 @@
 //! The frame of each page: navigation, head, and what the data is worth.
 
-use jiff::Timestamp;
 use maud::{DOCTYPE, Markup, html};
 use probity_proto::text::printable_lines;
 
+use crate::controls::Permissions;
 use crate::search::Search;
+use crate::times::{Now, Zone, clock};
 use crate::view::{Member, Metadata, Status};
-use crate::words::{capitalized, clock, count, duration, text, thousands};
+use crate::words::{capitalized, count, duration, text, thousands};
 
 /// What every page needs to know.
 #[derive(Debug, Clone, Default)]
@@ -17,12 +18,16 @@ pub struct Site {
     pub is_live: bool,
     /// The addresses of the style sheet and the script.
     pub assets: [String; 2],
+    /// The time zone of the viewer.
+    pub zone: Zone,
+    /// What the viewer may change.
+    pub may: Permissions,
 }
 
 impl Site {
     /// The time that the page describes.
-    pub(crate) fn now(&self) -> Timestamp {
-        self.status.as_of.time
+    pub(crate) fn now(&self) -> Now<'_> {
+        Now { at: self.status.as_of.time, zone: &self.zone }
     }
 }
 
@@ -41,7 +46,7 @@ pub(crate) enum Tone {
 }
 
 impl Tone {
-    fn class(self) -> &'static str {
+    pub(crate) fn class(self) -> &'static str {
         match self {
             Tone::Fine => "ok",
             Tone::Finding => "warn",
@@ -64,16 +69,20 @@ impl Tone {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Section {
     Overview,
+    Probes,
     Slos,
     Incidents,
     GameDays,
+    Fleet,
 }
 
-const SECTIONS: [(Section, &str, &str); 4] = [
+const SECTIONS: [(Section, &str, &str); 6] = [
     (Section::Overview, "/", "Overview"),
+    (Section::Probes, "/probes", "Probes"),
     (Section::Slos, "/slos", "SLOs"),
     (Section::Incidents, "/incidents", "Incidents"),
     (Section::GameDays, "/gamedays", "Game days"),
+    (Section::Fleet, "/fleet", "Fleet"),
 ];
 
 pub(crate) fn probe_path(namespace: &str, name: &str) -> String {
@@ -106,6 +115,8 @@ pub(crate) struct Head {
     pub(crate) actions: Markup,
     /// What the search field contains.
     pub(crate) search: Search,
+    /// Whether the page stays as it is, without updates.
+    pub(crate) is_still: bool,
 }
 
 impl Head {
@@ -118,59 +129,70 @@ impl Head {
             more: html! {},
             actions: html! {},
             search: Search::default(),
+            is_still: false,
         }
     }
 }
 
 /// Builds the document.
 pub(crate) fn document(site: &Site, head: &Head, main: &Markup) -> String {
-    let (colour, mark) = head.tone.icon();
+    let [style, script] = &site.assets;
+    let links = html! { link rel="stylesheet" href=(style); script src=(script) defer {} };
+    let body = html! {
+        body.(head.tone.class()).old[!site.is_live] data-live[!head.is_still] {
+            a.skip href="#main" { "Skip to the content" }
+            (header(site, head))
+            main #main { (main) }
+            (footer(&site.status))
+            (patterns())
+            (keys())
+        }
+    };
+    skeleton(&format!("{} – Probity", head.title), head.tone, &links, &body)
+}
+
+/// What all documents share, also those without navigation. `links` go into the element `head`.
+pub(crate) fn skeleton(title: &str, tone: Tone, links: &Markup, body: &Markup) -> String {
+    let (colour, mark) = tone.icon();
     let icon = format!(
         "data:image/svg+xml,%3Csvg xmlns='http://www.w3.org/2000/svg' viewBox='0 0 16 16'%3E\
          %3Crect \
          width='16' height='16' rx='3' fill='%23{colour}'/%3E%3Cpath d='{mark}' stroke='%23fff' \
          stroke-width='2.4' fill='none'/%3E%3C/svg%3E"
     );
-    let [style, script] = &site.assets;
-    let class = if site.is_live {
-        head.tone.class().to_owned()
-    } else {
-        format!("{} old", head.tone.class())
-    };
     let page = html! {
         (DOCTYPE)
         html lang="en" {
             head {
                 meta charset="utf-8";
                 meta name="viewport" content="width=device-width, initial-scale=1";
-                title { (head.title) " – Probity" }
+                title { (title) }
                 link rel="icon" href=(icon);
-                link rel="stylesheet" href=(style);
-                script src=(script) defer {}
+                (links)
             }
-            body class=(class) {
-                a.skip href="#main" { "Skip to the content" }
-                (header(site, head))
-                main #main { (main) }
-                (footer(&site.status))
-                (patterns())
-                (keys())
-            }
+            (body)
         }
     };
     // Texts are printable already. This also covers what is in addresses and fields.
     printable_lines(&page.into_string())
 }
 
+pub(crate) fn brand() -> Markup {
+    html! {
+        a.brand href="/" {
+            svg viewBox="0 0 22 16" aria-hidden="true" { path d="M0 14h8V3h5v11h9" {} }
+            "probity"
+        }
+    }
+}
+
 fn header(site: &Site, head: &Head) -> Markup {
-    let time = clock(site.now());
+    let now = site.now();
+    let time = clock(now.at, now);
     html! {
         header {
             nav aria-label="Pages" {
-                a.brand href="/" {
-                    svg viewBox="0 0 22 16" aria-hidden="true" { path d="M0 14h8V3h5v11h9" {} }
-                    "probity"
-                }
+                (brand())
                 button.menu popovertarget="menu" { "Menu" }
                 div #menu popover {
                     @for (section, path, name) in SECTIONS {
@@ -184,7 +206,7 @@ fn header(site: &Site, head: &Head) -> Markup {
                         input name="by" type="hidden" value=(head.search.by.word());
                     }
                 }
-                span.live { (time) " UTC" }
+                span.live { (now.format(now.at, "%T %Z")) }
             }
             p.stale #stale role="status" {
                 b { "Not live since " (time) "." } " This is what was true then."
@@ -212,6 +234,7 @@ fn footer(status: &Status) -> Markup {
                 span { b { "Faults are halted: " (text(&halt.reason)) } }
             }
             button.link popovertarget="keys" { "Keys" }
+            a href="/login" { "Your login" }
         }
     }
 }

@@ -5,9 +5,9 @@ use probity_core::alerting::AlertSource;
 
 use crate::attention::{Handling, source};
 use crate::marks::{Mark, mark};
-use crate::shell::{Head, Section, Site, Tone, document, probe_path, slo_path};
+use crate::shell::{Head, Section, Site, Tone, document, probe_path};
 use crate::view::{Alert, List, Metadata, Object, Rule, Slo};
-use crate::words::{between, capitalized, duration, names, percent, text, thousands};
+use crate::words::{between, duration, names, percent, text, thousands};
 
 fn is_firing(rule: &Rule) -> bool {
     rule.state == "firing"
@@ -24,7 +24,7 @@ fn alert<'a>(slo: &Metadata, alerts: &'a List<Alert>) -> Option<Handling<'a>> {
 }
 
 /// How much attention an SLO needs.
-fn tone(slo: &Object<Slo>, alerts: &List<Alert>) -> Tone {
+pub(crate) fn tone(slo: &Object<Slo>, alerts: &List<Alert>) -> Tone {
     let of_budget = if slo.status.left() > 0.0 { Tone::Fine } else { Tone::Finding };
     alert(&slo.metadata, alerts).map_or(of_budget, |alert| alert.tone().max(of_budget))
 }
@@ -159,66 +159,6 @@ fn detection(slo: &Slo) -> Markup {
                         }
                     }
                 }
-            }
-        }
-    }
-}
-
-/// Builds the list of SLOs. Those with the least budget come first.
-pub fn slos(site: &Site, slos: &List<Slo>, alerts: &List<Alert>) -> String {
-    let mut all: Vec<_> = slos.items.iter().collect();
-    all.sort_by(|a, b| a.status.left().total_cmp(&b.status.left()));
-    let firing: Vec<&str> = all
-        .iter()
-        .filter(|slo| slo.status.rules.iter().any(is_firing))
-        .map(|slo| slo.metadata.name.as_str())
-        .collect();
-    let spent = all.iter().filter(|slo| slo.status.left() <= 0.0).count();
-    let sentence = match (all.len(), &firing[..], spent) {
-        (0, ..) => "There are no SLOs yet.".to_owned(),
-        (_, [], 0) => "Every SLO has some budget left.".to_owned(),
-        (all, [], spent) => format!("{spent} of {all} budgets are spent."),
-        (_, [one], _) => format!("{} spends its budget too fast.", capitalized(&text(one))),
-        _ => format!("{} spend their budgets too fast.", capitalized(&names(firing))),
-    };
-    let tone = all.iter().map(|slo| tone(slo, alerts)).max().unwrap_or(Tone::Fine);
-    let mut head = Head::new(Section::Slos, tone, "SLOs", sentence);
-    if all.is_empty() {
-        head.more = html! {
-            "An SLO says how many runs may fail, and who is notified before that: "
-            code { "probity explain slo" }
-        };
-    }
-    let main = html! {
-        @if !all.is_empty() {
-            section.first {
-                table.t.slos {
-                    thead { tr {
-                        th { "SLO" } th { "Probe" } th { "Objective" } th { "Budget left" } th {}
-                    } }
-                    tbody { @for slo in &all { (row(slo)) } }
-                }
-            }
-        }
-    };
-    document(site, &head, &main)
-}
-
-fn row(slo: &Object<Slo>) -> Markup {
-    let Object { metadata, status } = slo;
-    let state = match (status.rules.iter().any(is_firing), status.left() > 0.0) {
-        (true, _) => Mark::Down,
-        (false, true) => Mark::Up,
-        (false, false) => Mark::Soon,
-    };
-    html! {
-        tr {
-            td { a href=(slo_path(metadata)) data-row { (mark(state)) (text(&metadata.name)) } }
-            td data-l="probe" { (text(&status.probe)) }
-            td data-l="objective" { (percent(status.target_ppm as f64 / 1e6)) }
-            td { (budget(status)) }
-            td.num {
-                @if status.left() > 0.0 { (percent(status.left())) } @else { "spent" }
             }
         }
     }

@@ -18,7 +18,7 @@ fn head(page: &str) -> [String; 4] {
         texts.collect::<String>().replace('\u{a0}', " ").trim().to_owned()
     };
     [
-        part("<body class=\"", "\">"),
+        part("<body class=\"", "\""),
         part("<title>", " – Probity</title>"),
         part("<h1>", "</h1>"),
         part("<p class=\"more\">", "</p>"),
@@ -85,7 +85,10 @@ fn page_without_a_quorum_says_since_when() {
     let site = Site { is_live: false, ..site() };
     let page = overview(&site, &view(&[(4, "up")], &[]));
     assert_eq!(head(&page)[0], "ok old");
-    assert!(page.contains("Not live since 03:12:00."), "{page}");
+    assert!(
+        page.contains("Not live since <time title=\"2026-12-23 03:12:00 UTC\">03:12:00<"),
+        "{page}"
+    );
 }
 
 #[test]
@@ -182,11 +185,11 @@ fn pages(change: impl Fn(&mut Value)) -> Vec<(&'static str, String)> {
         ("overview", overview(&site, &first)),
         ("probe", super::probe(&site, &one)),
         ("slo", super::slo(&site, &of(budget.clone()), &of(list(&firing)))),
-        ("slos", slos(&site, &of(list(&budget)), &of(list(&firing)))),
+        ("slos", slos(&site, &of(list(&budget)), &of(list(&firing)), "")),
         ("incident", incident(&site, &case)),
-        ("incidents", incidents(&site, &of(list(&episode)), &of(list(&firing)))),
+        ("incidents", incidents(&site, &of(list(&episode)), &of(list(&firing)), "")),
         ("gameday", gameday(&site, &of(day.clone()))),
-        ("gamedays", gamedays(&site, &of(list(&day)))),
+        ("gamedays", gamedays(&site, &of(list(&day)), "")),
         ("message", message(&site, text)),
     ]
 }

@@ -2,7 +2,6 @@
 
 use std::collections::BTreeSet;
 
-use jiff::Timestamp;
 use maud::{Markup, html};
 
 use crate::attention::{Handling, acknowledge_button, pause, place, source};
@@ -10,8 +9,9 @@ use crate::findings::{Findings, Firing, Overview};
 use crate::marks::{Mark, mark, runs_by_prober};
 use crate::runs::{failure, newest_bad, reach};
 use crate::shell::{Site, Tone, incident_path, probe_path};
+use crate::times::{Now, moment};
 use crate::view::{Check, Object, Probe};
-use crate::words::{between, moment, names, percent, text};
+use crate::words::{between, names, percent, text};
 
 /// How many alerts are described in detail. The others are in a list.
 const IN_DETAIL: usize = 5;
@@ -32,7 +32,7 @@ pub(crate) fn actions(firing: &Firing<'_>) -> Markup {
     }
 }
 
-pub(crate) fn needs_you(now: Timestamp, found: &Findings<'_>) -> Markup {
+pub(crate) fn needs_you(now: Now<'_>, found: &Findings<'_>) -> Markup {
     let (first, rest) = found.urgent.split_at(found.urgent.len().min(IN_DETAIL));
     let is_alarm = |firing: &Firing<'_>| Handling::of(&firing.alert.status).tone() == Tone::Alarm;
     let title = if first.iter().any(is_alarm) { "Needs you now" } else { "Somebody takes care" };
@@ -52,7 +52,7 @@ pub(crate) fn needs_you(now: Timestamp, found: &Findings<'_>) -> Markup {
     }
 }
 
-fn in_detail(now: Timestamp, firing: &Firing<'_>) -> Markup {
+fn in_detail(now: Now<'_>, firing: &Firing<'_>) -> Markup {
     let status = &firing.alert.status;
     let runs = firing.probe.and_then(|probe| newest_bad(&probe.status.checks).zip(Some(probe)));
     html! {
@@ -81,7 +81,7 @@ pub(crate) fn failing_check(checks: &[Check]) -> &[crate::view::Voter] {
 }
 
 /// The facts of a firing alert, as its notification says them.
-fn facts(now: Timestamp, firing: &Firing<'_>) -> Markup {
+fn facts(now: Now<'_>, firing: &Firing<'_>) -> Markup {
     const WANTED: [&str; 3] = ["Changed", "Meanwhile", "Seen from"];
     const RECEIVERS: usize = 2;
     let status = &firing.alert.status;
@@ -153,7 +153,7 @@ fn troubled_probe(site: &Site, found: &Findings<'_>, probe: &Object<Probe>) -> M
     }
 }
 
-fn waiting_alert(now: Timestamp, firing: &Firing<'_>) -> Markup {
+fn waiting_alert(now: Now<'_>, firing: &Firing<'_>) -> Markup {
     let status = &firing.alert.status;
     let handling = Handling::of(status);
     let knows = handling.receivers(now).into_iter().next().map(|(_, known)| known);
@@ -180,7 +180,7 @@ pub(crate) fn state_mark(verdict: &str) -> Mark {
 }
 
 /// What is wrong with a probe, in a few words.
-fn what(probe: &Probe, now: Timestamp) -> String {
+fn what(probe: &Probe, now: Now<'_>) -> String {
     if let Some(pause) = pause(probe) {
         return format!("paused until {} by {}", moment(pause.end, now), text(&pause.name));
     }

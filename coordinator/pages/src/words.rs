@@ -1,4 +1,4 @@
-//! Writes numbers, times and names as people say them: `8 min`, `3 h ago`, `a, b and 2 more`.
+//! Writes numbers, durations and names as people say them: `8 min`, `a, b and 2 more`.
 
 use jiff::Timestamp;
 use probity_proto::text::printable;
@@ -44,40 +44,9 @@ pub(crate) fn duration(seconds: f64) -> String {
 }
 
 /// The time between two moments, at least a second. A moment in the future counts as now.
-pub(crate) fn between(from: Timestamp, to: Timestamp) -> String {
-    let us = to.as_microsecond().saturating_sub(from.as_microsecond()).max(SECOND_US);
+pub(crate) fn between(from: Timestamp, to: impl Into<Timestamp>) -> String {
+    let us = to.into().as_microsecond().saturating_sub(from.as_microsecond()).max(SECOND_US);
     text(&times::duration(us.cast_unsigned()))
-}
-
-/// Whether a time is so far away that it needs a date.
-fn is_far(at: Timestamp, now: Timestamp) -> bool {
-    now.as_second().abs_diff(at.as_second()) > 2 * 86_400
-}
-
-/// `8 min ago`, `in 47 min`, `now`, or a date after two days.
-pub(crate) fn ago(at: Timestamp, now: Timestamp) -> String {
-    match now.as_microsecond() - at.as_microsecond() {
-        _ if is_far(at, now) => date(at),
-        us if us.abs() < SECOND_US => "now".to_owned(),
-        us if us < 0 => format!("in {}", between(now, at)),
-        _ => format!("{} ago", between(at, now)),
-    }
-}
-
-/// The time of day, in UTC.
-pub(crate) fn clock(at: Timestamp) -> String {
-    at.strftime("%H:%M:%S").to_string()
-}
-
-/// The day: `16 Dec`.
-pub(crate) fn date(at: Timestamp) -> String {
-    at.strftime("%-d\u{a0}%b").to_string()
-}
-
-/// The time of day, and the date if it is more than two days away.
-pub(crate) fn moment(at: Timestamp, now: Timestamp) -> String {
-    let time = at.strftime("%H:%M");
-    if is_far(at, now) { format!("{}, {time}", date(at)) } else { time.to_string() }
 }
 
 /// At most two names, then a number: `a, b and 2 more`.
@@ -188,21 +157,6 @@ mod tests {
         ] {
             assert_eq!(duration(seconds).replace('\u{a0}', " "), text);
         }
-    }
-
-    #[test]
-    fn ages_have_no_fractions_of_a_second() {
-        let at = |us: i64| Timestamp::from_microsecond(us).expect("a time");
-        let day = 86_400 * SECOND_US;
-        for (us, text) in [
-            (day - 300_000, "now"),
-            (day - 2 * SECOND_US, "2 s ago"),
-            (day + 480 * SECOND_US, "in 8 min"),
-            (5 * day, "6 Jan"),
-        ] {
-            assert_eq!(ago(at(us), at(day)).replace('\u{a0}', " "), text);
-        }
-        assert_eq!(between(at(day - 300_000), at(day)), "1\u{a0}s");
     }
 
     #[test]

@@ -42,6 +42,11 @@ impl Scope {
         Scope { queue: format!("{} (watches)", self.queue), ..self.clone() }
     }
 
+    /// The same scope for a page that viewers share. Its error messages do not name the caller.
+    pub(crate) fn nameless(self) -> Scope {
+        Scope { who: "your login".to_owned(), ..self }
+    }
+
     pub(crate) fn rights(&self) -> &Rights {
         &self.rights
     }

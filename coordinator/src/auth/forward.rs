@@ -27,7 +27,6 @@ use probity_rpc::tls::{Certified, Stamp, TlsFiles};
 use probity_rpc::v1::operator_client::OperatorClient;
 use probity_rpc::v1::peer_client::PeerClient;
 use probity_rpc::v1::{
-    AcknowledgeAlertReply, AcknowledgeAlertRequest, AnnotateReply, AnnotateRequest,
     ForwardReceiverEventRequest, HaltReply, HaltRequest, OnBehalfOf, ShownCertificate,
 };
 use probity_server::listen::Link;
@@ -226,10 +225,10 @@ impl Forward {
     pub(crate) async fn halt(
         &self,
         leader: &str,
-        link: &Link,
+        sender: &Sender,
         asked: HaltRequest,
     ) -> Result<HaltReply, Status> {
-        let request = on_behalf_of(asked, link, None);
+        let request = on_behalf_of(asked, &sender.link, sender.authorization.as_deref());
         let mut client = OperatorClient::new(self.channel(leader)?);
         reply_of(leader, client.halt(request)).await
     }
@@ -247,28 +246,16 @@ impl Forward {
         }
     }
 
-    /// Forwards an annotation that arrived over HTTP.
-    pub(crate) async fn annotate(
+    /// Forwards a change that arrived over HTTP, by a `method` of the leader.
+    pub(crate) async fn call<T, R, F: Future<Output = Result<tonic::Response<R>, Status>>>(
         &self,
         leader: &str,
         sender: &Sender,
-        asked: AnnotateRequest,
-    ) -> Result<AnnotateReply, Status> {
+        asked: T,
+        method: impl FnOnce(OperatorClient<Channel>, tonic::Request<T>) -> F,
+    ) -> Result<R, Status> {
         let request = on_behalf_of(asked, &sender.link, sender.authorization.as_deref());
-        let mut client = OperatorClient::new(self.channel(leader)?);
-        reply_of(leader, client.annotate(request)).await
-    }
-
-    /// Forwards an acknowledgement that arrived over HTTP.
-    pub(crate) async fn acknowledge(
-        &self,
-        leader: &str,
-        sender: &Sender,
-        asked: AcknowledgeAlertRequest,
-    ) -> Result<AcknowledgeAlertReply, Status> {
-        let request = on_behalf_of(asked, &sender.link, sender.authorization.as_deref());
-        let mut client = OperatorClient::new(self.channel(leader)?);
-        reply_of(leader, client.acknowledge_alert(request)).await
+        reply_of(leader, method(OperatorClient::new(self.channel(leader)?), request)).await
     }
 }
 

@@ -34,6 +34,19 @@ use access_list::{AccessList, LOOK_EVERY, bearer_grants, wall_s};
 pub(crate) use layer::AuthorizerLayer;
 use openid::{OpenId, looks_like_jwt};
 
+/// The methods behind the buttons of the pages. A person who can log in at the identity provider
+/// has all its roles for these, and can otherwise only read and annotate.
+const PAGE_METHODS: [&str; 4] =
+    ["Operator/AcknowledgeAlert", "Operator/AbortGameDay", "Operator/Halt", "Operator/PublishNews"];
+
+/// Reduces the roles that a caller has on the pages to those for all other requests.
+pub(crate) fn outside_pages(caller: Caller) -> Caller {
+    if !caller.credential.starts_with("openid ") {
+        return caller;
+    }
+    Caller { grants: bearer_grants(caller.grants), ..caller }
+}
+
 /// Identifies callers and checks their rights.
 #[derive(Debug, Clone)]
 pub(crate) struct Authorizer {
@@ -65,6 +78,20 @@ impl Authorizer {
         link: &Link,
         authorization: Option<&str>,
     ) -> Result<Option<Caller>, String> {
+        Ok(self.page_caller(link, authorization).await?.map(outside_pages))
+    }
+
+    /// The identity provider, if browsers can log in there.
+    pub(crate) fn login_provider(&self) -> Option<&Arc<OpenId>> {
+        self.openid.as_ref().filter(|openid| openid.offers_login())
+    }
+
+    /// Identifies the caller, with the roles that it has for the buttons of the pages.
+    pub(crate) async fn page_caller(
+        &self,
+        link: &Link,
+        authorization: Option<&str>,
+    ) -> Result<Option<Caller>, String> {
         let origin = link.address.to_string();
         if self.open {
             link.on_admitted(|| Owner::Anybody);
@@ -90,7 +117,7 @@ impl Authorizer {
             self.list.borrow().bearer(token, now_us, origin)?
         } else if let Some(openid) = self.openid.as_ref().filter(|_| looks_like_jwt(&shown)) {
             let caller = openid.caller(&shown, wall_s(), origin).await?;
-            Caller { grants: bearer_grants(caller.grants), ..caller }
+            if openid.offers_login() { caller } else { outside_pages(caller) }
         } else {
             return Err("the credential is not a token of this cluster (`probity ca token --read \
                 NAME` makes one)"
@@ -156,7 +183,8 @@ impl Authorizer {
         link: &Link,
         authorization: Option<&str>,
     ) -> Result<Admitted, Status> {
-        let caller = self.caller(link, authorization).await.map_err(Status::unauthenticated)?;
+        let caller =
+            self.page_caller(link, authorization).await.map_err(Status::unauthenticated)?;
         let Some(caller) = caller else {
             if rule.scope == Scope::Open {
                 let caller = Caller {
@@ -172,6 +200,8 @@ impl Authorizer {
                  that `probity ca init` or `probity ca enrol` wrote)",
             ));
         };
+        let caller =
+            if PAGE_METHODS.contains(&rule.method) { caller } else { outside_pages(caller) };
         caller.admitted(rule).map_err(Status::permission_denied)?;
         Ok(Admitted { caller, rule, forwarded: false })
     }

@@ -5,12 +5,12 @@
 //! from the configured issuer and for the configured audience. The algorithm comes from the key,
 //! never from the token alone. One claim and a map in `coordinator.yaml` decide what the bearer may
 //! read.
-//! There is no login flow, session or cookie on purpose. A proxy or a program obtains the token;
-//! this module only verifies it.
+//! A proxy or a program obtains the token, or a browser logs in (`attempt.rs`).
 //!
 //! Signatures are verified with ring. The crates for JWTs need another implementation of RSA with
 //! an open security advisory, or a build with cmake.
 
+mod attempt;
 mod config;
 #[cfg(test)]
 mod tests;
@@ -22,7 +22,9 @@ use std::time::{Duration, Instant};
 use probity_rpc::access::Caller;
 use serde_json::Value;
 
-use crate::egress::cause;
+use crate::egress::{cause, encode};
+use crate::secrets::Secrets;
+pub(crate) use attempt::Attempt;
 pub(crate) use config::{OpenIdConfig, OpenIdFile};
 #[cfg(feature = "fuzz")]
 pub(crate) use token::fuzz;
@@ -40,8 +42,13 @@ const KEYS_KEPT: Duration = Duration::from_secs(3_600);
 const FETCH_INTERVAL_MIN: Duration = Duration::from_secs(30);
 /// The time-out of a request to the provider.
 const TIMEOUT: Duration = Duration::from_secs(5);
+/// How many codes are exchanged at the same time. Anyone can send invented ones.
+const EXCHANGES_MAX: usize = 16;
+
 #[derive(Debug, Default)]
 struct Keys {
+    /// The discovery document that named the keys.
+    discovery: Value,
     keys: Vec<(String, Key)>,
     /// When the last fetch was tried, and when the last one succeeded.
     tried_at: Option<Instant>,
@@ -73,6 +80,7 @@ pub(crate) struct OpenId {
     /// The task that fetches keys holds this lock, so only one fetch runs at a time. A task whose
     /// key is known does not wait for it.
     fetching: Arc<tokio::sync::Mutex<()>>,
+    exchanges: tokio::sync::Semaphore,
 }
 
 impl OpenId {
@@ -81,7 +89,67 @@ impl OpenId {
             .timeout(TIMEOUT)
             .redirect(reqwest::redirect::Policy::none())
             .build()?;
-        Ok(OpenId { config, client, keys: Mutex::default(), fetching: Arc::default() })
+        let exchanges = tokio::sync::Semaphore::new(EXCHANGES_MAX);
+        Ok(OpenId { config, client, keys: Mutex::default(), fetching: Arc::default(), exchanges })
+    }
+
+    pub(crate) fn offers_login(&self) -> bool {
+        self.config.login.is_some()
+    }
+
+    /// The address at which a person logs in.
+    pub(crate) async fn authorization_url(
+        self: &Arc<Self>,
+        attempt: &Attempt,
+    ) -> Result<String, String> {
+        let endpoint = self.endpoint("authorization_endpoint").await?;
+        let scopes = self.config.login.iter().flat_map(|login| &login.scopes);
+        let scope = scopes.fold("openid".to_owned(), |all, scope| all + " " + scope);
+        Ok(attempt.authorization_url(endpoint, &self.config.audience, &scope))
+    }
+
+    /// Exchanges the code of a login for an ID token, and verifies that.
+    pub(crate) async fn redeem(
+        self: &Arc<Self>,
+        attempt: &Attempt,
+        code: &str,
+        secrets: &Secrets,
+    ) -> Result<String, String> {
+        let _turn =
+            self.exchanges.try_acquire().map_err(|_| "too many logins at once: try again")?;
+        let (url, client) = (self.endpoint("token_endpoint").await?, &self.config.audience);
+        let mut request = self.client.post(url.clone()).body(attempt.token_request(client, code));
+        request = request.header("content-type", "application/x-www-form-urlencoded");
+        if let Some(name) = self.config.client_secret() {
+            let secret = secrets.read(name).await.map_err(|error| {
+                tracing::warn!(error, "could not read openid.login.clientSecret");
+                "the coordinator cannot read its client secret"
+            })?;
+            request = request.basic_auth(encode(client), Some(encode(&secret)));
+        }
+        let answer = read_json(url.as_str(), request).await?;
+        let token = answer["id_token"].as_str().ok_or("the provider sent no ID token")?;
+        let caller = self.caller(token, jiff::Timestamp::now().as_second(), String::new()).await?;
+        if split_token(token).is_none_or(|parts| parts.claims["nonce"] != attempt.nonce()) {
+            return Err("the token belongs to another login".to_owned());
+        }
+        if caller.grants.is_empty() {
+            return Err(format!("{} is in no group that openid.roles names", caller.name));
+        }
+        Ok(token.to_owned())
+    }
+
+    /// An address from the discovery document.
+    async fn endpoint(self: &Arc<Self>, name: &str) -> Result<reqwest::Url, String> {
+        // The document is fetched and kept together with the keys.
+        let _ = self.key("").await;
+        let (keys, issuer) = (self.lock_keys(), &self.config.issuer);
+        let url = keys.discovery[name].as_str().and_then(|url| reqwest::Url::parse(url).ok());
+        let url = url.filter(|url| url.scheme() == "https" || issuer.starts_with("http://"));
+        url.ok_or_else(|| match &keys.failure {
+            Some(why) => format!("cannot reach {issuer}: {why}"),
+            None => format!("the discovery document of {issuer} has no https URL in {name}"),
+        })
     }
 
     /// The caller that a token belongs to. The error is for a person and contains nothing of the
@@ -151,7 +219,8 @@ impl OpenId {
         let mut cached = self.lock_keys();
         cached.tried_at = Some(Instant::now());
         match fetched {
-            Ok(keys) => {
+            Ok((discovery, keys)) => {
+                cached.discovery = discovery;
                 (cached.keys, cached.fetched_at, cached.failure) = (keys, cached.tried_at, None);
             }
             Err(why) => {
@@ -166,7 +235,7 @@ impl OpenId {
     }
 
     /// Fetches the discovery document, then the keys.
-    async fn fetch(&self) -> Result<Vec<(String, Key)>, String> {
+    async fn fetch(&self) -> Result<(Value, Vec<(String, Key)>), String> {
         let issuer = self.config.issuer.trim_end_matches('/');
         let discovery =
             self.document(&format!("{issuer}/.well-known/openid-configuration")).await?;
@@ -181,21 +250,25 @@ impl OpenId {
         let document = self.document(uri).await?;
         let keys =
             document["keys"].as_array().ok_or("its key document is not a JSON Web Key Set")?;
-        Ok(keys.iter().filter_map(Key::read).take(KEYS_MAX).collect())
+        Ok((discovery, keys.iter().filter_map(Key::read).take(KEYS_MAX).collect()))
     }
 
     async fn document(&self, url: &str) -> Result<Value, String> {
-        let mut response = self.client.get(url).send().await.map_err(|e| cause(&e))?;
-        if !response.status().is_success() {
-            return Err(format!("{url} answered {}", response.status()));
-        }
-        let mut bytes = Vec::new();
-        while let Some(chunk) = response.chunk().await.map_err(|e| cause(&e))? {
-            bytes.extend_from_slice(&chunk);
-            if bytes.len() > DOCUMENT_BYTES_MAX {
-                return Err(format!("{url} has more than {DOCUMENT_BYTES_MAX} bytes"));
-            }
-        }
-        serde_json::from_slice(&bytes).map_err(|e| format!("{url}: {e}"))
+        read_json(url, self.client.get(url)).await
     }
+}
+
+async fn read_json(url: &str, request: reqwest::RequestBuilder) -> Result<Value, String> {
+    let mut response = request.send().await.map_err(|e| cause(&e))?;
+    if !response.status().is_success() {
+        return Err(format!("{url} answered {}", response.status()));
+    }
+    let mut bytes = Vec::new();
+    while let Some(chunk) = response.chunk().await.map_err(|e| cause(&e))? {
+        bytes.extend_from_slice(&chunk);
+        if bytes.len() > DOCUMENT_BYTES_MAX {
+            return Err(format!("{url} has more than {DOCUMENT_BYTES_MAX} bytes"));
+        }
+    }
+    serde_json::from_slice(&bytes).map_err(|e| format!("{url}: {e}"))
 }

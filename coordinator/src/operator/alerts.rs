@@ -6,7 +6,6 @@ use probity_rpc::v1::*;
 use tonic::{Request, Status};
 
 use crate::auth::Admitted;
-use crate::auth::forward::Sender;
 use crate::operator::OperatorService;
 
 impl OperatorService {
@@ -43,35 +42,14 @@ impl OperatorService {
         request: Request<AcknowledgeAlertRequest>,
     ) -> Result<AcknowledgeAlertReply, Status> {
         let admitted = Admitted::of(&request)?;
-        self.acknowledge_as(&admitted, request.into_inner()).await
-    }
-
-    /// Handles an acknowledgement from a web page. Another member forwards it to the leader, which
-    /// checks the credential again.
-    pub(crate) async fn acknowledge_over_http(
-        &self,
-        admitted: &Admitted,
-        sender: Sender,
-        asked: AcknowledgeAlertRequest,
-    ) -> Result<AcknowledgeAlertReply, Status> {
-        match self.forward.leader().await {
-            Some(leader) => self.forward.acknowledge(&leader, &sender, asked).await,
-            None => self.acknowledge_as(admitted, asked).await,
-        }
-    }
-
-    async fn acknowledge_as(
-        &self,
-        admitted: &Admitted,
-        asked: AcknowledgeAlertRequest,
-    ) -> Result<AcknowledgeAlertReply, Status> {
+        let asked = request.into_inner();
         let op = Op::Acknowledge(Acknowledge {
             namespace: asked.namespace.clone(),
             alert: asked.alert,
             reason: asked.reason,
             undo: asked.undo,
         });
-        self.change_alerts(admitted, &asked.namespace, &asked.request_id, op).await?;
+        self.change_alerts(&admitted, &asked.namespace, &asked.request_id, op).await?;
         Ok(AcknowledgeAlertReply {})
     }
 

@@ -11,7 +11,6 @@ use tonic::{Request, Status};
 
 use super::service::OperatorService;
 use crate::auth::Admitted;
-use crate::auth::forward::Sender;
 
 impl OperatorService {
     pub(super) async fn take_annotation(
@@ -20,31 +19,9 @@ impl OperatorService {
     ) -> Result<AnnotateReply, Status> {
         let admitted = Admitted::of(&request)?;
         self.must_lead_or_hint().await?;
-        self.annotate_as(&admitted, request.into_inner()).await
-    }
-
-    /// Handles a request that arrived over HTTP. Another member forwards it to the leader, which
-    /// checks the credential again.
-    pub(crate) async fn annotate_over_http(
-        &self,
-        admitted: &Admitted,
-        sender: Sender,
-        asked: AnnotateRequest,
-    ) -> Result<AnnotateReply, Status> {
-        if let Some(leader) = self.forward.leader().await {
-            return self.forward.annotate(&leader, &sender, asked).await;
-        }
-        self.must_lead_or_hint().await?;
-        self.annotate_as(admitted, asked).await
-    }
-
-    async fn annotate_as(
-        &self,
-        admitted: &Admitted,
-        asked: AnnotateRequest,
-    ) -> Result<AnnotateReply, Status> {
+        let asked = request.into_inner();
         let request_id = asked.request_id.clone();
-        let annotation = checked(asked, admitted)?;
+        let annotation = checked(asked, &admitted)?;
         let namespace = annotation.namespace.clone();
         admitted.in_namespace(&namespace)?;
         let command = admitted.command(&request_id, Op::Annotate(annotation));
@@ -87,7 +64,7 @@ fn only_namespace(admitted: &Admitted) -> Option<String> {
 /// The longest name of a changed object.
 const NAME_BYTES_MAX: usize = 253;
 
-fn one_line(text: &str) -> String {
+pub(super) fn one_line(text: &str) -> String {
     text.split_whitespace().collect::<Vec<_>>().join(" ")
 }
 

@@ -15,6 +15,7 @@ use tonic::{Request, Status};
 
 use super::service::OperatorService;
 use crate::auth::Admitted;
+use crate::auth::forward::Sender;
 use crate::node::ProposeError;
 
 /// How often a waiting halt is retried.
@@ -36,7 +37,20 @@ impl OperatorService {
         request: Request<HaltRequest>,
     ) -> Result<HaltReply, Status> {
         let admitted = Admitted::of(&request)?;
-        let asked = request.get_ref().clone();
+        let authorization = request.metadata().get("authorization");
+        let authorization = authorization.and_then(|value| value.to_str().ok()).map(str::to_owned);
+        let link = request.extensions().get::<Link>().cloned();
+        let sender = link.map(|link| Sender { link, authorization });
+        self.halt_as(&admitted, sender, request.into_inner()).await
+    }
+
+    /// Halts in the name of a caller, whose request arrived over gRPC or HTTP.
+    pub(crate) async fn halt_as(
+        &self,
+        admitted: &Admitted,
+        sender: Option<Sender>,
+        asked: HaltRequest,
+    ) -> Result<HaltReply, Status> {
         // Accept it on any coordinator, even without a quorum. The probers hear of it with their
         // next heartbeat.
         let (id, fresh) = self.node.take_halt(&asked.request_id);
@@ -44,12 +58,11 @@ impl OperatorService {
         let all_ended_by_us = self.node.now_us() + probity_core::gameday::LEASE_US + 5_000_000;
         let op = Op::SetHalt(SetHalt { reason: asked.reason.clone() });
         let command = admitted.command(&asked.request_id, op);
-        let link = request.extensions().get::<Link>().cloned();
-        let hand_on_for = link.as_ref().filter(|_| !admitted.forwarded);
+        let hand_on_for = sender.as_ref().filter(|_| !admitted.forwarded);
         match self.commit_halt(id, command.clone(), hand_on_for, &asked).await {
             Ok((committed, told_there)) => {
                 if !committed && fresh {
-                    self.retry_in_background(id, command, link, asked);
+                    self.retry_in_background(id, command, sender, asked);
                 }
                 Ok(HaltReply {
                     committed,
@@ -67,7 +80,7 @@ impl OperatorService {
             }
             Err(_) => {
                 if fresh {
-                    self.retry_in_background(id, command, link, asked);
+                    self.retry_in_background(id, command, sender, asked);
                 }
                 Ok(HaltReply { committed: false, all_ended_by_us, probers_told })
             }
@@ -81,13 +94,13 @@ impl OperatorService {
         &self,
         id: u64,
         command: Command,
-        hand_on_for: Option<&Link>,
+        hand_on_for: Option<&Sender>,
         asked: &HaltRequest,
     ) -> Result<(bool, u32), Status> {
         let done = match (self.node.propose(command).await, hand_on_for) {
             (Ok(_), _) => (true, 0),
-            (Err(ProposeError::Refusal(Refusal::NotLeader(Some(leader)))), Some(link)) => {
-                let reply = self.forward.halt(&leader, link, asked.clone()).await?;
+            (Err(ProposeError::Refusal(Refusal::NotLeader(Some(leader)))), Some(sender)) => {
+                let reply = self.forward.halt(&leader, sender, asked.clone()).await?;
                 (reply.committed, reply.probers_told)
             }
             (Err(e), _) => return Err(e.into()),
@@ -102,11 +115,13 @@ impl OperatorService {
         &self,
         id: u64,
         command: Command,
-        link: Option<Link>,
+        sender: Option<Sender>,
         asked: HaltRequest,
     ) {
         let service = self.clone();
-        tokio::spawn(async move { service.retry_until_committed(id, command, link, asked).await });
+        tokio::spawn(
+            async move { service.retry_until_committed(id, command, sender, asked).await },
+        );
     }
 
     /// Retries a waiting halt until it is committed or refused.
@@ -114,7 +129,7 @@ impl OperatorService {
         &self,
         id: u64,
         command: Command,
-        link: Option<Link>,
+        sender: Option<Sender>,
         asked: HaltRequest,
     ) {
         while self.node.shared.halt_latch.waits(id) {
@@ -122,7 +137,8 @@ impl OperatorService {
                 () = self.stop.cancelled() => return,
                 () = tokio::time::sleep(RETRY_INTERVAL) => {}
             }
-            if let Err(status) = self.commit_halt(id, command.clone(), link.as_ref(), &asked).await
+            if let Err(status) =
+                self.commit_halt(id, command.clone(), sender.as_ref(), &asked).await
                 && is_final_refusal(&status)
             {
                 tracing::warn!(

@@ -7,6 +7,7 @@ mod annotate;
 mod change_report;
 mod changes;
 mod form_cluster;
+mod from_pages;
 mod game_days;
 mod halt;
 mod members;
@@ -164,6 +165,25 @@ impl Operator for OperatorService {
         request: Request<AnnotateRequest>,
     ) -> Result<Response<AnnotateReply>, Status> {
         self.take_annotation(request).await.map(Response::new)
+    }
+
+    async fn publish_news(
+        &self,
+        request: Request<PublishNewsRequest>,
+    ) -> Result<Response<PublishNewsReply>, Status> {
+        let admitted = Admitted::of(&request)?;
+        self.must_lead_or_hint().await?;
+        let asked = request.into_inner();
+        admitted.in_namespace(&asked.namespace)?;
+        let op = Op::PublishNews(PublishNews {
+            namespace: asked.namespace,
+            incident: asked.incident,
+            number: asked.number,
+            headline: annotate::one_line(&asked.headline),
+            text: annotate::one_line(&asked.text),
+        });
+        self.node.propose(admitted.command(&asked.request_id, op)).await.map_err(Status::from)?;
+        Ok(Response::new(PublishNewsReply {}))
     }
 
     async fn silence_alerts(

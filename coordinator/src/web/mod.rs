@@ -1,19 +1,29 @@
 //! The HTTP side: read API, web pages and metrics. Architecture invariant: it is read-only for
-//! every caller, with two exceptions: annotations and acknowledgements can be posted ([`changes`]),
+//! every caller, with two exceptions: annotations and the buttons of the pages ([`changes`]),
 //! and the webhooks of receivers ([`webhooks`]) have their own credentials.
 //!
 //! If TLS files are configured, it uses the same certificate as the gRPC side and requires a
 //! credential. This is a client certificate, a token, or a token of the OpenID provider (as a
-//! bearer token, or as the password in a browser's dialog). Without TLS files it is meant for
+//! bearer token, or in the cookie of a [`login`]). Without TLS files it is meant for
 //! loopback.
 //!
 //! Connections, headers, bodies and times are limited. A check of the Host header prevents DNS
 //! rebinding.
 
+mod assets;
 mod changes;
+mod cookies;
+mod lists;
+mod live;
+mod login;
+mod memo;
 mod metrics;
+mod packed;
 mod pages;
+pub(crate) mod public;
+mod reader;
 mod shared;
+mod viewers;
 pub(crate) mod webhooks;
 
 use std::sync::Arc;
@@ -28,14 +38,16 @@ use axum::routing::get;
 use probity_rpc::access::READ;
 use probity_server::connections::Connections;
 use probity_server::listen::Link;
-use probity_server::web::{Guard, authorization, error, unauthenticated};
+use probity_server::web::{Guard, error};
 use tower_http::limit::RequestBodyLimitLayer;
 use tower_http::timeout::TimeoutLayer;
 
 use crate::api;
-use crate::auth::Authorizer;
+use crate::auth::{Authorizer, outside_pages};
 use crate::operator::OperatorService;
+use crate::secrets::Secrets;
 use shared::{Shared, status_of};
+use viewers::Viewer;
 use webhooks::Webhooks;
 
 /// The limit for requests that only read. They need no body.
@@ -46,13 +58,17 @@ pub(crate) fn router(
     operator: OperatorService,
     gate: Authorizer,
     connections: Arc<Connections>,
-    webhooks: Webhooks,
+    secrets: Secrets,
     names: &[String],
 ) -> Router {
     let names: Vec<String> = names.iter().cloned().chain([operator.own.address.clone()]).collect();
-    let shared = Shared { node: operator.node.clone(), gate, connections, operator };
+    let node = operator.node.clone();
+    let webhooks = Webhooks::new(node.clone(), secrets.clone(), operator.forward.clone());
+    let shared = Shared { node, gate, connections, operator, secrets, viewers: Arc::default() };
     let routes = Router::new()
         .merge(pages::router())
+        .merge(lists::router())
+        .route_layer(middleware::from_fn_with_state(shared.clone(), live::deliver))
         .route("/metrics", get(prometheus))
         .route("/api/v1/{*path}", get(api))
         .route(changes::ANNOTATIONS, get(api))
@@ -61,8 +77,11 @@ pub(crate) fn router(
         // is ready.
         .route("/healthz", get(|| async { "ok\n" }))
         .route("/readyz", get(ready))
+        .merge(assets::router())
         .layer(RequestBodyLimitLayer::new(BODY_BYTES_MAX))
         .merge(changes::router())
+        .merge(login::router())
+        .layer(middleware::from_fn(changes::refuse_foreign))
         .merge(webhooks::router(webhooks))
         .layer(TimeoutLayer::with_status_code(StatusCode::GATEWAY_TIMEOUT, Duration::from_secs(10)))
         .with_state(shared);
@@ -76,17 +95,15 @@ async fn admit(
     mut request: Request,
     next: Next,
 ) -> Response {
-    let authorization = authorization(request.headers()).map(str::to_owned);
-    let caller = match shared.gate.caller(&link, authorization.as_deref()).await {
-        Ok(Some(caller)) => caller,
-        Ok(None) => {
-            return unauthenticated(
-                "a token is wanted (`probity ca token --read NAME` makes one), or a client \
-                 certificate",
-            );
+    let credential = cookies::credential(request.headers());
+    let actor = match shared.gate.page_caller(&link, credential.as_deref()).await {
+        Ok(Some(actor)) => actor,
+        refused => {
+            let address = request.uri().to_string();
+            return login::ask(&shared, request.headers(), &address, refused.err().as_deref());
         }
-        Err(why) => return unauthenticated(&why),
     };
+    let caller = outside_pages(actor.clone());
     // Metrics name objects of all namespaces, so they need a role in the whole cluster.
     let whole = request.uri().path() == "/metrics";
     if !caller.grants.iter().any(|g| READ.contains(&g.role))
@@ -100,6 +117,8 @@ async fn admit(
         );
     }
     request.extensions_mut().insert(api::Scope::of(&caller));
+    let viewer = Viewer::new(&caller, &actor, cookies::zone(request.headers()));
+    request.extensions_mut().insert(viewer);
     next.run(request).await
 }
 

@@ -5,10 +5,12 @@ use std::sync::Arc;
 use axum::http::StatusCode;
 use probity_server::connections::Connections;
 
+use super::viewers::Viewers;
 use crate::api;
 use crate::auth::Authorizer;
 use crate::node::Node;
 use crate::operator::OperatorService;
+use crate::secrets::Secrets;
 
 #[derive(Debug, Clone)]
 pub(super) struct Shared {
@@ -16,6 +18,8 @@ pub(super) struct Shared {
     pub(super) gate: Authorizer,
     pub(super) connections: Arc<Connections>,
     pub(super) operator: OperatorService,
+    pub(super) secrets: Secrets,
+    pub(super) viewers: Arc<Viewers>,
 }
 
 /// The HTTP status of a refused read.

@@ -302,6 +302,7 @@ pub const RULES: &[Rule] = &[
     write("Operator/SilenceAlerts", CHANGE, Scope::Namespace),
     write("Operator/EndSilence", CHANGE, Scope::Namespace),
     write("Operator/AcknowledgeAlert", CHANGE, Scope::Namespace),
+    write("Operator/PublishNews", CHANGE, Scope::Namespace),
     write("Operator/EndMaintenance", CHANGE, Scope::Namespace),
     write("Operator/RemoveProber", CHANGE, Scope::Cluster),
     write("Operator/Annotate", ANNOTATE, Scope::Namespace),

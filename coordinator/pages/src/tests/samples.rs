@@ -58,7 +58,12 @@ pub(super) fn status() -> Value {
 
 pub(super) fn site() -> Site {
     let status = of(json!({"asOf": {"time": NOW, "ageSeconds": 0.4}}));
-    Site { status, is_live: true, assets: ["/a.css".to_owned(), "/a.js".to_owned()] }
+    Site {
+        status,
+        is_live: true,
+        assets: ["/a.css".to_owned(), "/a.js".to_owned()],
+        ..Site::default()
+    }
 }
 
 fn metadata(name: &str) -> Value {

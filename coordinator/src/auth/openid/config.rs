@@ -3,9 +3,10 @@
 use std::collections::BTreeMap;
 
 use probity_rpc::access::Grant;
+use probity_rpc::config::SecretRef;
 
 /// The identity provider, and what its users may read.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone)]
 pub struct OpenIdConfig {
     /// The issuer, exactly as in its tokens. The URL of the discovery document starts with it.
     pub issuer: String,
@@ -17,6 +18,25 @@ pub struct OpenIdConfig {
     pub roles_claim: String,
     /// The grants of each group.
     pub roles: BTreeMap<String, Vec<Grant>>,
+    /// How browsers log in. `None`: they cannot.
+    pub(crate) login: Option<LoginConfig>,
+}
+
+impl OpenIdConfig {
+    /// The name of the secret with which the coordinator authenticates at the provider.
+    pub(crate) fn client_secret(&self) -> Option<&str> {
+        Some(&self.login.as_ref()?.client_secret.as_ref()?.secret_ref)
+    }
+}
+
+probity_rpc::config_object! {
+    /// `openid.login` in `coordinator.yaml`.
+    pub(crate) struct LoginConfig {
+        /// Secret of the client, if the provider wants one.
+        client_secret: Option<SecretRef>,
+        /// Scopes to ask for, besides `openid`.
+        pub(super) scopes: Vec<String> = "[profile, email]",
+    }
 }
 
 probity_rpc::config_object! {
@@ -33,6 +53,9 @@ probity_rpc::config_object! {
         roles_claim: String = "groups",
         /// Roles of each group, as `GROUP: [viewer, viewer:NAMESPACE]`.
         roles: BTreeMap<String, Vec<String>>,
+        /// Lets browsers log in, with `audience` as the id of the client.
+        /// The roles of users then also hold for the buttons of the pages.
+        login: Option<LoginConfig>,
     }
 }
 
@@ -75,6 +98,7 @@ impl OpenIdFile {
             name_claim: self.name_claim,
             roles_claim: self.roles_claim,
             roles,
+            login: self.login,
         }
     }
 }
@@ -90,6 +114,7 @@ mod tests {
             audience: audience.to_owned(),
             name_claim: "sub".to_owned(),
             roles_claim: "groups".to_owned(),
+            login: None,
             roles: roles
                 .iter()
                 .map(|(word, grant)| ((*word).to_owned(), vec![(*grant).to_owned()]))

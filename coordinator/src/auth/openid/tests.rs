@@ -22,6 +22,7 @@ fn config(issuer: &str) -> OpenIdConfig {
         audience: "probity".to_owned(),
         name_claim: "email".to_owned(),
         roles_claim: "groups".to_owned(),
+        login: None,
         roles: [
             ("sre".to_owned(), grants(&["viewer"])),
             ("payments".to_owned(), grants(&["viewer:payments", "operator:payments"])),

@@ -164,6 +164,7 @@ pub(crate) fn fuzz(bytes: &[u8]) {
         audience: "probity".to_owned(),
         name_claim: "email".to_owned(),
         roles_claim: "groups".to_owned(),
+        login: None,
         roles: [("sre".to_owned(), Vec::new())].into(),
     };
     if let Ok(json) = serde_json::from_slice::<Value>(bytes) {

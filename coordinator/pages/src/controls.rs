@@ -1,0 +1,66 @@
+//! Buttons that change something, for the viewers who may use them.
+//!
+//! The script sends a form with `data-post` as JSON to that address, after it has asked the
+//! question in `data-ask`. The server checks the roles again.
+
+use std::collections::BTreeSet;
+
+use maud::{Markup, html};
+
+use crate::view::{GameDay, Object};
+use crate::words::text;
+
+/// The namespaces in which a viewer has a role. `None` means all. The default is empty.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Namespaces(pub Option<BTreeSet<String>>);
+
+impl Default for Namespaces {
+    fn default() -> Namespaces {
+        Namespaces(Some(BTreeSet::new()))
+    }
+}
+
+impl Namespaces {
+    /// Whether the role holds in a namespace.
+    pub fn contains(&self, namespace: &str) -> bool {
+        self.0.as_ref().is_none_or(|all| all.contains(namespace))
+    }
+
+    fn is_empty(&self) -> bool {
+        self.0.as_ref().is_some_and(BTreeSet::is_empty)
+    }
+}
+
+/// What a viewer may change.
+#[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Permissions {
+    /// Where the viewer may publish news.
+    pub publish: Namespaces,
+    /// Where the viewer may abort a game day. One namespace is enough for a halt.
+    pub end_faults: Namespaces,
+}
+
+/// The buttons that abort a running game day, and that halt all faults.
+pub(crate) fn end_faults_buttons(may: &Permissions, day: &Object<GameDay>) -> Markup {
+    const HALT: &str = "End all faults of the cluster, and forbid new ones until \
+                        `probity halt lift`?";
+    if day.status.phase == "ended" {
+        return html! {};
+    }
+    let (namespace, name) = (&day.metadata.namespace, &day.metadata.name);
+    html! {
+        @if may.end_faults.contains(namespace) {
+            form #abort data-post="/api/v1/aborts" method="post" {
+                input type="hidden" name="namespace" value=(namespace);
+                input type="hidden" name="name" value=(name);
+                button.btn.one { "Abort this game day" }
+            }
+        }
+        @if !may.end_faults.is_empty() {
+            form #halt data-post="/api/v1/halts" data-ask=(HALT) method="post" {
+                input type="hidden" name="reason" value={ "during game day " (text(name)) };
+                button.btn { "Halt all faults" }
+            }
+        }
+    }
+}

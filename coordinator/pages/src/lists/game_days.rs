@@ -1,0 +1,84 @@
+//! The list of game days: which run now, and which scenarios failed the last time?
+
+use std::collections::BTreeSet;
+
+use maud::{Markup, html};
+
+use super::table::{Columns, contains_words, filter};
+use crate::gameday::sentence;
+use crate::marks::{Mark, mark};
+use crate::shell::{Head, Section, Site, Tone, document, game_day_path};
+use crate::times::{Now, moment};
+use crate::view::{GameDay, List, Object};
+use crate::words::{capitalized, names, text};
+
+const COLUMNS: Columns = Columns("of-game-days", &["Game day", "Result", "Answer", "Began", "By"]);
+
+/// Builds the list of the game days that contain `words`. `days` begin with the newest.
+pub fn gamedays(site: &Site, days: &List<GameDay>, words: &str) -> String {
+    let (mut running, mut failed, mut others) = (Vec::new(), Vec::new(), Vec::new());
+    let mut judged = BTreeSet::new();
+    for day in &days.items {
+        let result = day.status.result.as_str();
+        let is_newest = matches!(result, "passed" | "failed")
+            && judged.insert((&day.metadata.namespace, &day.status.scenario));
+        if day.status.phase != "ended" {
+            running.push(day);
+        } else if is_newest && result == "failed" {
+            failed.push(day);
+        } else {
+            others.push(day);
+        }
+    }
+    let answer = match (running.first(), others.first()) {
+        (Some(day), _) => format!("{} is running.", capitalized(&text(&day.metadata.name))),
+        _ if !failed.is_empty() => {
+            let scenarios = names(failed.iter().map(|day| day.status.scenario.as_str()));
+            format!("{} failed the last time.", capitalized(&scenarios))
+        }
+        (None, Some(day)) if day.status.result == "passed" => {
+            "The newest game day passed.".to_owned()
+        }
+        (None, Some(day)) => format!("The newest game day was {}.", text(&day.status.result)),
+        (None, None) => "There was no game day yet.".to_owned(),
+    };
+    let tone = if failed.is_empty() { Tone::Fine } else { Tone::Finding };
+    let mut head = Head::new(Section::GameDays, tone, "game days", answer);
+    if days.items.is_empty() {
+        head.more = html! {
+            "Find out whether somebody would be notified: " code { "probity gameday run SCENARIO" }
+        };
+    }
+    let mut sections = [("Running", running), ("Failed the last time", failed), ("Ended", others)];
+    for (_, days) in &mut sections {
+        days.retain(|Object { metadata, status }| {
+            let texts = [&metadata.namespace, &metadata.name, &status.result, &status.actor];
+            contains_words(&texts.map(String::as_str), words)
+        });
+    }
+    let main = html! {
+        (filter("game days", words, sections.iter().map(|(_, days)| days.len()).sum()))
+        @for (title, days) in &sections { (COLUMNS.section(title, days, |d| row(d, site.now()))) }
+    };
+    document(site, &head, &main)
+}
+
+fn row(day: &Object<GameDay>, now: Now<'_>) -> Markup {
+    let Object { metadata, status } = day;
+    html! {
+        tr {
+            td {
+                a href=(game_day_path(metadata)) data-row {
+                    (mark(Mark::Made)) (text(&metadata.name))
+                }
+                " " small { (text(&metadata.namespace)) }
+            }
+            td.top.warn-t[status.result == "failed"] {
+                (text(if status.result.is_empty() { "running" } else { &status.result }))
+            }
+            td.wide { (sentence(status)) }
+            td data-l="began" { (moment(status.started_at, now)) }
+            td data-l="by" { (text(&status.actor)) }
+        }
+    }
+}

@@ -1,0 +1,15 @@
+//! The lists of probes, SLOs, incidents and game days.
+//!
+//! Like the overview, each list begins with its answer, and shows trouble before the quiet rest.
+//! Its filter is part of the address.
+
+mod game_days;
+mod incidents;
+mod probes;
+mod slos;
+pub(crate) mod table;
+
+pub use game_days::gamedays;
+pub use incidents::incidents;
+pub use probes::{PROBES_PER_PAGE, ProbeList, ProbeRow, probes};
+pub use slos::slos;

@@ -1,0 +1,116 @@
+//! The list of probes: each with its target and its newest runs, a hundred on a page.
+
+use jiff::Timestamp;
+use maud::{Markup, html};
+use probity_proto::text::shorten;
+
+use super::table::{Columns, filter};
+use crate::marks::{mark, ticks};
+use crate::shell::{Head, Section, Site, Tone, document, probe_path};
+use crate::times::Now;
+use crate::troubled::state_mark;
+use crate::view::{Metadata, Voter};
+use crate::words::{between, capitalized, count, duration, text, thousands};
+
+/// How many probes a page of the list has.
+pub const PROBES_PER_PAGE: usize = 100;
+const TARGET_CHARS_MAX: usize = 60;
+const COLUMNS: Columns =
+    Columns("of-probes", &["Probe", "Target", "Newest runs", "Last run", "For"]);
+
+/// One page of the probes that contain some words.
+#[derive(Debug, Clone, Default)]
+pub struct ProbeList {
+    /// The words.
+    pub words: String,
+    /// The number of the page, from 1.
+    pub page: usize,
+    /// How many probes all pages have.
+    pub total: usize,
+    /// How many of them are up.
+    pub up: usize,
+    /// How many of them are down.
+    pub down: usize,
+    /// The probes of this page, worst first.
+    pub rows: Vec<ProbeRow>,
+}
+
+/// A probe, described by its worst target.
+#[derive(Debug, Clone, Default)]
+pub struct ProbeRow {
+    /// Its names.
+    pub metadata: Metadata,
+    /// `down`, `unknown`, `paused` or `up`.
+    pub state: &'static str,
+    /// Since when the verdict holds.
+    pub since: Option<Timestamp>,
+    /// `http`, `tcp` and so on.
+    pub kind: &'static str,
+    /// The target.
+    pub target: String,
+    /// How many targets the probe has.
+    pub targets: usize,
+    /// A prober that agrees with the verdict.
+    pub voter: Option<Voter>,
+}
+
+/// Builds the list of probes.
+pub fn probes(site: &Site, list: &ProbeList) -> String {
+    let all = count(list.total as u64, "probe");
+    let part = |number: usize, state: &str| {
+        let verb = if number == 1 { "is" } else { "are" };
+        format!("{} of {all} {verb} {state}.", thousands(number as u64))
+    };
+    let sentence = match (list.total, list.down) {
+        (0, _) if list.words.is_empty() => "There are no probes yet.".to_owned(),
+        (0, _) => "No probe matches.".to_owned(),
+        (2.., 0) if list.up == list.total => format!("All {all} are up."),
+        (_, 0) => part(list.up, "up"),
+        (_, down) => part(down, "down"),
+    };
+    let tone = if list.down > 0 { Tone::Finding } else { Tone::Fine };
+    let pages = list.total.div_ceil(PROBES_PER_PAGE);
+    let main = html! {
+        (filter("probes", &list.words, list.total))
+        @for rows in list.rows.chunk_by(|a, b| a.state == b.state) {
+            (COLUMNS.section(&capitalized(rows[0].state), rows, |probe| row(probe, site.now())))
+        }
+        @if pages > 1 {
+            form.pager {
+                input type="hidden" name="q" value=(list.words);
+                @if list.page > 1 { button.btn name="page" value=(list.page - 1) { "Previous" } }
+                span { "Page " (list.page) " of " (pages) }
+                @if list.page < pages { button.btn name="page" value=(list.page + 1) { "Next" } }
+            }
+        }
+    };
+    document(site, &Head::new(Section::Probes, tone, "probes", sentence), &main)
+}
+
+fn row(probe: &ProbeRow, now: Now<'_>) -> Markup {
+    let Metadata { namespace, name, .. } = &probe.metadata;
+    html! {
+        tr {
+            td {
+                a href=(probe_path(namespace, name)) data-row {
+                    (mark(state_mark(probe.state))) (text(name))
+                }
+                " " small { (text(namespace)) }
+            }
+            td.wide {
+                small { (probe.kind) } " " (text(&shorten(&probe.target, TARGET_CHARS_MAX)))
+                @if probe.targets > 1 { " and " (probe.targets - 1) " more" }
+            }
+            td { @if let Some(voter) = &probe.voter { (ticks(voter)) } }
+            td data-l="last run" {
+                @if let Some(voter) = &probe.voter {
+                    @match voter.last_duration_seconds {
+                        Some(seconds) if voter.last_reason == "good" => (duration(seconds)),
+                        _ => (text(&voter.last_reason)),
+                    }
+                }
+            }
+            td.top { @if let Some(since) = probe.since { (between(since, now)) } }
+        }
+    }
+}

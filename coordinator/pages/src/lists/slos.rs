@@ -1,0 +1,101 @@
+//! The list of SLOs: which budgets are in danger?
+
+use maud::{Markup, html};
+
+use super::table::{Columns, contains_words, filter};
+use crate::marks::{Mark, mark};
+use crate::shell::{Head, Section, Site, document, probe_path, slo_path};
+use crate::slo::tone;
+use crate::view::{Alert, List, Object, Slo};
+use crate::words::{capitalized, duration, names, percent, text};
+
+const COLUMNS: Columns = Columns("of-slos", &["SLO", "Probe", "Objective", "Budget", "Left"]);
+
+/// The state of a budget: it burns, it cannot be judged, it is spent, or it is fine.
+fn state(slo: &Slo) -> Mark {
+    if slo.rules.iter().any(|rule| rule.state == "firing") {
+        Mark::Down
+    } else if slo.no_data {
+        Mark::Unknown
+    } else if slo.left() <= 0.0 {
+        Mark::Soon
+    } else {
+        Mark::Up
+    }
+}
+
+/// Builds the list of the SLOs that contain `words`. Those with the least budget come first.
+pub fn slos(site: &Site, slos: &List<Slo>, alerts: &List<Alert>, words: &str) -> String {
+    let mut all: Vec<_> = slos.items.iter().collect();
+    all.sort_by(|a, b| a.status.left().total_cmp(&b.status.left()));
+    let tone = all.iter().map(|slo| tone(slo, alerts)).max().unwrap_or_default();
+    let mut head = Head::new(Section::Slos, tone, "SLOs", sentence(&all));
+    if all.is_empty() {
+        head.more = html! {
+            "An SLO says how many runs may fail, and who is notified before that: "
+            code { "probity explain slo" }
+        };
+    }
+    all.retain(|Object { metadata, status }| {
+        contains_words(&[&metadata.namespace, &metadata.name, &status.probe], words)
+    });
+    let sections = [
+        (Mark::Down, "Burning too fast"),
+        (Mark::Unknown, "Too little data"),
+        (Mark::Soon, "Spent"),
+        (Mark::Up, "Budget left"),
+    ];
+    let main = html! {
+        (filter("SLOs", words, all.len()))
+        @for (wanted, title) in sections {
+            @let of_state = all.iter().filter(|slo| state(&slo.status) == wanted);
+            (COLUMNS.section(title, &of_state.collect::<Vec<_>>(), |slo| row(slo)))
+        }
+    };
+    document(site, &head, &main)
+}
+
+fn sentence(all: &[&Object<Slo>]) -> String {
+    let named = |wanted: Mark| -> Vec<&str> {
+        let of_state = all.iter().filter(|slo| state(&slo.status) == wanted);
+        of_state.map(|slo| slo.metadata.name.as_str()).collect()
+    };
+    let (burning, unknown, spent) = (named(Mark::Down), named(Mark::Unknown), named(Mark::Soon));
+    match (burning.len(), unknown.len(), spent.len()) {
+        _ if all.is_empty() => "There are no SLOs yet.".to_owned(),
+        (0, 0, 0) => "Every SLO has some budget left.".to_owned(),
+        (0, 0, 1) => format!("The budget of {} is spent.", names(spent)),
+        (0, 0, _) => format!("The budgets of {} are spent.", names(spent)),
+        (0, ..) => format!("Too much data of {} is missing to judge.", names(unknown)),
+        (1, ..) => format!("{} spends its budget too fast.", capitalized(&names(burning))),
+        _ => format!("{} spend their budgets too fast.", capitalized(&names(burning))),
+    }
+}
+
+fn row(slo: &Object<Slo>) -> Markup {
+    let Object { metadata, status } = slo;
+    let left = status.left().clamp(0.0, 1.0);
+    html! {
+        tr {
+            td {
+                a href=(slo_path(metadata)) data-row {
+                    (mark(state(status))) (text(&metadata.name))
+                }
+                " " small { (text(&metadata.namespace)) }
+            }
+            td data-l="probe" {
+                a href=(probe_path(&metadata.namespace, &status.probe)) { (text(&status.probe)) }
+            }
+            td {
+                (percent(status.target_ppm as f64 / 1e6)) " in " (duration(status.window_seconds))
+            }
+            td {
+                svg.left height="8" aria-hidden="true" {
+                    rect width="100%" height="8" {}
+                    rect width=(format!("{:.1}%", left * 100.0)) height="8" {}
+                }
+            }
+            td.top { @if left > 0.0 { (percent(left)) } @else { "spent" } }
+        }
+    }
+}

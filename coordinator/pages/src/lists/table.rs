@@ -1,0 +1,59 @@
+//! The parts that all lists share: the filter, and a table with a limited number of rows.
+
+use maud::{Markup, html};
+
+use crate::words::{text, thousands};
+
+/// How many rows a table shows. The filter finds the others.
+const ROWS_MAX: usize = 100;
+
+/// Whether each of the words is in one of the texts, in any case.
+pub fn contains_words(texts: &[&str], words: &str) -> bool {
+    let has = |word: String| texts.iter().any(|text| text.to_lowercase().contains(&word));
+    words.split_whitespace().map(str::to_lowercase).all(has)
+}
+
+/// The field that filters a list of `things`. An empty list without a filter has no field.
+pub(crate) fn filter(things: &str, words: &str, found: usize) -> Markup {
+    html! {
+        @if found > 0 || !words.is_empty() {
+            form.filter role="search" aria-label=(things) {
+                input #filter name="q" type="search" aria-label={ "Filter " (things) }
+                    placeholder={ "Filter " (things) } value=(words);
+                @if !words.is_empty() {
+                    p.dim {
+                        (thousands(found as u64)) " found for “" (text(words)) "”. "
+                        a href="?" { "Show all" }
+                    }
+                }
+            }
+        }
+    }
+}
+
+/// The columns of a table, and the class that gives them their widths.
+pub(crate) struct Columns(pub(crate) &'static str, pub(crate) &'static [&'static str]);
+
+impl Columns {
+    pub(crate) fn table<T>(&self, items: &[T], row: impl Fn(&T) -> Markup) -> Markup {
+        html! {
+            table class={ "t list " (self.0) } {
+                thead { tr { @for name in self.1 { th { (name) } } } }
+                tbody { @for item in items.iter().take(ROWS_MAX) { (row(item)) } }
+            }
+            @if items.len() > ROWS_MAX {
+                p.note { "And " (items.len() - ROWS_MAX) " more: the filter finds them." }
+            }
+        }
+    }
+
+    /// A table below a heading, or nothing if there are no items.
+    pub(crate) fn section<T>(
+        &self,
+        title: &str,
+        items: &[T],
+        row: impl Fn(&T) -> Markup,
+    ) -> Markup {
+        html! { @if !items.is_empty() { section { h2 { (title) } (self.table(items, row)) } } }
+    }
+}

@@ -1,0 +1,67 @@
+//! The page on which a person logs in and out. Anybody can open it, so it shows nothing of the
+//! cluster.
+
+use maud::html;
+
+use crate::shell::{Tone, brand, skeleton};
+use crate::words::{capitalized, text};
+
+/// What the login page shows.
+#[derive(Debug, Clone, Default)]
+pub struct Login {
+    /// The name and the roles of a person who is logged in.
+    pub person: Option<String>,
+    /// Whether the browser has a credential in a cookie.
+    pub has_session: bool,
+    /// Why the last attempt failed. Empty: there was none.
+    pub problem: String,
+    /// The address that begins a login at the identity provider, if there is one.
+    pub provider: Option<String>,
+}
+
+/// Builds the login page. `assets` are the addresses of the style sheet and the script.
+pub fn login(assets: &[String; 2], login: &Login) -> String {
+    let [style, script] = assets;
+    let head = html! { link rel="stylesheet" href=(style); script src=(script) defer {} };
+    let body = html! {
+        body.ok.public {
+            header {
+                nav aria-label="Pages" { (brand()) }
+                @match &login.person {
+                    Some(person) => h1 { "You are " (text(person)) "." },
+                    None => h1 { "Log in to Probity." },
+                }
+                @if !login.problem.is_empty() {
+                    p.more.bad-t { (capitalized(&text(&login.problem))) "." }
+                }
+                div.act {
+                    @if login.person.is_some() { a.btn href="/" { "Overview" } }
+                    @if let Some(url) = &login.provider {
+                        a #provider .btn.main href=(url) { "Log in with your identity provider" }
+                    }
+                    @if login.has_session {
+                        form #logout data-post="/logout" method="post" { button.btn { "Log out" } }
+                    }
+                }
+            }
+            main {
+                @if login.person.is_none() {
+                    form #token .fields data-post="/login" method="post" {
+                        label {
+                            "Token"
+                            input name="token" type="password" required
+                                autocomplete="current-password";
+                        }
+                        button.btn { "Log in with the token" }
+                        noscript { p { "This form needs JavaScript." } }
+                    }
+                    p.note {
+                        code { "probity ca token --read NAME" } " makes a token that reads. "
+                        "With a client certificate in the browser, you need no login."
+                    }
+                }
+            }
+        }
+    };
+    skeleton("Login – Probity", Tone::Fine, &head, &body)
+}

@@ -1,0 +1,80 @@
+//! The page on which a person writes the news of an incident for the status page.
+//!
+//! It does not update itself, because an update could move a field while the person writes.
+
+use maud::{Markup, html};
+
+use super::model::News;
+use crate::shell::{Head, Section, Site, Tone, document};
+use crate::times::moment;
+use crate::words::text;
+
+/// What the editor shows.
+#[derive(Debug, Clone, Default)]
+pub struct NewsEditor {
+    /// The namespace of the incident.
+    pub namespace: String,
+    /// Its number.
+    pub incident: u64,
+    /// Whether it is over.
+    pub is_resolved: bool,
+    /// The name of its service on the status page.
+    pub service: String,
+    /// What is published, newest first.
+    pub news: Vec<News>,
+}
+
+/// Builds the editor, with a draft that suits the state of the incident.
+pub fn news_editor(site: &Site, editor: &NewsEditor) -> String {
+    let service = text(&editor.service);
+    let sentence = format!("Tell the users of {service}.");
+    let mut head = Head::new(Section::Incidents, Tone::Fine, "news for users", sentence);
+    head.is_still = true;
+    head.more = html! {
+        "Everybody can read this on the status page. Say what works, what does not, and when the "
+        "next news comes. "
+        a href={ "/incidents/" (editor.namespace) "/" (editor.incident) } { "Back to the incident" }
+    };
+    let (headline, more) = match (editor.is_resolved, editor.news.is_empty()) {
+        (true, _) => (format!("{service} is working again."), String::new()),
+        (false, true) => {
+            ("We are looking into it.".to_owned(), format!("There is a problem with {service}."))
+        }
+        (false, false) => (String::new(), String::new()),
+    };
+    let draft = News { headline, text: more, ..News::default() };
+    let main = html! {
+        @if site.may.publish.contains(&editor.namespace) {
+            section #draft .first { h2 { "New" } (form(editor, &draft)) }
+            @for news in &editor.news {
+                section.published {
+                    h2 { "Published at " (moment(news.at, site.now())) }
+                    (form(editor, news))
+                }
+            }
+        } @else {
+            p { "This needs the role operator in namespace " (text(&editor.namespace)) "." }
+        }
+    };
+    document(site, &head, &main)
+}
+
+fn form(editor: &NewsEditor, news: &News) -> Markup {
+    html! {
+        form.fields data-post="/api/v1/news" method="post" {
+            input type="hidden" name="namespace" value=(editor.namespace);
+            input type="number" hidden name="incident" value=(editor.incident);
+            input type="number" hidden name="number" value=(news.number);
+            label { "Headline" input name="headline" required value=(news.headline); }
+            label { "Text" textarea name="text" rows="3" { (news.text) } }
+            p {
+                @if news.number == 0 {
+                    button.btn.main { "Publish" }
+                } @else {
+                    button.btn { "Correct" } " "
+                    button.btn name="headline" value="" formnovalidate { "Withdraw" }
+                }
+            }
+        }
+    }
+}

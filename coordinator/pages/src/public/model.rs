@@ -1,0 +1,100 @@
+//! What the status page says. Every field here is public.
+
+use jiff::Timestamp;
+use serde::Serialize;
+
+/// The state of the chosen services.
+#[derive(Debug, Clone, Default, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct PublicStatus {
+    /// The name by which users know the whole.
+    pub title: String,
+    /// Its home page, or empty.
+    pub home_url: String,
+    /// When this was true, to the minute.
+    pub as_of: Timestamp,
+    /// Whether a quorum confirms it.
+    pub is_live: bool,
+    /// The services.
+    pub services: Vec<Service>,
+    /// The news, newest first.
+    pub news: Vec<News>,
+    /// Work that runs or is planned, earliest first.
+    pub planned: Vec<PlannedWork>,
+}
+
+/// Whether users can use a service. Worse states are greater.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub enum ServiceState {
+    /// All its targets are up.
+    #[default]
+    Working,
+    /// A maintenance runs, and the service is not up.
+    Maintenance,
+    /// There is too little data.
+    Unknown,
+    /// Some targets are down, or cannot be reached from some zones.
+    Partly,
+    /// All targets of one of its probes are down.
+    Down,
+}
+
+/// Something that users know by name.
+#[derive(Debug, Clone, Default, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Service {
+    /// That name.
+    pub name: String,
+    /// Whether it works.
+    pub state: ServiceState,
+    /// The head of the page while only this service is down, or empty.
+    #[serde(skip)]
+    pub when_down: String,
+    /// From where it cannot be reached.
+    pub regions: Vec<String>,
+    /// The last days, oldest first.
+    pub days: Vec<Day>,
+}
+
+/// One day of a service.
+#[derive(Debug, Clone, Default, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Day {
+    /// When it began.
+    pub start: Timestamp,
+    /// How long the service did not work. `None`: there were no runs.
+    pub down_seconds: Option<u64>,
+    /// Whether a game day made runs fail.
+    pub had_game_day: bool,
+}
+
+/// What a person has told users about an incident.
+#[derive(Debug, Clone, Default, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct News {
+    /// The number by which it is corrected.
+    #[serde(skip)]
+    pub number: u64,
+    /// The name of the service.
+    pub service: String,
+    /// When it was published.
+    pub at: Timestamp,
+    /// The first sentence.
+    pub headline: String,
+    /// The rest.
+    pub text: String,
+    /// Whether the incident is still open.
+    pub is_current: bool,
+}
+
+/// A window of a maintenance.
+#[derive(Debug, Clone, Default, Serialize)]
+pub struct PlannedWork {
+    /// When it begins.
+    pub start: Timestamp,
+    /// When it ends.
+    pub end: Timestamp,
+    /// The names of the services that it concerns.
+    pub services: Vec<String>,
+}

@@ -1,0 +1,227 @@
+//! Draws the status page and its Atom feed. Both are the same for every reader, so that a cache
+//! can serve them: they have no script, and use the time zone of the configuration.
+
+use jiff::Timestamp;
+use maud::{Markup, html};
+use probity_proto::text::printable_lines;
+
+use super::model::{Day, PublicStatus, Service, ServiceState};
+use crate::shell::{Tone, skeleton};
+use crate::times::{Now, Zone, date, moment};
+use crate::words::{duration, names, text};
+
+/// How many entries "Earlier" has.
+const EARLIER_MAX: usize = 20;
+
+/// Builds the status page. `style` is the address of the style sheet.
+pub fn status_page(status: &PublicStatus, zone: &Zone, style: &str) -> String {
+    let now = Now { at: status.as_of, zone };
+    let (tone, sentence) = answer(status);
+    let current: Vec<_> = status.news.iter().filter(|news| news.is_current).collect();
+    let head = html! {
+        link rel="stylesheet" href=(style);
+        link rel="alternate" type="application/atom+xml" href="feed.atom" title="News";
+        meta http-equiv="refresh" content="60";
+    };
+    let home = if status.home_url.is_empty() { "." } else { &status.home_url };
+    let body = html! {
+        body.(tone.class()).public.old[!status.is_live] {
+            header {
+                nav {
+                    a.brand href=(home) { (text(&status.title)) }
+                    span.live { (now.format(now.at, "%R %Z, %-d %B")) }
+                }
+                @if !status.is_live {
+                    p.stale {
+                        b { "This page has not been updated since " (moment(now.at, now)) "." }
+                    }
+                }
+                h1 { (sentence) }
+                @if !current.is_empty() { p.more { "We are working on it." } }
+            }
+            main {
+                @if !current.is_empty() {
+                    section.first aria-label="News" {
+                        ol.news {
+                            @for news in current {
+                                li { (moment(news.at, now)) (entry(&news.headline, &news.text)) }
+                            }
+                        }
+                    }
+                }
+                section {
+                    h2 { "Services" }
+                    ul.comps { @for one in &status.services { (service(one)) } }
+                }
+                (planned(status, now))
+                (earlier(status, now))
+            }
+            footer {
+                span { "Times in " (zone.name()) ". This page renews itself every minute." }
+                a href="feed.atom" { "Feed" }
+                a href="status.json" { "JSON" }
+            }
+        }
+    };
+    let title = format!("{} – {} status", sentence.trim_end_matches('.'), text(&status.title));
+    skeleton(&title, tone, &head, &body)
+}
+
+fn answer(status: &PublicStatus) -> (Tone, String) {
+    let worst = status.services.iter().map(|service| service.state).max().unwrap_or_default();
+    let services: Vec<_> = status.services.iter().filter(|s| s.state == worst).collect();
+    let who = names(services.iter().map(|service| service.name.as_str()));
+    let verb = if services.len() == 1 { "is" } else { "are" };
+    match worst {
+        ServiceState::Down => match services[..] {
+            [one] if !one.when_down.is_empty() => (Tone::Alarm, text(&one.when_down)),
+            _ => (Tone::Alarm, format!("{who} {verb} not working at the moment.")),
+        },
+        ServiceState::Partly => (Tone::Finding, format!("{who} {verb} not working for everybody.")),
+        ServiceState::Unknown => {
+            (Tone::Finding, format!("We cannot tell whether {who} {verb} working."))
+        }
+        ServiceState::Maintenance => (Tone::Fine, format!("We are doing planned work on {who}.")),
+        ServiceState::Working => match status.news.iter().find(|news| news.is_current) {
+            Some(news) => {
+                (Tone::Finding, format!("There is a problem with {}.", text(&news.service)))
+            }
+            None => (Tone::Fine, "Everything is working.".to_owned()),
+        },
+    }
+}
+
+fn entry(headline: &str, more: &str) -> Markup {
+    html! { div { b { (text(headline)) } " " (text(more)) } }
+}
+
+/// The length of an outage. It is an estimate from runs, so it has no seconds.
+fn length(seconds: u64) -> String {
+    match seconds {
+        ..60 => "less than a minute".to_owned(),
+        _ => duration(((seconds + 30) / 60 * 60) as f64),
+    }
+}
+
+fn service(service: &Service) -> Markup {
+    let regions = format!("Not working in {}", names(service.regions.iter().map(String::as_str)));
+    let (colour, shape, words) = match service.state {
+        ServiceState::Working => ("", "up", "Working"),
+        ServiceState::Maintenance => ("", "past", "Planned work"),
+        ServiceState::Unknown => ("dim", "unk", "Not known"),
+        ServiceState::Partly if service.regions.is_empty() => ("warn-t", "path", "Partly working"),
+        ServiceState::Partly => ("warn-t", "path", regions.as_str()),
+        ServiceState::Down => ("bad-t", "down", "Not working"),
+    };
+    let total = match service.days.iter().filter_map(|day| day.down_seconds).reduce(|a, b| a + b) {
+        None => "no data yet".to_owned(),
+        Some(0) => "no outage".to_owned(),
+        Some(seconds) => format!("did not work for {}", length(seconds)),
+    };
+    let count = service.days.len();
+    html! {
+        li {
+            div { b { (text(&service.name)) } span class=(colour) { i.s.(shape) {} (words) } }
+            (days(&service.days, &format!("{} in {count} days: {total}", text(&service.name))))
+            p { span { (count) " days ago" } span { (total) } span { "today" } }
+        }
+    }
+}
+
+/// A bar for each day. The red part grows with the outage, and is full after an hour.
+fn days(days: &[Day], label: &str) -> Markup {
+    let bars = |height: fn(Option<u64>) -> u64| -> String {
+        let heights = days.iter().map(|day| height(day.down_seconds)).enumerate();
+        let drawn = heights.filter(|(_, height)| *height > 0);
+        drawn.map(|(x, height)| format!("M{x}.08 32v-{height}h.84V32z")).collect()
+    };
+    let outage = |down: Option<u64>| match down {
+        None | Some(0) => 0,
+        Some(seconds) => 8 + seconds.min(3_600) * 24 / 3_600,
+    };
+    html! {
+        svg viewBox={ "0 0 " (days.len()) " 32" } preserveAspectRatio="none" height="32" role="img"
+            aria-label=(label) {
+            path.unmeasured d=(bars(|down| if down.is_none() { 2 } else { 0 })) {}
+            path.worked d=(bars(|down| if down.is_some() { 32 } else { 0 })) {}
+            path.failed d=(bars(outage)) {}
+        }
+    }
+}
+
+fn planned(status: &PublicStatus, now: Now<'_>) -> Markup {
+    html! {
+        @if !status.planned.is_empty() {
+            section {
+                h2 { "Planned" }
+                ol.news {
+                    @for work in &status.planned {
+                        @let then = Now { at: work.start, ..now };
+                        li {
+                            (date(work.start, now))
+                            b {
+                                (moment(work.start, then)) " to " (moment(work.end, then))
+                                ": work on " (names(work.services.iter().map(String::as_str))) "."
+                            }
+                        }
+                    }
+                }
+            }
+        }
+    }
+}
+
+/// The news of incidents that are over, and the outages for which nobody wrote news.
+fn earlier(status: &PublicStatus, now: Now<'_>) -> Markup {
+    let over = status.news.iter().filter(|news| !news.is_current);
+    let mut all: Vec<_> = over.map(|news| (news.at, entry(&news.headline, &news.text))).collect();
+    let is_on = |day: &Day, at: Timestamp| now.local(at).date() == now.local(day.start).date();
+    for service in &status.services {
+        for day in &service.days {
+            let Some(seconds @ 1..) = day.down_seconds else { continue };
+            let is_told = status.news.iter().any(|n| n.service == service.name && is_on(day, n.at));
+            let goes_on = service.state == ServiceState::Down && is_on(day, now.at);
+            if is_told || goes_on {
+                continue;
+            }
+            let headline = format!("{} did not work for {}.", service.name, length(seconds));
+            let why = if day.had_game_day { "This includes a test that we ran." } else { "" };
+            all.push((day.start, entry(&headline, why)));
+        }
+    }
+    all.sort_by_key(|(at, _)| std::cmp::Reverse(*at));
+    html! {
+        @if !all.is_empty() {
+            section {
+                h2 { "Earlier" }
+                ol.news {
+                    @for (at, what) in all.iter().take(EARLIER_MAX) {
+                        li { (date(*at, now)) (what) }
+                    }
+                }
+            }
+        }
+    }
+}
+
+/// Builds the Atom feed (RFC 4287) of the news.
+pub fn status_feed(status: &PublicStatus) -> String {
+    let name: String = status.title.bytes().map(|byte| format!("{byte:02x}")).collect();
+    let feed = html! {
+        feed xmlns="http://www.w3.org/2005/Atom" {
+            id { "urn:probity:" (name) }
+            title { (text(&status.title)) " status" }
+            author { name { (text(&status.title)) } }
+            updated { (status.news.first().map_or(status.as_of, |news| news.at)) }
+            @for news in &status.news {
+                entry {
+                    id { "urn:probity:" (name) ":" (news.at.as_microsecond()) }
+                    title { (text(&news.service)) ": " (text(&news.headline)) }
+                    updated { (news.at) }
+                    content { (text(&news.text)) }
+                }
+            }
+        }
+    };
+    printable_lines(&feed.into_string())
+}

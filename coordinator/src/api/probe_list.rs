@@ -1,0 +1,133 @@
+//! Reads the list of probes for its web page, and the newest run of each prober for the fleet's.
+
+use std::collections::BTreeMap;
+
+use jiff::Timestamp;
+use probity_core::{State, checks, maintenance, pair_prefix};
+use probity_pages::view::{Metadata, Outcomes, Voter};
+use probity_pages::{PROBES_PER_PAGE, ProbeList, ProbeRow, contains_words};
+use probity_proto::lower;
+use probity_proto::v1::*;
+
+use super::incremental::{fold, fold_kind};
+use super::scope::Scope;
+use crate::node::{Live, Node, ProposeError};
+
+/// The state of a probe, worst first.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Rank {
+    Down,
+    Unknown,
+    Paused,
+    Up,
+}
+
+impl Rank {
+    fn of(check: &CheckRecord) -> Rank {
+        match check.verdict() {
+            Verdict::Down => Rank::Down,
+            Verdict::Unknown => Rank::Unknown,
+            Verdict::Up => Rank::Up,
+        }
+    }
+
+    fn word(self) -> &'static str {
+        match self {
+            Rank::Down => "down",
+            Rank::Unknown => "unknown",
+            Rank::Paused => "paused",
+            Rank::Up => "up",
+        }
+    }
+}
+
+/// A probe that matches. Details are read only for the probes of one page.
+struct Found {
+    rank: Rank,
+    metadata: Metadata,
+    targets: usize,
+    worst_check: String,
+}
+
+/// Reads a page of the probes that contain all `words` in their names or labels.
+pub(crate) async fn probe_list(
+    node: &Node,
+    scope: &Scope,
+    words: String,
+    page: usize,
+) -> Result<ProbeList, ProposeError> {
+    let (scope, wanted) = (scope.clone(), words.clone());
+    let see = move |all: &mut Vec<Found>, state: &State, _: &Live<'_>, probe: &Resource| {
+        if scope.may_read(&probe.namespace) && (wanted.is_empty() || matches(probe, &wanted)) {
+            all.push(rank_probe(state, probe));
+        }
+    };
+    let mut all = fold_kind(node, "Probe", Vec::new(), see).await?;
+    all.sort_by_key(|found| found.rank);
+    let count = |rank| all.iter().filter(|found| found.rank == rank).count();
+    let (total, up, down) = (all.len(), count(Rank::Up), count(Rank::Down));
+    let page = page.min(total.div_ceil(PROBES_PER_PAGE)).max(1);
+    let shown: Vec<_> = all.drain((page - 1) * PROBES_PER_PAGE..).take(PROBES_PER_PAGE).collect();
+    let rows = node.query(|state, _| shown.into_iter().map(|found| row(state, found)).collect());
+    Ok(ProbeList { words, page, total, up, down, rows: rows.await? })
+}
+
+fn matches(probe: &Resource, words: &str) -> bool {
+    let mut text = format!("{}/{}", probe.namespace, probe.name);
+    for (name, value) in &probe.labels {
+        text.extend([" ", name, "=", value]);
+    }
+    contains_words(&[&text], words)
+}
+
+fn rank_probe(state: &State, probe: &Resource) -> Found {
+    let Resource { namespace, name, .. } = probe;
+    let mut targets = 0;
+    let checks = checks::records_of_probe(state, namespace, name).inspect(|_| targets += 1);
+    let worst = checks.min_by_key(|check| Rank::of(check));
+    let rank = match maintenance::pause_of(state, namespace, name) {
+        Some(_) => Rank::Paused,
+        None => worst.map_or(Rank::Unknown, Rank::of),
+    };
+    let metadata = Metadata { namespace: namespace.clone(), name: name.clone() };
+    Found {
+        rank,
+        metadata,
+        targets,
+        worst_check: worst.map(|c| c.check.clone()).unwrap_or_default(),
+    }
+}
+
+fn row(state: &State, found: Found) -> ProbeRow {
+    let Found { rank, metadata, targets, worst_check } = found;
+    let row = ProbeRow { metadata, state: rank.word(), targets, ..ProbeRow::default() };
+    let Some(check) = state.checks.get(&worst_check) else { return row };
+    let kind = check.spec.as_ref().and_then(|spec| spec.kind.as_ref());
+    let (kind, target) = kind.map(lower::describe).unwrap_or_default();
+    let prefix = pair_prefix(&check.check);
+    let voter = state.voters.prefix(&prefix).min_by_key(|voter| voter.voice != check.verdict);
+    let outcomes = |o: &OutcomeRun| Outcomes { count: o.count, reason: o.reason().label() };
+    let voter = voter.map(|voter| Voter {
+        prober: voter.prober.clone(),
+        last_reason: voter.last_reason().label(),
+        last_duration_seconds: Some(voter.last_duration_us as f64 / 1e6),
+        recent: voter.recent.iter().map(outcomes).collect(),
+        ..Voter::default()
+    });
+    ProbeRow { since: time(check.verdict_since_us), kind, target, voter, ..row }
+}
+
+fn time(us: i64) -> Option<Timestamp> {
+    Timestamp::from_microsecond(us).ok().filter(|_| us != 0)
+}
+
+/// Reads when the newest run of each prober was planned. Unlike heartbeats, every member knows it.
+pub(crate) async fn newest_runs(node: &Node) -> Result<BTreeMap<String, Timestamp>, ProposeError> {
+    let see = |all: &mut BTreeMap<String, i64>, _: &State, _: &Live<'_>, voter: &VoterRecord| {
+        if all.get(&voter.prober).is_none_or(|newest| *newest < voter.last_at_us) {
+            all.insert(voter.prober.clone(), voter.last_at_us);
+        }
+    };
+    let all = fold(node, |state| &state.voters, BTreeMap::new(), see).await?;
+    Ok(all.into_iter().filter_map(|(prober, us)| Some((prober, time(us)?))).collect())
+}

@@ -1,0 +1,8 @@
+//! Reads what the public status page says. The owner of the host chooses the services in
+//! `coordinator.yaml`, so no resource can make itself public. `web/public.rs` serves the page.
+
+mod config;
+mod reading;
+
+pub(crate) use config::{StatusPageConfig, StatusPageFile};
+pub(crate) use reading::{editor, read};

@@ -1,0 +1,170 @@
+//! Turns the state into what users may know: the services, the news, and planned work.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use jiff::Timestamp;
+use probity_core::verdict::{self, Finding};
+use probity_core::{State, checks, maintenance, news, resource_key};
+use probity_pages::public::{News, NewsEditor, PlannedWork, PublicStatus, Service, ServiceState};
+use probity_proto::v1::resource::Spec;
+use probity_proto::v1::*;
+
+use super::config::{ServiceConfig, StatusPageConfig};
+use crate::api;
+use crate::node::{Live, Node, ProposeError};
+
+/// How many news and windows of maintenance the page has.
+const NEWS_MAX: usize = 50;
+const PLANNED_MAX: usize = 5;
+/// For how many targets of a probe the page looks at single zones, which keeps the read short.
+const TARGETS_IN_DETAIL: usize = 100;
+const MINUTE_US: i64 = 60_000_000;
+
+fn time(us: i64) -> Timestamp {
+    Timestamp::from_microsecond(us).unwrap_or_default()
+}
+
+/// Reads the whole page.
+pub(crate) async fn read(
+    node: &Node,
+    config: &Arc<StatusPageConfig>,
+    is_live: bool,
+) -> Result<PublicStatus, ProposeError> {
+    let own = config.clone();
+    let (now_us, news) = node.query(move |state, _| (state.now(), all_news(state, &own))).await?;
+    let mut services = Vec::new();
+    for i in 0..config.services.len() {
+        let own = config.clone();
+        services.push(node.query(move |state, _| service(state, &own, &own.services[i])).await?);
+    }
+    let own = config.clone();
+    let see = move |all: &mut Vec<_>, state: &State, _: &Live<'_>, w: &MaintenanceWindowRecord| {
+        all.extend(planned_work(state, &own, w));
+    };
+    let mut planned = api::fold(node, |state| &state.maintenance_windows, Vec::new(), see).await?;
+    planned.sort_by_key(|work: &PlannedWork| work.start);
+    planned.truncate(PLANNED_MAX);
+    let (title, home_url) = (config.title.clone(), config.home_url.clone());
+    let as_of = time(now_us - now_us % MINUTE_US);
+    Ok(PublicStatus { title, home_url, as_of, is_live, services, news, planned })
+}
+
+/// A service is as bad as its worst probe. The cause does not matter to users, so the faults of a
+/// game day count too.
+fn service(state: &State, config: &StatusPageConfig, service: &ServiceConfig) -> Service {
+    let mut zones = BTreeSet::new();
+    let worst = service.probes().map(|probe| probe_state(state, probe, &mut zones)).max();
+    // A list without some of the zones would say that the service works there.
+    let regions: Option<BTreeSet<_>> = zones.iter().map(|zone| config.regions.get(zone)).collect();
+    Service {
+        name: service.name.clone(),
+        state: worst.unwrap_or(ServiceState::Unknown),
+        when_down: service.when_down.clone().unwrap_or_default(),
+        regions: regions.into_iter().flatten().cloned().collect(),
+        days: Vec::new(),
+    }
+}
+
+/// Also adds the zones from which the probe cannot be reached to `broken`.
+fn probe_state(state: &State, probe: (&str, &str), broken: &mut BTreeSet<String>) -> ServiceState {
+    let (namespace, name) = probe;
+    let (mut up, mut down, mut is_cut_off) = (0, 0, false);
+    for (i, check) in checks::records_of_probe(state, namespace, name).enumerate() {
+        up += usize::from(check.verdict() == Verdict::Up);
+        down += usize::from(check.verdict() == Verdict::Down);
+        if i >= TARGETS_IN_DETAIL || check.verdict() == Verdict::Down {
+            continue;
+        }
+        for finding in verdict::findings(state, &check.check) {
+            if let Finding::PathBroken { zones, .. } = finding {
+                is_cut_off = true;
+                broken.extend(zones);
+            }
+        }
+    }
+    let resource = state.resources.get(&resource_key("Probe", namespace, name));
+    let is_planned = resource.is_some_and(|r| maintenance::running_for(state, r).next().is_some());
+    match (up, down) {
+        (1.., 0) if !is_cut_off => ServiceState::Working,
+        _ if is_planned => ServiceState::Maintenance,
+        (0, 0) if !is_cut_off => ServiceState::Unknown,
+        (0, 1..) => ServiceState::Down,
+        _ => ServiceState::Partly,
+    }
+}
+
+fn planned_work(
+    state: &State,
+    config: &StatusPageConfig,
+    window: &MaintenanceWindowRecord,
+) -> Option<PlannedWork> {
+    if !matches!(window.phase(), MaintenancePhase::Planned | MaintenancePhase::Running) {
+        return None;
+    }
+    let find = |kind, name| state.resources.get(&resource_key(kind, &window.namespace, name));
+    let Some(Spec::Maintenance(spec)) = &find("Maintenance", &window.maintenance)?.spec else {
+        return None;
+    };
+    let mut services = Vec::new();
+    for service in &config.services {
+        let probes = service.probes().filter(|(namespace, _)| *namespace == window.namespace);
+        let mut probes = probes.filter_map(|(_, name)| find("Probe", name));
+        if probes.any(|probe| maintenance::selects(spec, probe)) {
+            services.push(service.name.clone());
+        }
+    }
+    let work = PlannedWork { start: time(window.start_us), end: time(window.end_us), services };
+    Some(work).filter(|work| !work.services.is_empty())
+}
+
+fn piece(record: &NewsRecord, service: &str, is_current: bool) -> News {
+    News {
+        number: record.number,
+        service: service.to_owned(),
+        at: time(record.at_us),
+        headline: record.headline.clone(),
+        text: record.text.clone(),
+        is_current,
+    }
+}
+
+/// All news of open incidents, and the last one of each other incident. The newest comes first.
+fn all_news(state: &State, config: &StatusPageConfig) -> Vec<News> {
+    let open = state.episodes.iter().filter(|episode| episode.resolved_at_us == 0);
+    let open: BTreeSet<_> = open.map(|episode| (&episode.namespace, episode.number)).collect();
+    let mut records: Vec<_> = state.news.iter().collect();
+    records.sort_by_key(|record| std::cmp::Reverse(record.at_us));
+    let mut told = BTreeSet::new();
+    records.retain(|record| {
+        let incident = (&record.namespace, record.incident);
+        told.insert(incident) || open.contains(&incident)
+    });
+    let public = records.into_iter().filter_map(|record| {
+        let service = config.service_of(&record.namespace, &record.probe)?;
+        Some(piece(record, service, open.contains(&(&record.namespace, record.incident))))
+    });
+    public.take(NEWS_MAX).collect()
+}
+
+/// Reads the news of an incident. Returns `None` if its probe is not on the status page.
+pub(crate) async fn editor(
+    node: &Node,
+    config: Option<Arc<StatusPageConfig>>,
+    episode: EpisodeRecord,
+) -> Result<Option<NewsEditor>, ProposeError> {
+    let look = move |state: &State, _: &Live<'_>| {
+        let (config, is_resolved) = (config?, episode.resolved_at_us != 0);
+        let service = config.service_of(&episode.namespace, news::probe_of(state, &episode)?)?;
+        let records = news::of_namespace(state, &episode.namespace).into_iter().rev();
+        let records = records.filter(|record| record.incident == episode.number);
+        Some(NewsEditor {
+            namespace: episode.namespace.clone(),
+            incident: episode.number,
+            is_resolved,
+            service: service.to_owned(),
+            news: records.map(|record| piece(record, service, !is_resolved)).collect(),
+        })
+    };
+    node.query(look).await
+}

@@ -1,0 +1,44 @@
+//! The style sheet and the script. They need no credential, because the login page uses them.
+
+use std::sync::{Arc, LazyLock};
+
+use axum::Router;
+use axum::http::{HeaderMap, header};
+use axum::response::{Html, IntoResponse};
+use axum::routing::{MethodRouter, get};
+use probity_pages::{CONTENT_POLICY, SCRIPT, STYLE};
+
+use super::packed::Packed;
+
+/// The addresses of the style sheet and the script. They change with the content, so browsers can
+/// keep the files for ever.
+pub(super) static ASSETS: LazyLock<[String; 2]> = LazyLock::new(|| {
+    let name = |kind: &str, content: &str| {
+        format!("/assets/{:08x}.{kind}", crc32c::crc32c(content.as_bytes()))
+    };
+    [name("css", STYLE), name("js", SCRIPT)]
+});
+
+pub(super) fn router<S: Clone + Send + Sync + 'static>() -> Router<S> {
+    let [style, script] = &*ASSETS;
+    Router::new()
+        .route(style, asset("text/css", STYLE))
+        .route(script, asset("text/javascript", SCRIPT))
+}
+
+fn asset<S: Clone + Send + Sync + 'static>(
+    kind: &'static str,
+    content: &'static str,
+) -> MethodRouter<S> {
+    let packed = Arc::new(Packed::new(content));
+    let headers = [
+        (header::CONTENT_TYPE, kind),
+        (header::CACHE_CONTROL, "public, max-age=31536000, immutable"),
+    ];
+    get(move |request: HeaderMap| async move { (headers, packed.response(&request)) })
+}
+
+/// A page, with the policy that allows only these assets.
+pub(super) fn document(html: String) -> impl IntoResponse {
+    ([(header::CONTENT_SECURITY_POLICY, CONTENT_POLICY)], Html(html))
+}

@@ -1,0 +1,89 @@
+//! The cookies of a browser: its credential and its time zone.
+//!
+//! A session is the token itself, in a cookie that scripts cannot read. So every member accepts it,
+//! it survives a restart, and it ends when the token expires or is revoked.
+
+use axum::http::{HeaderMap, HeaderValue, header};
+use jiff::tz::TimeZone;
+use probity_pages::Zone;
+use probity_server::web::authorization;
+
+/// Browsers accept a cookie with this prefix only from the host itself, and only over TLS.
+const SESSION: &str = "__Host-probity-session";
+/// A browser keeps 4,096 bytes of a cookie. The token of an identity provider can have 16 KiB.
+const PART_BYTES_MAX: usize = 3_500;
+const PARTS_MAX: usize = 5;
+/// How long a browser keeps a session: 30 days.
+const SESSION_S: u32 = 30 * 86_400;
+
+pub(super) fn cookie<'a>(request: &'a HeaderMap, name: &str) -> Option<&'a str> {
+    let lines = request.get_all(header::COOKIE).iter();
+    let pairs = lines.flat_map(|line| line.as_bytes().split(|byte| *byte == b';'));
+    let mut pairs = pairs.filter_map(|pair| str::from_utf8(pair).ok());
+    pairs.find_map(|pair| pair.trim().strip_prefix(name)?.strip_prefix('='))
+}
+
+/// Sets a cookie that scripts cannot read. An empty value removes it. `Lax` lets the link in a
+/// notification open its page without another login.
+pub(super) fn set_cookie(response: &mut HeaderMap, name: &str, value: &str, age_s: u32) {
+    let age_s = if value.is_empty() { 0 } else { age_s };
+    let line = format!("{name}={value}; Path=/; Max-Age={age_s}; Secure; HttpOnly; SameSite=Lax");
+    if let Ok(line) = HeaderValue::from_str(&line) {
+        response.append(header::SET_COOKIE, line);
+    }
+}
+
+/// The token with which a browser has logged in.
+pub(super) fn session(request: &HeaderMap) -> Option<String> {
+    let parts = (0..PARTS_MAX).map_while(|i| cookie(request, &format!("{SESSION}-{i}")));
+    Some(parts.collect::<String>()).filter(|token| !token.is_empty())
+}
+
+/// The headers that store a token in a browser. An empty token ends the session.
+pub(super) fn store_session(token: &str) -> HeaderMap {
+    let mut response = HeaderMap::new();
+    let mut parts = token.as_bytes().chunks(PART_BYTES_MAX).map(String::from_utf8_lossy);
+    for i in 0..PARTS_MAX {
+        let part = parts.next().unwrap_or_default();
+        set_cookie(&mut response, &format!("{SESSION}-{i}"), &part, SESSION_S);
+    }
+    response
+}
+
+/// The Authorization header of a request, or else its session in the same form.
+pub(super) fn credential(request: &HeaderMap) -> Option<String> {
+    let of_session = || session(request).map(|token| format!("Bearer {token}"));
+    authorization(request).map(str::to_owned).or_else(of_session)
+}
+
+/// The time zone that the script has stored. It is UTC at the first visit.
+pub(super) fn zone(request: &HeaderMap) -> Zone {
+    let zone = cookie(request, "probity-zone").and_then(|name| TimeZone::get(name).ok());
+    zone.map(Zone::from).unwrap_or_default()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn request(cookies: &str) -> HeaderMap {
+        [(header::COOKIE, cookies.parse().expect("a header"))].into_iter().collect()
+    }
+
+    #[test]
+    fn long_token_is_stored_in_several_cookies() {
+        let token: String = (0..4_000).map(|i| format!("{i:04}")).collect();
+        let stored = store_session(&token);
+        let lines: Vec<_> = stored.values().filter_map(|line| line.to_str().ok()).collect();
+        assert!(lines.iter().all(|line| line.len() < 4_096));
+        let pairs: Vec<_> = lines.iter().filter_map(|line| line.split(';').next()).collect();
+        assert_eq!(session(&request(&pairs.join("; "))), Some(token));
+    }
+
+    #[test]
+    fn unknown_zone_is_utc() {
+        for (name, expected) in [("Asia/Tokyo", "Asia/Tokyo"), ("../../etc/passwd", "UTC")] {
+            assert_eq!(zone(&request(&format!("a=ü; probity-zone={name}"))).name(), expected);
+        }
+    }
+}

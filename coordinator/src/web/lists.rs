@@ -1,0 +1,67 @@
+//! Serves the lists, the page of the fleet, and the editor of news.
+
+use axum::Router;
+use axum::extract::{Path, Query};
+use axum::routing::get;
+use probity_pages::Fleet;
+use serde::Deserialize;
+
+use super::reader::page;
+use super::shared::Shared;
+use crate::{api, status_page};
+
+pub(super) fn router() -> Router<Shared> {
+    Router::new()
+        .route("/probes", get(probes))
+        .route("/slos", get(slos))
+        .route("/incidents", get(incidents))
+        .route("/incidents/{namespace}/{number}/news", get(news))
+        .route("/gamedays", get(game_days))
+        .route("/fleet", get(fleet))
+}
+
+/// What the address of a list can contain.
+#[derive(Debug, Default, Deserialize)]
+#[serde(default)]
+struct Filter {
+    q: String,
+    page: usize,
+}
+
+page!(probes(reader, Query(filter) => Query<Filter>) {
+    let _slot = api::slot(&reader.scope).await?;
+    let list = api::probe_list(&reader.shared.node, &reader.scope, filter.q, filter.page).await?;
+    Ok(probity_pages::probes(&reader.site, &list))
+});
+
+page!(slos(reader, Query(filter) => Query<Filter>) {
+    let (slos, alerts) = (reader.read_all("slos").await?, reader.read_all("alerts").await?);
+    Ok(probity_pages::slos(&reader.site, &slos, &alerts, &filter.q))
+});
+
+page!(incidents(reader, Query(filter) => Query<Filter>) {
+    let (episodes, alerts) = (reader.read_all("episodes").await?, reader.read_all("alerts").await?);
+    Ok(probity_pages::incidents(&reader.site, &episodes, &alerts, &filter.q))
+});
+
+page!(game_days(reader, Query(filter) => Query<Filter>) {
+    Ok(probity_pages::gamedays(&reader.site, &reader.read_all("gamedays").await?, &filter.q))
+});
+
+page!(fleet(reader, Query(filter) => Query<Filter>) {
+    let (probers, members) = (reader.read_all("probers").await?, reader.read("members").await?);
+    let _slot = api::slot(&reader.scope).await?;
+    let newest_runs = api::newest_runs(&reader.shared.node).await?;
+    let fleet = Fleet { words: filter.q, probers, newest_runs, members };
+    Ok(probity_pages::fleet(&reader.site, &fleet))
+});
+
+page!(news(reader, Path((namespace, number)) => Path<(String, u64)>) {
+    let Shared { node, operator, .. } = &reader.shared;
+    let found = api::incident(node, &reader.scope, namespace, number).await??;
+    let config = operator.config.status_page.clone();
+    let editor = status_page::editor(node, config, found.episode).await?;
+    let message = "no service in statusPage of coordinator.yaml has the probe of this incident";
+    let editor = editor.ok_or(api::ViewError { code: "not_found", message: message.to_owned() })?;
+    Ok(probity_pages::public::news_editor(&reader.site, &editor))
+});

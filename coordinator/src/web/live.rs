@@ -1,0 +1,165 @@
+//! Delivers each page once, or again and again as server-sent events.
+//!
+//! A request with `Accept: text/event-stream` gets the page at the same address every 2 s. Each
+//! event is the whole page, so a client that misses one loses nothing. Viewers with the same
+//! address, roles and time zone share one drawing and its compression.
+
+use std::convert::Infallible;
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+
+use axum::body::{Body, Bytes, to_bytes};
+use axum::extract::{Extension, Request, State};
+use axum::http::{HeaderName, Method, StatusCode, header, request};
+use axum::middleware::Next;
+use axum::response::{IntoResponse, Response};
+use flate2::Crc;
+use probity_server::listen::Link;
+use probity_server::web::error;
+use tokio::sync::mpsc;
+use tokio::time::Instant;
+use tokio_stream::StreamExt;
+use tokio_stream::wrappers::ReceiverStream;
+
+use super::cookies::credential;
+use super::packed::{GZIP_HEADER, Packed, accepts, accepts_gzip, gzip_end};
+use super::shared::Shared;
+use super::viewers::{Drawing, STREAMS_MAX, Viewer};
+
+const PERIOD: Duration = Duration::from_secs(2);
+const EVENT_STREAM: &str = "text/event-stream";
+/// The largest page. Its lists are limited, so a page is far smaller.
+const PAGE_BYTES_MAX: usize = 4 << 20;
+
+/// A request for a page, which can be repeated.
+struct Page {
+    shared: Shared,
+    viewer: Viewer,
+    request: request::Parts,
+    handler: Next,
+}
+
+/// The middleware before the handlers of all pages.
+pub(super) async fn deliver(
+    State(shared): State<Shared>,
+    Extension(viewer): Extension<Viewer>,
+    Extension(link): Extension<Link>,
+    request: Request,
+    handler: Next,
+) -> Response {
+    let (mut request, _) = request.into_parts();
+    // The drawing for a HEAD request is shared too, so it needs its body.
+    request.method = Method::GET;
+    let page = Page { shared, viewer, request, handler };
+    if accepts(&page.request.headers, header::ACCEPT, EVENT_STREAM) {
+        return stream(page, link);
+    }
+    let drawing = page.share(page.draw()).await;
+    let body = drawing.html.response(&page.request.headers);
+    (drawing.status, drawing.headers.clone(), body).into_response()
+}
+
+fn stream(mut page: Page, link: Link) -> Response {
+    let Ok(permit) = page.shared.viewers.streams.clone().try_acquire_owned() else {
+        let why = format!("this coordinator updates {STREAMS_MAX} pages already: use another one");
+        return error(StatusCode::TOO_MANY_REQUESTS, "too_many_reads", why);
+    };
+    page.viewer.scope = page.viewer.scope.for_watches();
+    let is_packed = accepts_gzip(&page.request.headers);
+    // A slow client skips updates: only one waits for it.
+    let (client, events) = mpsc::channel(1);
+    let stop = page.shared.operator.stop.clone();
+    tokio::spawn(async move {
+        tokio::select! {
+            () = stop.cancelled() => {}
+            () = client.closed() => {}
+            _ = page.send_updates(&link, &client, is_packed) => {}
+        }
+        drop(permit);
+    });
+    // The second header keeps nginx from collecting events.
+    let headers = [
+        (header::CONTENT_TYPE, EVENT_STREAM),
+        (HeaderName::from_static("x-accel-buffering"), "no"),
+    ];
+    let body = Body::from_stream(ReceiverStream::new(events).map(Ok::<_, Infallible>));
+    (headers, is_packed.then_some([(header::CONTENT_ENCODING, "gzip")]), body).into_response()
+}
+
+impl Page {
+    async fn share(&self, draw: impl Future<Output = Arc<Drawing>>) -> Arc<Drawing> {
+        let key = self.viewer.key(self.request.uri.to_string());
+        self.shared.viewers.pages.get(&key, self.viewer.since, draw).await
+    }
+
+    async fn draw(&self) -> Arc<Drawing> {
+        let mut request = Request::from_parts(self.request.clone(), Body::empty());
+        request.extensions_mut().insert(self.viewer.clone());
+        let (mut head, body) = self.handler.clone().run(request).await.into_parts();
+        head.headers.remove(header::CONTENT_LENGTH);
+        let (status, html) = match to_bytes(body, PAGE_BYTES_MAX).await {
+            Ok(html) => (head.status, html),
+            Err(_) => (StatusCode::INTERNAL_SERVER_ERROR, "The page is too large.".into()),
+        };
+        let (html, event) = (Packed::new(html), OnceLock::new());
+        Arc::new(Drawing { status, headers: head.headers, html, event })
+    }
+
+    /// Sends the page in each period, until its credential expires or is revoked.
+    async fn send_updates(
+        &mut self,
+        link: &Link,
+        client: &mpsc::Sender<Bytes>,
+        is_packed: bool,
+    ) -> Result<(), mpsc::error::SendError<Bytes>> {
+        let (credential, mut sum) = (credential(&self.request.headers), Crc::new());
+        if is_packed {
+            client.send(GZIP_HEADER.into()).await?;
+        }
+        loop {
+            self.viewer.since = next_period(self.shared.viewers.began);
+            tokio::time::sleep_until(self.viewer.since).await;
+            if !matches!(self.shared.gate.caller(link, credential.as_deref()).await, Ok(Some(_))) {
+                break;
+            }
+            let draw = async {
+                let _turn = self.shared.viewers.drawings.acquire().await;
+                self.draw().await
+            };
+            let drawing = self.share(draw).await;
+            // After a passing failure, the page keeps what it shows, and then loses its colour.
+            if matches!(drawing.status.as_u16(), 200 | 403 | 404) {
+                let event = drawing.event.get_or_init(|| Packed::new(event(&drawing.html.plain)));
+                let bytes = if is_packed { event.part(&mut sum) } else { event.plain.clone() };
+                client.send(bytes).await?;
+            }
+        }
+        if is_packed { client.send(gzip_end(&sum)).await } else { Ok(()) }
+    }
+}
+
+fn next_period(began: Instant) -> Instant {
+    let periods = began.elapsed().as_secs() / PERIOD.as_secs() + 1;
+    began + Duration::from_secs(periods * PERIOD.as_secs())
+}
+
+/// A text as one event. No line of the text can end the event or begin another field.
+fn event(text: &[u8]) -> Vec<u8> {
+    let mut event = Vec::with_capacity(text.len() + 64);
+    for line in text.split(|byte| matches!(byte, b'\n' | b'\r')) {
+        event.extend_from_slice(b"data: ");
+        event.extend_from_slice(line);
+        event.push(b'\n');
+    }
+    event.push(b'\n');
+    event
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn text_cannot_end_its_event() {
+        let event = super::event(b"a\n\nretry: 1\rb");
+        assert_eq!(event, b"data: a\ndata: \ndata: retry: 1\ndata: b\n\n");
+    }
+}

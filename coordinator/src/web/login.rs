@@ -1,0 +1,218 @@
+//! Logs a browser in: with a token, or at the identity provider. A client certificate needs no
+//! login.
+//!
+//! A page that lacks a credential shows the login at its own address. So the link in a notification
+//! still leads to its incident.
+
+use axum::extract::{Extension, Query, State};
+use axum::http::{HeaderMap, StatusCode, header};
+use axum::response::{IntoResponse, Redirect, Response};
+use axum::routing::{get, post};
+use axum::{Json, Router};
+use base64::Engine;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use probity_pages::Login;
+use probity_server::listen::Link;
+use probity_server::web::{error, unauthenticated};
+use serde::Deserialize;
+use serde_json::json;
+use tower_http::limit::RequestBodyLimitLayer;
+
+use super::assets::{ASSETS, document};
+use super::cookies::{cookie, credential, session, set_cookie, store_session};
+use super::packed::accepts;
+use super::shared::Shared;
+use crate::auth::openid::{Attempt, looks_like_jwt};
+
+pub(super) const LOGIN: &str = "/login";
+pub(super) const LOGOUT: &str = "/logout";
+const BEGIN: &str = "/login/openid";
+const CALLBACK: &str = "/login/callback";
+/// The cookie that binds a login at the provider to the browser that began it.
+const ATTEMPT: &str = "__Host-probity-attempt";
+/// How long a person can take at the provider.
+const ATTEMPT_S: u32 = 600;
+/// Enough for the longest token.
+const BODY_BYTES_MAX: usize = 17 * 1_024;
+/// The longest address to which a login returns. It must fit into a cookie.
+const NEXT_BYTES_MAX: usize = 2_000;
+
+pub(super) fn router() -> Router<Shared> {
+    Router::new()
+        .route(LOGIN, get(show).post(log_in))
+        .route(LOGOUT, post(|| async { (store_session(""), Json(json!({}))) }))
+        .route(BEGIN, get(begin))
+        .route(CALLBACK, get(finish))
+        .layer(RequestBodyLimitLayer::new(BODY_BYTES_MAX))
+}
+
+/// The address that begins a login at the provider, and then returns to `next`.
+fn provider_link(shared: &Shared, next: &str) -> Option<String> {
+    shared.gate.login_provider()?;
+    let base = &shared.operator.config.links.external_url;
+    Some(format!("{base}{BEGIN}?next={}", URL_SAFE_NO_PAD.encode(next)))
+}
+
+/// Decodes the address to which a login returns. It is always a path of this server.
+fn local_path(encoded: &str) -> String {
+    let path = URL_SAFE_NO_PAD.decode(encoded).ok().and_then(|bytes| String::from_utf8(bytes).ok());
+    let is_local = |path: &String| {
+        let is_plain = path.bytes().all(|byte| byte.is_ascii_graphic() && byte != b'\\');
+        is_plain && path.len() <= NEXT_BYTES_MAX && path.starts_with('/') && !path.starts_with("//")
+    };
+    path.filter(is_local).unwrap_or_else(|| "/".to_owned())
+}
+
+fn login_page(shared: &Shared, next: &str, problem: &str) -> Response {
+    let provider = provider_link(shared, next);
+    let login = Login { problem: problem.to_owned(), provider, ..Login::default() };
+    let page = document(probity_pages::login(&ASSETS, &login));
+    (StatusCode::UNAUTHORIZED, [(header::WWW_AUTHENTICATE, "Bearer")], page).into_response()
+}
+
+/// Refuses a request without a valid credential. A request of the script gets no challenge that
+/// would open the password dialog of the browser.
+pub(super) fn refuse(request: &HeaderMap, why: &str) -> Response {
+    if !request.contains_key("sec-fetch-site") {
+        return unauthenticated(why);
+    }
+    let refusal = error(StatusCode::UNAUTHORIZED, "unauthenticated", why.to_owned());
+    ([(header::WWW_AUTHENTICATE, "Bearer")], refusal).into_response()
+}
+
+/// Answers a read of `address` without a valid credential. `why` is `None` if it showed none.
+pub(super) fn ask(
+    shared: &Shared,
+    request: &HeaderMap,
+    address: &str,
+    why: Option<&str>,
+) -> Response {
+    const WANTED: &str =
+        "a token is wanted (`probity ca token --read NAME` makes one), or a client certificate";
+    if !accepts(request, header::ACCEPT, "text/html") {
+        return refuse(request, why.unwrap_or(WANTED));
+    }
+    // A token of the provider expires soon. The provider renews it without asking while the person
+    // is logged in there.
+    let has_expired = session(request).is_some_and(|token| looks_like_jwt(&token))
+        && !request.contains_key(header::AUTHORIZATION);
+    match provider_link(shared, address) {
+        Some(link) if has_expired => (store_session(""), Redirect::to(&link)).into_response(),
+        _ => login_page(shared, address, why.unwrap_or_default()),
+    }
+}
+
+async fn show(
+    State(shared): State<Shared>,
+    Extension(link): Extension<Link>,
+    request: HeaderMap,
+) -> impl IntoResponse {
+    let caller = shared.gate.page_caller(&link, credential(&request).as_deref()).await;
+    let person = caller.ok().flatten().map(|caller| caller.described());
+    let provider = provider_link(&shared, "/").filter(|_| person.is_none());
+    let has_session = session(&request).is_some();
+    let login = Login { person, has_session, provider, problem: String::new() };
+    document(probity_pages::login(&ASSETS, &login))
+}
+
+#[derive(Deserialize)]
+struct Token {
+    token: String,
+}
+
+async fn log_in(
+    State(shared): State<Shared>,
+    Extension(link): Extension<Link>,
+    request: HeaderMap,
+    Json(Token { token }): Json<Token>,
+) -> Response {
+    let token = token.trim();
+    match shared.gate.caller(&link, Some(&format!("Bearer {token}"))).await {
+        Ok(Some(_)) if !token.contains(';') => {
+            (store_session(token), Json(json!({}))).into_response()
+        }
+        Ok(_) => refuse(&request, "a token is wanted"),
+        Err(why) => refuse(&request, &why),
+    }
+}
+
+/// The address to which the provider sends the browser back. The guard has checked the host.
+fn callback_url(shared: &Shared, request: &HeaderMap) -> String {
+    let host = request.get(header::HOST).and_then(|host| host.to_str().ok()).unwrap_or_default();
+    match shared.operator.config.links.external_url.as_str() {
+        "" => format!("https://{host}{CALLBACK}"),
+        base => format!("{base}{CALLBACK}"),
+    }
+}
+
+/// The parameters of both steps.
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct Step {
+    next: String,
+    code: String,
+    state: String,
+    error: String,
+}
+
+async fn begin(
+    State(shared): State<Shared>,
+    Query(step): Query<Step>,
+    request: HeaderMap,
+) -> Response {
+    let next = local_path(&step.next);
+    let Some(provider) = shared.gate.login_provider() else {
+        return login_page(&shared, &next, "openid.login is not set in coordinator.yaml");
+    };
+    let attempt = Attempt::new(callback_url(&shared, &request));
+    match provider.authorization_url(&attempt).await {
+        Ok(url) => {
+            let mut cookies = HeaderMap::new();
+            let value = format!("{}.{}", attempt.verifier, URL_SAFE_NO_PAD.encode(next));
+            set_cookie(&mut cookies, ATTEMPT, &value, ATTEMPT_S);
+            (cookies, Redirect::to(&url)).into_response()
+        }
+        Err(why) => login_page(&shared, &next, &why),
+    }
+}
+
+async fn finish(
+    State(shared): State<Shared>,
+    Query(step): Query<Step>,
+    request: HeaderMap,
+) -> Response {
+    let stored = cookie(&request, ATTEMPT).and_then(|value| value.split_once('.'));
+    let (verifier, next) = stored.unwrap_or_default();
+    let attempt =
+        Attempt { verifier: verifier.to_owned(), callback_url: callback_url(&shared, &request) };
+    let is_own = !verifier.is_empty() && step.state == attempt.state();
+    let token = match shared.gate.login_provider().filter(|_| is_own) {
+        None => Err("this login did not begin in this browser, or took too long".to_owned()),
+        Some(_) if step.code.is_empty() => {
+            Err(format!("the identity provider refused the login: {}", step.error))
+        }
+        Some(provider) => provider.redeem(&attempt, &step.code, &shared.secrets).await,
+    };
+    match token {
+        Ok(token) => {
+            let mut cookies = store_session(&token);
+            set_cookie(&mut cookies, ATTEMPT, "", 0);
+            (cookies, Redirect::to(&local_path(next))).into_response()
+        }
+        Err(why) => login_page(&shared, &local_path(next), &why),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn login_returns_only_to_this_server() {
+        let returned = |next: &str| local_path(&URL_SAFE_NO_PAD.encode(next));
+        assert_eq!(returned("/incidents/shop/7?a=b"), "/incidents/shop/7?a=b");
+        for foreign in ["https://evil.test", "//evil.test", "/\\evil.test", "/\t/evil.test", ""] {
+            assert_eq!(returned(foreign), "/", "{foreign}");
+        }
+    }
+}

@@ -1,0 +1,84 @@
+//! Shares the result of expensive work among the requests that want it at the same time.
+//!
+//! A caller says how new the result must be. If work for the same key began at that time or later,
+//! the caller gets its result. So 200 viewers of one page cost one drawing, and none of them sees
+//! older data than it asked for.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
+
+use tokio::time::Instant;
+
+/// How many results are kept. Work for further keys is done, but not shared.
+const KEYS_MAX: usize = 512;
+/// A new key removes the keys that no caller has wanted for this long.
+const UNUSED_MAX: Duration = Duration::from_secs(5);
+
+/// A result, and when its work began.
+type Slot<V> = Arc<tokio::sync::Mutex<Option<(Instant, V)>>>;
+
+/// The newest result for each key, and when it was last wanted.
+#[derive(Debug)]
+pub(super) struct Memo<K, V>(Mutex<BTreeMap<K, (Instant, Slot<V>)>>);
+
+impl<K, V> Default for Memo<K, V> {
+    fn default() -> Self {
+        Memo(Mutex::default())
+    }
+}
+
+impl<K: Ord + Clone, V: Clone> Memo<K, V> {
+    /// Returns the result of work that began at `since` or later. Runs `work` if there is none.
+    pub(super) async fn get(&self, key: &K, since: Instant, work: impl Future<Output = V>) -> V {
+        let slot = self.slot(key);
+        let mut slot = slot.lock().await;
+        if let Some((_, value)) = slot.as_ref().filter(|(began, _)| *began >= since) {
+            return value.clone();
+        }
+        let began = Instant::now();
+        slot.insert((began, work.await)).1.clone()
+    }
+
+    fn slot(&self, key: &K) -> Slot<V> {
+        let mut slots = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let now = Instant::now();
+        if let Some((wanted, slot)) = slots.get_mut(key) {
+            *wanted = now;
+            return slot.clone();
+        }
+        slots.retain(|_, (wanted, _)| now - *wanted < UNUSED_MAX);
+        let slot = Slot::default();
+        if slots.len() < KEYS_MAX {
+            slots.insert(key.clone(), (now, slot.clone()));
+        }
+        slot
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn work_is_shared_only_if_it_is_new_enough_and_for_the_same_key() {
+        let (memo, since) = (Memo::default(), Instant::now());
+        let work = |value: u8| async move {
+            tokio::task::yield_now().await;
+            value
+        };
+        let both = tokio::join!(memo.get(&"a", since, work(1)), memo.get(&"a", since, work(2)));
+        assert_eq!(both, (1, 1));
+        assert_eq!(memo.get(&"b", since, work(3)).await, 3);
+        assert_eq!(memo.get(&"a", Instant::now() + UNUSED_MAX, work(4)).await, 4);
+    }
+
+    #[tokio::test]
+    async fn number_of_results_is_limited() {
+        let memo = Memo::default();
+        for key in 0..2 * KEYS_MAX {
+            assert_eq!(memo.get(&key, Instant::now(), async { key }).await, key);
+        }
+        assert!(memo.0.lock().expect("no panic").len() <= KEYS_MAX);
+    }
+}

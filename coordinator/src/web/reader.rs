@@ -1,0 +1,157 @@
+//! What the handlers of all pages share: they read answers of the read API for their viewer, and
+//! answer with a page or with the reason why there is none.
+
+use std::time::Duration;
+
+use axum::http::StatusCode;
+use axum::response::{IntoResponse, Response};
+use probity_pages::view::{self, List, Object};
+use probity_pages::{Link, Site};
+use probity_proto::v1::EpisodeRecord;
+use serde::de::DeserializeOwned;
+use serde_json::Value;
+
+use super::assets::{ASSETS, document};
+use super::shared::{Shared, status_of};
+use super::viewers::{Problem, Viewer};
+use crate::api::{self, Scope};
+use crate::egress::encode;
+use crate::node::Node;
+use crate::status_page;
+
+/// How long to wait for the newest state. Without a quorum, a page shows what this member knows.
+const FRESH_TIMEOUT: Duration = Duration::from_secs(1);
+/// How many pages of a list of the read API are read. Each has up to 1,000 objects.
+const LIST_PAGES_MAX: usize = 32;
+
+/// Waits for the newest state. Returns whether a quorum has confirmed it.
+pub(super) async fn is_live(node: &Node) -> bool {
+    matches!(tokio::time::timeout(FRESH_TIMEOUT, node.read_index()).await, Ok(Ok(())))
+}
+
+impl From<api::ViewError> for Problem {
+    fn from(e: api::ViewError) -> Problem {
+        Problem { status: status_of(&e), message: e.message }
+    }
+}
+
+impl From<crate::node::ProposeError> for Problem {
+    fn from(e: crate::node::ProposeError) -> Problem {
+        Problem { status: StatusCode::SERVICE_UNAVAILABLE, message: e.to_string() }
+    }
+}
+
+/// Reads what one page needs.
+pub(super) struct Reader {
+    pub(super) shared: Shared,
+    pub(super) scope: Scope,
+    pub(super) site: Site,
+}
+
+impl Reader {
+    /// Begins a page: reads the state of the cluster, which each page shows.
+    pub(super) async fn begin(shared: Shared, viewer: Viewer) -> Result<Reader, Response> {
+        let Viewer { scope, may, zone, since } = viewer;
+        let site = Site { assets: ASSETS.clone(), zone, may, ..Site::default() };
+        let mut reader = Reader { shared, scope, site };
+        let read = async {
+            let is_live = is_live(&reader.shared.node).await;
+            Ok((reader.read("status").await?, is_live))
+        };
+        let found = reader.shared.viewers.statuses.get(reader.scope.rights(), since, read).await;
+        match found {
+            Ok((status, is_live)) => reader.site = Site { status, is_live, ..reader.site },
+            Err(problem) => return Err(reader.refuse(&problem)),
+        }
+        Ok(reader)
+    }
+
+    pub(super) async fn read_value(&self, path: &str) -> Result<Value, Problem> {
+        self.read(path).await
+    }
+
+    /// Reads an answer of the read API.
+    pub(super) async fn read<T: DeserializeOwned>(&self, path: &str) -> Result<T, Problem> {
+        let path = format!("/api/v1/{path}");
+        let answer = api::answer(&self.shared.node, &path, &self.scope).await??;
+        serde_json::from_str(&answer.json()).map_err(|e| unreadable(&path, &e))
+    }
+
+    /// Reads all objects of a kind.
+    pub(super) async fn read_all<S: DeserializeOwned>(
+        &self,
+        kind: &str,
+    ) -> Result<List<S>, Problem> {
+        #[derive(serde::Deserialize)]
+        struct Part<S> {
+            #[serde(default = "Vec::new")]
+            items: Vec<Object<S>>,
+            r#continue: Option<String>,
+        }
+        let (mut all, mut path) = (List::default(), kind.to_owned());
+        for _ in 0..LIST_PAGES_MAX {
+            let part: Part<S> = self.read(&path).await?;
+            all.items.extend(part.items);
+            let Some(next) = part.r#continue else { break };
+            path = format!("{kind}?continue={}", encode(&next));
+        }
+        Ok(all)
+    }
+
+    /// The link to the editor of news, if the incident is public and the viewer may publish.
+    pub(super) async fn news_link(&self, episode: &EpisodeRecord) -> Result<Option<Link>, Problem> {
+        let config = self.shared.operator.config.status_page.clone();
+        if config.is_none() || !self.site.may.publish.contains(&episode.namespace) {
+            return Ok(None);
+        }
+        let editor = status_page::editor(&self.shared.node, config, episode.clone()).await?;
+        let url = format!("/incidents/{}/{}/news", episode.namespace, episode.number);
+        Ok(editor.map(|_| Link { name: "Tell users".to_owned(), url }))
+    }
+
+    pub(super) async fn probe(
+        &self,
+        namespace: &str,
+        name: &str,
+    ) -> Result<Object<view::Probe>, Problem> {
+        self.read(&format!("probes/{namespace}/{name}")).await
+    }
+
+    fn refuse(&self, problem: &Problem) -> Response {
+        let page = probity_pages::message(&self.site, &problem.message);
+        (problem.status, document(page)).into_response()
+    }
+
+    /// Answers with a page, or says why it cannot be shown.
+    pub(super) fn answer(&self, page: Result<String, Problem>) -> Response {
+        match page {
+            Ok(html) => document(html).into_response(),
+            Err(problem) => self.refuse(&problem),
+        }
+    }
+}
+
+pub(super) fn unreadable(path: &str, e: &serde_json::Error) -> Problem {
+    let message =
+        format!("the page does not understand {path}: {e}; this is a bug, please report it");
+    Problem { status: StatusCode::INTERNAL_SERVER_ERROR, message }
+}
+
+/// Declares a handler: it begins a page, and answers with the result of the body.
+macro_rules! page {
+    ($name:ident($reader:ident $(, $pattern:pat_param => $extractor:ty)*) $body:block) => {
+        async fn $name(
+            shared: axum::extract::State<$crate::web::shared::Shared>,
+            viewer: axum::Extension<$crate::web::viewers::Viewer>,
+            $($pattern: $extractor,)*
+        ) -> axum::response::Response {
+            let $reader = match $crate::web::reader::Reader::begin(shared.0, viewer.0).await {
+                Ok(reader) => reader,
+                Err(response) => return response,
+            };
+            let page: Result<String, $crate::web::viewers::Problem> = async { $body }.await;
+            $reader.answer(page)
+        }
+    };
+}
+pub(super) use page;

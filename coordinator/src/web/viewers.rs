@@ -1,0 +1,87 @@
+//! The people who look at pages, and the drawings that they share.
+
+use std::sync::{Arc, OnceLock};
+
+use axum::http::{HeaderMap, StatusCode};
+use probity_pages::{Namespaces, Permissions, Zone, view};
+use probity_rpc::access::{CHANGE, Caller, END_FAULTS};
+use tokio::sync::Semaphore;
+use tokio::time::Instant;
+
+use super::memo::Memo;
+use super::packed::Packed;
+use crate::api::{Rights, Scope};
+
+/// How many pages can get updates at the same time.
+pub(super) const STREAMS_MAX: usize = 1_000;
+/// How many different updates are drawn at the same time. This leaves slots for other reads.
+const DRAWINGS_MAX: usize = 2;
+
+/// Everything about a request on which its page may depend, besides the address.
+#[derive(Debug, Clone)]
+pub(super) struct Viewer {
+    pub(super) scope: Scope,
+    pub(super) may: Permissions,
+    pub(super) zone: Zone,
+    /// The page must contain all that was committed before this time.
+    pub(super) since: Instant,
+}
+
+/// Requests with equal keys get the same page: address, rights, permissions and time zone.
+pub(super) type PageKey = (String, Rights, Permissions, String);
+
+impl Viewer {
+    /// `reader` has the roles for reading, and `actor` those for the buttons.
+    pub(super) fn new(reader: &Caller, actor: &Caller, zone: Zone) -> Viewer {
+        let may = Permissions {
+            publish: Namespaces(actor.namespaces(CHANGE)),
+            end_faults: Namespaces(actor.namespaces(END_FAULTS)),
+        };
+        Viewer { scope: Scope::of(reader).nameless(), may, zone, since: Instant::now() }
+    }
+
+    pub(super) fn key(&self, address: String) -> PageKey {
+        (address, self.scope.rights().clone(), self.may.clone(), self.zone.name().to_owned())
+    }
+}
+
+/// Why a page cannot be shown.
+#[derive(Debug, Clone)]
+pub(super) struct Problem {
+    pub(super) status: StatusCode,
+    pub(super) message: String,
+}
+
+/// A page as its handler has drawn it.
+#[derive(Debug)]
+pub(super) struct Drawing {
+    pub(super) status: StatusCode,
+    pub(super) headers: HeaderMap,
+    pub(super) html: Packed,
+    /// The same as a server-sent event.
+    pub(super) event: OnceLock<Packed>,
+}
+
+/// What the viewers of one coordinator share.
+#[derive(Debug)]
+pub(super) struct Viewers {
+    pub(super) pages: Memo<PageKey, Arc<Drawing>>,
+    /// The state of the cluster, which each page shows, and whether a quorum confirms it.
+    pub(super) statuses: Memo<Rights, Result<(view::Status, bool), Problem>>,
+    pub(super) streams: Arc<Semaphore>,
+    pub(super) drawings: Semaphore,
+    /// All streams count their periods from this time, so they want their updates together.
+    pub(super) began: Instant,
+}
+
+impl Default for Viewers {
+    fn default() -> Viewers {
+        Viewers {
+            pages: Memo::default(),
+            statuses: Memo::default(),
+            streams: Arc::new(Semaphore::new(STREAMS_MAX)),
+            drawings: Semaphore::new(DRAWINGS_MAX),
+            began: Instant::now(),
+        }
+    }
+}
