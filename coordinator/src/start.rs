@@ -32,7 +32,7 @@ use crate::leader::notifier::Notifier;
 use crate::leader::reachability::Unreachable;
 use crate::leader::receiver_checks::watch_receivers;
 use crate::leader::traces::GameDayTraces;
-use crate::leader::{self, heartbeat, maintenance};
+use crate::leader::{self, alertmanager_silences, heartbeat, maintenance};
 use crate::members::find::find_members;
 use crate::members::records::keep_own_record;
 use crate::members::upkeep;
@@ -336,6 +336,7 @@ impl Member {
         let sources = Sources::new(secrets.clone(), targets_dir, *policy, parsing.clone());
         self.tasks.spawn(discovery::run(node.clone(), sources, stop.clone()));
         self.tasks.spawn(maintenance::run(node.clone(), stop.clone()));
+        self.tasks.spawn(alertmanager_silences::run(node.clone(), endpoints.clone(), stop.clone()));
         for switch in config.heartbeats.clone() {
             let (secrets, endpoints) = (secrets.clone(), endpoints.clone());
             let beat = heartbeat::run(node.clone(), switch, secrets, endpoints, stop.clone());

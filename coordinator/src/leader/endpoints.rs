@@ -5,6 +5,7 @@
 //! noticed before the first alert.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -33,6 +34,8 @@ const PAGERDUTY: &str = "https://events.pagerduty.com/v2/enqueue";
 const OPSGENIE: &str = "https://api.opsgenie.com";
 /// The most unusable receivers that are reported for one namespace, so that another one is seen.
 const UNUSABLE_PER_NAMESPACE: usize = 5;
+/// How long a receiver can take to answer a question about an alert.
+const READ_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// One place to which a receiver's notifications go.
 pub(super) enum Endpoint {
@@ -290,6 +293,13 @@ impl Endpoints {
                 Err("a bug: the message does not suit its receiver".to_owned().into())
             }
         }
+    }
+
+    /// Reads a JSON document whose address is relative to that of an endpoint.
+    pub(super) async fn read(&self, http: &HttpEndpoint, path: &str) -> Option<serde_json::Value> {
+        let url = self.checked_url(&http.url).ok()?.join(path).ok()?;
+        let client = self.client(&http.tls).await.ok()?;
+        tokio::time::timeout(READ_TIMEOUT, http.get(&client, url)).await.ok()?
     }
 
     /// Returns the receivers that cannot be notified from this host, with the reasons.

@@ -8,6 +8,8 @@ use crate::egress::cause;
 
 /// Limit for the part of a receiver's answer that an error repeats.
 const ANSWER_BYTES_MAX: usize = 512;
+/// Limit for an answer that is read as JSON.
+const JSON_BYTES_MAX: usize = 256 * 1_024;
 
 /// How a request proves that it may notify the receiver.
 pub(super) enum Credential {
@@ -49,6 +51,34 @@ pub(super) struct HttpContent<'m> {
 }
 
 impl HttpEndpoint {
+    fn authorize(&self, request: reqwest::RequestBuilder) -> reqwest::RequestBuilder {
+        match &self.credential {
+            Credential::None | Credential::RoutingKey(_) => request,
+            Credential::Bearer(token) => request.bearer_auth(token),
+            Credential::Basic { username, password } => {
+                request.basic_auth(username, Some(password))
+            }
+            Credential::GenieKey(key) => request.header("authorization", format!("GenieKey {key}")),
+        }
+    }
+
+    /// Reads a JSON document. Returns `None` after any failure.
+    pub(super) async fn get(
+        &self,
+        client: &reqwest::Client,
+        url: reqwest::Url,
+    ) -> Option<serde_json::Value> {
+        let response = self.authorize(client.get(url)).send().await.ok()?;
+        let (mut response, mut body) = (response.error_for_status().ok()?, Vec::new());
+        while let Some(chunk) = response.chunk().await.ok()? {
+            body.extend_from_slice(&chunk);
+            if body.len() > JSON_BYTES_MAX {
+                return None;
+            }
+        }
+        serde_json::from_slice(&body).ok()
+    }
+
     /// Posts a message, and returns the status.
     pub(super) async fn post(
         &self,
@@ -56,17 +86,9 @@ impl HttpEndpoint {
         content: HttpContent<'_>,
     ) -> Result<u16, Failure> {
         let HttpContent { url, id, content_type, mut body } = content;
-        let mut request = client.post(url).header("content-type", content_type);
-        match &self.credential {
-            Credential::None => {}
-            Credential::Bearer(token) => request = request.bearer_auth(token),
-            Credential::Basic { username, password } => {
-                request = request.basic_auth(username, Some(password));
-            }
-            Credential::GenieKey(key) => {
-                request = request.header("authorization", format!("GenieKey {key}"));
-            }
-            Credential::RoutingKey(key) => body["routing_key"] = key.as_str().into(),
+        let mut request = self.authorize(client.post(url)).header("content-type", content_type);
+        if let Credential::RoutingKey(key) = &self.credential {
+            body["routing_key"] = key.as_str().into();
         }
         let body = body.to_string();
         let now = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();

@@ -1,6 +1,7 @@
 //! The leader's regular work outside the log: it reports silent and sick probers, notifies
 //! receivers, and exports the traces of game days.
 
+pub(crate) mod alertmanager_silences;
 mod deliveries;
 pub(crate) mod discovery;
 pub(crate) mod endpoints;

@@ -1,0 +1,163 @@
+//! Takes a silence in Alertmanager as an acknowledgement.
+//!
+//! Alertmanager does not announce silences, so the leader asks it about each alert that it has
+//! accepted. Alertmanager itself decides which silences match. The acknowledgement ends when
+//! Alertmanager has the alert without a silence. While Alertmanager does not answer or has lost the
+//! alert, nothing changes.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use probity_core::{State, resource_key};
+use probity_proto::v1::command::Op;
+use probity_proto::v1::receiver_spec::Receiver;
+use probity_proto::v1::resource::Spec;
+use probity_proto::v1::*;
+use probity_rpc::redact::Redactor;
+use serde_json::{Value, json};
+use tokio::task::JoinSet;
+use tokio_util::sync::CancellationToken;
+
+use super::endpoints::{Endpoint, Endpoints};
+use crate::api;
+use crate::egress::encode;
+use crate::node::{Live, Node};
+
+const ROUND_INTERVAL: Duration = Duration::from_secs(5);
+/// How many alerts one round asks about, all at the same time. The next round continues after them.
+const PER_ROUND_MAX: usize = 32;
+/// The longest name of the author of a silence.
+const AUTHOR_CHARS_MAX: usize = 100;
+const ALERTMANAGER: &str = "Alertmanager";
+
+/// A firing alert that an Alertmanager has accepted.
+struct Accepted {
+    /// Names the alert and the receiver.
+    event: ReceiverEvent,
+    receiver: Receiver,
+    labels: BTreeMap<String, String>,
+    /// Whether a silence of this receiver has acknowledged it.
+    is_silenced: bool,
+}
+
+/// Follows the silences while this member leads.
+pub(crate) async fn run(node: Node, endpoints: Endpoints, stop: CancellationToken) {
+    let rounds = async {
+        let mut done = 0;
+        loop {
+            tokio::time::sleep(ROUND_INTERVAL).await;
+            if !node.leadership.borrow().leading {
+                continue;
+            }
+            let see = |all: &mut Vec<_>, state: &State, _: &Live<'_>, row: &OutboxRecord| {
+                all.extend(Accepted::of(state, row));
+            };
+            let all = api::fold(&node, |state| &state.outbox, Vec::new(), see).await;
+            let all: Vec<Accepted> = all.unwrap_or_default();
+            let first = if done < all.len() { done } else { 0 };
+            done = first + PER_ROUND_MAX;
+            let due = all.into_iter().skip(first).take(PER_ROUND_MAX);
+            let asked: JoinSet<_> =
+                due.map(|a| a.follow(node.clone(), endpoints.clone())).collect();
+            asked.join_all().await;
+        }
+    };
+    stop.run_until_cancelled(rounds).await;
+}
+
+impl Accepted {
+    fn of(state: &State, row: &OutboxRecord) -> Option<Accepted> {
+        if row.resolved || row.delivered_revision == 0 {
+            return None;
+        }
+        let key = resource_key("Receiver", &row.namespace, &row.receiver);
+        let Some(Spec::Receiver(spec)) = &state.resources.get(&key)?.spec else { return None };
+        let receiver = spec.receiver.as_ref().filter(|r| matches!(r, Receiver::Alertmanager(_)))?;
+        let episode = state.episodes.get(&row.episode)?;
+        // An acknowledgement from elsewhere does not depend on a silence.
+        if episode.acknowledgement.as_ref().is_some_and(|taken| taken.receiver != row.receiver) {
+            return None;
+        }
+        let event = ReceiverEvent {
+            namespace: row.namespace.clone(),
+            receiver: row.receiver.clone(),
+            episode: row.episode.clone(),
+            ..ReceiverEvent::default()
+        };
+        let mut labels = episode.labels.clone();
+        // Alertmanager drops labels without a value.
+        labels.retain(|_, value| !value.is_empty());
+        let is_silenced = episode.acknowledgement.is_some();
+        Some(Accepted { event, receiver: receiver.clone(), labels, is_silenced })
+    }
+
+    /// Commits the beginning or the end of a silence. After a failure, the next round tries again.
+    async fn follow(self, node: Node, endpoints: Endpoints) {
+        let Some((kind, actor)) = self.find_change(&endpoints).await else { return };
+        let credential = format!("silence at Receiver/{}", self.event.receiver);
+        let event = ReceiverEvent { kind: kind.into(), at_us: node.now_us(), ..self.event };
+        let op = Some(Op::ReceiverEvent(event));
+        let _ = node.propose(Command { actor, credential, op, ..Command::default() }).await;
+    }
+
+    /// Asks the replicas. A silence at one of them is enough. Returns the change and its author.
+    async fn find_change(&self, endpoints: &Endpoints) -> Option<(ReceiverEventKind, String)> {
+        let hidden = Redactor::default();
+        let replicas =
+            endpoints.resolve(&self.event.namespace, &self.receiver, &hidden).await.ok()?;
+        let mut has_ended = false;
+        for replica in &replicas {
+            let Endpoint::Http(replica) = replica else { continue };
+            let Some(alerts) = endpoints.read(replica, &query(&self.labels)).await else {
+                continue;
+            };
+            let Some(silences) = silences_of(&alerts, &self.labels) else { continue };
+            let Some(id) = silences.first().and_then(Value::as_str) else {
+                has_ended = self.is_silenced;
+                continue;
+            };
+            if self.is_silenced {
+                return None;
+            }
+            let silence = endpoints.read(replica, &format!("silence/{}", encode(id))).await?;
+            let author = silence["createdBy"].as_str().filter(|author| !author.is_empty());
+            let author = hidden.text(author.unwrap_or(ALERTMANAGER).to_owned());
+            let author = author.chars().take(AUTHOR_CHARS_MAX).collect();
+            return Some((ReceiverEventKind::Acknowledged, author));
+        }
+        has_ended.then(|| (ReceiverEventKind::Unacknowledged, ALERTMANAGER.to_owned()))
+    }
+}
+
+/// Asks for the alerts with these labels. It leaves out labels that need escapes, because versions
+/// of Alertmanager read those differently.
+fn query(labels: &BTreeMap<String, String>) -> String {
+    let is_plain = |text: &str, others: &str| {
+        text.chars().all(|c| c.is_ascii_alphanumeric() || others.contains(c))
+    };
+    let plain =
+        labels.iter().filter(|(name, value)| is_plain(name, "_") && is_plain(value, "_-./:"));
+    let filters = plain.map(|(name, value)| encode(&format!("{name}=\"{value}\"")));
+    format!("alerts?filter={}", filters.collect::<Vec<_>>().join("&filter="))
+}
+
+/// The ids of the silences of the alert with exactly these labels, if Alertmanager has it.
+fn silences_of<'a>(alerts: &'a Value, labels: &BTreeMap<String, String>) -> Option<&'a Vec<Value>> {
+    let labels = json!(labels);
+    let alert = alerts.as_array()?.iter().find(|alert| alert["labels"] == labels)?;
+    alert["status"]["silencedBy"].as_array()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn silence_of_a_similar_alert_does_not_count() {
+        let labels = [("slo".to_owned(), "web".to_owned())].into();
+        let similar = json!({"labels": {"slo": "web", "a": "b"}, "status": {"silencedBy": ["1"]}});
+        let own = json!({"labels": {"slo": "web"}, "status": {"silencedBy": []}});
+        assert_eq!(silences_of(&json!([similar]), &labels), None);
+        assert_eq!(silences_of(&json!([similar, own]), &labels), Some(&Vec::new()));
+    }
+}
