@@ -22,7 +22,7 @@ use crate::{Fail, exit};
 const PATIENCE: Duration = Duration::from_secs(5);
 
 /// Delay before a watch tries again to reach a coordinator.
-const WATCH_AGAIN: Duration = Duration::from_millis(200);
+pub(crate) const WATCH_AGAIN: Duration = Duration::from_millis(200);
 
 /// A client for all coordinators of a cluster.
 pub(crate) struct Api {
@@ -90,7 +90,8 @@ impl Api {
         Ok(value)
     }
 
-    async fn page(&mut self, path: &str) -> Result<Value, Fail> {
+    /// Reads a path of the read API, with only the first page of a list.
+    pub(crate) async fn page(&mut self, path: &str) -> Result<Value, Fail> {
         let request = ReadRequest { path: path.to_owned(), stale: self.stale };
         let reply = self.operator.read(async |mut c| c.read(request.clone()).await).await;
         parse(reply.map_err(|s| self.fail(&s))?)

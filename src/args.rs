@@ -152,6 +152,12 @@ pub(crate) enum Command {
     Explain(ExplainArgs),
     /// Show cluster health; exits with 1 when degraded
     Status,
+    /// Show what needs a person now, and keep it up to date
+    #[command(after_help = "Examples:\n  probity top\n  probity top team=payments")]
+    Top {
+        /// Show only probes that contain all these words in their names or labels
+        words: Vec<String>,
+    },
     /// Show events
     #[command(
         after_help = "Examples:\n  probity events -w\n  probity events --for Probe/shop-http"

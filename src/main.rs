@@ -10,6 +10,7 @@ mod cmd;
 mod outcome;
 mod output;
 mod renewal;
+mod screen;
 mod settings;
 mod trace;
 

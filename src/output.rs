@@ -20,7 +20,7 @@ pub(crate) fn coloured() -> bool {
         && std::env::var_os("TERM").is_none_or(|t| t != "dumb")
 }
 
-/// A line for a terminal. Its text is escaped: only [`paint`] and [`bar`] add control characters.
+/// A line for a terminal. Its text is escaped: only colours add control characters.
 #[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Line(String);
 
@@ -48,7 +48,12 @@ impl Line {
         self
     }
 
-    fn coloured(self, code: &str) -> Line {
+    /// The text with its colour codes.
+    pub(crate) fn as_written(&self) -> &str {
+        &self.0
+    }
+
+    pub(crate) fn coloured(self, code: &'static str) -> Line {
         if coloured() { Line(format!("\u{1b}[{code}m{}\u{1b}[0m", self.0)) } else { self }
     }
 }
@@ -200,11 +205,6 @@ pub(crate) fn print_error(line: impl Into<Line>) {
 pub(crate) fn print_question(question: &str) {
     let mut out = std::io::stdout().lock();
     let _ = write!(out, "{} ", printable(question)).and_then(|()| out.flush());
-}
-
-/// Moves the cursor up by `count` lines, and clears the screen below it.
-pub(crate) fn clear_lines(count: usize) {
-    let _ = write!(std::io::stdout(), "\u{1b}[{count}A\u{1b}[J");
 }
 
 /// Prints one escaped line to standard output. Replaces `println!` in this command.

@@ -31,7 +31,7 @@ pub(super) async fn get(api: &mut Api, args: GetArgs, format: Format) -> Outcome
         view.print(&value);
         return follow(api, kind, &path, &value, format).await;
     }
-    super::watch::watch(api, &path, |value| view.lines(value)).await
+    super::watch::watch(api, &path, format, |value| view.lines(value)).await
 }
 
 /// The path and the query of the objects that the user asked for.

@@ -31,6 +31,7 @@ mod status;
 mod targets;
 #[cfg(debug_assertions)]
 mod test_panic;
+mod top;
 mod up;
 mod watch;
 
@@ -109,6 +110,7 @@ async fn run_on_cluster(
         Command::History(args) => history::show(api, args, format).await,
         Command::Delete(args) => apply::delete(api, args).await,
         Command::Status => status::status(api, format).await,
+        Command::Top { words } => top::top(api, words, format).await,
         Command::Events(args) => get::events(api, args, format).await,
         Command::Audit(args) => get::audit(api, args, format).await,
         Command::Alert(AlertCommand::List(args)) => {

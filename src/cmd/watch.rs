@@ -2,38 +2,39 @@
 //! only the changed lines are printed.
 
 use std::collections::BTreeSet;
-use std::io::IsTerminal;
 use std::process::ExitCode;
 
 use serde_json::Value;
 
-use crate::Outcome;
-use crate::api::Api;
-use crate::output::{Line, OUTPUT_CLOSED, clear_lines, print_lines};
+use crate::api::{Api, WATCH_AGAIN, Watch};
+use crate::args::Format;
+use crate::output::{Line, OUTPUT_CLOSED, print_lines};
+use crate::screen::Screen;
+use crate::{Fail, Outcome, exit};
 
 pub(super) async fn watch(
     api: &mut Api,
     path: &str,
+    format: Format,
     lines: impl Fn(&Value) -> Vec<Line>,
 ) -> Outcome {
-    let terminal = std::io::stdout().is_terminal();
-    let mut drawn = 0;
+    // JSON is one long line, which a screen would cut.
+    let mut screen = Screen::below_prompt().filter(|_| format != Format::Json);
     let mut seen = BTreeSet::new();
     let mut stream = api.watch(path).await?;
     loop {
         let Some(value) = stream.next().await else {
             // The stream ends at a failover. The client finds another coordinator, or returns an
             // error if it may no longer watch.
-            stream = api.watch_on(path).await?;
+            stream = match &mut screen {
+                Some(screen) => watch_again(api, path, screen).await?,
+                None => api.watch_on(path).await?,
+            };
             continue;
         };
         let now = lines(&value);
-        if terminal {
-            if drawn > 0 {
-                clear_lines(drawn);
-            }
-            print_lines(&now);
-            drawn = now.len();
+        if let Some(screen) = &mut screen {
+            screen.show(now);
         } else {
             let fresh: Vec<Line> =
                 now.iter().filter(|line| !seen.contains(*line)).cloned().collect();
@@ -42,6 +43,17 @@ pub(super) async fn watch(
         }
         if OUTPUT_CLOSED.is_cancelled() {
             return Ok(ExitCode::SUCCESS);
+        }
+    }
+}
+
+/// Waits for another leader. Meanwhile, the screen says that its table is old.
+async fn watch_again(api: &mut Api, path: &str, screen: &mut Screen) -> Result<Watch, Fail> {
+    screen.show_stale("no leader answers");
+    loop {
+        match api.watch(path).await {
+            Err(fail) if fail.code == exit::UNREACHABLE => tokio::time::sleep(WATCH_AGAIN).await,
+            watch => return watch,
         }
     }
 }

@@ -173,3 +173,31 @@ fn news_of_a_receiver_counts_once_and_in_order() {
     let refused = world.apply(Op::ReceiverEvent(foreign));
     assert!(matches!(refused, Answer::Refused(_)), "another namespace has no say: {refused:?}");
 }
+
+#[test]
+fn news_need_an_incident_and_only_the_newest_are_kept() {
+    use probity_core::news::{NAMESPACE_NEWS_KEPT, of_namespace};
+    let mut world = firing();
+    let incident = world.state.episodes.iter().next().expect("an episode").number;
+    let news = PublishNews {
+        namespace: "default".to_owned(),
+        incident,
+        headline: "We know the cause.".to_owned(),
+        ..PublishNews::default()
+    };
+    for _ in 0..=NAMESPACE_NEWS_KEPT {
+        world.apply(Op::PublishNews(news.clone()));
+    }
+    for wrong in [
+        PublishNews { incident: incident + 1, ..news.clone() },
+        PublishNews { namespace: "other".to_owned(), number: 2, ..news.clone() },
+        PublishNews { headline: String::new(), ..news.clone() },
+        PublishNews { text: "x".repeat(1_001), ..news.clone() },
+    ] {
+        let answer = world.apply(Op::PublishNews(wrong.clone()));
+        assert!(matches!(answer, Answer::Refused(_)), "{wrong:?}");
+    }
+    let kept = of_namespace(&world.state, "default");
+    assert_eq!(kept.len(), NAMESPACE_NEWS_KEPT);
+    assert_eq!((kept[0].number, kept[0].probe.as_str()), (2, "web"));
+}

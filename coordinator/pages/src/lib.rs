@@ -9,6 +9,7 @@
 
 mod attention;
 mod controls;
+mod digest;
 mod findings;
 mod fleet;
 mod gameday;
@@ -34,6 +35,7 @@ pub mod view;
 mod words;
 
 pub use controls::{Namespaces, Permissions};
+pub use digest::{Digest, digest};
 pub use findings::Overview;
 pub use fleet::{Fleet, fleet};
 pub use gameday::gameday;
@@ -45,7 +47,7 @@ pub use login::{Login, login};
 pub use overview::overview;
 pub use probe::{ProbePage, probe};
 pub use search::{Grouping, Search};
-pub use shell::{Site, message};
+pub use shell::{Site, Tone, message};
 pub use slo::slo;
 pub use times::Zone;
 

@@ -34,7 +34,7 @@ pub fn overview(site: &Site, view: &Overview) -> String {
     document(site, &head(now, view, &found), &main)
 }
 
-fn head(now: Now<'_>, view: &Overview, found: &Findings<'_>) -> Head {
+pub(crate) fn head(now: Now<'_>, view: &Overview, found: &Findings<'_>) -> Head {
     let (tone, title, sentence) = match &found.urgent[..] {
         [] => calm(now, view, found),
         [first, rest @ ..] => {
@@ -143,7 +143,7 @@ fn more(now: Now<'_>, view: &Overview, found: &Findings<'_>) -> Markup {
 
 /// Problems of the cluster that no other part of the page shows, such as a receiver without its
 /// secret.
-fn remarks<'a>(site: &'a Site, view: &Overview) -> Vec<&'a str> {
+pub(crate) fn remarks<'a>(site: &'a Site, view: &Overview) -> Vec<&'a str> {
     let is_shown = |line: &str| {
         let of_probe = |p: &Object<Probe>| {
             line.starts_with(&format!("{}/{}", p.metadata.namespace, p.metadata.name))

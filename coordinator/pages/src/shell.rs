@@ -33,7 +33,7 @@ impl Site {
 
 /// How much attention a page needs, in ascending order. It colours the head.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default)]
-pub(crate) enum Tone {
+pub enum Tone {
     /// Nothing to do.
     #[default]
     Fine,

@@ -1,6 +1,7 @@
 //! Tests of whole pages: what the head says in each state, and that texts of others do nothing.
 
 mod samples;
+mod site;
 
 use std::collections::BTreeSet;
 

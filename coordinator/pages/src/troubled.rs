@@ -180,7 +180,7 @@ pub(crate) fn state_mark(verdict: &str) -> Mark {
 }
 
 /// What is wrong with a probe, in a few words.
-fn what(probe: &Probe, now: Now<'_>) -> String {
+pub(crate) fn what(probe: &Probe, now: Now<'_>) -> String {
     if let Some(pause) = pause(probe) {
         return format!("paused until {} by {}", moment(pause.end, now), text(&pause.name));
     }

@@ -11,7 +11,7 @@ use super::incremental::StateReader;
 use super::read_slots::{ReadSlots, Slot, WAITING_PER_CALLER_MAX};
 use super::request::{ReadRequest, parse_request};
 use super::scope::Scope;
-use super::{history, listing, lists, totals};
+use super::{history, listing, lists, overview_json, totals};
 use crate::node::ProposeError;
 
 /// Maximum number of concurrent long reads, for all callers together. Further reads wait for the
@@ -78,6 +78,7 @@ pub(crate) async fn answer(
             listing::probes(node, Arc::new(query), Some((namespace, name))).await?
         }
         ReadRequest::History(of, period) => history::answer(node, of, period).await?,
+        ReadRequest::Overview(words) => Ok(overview_json::answer(node, scope, words).await?),
         ReadRequest::Probers(query) => listing::probers(node, query).await?,
         ReadRequest::List(kind, query) => lists::list(node, kind, query).await?,
         ReadRequest::One(kind, path) => lists::read_one(node, kind, path).await?,

@@ -21,6 +21,7 @@ mod listing;
 mod lists;
 mod maintenance;
 mod overview;
+mod overview_json;
 mod page;
 mod probe_list;
 mod problems;

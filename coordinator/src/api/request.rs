@@ -55,6 +55,8 @@ impl Query {
 pub(super) enum ReadRequest {
     Status,
     History(HistoryOf, Period),
+    /// The overview of the probes that contain these words.
+    Overview(String),
     Probers(Query),
     Probes(Query),
     Probe(Query, String, String),
@@ -71,6 +73,10 @@ pub(super) fn parse_request(path: &str, scope: &Scope) -> Result<ReadRequest, Vi
     let (path, query) = path.split_once('?').unwrap_or((path, ""));
     if let Some(names) = path.strip_prefix("/api/v1/history/") {
         return parse_history(names, query, scope);
+    }
+    if path == "/api/v1/overview" {
+        let words = query.split('&').find_map(|pair| pair.strip_prefix("q="));
+        return Ok(ReadRequest::Overview(decode(words.unwrap_or_default())));
     }
     let mut query = parse_query(query, scope)?;
     if let Some(namespace) = &query.namespace {

@@ -2,6 +2,7 @@
 //! `coordinator.yaml`, so no resource can make itself public. `web/public.rs` serves the page.
 
 mod config;
+mod days;
 mod reading;
 
 pub(crate) use config::{StatusPageConfig, StatusPageFile};

@@ -11,6 +11,7 @@ use probity_proto::v1::resource::Spec;
 use probity_proto::v1::*;
 
 use super::config::{ServiceConfig, StatusPageConfig};
+use super::days;
 use crate::api;
 use crate::node::{Live, Node, ProposeError};
 
@@ -34,9 +35,10 @@ pub(crate) async fn read(
     let own = config.clone();
     let (now_us, news) = node.query(move |state, _| (state.now(), all_news(state, &own))).await?;
     let mut services = Vec::new();
-    for i in 0..config.services.len() {
+    for (i, chosen) in config.services.iter().enumerate() {
         let own = config.clone();
-        services.push(node.query(move |state, _| service(state, &own, &own.services[i])).await?);
+        let present = node.query(move |state, _| service(state, &own, &own.services[i])).await?;
+        services.push(Service { days: days::read(node, chosen, &config.zone).await?, ..present });
     }
     let own = config.clone();
     let see = move |all: &mut Vec<_>, state: &State, _: &Live<'_>, w: &MaintenanceWindowRecord| {

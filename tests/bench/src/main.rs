@@ -13,6 +13,7 @@ mod control;
 mod etcd;
 mod failover;
 mod notify;
+mod pages;
 #[path = "../../common/ports.rs"]
 #[allow(unreachable_pub, reason = "the tests use this file as a public module")]
 mod ports;
@@ -74,6 +75,15 @@ enum Benchmark {
         /// Number of alerts per minute
         #[arg(long, default_value_t = 1_000)]
         alerts: usize,
+    },
+    /// First paint and size of the web pages, and the cost of their updates
+    Pages {
+        /// Number of probes
+        #[arg(long, default_value_t = 10_000)]
+        probes: usize,
+        /// Number of simultaneous viewers
+        #[arg(long, default_value_t = 200)]
+        viewers: usize,
     },
     /// How long members wait for the leader while a client opens many TLS connections at once
     Connections {
@@ -171,6 +181,7 @@ impl Benchmark {
             Benchmark::Control { .. }
             | Benchmark::Failover { .. }
             | Benchmark::Notify { .. }
+            | Benchmark::Pages { .. }
             | Benchmark::Connections { .. }
             | Benchmark::Rows { .. }
             | Benchmark::Proxy { .. }
@@ -221,6 +232,7 @@ async fn bench(cli: Cli) -> ExitCode {
         }
         Benchmark::Failover { kills } => failover::run(&probity, kills).await,
         Benchmark::Notify { alerts } => notify::run(&probity, alerts.max(1)).await,
+        Benchmark::Pages { probes, viewers } => pages::run(&probity, probes, viewers).await,
         Benchmark::Connections { connections, rounds, compare } => {
             let programs: Vec<&Path> =
                 compare.iter().map(PathBuf::as_path).chain([probity.as_path()]).collect();

@@ -1,0 +1,94 @@
+//! The overview as plain text, for `probity top`: the same sentence, and the same order of trouble.
+
+use crate::attention::Handling;
+use crate::findings::{Findings, Firing, Overview};
+use crate::overview::{head, remarks};
+use crate::shell::{Site, Tone};
+use crate::times::{Now, ago};
+use crate::troubled::what;
+use crate::view::{Metadata, Object};
+use crate::words::{between, count, names_of, thousands};
+
+type Rows = Vec<Vec<String>>;
+
+/// The overview without markup.
+#[derive(Debug, Clone)]
+pub struct Digest {
+    /// How much attention it needs.
+    pub tone: Tone,
+    /// The answer.
+    pub sentence: String,
+    /// The time, and the counts of probes and probers.
+    pub facts: String,
+    /// The header and the rows of each table, the most urgent first.
+    pub tables: Vec<(&'static [&'static str], Rows)>,
+}
+
+/// Words the overview for a terminal.
+pub fn digest(site: &Site, view: &Overview) -> Digest {
+    let (now, found) = (site.now(), Findings::of(view));
+    let (head, probers) = (head(now, view, &found), &site.status.probers);
+    let up: usize = view.groups.values().map(|group| group.count).sum();
+    let facts = format!(
+        "{}   {} of {} up   {} of {} healthy",
+        now.format(now.at, "%T %Z"),
+        thousands(up as u64),
+        count(view.total as u64, "probe"),
+        probers.alive.saturating_sub(probers.sick),
+        count(probers.total, "prober"),
+    );
+    let groups = view.groups.iter().map(|(name, group)| {
+        let first: Vec<&str> = group.first.iter().map(|(_, name)| name.as_str()).collect();
+        vec![name.clone(), names_of(&first, group.count)]
+    });
+    let changes = view.changes.items.iter();
+    let changes = changes.map(|c| vec![ago(c.status.at, now).to_string(), c.status.text.clone()]);
+    let mut remarks: Rows = remarks(site, view).iter().map(|line| vec![line.to_string()]).collect();
+    if found.elsewhere > 0 {
+        let alerts = count(found.elsewhere as u64, "urgent alert");
+        remarks.insert(0, vec![format!("{alerts} outside this search")]);
+    }
+    let tables: Vec<(&[&str], Rows)> = vec![
+        (&["PAGING", "FOR", "WHO HAS IT", "WHAT"], paging(&found, now)),
+        (&["NOT PAGING", "STATE", "FOR", "WHAT"], not_paging(view, &found, now)),
+        (&["TO BE REPAIRED"], remarks),
+        (&["CHANGED", "WHAT"], changes.collect()),
+        (&["NAMESPACE", "UP"], groups.collect()),
+    ];
+    Digest { tone: head.tone, sentence: head.sentence, facts, tables }
+}
+
+fn paging(found: &Findings<'_>, now: Now<'_>) -> Rows {
+    let row = |firing: &Firing<'_>| {
+        let status = &firing.alert.status;
+        let who = match (&status.acknowledged, status.held_by.first()) {
+            (Some(taken), _) => &taken.by,
+            (None, Some(hold)) if Handling::of(status).tone() == Tone::Taken => &hold.what,
+            (None, _) => "nobody",
+        };
+        let what = firing.probe.map_or_else(|| firing.sentence(now), |p| what(&p.status, now));
+        vec![subject(firing), between(status.since, now), who.to_owned(), what]
+    };
+    found.urgent.iter().map(row).collect()
+}
+
+fn subject(firing: &Firing<'_>) -> String {
+    format!("{}/{}", firing.alert.metadata.namespace, firing.subject())
+}
+
+fn not_paging(view: &Overview, found: &Findings<'_>, now: Now<'_>) -> Rows {
+    let mut rows = Rows::new();
+    for Object { metadata: Metadata { namespace, name, .. }, status } in &found.probes {
+        let (name, age) = (format!("{namespace}/{name}"), between(status.since, now));
+        rows.push(vec![name, status.verdict.clone(), age, what(status, now)]);
+    }
+    for ticket in found.other_tickets() {
+        let age = between(ticket.alert.status.since, now);
+        rows.push(vec![subject(ticket), "firing".to_owned(), age, ticket.sentence(now)]);
+    }
+    if view.troubled_more > 0 {
+        let more = format!("and {} more", view.troubled_more);
+        rows.push(vec![more, String::new(), String::new(), String::new()]);
+    }
+    rows
+}

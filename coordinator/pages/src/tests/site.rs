@@ -1,0 +1,121 @@
+//! Tests of the lists, the fleet, the login, the status page and the text for terminals.
+
+use serde_json::{Value, json};
+
+use super::samples::{self, fill_with, of, site};
+use crate::public::*;
+use crate::*;
+
+fn sentence(page: &str) -> String {
+    page.split("h1>").nth(1).unwrap_or_default().replace("</", "").replace('\u{a0}', " ")
+}
+
+fn prober(name: &str, alive: bool, sick: bool) -> Value {
+    let capabilities = json!([
+        {"name": "fault/network.loss", "available": true},
+        {"name": "fault/process.kill", "available": false},
+        {"name": "probe/icmp", "available": true},
+    ]);
+    json!({"metadata": {"name": name}, "status": {
+        "alive": alive, "sick": sick, "sickReason": "no route", "zone": "fra", "version": "1",
+        "capabilities": capabilities,
+    }})
+}
+
+#[test]
+fn fleet_names_its_problem_and_only_allowed_faults() {
+    for (alive, sick, expected) in [
+        (true, false, "All 2 probers are healthy."),
+        (true, true, "Fra-2 is sick."),
+        (false, false, "Fra-2 is silent."),
+    ] {
+        let items = [prober("fra-1", true, false), prober("fra-2", alive, sick)];
+        let page =
+            fleet(&site(), &Fleet { probers: of(json!({"items": items})), ..Fleet::default() });
+        assert_eq!(sentence(&page), expected);
+        assert!(page.contains("network <small>loss<"), "{page}");
+        assert!(!page.contains("kill") && !page.contains("icmp"), "{page}");
+    }
+}
+
+#[test]
+fn failed_scenario_is_a_finding_until_it_passes() {
+    let head = |results: [&str; 2]| {
+        let days = results.map(|result| {
+            let mut day = samples::game_day();
+            day["status"]["result"] = result.into();
+            day
+        });
+        sentence(&gamedays(&site(), &of(json!({"items": days})), ""))
+    };
+    assert_eq!(head(["aborted", "failed"]), "Outage failed the last time.");
+    assert_eq!(head(["passed", "failed"]), "The newest game day passed.");
+}
+
+#[test]
+fn status_page_begins_with_the_worst_service() {
+    use ServiceState::*;
+    for (states, expected) in [
+        ([Working, Working], "Everything is working."),
+        ([Working, Unknown], "We cannot tell whether Search is working."),
+        ([Partly, Maintenance], "Shop is not working for everybody."),
+        ([Down, Down], "Shop and Search are not working at the moment."),
+    ] {
+        let service =
+            |(name, state): (&str, _)| Service { name: name.into(), state, ..Service::default() };
+        let services = ["Shop", "Search"].into_iter().zip(states).map(service).collect();
+        let status = PublicStatus { services, ..PublicStatus::default() };
+        assert_eq!(sentence(&status_page(&status, &Zone::default(), "a.css")), expected);
+    }
+}
+
+#[test]
+fn terminal_has_the_sentence_of_the_overview() {
+    let alert = samples::alert("probe:checkout/down", "page");
+    let view = samples::view(&[(4, "up"), (1, "down")], &[&alert]);
+    let text = digest(&site(), &view);
+    assert_eq!(text.sentence.replace('\u{a0}', " "), sentence(&overview(&site(), &view)));
+    assert_eq!(text.tables[0].1[0][..3], ["shop/checkout", "8\u{a0}min", "nobody"]);
+}
+
+#[test]
+fn hostile_text_does_nothing() {
+    const HOSTILE: &str = "fault/\"'></textarea><img src=x>\u{202e}\u{1b}[2J";
+    let bad = || HOSTILE.to_owned();
+    let mut objects = json!({"items": [prober("a", true, true), {"status": {
+        "address": "", "role": "", "condition": "",
+    }}]});
+    fill_with(&mut objects, HOSTILE, false);
+    let (probers, members) = (of(objects.clone()), of(objects));
+    let metadata = of(json!({"name": HOSTILE, "namespace": HOSTILE}));
+    let voter = Some(of(json!({"prober": HOSTILE, "lastReason": HOSTILE})));
+    let rows = vec![ProbeRow { metadata, target: bad(), voter, ..ProbeRow::default() }];
+    let news = vec![News { service: bad(), headline: bad(), text: bad(), ..News::default() }];
+    let state = ServiceState::Partly;
+    let status = PublicStatus {
+        title: bad(),
+        home_url: bad(),
+        services: vec![Service { name: bad(), state, regions: vec![bad()], ..Service::default() }],
+        news: news.clone(),
+        planned: vec![PlannedWork { services: vec![bad()], ..PlannedWork::default() }],
+        ..PublicStatus::default()
+    };
+    let editor = NewsEditor { namespace: bad(), service: bad(), news, ..NewsEditor::default() };
+    let form =
+        Login { person: Some(bad()), problem: bad(), provider: Some(bad()), has_session: true };
+    let mut site = site();
+    site.may.publish = Namespaces(None);
+    for page in [
+        fleet(&site, &Fleet { words: bad(), probers, members, ..Fleet::default() }),
+        probes(&site, &ProbeList { words: bad(), total: 999, rows, ..ProbeList::default() }),
+        status_page(&status, &Zone::default(), "a.css"),
+        status_feed(&status),
+        news_editor(&site, &editor),
+        login(&site.assets, &form),
+    ] {
+        assert!(page.contains("&lt;img src=x&gt;"), "{page}");
+        for part in ["<img", "\"'", "\u{202e}", "\u{1b}", " style="] {
+            assert!(!page.contains(part), "{part:?} is in {page}");
+        }
+    }
+}

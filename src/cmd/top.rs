@@ -1,0 +1,116 @@
+//! The command `top`: the overview of the web pages, for a terminal. It reads the same data, and
+//! [`probity_pages::digest`] words it in the same way.
+
+use std::process::ExitCode;
+use std::time::Duration;
+
+use probity_pages::{Digest, Group, Overview, Site, Tone, digest};
+use serde::de::DeserializeOwned;
+use serde_json::Value;
+
+use crate::api::{Api, encode};
+use crate::args::Format;
+use crate::output::{Line, OUTPUT_CLOSED, Table, cell, list, print_lines, print_result};
+use crate::screen::Screen;
+use crate::{Fail, Outcome, exit};
+
+const PERIOD: Duration = Duration::from_secs(2);
+/// After this time without an answer, the screen says that it is not live.
+const SILENCE_MAX: Duration = Duration::from_secs(5);
+/// A probe with more targets is read without their runs.
+const TARGETS_IN_DETAIL: u64 = 50;
+
+/// Redraws the overview until the user ends it. Without a terminal, it prints the overview once.
+pub(super) async fn top(api: &mut Api, mut words: Vec<String>, format: Format) -> Outcome {
+    if api.namespace_given {
+        words.push(format!("{}/", api.namespace));
+    }
+    let words = words.join(" ");
+    if matches!(format, Format::Json | Format::Yaml) {
+        print_result(format, &api.read(&path(&words)).await?, Vec::<Line>::new);
+        return Ok(ExitCode::SUCCESS);
+    }
+    let first = read(api, &words).await?;
+    let Some(mut screen) = Screen::whole() else {
+        print_lines(&first);
+        return Ok(ExitCode::SUCCESS);
+    };
+    screen.show(first);
+    while !OUTPUT_CLOSED.is_cancelled() {
+        tokio::time::sleep(PERIOD).await;
+        let mut reading = std::pin::pin!(read(api, &words));
+        let result = match tokio::time::timeout(SILENCE_MAX, &mut reading).await {
+            Ok(result) => result,
+            Err(_) => {
+                screen.show_stale("no leader answers");
+                reading.await
+            }
+        };
+        match result {
+            Ok(lines) => screen.show(lines),
+            Err(fail) if fail.code == exit::UNREACHABLE => screen.show_stale(&fail.message),
+            Err(fail) => return Err(fail),
+        }
+    }
+    Ok(ExitCode::SUCCESS)
+}
+
+fn path(words: &str) -> String {
+    format!("/api/v1/overview?q={}", encode(words))
+}
+
+fn parse<T: DeserializeOwned>(value: &Value) -> Result<T, Fail> {
+    T::deserialize(value).map_err(|e| Fail::of(exit::NO, &e))
+}
+
+async fn read(api: &mut Api, words: &str) -> Result<Vec<Line>, Fail> {
+    let wall = api.page(&path(words)).await?;
+    let mut view = Overview {
+        total: parse(&wall["total"])?,
+        down: parse(&wall["down"])?,
+        troubled_more: parse(&wall["troubledMore"])?,
+        alerts: parse(&api.page("/api/v1/alerts").await?)?,
+        slos: parse(&api.page("/api/v1/slos").await?)?,
+        changes: parse(&api.page("/api/v1/annotations?limit=5").await?)?,
+        ..Overview::default()
+    };
+    words.clone_into(&mut view.search.words);
+    for probe in list(&wall, "troubled") {
+        let (namespace, name) = (cell(probe, "namespace"), cell(probe, "name"));
+        let checks = probe["checks"].as_u64() <= Some(TARGETS_IN_DETAIL);
+        match api.page(&format!("/api/v1/probes/{namespace}/{name}?checks={checks}")).await {
+            Ok(probe) => view.troubled.push(parse(&probe)?),
+            Err(fail) if fail.code == exit::UNREACHABLE => return Err(fail),
+            // The probe was deleted meanwhile.
+            Err(_) => {}
+        }
+    }
+    for group in list(&wall, "groups") {
+        let (count, first) = (parse(&group["count"])?, parse(&group["first"])?);
+        view.groups.insert(cell(group, "name"), Group { count, first });
+    }
+    let status = parse(&api.page("/api/v1/status").await?)?;
+    let site = Site { status, zone: jiff::tz::TimeZone::system().into(), ..Site::default() };
+    Ok(lines(digest(&site, &view)))
+}
+
+fn lines(digest: Digest) -> Vec<Line> {
+    let colour = match digest.tone {
+        Tone::Fine => "1",
+        Tone::Finding => "1;33",
+        Tone::Taken => "1;31",
+        Tone::Alarm => "1;97;41",
+    };
+    let plain = |text: String| text.replace('\u{a0}', " ");
+    let head = Line::from(plain(digest.sentence)).coloured(colour);
+    let mut lines = vec![head, plain(digest.facts).into()];
+    for (header, rows) in digest.tables.into_iter().filter(|(_, rows)| !rows.is_empty()) {
+        let mut table = Table::new(header);
+        for row in rows {
+            table.row(row.into_iter().map(plain));
+        }
+        lines.push(Line::default());
+        lines.extend(table.lines());
+    }
+    lines
+}

@@ -1,0 +1,112 @@
+//! Measures the web pages of a large cluster: how long a page takes to arrive, its compressed size,
+//! and the processor time of the leader for each update of each viewer.
+//!
+//! A page paints without a script, so the browser can paint when the page has arrived. No request
+//! here gets an older drawing: the coordinator shares drawings only among simultaneous requests.
+
+mod system;
+
+use std::io::Write;
+use std::path::Path;
+use std::time::{Duration, Instant};
+
+use bytes::Bytes;
+use futures_util::future::try_join_all;
+use http_body_util::{BodyExt, Empty};
+use hyper::body::Incoming;
+use hyper_util::rt::TokioIo;
+use tokio::net::TcpStream;
+
+use crate::stats::{cpu_seconds, median, percentile, print_table};
+use system::{Error, FAILING, System, probe_name};
+
+const REQUESTS_PER_PAGE: usize = 20;
+/// How long viewers watch: five updates, and one report of each prober.
+const WATCH_TIME: Duration = Duration::from_secs(10);
+
+pub(crate) async fn run(probity: &Path, probes: usize, viewers: usize) -> Result<(), Error> {
+    let (probes, viewers) = (probes.max(2 * FAILING), viewers.max(1));
+    let system = System::start(probity, probes).await?;
+    println!("{probes} probes, {FAILING} of them down; leader at http://{}/\n", system.address);
+    let probe_path = |i: usize| {
+        let (namespace, name) = probe_name(i % probes);
+        format!("/probes/{namespace}/{name}")
+    };
+    let mut rows = vec![cells(["first paint", "median ms", "slowest ms", "packed kB"])];
+    for path in ["/", "/?q=service-17", "/probes", &probe_path(0), "/incidents", "/fleet"] {
+        let mut loads = Vec::new();
+        for _ in 0..REQUESTS_PER_PAGE {
+            loads.push(load(&system, path).await?);
+        }
+        rows.push(load_row(path, &loads));
+    }
+    let together = try_join_all((0..viewers).map(|_| load(&system, "/"))).await?;
+    rows.push(load_row(&format!("/, {viewers} viewers at once"), &together));
+    rows.push(cells(["target for /", "100", "", "15"]));
+    print_table(&rows);
+
+    let before = cpu_seconds(system.pid);
+    tokio::time::sleep(WATCH_TIME).await;
+    let idle_s = cpu_seconds(system.pid) - before;
+    let header = format!("{viewers} viewers for {} s", WATCH_TIME.as_secs());
+    let mut rows = vec![cells([&header, "updates", "fewest for one", "processor ms for each"])];
+    for (name, paths) in [
+        ("all on the overview", vec!["/".to_owned(); viewers]),
+        ("each on another probe", (0..viewers).map(probe_path).collect()),
+    ] {
+        let before = cpu_seconds(system.pid);
+        let counts = try_join_all(paths.iter().map(|path| count_updates(&system, path))).await?;
+        let spent_ms = (cpu_seconds(system.pid) - before - idle_s) * 1e3;
+        let (all, fewest) = (counts.iter().sum::<usize>(), counts.iter().min().unwrap_or(&0));
+        let each = format!("{:.2}", spent_ms / all as f64);
+        rows.push(cells([name, &all.to_string(), &fewest.to_string(), &each]));
+    }
+    rows.push(cells(["target", "", "", "1"]));
+    println!();
+    print_table(&rows);
+    println!("Without viewers, the leader used {idle_s:.2} s in that time. This is subtracted.");
+    Ok(())
+}
+
+fn cells(texts: [&str; 4]) -> Vec<String> {
+    texts.map(str::to_owned).into()
+}
+
+fn load_row(name: &str, loads: &[(f64, f64)]) -> Vec<String> {
+    let (mut times, mut sizes): (Vec<f64>, Vec<f64>) = loads.iter().copied().unzip();
+    let numbers = [median(&mut times), percentile(&times, 100.0), median(&mut sizes)];
+    std::iter::once(name.to_owned()).chain(numbers.map(|number| format!("{number:.1}"))).collect()
+}
+
+/// Asks for a path on a new connection, as a browser does.
+async fn request(system: &System, path: &str, accept: &str) -> Result<Incoming, Error> {
+    let stream = TokioIo::new(TcpStream::connect(&system.address).await?);
+    let (mut sender, connection) = hyper::client::conn::http1::handshake(stream).await?;
+    tokio::spawn(connection);
+    let request = http::Request::get(path).header("host", &system.address);
+    let request = request.header("accept", accept).header("accept-encoding", "gzip");
+    let response = sender.send_request(request.body(Empty::<Bytes>::new())?).await?;
+    if !response.status().is_success() {
+        return Err(format!("{path} answered {}", response.status()).into());
+    }
+    Ok(response.into_body())
+}
+
+/// Returns the milliseconds until the last byte of a page, and its kilobytes.
+async fn load(system: &System, path: &str) -> Result<(f64, f64), Error> {
+    let began = Instant::now();
+    let page = request(system, path, "text/html").await?.collect().await?.to_bytes();
+    Ok((began.elapsed().as_secs_f64() * 1e3, page.len() as f64 / 1e3))
+}
+
+/// Watches a page. Returns how many complete updates arrived.
+async fn count_updates(system: &System, path: &str) -> Result<usize, Error> {
+    let end = tokio::time::Instant::now() + WATCH_TIME;
+    let mut body = request(system, path, "text/event-stream").await?;
+    let mut events = flate2::write::GzDecoder::new(Vec::new());
+    while let Ok(frame) = tokio::time::timeout_at(end, body.frame()).await {
+        events.write_all(&frame.ok_or("the updates ended")??.into_data().unwrap_or_default())?;
+    }
+    events.flush()?;
+    Ok(String::from_utf8_lossy(events.get_ref()).matches("</html>\n\n").count())
+}
