@@ -19,6 +19,7 @@ pub(crate) mod receiver_checks;
 pub(crate) mod receiver_events;
 mod signature;
 mod smtp;
+mod smtp_stream;
 pub(crate) mod traces;
 
 use std::time::{Duration, Instant};

@@ -11,6 +11,7 @@ use rustls::{ClientConfig, RootCertStore};
 use tokio::net::TcpStream;
 use tokio::sync::OnceCell;
 use tokio_rustls::TlsConnector;
+use tokio_rustls::client::TlsStream;
 
 use super::http_endpoint::TlsTexts;
 use crate::egress::Policy;
@@ -31,22 +32,44 @@ pub(super) async fn connect(
     let host = url.host_str().unwrap_or_default().trim_matches(['[', ']']).to_owned();
     let port = url.port_or_known_default().unwrap_or_default();
     let connected = tokio::time::timeout(CONNECT_TIMEOUT, async {
-        let found = tokio::net::lookup_host((host.as_str(), port)).await;
-        let found = found.map_err(|e| format!("cannot find {host}: {e}"))?;
-        let addresses: Vec<SocketAddr> = found.collect();
-        addresses.iter().try_for_each(|address| policy.check(address.ip()))?;
-        let stream = TcpStream::connect(&addresses[..]).await;
-        let stream = stream.map_err(|e| format!("cannot connect to {host}:{port}: {e}"))?;
+        let stream = open(policy, &host, port).await?;
         if url.scheme() != "https" {
             return Ok(());
         }
-        let name = ServerName::try_from(host.clone()).map_err(|e| e.to_string())?;
-        let connector = TlsConnector::from(Arc::new(client_config(tls).await?));
-        let secured = connector.connect(name, stream).await.map(drop);
-        secured.map_err(|e| format!("the TLS handshake with {host}:{port} fails: {e}"))
+        secure(stream, &host, port, tls).await.map(drop)
     });
     let seconds = CONNECT_TIMEOUT.as_secs();
     connected.await.unwrap_or_else(|_| Err(format!("{host}:{port} does not answer in {seconds} s")))
+}
+
+/// Opens a TCP connection, if the policy allows all addresses of the host.
+pub(super) async fn open(policy: Policy, host: &str, port: u16) -> Result<TcpStream, String> {
+    let found = tokio::net::lookup_host((host, port)).await;
+    let found = found.map_err(|e| format!("cannot find {host}: {e}"))?;
+    let addresses: Vec<SocketAddr> = found.collect();
+    addresses.iter().try_for_each(|address| policy.check(address.ip()))?;
+    let mut error = format!("cannot find {host}");
+    for address in addresses {
+        let stream = tokio::time::timeout(CONNECT_TIMEOUT, TcpStream::connect(address)).await;
+        match stream.unwrap_or_else(|elapsed| Err(elapsed.into())) {
+            Ok(stream) => return Ok(stream),
+            Err(e) => error = format!("cannot connect to {host}:{port}: {e}"),
+        }
+    }
+    Err(error)
+}
+
+/// Starts TLS on a connection, and verifies the certificate of the host.
+pub(super) async fn secure(
+    stream: TcpStream,
+    host: &str,
+    port: u16,
+    tls: &TlsTexts,
+) -> Result<TlsStream<TcpStream>, String> {
+    let name = ServerName::try_from(host.to_owned()).map_err(|e| e.to_string())?;
+    let connector = TlsConnector::from(Arc::new(client_config(tls).await?));
+    let secured = connector.connect(name, stream).await;
+    secured.map_err(|e| format!("the TLS handshake with {host}:{port} fails: {e}"))
 }
 
 /// Trusts the authorities of this host and those of the receiver, like its notifications.
@@ -60,9 +83,12 @@ async fn client_config(tls: &TlsTexts) -> Result<ClientConfig, String> {
     };
     let host = HOST.get_or_try_init(|| tokio::task::spawn_blocking(load)).await;
     let mut roots = host.map_err(|e| e.to_string())?.clone();
-    roots.add_parsable_certificates(
+    let (added, _) = roots.add_parsable_certificates(
         CertificateDer::pem_slice_iter(tls.ca.as_bytes()).filter_map(Result::ok),
     );
+    if added == 0 && !tls.ca.is_empty() {
+        return Err("the secret of ca has no certificate in PEM".to_owned());
+    }
     let config = ClientConfig::builder().with_root_certificates(roots);
     if tls.identity.is_empty() {
         return Ok(config.with_no_client_auth());

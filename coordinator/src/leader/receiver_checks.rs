@@ -43,12 +43,7 @@ pub(crate) async fn watch_receivers(
         let Ok(receivers) = receivers(&node).await else { continue };
         let names: BTreeSet<&ReceiverName> = receivers.iter().map(|(name, _)| name).collect();
         checked.retain(|name, _| names.contains(name));
-        let is_due = |(name, receiver): &(ReceiverName, Receiver)| {
-            checked.get(name).is_none_or(|last| {
-                last.receiver != *receiver || last.at.elapsed() >= CHECK_INTERVAL
-            })
-        };
-        let due: Vec<_> = receivers.into_iter().filter(is_due).take(PER_ROUND_MAX).collect();
+        let due = due(receivers, &checked, Instant::now());
         let mut checks = JoinSet::new();
         for (name, receiver) in due {
             let endpoints = endpoints.clone();
@@ -57,10 +52,48 @@ pub(crate) async fn watch_receivers(
                 (name, Checked { receiver, at: Instant::now(), error })
             });
         }
-        checked.extend(checks.join_all().await);
+        let Some(results) = stop.run_until_cancelled(checks.join_all()).await else { return };
+        checked.extend(results);
         let failed = checked.iter().filter_map(|(name, checked)| {
             checked.error.as_ref().map(|error| (name.clone(), error.clone()))
         });
         unreachable.send_replace(failed.collect());
+    }
+}
+
+/// Chooses the receivers of a round: new and changed ones, then those that have waited longest.
+fn due(
+    mut receivers: Vec<(ReceiverName, Receiver)>,
+    checked: &BTreeMap<ReceiverName, Checked>,
+    now: Instant,
+) -> Vec<(ReceiverName, Receiver)> {
+    let checked_at = |(name, receiver): &(ReceiverName, Receiver)| {
+        checked.get(name).filter(|last| last.receiver == *receiver).map(|last| last.at)
+    };
+    receivers.retain(|receiver| checked_at(receiver).is_none_or(|at| now >= at + CHECK_INTERVAL));
+    receivers.sort_by_cached_key(checked_at);
+    receivers.truncate(PER_ROUND_MAX);
+    receivers
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_of_many_receivers_gets_its_turn() {
+        let receiver =
+            |n: usize| (("shop".to_owned(), n.to_string()), Receiver::Slack(Default::default()));
+        let receivers: Vec<_> = (0..30 * PER_ROUND_MAX).map(receiver).collect();
+        let (mut checked, start) = (BTreeMap::new(), Instant::now());
+
+        for round in 0..30 {
+            let at = start + ROUND_INTERVAL * round;
+            for (name, receiver) in due(receivers.clone(), &checked, at) {
+                checked.insert(name, Checked { receiver, at, error: None });
+            }
+        }
+
+        assert_eq!(checked.len(), receivers.len());
     }
 }

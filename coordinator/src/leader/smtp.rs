@@ -1,25 +1,30 @@
 //! Sends notifications by e-mail, with SMTP.
 //!
-//! The library resolves the names of servers itself, so this module resolves them first: the
-//! addresses must follow the address policy, like those of all receivers.
+//! This module opens and encrypts the connections, and the library only speaks SMTP on them. So
+//! the addresses follow the address policy, and the decrypted answers have a limit.
 
-use std::net::SocketAddr;
 use std::time::Duration;
 
 use lettre::Address;
 use lettre::transport::smtp::authentication::{Credentials, Mechanism};
-use lettre::transport::smtp::client::{AsyncSmtpConnection, Certificate, TlsParameters};
-use lettre::transport::smtp::commands::{Data, Mail, Rcpt};
-use lettre::transport::smtp::extension::ClientId;
+use lettre::transport::smtp::client::{AsyncSmtpConnection, AsyncTokioStream};
+use lettre::transport::smtp::commands::{Data, Mail, Rcpt, Starttls};
+use lettre::transport::smtp::extension::{ClientId, Extension};
 use lettre::transport::smtp::response::{Code, Response};
 use probity_proto::v1::EmailTls;
+use tokio::io::AsyncReadExt;
+use tokio::net::TcpStream;
 
 use super::failure::Failure;
+use super::http_endpoint::TlsTexts;
+use super::reachability;
+use super::smtp_stream::LimitedStream;
 use crate::egress::Policy;
 
 /// The time limit for one message. Some servers answer slowly on purpose, to annoy senders of spam.
 const TIMEOUT: Duration = Duration::from_secs(30);
-const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
+/// The time limit for a connection without a message. Checks of other receivers wait for it.
+const CHECK_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// A mail server, with everything that a message to it needs.
 pub(super) struct MailServer {
@@ -49,17 +54,16 @@ impl MailServer {
         policy: Policy,
         mail: &[u8],
     ) -> Result<(u16, Option<String>), Failure> {
-        let sent = tokio::time::timeout(TIMEOUT, self.exchange(policy, mail)).await;
-        sent.unwrap_or_else(|_| {
-            Err(format!("the mail server did not answer within {} s", TIMEOUT.as_secs()).into())
-        })
+        within(TIMEOUT, self.exchange(policy, mail)).await
     }
 
     /// Greets the server, and says goodbye.
     pub(super) async fn try_connect(&self, policy: Policy) -> Result<(), String> {
-        let mut connection = self.connect(policy).await.map_err(|failure| failure.text)?;
-        let _ = connection.quit().await;
-        Ok(())
+        let check = async {
+            let _ = self.connect(policy).await?.quit().await;
+            Ok(())
+        };
+        within(CHECK_TIMEOUT, check).await.map_err(|failure| failure.text)
     }
 
     async fn exchange(
@@ -103,55 +107,60 @@ impl MailServer {
 
     async fn connect(&self, policy: Policy) -> Result<AsyncSmtpConnection, Failure> {
         let (host, port) = (self.host.trim_matches(['[', ']']), self.port);
-        let found = tokio::net::lookup_host((host, port)).await;
-        let found = found.map_err(|e| format!("cannot find the mail server {host}: {e}"))?;
-        let addresses: Vec<SocketAddr> = found.collect();
-        addresses.iter().try_for_each(|address| policy.check(address.ip()))?;
-        // Servers distrust a client without a domain name.
-        let hello = ClientId::Domain(self.from.domain().to_owned());
-        let at_once = match self.tls {
-            EmailTls::Implicit => Some(self.tls_parameters().await?),
-            EmailTls::Starttls | EmailTls::None => None,
+        let stream = reachability::open(policy, host, port).await?;
+        let peer = stream.peer_addr().map_err(unusable)?;
+        let (stream, greeting) = match self.tls {
+            EmailTls::None => return self.greet(LimitedStream::new(stream, peer)).await,
+            EmailTls::Implicit => (stream, ""),
+            // The library waits for a greeting, which a server does not repeat after STARTTLS.
+            EmailTls::Starttls => (self.ask_for_tls(stream).await?, "220 encrypted\r\n"),
         };
-        let connected = AsyncSmtpConnection::connect_tokio1(
-            addresses.as_slice(),
-            Some(CONNECT_TIMEOUT),
-            &hello,
-            at_once,
-            None,
-        );
-        let mut connection = connected.await.map_err(failure)?;
-        match self.tls {
-            EmailTls::Starttls if !connection.can_starttls() => {
-                connection.abort().await;
-                Err("the mail server does not offer STARTTLS: use tls: implicit, or tls: none"
-                    .to_owned()
-                    .into())
-            }
-            EmailTls::Starttls => {
-                let parameters = self.tls_parameters().await?;
-                connection.starttls(parameters, &hello).await.map_err(failure)?;
-                Ok(connection)
-            }
-            EmailTls::Implicit | EmailTls::None => Ok(connection),
-        }
+        let tls = TlsTexts { ca: self.ca.clone(), identity: String::new() };
+        let stream = reachability::secure(stream, host, port, &tls).await.map_err(unusable)?;
+        let (answers, commands) = tokio::io::split(stream);
+        let stream = tokio::io::join(greeting.as_bytes().chain(answers), commands);
+        self.greet(LimitedStream::new(stream, peer)).await
     }
 
-    /// Reads the certificates of the host, which takes some milliseconds.
-    async fn tls_parameters(&self) -> Result<TlsParameters, Failure> {
-        let (host, ca) = (self.host.trim_matches(['[', ']']).to_owned(), self.ca.clone());
-        let build = move || {
-            let mut parameters = TlsParameters::builder(host);
-            if !ca.is_empty() {
-                let ca = Certificate::from_pem(ca.as_bytes())
-                    .map_err(|_| "the secret of ca has no certificate in PEM".to_owned())?;
-                parameters = parameters.add_root_certificate(ca);
-            }
-            parameters.build().map_err(|e| e.to_string())
-        };
-        let built = tokio::task::spawn_blocking(build).await.map_err(|e| e.to_string())?;
-        Ok(built?)
+    /// Reads the greeting of the server, and sends EHLO.
+    async fn greet(
+        &self,
+        stream: impl AsyncTokioStream + 'static,
+    ) -> Result<AsyncSmtpConnection, Failure> {
+        // Servers distrust a client without a domain name.
+        let hello = ClientId::Domain(self.from.domain().to_owned());
+        AsyncSmtpConnection::connect_with_transport(Box::new(stream), &hello).await.map_err(failure)
     }
+
+    /// Sends STARTTLS, and returns the connection when the server waits for the handshake.
+    async fn ask_for_tls(&self, stream: TcpStream) -> Result<TcpStream, Failure> {
+        let peer = stream.peer_addr().map_err(unusable)?;
+        // The library does not return its stream, so it gets a second handle.
+        let stream = stream.into_std().map_err(unusable)?;
+        let handle = stream.try_clone().and_then(TcpStream::from_std).map_err(unusable)?;
+        let mut plain = self.greet(LimitedStream::new(handle, peer)).await?;
+        if !plain.server_info().supports_feature(Extension::StartTls) {
+            plain.abort().await;
+            let text = "the mail server does not offer STARTTLS: use tls: implicit, or tls: none";
+            return Err(text.to_owned().into());
+        }
+        plain.command(Starttls).await.map_err(failure)?;
+        drop(plain);
+        TcpStream::from_std(stream).map_err(unusable)
+    }
+}
+
+async fn within<T>(
+    limit: Duration,
+    work: impl Future<Output = Result<T, Failure>>,
+) -> Result<T, Failure> {
+    tokio::time::timeout(limit, work).await.unwrap_or_else(|_| {
+        Err(format!("the mail server did not answer within {} s", limit.as_secs()).into())
+    })
+}
+
+fn unusable(error: impl std::fmt::Display) -> Failure {
+    format!("the mail server cannot be used: {error}").into()
 }
 
 fn number(code: Code) -> u16 {
@@ -167,8 +176,50 @@ fn failure(error: lettre::transport::smtp::Error) -> Failure {
     let source = std::error::Error::source(&error).map(ToString::to_string);
     let detail = source.unwrap_or_else(|| error.to_string());
     let text = match status {
-        0 => format!("the mail server cannot be used: {detail}"),
+        0 => return unusable(detail),
         status => format!("the mail server answered {status} {detail}"),
     };
     Failure { status, text, retry_after: None }
+}
+
+#[cfg(test)]
+mod tests {
+    use probity_rpc::address::AddressPolicy;
+    use tokio::io::AsyncWriteExt;
+
+    use super::*;
+
+    /// Checks a server that sends this text and then stays silent. Returns the error.
+    async fn check_server(greeting: String) -> String {
+        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.expect("a free port");
+        let server = MailServer {
+            host: "127.0.0.1".to_owned(),
+            port: listener.local_addr().expect("its address").port(),
+            tls: EmailTls::Starttls,
+            ca: String::new(),
+            login: None,
+            from: "me@example.com".parse().expect("an address"),
+            to: Vec::new(),
+        };
+        tokio::spawn(async move {
+            let (mut stream, _) = listener.accept().await.expect("a connection");
+            let _ = stream.write_all(greeting.as_bytes()).await;
+            let _ = stream.read_to_end(&mut Vec::new()).await;
+        });
+        server.try_connect(Policy(AddressPolicy::of(true, false))).await.expect_err("a failure")
+    }
+
+    #[tokio::test]
+    async fn endless_answers_of_a_mail_server_are_refused() {
+        for greeting in ["x".repeat(1 << 20), "220-x\r\n".repeat(1_000)] {
+            let error = check_server(greeting).await;
+            assert!(error.contains("its answers exceed"), "{error}");
+        }
+    }
+
+    #[tokio::test]
+    async fn check_of_a_silent_mail_server_ends() {
+        let error = check_server(String::new()).await;
+        assert!(error.contains("did not answer"), "{error}");
+    }
 }
