@@ -9,15 +9,19 @@
 
 use std::io::{self, Write};
 
-use minijinja::machinery::{Span, ast, parse};
-use minijinja::value::Value;
-use minijinja::{Environment, Error};
+use minijinja::machinery::{Span, Token, ast, parse, tokenize};
+use minijinja::value::{Value, ValueKind};
+use minijinja::{Environment, Error, ErrorKind};
 use probity_proto::text::shorten;
 
 use super::read::suggest;
 
 /// Limit for the length of a template.
 const TEMPLATE_BYTES_MAX: usize = 8_192;
+/// Limits for the words and signs in one tag, and for the tags `if`, `elif` and `for`. The library
+/// recurses for each of them, so a long chain such as `a.b.c...` would overflow the stack.
+const TAG_TOKENS_MAX: usize = 48;
+const BRANCHES_MAX: usize = 32;
 /// Limit for the steps of one rendering. A loop over the labels takes about ten for each.
 const FUEL: u64 = 20_000;
 /// Limit for the output of one rendering. No receiver shows more.
@@ -63,6 +67,10 @@ pub(crate) fn check(template: &str) -> Vec<TemplateProblem> {
         checker.add(0, message, format!("expected at most {TEMPLATE_BYTES_MAX}"));
         return checker.problems;
     }
+    checker.limit_depth();
+    if !checker.problems.is_empty() {
+        return checker.problems;
+    }
     match parse(template, "template", Default::default(), Default::default()) {
         Ok(tree) => checker.statement(&tree),
         Err(error) => checker.broken(&error),
@@ -93,6 +101,33 @@ impl<'t> Checker<'t> {
             message: message.into(),
             hint: hint.into(),
         });
+    }
+
+    /// Reports a template that is too deep to be parsed. The parser reports invalid tokens.
+    fn limit_depth(&mut self) {
+        let (mut in_tag, mut branches) = (0, 0);
+        let tokens = tokenize(self.template, false, Default::default(), Default::default());
+        for (token, span) in tokens.map_while(Result::ok) {
+            match token {
+                Token::VariableStart | Token::BlockStart | Token::TemplateData(_) => in_tag = 0,
+                Token::VariableEnd | Token::BlockEnd => {}
+                // `with`, `set`, `filter` and `autoescape` nest too, and are refused later.
+                Token::Ident("if" | "elif" | "for" | "with" | "set" | "filter" | "autoescape")
+                    if in_tag == 0 =>
+                {
+                    in_tag = 1;
+                    branches += 1;
+                }
+                _ => in_tag += 1,
+            }
+            if in_tag > TAG_TOKENS_MAX || branches > BRANCHES_MAX {
+                let hint = format!(
+                    "expected at most {TAG_TOKENS_MAX} words and signs in a tag, and \
+                     {BRANCHES_MAX} tags with if, elif or for"
+                );
+                return self.add(span.start_offset as usize, "the template is too complex", hint);
+            }
+        }
     }
 
     fn refuse(&mut self, span: Span, what: &str) {
@@ -248,6 +283,15 @@ fn reason(error: &Error) -> String {
     error.detail().map_or_else(|| error.kind().to_string(), str::to_owned)
 }
 
+/// The input of a filter for texts. A list is refused: its text is longer than its items, so a
+/// chain of filters could multiply a text.
+fn text(value: &Value) -> Result<String, Error> {
+    if value.as_object().is_some() {
+        return Err(Error::new(ErrorKind::InvalidOperation, "this filter needs a text"));
+    }
+    Ok(value.to_string())
+}
+
 fn environment() -> Environment<'static> {
     let mut environment = Environment::empty();
     environment.set_debug(false);
@@ -255,10 +299,12 @@ fn environment() -> Environment<'static> {
     // A line with only a tag leaves no empty line.
     environment.set_trim_blocks(true);
     environment.set_lstrip_blocks(true);
-    environment.add_filter("upper", |text: String| text.to_uppercase());
-    environment.add_filter("lower", |text: String| text.to_lowercase());
-    environment.add_filter("trim", |text: String| text.trim().to_owned());
-    environment.add_filter("truncate", |text: String, length: usize| shorten(&text, length));
+    environment.add_filter("upper", |value: Value| text(&value).map(|t| t.to_uppercase()));
+    environment.add_filter("lower", |value: Value| text(&value).map(|t| t.to_lowercase()));
+    environment.add_filter("trim", |value: Value| text(&value).map(|t| t.trim().to_owned()));
+    environment.add_filter("truncate", |value: Value, length: usize| {
+        text(&value).map(|t| shorten(&t, length))
+    });
     environment.add_filter(
         "default",
         |value: Value, other: Value| {
@@ -266,6 +312,9 @@ fn environment() -> Environment<'static> {
         },
     );
     environment.add_filter("items", |map: Value| -> Result<Vec<Value>, Error> {
+        if map.kind() != ValueKind::Map {
+            return Err(Error::new(ErrorKind::InvalidOperation, "items needs a mapping"));
+        }
         let keys = map.try_iter()?;
         keys.map(|key| Ok(Value::from(vec![key.clone(), map.get_item(&key)?]))).collect()
     });
@@ -381,5 +430,27 @@ mod tests {
         assert!(rendered.is_err_and(|error| error.contains("fuel")));
         let long = render("{{ summary }}", &json!({"summary": "x".repeat(OUTPUT_BYTES_MAX + 1)}));
         assert!(long.is_err());
+    }
+
+    #[test]
+    fn filters_cannot_multiply_a_text() {
+        for template in ["{{ [[slo] | upper] | upper }}", "{{ slo | items }}"] {
+            let rendered = render(template, &json!({"slo": "web"}));
+            assert!(rendered.is_err_and(|error| error.contains("needs a")), "{template}");
+        }
+    }
+
+    #[test]
+    fn template_cannot_overflow_the_stack() {
+        for template in [
+            ["{{ labels", &".a".repeat(4_000), " }}"].concat(),
+            ["{{ ", &"-".repeat(8_000), "1 }}"].concat(),
+            ["{% if 0 %}", &"{%elif 0%}".repeat(800), "{% endif %}"].concat(),
+        ] {
+            assert_eq!(check(&template)[0].message, "the template is too complex");
+        }
+        // The parser survives the deepest template that it gets.
+        let deepest = ["{% if 1 %}".repeat(BRANCHES_MAX), "[".repeat(TAG_TOKENS_MAX)].join("{{");
+        assert!(check(&deepest)[0].message.contains("unexpected end"), "{:?}", check(&deepest));
     }
 }

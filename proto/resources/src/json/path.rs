@@ -103,7 +103,7 @@ impl Size {
 }
 
 /// The path without its quoted strings.
-fn without_strings(path: &str) -> String {
+pub(crate) fn without_strings(path: &str) -> String {
     let mut outside = String::with_capacity(path.len());
     let mut quote = None;
     let mut chars = path.chars();

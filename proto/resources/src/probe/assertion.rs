@@ -6,12 +6,13 @@ use serde_json_path::JsonPath;
 use super::super::mistakes::Mistakes;
 use super::super::patterns::{self, Patterns};
 use super::super::read::{At, Fields};
-use crate::json::path::Effort;
+use crate::json::path::{Effort, without_strings};
 use crate::json::schema::{each_schema, evaluations};
 
-/// Limits for a JSONPath: its bytes, and its nested brackets.
+/// Limits for a JSONPath: its bytes, its nested brackets, and the square ones among them.
 const JSON_PATH_BYTES_MAX: usize = 1_024;
-const JSON_PATH_DEPTH_MAX: usize = 16;
+const JSON_PATH_DEPTH_MAX: usize = 8;
+const JSON_PATH_SQUARE_DEPTH_MAX: usize = 4;
 
 /// The comparisons for the values of a JSONPath, with their keys in YAML.
 const COMPARISONS: &[(&str, JsonComparison)] = &[
@@ -31,19 +32,31 @@ pub fn regex(text: &str) -> Result<String, String> {
     patterns::compile(text, text).map(|_| text.to_owned())
 }
 
+/// The largest number of brackets that are open at the same time.
+fn depth(text: &str, opening: &str, closing: &str) -> usize {
+    let (mut open, mut deepest) = (0usize, 0);
+    for c in text.chars() {
+        if opening.contains(c) {
+            open += 1;
+            deepest = deepest.max(open);
+        } else if closing.contains(c) {
+            open = open.saturating_sub(1);
+        }
+    }
+    deepest
+}
+
 /// Checks a JSONPath (RFC 9535).
 pub fn json_path(text: &str) -> Result<String, String> {
-    // The parser recurses for each bracket, and backtracks. A few hundred brackets would overflow
-    // its stack.
-    let depth = text.chars().try_fold(0usize, |depth, c| match c {
-        '[' | '(' => Some(depth + 1).filter(|d| *d <= JSON_PATH_DEPTH_MAX),
-        ']' | ')' => Some(depth.saturating_sub(1)),
-        _ => Some(depth),
-    });
-    if text.len() > JSON_PATH_BYTES_MAX || depth.is_none() {
+    // The parser recurses for each bracket, and its time doubles with each nested filter.
+    let outside = without_strings(text);
+    if text.len() > JSON_PATH_BYTES_MAX
+        || depth(&outside, "[(", "])") > JSON_PATH_DEPTH_MAX
+        || depth(&outside, "[", "]") > JSON_PATH_SQUARE_DEPTH_MAX
+    {
         return Err(format!(
             "a JSONPath has at most {JSON_PATH_BYTES_MAX} bytes, and {JSON_PATH_DEPTH_MAX} nested \
-             brackets"
+             brackets, of which {JSON_PATH_SQUARE_DEPTH_MAX} can be square"
         ));
     }
     // A path that is too slow on the smallest document is rejected here. Other paths are checked
@@ -237,11 +250,15 @@ mod tests {
     #[test]
     fn nesting_of_a_json_path_is_limited() {
         let nested = |n: usize| format!("{}@.b{}", "$.a[?(".repeat(n), ")]".repeat(n));
-        assert!(json_path(&nested(8)).is_ok());
-        assert!(json_path(&nested(9)).is_err_and(|m| m.contains("16 nested brackets")));
+        assert!(json_path(&nested(4)).is_ok());
+        // Brackets in quotes do not close anything.
+        let quoted = format!("${}{}", "[?@[']]']".repeat(9), "]".repeat(9));
+        for path in [nested(5), quoted, "$[?@[?@[?@[?@[?@]]]]]".to_owned()] {
+            assert!(json_path(&path).is_err_and(|m| m.contains("8 nested brackets")), "{path}");
+        }
         assert!(json_path(&format!("$.{}", "a".repeat(1_100))).is_err());
         // The parser must finish on the worst path that is allowed.
-        assert!(json_path(&"$[?(".repeat(8)).is_err());
-        assert!(json_path(&"$[?!(!(".repeat(5)).is_err());
+        assert!(json_path(&"$[?(".repeat(4)).is_err());
+        assert!(json_path(&"$[?!(!(!(".repeat(2)).is_err());
     }
 }
