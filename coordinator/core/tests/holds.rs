@@ -281,3 +281,28 @@ fn wrong_silence_is_refused_with_the_reason() {
     let audit = audit.expect("an audit record");
     assert_eq!(audit.after_json, "slo=shop for 1 min: deploy");
 }
+
+#[test]
+fn new_route_gets_the_alerts_that_fire_already() {
+    let route = |receivers: &[&str]| {
+        let route = RouteSpec {
+            r#match: [("severity".to_owned(), "page".to_owned())].into(),
+            receivers: receivers.iter().map(|name| (*name).to_owned()).collect(),
+        };
+        vec![resource("Route", "late", Spec::Route(route))]
+    };
+    let mut alerting = Alerting::new(&[]);
+    alerting.run(45, Reason::ConnectRefused);
+
+    alerting.world.put(route(&["pager"]));
+    alerting.deliver();
+    assert_eq!(alerting.heard, ["pager: page fires"]);
+
+    alerting.silence("shop", 5);
+    alerting.world.put(route(&["pager", "chat"]));
+    alerting.deliver();
+    assert_eq!(alerting.heard, ["pager: page fires"], "the silence holds for a new receiver");
+
+    alerting.run(6, Reason::ConnectRefused);
+    assert_eq!(alerting.heard[1..], ["chat: page fires"]);
+}

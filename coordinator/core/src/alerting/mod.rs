@@ -54,8 +54,11 @@ pub(crate) fn record_test(
     Ok(())
 }
 
-/// Sends undelivered notifications to a changed receiver, and asks again what holds back others.
+/// Sends firing alerts along a changed route, and undelivered notifications to a changed receiver.
 pub(crate) fn on_resources_changed(state: &mut State, changed: &[&ResourceKey]) {
+    for key in changed.iter().filter(|key| key.kind == "Route") {
+        outbox::follow_route(state, &key.namespace, &key.name);
+    }
     // A page without a receiver holds nothing back.
     for key in changed.iter().filter(|key| key.kind == "Receiver") {
         undelivered::retry(state, &key.namespace, &key.name);

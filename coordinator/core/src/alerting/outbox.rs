@@ -31,15 +31,37 @@ pub(crate) fn open(state: &mut State, episode: &EpisodeRecord) {
         }
     }
     for receiver in receivers {
-        state.outbox.put(OutboxRecord {
-            episode: episode.id.clone(),
-            namespace: episode.namespace.clone(),
-            receiver,
-            revision: 1,
-            suppressed: true,
-            ..OutboxRecord::default()
-        });
+        add_row(state, &episode.namespace, &episode.id, receiver);
     }
+}
+
+/// Adds the receivers of a new or changed route to the alerts that fire already. Otherwise an alert
+/// that fired before its route was applied would never notify them.
+pub(super) fn follow_route(state: &mut State, namespace: &str, name: &str) {
+    let resource = state.resources.get(&resource_key("Route", namespace, name));
+    let Some(Spec::Route(route)) = resource.and_then(|r| r.spec.clone()) else { return };
+    let prefix = key::prefix(&[namespace]);
+    let firing = state.episodes.prefix(&prefix).filter(|e| e.resolved_at_us == 0);
+    let matching = firing.filter(|episode| matches(&route, &episode.labels));
+    for episode in matching.map(|episode| episode.id.clone()).collect::<Vec<_>>() {
+        for receiver in &route.receivers {
+            if state.outbox.get(&pair_key(&episode, receiver)).is_none() {
+                add_row(state, namespace, &episode, receiver.clone());
+            }
+        }
+    }
+    state.current.recheck_holds(&[namespace]);
+}
+
+fn add_row(state: &mut State, namespace: &str, episode: &str, receiver: String) {
+    state.outbox.put(OutboxRecord {
+        episode: episode.to_owned(),
+        namespace: namespace.to_owned(),
+        receiver,
+        revision: 1,
+        suppressed: true,
+        ..OutboxRecord::default()
+    });
 }
 
 /// Whether a route applies to an alert with these labels.
