@@ -1179,6 +1179,22 @@ const CONDITION_KEYS: &[&str] = &["probe", "verdict", "slo", "budgetLeft", "budg
 /// Lists whose items are mappings, with all keys of an item. The JSON Schema accepts no others.
 const ITEM_KEYS: &[(&str, &[&str])] = &[
     ("burnratepolicy.spec.rules", &["name", "severity", "burnRate", "long", "short"]),
+    (
+        "probe.spec.alerts",
+        &[
+            "downFor",
+            "certificateExpiresWithin",
+            "slowerThan",
+            "percentile",
+            "for",
+            "severity",
+            "name",
+        ],
+    ),
+    (
+        "probe.spec.http.expect.headers",
+        &["name", "equals", "matches", "notMatches", "present", "absent"],
+    ),
     ("probe.spec.targets.static", &["address", "key", "labels"]),
     ("scenario.spec.steadyState", CONDITION_KEYS),
     ("scenario.spec.steps", &["name", "fault", "target", "with", "after", "for", "undo"]),
@@ -1199,6 +1215,36 @@ const ITEM_KEYS: &[(&str, &[&str])] = &[
         ],
     ),
 ];
+
+/// Mappings without rows for their keys in `FIELDS`. The JSON Schema accepts no other keys.
+const OBJECT_KEYS: &[(&str, &[&str])] = &[
+    ("burnratepolicy.spec.evidence", &["badRuns", "probers"]),
+    ("burnratepolicy.spec.noData", &["severity", "missingPercent", "for"]),
+    ("probe.spec.dns.expect.additional", SECTION_KEYS),
+    ("probe.spec.dns.expect.answer", SECTION_KEYS),
+    ("probe.spec.dns.expect.authority", SECTION_KEYS),
+    ("probe.spec.dns.expect.flags", &["aa", "tc", "rd", "ra", "ad", "cd"]),
+    ("probe.spec.http.auth.basic", &["username", "password"]),
+    ("probe.spec.http.auth.bearer", &["secretRef"]),
+    (
+        "probe.spec.http.auth.oauth2",
+        &["tokenUrl", "clientId", "clientSecret", "scopes", "parameters"],
+    ),
+    ("probe.spec.http.bodyFile", &["secretRef"]),
+    ("probe.spec.http.expect.size", &["min", "max"]),
+    ("probe.spec.http.proxy", &["url", "username", "password"]),
+    ("probe.spec.placement.selector", &["matchLabels", "matchExpressions"]),
+    ("receiver.spec.alertmanager", &["urls", "auth", "tls"]),
+    ("receiver.spec.opsgenie", &["url", "apiKey", "webhookSecret"]),
+    ("receiver.spec.pagerduty", &["url", "routingKey", "webhookSecret"]),
+    ("receiver.spec.slack", &["url"]),
+    ("receiver.spec.teams", &["url"]),
+    ("receiver.spec.webhook", &["url", "token", "hmac", "auth", "tls"]),
+];
+
+/// The keys of the requirements for a section of a DNS answer.
+const SECTION_KEYS: &[&str] =
+    &["matches", "notMatches", "ttl", "minCount", "maxCount", "equals", "contains"];
 
 /// All fields, including TLS options: path, type, default and text.
 fn fields() -> impl Iterator<Item = FieldRow> {
@@ -1287,7 +1333,11 @@ pub fn json_schema() -> Value {
         ("scenario", "Scenario"),
     ];
     let all: Vec<Value> = kinds.iter().map(|(path, kind)| kind_schema(path, kind)).collect();
-    json!({"$schema": "https://json-schema.org/draft/2020-12/schema", "title": "Probity resources", "oneOf": all})
+    json!({
+        "$schema": "https://json-schema.org/draft/2020-12/schema",
+        "title": "Probity resources",
+        "oneOf": all,
+    })
 }
 
 fn kind_schema(path: &str, kind: &str) -> Value {
@@ -1309,6 +1359,10 @@ fn kind_schema(path: &str, kind: &str) -> Value {
                 keys.iter().map(|key| ((*key).to_owned(), json!({}))).collect();
             entry["items"] =
                 json!({"type": "object", "properties": properties, "additionalProperties": false});
+        }
+        if let Some((_, keys)) = OBJECT_KEYS.iter().find(|(object, _)| *object == field) {
+            entry["properties"] = keys.iter().map(|key| (*key, json!({}))).collect();
+            entry["additionalProperties"] = false.into();
         }
         let parts: Vec<&str> = field[prefix.len()..].split('.').collect();
         insert(&mut spec, &parts, entry);

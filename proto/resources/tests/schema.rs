@@ -74,5 +74,5 @@ fn schema_has_the_keys_of_the_parser_and_no_others() {
         objects += compare(kind, kind, &mut Vec::new(), &mut wrong);
     }
     assert!(wrong.is_empty(), "{wrong:#?}");
-    assert!(objects > 30, "only {objects} objects were compared");
+    assert!(objects > 60, "only {objects} objects were compared");
 }
