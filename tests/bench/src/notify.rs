@@ -53,7 +53,7 @@ spec:
 /// What happened to each probe.
 #[derive(Debug, Default)]
 struct Times {
-    /// When the target gave its newest bad answer.
+    /// When the target gave its first bad answer, which fires the alert.
     failed: BTreeMap<String, Instant>,
     /// The time from the bad answer to the notification, in seconds.
     notified: BTreeMap<String, f64>,
@@ -92,7 +92,7 @@ pub(crate) async fn run(probity: &Path, alerts: usize) -> Result<(), Error> {
 fn report(alerts: usize, mut seconds: Vec<f64>) {
     let median_s = median(&mut seconds);
     let p99 = percentile(&seconds, 99.0);
-    let verdict = if p99 < TARGET_S { "met" } else { "MISSED" };
+    let verdict = if seconds.len() == alerts && p99 < TARGET_S { "met" } else { "MISSED" };
     print_table(&[
         ["alerts/min", "notified", "p50", "p99", "worst", "target p99", ""]
             .map(str::to_owned)
@@ -193,7 +193,8 @@ async fn exchange(
 
 /// The target: fails, and remembers when.
 fn fail(times: &Shared, path: &str, _: &[u8]) -> u16 {
-    lock(times).failed.insert(path.trim_start_matches('/').to_owned(), Instant::now());
+    let probe = path.trim_start_matches('/').to_owned();
+    lock(times).failed.entry(probe).or_insert_with(Instant::now);
     500
 }
 
