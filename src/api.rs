@@ -255,12 +255,20 @@ mod tests {
 
     #[test]
     fn pages_become_one_list_again() {
-        let probe = |name: &str, checks: &[u32]| json!({"metadata": {"namespace": "shop", "name": name}, "status": {"checks": checks}});
+        let probe = |name: &str, checks: &[u32]| {
+            json!({
+                "metadata": {"namespace": "shop", "name": name},
+                "status": {"checks": checks},
+            })
+        };
         let mut value = json!({"items": [probe("a", &[1]), probe("b", &[2, 3])]});
         append(&mut value, json!({"items": [probe("b", &[4]), probe("c", &[5])], "continue": "c"}));
         assert_eq!(
             value,
-            json!({"items": [probe("a", &[1]), probe("b", &[2, 3, 4]), probe("c", &[5])], "continue": "c"})
+            json!({
+                "items": [probe("a", &[1]), probe("b", &[2, 3, 4]), probe("c", &[5])],
+                "continue": "c",
+            })
         );
         let mut one = probe("b", &[1]);
         append(&mut one, probe("b", &[2]));

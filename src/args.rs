@@ -169,7 +169,7 @@ pub(crate) enum Command {
             probity audit -o json"
     )]
     Audit(AuditArgs),
-    /// Show alerts
+    /// Show, acknowledge and silence alerts
     #[command(subcommand)]
     Alert(AlertCommand),
     /// Explain service level objectives and their error budgets

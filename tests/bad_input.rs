@@ -84,7 +84,8 @@ fn servers_refuse_invalid_configurations_and_stores() {
 fn file_with_one_mistake_changes_nothing() {
     let dir = tempfile::tempdir().expect("a directory");
     let bad = dir.path().join("bad.yaml");
-    let text = "apiVersion: probity/v1\nkind: Probe\nmetadata: {name: a}\nspec:\n  intervall: 5s\n  \
+    let text = "apiVersion: probity/v1\nkind: Probe\nmetadata: {name: a}\nspec:\n  \
+        intervall: 5s\n  \
         timeout: 1h\n  target: https://x\n  http: {}\n";
     std::fs::write(&bad, text).expect("a file");
     let path = bad.to_str().expect("a path");

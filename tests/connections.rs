@@ -45,7 +45,8 @@ fn resources(target: u16, pager: SocketAddr) -> String {
         r#"apiVersion: probity/v1
 kind: Probe
 metadata: {{name: door}}
-spec: {{interval: 500ms, timeout: 400ms, target: "127.0.0.1:{target}", tcp: {{}}, placement: {{count: 1}}}}
+spec: {{interval: 500ms, timeout: 400ms, target: "127.0.0.1:{target}", tcp: {{}},
+       placement: {{count: 1}}}}
 ---
 {}---
 apiVersion: probity/v1

@@ -162,6 +162,25 @@ fn unit(name: &str) -> &'static str {
     }
 }
 
+/// The queries of the panel of one metric.
+fn targets(name: &str, metric: &Metric, source: &Value) -> Vec<Value> {
+    let mut targets = Vec::new();
+    for ((expr, legend), id) in query(name, metric.kind).into_iter().zip('A'..) {
+        let legend = if legend.is_empty() {
+            "__auto".to_owned()
+        } else {
+            format!("{legend}{{{{instance}}}}")
+        };
+        targets.push(json!({
+            "refId": id.to_string(),
+            "expr": expr,
+            "legendFormat": legend,
+            "datasource": source,
+        }));
+    }
+    targets
+}
+
 fn dashboard(metrics: &BTreeMap<String, Metric>) -> Value {
     let source = json!({"type": "prometheus", "uid": "${datasource}"});
     let mut panels = Vec::new();
@@ -175,16 +194,16 @@ fn dashboard(metrics: &BTreeMap<String, Metric>) -> Value {
         if in_row.is_empty() {
             continue;
         }
-        panels.push(
-            json!({"id": panels.len() + 1, "type": "row", "title": title, "collapsed": false, "gridPos": {"h": 1, "w": 24, "x": 0, "y": y}, "panels": []}),
-        );
+        panels.push(json!({
+            "id": panels.len() + 1,
+            "type": "row",
+            "title": title,
+            "collapsed": false,
+            "gridPos": {"h": 1, "w": 24, "x": 0, "y": y},
+            "panels": [],
+        }));
         y += 1;
         for (i, (name, metric)) in in_row.iter().enumerate() {
-            let targets: Vec<Value> = query(name, metric.kind)
-                .into_iter()
-                .zip('A'..)
-                .map(|((expr, legend), id)| json!({"refId": id.to_string(), "expr": expr, "legendFormat": if legend.is_empty() { "__auto".to_owned() } else { format!("{legend}{{{{instance}}}}") }, "datasource": source}))
-                .collect();
             panels.push(json!({
                 "id": panels.len() + 1,
                 "type": "timeseries",
@@ -192,9 +211,15 @@ fn dashboard(metrics: &BTreeMap<String, Metric>) -> Value {
                 "description": metric.help,
                 "datasource": source,
                 "gridPos": {"h": 8, "w": 8, "x": i % 3 * 8, "y": y + i / 3 * 8},
-                "fieldConfig": {"defaults": {"unit": unit(name), "min": 0, "custom": {"fillOpacity": 5}}, "overrides": []},
-                "options": {"legend": {"displayMode": "list", "placement": "bottom"}, "tooltip": {"mode": "multi"}},
-                "targets": targets,
+                "fieldConfig": {
+                    "defaults": {"unit": unit(name), "min": 0, "custom": {"fillOpacity": 5}},
+                    "overrides": [],
+                },
+                "options": {
+                    "legend": {"displayMode": "list", "placement": "bottom"},
+                    "tooltip": {"mode": "multi"},
+                },
+                "targets": targets(name, metric, &source),
             }));
         }
         y += in_row.len().div_ceil(3) * 8;
@@ -207,7 +232,12 @@ fn dashboard(metrics: &BTreeMap<String, Metric>) -> Value {
         "editable": true,
         "refresh": "10s",
         "time": {"from": "now-1h", "to": "now"},
-        "templating": {"list": [{"name": "datasource", "type": "datasource", "query": "prometheus", "label": "Data source"}]},
+        "templating": {"list": [{
+            "name": "datasource",
+            "type": "datasource",
+            "query": "prometheus",
+            "label": "Data source",
+        }]},
         "panels": panels,
     })
 }

@@ -109,7 +109,8 @@ fn start_prober(
     .expect("written");
     let config = dir.join("p1.yaml");
     let text = format!(
-        "name: p1\ncoordinators: [\"{}\"]\ndataDir: {}\nsecretsDir: {}\nlisten: {{http: \"127.0.0.1:{http}\"}}\nblackbox: {{config: {}}}\n\
+        "name: p1\ncoordinators: [\"{}\"]\ndataDir: {}\nsecretsDir: {}\n\
+         listen: {{http: \"127.0.0.1:{http}\"}}\nblackbox: {{config: {}}}\n\
          allowLoopback: true\nselfCheck: {{route: false, resolver: false}}\n",
         coordinator,
         dir.join("p1").display(),

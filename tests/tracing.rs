@@ -53,7 +53,8 @@ fn start_prober(dir: &Path, group: &Group, environment: &[(String, String)]) -> 
     let config = dir.join("p1.yaml");
     let text = format!(
         "name: p1\ncoordinators: [\"{}\"]\ndataDir: {}\nfaults: {{allow: [proxy.reset]}}\n\
-         proxies: [{{name: shop, listen: \"{}\", upstream: \"{}\"}}]\nallowLoopback: true\nselfCheck: {{route: false, resolver: false}}\n",
+         proxies: [{{name: shop, listen: \"{}\", upstream: \"{}\"}}]\nallowLoopback: true\n\
+         selfCheck: {{route: false, resolver: false}}\n",
         group.address(0),
         dir.join("p1").display(),
         address(3),
@@ -94,13 +95,18 @@ fn fault_and_its_notification_are_traces() {
     let (_servers, proxy) = start_prober(dir.path(), &group, &collector.environment());
     let resources = format!(
         "apiVersion: probity/v1\nkind: Probe\nmetadata: {{name: shop}}\n\
-         spec: {{interval: 500ms, timeout: 400ms, target: \"http://127.0.0.1:{proxy}\", http: {{}}}}\n---\n\
-         apiVersion: probity/v1\nkind: Scenario\nmetadata: {{name: outage}}\nspec:\n  maxDuration: 2m\n  \
+         spec: {{interval: 500ms, timeout: 400ms, target: \"http://127.0.0.1:{proxy}\", \
+         http: {{}}}}\n---\n\
+         apiVersion: probity/v1\nkind: Scenario\nmetadata: {{name: outage}}\nspec:\n  \
+         maxDuration: 2m\n  \
          targets: {{proxy: {{max: 1}}}}\n  steadyState: [{{probe: shop, verdict: up}}]\n  \
-         steps: [{{name: cut, fault: proxy.reset, target: proxy, with: {{proxy: shop}}, for: 15s, undo: automatic}}]\n  \
+         steps: [{{name: cut, fault: proxy.reset, target: proxy, with: {{proxy: shop}}, for: 15s, \
+         undo: automatic}}]\n  \
          expect: [{{probe: shop, verdict: down, within: 14s}}]\n---\n\
-         apiVersion: probity/v1\nkind: Receiver\nmetadata: {{name: pager}}\nspec: {{webhook: {{url: \"http://{}/pager\"}}}}\n---\n\
-         apiVersion: probity/v1\nkind: Route\nmetadata: {{name: pages}}\nspec: {{match: {{severity: page}}, receivers: [pager]}}\n---\n{}",
+         apiVersion: probity/v1\nkind: Receiver\nmetadata: {{name: pager}}\n\
+         spec: {{webhook: {{url: \"http://{}/pager\"}}}}\n---\n\
+         apiVersion: probity/v1\nkind: Route\nmetadata: {{name: pages}}\n\
+         spec: {{match: {{severity: page}}, receivers: [pager]}}\n---\n{}",
         collector.address,
         quick_slo("default", "shop", "shop"),
     );

@@ -48,7 +48,10 @@ pub enum FileError {
         source: BackupError,
     },
     /// The target exists already.
-    #[error("{} exists already and was not changed: move it away, or set another dataDir", .0.display())]
+    #[error(
+        "{} exists already and was not changed: move it away, or set another dataDir",
+        .0.display()
+    )]
     Exists(PathBuf),
     /// The new store cannot be created.
     #[error("cannot create the store in {}", path.display())]

@@ -60,12 +60,12 @@ impl Parsing {
         let place = self.0.waiting.take(caller.to_owned()).map_err(|full| {
             Status::resource_exhausted(match full {
                 LimitReached::Each(own) => format!(
-                    "{caller} has {own} large applies under way at this coordinator, and may have no \
-                     more: try again when one of them has ended"
+                    "{caller} has {own} large applies under way at this coordinator, which is the \
+                     limit: try again when one of them has ended"
                 ),
                 LimitReached::All(all) => format!(
-                    "{all} large applies are under way at this coordinator, and no more may be: try \
-                     again later"
+                    "{all} large applies are under way at this coordinator, which is the limit: \
+                     try again later"
                 ),
             })
         });

@@ -181,11 +181,17 @@ async fn query(
     tokio::pin!(v6);
     let (v6, v4) = tokio::select! {
         found = &mut v6 => match found {
-            Ok(found) => (Ok(found), tokio::time::timeout(RESOLUTION_DELAY, v4).await.unwrap_or(Ok(Vec::new()))),
+            Ok(found) => {
+                let other = tokio::time::timeout(RESOLUTION_DELAY, v4).await;
+                (Ok(found), other.unwrap_or(Ok(Vec::new())))
+            }
             Err(e) => (Err(e), v4.await),
         },
         found = &mut v4 => match found {
-            Ok(found) => (tokio::time::timeout(RESOLUTION_DELAY, v6).await.unwrap_or(Ok(Vec::new())), Ok(found)),
+            Ok(found) => {
+                let other = tokio::time::timeout(RESOLUTION_DELAY, v6).await;
+                (other.unwrap_or(Ok(Vec::new())), Ok(found))
+            }
             Err(e) => (v6.await, Err(e)),
         },
     };

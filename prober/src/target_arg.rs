@@ -387,17 +387,20 @@ mod tests {
             (
                 "dns",
                 "server",
-                r#""dns://server" has no name to query: expected dns://server/name?type=A, or dns:///name"#,
+                "\"dns://server\" has no name to query: \
+                 expected dns://server/name?type=A, or dns:///name",
             ),
             (
                 "dns",
                 "s/n?type=NOPE",
-                r#"dns.type: invalid record type "NOPE": expected a name such as A, AAAA, TXT, HTTPS, or a number"#,
+                "dns.type: invalid record type \"NOPE\": \
+                 expected a name such as A, AAAA, TXT, HTTPS, or a number",
             ),
             (
                 "udp",
                 "h:1?sendHex=0",
-                r#"udp.sendHex: "0" is not hexadecimal (expected pairs of 0-9, a-f, for example 00ff)"#,
+                "udp.sendHex: \"0\" is not hexadecimal \
+                 (expected pairs of 0-9, a-f, for example 00ff)",
             ),
             ("ping", "?count=1", r#""ping://?count=1" has no target"#),
         ] {

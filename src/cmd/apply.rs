@@ -213,13 +213,29 @@ fn report(reply: &ApplyReply, format: Format, dry_run: bool) -> Outcome {
             .iter()
             .map(|c| {
                 let key = c.key.clone().unwrap_or_default();
-                json!({"kind": key.kind, "namespace": key.namespace, "name": key.name, "action": c.action, "generation": c.generation, "diff": c.diff})
+                json!({
+                    "kind": key.kind,
+                    "namespace": key.namespace,
+                    "name": key.name,
+                    "action": c.action,
+                    "generation": c.generation,
+                    "diff": c.diff,
+                })
             })
             .collect();
         let problems: Vec<_> = reply
             .problems
             .iter()
-            .map(|p| json!({"file": p.file, "line": p.line, "column": p.column, "path": p.path, "message": p.message, "hint": p.hint}))
+            .map(|p| {
+                json!({
+                    "file": p.file,
+                    "line": p.line,
+                    "column": p.column,
+                    "path": p.path,
+                    "message": p.message,
+                    "hint": p.hint,
+                })
+            })
             .collect();
         print_json(
             &json!({"items": items, "problems": problems, "notes": reply.notes, "dryRun": dry_run}),
@@ -250,7 +266,16 @@ pub(super) fn validate(namespace: &str, args: FilesArgs, format: Format) -> Outc
     if format == Format::Json {
         let list: Vec<_> = problems
             .iter()
-            .map(|p| json!({"file": p.file, "line": p.line, "column": p.column, "path": p.path, "message": p.message, "hint": p.hint}))
+            .map(|p| {
+                json!({
+                    "file": p.file,
+                    "line": p.line,
+                    "column": p.column,
+                    "path": p.path,
+                    "message": p.message,
+                    "hint": p.hint,
+                })
+            })
             .collect();
         print_json(&json!({"resources": count, "problems": list, "notes": notes}));
     } else {

@@ -64,7 +64,11 @@ pub(super) async fn run(args: BlackboxArgs) -> Outcome {
         let listener = TcpListener::bind(address)
             .await
             .map_err(|e| Fail::no(format!("cannot listen on {address}: {e}")))?;
-        tracing::info!(address = %listener.local_addr().unwrap_or(*address), file = %args.config_file.display(), "blackbox exporter started");
+        tracing::info!(
+            address = %listener.local_addr().unwrap_or(*address),
+            file = %args.config_file.display(),
+            "blackbox exporter started"
+        );
         tasks.spawn(serve(listener, exporter.clone(), connections.clone(), stop.clone()));
     }
     tasks.spawn(reload_on_hangup(exporter, stop.clone()));

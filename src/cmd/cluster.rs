@@ -76,9 +76,12 @@ fn print_change(done: &str, reply: &MembershipReply, format: Format) {
     let member = reply.member.clone().unwrap_or_default();
     if format == Format::Json {
         let id = format!("{:x}", member.id);
-        print_json(
-            &json!({"member": {"id": id, "name": member.name, "address": member.address}, "done": done, "voters": reply.voters, "notes": reply.notes}),
-        );
+        print_json(&json!({
+            "member": {"id": id, "name": member.name, "address": member.address},
+            "done": done,
+            "voters": reply.voters,
+            "notes": reply.notes,
+        }));
         return;
     }
     print_out!("{} {done}; {} voters", member.name, reply.voters);
@@ -177,9 +180,14 @@ async fn backup(api: &mut Api, path: &Path, format: Format) -> Outcome {
     let (header, rows, bytes) = writer.finish().map_err(|e| Fail::of(exit::NO, &e))?;
     let hash = format!("{:016x}", header.state_hash);
     if format == Format::Json {
-        print_json(
-            &json!({"file": path, "clusterId": header.cluster_id, "index": header.index, "stateHash": hash, "rows": rows, "bytes": bytes}),
-        );
+        print_json(&json!({
+            "file": path,
+            "clusterId": header.cluster_id,
+            "index": header.index,
+            "stateHash": hash,
+            "rows": rows,
+            "bytes": bytes,
+        }));
     } else {
         print_out!(
             "{}: cluster {} at index {}, {rows} rows, {bytes} bytes, state hash {hash}, checked",
@@ -207,9 +215,11 @@ fn restore(path: &Path, server: &ServerArgs, format: Format) -> Outcome {
     let restored = backup::restore(path, &config).map_err(|e| Fail::of(exit::NO, &e))?;
     let (old, index) = (restored.header.cluster_id, restored.header.index);
     if format == Format::Json {
-        print_json(
-            &json!({"clusterId": restored.cluster_id, "restoredFrom": {"clusterId": old, "index": index}, "dataDir": config.data_dir}),
-        );
+        print_json(&json!({
+            "clusterId": restored.cluster_id,
+            "restoredFrom": {"clusterId": old, "index": index},
+            "dataDir": config.data_dir,
+        }));
         return Ok(ExitCode::SUCCESS);
     }
     print_out!(

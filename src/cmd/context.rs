@@ -41,7 +41,14 @@ fn list(global: &Global) -> Outcome {
         .iter()
         .map(|(name, c)| {
             // The token itself is never printed.
-            json!({"name": name, "current": Some(name) == current, "server": c.server, "tlsDir": c.tls_dir, "namespace": c.namespace, "token": c.token.is_some()})
+            json!({
+                "name": name,
+                "current": Some(name) == current,
+                "server": c.server,
+                "tlsDir": c.tls_dir,
+                "namespace": c.namespace,
+                "token": c.token.is_some(),
+            })
         })
         .collect();
     if global.output == Format::Json {

@@ -147,8 +147,9 @@ async fn pager(listener: tokio::net::TcpListener, stop: CancellationToken) {
         let Ok((stream, _)) = accepted else { continue };
         let stop = stop.clone();
         tasks.spawn(async move {
+            let server = hyper::server::conn::http1::Builder::new();
             tokio::select! {
-                _ = hyper::server::conn::http1::Builder::new().serve_connection(TokioIo::new(stream), service_fn(take_page)) => {}
+                _ = server.serve_connection(TokioIo::new(stream), service_fn(take_page)) => {}
                 () = stop.cancelled() => {}
             }
         });

@@ -34,9 +34,11 @@ pub(super) async fn run(api: &mut Api, args: HaltArgs, format: Format) -> Outcom
     }
     let left = (reply.all_ended_by_us - jiff::Timestamp::now().as_microsecond()).max(0);
     if format == Format::Json {
-        print_json(
-            &json!({"committed": reply.committed, "probersTold": reply.probers_told, "allEndedWithinSeconds": left as f64 / 1e6}),
-        );
+        print_json(&json!({
+            "committed": reply.committed,
+            "probersTold": reply.probers_told,
+            "allEndedWithinSeconds": left as f64 / 1e6,
+        }));
     } else {
         let committed = if reply.committed {
             "committed"

@@ -87,7 +87,11 @@ impl Import {
             Prober::Tcp(tcp) => ("tcp", self.tcp(tcp), tcp.ip, tcp.source_address.as_str()),
             Prober::Dns(dns) => ("dns", self.dns(dns), dns.ip, dns.source_address.as_str()),
             Prober::Icmp(icmp) => {
-                let options = json!({"ttl": icmp.ttl, "payloadSize": icmp.payload_bytes.clamp(16, 9_000), "dontFragment": icmp.dont_fragment});
+                let options = json!({
+                    "ttl": icmp.ttl,
+                    "payloadSize": icmp.payload_bytes.clamp(16, 9_000),
+                    "dontFragment": icmp.dont_fragment,
+                });
                 ("icmp", options, icmp.ip, icmp.source_address.as_str())
             }
             Prober::Grpc(grpc) => ("grpc", self.grpc(grpc), grpc.ip, ""),
@@ -106,11 +110,19 @@ impl Import {
         let port = if matches!(key, "tcp" | "grpc") { ":443" } else { "" };
         let addresses: Vec<Value> = match targets {
             [] => vec![json!({"address": format!("{scheme}target.invalid{port}")})],
-            targets => targets.iter().map(|t| json!({"address": if t.contains("://") { (*t).to_owned() } else { format!("{scheme}{t}") }})).collect(),
+            targets => {
+                let prefix = |target: &str| if target.contains("://") { "" } else { scheme };
+                targets.iter().map(|t| json!({"address": format!("{}{t}", prefix(t))})).collect()
+            }
         };
         spec.insert("targets".to_owned(), json!({"static": addresses}));
         spec.insert(key.to_owned(), options);
-        json!({"apiVersion": "probity/v1", "kind": "Probe", "metadata": {"name": self.name, "labels": {"imported-from": "blackbox"}}, "spec": spec})
+        json!({
+            "apiVersion": "probity/v1",
+            "kind": "Probe",
+            "metadata": {"name": self.name, "labels": {"imported-from": "blackbox"}},
+            "spec": spec,
+        })
     }
 
     /// Returns a reference to a new secret, and notes how to create the secret.
@@ -239,9 +251,13 @@ impl Import {
             Authorization::OAuth2(oauth2) => {
                 let secret = oauth2.client_secret.clone().unwrap_or(Secret::Given(String::new()));
                 let secret = self.secret("client-secret", &secret);
-                Some(
-                    json!({"oauth2": {"tokenUrl": oauth2.token_url, "clientId": oauth2.client_id, "clientSecret": secret, "scopes": oauth2.scopes, "parameters": oauth2.endpoint_params}}),
-                )
+                Some(json!({"oauth2": {
+                    "tokenUrl": oauth2.token_url,
+                    "clientId": oauth2.client_id,
+                    "clientSecret": secret,
+                    "scopes": oauth2.scopes,
+                    "parameters": oauth2.endpoint_params,
+                }}))
             }
             Authorization::Basic { password: None, .. } => {
                 self.note("not converted: basic_auth without a password");
@@ -278,7 +294,13 @@ impl Import {
             _ => "udp",
         };
         // blackbox_exporter does not use EDNS.
-        let mut found = json!({"name": dns.query_name, "type": dns.query_type, "transport": transport, "class": dns.query_class.to_string(), "edns": "none"});
+        let mut found = json!({
+            "name": dns.query_name,
+            "type": dns.query_type,
+            "transport": transport,
+            "class": dns.query_class.to_string(),
+            "edns": "none",
+        });
         if dns.dns_over_tls {
             found["tls"] = self.tls(&dns.tls_config);
         }

@@ -167,21 +167,44 @@ fn at(peer: &str) -> String {
 
 fn json(check: &CheckSpec, result: &RunResult) -> Value {
     let (kind, text) = target(check);
-    let phases: Vec<Value> =
-        result.phases.iter().map(|p| json!({"name": p.name, "startSeconds": p.start_us as f64 / 1e6, "durationSeconds": p.duration_us as f64 / 1e6})).collect();
+    let phases: Vec<Value> = result
+        .phases
+        .iter()
+        .map(|p| {
+            json!({
+                "name": p.name,
+                "startSeconds": p.start_us as f64 / 1e6,
+                "durationSeconds": p.duration_us as f64 / 1e6,
+            })
+        })
+        .collect();
+    let facts: serde_json::Map<_, _> =
+        result.facts.iter().map(|(k, v)| ((*k).to_owned(), json!(v))).collect();
     let mut value = json!({
-        "kind": kind, "target": text, "outcome": result.reason.class().label(), "reason": result.reason.label(),
-        "durationSeconds": result.duration.as_secs_f64(), "phases": phases, "attempts": result.attempts,
+        "kind": kind,
+        "target": text,
+        "outcome": result.reason.class().label(),
+        "reason": result.reason.label(),
+        "durationSeconds": result.duration.as_secs_f64(),
+        "phases": phases,
+        "attempts": result.attempts,
         "failedAttempts": result.failed.iter().map(|f| json!({
-            "reason": f.reason.label(), "message": f.message, "durationSeconds": f.duration.as_secs_f64(),
+            "reason": f.reason.label(),
+            "message": f.message,
+            "durationSeconds": f.duration.as_secs_f64(),
         })).collect::<Vec<_>>(),
-        "facts": result.facts.iter().map(|(k, v)| ((*k).to_owned(), json!(v))).collect::<serde_json::Map<_, _>>(),
+        "facts": facts,
     });
     if !result.path.is_empty() {
         let hop = |h: &Hop| {
             json!({
-                "ttl": h.ttl, "hosts": h.hosts.iter().map(ToString::to_string).collect::<Vec<_>>(), "sent": h.sent, "received": h.received,
-                "rttMinSeconds": h.rtt_min_ns as f64 / 1e9, "rttMeanSeconds": h.rtt_mean_ns as f64 / 1e9, "rttMaxSeconds": h.rtt_max_ns as f64 / 1e9,
+                "ttl": h.ttl,
+                "hosts": h.hosts.iter().map(ToString::to_string).collect::<Vec<_>>(),
+                "sent": h.sent,
+                "received": h.received,
+                "rttMinSeconds": h.rtt_min_ns as f64 / 1e9,
+                "rttMeanSeconds": h.rtt_mean_ns as f64 / 1e9,
+                "rttMaxSeconds": h.rtt_max_ns as f64 / 1e9,
                 "said": h.error, "target": h.target,
             })
         };

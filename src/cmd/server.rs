@@ -112,7 +112,12 @@ pub(super) async fn coordinator(args: ServerArgs) -> Outcome {
     keep_renewed(addresses, config.tls.as_ref(), &stop);
     let running =
         probity_coordinator::start(config, stop).await.map_err(|e| Fail::of(exit::NO, &e))?;
-    tracing::info!(member = name, http = %running.http_addr, grpc = %running.grpc_addr, "coordinator started");
+    tracing::info!(
+        member = name,
+        http = %running.http_addr,
+        grpc = %running.grpc_addr,
+        "coordinator started"
+    );
     running.wait().await.map_err(|e| Fail::of(exit::NO, &e))?;
     tracing::info!(member = name, "coordinator stopped");
     Ok(ExitCode::SUCCESS)

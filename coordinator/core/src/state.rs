@@ -175,7 +175,7 @@ state! {
     faults: FaultRecord = 13, key |r| Key::from(&r.id);
     /// What happened, newest kept.
     events: EventRecord = 14, key |r| number_key(r.sequence);
-    /// Who changed what, newest kept.
+    /// The newest audit records.
     audit: AuditRecord = 15, key |r| number_key(r.sequence);
     /// The answers to earlier requests, by request id.
     requests: RequestRecord = 16, key |r| Key::from(&r.id);

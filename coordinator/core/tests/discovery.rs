@@ -285,14 +285,20 @@ proptest! {
     /// limit unless an operator accepted it. Every slot is accounted for (the world checks this
     /// after each command). An alert fires exactly while a set is held.
     #[test]
-    fn targets_are_never_lost_silently(steps in proptest::collection::vec((0..7u8, proptest::collection::btree_set(0..40usize, 0..30)), 1..30)) {
+    fn targets_are_never_lost_silently(
+        steps in proptest::collection::vec(
+            (0..7u8, proptest::collection::btree_set(0..40usize, 0..30)),
+            1..30
+        )
+    ) {
         let mut world = world();
         for (what, numbers) in steps {
             let before = checked(&world);
             match what {
                 0 => { discover(&mut world, vec![], "no answer"); }
                 1 => {
-                    let revision = discovery::of_probe(&world.state, "default", "tills").map_or(0, |r| r.held_revision);
+                    let revision = discovery::of_probe(&world.state, "default", "tills")
+                        .map_or(0, |r| r.held_revision);
                     accept(&mut world, revision);
                 }
                 2 => {
@@ -309,14 +315,19 @@ proptest! {
             }
             let after = checked(&world);
             if what != 1 {
-                prop_assert!(after.len() * 100 >= before.len() * (100 - SHRINK_PERCENT), "{} -> {}", before.len(), after.len());
+                let (old, new) = (before.len(), after.len());
+                prop_assert!(new * 100 >= old * (100 - SHRINK_PERCENT), "{} -> {}", old, new);
             }
-            if what >= 5 && !numbers.is_empty() && !discovery::shrinks_too_much(before.len(), numbers.len()) {
-                let wanted: Vec<String> = numbers.iter().map(|n| format!("default/tills/t{n:03}")).collect();
+            let is_held = discovery::shrinks_too_much(before.len(), numbers.len());
+            if what >= 5 && !numbers.is_empty() && !is_held {
+                let wanted: Vec<String> =
+                    numbers.iter().map(|n| format!("default/tills/t{n:03}")).collect();
                 prop_assert_eq!(&after, &wanted);
             }
-            let known = discovery::of_probe(&world.state, "default", "tills").cloned().unwrap_or_default();
-            let keys: Vec<String> = known.targets.iter().map(|t| format!("default/tills/{}", t.key)).collect();
+            let known =
+                discovery::of_probe(&world.state, "default", "tills").cloned().unwrap_or_default();
+            let keys: Vec<String> =
+                known.targets.iter().map(|t| format!("default/tills/{}", t.key)).collect();
             prop_assert_eq!(after, keys);
             prop_assert_eq!(alert(&world).is_some(), known.held_since_us != 0);
         }

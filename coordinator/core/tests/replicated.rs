@@ -29,12 +29,20 @@ fn load(rows: impl IntoIterator<Item = (u32, Key, Vec<u8>)>) -> State {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { max_shrink_iters: 2_000, failure_persistence: None, ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig {
+        max_shrink_iters: 2_000,
+        failure_persistence: None,
+        ..ProptestConfig::default()
+    })]
 
     /// R3: the same log gives the same state, no matter how often a replica writes it or when it
     /// restarts.
     #[test]
-    fn replicas_agree_on_the_state(steps in prop::collection::vec(step(), 1..90), restart in 0..90usize, every in 1..9usize) {
+    fn replicas_agree_on_the_state(
+        steps in prop::collection::vec(step(), 1..90),
+        restart in 0..90usize,
+        every in 1..9usize
+    ) {
         let (world, _) = history(&steps);
         let (mut eager, mut lazy) = (State::new(), State::new());
         let mut restarted = State::new();
@@ -71,7 +79,11 @@ proptest! {
     /// A round of writing stores the rows and the hash as they were when the round began, although
     /// the state changes meanwhile.
     #[test]
-    fn round_of_writing_stores_the_state_of_one_index(steps in prop::collection::vec(step(), 1..90), bytes in 1..4_000usize, whole in 1..5usize) {
+    fn round_of_writing_stores_the_state_of_one_index(
+        steps in prop::collection::vec(step(), 1..90),
+        bytes in 1..4_000usize,
+        whole in 1..5usize
+    ) {
         let (world, _) = history(&steps);
         let mut state = State::new();
         let mut store = BTreeMap::new();
@@ -90,7 +102,11 @@ proptest! {
                 for change in changes {
                     let key = (change.table, change.key);
                     // A row that was removed and added again appears first as removed.
-                    prop_assert!(written.insert((key.clone(), change.value.is_some())), "a row is written once: {:?}", key);
+                    prop_assert!(
+                        written.insert((key.clone(), change.value.is_some())),
+                        "a row is written once: {:?}",
+                        key
+                    );
                     prop_assert!(change.value.is_some() || !written.contains(&(key.clone(), true)),
                         "removed after it was added again: {:?}", key);
                     match change.value {
@@ -101,10 +117,15 @@ proptest! {
                 if done {
                     break;
                 }
-                log.next().into_iter().for_each(|(index, command)| drop(apply(&mut state, index, command)));
+                if let Some((index, command)) = log.next() {
+                    apply(&mut state, index, command);
+                }
             }
             prop_assert_eq!(state.hash(), hash);
-            let stored: Rows = store.iter().map(|((table, key), value)| (*table, key.clone(), value.clone())).collect();
+            let stored: Rows = store
+                .iter()
+                .map(|((table, key), value)| (*table, key.clone(), value.clone()))
+                .collect();
             prop_assert_eq!(stored, rows);
             if ended {
                 break;
@@ -119,7 +140,9 @@ proptest! {
     /// R1 and R2: when everything has ended, each planned slot is known and no run was counted
     /// twice, whatever rows arrived.
     #[test]
-    fn every_slot_is_accounted_for_in_random_histories(steps in prop::collection::vec(step(), 1..90)) {
+    fn every_slot_is_accounted_for_in_random_histories(
+        steps in prop::collection::vec(step(), 1..90)
+    ) {
         let (mut world, mut witness) = history(&steps);
         for probe in PROBES {
             world.delete("Probe", probe);

@@ -463,9 +463,16 @@ fn check_history(steps: &[Step]) -> Result<(), TestCaseError> {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 40, max_shrink_iters: 2_000, failure_persistence: None, ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig {
+        cases: 40,
+        max_shrink_iters: 2_000,
+        failure_persistence: None,
+        ..ProptestConfig::default()
+    })]
     #[test]
-    fn every_slot_counts_once_over_a_faulty_network(steps in proptest::collection::vec(step(), 1..60)) {
+    fn every_slot_counts_once_over_a_faulty_network(
+        steps in proptest::collection::vec(step(), 1..60)
+    ) {
         check_history(&steps)?;
     }
 }

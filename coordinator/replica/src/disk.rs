@@ -37,7 +37,7 @@ const TURN_US: i64 = 60_000_000;
 /// How often a follower checks whether it is its turn.
 const CHECK_TURN_TICKS: u64 = 100;
 
-/// What remains of a member while its disk is full.
+/// The state that a member keeps while its disk is full.
 pub(crate) struct Full {
     ticks: u64,
     pub(crate) status: Status,

@@ -138,7 +138,10 @@ impl Authorizer {
     ) -> Result<(forward::Sender, String), Status> {
         let by = self.caller(link, None).await.map_err(Status::unauthenticated)?;
         let Some(by) = by.filter(|by| by.may_everywhere(&[Role::Coordinator])) else {
-            tracing::warn!(address = %link.address, "rejected a forwarded request: its sender is not a coordinator");
+            tracing::warn!(
+                address = %link.address,
+                "rejected a forwarded request: its sender is not a coordinator"
+            );
             return Err(Status::permission_denied("only coordinators may forward requests"));
         };
         if !rule.handed_on && rule.method != "Operator/Halt" {

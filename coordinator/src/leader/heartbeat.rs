@@ -30,7 +30,7 @@ const STUCK_ATTEMPTS: u32 = 5;
 /// The time-out of a call.
 const CALL_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// When this member calls the URL of a switch.
+/// When this member calls the URL of a dead man's switch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum NextCall {
     /// Another member leads, and calls.

@@ -230,7 +230,9 @@ impl Node {
         };
         tokio::select! {
             answer = committed => answer,
-            _ = leadership.wait_for(|l| !l.leading || l.term != term) => Err(Refusal::Unknown.into()),
+            _ = leadership.wait_for(|l| !l.leading || l.term != term) => {
+                Err(Refusal::Unknown.into())
+            }
         }
     }
 

@@ -21,7 +21,8 @@ async fn start_three(dir: &Path, stop: &CancellationToken) -> Vec<String> {
     for (name, grpc) in &members {
         let file = dir.join(format!("{name}.yaml"));
         let text = format!(
-            "cluster: test\nname: {name}\ndataDir: {}\nlisten: {{http: \"127.0.0.1:0\", grpc: \"{grpc}\"}}\n\
+            "cluster: test\nname: {name}\ndataDir: {}\n\
+             listen: {{http: \"127.0.0.1:0\", grpc: \"{grpc}\"}}\n\
              initialMembers: {}\n",
             dir.join(name).display(),
             serde_json::to_string(&members).expect("JSON"),

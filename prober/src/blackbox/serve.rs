@@ -235,9 +235,12 @@ async fn index(State(exporter): State<Arc<Exporter>>) -> Html<String> {
         );
     }
     Html(format!(
-        "<!doctype html>\n<html lang=\"en\"><head><meta charset=\"utf-8\"><title>Probity as blackbox exporter</title></head><body>\n\
-         <h1>Probity as blackbox exporter</h1>\n<p><a href=\"metrics\">Metrics</a></p>\n<p><a href=\"config\">Configuration</a></p>\n\
-         <h2>Recent probes</h2>\n<table border=\"1\"><tr><th>Module</th><th>Target</th><th>Result</th><th>Debug</th></tr>\n{rows}</table>\n</body></html>\n"
+        "<!doctype html>\n<html lang=\"en\"><head><meta charset=\"utf-8\">\
+         <title>Probity as blackbox exporter</title></head><body>\n\
+         <h1>Probity as blackbox exporter</h1>\n<p><a href=\"metrics\">Metrics</a></p>\n\
+         <p><a href=\"config\">Configuration</a></p>\n\
+         <h2>Recent probes</h2>\n<table border=\"1\"><tr><th>Module</th><th>Target</th>\
+         <th>Result</th><th>Debug</th></tr>\n{rows}</table>\n</body></html>\n"
     ))
 }
 
@@ -255,11 +258,15 @@ fn escaped(text: &str) -> String {
 #[cfg(feature = "fuzz")]
 pub(crate) fn fuzz(bytes: &[u8]) {
     use probity_resources::{SourceFile, blackbox};
-    const MODULES: &str = "modules:\n  http_2xx: {prober: http, http: {headers: {Host: a.test}}}\n  plain: {prober: http}\n  tcp: {prober: tcp, tcp: {tls: true}}\n  \
-        icmp: {prober: icmp}\n  dns: {prober: dns, dns: {query_name: a.test}}\n  grpc: {prober: grpc, timeout: 5s}\n";
+    const MODULES: &str = "modules:\n  \
+        http_2xx: {prober: http, http: {headers: {Host: a.test}}}\n  plain: {prober: http}\n  \
+        tcp: {prober: tcp, tcp: {tls: true}}\n  \
+        icmp: {prober: icmp}\n  dns: {prober: dns, dns: {query_name: a.test}}\n  \
+        grpc: {prober: grpc, timeout: 5s}\n";
     thread_local! {
         static RIG: (blackbox::Config, tokio::runtime::Runtime) = {
-            let config = blackbox::parse(&SourceFile { name: "blackbox.yml".to_owned(), text: MODULES.to_owned() }).expect("modules");
+            let file = SourceFile { name: "blackbox.yml".to_owned(), text: MODULES.to_owned() };
+            let config = blackbox::parse(&file).expect("modules");
             (config, tokio::runtime::Builder::new_current_thread().build().expect("a runtime"))
         };
     }

@@ -315,7 +315,12 @@ mod tests {
 
     #[test]
     fn json_path_assertions_compare_all_selected_values() {
-        let value = json!({"status": "ok", "n": 5, "list": [{"p": 1.5, "ok": true}, {"p": 9, "ok": true}], "empty": []});
+        let value = json!({
+            "status": "ok",
+            "n": 5,
+            "list": [{"p": 1.5, "ok": true}, {"p": 9, "ok": true}],
+            "empty": [],
+        });
         let patterns = Patterns::new();
         let check = |path: &str, comparison, wanted: Value| {
             let assertion = JsonPathAssertion {

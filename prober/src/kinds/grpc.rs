@@ -304,10 +304,14 @@ mod tests {
 
     proptest! {
         #[test]
-        fn invalid_response_does_not_panic(bytes in proptest::collection::vec(any::<u8>(), 0..64), length in any::<u32>()) {
+        fn invalid_response_does_not_panic(
+            bytes in proptest::collection::vec(any::<u8>(), 0..64),
+            length in any::<u32>()
+        ) {
             let _ = decode_status(&bytes);
             let _ = decode_status(&[&[0][..], &length.to_be_bytes(), &bytes].concat());
-            let _ = decode_status(&[&[0][..], &(bytes.len() as u32).to_be_bytes(), &bytes].concat());
+            let true_length = (bytes.len() as u32).to_be_bytes();
+            let _ = decode_status(&[&[0][..], &true_length, &bytes].concat());
         }
     }
 }

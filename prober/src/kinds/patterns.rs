@@ -54,8 +54,8 @@ impl Schema {
             return Ok(&self.validator);
         }
         Err(format!(
-            "the schema may take too long on a body of {values} values (want a simpler schema, or a \
-             smaller body)"
+            "the schema may take too long on a body of {values} values (want a simpler schema, \
+             or a smaller body)"
         ))
     }
 }

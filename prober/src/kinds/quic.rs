@@ -243,7 +243,9 @@ impl Attempt<'_> {
         let done = tokio::select! {
             biased;
             done = handshake.connecting => done.map_err(|e| failure(&e)),
-            trouble = handshake.line.wait_for_trouble() => Err(trouble.failure(Reason::TlsHandshake, "the handshake does not end")),
+            trouble = handshake.line.wait_for_trouble() => {
+                Err(trouble.failure(Reason::TlsHandshake, "the handshake does not end"))
+            }
         };
         let done = done.map(|connection| QuicConnection { connection, line: handshake.line });
         self.check_quic_handshake(&handshake.shown, options, done)

@@ -119,9 +119,10 @@ async fn run_dialogue(
             }
             Step::Ping(_) => {
                 socket.send(Message::Ping(PING.into())).await.map_err(|e| failure(&e))?;
-                while !matches!(next_message(&mut socket).await?, Message::Pong(data) if data[..] == *PING)
-                {
-                }
+                while !matches!(
+                    next_message(&mut socket).await?,
+                    Message::Pong(data) if data[..] == *PING
+                ) {}
             }
             Step::Expect(pattern) => expect(attempt, &mut socket, pattern).await?,
         }

@@ -161,13 +161,20 @@ impl Way {
         sh("ip addr add 10.99.1.1/24 dev near0; ip -6 addr add fd99:1::1/64 dev near0 nodad; ip \
              link set near0 up; ip route add 10.99.0.0/16 via 10.99.1.2; ip -6 route add fd99::/16 \
              via fd99:1::2");
-        router.sh("echo 1 > /proc/sys/net/ipv4/ip_forward; echo 1 > /proc/sys/net/ipv6/conf/all/forwarding; echo 0 > /proc/sys/net/ipv4/icmp_ratemask; \
+        router.sh("echo 1 > /proc/sys/net/ipv4/ip_forward; \
+            echo 1 > /proc/sys/net/ipv6/conf/all/forwarding; \
+            echo 0 > /proc/sys/net/ipv4/icmp_ratemask; \
              echo 0 > /proc/sys/net/ipv6/icmp/ratelimit; ip link set lo up; \
-             ip addr add 10.99.1.2/24 dev near1; ip -6 addr add fd99:1::2/64 dev near1 nodad; ip link set near1 up; \
-             ip addr add 10.99.2.1/24 dev far0; ip -6 addr add fd99:2::1/64 dev far0 nodad; ip link set far0 mtu 1300; ip link set far0 up; \
-             ip route add unreachable 10.99.10.0/24; ip route add prohibit 10.99.11.0/24; ip route add blackhole 10.99.12.0/24");
-        far.sh("echo 0 > /proc/sys/net/ipv4/icmp_ratemask; ip link set lo up; ip addr add 10.99.2.2/24 dev far1; ip -6 addr add fd99:2::2/64 dev far1 nodad; \
-             ip link set far1 mtu 1300; ip link set far1 up; ip route add default via 10.99.2.1; ip -6 route add default via fd99:2::1");
+             ip addr add 10.99.1.2/24 dev near1; ip -6 addr add fd99:1::2/64 dev near1 nodad; \
+             ip link set near1 up; \
+             ip addr add 10.99.2.1/24 dev far0; ip -6 addr add fd99:2::1/64 dev far0 nodad; \
+             ip link set far0 mtu 1300; ip link set far0 up; \
+             ip route add unreachable 10.99.10.0/24; ip route add prohibit 10.99.11.0/24; \
+             ip route add blackhole 10.99.12.0/24");
+        far.sh("echo 0 > /proc/sys/net/ipv4/icmp_ratemask; ip link set lo up; \
+            ip addr add 10.99.2.2/24 dev far1; ip -6 addr add fd99:2::2/64 dev far1 nodad; \
+             ip link set far1 mtu 1300; ip link set far1 up; ip route add default via 10.99.2.1; \
+             ip -6 route add default via fd99:2::1");
         Way { _router: router, _far: far }
     }
 }

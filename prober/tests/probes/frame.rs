@@ -386,7 +386,7 @@ async fn address_policy_applies_to_resolved_addresses() {
     }
 }
 
-/// Such a probe cannot be applied, but a state of an earlier build can have one.
+/// `apply` refuses this probe, but an earlier build may have stored it.
 #[tokio::test]
 async fn probe_with_too_many_headers_fails_alone() {
     let (context, address) = (context(), serve(|_, _| async {}).await);

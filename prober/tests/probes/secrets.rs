@@ -10,7 +10,8 @@ use tokio::io::AsyncWriteExt;
 
 use super::common::*;
 
-const SECRET: &str = "s3cr3t\"value/with+more=than&80-characters-so-that-every-message-that-shows-a-part-of-it-cuts-it-in-the-middle";
+const SECRET: &str = "s3cr3t\"value/with+more=than&80-characters-so-that-every-message-\
+    that-shows-a-part-of-it-cuts-it-in-the-middle";
 /// A result must not contain any part of this length.
 const PART: usize = 8;
 
@@ -116,8 +117,11 @@ async fn fetched_token_and_captured_session_are_hidden() {
          s}}}}}}"
     );
     let spec = format!(
-        "http:\n  requests:\n    - {{name: login, url: \"http://{address}/login\", auth: {auth}, capture: {{session: {{jsonPath: $.session}}}}}}\n    \
-         - {{name: use, url: \"http://{address}/use\", auth: {auth}, headers: {{x-session: $(captures.session)}}, expect: {{headers: [{{name: x-echo, equals: nothing}}]}}}}"
+        "http:\n  requests:\n    - {{name: login, url: \"http://{address}/login\", auth: {auth}, \
+         capture: {{session: {{jsonPath: $.session}}}}}}\n    \
+         - {{name: use, url: \"http://{address}/use\", auth: {auth}, \
+         headers: {{x-session: $(captures.session)}}, expect: {{headers: [{{name: x-echo, \
+         equals: nothing}}]}}}}"
     );
     // The second run takes its token from the cache.
     for turn in ["fetched", "cached"] {

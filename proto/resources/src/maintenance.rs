@@ -13,7 +13,7 @@ use super::read::{At, Fields};
 const NAMES_MAX: usize = 50;
 /// Limit for the bytes of a reason. Events and notifications contain it.
 const REASON_BYTES_MAX: usize = 500;
-/// The longest window. What needs more time is not maintenance, but a probe that is not needed.
+/// The longest window. For a longer pause, delete the probe.
 const WINDOW_MAX_US: u64 = 31 * 24 * 3_600 * 1_000_000;
 const SECOND_US: u64 = 1_000_000;
 

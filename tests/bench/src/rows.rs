@@ -303,19 +303,24 @@ impl Prober {
                         // The first acknowledgement of a stream shows which rows to send again.
                         if !std::mem::replace(&mut acknowledged, true) {
                             for (_, _, rows) in &self.sent {
-                                tx.send(ProberMessage { message: Some(FromProber::Rows(ReportRows { rows: rows.clone() })) }).await?;
+                                let rows = FromProber::Rows(ReportRows { rows: rows.clone() });
+                                tx.send(ProberMessage { message: Some(rows) }).await?;
                             }
                         }
                     }
                     Some(ToProber::NotLeader(_)) | None => return Err("the stream ended".into()),
                     _ => {}
                 },
-                _ = heartbeat.tick() => tx.send(ProberMessage { message: Some(FromProber::Heartbeat(Heartbeat::default())) }).await?,
+                _ = heartbeat.tick() => {
+                    let beat = FromProber::Heartbeat(Heartbeat::default());
+                    tx.send(ProberMessage { message: Some(beat) }).await?;
+                }
                 _ = flush.tick(), if acknowledged => {
                     let rows = self.rows(seen);
                     if !rows.is_empty() {
                         self.sent.push_back((self.sequence, Instant::now(), rows.clone()));
-                        tx.send(ProberMessage { message: Some(FromProber::Rows(ReportRows { rows })) }).await?;
+                        let rows = FromProber::Rows(ReportRows { rows });
+                        tx.send(ProberMessage { message: Some(rows) }).await?;
                     }
                 }
             }

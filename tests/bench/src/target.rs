@@ -85,7 +85,8 @@ pub(crate) fn knot(dir: &Path, port: u16) -> std::io::Result<Process> {
          127.0.0.1\nwww A 192.0.2.1\n",
     )?;
     let config = format!(
-        "server:\n  rundir: {at}\n  listen: 127.0.0.1@{port}\n  udp-workers: 1\n  tcp-workers: 1\n  \
+        "server:\n  rundir: {at}\n  listen: 127.0.0.1@{port}\n  udp-workers: 1\n  \
+         tcp-workers: 1\n  \
          background-workers: 1\ndatabase:\n  storage: {at}/db\nzone:\n  - domain: bench.test\n    \
          storage: {at}\n    file: bench.test.zone\n    zonefile-sync: -1\n    journal-content: \
          none\n"

@@ -110,11 +110,19 @@ pub(crate) fn run(bytes: &[u8]) {
                             let Ok((mut stream, _)) = accepted else { continue };
                             // Reads the request first, because a reset of the connection would hide
                             // the answer.
-                            let _ = tokio::time::timeout(Duration::from_millis(2), stream.read(&mut buffer)).await;
+                            let _ = tokio::time::timeout(
+                                Duration::from_millis(2),
+                                stream.read(&mut buffer)
+                            ).await;
                             let _ = stream.write_all(answer).await;
                             let _ = stream.shutdown().await;
                         }
-                        received = setup.udp.recv_from(&mut buffer) => if let Ok((_, from)) = received { let _ = setup.udp.send_to(&answer[..answer.len().min(1_400)], from).await; },
+                        received = setup.udp.recv_from(&mut buffer) => {
+                            if let Ok((_, from)) = received {
+                                let datagram = &answer[..answer.len().min(1_400)];
+                                let _ = setup.udp.send_to(datagram, from).await;
+                            }
+                        }
                     }
                 }
             };

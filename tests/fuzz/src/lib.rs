@@ -67,7 +67,9 @@ impl Entry {
 }
 
 macro_rules! entries {
-    ($($name:ident: $covers:literal, $run:path, $seeds:path $(, $field:ident = $value:expr)*;)*) => {
+    ($(
+        $name:ident: $covers:literal, $run:path, $seeds:path $(, $field:ident = $value:expr)*;
+    )*) => {
         /// All entries.
         pub const ENTRIES: &[Entry] = &[$(Entry {
             $($field: $value,)*
@@ -77,43 +79,57 @@ macro_rules! entries {
 }
 
 entries! {
-    dns_message: "answers of DNS servers: prober/src/kinds/dns/answer.rs", probity_prober::fuzz::dns, entries::dns_seeds;
+    dns_message: "answers of DNS servers: prober/src/kinds/dns/answer.rs",
+        probity_prober::fuzz::dns, entries::dns_seeds;
     icmp_packet: "ICMP and ICMPv6 messages, and the packets that they quote: \
         prober/src/kinds/icmp/packet.rs", probity_prober::fuzz::icmp, entries::icmp_seeds;
-    certificate: "certificates of servers: prober/src/kinds/certificate.rs", probity_prober::fuzz::certificate, entries::certificate_seeds;
+    certificate: "certificates of servers: prober/src/kinds/certificate.rs",
+        probity_prober::fuzz::certificate, entries::certificate_seeds;
     ocsp: "stapled OCSP responses, and LDAP's reply to StartTLS (the same DER reader): \
         prober/src/kinds/certificate.rs", probity_prober::fuzz::ocsp, entries::ocsp_seeds;
-    content_coding: "bodies in gzip, deflate, br and zstd: prober/src/kinds/http/body.rs", probity_prober::fuzz::content_coding, entries::coding_seeds, per_mille = 300;
+    content_coding: "bodies in gzip, deflate, br and zstd: prober/src/kinds/http/body.rs",
+        probity_prober::fuzz::content_coding, entries::coding_seeds, per_mille = 300;
     redirect: "redirects: the next URL, and the headers that are sent to it: \
         prober/src/kinds/http", probity_prober::fuzz::redirect, entries::redirect_seeds;
     blackbox_query: "queries of /probe and the scrape's time-out, as far as the check of each kind \
         of module: prober/src/blackbox", probity_prober::fuzz::blackbox_query, entries::query_seeds;
-    grpc_health: "answers of gRPC health: prober/src/kinds/grpc.rs", probity_prober::fuzz::grpc, entries::grpc_seeds;
+    grpc_health: "answers of gRPC health: prober/src/kinds/grpc.rs", probity_prober::fuzz::grpc,
+        entries::grpc_seeds;
     server_answers: "whole answers over real connections: HTTP, HTTP/2, proxies, token servers, \
         STARTTLS of each protocol, dialogues, WebSocket, gRPC, DNS over TCP and HTTPS, UDP: \
         prober/src/kinds", answers::run, answers::seeds, per_mille = 100;
-    target: "targets that users type after `probity probe`: prober/src/oneshot.rs, target_arg.rs", entries::target, entries::target_seeds;
-    resources: "resource YAML: proto/resources", entries::resources, entries::resource_seeds, budget = Budget::PATTERNS;
-    blackbox_yml: "blackbox.yml, and Go's regular expressions in it: proto/resources/src/blackbox", entries::blackbox, entries::blackbox_seeds, budget = Budget::PATTERNS;
+    target: "targets that users type after `probity probe`: prober/src/oneshot.rs, target_arg.rs",
+        entries::target, entries::target_seeds;
+    resources: "resource YAML: proto/resources", entries::resources, entries::resource_seeds,
+        budget = Budget::PATTERNS;
+    blackbox_yml: "blackbox.yml, and Go's regular expressions in it: proto/resources/src/blackbox",
+        entries::blackbox, entries::blackbox_seeds, budget = Budget::PATTERNS;
     values: "durations, sizes, JSONPath, pins, resolvers, record types...: proto/src/units.rs, \
-        proto/resources/src/probe", entries::values, entries::value_seeds, budget = Budget::PATTERNS;
+        proto/resources/src/probe", entries::values, entries::value_seeds,
+        budget = Budget::PATTERNS;
     discovery_groups: "bodies of http_sd and file_sd, and the targets made of them: \
         proto/resources/src/discovery.rs", entries::discovery, entries::discovery_seeds;
     kubernetes_list: "lists of a Kubernetes API server: \
-        coordinator/src/leader/discovery/kubernetes.rs", probity_coordinator::fuzz::kubernetes, entries::kubernetes_seeds;
-    jwt: "tokens and keys of OpenID providers: coordinator/src/auth/openid.rs", probity_coordinator::fuzz::jwt, entries::jwt_seeds;
+        coordinator/src/leader/discovery/kubernetes.rs", probity_coordinator::fuzz::kubernetes,
+        entries::kubernetes_seeds;
+    jwt: "tokens and keys of OpenID providers: coordinator/src/auth/openid",
+        probity_coordinator::fuzz::jwt, entries::jwt_seeds;
     credentials: "Authorization headers, join tokens, grants: coordinator/src/auth/mod.rs, \
         proto/rpc/src/enrol.rs, access.rs", entries::credentials, entries::credential_seeds;
-    forwarded: "descriptions of clients in forwarded requests: coordinator/src/auth/forward.rs", probity_coordinator::fuzz::forwarded, entries::forwarded_seeds;
+    forwarded: "descriptions of clients in forwarded requests: coordinator/src/auth/forward.rs",
+        probity_coordinator::fuzz::forwarded, entries::forwarded_seeds;
     shown_certificate: "certificates of peers with their roles, and requests for one: \
         proto/rpc/src/tls.rs, pki.rs", entries::shown_certificate, entries::shown_seeds;
-    read_path: "paths and queries of the read API: coordinator/src/api", probity_coordinator::fuzz::read_path, entries::path_seeds;
+    read_path: "paths and queries of the read API: coordinator/src/api",
+        probity_coordinator::fuzz::read_path, entries::path_seeds;
     peer_message: "messages of other members, on their way to raft: \
-        coordinator/replica/src/convert.rs", probity_replica::fuzz::peer_message, entries::peer_seeds;
+        coordinator/replica/src/convert.rs", probity_replica::fuzz::peer_message,
+        entries::peer_seeds;
     raft_step: "the same messages, handled by a follower: coordinator/replica/src/node.rs and raft \
         itself", entries::raft_step, entries::peer_seeds, per_mille = 200;
     prober_message: "messages of probers, applied to a state whose invariants are checked \
-        afterwards: proto/schema/fleet.proto, coordinator/core", entries::prober_message, entries::prober_seeds, per_mille = 300;
+        afterwards: proto/schema/fleet.proto, coordinator/core", entries::prober_message,
+        entries::prober_seeds, per_mille = 300;
     protobufs: "all other messages between processes, and the records in stores, spools and \
         backups: proto/schema", entries::protobufs, entries::protobuf_seeds;
 }

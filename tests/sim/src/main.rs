@@ -28,7 +28,10 @@ struct Arguments {
     #[arg(long)]
     bug: Option<String>,
     /// Number of seeds that run at the same time
-    #[arg(long, default_value_t = std::thread::available_parallelism().map_or(1, |n| n.get() as u64))]
+    #[arg(
+        long,
+        default_value_t = std::thread::available_parallelism().map_or(1, |n| n.get() as u64)
+    )]
     threads: u64,
     /// Continue after a failure, and print a line for each seed
     #[arg(long)]

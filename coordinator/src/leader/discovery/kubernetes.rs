@@ -22,7 +22,7 @@ const PAGE: usize = 500;
 const PAGES_MAX: usize = 100;
 /// The most labels, and the most annotations, that are used of one object.
 const LABELS_MAX: usize = 100;
-/// Longer annotations are skipped. They are documents, which nobody uses to select targets.
+/// Longer annotations are skipped. They hold whole documents, which do not select targets.
 const VALUE_BYTES_MAX: usize = 1_024;
 
 pub(super) async fn query(
@@ -252,19 +252,34 @@ mod tests {
         }
         let port = |name: &str, port: u16| json!({"name": name, "port": port, "protocol": "TCP"});
         let service = |name: &str, ports: Value| {
-            json!({"metadata": {"name": name, "namespace": "shop", "labels": {"app.kubernetes.io/name": name}, "annotations": {"probity/team": "payments"}},
+            json!({"metadata": {
+                "name": name,
+                "namespace": "shop",
+                "labels": {"app.kubernetes.io/name": name},
+                "annotations": {"probity/team": "payments"},
+            },
                    "spec": {"type": "ClusterIP", "clusterIP": "10.96.0.1", "ports": ports}})
         };
         let list = match (uri.path(), query.get("continue").map(String::as_str)) {
             ("/api/v1/namespaces/shop/services", None) => {
-                json!({"metadata": {"continue": "page2"}, "items": [service("checkout", json!([port("http", 80), port("https", 443)]))]})
+                json!({
+                    "metadata": {"continue": "page2"},
+                    "items": [service("checkout", json!([port("http", 80), port("https", 443)]))],
+                })
             }
             ("/api/v1/namespaces/shop/services", Some("page2")) => {
-                json!({"metadata": {}, "items": [service("headless", json!(null)), service("cart", json!([port("", 8080)]))]})
+                json!({
+                    "metadata": {},
+                    "items": [
+                        service("headless", json!(null)),
+                        service("cart", json!([port("", 8080)])),
+                    ],
+                })
             }
             ("/apis/networking.k8s.io/v1/ingresses", None) => json!({"metadata": {}, "items": [{
                 "metadata": {"name": "web", "namespace": "shop"},
-                "spec": {"ingressClassName": "nginx", "tls": [{"hosts": ["*.shop.test"]}], "rules": [
+                "spec": {"ingressClassName": "nginx", "tls": [{"hosts": ["*.shop.test"]}],
+                "rules": [
                     {"host": "www.shop.test", "http": {"paths": [{"path": "/"}, {"path": "/api"}]}},
                     {"host": "plain.test"}, {"host": "*.any.test"}, {"http": {}}]}}]}),
             _ => return (StatusCode::FORBIDDEN, Json(json!({"kind": "Status", "code": 403}))),
@@ -331,7 +346,8 @@ mod tests {
             asked,
             [
                 "/api/v1/namespaces/shop/services?limit=500&labelSelector=tier%21%3Dtest",
-                "/api/v1/namespaces/shop/services?limit=500&labelSelector=tier%21%3Dtest&continue=page2"
+                "/api/v1/namespaces/shop/services?limit=500&labelSelector=tier%21%3Dtest&\
+                 continue=page2"
             ]
         );
     }

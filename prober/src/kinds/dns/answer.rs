@@ -39,7 +39,7 @@ pub(super) fn read(bytes: &[u8], query: &Message) -> ReceivedMessage {
     }
     if counted_bytes(header) > bytes.len() {
         return ReceivedMessage::Malformed(
-            "it says to have more records than its length allows".to_owned(),
+            "it announces more records than its length allows".to_owned(),
         );
     }
     let message = match Message::from_vec(bytes) {
@@ -160,17 +160,24 @@ mod tests {
     fn a_message_cannot_have_more_records_than_bytes() {
         let mut bytes = vec![0x12, 0x34, 0x81, 0x80, 0, 1, 0xff, 0xff, 0, 0, 0, 0];
         bytes.extend_from_slice(b"\x04shop\x07example\x00\x00\x01\x00\x01");
-        assert!(
-            matches!(read(&bytes, &query()), ReceivedMessage::Malformed(m) if m.starts_with("it says to have more"))
-        );
+        assert!(matches!(
+            read(&bytes, &query()),
+            ReceivedMessage::Malformed(m) if m.starts_with("it announces more")
+        ));
     }
 
     proptest! {
         #[test]
-        fn no_input_causes_a_panic(tail in proptest::collection::vec(any::<u8>(), 0..256), header in any::<[u8; 10]>()) {
+        fn no_input_causes_a_panic(
+            tail in proptest::collection::vec(any::<u8>(), 0..256),
+            header in any::<[u8; 10]>()
+        ) {
             let bytes = [&[0x12, 0x34][..], &header, &tail].concat();
             if let ReceivedMessage::Ours(answer) = read(&bytes, &query()) {
-                let _ = alias_loop(&answer.message.queries.first().map(|q| q.name().clone()).unwrap_or_default(), &answer.message.answers);
+                let _ = alias_loop(
+                    &answer.message.queries.first().map(|q| q.name().clone()).unwrap_or_default(),
+                    &answer.message.answers
+                );
                 answer.message.answers.iter().for_each(|r| { let _ = text(r); });
             }
         }

@@ -238,7 +238,8 @@ fn decode_one(
 }
 
 fn is_zlib(bytes: &[u8]) -> bool {
-    matches!(bytes, [first, second, ..] if first & 0x0f == 8 && (u16::from(*first) << 8 | u16::from(*second)) % 31 == 0)
+    let [first, second, ..] = *bytes else { return false };
+    first & 0x0f == 8 && u16::from_be_bytes([first, second]).is_multiple_of(31)
 }
 
 /// The window size in the header of a zstd frame (RFC 8878, section 3.1.1.1).

@@ -71,8 +71,10 @@ impl Sender {
         tokio::select! {
             biased;
             answer = self.send_request(attempt, request) => answer,
-            trouble = line.wait_for_trouble() => Err(Error::Unanswered(trouble.failure(Reason::HeadersTooLarge,
-                "the head of the answer does not end"))),
+            trouble = line.wait_for_trouble() => {
+                let message = "the head of the answer does not end";
+                Err(Error::Unanswered(trouble.failure(Reason::HeadersTooLarge, message)))
+            }
         }
     }
 

@@ -300,7 +300,11 @@ mod tests {
         }
 
         #[test]
-        fn checksum_detects_any_flipped_bit(token in any::<u64>(), size in 16usize..200, bit in any::<prop::sample::Index>()) {
+        fn checksum_detects_any_flipped_bit(
+            token in any::<u64>(),
+            size in 16usize..200,
+            bit in any::<prop::sample::Index>()
+        ) {
             let mut message = request(false, Echo { token, ..ECHO }, size);
             let bit = bit.index(message.len() * 8);
             message[bit / 8] ^= 1 << (bit % 8);

@@ -100,11 +100,18 @@ impl Sink {
                             unsteady_flush_us: 200_000,
                         };
                         send(&tx, ToProber::Welcome(welcome)).await?;
-                        send(&tx, ToProber::Ack(RowsAck { spool_id: hello.spool_id, sequence: hello.acknowledged })).await?;
+                        let (spool_id, sequence) = (hello.spool_id, hello.acknowledged);
+                        send(&tx, ToProber::Ack(RowsAck { spool_id, sequence })).await?;
                         welcomed = true;
                     }
                     FromProber::Heartbeat(heartbeat) => {
-                        let reply = HeartbeatReply { echo_us: heartbeat.sent_us, cluster_time_us: now_us(), fence: 1, lease_us: 15_000_000, halted: false };
+                        let reply = HeartbeatReply {
+                            echo_us: heartbeat.sent_us,
+                            cluster_time_us: now_us(),
+                            fence: 1,
+                            lease_us: 15_000_000,
+                            halted: false,
+                        };
                         send(&tx, ToProber::Heartbeat(reply)).await?;
                     }
                     FromProber::Rows(rows) => {

@@ -139,7 +139,7 @@ impl Checks {
         }
     }
 
-    /// A member took a step.
+    /// Checks a member after each of its steps.
     pub(crate) fn stepped(
         &mut self,
         m: usize,
