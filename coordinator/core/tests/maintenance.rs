@@ -216,6 +216,19 @@ fn notification_is_held_back_until_the_last_maintenance_ends() {
 }
 
 #[test]
+fn alert_names_the_maintenance_during_which_it_fired() {
+    let mut world = world();
+    let other = MaintenanceSpec { names: vec!["other".to_owned()], ..spec() };
+    let own = MaintenanceSpec { reason: "CHG-1".to_owned(), ..spec() };
+    world.put(vec![lasting("elsewhere", HOUR, other), lasting("patch", HOUR, own)]);
+
+    run(&mut world, 1_000, Reason::ConnectRefused);
+
+    let text = &world.state.episodes.iter().next().expect("an alert").annotations["description"];
+    assert!(text.contains("maintenance patch ran when this alert fired (CHG-1)"), "{text}");
+}
+
+#[test]
 fn maintenance_selects_by_name_and_labels() {
     let labelled = |mut resource: Resource, team: &str| {
         resource.labels = [("team".to_owned(), team.to_owned())].into();

@@ -1,5 +1,5 @@
 //! Finds what else happened around the beginning of a failure, because it often explains the
-//! failure: a deploy that somebody announced, the faults of a game day, an earlier alert.
+//! failure: an announced deploy, the faults of a game day, a maintenance, an earlier alert.
 //!
 //! Only the namespace of the alert is searched. Its readers may not see other namespaces.
 
@@ -9,9 +9,9 @@ use probity_proto::text::printable;
 use probity_proto::times::duration;
 use probity_proto::v1::*;
 
-use crate::gameday;
-use crate::state::State;
+use crate::state::{State, resource_key};
 use crate::table::path_key;
+use crate::{gameday, maintenance};
 
 const MINUTE_US: i64 = 60 * 1_000_000;
 /// Changes up to this long before a failure are mentioned.
@@ -57,6 +57,7 @@ impl Context {
     pub(crate) fn around(state: &State, subject: Subject<'_>, beginning: Beginning) -> Context {
         let mut context = Context::default();
         context.lines.extend(game_days(state, subject, beginning));
+        context.lines.extend(running_maintenance(state, subject));
         context.add_changes(state, subject, beginning);
         context.lines.extend(earlier_alert(state, subject));
         context
@@ -156,6 +157,17 @@ fn game_days(state: &State, subject: Subject<'_>, beginning: Beginning) -> Vec<S
     }
     found.sort_by_key(|(is_related, started, _)| Reverse((*is_related, *started)));
     found.into_iter().take(GAME_DAYS_MAX).map(|(_, _, line)| line).collect()
+}
+
+/// Names a maintenance of the SLO or the probe. The sentence stays true if the maintenance holds
+/// the notification back until its end.
+fn running_maintenance(state: &State, subject: Subject<'_>) -> Option<String> {
+    let find = |kind, name| state.resources.get(&resource_key(kind, subject.namespace, name));
+    let object = find("SLO", subject.source).or_else(|| find("Probe", subject.probe))?;
+    let window = maintenance::running_for(state, object).next()?;
+    let line = format!("Meanwhile: maintenance {} ran when this alert fired", window.maintenance);
+    let reason = printable(&window.spec.as_ref()?.reason);
+    Some(if reason.is_empty() { line } else { format!("{line} ({reason})") })
 }
 
 /// Says if the same alert fired a short time ago.
