@@ -17,6 +17,9 @@ pub(crate) enum GameDayCommand {
     Report {
         /// Name, such as shop-outage-1
         name: String,
+        /// Also write the report with its charts to this file, which needs no server
+        #[arg(long, value_name = "FILE")]
+        html: Option<std::path::PathBuf>,
     },
     /// Abort a game day now, and undo its faults
     Abort {

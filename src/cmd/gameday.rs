@@ -312,8 +312,19 @@ fn exit_code(day: &Value) -> ExitCode {
     }
 }
 
-pub(super) async fn report(api: &mut Api, name: &str, format: Format) -> Outcome {
+pub(super) async fn report(
+    api: &mut Api,
+    name: &str,
+    html: Option<std::path::PathBuf>,
+    format: Format,
+) -> Outcome {
     let day = api.read(&super::kinds::GAME_DAYS.item_path(&api.namespace, name)).await?;
+    if let Some(path) = html {
+        let view = serde_json::from_value(day.clone())
+            .map_err(|e| Fail::no(format!("cannot read the game day: {e}")))?;
+        std::fs::write(&path, probity_pages::gameday_report(&view, jiff::Timestamp::now()))
+            .map_err(|e| Fail::no(format!("cannot write {}: {e}", path.display())))?;
+    }
     print_result(format, &day, || report_lines(&day));
     Ok(if day["status"]["phase"] == "ended" { exit_code(&day) } else { ExitCode::SUCCESS })
 }

@@ -30,7 +30,7 @@ pub(super) async fn show(api: &mut Api, args: HistoryArgs, format: Format) -> Ou
 fn lines(name: &str, history: &Value) -> Vec<Line> {
     let (from, step) = (date_time(history, "from"), duration(history, "stepSeconds"));
     let mut runs = Table::new(&["ZONE", "SHARE OF BAD RUNS", "UPTIME", "BAD", "MISSED"]);
-    let mut latency = Table::new(&["ZONE", "P95 OF GOOD RUNS", "NEWEST", "HIGHEST"]);
+    let mut latency = Table::new(&["ZONE", "P95 OF GOOD RUNS", "LOWEST", "HIGHEST"]);
     runs.row(runs_row("all".to_owned(), &history["total"]));
     for series in list(history, "zones") {
         runs.row(runs_row(cell(series, "zone"), series));
@@ -65,10 +65,13 @@ fn runs_row(zone: String, series: &Value) -> [String; 5] {
 
 fn latency_row(series: &Value) -> [String; 4] {
     let values = || list(series, "p95Seconds").map(Value::as_f64);
+    let lowest = values().flatten().reduce(f64::min);
     let highest = values().flatten().reduce(f64::max);
     let text = |value: Option<f64>| value.map_or("-".to_owned(), seconds);
-    let line = sparkline(values().map(|value| Some(value? / highest?)));
-    [cell(series, "zone"), line, text(values().flatten().last()), text(highest)]
+    // The highest bar is at least twice the lowest value, so that noise stays flat.
+    let height = |value: Option<f64>| Some((value? - lowest?) / (highest? - lowest?).max(lowest?));
+    let line = sparkline(values().map(height));
+    [cell(series, "zone"), line, text(lowest), text(highest)]
 }
 
 /// Draws values from 0 to 1. Only 0 gets the lowest bar, so a single bad run is visible.

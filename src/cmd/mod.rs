@@ -128,13 +128,7 @@ async fn run_on_cluster(
         Command::Alert(AlertCommand::Silences) => get::plain(api, kinds::SILENCES, format).await,
         Command::Alert(AlertCommand::Unsilence { ids }) => silence::end(api, ids).await,
         Command::Slo(SloCommand::Explain { name }) => slo::explain(api, &name, format).await,
-        Command::GameDay(command) => match command {
-            GameDayCommand::Plan(args) => gameday::plan(api, args, format).await,
-            GameDayCommand::Run(args) => gameday::run(api, args, format).await,
-            GameDayCommand::List => get::plain(api, kinds::GAME_DAYS, format).await,
-            GameDayCommand::Report { name } => gameday::report(api, &name, format).await,
-            GameDayCommand::Abort { name, reason } => gameday::abort(api, &name, reason).await,
-        },
+        Command::GameDay(command) => run_game_day(api, command, format).await,
         Command::Targets(TargetsCommand::Accept { probe, yes }) => {
             targets::accept(api, &probe, yes).await
         }
@@ -163,5 +157,15 @@ async fn run_on_cluster(
         | Command::Import(_)
         | Command::Completions { .. }
         | Command::Version => unreachable!("answered above"),
+    }
+}
+
+async fn run_game_day(api: &mut Api, command: GameDayCommand, format: Format) -> Outcome {
+    match command {
+        GameDayCommand::Plan(args) => gameday::plan(api, args, format).await,
+        GameDayCommand::Run(args) => gameday::run(api, args, format).await,
+        GameDayCommand::List => get::plain(api, kinds::GAME_DAYS, format).await,
+        GameDayCommand::Report { name, html } => gameday::report(api, &name, html, format).await,
+        GameDayCommand::Abort { name, reason } => gameday::abort(api, &name, reason).await,
     }
 }

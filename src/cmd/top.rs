@@ -87,7 +87,7 @@ async fn read(api: &mut Api, words: &str) -> Result<Vec<Line>, Fail> {
     }
     for group in list(&wall, "groups") {
         let (count, first) = (parse(&group["count"])?, parse(&group["first"])?);
-        view.groups.insert(cell(group, "name"), Group { count, first });
+        view.groups.insert(cell(group, "name"), Group { count, first, ..Group::default() });
     }
     let status = parse(&api.page("/api/v1/status").await?)?;
     let site = Site { status, zone: jiff::tz::TimeZone::system().into(), ..Site::default() };

@@ -12,7 +12,7 @@ use crate::times::{Now, moment};
 use crate::view::{
     Acknowledged, Alert, Delivery, Episode, Hold, Metadata, Object, Probe, RunningMaintenance,
 };
-use crate::words::{between, capitalized, names, text};
+use crate::words::{between, capitalized, duration, names, text};
 
 /// The source and the rule in the name of an alert.
 pub(crate) fn source(alert: &Metadata) -> (AlertSource<'_>, &str) {
@@ -128,7 +128,11 @@ pub(crate) fn pause(probe: &Probe) -> Option<&RunningMaintenance> {
 pub(crate) fn outage(probe: &Object<Probe>, now: Now<'_>) -> String {
     let Object { metadata, status } = probe;
     let name = text(&metadata.name);
-    let since = between(status.since, now);
+    // After two minutes, seconds would only make the head flicker.
+    let since = match now.at.as_second() - status.since.as_second() {
+        ..120 => between(status.since, now),
+        seconds => duration((seconds / 60 * 60) as f64),
+    };
     let down = status.checks.iter().filter(|check| check.verdict == "down").count() as u64;
     if status.check_count > 1 && (1..status.check_count).contains(&down) {
         let count = status.check_count;
@@ -141,6 +145,11 @@ pub(crate) fn outage(probe: &Object<Probe>, now: Now<'_>) -> String {
 
 /// From where a probe is down: `in all 5 zones`, `in fra and ams`. Empty if there is one zone.
 pub(crate) fn place(probe: &Probe) -> String {
+    let cut_off = probe.cut_off().map(|v| if v.zone.is_empty() { &*v.prober } else { &*v.zone });
+    let cut_off: BTreeSet<&str> = cut_off.collect();
+    if probe.verdict == "up" && !cut_off.is_empty() {
+        return format!("from {} only", names(cut_off));
+    }
     let checks = probe.checks.iter().filter(|check| check.verdict == "down");
     let voters: Vec<_> = checks.flat_map(|check| &check.probers).collect();
     let zones = |is_down: bool| -> BTreeSet<&str> {

@@ -37,7 +37,7 @@ pub fn digest(site: &Site, view: &Overview) -> Digest {
         probers.alive.saturating_sub(probers.sick),
         count(probers.total, "prober"),
     );
-    let groups = view.groups.iter().map(|(name, group)| {
+    let groups = view.groups.iter().filter(|(_, group)| group.count > 0).map(|(name, group)| {
         let first: Vec<&str> = group.first.iter().map(|(_, name)| name.as_str()).collect();
         vec![name.clone(), names_of(&first, group.count)]
     });

@@ -8,7 +8,9 @@ use probity_proto::severity::is_urgent;
 use crate::attention::{Handling, outage, source, subject};
 use crate::healthy::Group;
 use crate::search::Search;
+use crate::surroundings::Event;
 use crate::times::Now;
+use crate::trends::Trend;
 use crate::view::{Alert, Annotation, Episode, GameDay, List, Maintenance, Object, Probe, Slo};
 use crate::words::{capitalized, text};
 
@@ -27,6 +29,10 @@ pub struct Overview {
     pub troubled_more: usize,
     /// The probes that are up, by the name of their group.
     pub groups: BTreeMap<String, Group>,
+    /// The last day of the troubled probes, and of those that are up if they are few.
+    pub trends: Vec<Trend>,
+    /// The running and past windows of maintenances.
+    pub windows: Vec<Event>,
     /// The alerts that are not inactive.
     pub alerts: List<Alert>,
     /// The SLOs.
@@ -39,6 +45,13 @@ pub struct Overview {
     pub changes: List<Annotation>,
     /// The maintenances.
     pub maintenances: List<Maintenance>,
+}
+
+impl Overview {
+    /// How many probes are up from everywhere.
+    pub(crate) fn up(&self) -> usize {
+        self.total.saturating_sub(self.troubled.len() + self.troubled_more)
+    }
 }
 
 /// A firing alert, with the SLO and the probe that it is about. The probe is there if it is in
@@ -138,10 +151,9 @@ impl<'a> Findings<'a> {
         Findings { urgent, tickets, elsewhere, probes }
     }
 
-    /// The alerts that can wait, and whose probe is fine or has an urgent alert.
+    /// The alerts that can wait, and whose probe has no other place on the page.
     pub(crate) fn other_tickets(&self) -> impl Iterator<Item = &Firing<'a>> {
-        let is_shown =
-            |firing: &&Firing<'_>| self.probes.iter().any(|probe| firing.is_about(probe));
+        let is_shown = |firing: &&Firing<'_>| firing.probe.is_some();
         self.tickets.iter().filter(move |firing| !is_shown(firing))
     }
 }

@@ -1,17 +1,22 @@
 //! The pages of game days: would we have known in time?
 
-use maud::{Markup, html};
+mod chart;
 
+use std::collections::BTreeSet;
+
+use maud::{Markup, PreEscaped, html};
+
+use crate::charts::bar;
 use crate::controls::end_faults_buttons;
 use crate::marks::{Mark, mark};
-use crate::shell::{Head, Section, Site, Tone, document};
-use crate::times::moment;
-use crate::view::{GameDay, Happening, Measured, Object};
-use crate::words::{capitalized, duration, text, thousands};
+use crate::shell::{Head, Section, Site, Tone, document, game_day_path, skeleton};
+use crate::times::{Now, Zone, moment};
+use crate::view::{GameDay, Happening, List, Measured, Object};
+use crate::words::{capitalized, duration, names, text, thousands};
 
 /// When an event with this name happened, counted from the beginning.
 fn at(day: &GameDay, what: &str) -> Option<f64> {
-    day.timeline.iter().find(|event| event.what == what).map(|event| event.offset_seconds)
+    day.first(what).map(|event| event.offset_seconds)
 }
 
 /// Says how long it took until somebody was notified.
@@ -29,40 +34,128 @@ pub(crate) fn sentence(day: &GameDay) -> String {
     }
 }
 
-/// Builds the page of a game day.
-pub fn gameday(site: &Site, day: &Object<GameDay>) -> String {
-    let (name, status, now) = (text(&day.metadata.name), &day.status, site.now());
+/// Builds the page of a game day. `all` are the game days of its namespace, newest first.
+pub fn gameday(site: &Site, day: &Object<GameDay>, all: &List<GameDay>) -> String {
+    let (Object { metadata, status }, now) = (day, site.now());
+    let mut head = head(day, now);
+    if status.phase != "ended" {
+        head.more = html! {
+            (head.more) " End it now: "
+            code {
+                "probity gameday abort " (text(&metadata.name)) " -n " (text(&metadata.namespace))
+            }
+        };
+    }
+    head.actions = html! {
+        div.act {
+            (end_faults_buttons(&site.may, day))
+            a.btn href={ (game_day_path(metadata)) "?report=true" }
+                download={ (metadata.name) ".html" } { "Report as a file" }
+        }
+    };
+    document(site, &head, &body(status, &trend(status, all, now), now))
+}
+
+/// Builds the report of a game day as of a time: one file in UTC, without a script or a link.
+pub fn gameday_report(day: &Object<GameDay>, at: jiff::Timestamp) -> String {
+    const STYLE: &str = concat!(include_str!("style.css"), include_str!("charts.css"));
+    let now = Now { at, zone: &Zone::default() };
+    let head = head(day, now);
+    let page = html! {
+        body.(head.tone.class()) {
+            header { h1 { (head.sentence) } p.more { (head.more) } }
+            main { (body(&day.status, &html! {}, now)) }
+            footer { span { "Probity, " (now.format(at, "%F %T")) ". Times are UTC." } }
+        }
+    };
+    skeleton(&head.title, head.tone, &html! { style { (PreEscaped(STYLE)) } }, &page)
+}
+
+fn head(day: &Object<GameDay>, now: Now<'_>) -> Head {
+    let (name, status) = (text(&day.metadata.name), &day.status);
     let tone = match status.result.as_str() {
         "passed" | "" => Tone::Fine,
         _ => Tone::Finding,
     };
     let mut head = Head::new(Section::GameDays, tone, &name, sentence(status));
     head.more = html! {
-        "Game day " (name) ", " (moment(status.started_at, now)) ", by " (text(&status.actor)) ". "
+        "Game day " (name) ", " (now.format(status.started_at, "%-d %b, %R")) ", by "
+        (text(&status.actor)) ". "
         b { (capitalized(if status.result.is_empty() { "running" } else { &status.result })) } "."
         @if !status.reason.is_empty() { " " (capitalized(&text(&status.reason))) "." }
     };
-    head.actions = html! { div.act { (end_faults_buttons(&site.may, day)) } };
-    let main = html! {
-        (went(status))
-        (timeline(&status.timeline))
-        @if !status.measured.is_empty() { (expected(status)) }
-        (runs(status))
-    };
-    document(site, &head, &main)
+    head
+}
+
+/// What the page and the report share.
+fn body(day: &GameDay, trend: &Markup, now: Now<'_>) -> Markup {
+    let hosts: BTreeSet<&str> = day.faults.iter().map(|fault| fault.prober.as_str()).collect();
+    html! {
+        (went(day))
+        (chart::chart(day, now))
+        div.half {
+            div { @if !day.measured.is_empty() { (expected(day)) } (trend) (runs(day)) }
+            (timeline(&day.timeline, at(day, "injected").unwrap_or(0.0)))
+        }
+        @if day.phase == "ended" && day.first("injected").is_some() {
+            section {
+                h2 { "What it does not prove" }
+                p.prose {
+                    "Probity ended the fault, so no person had to find its cause. "
+                    @if day.first("delivered").is_some() {
+                        "A receiver accepted the alert; whether it woke a person is not known. "
+                    }
+                    "Only " (names(hosts)) " had the fault."
+                }
+            }
+        }
+    }
+}
+
+/// The time until the notification in the newest runs of the same scenario.
+fn trend(day: &GameDay, all: &List<GameDay>, now: Now<'_>) -> Markup {
+    const SHOWN: usize = 8;
+    let same = all.items.iter().filter(|other| other.status.scenario == day.scenario);
+    let same: Vec<_> = same.filter(|other| other.status.phase == "ended").take(SHOWN).collect();
+    let took = |day: &GameDay| Some(at(day, "delivered")? - at(day, "injected")?);
+    let longest = same.iter().filter_map(|other| took(&other.status)).fold(1e-3, f64::max);
+    html! {
+        @if same.len() > 1 {
+            section {
+                h2 { "Time to the notification, run by run" }
+                table.t.trend { tbody {
+                    @for Object { metadata, status } in same {
+                        tr {
+                            td { a href=(game_day_path(metadata)) data-row {
+                                (moment(status.started_at, now))
+                            } }
+                            td { @if let Some(time) = took(status) { (bar(time / longest, "")) } }
+                            td.top { b { (took(status).map_or("none".to_owned(), duration)) } }
+                            td { (text(&status.result)) }
+                        }
+                    }
+                } }
+            }
+        }
+    }
 }
 
 /// All events, in the order in which they happened. They are noticed in another order.
-fn timeline(events: &[Happening]) -> Markup {
+fn timeline(events: &[Happening], zero_s: f64) -> Markup {
     let mut events: Vec<&Happening> = events.iter().collect();
     events.sort_by(|a, b| a.offset_seconds.total_cmp(&b.offset_seconds));
     html! {
         section {
-            h2 { "What happened" }
+            h2 { "Timeline" }
             ol.log.tl {
                 @for event in events {
                     li {
-                        time { "+" (duration(event.offset_seconds)) }
+                        @let offset = event.offset_seconds - zero_s;
+                        time {
+                            @if offset == 0.0 { "0" } @else {
+                                (if offset < 0.0 { "−" } else { "+" }) (duration(offset.abs()))
+                            }
+                        }
                         span {
                             b { (text(&event.what.replace('_', " "))) } " " (text(&event.detail))
                         }
@@ -86,6 +179,8 @@ fn went(day: &GameDay) -> Markup {
     for (_, end, name) in steps {
         if let (Some(begin), Some(end)) = (from, at(day, end))
             && end >= begin
+            // The alert can fire before enough probers agree.
+            && at(day, "delivered").is_none_or(|delivered| end <= delivered)
         {
             parts.push((end - begin, name));
             from = Some(end);
@@ -103,10 +198,15 @@ fn went(day: &GameDay) -> Markup {
         @if parts.len() > 1 {
             section.first {
                 h2 { "Where the " (duration(total)) " went" }
-                svg.went height="24" role="img" aria-label="The parts of this time" {
+                svg.went height="34" role="img" aria-label="The parts of this time" {
                     @for (i, x, width) in bars {
                         rect class=(format!("t{i}")) x=(format!("{x:.2}%"))
-                            width=(format!("{width:.2}%")) height="24" {}
+                            width=(format!("{width:.2}%")) height="34" {}
+                        @if width > 8.0 {
+                            text.wideonly[width < 25.0] x=(format!("{x:.2}%")) dx="8" y="22" {
+                                (duration(parts[i].0))
+                            }
+                        }
                     }
                 }
                 ul.pieces {

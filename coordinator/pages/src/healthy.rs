@@ -1,4 +1,4 @@
-//! The probes that are up, in groups that can be opened.
+//! The probes that are up, in groups that can be opened. Of many probes, each is only a dot.
 
 use std::collections::BTreeMap;
 
@@ -7,52 +7,106 @@ use maud::{Markup, html};
 use crate::marks::{Mark, mark};
 use crate::search::{Grouping, Search};
 use crate::shell::probe_path;
-use crate::words::{count, text};
+use crate::trends::{Trend, folded};
+use crate::words::{count, text, thousands};
 
-/// Healthy probes that belong together.
+/// Up to this number, each probe that is up shows its last day.
+pub const TRENDS_MAX: usize = 100;
+/// How many names all groups show together, so that the page stays small.
+const NAMES_MAX: usize = 400;
+/// A field has this many columns of 8 dots. In a larger one, a dot stands for several probes.
+const COLUMNS_MAX: usize = 110;
+
+/// Probes that belong together.
 #[derive(Debug, Clone, Default)]
 pub struct Group {
-    /// How many there are.
+    /// How many are up.
     pub count: usize,
     /// The first of them: namespace and name.
     pub first: Vec<(String, String)>,
+    /// How many are down.
+    pub down: usize,
+    /// How many are unknown, or unreachable from some places.
+    pub doubtful: usize,
 }
 
-/// Draws the groups. Each can be opened.
-pub(crate) fn healthy(groups: &BTreeMap<String, Group>, search: &Search) -> Markup {
-    let all: usize = groups.values().map(|group| group.count).sum();
+impl Group {
+    fn all(&self) -> usize {
+        self.count + self.down + self.doubtful
+    }
+}
+
+/// Draws the groups of `up` probes.
+pub(crate) fn healthy(
+    up: usize,
+    groups: &BTreeMap<String, Group>,
+    trends: &[Trend],
+    search: &Search,
+) -> Markup {
+    let has_trends = trends.iter().any(|probe| !probe.groups.is_empty());
+    let per_dot = groups.values().map(Group::all).fold(1, usize::max).div_ceil(8 * COLUMNS_MAX);
+    let mut sorted: Vec<_> = groups.iter().collect();
+    sorted.sort_by_key(|(_, group)| (group.down == 0, group.doubtful == 0));
     html! {
         section {
             div.hh {
-                h2 { (count(all as u64, "probe")) @if all == 1 { " is up" } @else { " are up" } }
+                h2 { (count(up as u64, "probe")) @if up == 1 { " is up" } @else { " are up" } }
                 span.by role="group" aria-label="Group by" {
                     @for by in Grouping::ALL {
                         a href=(Search { by, ..search.clone() }.path())
                             aria-current=[(by == search.by).then_some("true")] { (by.word()) }
                     }
                 }
+                @if !has_trends {
+                    small.wideonly { "each dot is " (count(per_dot as u64, "probe")) }
+                }
             }
-            @for (name, group) in groups { (one(name, group, search.by, groups.len() == 1)) }
+            @if has_trends { (folded(trends, search.by)) } @else {
+                div.groups {
+                    @for (name, group) in sorted {
+                        details open[groups.len() == 1] {
+                            (summary(&search.by.group_name(name), group, per_dot))
+                            (members(name, group, search, NAMES_MAX / groups.len()))
+                        }
+                    }
+                }
+            }
         }
     }
 }
 
-fn one(name: &str, group: &Group, by: Grouping, is_open: bool) -> Markup {
-    const NAMES_SHOWN: usize = 12;
-    let names = group.first.iter().take(NAMES_SHOWN).map(|(_, name)| text(name));
-    let more = group.count - group.first.len().min(group.count);
+fn summary(name: &str, group: &Group, per_dot: usize) -> Markup {
+    let dots = group.all().div_ceil(per_dot);
+    let width = |probes: usize| 3 * probes.div_ceil(8 * per_dot);
     html! {
-        details open[is_open] {
-            summary.ns data-row {
-                b { @if name.is_empty() { "no " (by.word()) } @else { (text(name)) } }
-                span.names.dim { (names.collect::<Vec<_>>().join(", ")) }
-                span.num.dim { (group.count) }
-            }
-            ul.svcs {
-                @for (namespace, name) in &group.first {
-                    li { a href=(probe_path(namespace, name)) { (mark(Mark::Up)) (text(name)) } }
+        summary.ns data-row {
+            b { (name) }
+            svg.field.wideonly height="24" aria-hidden="true" {
+                path.dots d={ "M0 0h" (dots / 8 * 3 + 3) "v" (dots % 8 * 3) "h-3V24H0z" } {}
+                @if group.down > 0 { rect.h.down width=(width(group.down)) height="24" {} }
+                @if group.doubtful > 0 {
+                    rect.h.path x=(width(group.down)) width=(width(group.doubtful)) height="12" {}
                 }
-                @if more > 0 { li.dim { "and " (more) " more: search for them" } }
+            }
+            span.num {
+                @if group.down > 0 { b.bad-t { (mark(Mark::Down)) (group.down) } }
+                @else if group.doubtful > 0 { b.warn-t { (mark(Mark::Soon)) (group.doubtful) } }
+            }
+            span.num.dim { (thousands(group.all() as u64)) }
+        }
+    }
+}
+
+fn members(name: &str, group: &Group, search: &Search, names_max: usize) -> Markup {
+    let shown = &group.first[..group.first.len().min(names_max)];
+    let more = thousands(group.all().saturating_sub(shown.len()) as u64);
+    html! {
+        ul.svcs {
+            @for (namespace, name) in shown {
+                li { a href=(probe_path(namespace, name)) { (text(name)) } }
+            }
+            @if group.all() > shown.len() {
+                li { a href=(search.path_of_group(name)) { b { "and " (more) " more" } } }
             }
         }
     }

@@ -53,6 +53,10 @@ pub struct Series {
 }
 
 impl Series {
+    pub(crate) fn name(&self) -> String {
+        if self.zone.is_empty() { "no zone".to_owned() } else { crate::words::text(&self.zone) }
+    }
+
     /// The share of bad runs in each step. A step without runs has none.
     pub fn bad_shares(&self) -> Vec<Option<f64>> {
         let share =

@@ -1,19 +1,25 @@
 //! The page of an incident, to which the notifications link: what to do, for whom, why, and who
 //! knows. It has to help a person on a phone at 3 am.
 
+mod advice;
+
 use jiff::Timestamp;
 use maud::{Markup, html};
 use probity_core::alerting::AlertSource;
-use probity_proto::text::printable;
 
-use crate::attention::{Handling, acknowledge_button, outage};
+use self::advice::{Advice, with_commands};
+use crate::attention::{Handling, acknowledge_button, outage, place};
+use crate::charts::{Axis, lane, readout, strip};
+use crate::history::History;
 use crate::marks::{Mark, mark, runs_by_prober};
 use crate::runs::{failure, ladder, newest_bad, newest_bad_runs};
-use crate::shell::{Head, Section, Site, document, probe_path};
+use crate::shell::{Head, Section, Site, document, probe_path, slo_path};
+use crate::slo::outlook;
+use crate::surroundings::{Spending, Surroundings};
 use crate::times::{Now, clock, moment};
 use crate::troubled::failing_check;
-use crate::view::{Annotation, Check, Episode, Hold, List, Object, Probe};
-use crate::words::{between, capitalized, text};
+use crate::view::{Episode, Hold, Object, Probe, Slo};
+use crate::words::{between, capitalized, duration, names, percent, text, thousands};
 
 /// What the page of an incident shows.
 #[derive(Debug, Clone, Default)]
@@ -24,8 +30,14 @@ pub struct Incident {
     pub held_by: Vec<Hold>,
     /// The probe that it is about, if it still exists.
     pub probe: Option<Object<Probe>>,
-    /// The changes of its namespace.
-    pub changes: List<Annotation>,
+    /// The events of this probe.
+    pub around: Surroundings,
+    /// Its runs from before the incident until after it.
+    pub history: History,
+    /// The SLO that it is about, and when its budget was spent.
+    pub slo: Option<(Object<Slo>, Spending)>,
+    /// The annotations `steps` of the probe, the SLO and the policy.
+    pub steps: Vec<String>,
     /// Where to read on.
     pub links: Vec<Link>,
 }
@@ -39,29 +51,54 @@ pub struct Link {
     pub url: String,
 }
 
+impl Incident {
+    /// When the failure began. The probers know it exactly while it lasts, and the alert to a
+    /// bucket.
+    fn first_bad(&self) -> Timestamp {
+        let episode = &self.episode.status;
+        let exact = self.around.failing_since.filter(|first| *first <= episode.fired_at);
+        exact.or(episode.began_at).unwrap_or(episode.fired_at)
+    }
+
+    fn annotation(&self, name: &str) -> &str {
+        self.episode.status.annotations.get(name).map_or("", String::as_str)
+    }
+
+    /// The probe while the incident is open. Later, its newest runs say nothing about it.
+    fn present(&self) -> Option<&Probe> {
+        let is_open = self.episode.status.resolved_at.is_none();
+        self.probe.as_ref().filter(|_| is_open).map(|probe| &probe.status)
+    }
+}
+
 /// Builds the page of an incident.
 pub fn incident(site: &Site, view: &Incident) -> String {
     let (episode, now) = (&view.episode.status, site.now());
-    let annotation = |name: &str| episode.annotations.get(name).map_or("", String::as_str);
     let handling = Handling::of_incident(episode, &view.held_by);
-    let checks = view.probe.as_ref().map_or(&[][..], |probe| &probe.status.checks);
-    let kind = view.probe.as_ref().map_or("", |probe| &probe.status.kind);
+    let advice = Advice {
+        around: &view.around,
+        first_bad: view.first_bad(),
+        steps: &view.steps,
+        next_step: view.annotation("next_step"),
+        runbook: view.links.iter().find(|link| link.name == "Runbook").map(|link| &*link.url),
+    };
     let buttons = buttons(view);
     let mut head = head(view, now);
     head.actions = html! { p.act { (buttons) } };
     let main = html! {
         div.inc {
             div {
-                (steps(annotation("next_step")))
-                (why(annotation("description"), kind, checks))
+                @if episode.resolved_at.is_none() { (advice.draw()) }
+                (why(view, now))
                 (timeline(view, now))
             }
             div {
-                @if !checks.is_empty() {
-                    section.first.o2 { h2 { "For whom" } (runs_by_prober(failing_check(checks))) }
-                }
+                @if view.probe.is_some() { (for_whom(view, now)) }
                 (who_knows(&handling, now))
-                @if !checks.is_empty() { div.o6 { (newest_bad_runs(kind, checks, now)) } }
+                (cost(view, now))
+                @if let Some(Probe { kind, checks, .. }) = view.present() {
+                    div.o6 { (newest_bad_runs(kind, checks, &view.around.trace_url, now)) }
+                }
             }
         }
         p.note { (text(&view.episode.metadata.name)) }
@@ -69,6 +106,50 @@ pub fn incident(site: &Site, view: &Incident) -> String {
         div.bar { (buttons) }
     };
     document(site, &head, &main)
+}
+
+/// The newest runs of each prober. After the incident, the history of each zone.
+fn for_whom(view: &Incident, now: Now<'_>) -> Markup {
+    let mut axis = Axis::of(&view.history);
+    axis.add_events(&view.around.events, now);
+    let zones = html! {
+        @for zone in &view.history.zones {
+            @let (shares, bad) = (zone.bad_shares(), thousands(zone.bad.iter().sum()));
+            @let value = html! { (readout(&bad, &shares, percent)) " bad" };
+            (lane(&html! { (zone.name()) }, &strip(&shares, 0.01, 20, &zone.name()), &value))
+        }
+    };
+    html! {
+        section.first.o2 {
+            @if let Some(probe) = view.present() {
+                h2 { "For whom" small { (place(probe)) } }
+                (runs_by_prober(failing_check(&probe.checks)))
+                p.note { "A run every " (duration(view.around.interval_seconds)) ", newest last." }
+            } @else {
+                h2 { "For whom" }
+                (axis.draw(now, "", &zones))
+            }
+        }
+    }
+}
+
+fn cost(view: &Incident, now: Now<'_>) -> Markup {
+    let Some((slo, spending)) = &view.slo else { return html! {} };
+    let mut costs = spending.costs(&view.around, now.at).into_iter();
+    let own = costs.find(|(event, _)| event.from <= view.episode.status.fired_at);
+    html! {
+        section.o4 {
+            h2 { "What it costs" }
+            p {
+                @if let Some((event, runs)) = own {
+                    (percent(runs * spending.share_of_run)) " of the budget"
+                    @if event.to.is_none() { " so far" } ". "
+                }
+                a href=(slo_path(&slo.metadata)) { (text(&slo.metadata.name)) } ": "
+                (outlook(&slo.status, now)) "."
+            }
+        }
+    }
 }
 
 fn buttons(view: &Incident) -> Markup {
@@ -98,9 +179,12 @@ fn head(view: &Incident, now: Now<'_>) -> Head {
     head.more = html! {
         @if let Some(probe) = down && let Some((_, run)) = newest_bad(&probe.status.checks) {
             @let (step, what) = failure(&probe.status.kind, run);
-            (step) " " (what) ". "
-        }
-        (state(episode, now))
+            (step) " " (what) " since " (clock(view.first_bad(), now))
+            @if let Some(change) = view.around.change_before(view.first_bad()) {
+                ", " (between(change.from, view.first_bad())) " after a change"
+            }
+            "."
+        } @else { (state(episode, now)) }
         @if is_open { " " (handling.sentence(now)) }
     };
     head
@@ -119,42 +203,44 @@ fn state(episode: &Episode, now: Now<'_>) -> String {
     }
 }
 
-fn steps(next_step: &str) -> Markup {
-    html! {
-        section.first {
-            h2 { "What to do" }
-            @if next_step.is_empty() {
-                p.prose {
-                    "No first step is known. Give the alert a runbook: "
-                    code { "runbook_url: https://..." }
-                }
-            } @else {
-                ol.do {
-                    @for step in next_step.lines() { li { (with_commands(&capitalized(step))) } }
-                }
-            }
-        }
-    }
-}
-
-/// A sentence in which text between backticks is a command. Commands keep their plain spaces.
-fn with_commands(line: &str) -> Markup {
-    html! {
-        @for (i, part) in line.split('`').enumerate() {
-            @if i % 2 == 1 { code { (printable(part)) } } @else { (text(part)) }
-        }
-    }
-}
-
-fn why(description: &str, kind: &str, checks: &[Check]) -> Markup {
+fn why(view: &Incident, now: Now<'_>) -> Markup {
+    let (first_bad, fine) = (view.first_bad(), &view.around.fine_neighbours);
+    let bad = view.present().and_then(|probe| Some((&probe.kind, newest_bad(&probe.checks)?.1)));
+    let bad = bad.filter(|(_, run)| run.at >= first_bad);
+    let mut ended = view.around.failures().filter_map(|event| Some((event, event.to?)));
+    let lines = view.annotation("description").lines();
+    let suspect = view.around.change_before(first_bad);
+    // The page has newer answers to these than the notification had.
+    let is_outdated =
+        |name: &str| bad.is_some() && ["Since", "How bad", "Seen from", "Why"].contains(&name);
     html! {
         section.o3 {
             h2 { "Why" }
-            @if let Some((_, run)) = newest_bad(checks) { (ladder(kind, run)) }
+            @if let Some((kind, run)) = bad { (ladder(kind, run)) }
             dl.facts {
-                @for line in description.lines() {
-                    @let (name, fact) = line.split_once(": ").unwrap_or(("", line));
-                    div { dt { (text(name)) } dd { (with_commands(fact)) } }
+                @for (name, fact) in lines.map(|line| line.split_once(": ").unwrap_or(("", line))) {
+                    @if let Some(change) = suspect.filter(|change| fact.starts_with(&change.name)) {
+                        div { dt { (text(name)) } dd {
+                            (text(&change.name)) ", at " (clock(change.from, now))
+                        } }
+                    } @else if !is_outdated(name) {
+                        div { dt { (text(name)) } dd { (with_commands(fact)) } }
+                    }
+                }
+            }
+            ul.ev {
+                @if bad.is_some() && !fine.is_empty() {
+                    li {
+                        (mark(Mark::Up)) "Still fine at the same address: "
+                        b { (names(fine.iter().map(String::as_str))) } "."
+                    }
+                }
+                @if let Some((event, to)) = ended.find(|(_, to)| *to < first_bad) {
+                    li {
+                        (mark(Mark::Past)) "The last time, " (moment(event.from, now)) ": "
+                        a href=(event.path) { (text(&event.name)) } ", for "
+                        (between(event.from, to)) "."
+                    }
                 }
             }
         }
@@ -179,7 +265,16 @@ fn who_knows(handling: &Handling<'_>, now: Now<'_>) -> Markup {
 fn timeline(view: &Incident, now: Now<'_>) -> Markup {
     const BEFORE_S: i64 = 3_600;
     let episode = &view.episode.status;
-    let mut all = vec![(episode.fired_at, "The alert fired".to_owned())];
+    let mut all = vec![(episode.fired_at, format!("Alert {} fired", text(&episode.rule)))];
+    if view.first_bad() < episode.fired_at {
+        all.push((view.first_bad(), "The failure began".to_owned()));
+    }
+    if let Some(probe) = view.present().filter(|probe| probe.verdict == "down") {
+        all.push((probe.since, "Down: enough probers agree".to_owned()));
+    }
+    if let Some(at) = episode.cooling_since.filter(|at| Some(*at) != episode.resolved_at) {
+        all.push((at, "It got better".to_owned()));
+    }
     if let Some(at) = episode.resolved_at {
         all.push((at, "Resolved".to_owned()));
     }
@@ -193,11 +288,11 @@ fn timeline(view: &Incident, now: Now<'_>) -> Markup {
         }
     }
     let is_around = |at: Timestamp| {
-        at.as_second() > episode.fired_at.as_second() - BEFORE_S
+        at.as_second() > view.first_bad().as_second() - BEFORE_S
             && at <= episode.resolved_at.unwrap_or(now.at)
     };
-    for change in view.changes.items.iter().filter(|change| is_around(change.status.at)) {
-        all.push((change.status.at, format!("Change: {}", text(&change.status.text))));
+    for change in view.around.events.iter().filter(|e| e.kind.is_change() && is_around(e.from)) {
+        all.push((change.from, format!("Change: {}", text(&change.name))));
     }
     all.sort_by_key(|(at, _)| std::cmp::Reverse(*at));
     html! {

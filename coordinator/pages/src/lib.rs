@@ -8,8 +8,10 @@
 //! ([`CONTENT_POLICY`]). Without the script, each page still shows everything.
 
 mod attention;
+mod charts;
 mod controls;
 mod digest;
+mod failures;
 mod findings;
 mod fleet;
 mod gameday;
@@ -27,9 +29,11 @@ mod runs;
 mod search;
 mod shell;
 mod slo;
+pub mod surroundings;
 #[cfg(test)]
 mod tests;
 mod times;
+mod trends;
 mod troubled;
 pub mod view;
 mod words;
@@ -38,23 +42,25 @@ pub use controls::{Namespaces, Permissions};
 pub use digest::{Digest, digest};
 pub use findings::Overview;
 pub use fleet::{Fleet, fleet};
-pub use gameday::gameday;
-pub use healthy::Group;
+pub use gameday::{gameday, gameday_report};
+pub use healthy::{Group, TRENDS_MAX};
 pub use incident::{Incident, Link, incident};
 pub use lists::table::contains_words;
 pub use lists::{PROBES_PER_PAGE, ProbeList, ProbeRow, gamedays, incidents, probes, slos};
 pub use login::{Login, login};
 pub use overview::overview;
-pub use probe::{ProbePage, probe};
+pub use probe::{ProbePage, RANGES, probe};
 pub use search::{Grouping, Search};
 pub use shell::{Site, Tone, message};
-pub use slo::slo;
+pub use slo::{SloPage, slo};
 pub use times::Zone;
+pub use trends::Trend;
 
 /// The style sheet of all pages.
-pub const STYLE: &str = concat!(include_str!("style.css"), include_str!("site.css"));
+pub const STYLE: &str =
+    concat!(include_str!("style.css"), include_str!("charts.css"), include_str!("site.css"));
 /// The script of all pages. It adds live updates, keys and changes.
-pub const SCRIPT: &str = include_str!("live.js");
+pub const SCRIPT: &str = concat!(include_str!("live.js"), include_str!("charts.js"));
 /// Allows only [`STYLE`] and [`SCRIPT`], from the server itself.
 pub const CONTENT_POLICY: &str = "default-src 'none'; style-src 'self'; script-src 'self'; \
                                   connect-src 'self'; img-src data:; form-action 'self'; \

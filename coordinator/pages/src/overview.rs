@@ -4,13 +4,13 @@ use maud::{Markup, html};
 
 use crate::attention::{Handling, outage, pause};
 use crate::findings::{Findings, Firing, Overview};
-use crate::healthy::healthy;
+use crate::healthy::{TRENDS_MAX, healthy};
 use crate::recent::{last_hours, what_changed};
 use crate::shell::{Head, Section, Site, Tone, document};
-use crate::times::Now;
+use crate::times::{Now, moment};
 use crate::troubled::{actions, needs_you, not_paging};
 use crate::view::{Alert, Object, Probe};
-use crate::words::{capitalized, count, names, names_of, text};
+use crate::words::{capitalized, count, names, names_of, text, thousands};
 
 /// Builds the first page.
 pub fn overview(site: &Site, view: &Overview) -> String {
@@ -26,8 +26,10 @@ pub fn overview(site: &Site, view: &Overview) -> String {
                 ul.ev { @for remark in remarks { li { (text(remark)) } } }
             }
         }
-        div.cols {
-            @if view.groups.is_empty() { div {} } @else { (healthy(&view.groups, &view.search)) }
+        div.cols[view.up() <= TRENDS_MAX] {
+            @if view.up() == 0 { div {} } @else {
+                (healthy(view.up(), &view.groups, &view.trends, &view.search))
+            }
             (what_changed(now, view))
         }
     };
@@ -97,12 +99,16 @@ fn calm(now: Now<'_>, view: &Overview, found: &Findings<'_>) -> (Tone, String, S
             let title = format!("{who} unknown");
             say(Tone::Finding, &title, format!("Whether {who} {verb} up is not known."))
         }
+        _ if !named("up").is_empty() => {
+            let sentence = format!("Some zones cannot reach {}.", names(named("up")));
+            say(Tone::Finding, "a path is broken", sentence)
+        }
         _ => say(Tone::Fine, "all up", all_up(view, &words)),
     }
 }
 
 fn all_up(view: &Overview, words: &str) -> String {
-    let healthy: usize = view.groups.values().map(|group| group.count).sum();
+    let healthy = view.up();
     let mut first = view.groups.values().flat_map(|group| &group.first);
     match (healthy, first.next()) {
         (0, _) => "Every probe is paused.".to_owned(),
@@ -114,7 +120,7 @@ fn all_up(view: &Overview, words: &str) -> String {
 
 /// The sentences below the head.
 fn more(now: Now<'_>, view: &Overview, found: &Findings<'_>) -> Markup {
-    let healthy: usize = view.groups.values().map(|group| group.count).sum();
+    let healthy = view.up();
     let others = found.probes.len() + view.troubled_more + found.other_tickets().count();
     let total = count(view.total as u64, "probe");
     html! {
@@ -126,10 +132,15 @@ fn more(now: Now<'_>, view: &Overview, found: &Findings<'_>) -> Markup {
                 }
             }
             None if view.down > 0 => "Nobody was paged. ",
-            None => {}
+            None => {
+                @if let Some(newest) = view.episodes.items.first() {
+                    "The newest alert fired at " (moment(newest.status.fired_at, now)) ". "
+                }
+            }
         }
         @if healthy < view.total {
-            (healthy) " of " (total) @if healthy == 1 { " is up. " } @else { " are up. " }
+            (thousands(healthy as u64)) " of " (total)
+            @if healthy == 1 { " is up. " } @else { " are up. " }
         }
         @if found.elsewhere > 0 {
             a href="/" { (count(found.elsewhere as u64, "urgent alert")) } " outside this search."

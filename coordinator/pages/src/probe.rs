@@ -1,17 +1,25 @@
 //! The page of a probe: what is wrong with it, and since when?
 
+mod past;
+
 use maud::{Markup, html};
 use probity_core::alerting::AlertSource;
 use probity_proto::text::printable_lines;
 
-use crate::attention::{Handling, outage, pause, source};
+use crate::attention::{Handling, outage, pause, place, source};
+use crate::failures::failures;
+use crate::history::History;
 use crate::marks::{Mark, mark, ticks};
 use crate::runs::{failure, newest_bad, newest_bad_runs, reach};
 use crate::shell::{Head, Section, Site, Tone, document, incident_path, slo_path};
+use crate::slo::outlook;
+use crate::surroundings::Surroundings;
 use crate::times::{Now, ago, moment};
 use crate::troubled::state_mark;
-use crate::view::{Alert, Check, Episode, List, Object, Probe, Runs, Slo};
-use crate::words::{between, capitalized, count, duration, percent, text, thousands};
+use crate::view::{Alert, Check, List, Object, Probe, Slo};
+use crate::words::{between, capitalized, count, duration, text, thousands};
+
+pub use past::RANGES;
 
 /// What the page of a probe shows.
 #[derive(Debug, Clone, Default)]
@@ -24,8 +32,14 @@ pub struct ProbePage {
     pub slos: List<Slo>,
     /// The alerts of its namespace that are not inactive.
     pub alerts: List<Alert>,
-    /// The newest incidents of its namespace.
-    pub episodes: List<Episode>,
+    /// Its events.
+    pub around: Surroundings,
+    /// The last 90 days, in steps of an hour.
+    pub hours: History,
+    /// The range that the viewer has chosen.
+    pub chosen: History,
+    /// The word of this range in [`RANGES`]. Empty if the viewer has selected it in a chart.
+    pub range: &'static str,
 }
 
 impl ProbePage {
@@ -54,21 +68,25 @@ impl ProbePage {
 /// Builds the page of a probe.
 pub fn probe(site: &Site, view: &ProbePage) -> String {
     let (probe, now) = (&view.probe.status, site.now());
+    let runs_per_second = probe.prober_count as f64 / view.around.interval_seconds.max(1e-3);
+    let included = 1.0 - view.hours.targets_left_out as f64 / probe.check_count.max(1) as f64;
     let main = html! {
-        (account(&probe.runs))
+        (past::uptime(&view.hours, runs_per_second * included, now))
+        (past::gaps(if view.chosen.missing_files > 0 { &view.chosen } else { &view.hours }))
+        (past::chart(&view.chosen, view.range, &view.around.events, now))
         @if probe.check_count > 1 { (targets(probe, now)) }
         div.half {
-            (newest_bad_runs(&probe.kind, &probe.checks, now))
+            div {
+                (newest_bad_runs(&probe.kind, &probe.checks, &view.around.trace_url, now))
+                section { h2 { "Definition" } pre { code { (printable_lines(&view.definition)) } } }
+            }
             div {
                 (probers(&probe.checks, now))
-                (budgets(view))
+                (past::zone_counts(&view.chosen))
+                (budgets(view, now))
             }
         }
-        (incidents(view, now))
-        section {
-            h2 { "Definition" }
-            pre { code { (printable_lines(&view.definition)) } }
-        }
+        (failures(&view.around, now))
     };
     document(site, &head(view, now), &main)
 }
@@ -82,6 +100,9 @@ fn head(view: &ProbePage, now: Now<'_>) -> Head {
         (_, Some(pause)) => {
             let (until, by) = (moment(pause.end, now), text(&pause.name));
             (tone, "paused", format!("{name} is paused until {until} by maintenance {by}."))
+        }
+        ("up", _) if probe.cut_off().next().is_some() => {
+            (tone.max(Tone::Finding), "partly up", format!("{name} fails {}.", place(probe)))
         }
         ("up", _) => (tone, "up", format!("{name} has been up for {}.", between(probe.since, now))),
         ("down", _) => (tone.max(Tone::Finding), "down", outage(&view.probe, now)),
@@ -98,27 +119,21 @@ fn head(view: &ProbePage, now: Now<'_>) -> Head {
             (alert.sentence(now)) " "
         }
         @if let Some(why) = &probe.nobody { "No prober runs it: " (text(why)) ". " }
-        (text(&probe.kind)) " " (text(&probe.target)) ", from "
-        (count(probe.prober_count, "prober")) "."
+        @if !probe.target.contains("://") { (text(&probe.kind)) " " }
+        (text(&probe.target)) ", every "
+        (duration(view.around.interval_seconds)) " from " (count(probe.prober_count, "prober")) "."
+    };
+    head.actions = html! {
+        p.act {
+            @if let Some(path) = view.alert().and_then(|alert| incident_path(&alert.episode)) {
+                a.btn.one href=(path) { "Open the incident" }
+            }
+            @if let Some(slo) = view.slos().next() {
+                a.btn href=(slo_path(&slo.metadata)) { "SLO" }
+            }
+        }
     };
     head
-}
-
-/// The account of all runs since the probe exists.
-fn account(runs: &Runs) -> Markup {
-    let missed: u64 = runs.missed.values().sum();
-    let judged = runs.good + runs.bad;
-    let reasons: Vec<String> = runs.missed.keys().map(|reason| text(reason)).collect();
-    html! {
-        dl.uptime {
-            div { dt { "Good runs" } dd {
-                b { @if judged == 0 { "–" } @else { (percent(runs.good as f64 / judged as f64)) } }
-                small { (thousands(runs.good)) " of " (thousands(judged)) }
-            } }
-            div { dt { "Bad" } dd { b { (thousands(runs.bad)) } small { "since it exists" } } }
-            div { dt { "Missed" } dd { b { (thousands(missed)) } small { (reasons.join(", ")) } } }
-        }
-    }
 }
 
 /// The targets of a probe that has several. Those that are not up come first.
@@ -192,7 +207,7 @@ fn probers(checks: &[Check], now: Now<'_>) -> Markup {
     }
 }
 
-fn budgets(view: &ProbePage) -> Markup {
+fn budgets(view: &ProbePage, now: Now<'_>) -> Markup {
     html! {
         @if view.slos().next().is_some() {
             section {
@@ -201,31 +216,8 @@ fn budgets(view: &ProbePage) -> Markup {
                     @for slo in view.slos() {
                         li {
                             a href=(slo_path(&slo.metadata)) { (text(&slo.metadata.name)) }
-                            ": " (percent(slo.status.left())) " left"
+                            ": " (outlook(&slo.status, now))
                         }
-                    }
-                }
-            }
-        }
-    }
-}
-
-fn incidents(view: &ProbePage, now: Now<'_>) -> Markup {
-    const SHOWN: usize = 10;
-    let is_of_probe = |e: &&Object<Episode>| view.concerns(AlertSource::parse(&e.status.slo));
-    let found: Vec<_> = view.episodes.items.iter().filter(is_of_probe).take(SHOWN).collect();
-    html! {
-        section {
-            h2 { "Incidents" }
-            @if found.is_empty() { p.dim { "None." } }
-            ul.ev {
-                @for Object { metadata, status } in found {
-                    li {
-                        (mark(if status.resolved_at.is_some() { Mark::Past } else { Mark::Down }))
-                        a href=(incident_path(&metadata.name).unwrap_or_default()) data-row {
-                            (text(status.annotations.get("summary").unwrap_or(&metadata.name)))
-                        }
-                        " " small { (ago(status.fired_at, now)) }
                     }
                 }
             }

@@ -10,31 +10,27 @@ use crate::findings::Overview;
 use crate::marks::{Bar, HORIZON_S, horizon};
 use crate::shell::game_day_path;
 use crate::times::{Now, ago};
-use crate::view::Annotation;
+use crate::view::{Annotation, Object};
 use crate::words::text;
 
 /// Incidents, maintenances, game days and changes on one time axis.
 pub(crate) fn last_hours(now: Now<'_>, view: &Overview) -> Markup {
     const ROWS: usize = 8;
     let is_within = |end: Timestamp| end.as_second() > now.at.as_second() - HORIZON_S;
-    let incidents = view.episodes.items.iter().map(|episode| Bar {
-        from: episode.status.fired_at,
-        to: episode.status.resolved_at.unwrap_or(now.at),
-        class: if is_urgent(&episode.status.severity) { "down" } else { "path" },
-        name: subject(AlertSource::parse(&episode.status.slo)),
-    });
     let game_days = view.game_days.items.iter().map(|day| Bar {
         from: day.status.started_at,
         to: day.status.ended_at.unwrap_or(now.at),
         class: "made",
         name: format!("game day {}", text(&day.status.scenario)),
     });
-    let maintenances = view.maintenances.items.iter().filter_map(|window| {
-        let (from, end) = (window.status.start?, window.status.end?);
-        let name = format!("maintenance {}", text(&window.metadata.name));
-        (from <= now.at).then(|| Bar { from, to: end.min(now.at), class: "plan", name })
+    let maintenances = view.windows.iter().map(|window| Bar {
+        from: window.from,
+        to: window.to.unwrap_or(now.at),
+        class: "plan",
+        name: text(&window.name),
     });
-    let mut bars: Vec<Bar> = incidents.chain(game_days).chain(maintenances).collect();
+    let mut bars = outages(now, view);
+    bars.extend(game_days.chain(maintenances));
     bars.retain(|bar| is_within(bar.to));
     // The newest at the top, so that each name has room before its bar.
     bars.sort_by_key(|bar| std::cmp::Reverse(bar.from));
@@ -42,6 +38,38 @@ pub(crate) fn last_hours(now: Now<'_>, view: &Overview) -> Markup {
     let changes = view.changes.items.iter().map(|change| change.status.at);
     let changes: Vec<Timestamp> = changes.filter(|at| is_within(*at) && *at <= now.at).collect();
     horizon(now, &bars, &changes)
+}
+
+/// A bar for each failure, also for one without an alert. Several alerts of one failure share the
+/// bar of the first one.
+fn outages(now: Now<'_>, view: &Overview) -> Vec<Bar> {
+    let down = view.troubled.iter().filter(|probe| probe.status.verdict == "down");
+    let down = down.map(|Object { metadata, status }| {
+        let bar = Bar { from: status.since, to: now.at, class: "down", name: text(&metadata.name) };
+        (&metadata.namespace, bar)
+    });
+    let alerts = view.episodes.items.iter().rev().map(|Object { metadata, status }| {
+        let mut slos =
+            view.slos.items.iter().filter(|s| s.metadata.namespace == metadata.namespace);
+        let probe = slos.find(|slo| slo.metadata.name == status.slo).map(|s| text(&s.status.probe));
+        let bar = Bar {
+            from: status.began_at.unwrap_or(status.fired_at),
+            to: status.cooling_since.or(status.resolved_at).unwrap_or(now.at),
+            class: if is_urgent(&status.severity) { "down" } else { "path" },
+            name: probe.unwrap_or_else(|| subject(AlertSource::parse(&status.slo))),
+        };
+        (&metadata.namespace, bar)
+    });
+    let mut all: Vec<(&String, Bar)> = down.chain(alerts).collect();
+    all.sort_by_key(|(_, bar)| bar.class != "down");
+    let mut kept: Vec<(&String, Bar)> = Vec::new();
+    for (namespace, bar) in all {
+        let mut same = kept.iter().filter(|(of, old)| *of == namespace && old.name == bar.name);
+        if !same.any(|(_, old)| old.from <= bar.to && bar.from <= old.to) {
+            kept.push((namespace, bar));
+        }
+    }
+    kept.into_iter().map(|(_, bar)| bar).collect()
 }
 
 /// Announced changes, maintenances and game days, newest first.

@@ -4,7 +4,7 @@ use maud::{Markup, html};
 use probity_proto::reason::Class;
 
 use crate::marks::{Mark, class, mark};
-use crate::times::{Now, clock};
+use crate::times::{Now, clock, date};
 use crate::view::{Check, Run, Voter};
 use crate::words::{duration, text};
 
@@ -97,9 +97,18 @@ fn bad_runs(checks: &[Check]) -> Vec<(&Voter, &Run)> {
 }
 
 /// The newest bad runs as bars of phases on one scale, with their details.
-pub(crate) fn newest_bad_runs(kind: &str, checks: &[Check], now: Now<'_>) -> Markup {
+pub(crate) fn newest_bad_runs(
+    kind: &str,
+    checks: &[Check],
+    trace_url: &str,
+    now: Now<'_>,
+) -> Markup {
     const SHOWN: usize = 8;
-    let bad = bad_runs(checks);
+    let mut bad = bad_runs(checks);
+    // Only the first run of an outage traces the path, so it must not fall off the list.
+    if let Some(traced) = bad.iter().position(|(_, run)| !run.path.is_empty()) {
+        bad.swap(traced.min(SHOWN - 1), traced);
+    }
     let shown = &bad[..bad.len().min(SHOWN)];
     let longest = shown.iter().map(|(_, run)| run.duration_seconds).fold(1e-6, f64::max);
     html! {
@@ -109,13 +118,15 @@ pub(crate) fn newest_bad_runs(kind: &str, checks: &[Check], now: Now<'_>) -> Mar
             @for (i, (voter, run)) in shown.iter().enumerate() {
                 details open[i == 0] {
                     summary.run data-row {
-                        (clock(run.at, now))
+                        @if now.at.as_second() - run.at.as_second() < 86_400 {
+                            (clock(run.at, now))
+                        } @else { (date(run.at, now)) }
                         span { (text(&voter.prober)) }
                         span.bad-t { (failure(kind, run).1) }
                         (bar(run, longest))
                         span.num { (duration(run.duration_seconds)) }
                     }
-                    (details(run))
+                    (details(run, trace_url, now))
                 }
             }
         }
@@ -128,8 +139,8 @@ fn bar(run: &Run, longest: f64) -> Markup {
     let x = |seconds: f64| format!("{:.2}%", seconds / longest * 92.0);
     html! {
         svg.fall height="16" role="img" aria-label=(duration(run.duration_seconds)) {
-            @for (i, phase) in run.phases.iter().enumerate() {
-                rect class=(format!("ph{}", i.min(4))) x=(x(phase.start_seconds)) y="3"
+            @for phase in &run.phases {
+                rect class=(phase_class(&phase.name)) x=(x(phase.start_seconds)) y="3"
                     width=(x(phase.duration_seconds)) height="10" {}
             }
             svg x=(x(run.duration_seconds)) y="3" width="14" height="10" {
@@ -139,13 +150,21 @@ fn bar(run: &Run, longest: f64) -> Markup {
     }
 }
 
-fn details(run: &Run) -> Markup {
+/// The class of a phase. It has the same colour in all drawings.
+fn phase_class(name: &str) -> String {
+    let known = probity_core::history::PHASES.iter().position(|phase| *phase == name);
+    format!("ph{}", known.unwrap_or(3))
+}
+
+fn details(run: &Run, trace_url: &str, now: Now<'_>) -> Markup {
+    // A prober sends the id, so it may be any text.
+    let has_link = !trace_url.is_empty() && run.trace_id.bytes().all(|b| b.is_ascii_hexdigit());
     html! {
         div.detail {
             ul.legend {
-                @for (i, phase) in run.phases.iter().enumerate() {
+                @for phase in &run.phases {
                     li {
-                        i class=(format!("sw ph{}", i.min(4))) {}
+                        i.sw.(phase_class(&phase.name)) {}
                         (phase.name.replace('_', " ")) " " b { (duration(phase.duration_seconds)) }
                     }
                 }
@@ -153,8 +172,26 @@ fn details(run: &Run) -> Markup {
             dl.kv {
                 @if !run.message.is_empty() { dt { "Error" } dd { (text(&run.message)) } }
                 @if !run.peer.is_empty() { dt { "Peer" } dd { (text(&run.peer)) } }
+                @if let Some(at) = run.certificate_expires_at {
+                    dt { "Certificate" }
+                    dd {
+                        @if at > run.at { "valid until " } @else { "expired on " }
+                        (now.format(at, "%-d %b %Y"))
+                    }
+                }
+                @if !run.path.is_empty() {
+                    dt { "Path" }
+                    dd { @for hop in run.path.split(", ") { div { (text(hop)) } } }
+                }
                 @if !run.trace_id.is_empty() {
-                    dt { "Trace" } dd { code { (text(&run.trace_id)) } }
+                    dt { "Trace" }
+                    dd {
+                        @if has_link {
+                            a href=(trace_url.replace("{traceId}", &run.trace_id)) {
+                                (run.trace_id)
+                            }
+                        } @else { code { (text(&run.trace_id)) } }
+                    }
                 }
             }
         }

@@ -12,10 +12,13 @@ pub enum Grouping {
     Service,
     /// The label `team`.
     Team,
+    /// The zones of its probers.
+    Zone,
 }
 
 impl Grouping {
-    pub(crate) const ALL: [Grouping; 3] = [Grouping::Namespace, Grouping::Service, Grouping::Team];
+    pub(crate) const ALL: [Grouping; 4] =
+        [Grouping::Namespace, Grouping::Service, Grouping::Team, Grouping::Zone];
 
     /// Reads the word of an address. An unknown word is the default.
     pub fn parse(word: &str) -> Grouping {
@@ -28,7 +31,12 @@ impl Grouping {
             Grouping::Namespace => "namespace",
             Grouping::Service => "service",
             Grouping::Team => "team",
+            Grouping::Zone => "zone",
         }
+    }
+
+    pub(crate) fn group_name(self, name: &str) -> String {
+        if name.is_empty() { format!("no {}", self.word()) } else { crate::words::text(name) }
     }
 }
 
@@ -42,6 +50,23 @@ pub struct Search {
 }
 
 impl Search {
+    /// The address at which the probes of one group are listed.
+    pub(crate) fn path_of_group(&self, name: &str) -> String {
+        let word = match self.by {
+            _ if name.is_empty() => String::new(),
+            Grouping::Namespace => format!("{name}/"),
+            // The label can be `service` or `app`.
+            Grouping::Service => format!("={name}"),
+            Grouping::Team => format!("team={name}"),
+            Grouping::Zone => {
+                let words = format!("{} zone={name}", self.words);
+                return Search { words, by: Grouping::Namespace }.path();
+            }
+        };
+        let words = format!("{} {word}", self.words).trim().to_owned();
+        format!("/probes{}", &Search { words, by: self.by }.path()[1..])
+    }
+
     /// The address of the first page with this search.
     pub(crate) fn path(&self) -> String {
         let mut path = format!("/?by={}", self.by.word());

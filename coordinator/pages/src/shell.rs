@@ -243,6 +243,9 @@ fn footer(status: &Status) -> Markup {
 fn patterns() -> Markup {
     html! {
         svg.defs width="0" height="0" aria-hidden="true" {
+            pattern #dots width="3" height="3" patternUnits="userSpaceOnUse" {
+                rect width="2" height="2" {}
+            }
             pattern #hatch width="6" height="6" patternUnits="userSpaceOnUse"
                 patternTransform="rotate(45)" { path.hatch d="M0 0v6" {} }
         }

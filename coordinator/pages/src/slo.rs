@@ -1,13 +1,18 @@
 //! The pages of SLOs: how much failure can we still afford?
 
+mod budget;
+mod sensitivity;
+
 use maud::{Markup, html};
 use probity_core::alerting::AlertSource;
 
 use crate::attention::{Handling, source};
 use crate::marks::{Mark, mark};
 use crate::shell::{Head, Section, Site, Tone, document, probe_path};
+use crate::surroundings::{Spending, Surroundings};
+use crate::times::{Now, moment};
 use crate::view::{Alert, List, Metadata, Object, Rule, Slo};
-use crate::words::{between, duration, names, percent, text, thousands};
+use crate::words::{between, duration, names, percent, text};
 
 fn is_firing(rule: &Rule) -> bool {
     rule.state == "firing"
@@ -29,64 +34,83 @@ pub(crate) fn tone(slo: &Object<Slo>, alerts: &List<Alert>) -> Tone {
     alert(&slo.metadata, alerts).map_or(of_budget, |alert| alert.tone().max(of_budget))
 }
 
-/// Builds the page of an SLO. `alerts` are those of its namespace that are not inactive.
-pub fn slo(site: &Site, slo: &Object<Slo>, alerts: &List<Alert>) -> String {
+/// What the page of an SLO shows.
+#[derive(Debug, Clone, Default)]
+pub struct SloPage {
+    /// The SLO.
+    pub slo: Object<Slo>,
+    /// The alerts of its namespace that are not inactive.
+    pub alerts: List<Alert>,
+    /// When its budget was spent.
+    pub spending: Spending,
+    /// The events of its probe.
+    pub around: Surroundings,
+}
+
+/// What is left of a budget, and for how long: `31 % left, gone at 03:26`.
+pub(crate) fn outlook(slo: &Slo, now: Now<'_>) -> Markup {
+    html! {
+        @if slo.left() > 0.0 { (percent(slo.left())) " left" } @else { "all is spent" }
+        @if let Some(at) = slo.gone_at(now.at) { ", gone at " (moment(at, now)) }
+    }
+}
+
+/// Builds the page of an SLO.
+pub fn slo(site: &Site, view: &SloPage) -> String {
+    let (status, now) = (&view.slo.status, site.now());
+    let main = html! {
+        (budget::budget(status, &view.spending, &view.around, now))
+        @if !status.rules.is_empty() {
+            (burn_rates(site, status))
+            (sensitivity::sensitivity(status))
+        }
+        @if !view.spending.limits_duration {
+            section {
+                h2 { "What it does not see" }
+                p.prose {
+                    b { "Slow answers." } " Each answer within the timeout counts as good. "
+                    code { "maxDuration" } " in the source of the good runs sets a limit."
+                }
+            }
+        }
+    };
+    document(site, &head(view, now), &main)
+}
+
+fn head(view: &SloPage, now: Now<'_>) -> Head {
+    let SloPage { slo, alerts, around, .. } = view;
     let (name, status) = (text(&slo.metadata.name), &slo.status);
-    let sentence = match status.left() {
+    let left = format!("{} of the budget is left.", percent(status.left()));
+    let sentence = match status.gone_at(now.at) {
         _ if status.no_data => format!("Too much data of {name} is missing to judge."),
-        left if left <= 0.0 => format!("The budget of {name} is spent."),
-        left => format!("{} of the budget of {name} is left.", percent(left)),
+        _ if status.left() <= 0.0 => format!("The budget of {name} is spent."),
+        Some(at) => format!("{left} At this rate it is gone at {}.", moment(at, now)),
+        None => left,
     };
     let firing: Vec<&str> =
         status.rules.iter().filter(|rule| is_firing(rule)).map(|rule| rule.name.as_str()).collect();
+    let judged = (status.window.good + status.window.bad) as f64;
     let mut head = Head::new(Section::Slos, tone(slo, alerts), &name, sentence);
     head.more = html! {
+        (name) " asks for " (percent(status.target_ppm as f64 / 1e6)) " good runs over "
+        (duration(status.window_seconds))
+        @if judged > 0.0 { ", and has " (percent(status.window.good as f64 / judged)) } ". "
         @if !firing.is_empty() {
-            "It burns too fast: " (names(firing)) " fires. "
-            @if let Some(alert) = alert(&slo.metadata, alerts) { (alert.sentence(site.now())) " " }
+            "Firing: " (names(firing)) ". "
+            @if let Some(alert) = alert(&slo.metadata, alerts) { (alert.sentence(now)) }
         }
-        "The objective is " (percent(status.target_ppm as f64 / 1e6)) " good runs over "
-        (duration(status.window_seconds)) "."
     };
     head.actions = html! {
         p.act {
+            @if let Some(open) = around.failures().find(|event| event.to.is_none()) {
+                a.btn.one href=(open.path) { "Open what spends it" }
+            }
             a.btn href=(probe_path(&slo.metadata.namespace, &status.probe)) {
                 "Probe " (text(&status.probe))
             }
         }
     };
-    let main = html! {
-        section.first {
-            h2 {
-                "Budget left"
-                small { "enough for " (duration(status.budget.left_seconds)) " of a full outage" }
-            }
-            (budget(status))
-            p.note {
-                (thousands(status.window.bad)) " bad and " (thousands(status.window.good))
-                " good runs in the window"
-                @if status.window.excluded > 0 {
-                    "; maintenance excludes " (thousands(status.window.excluded))
-                }
-                "."
-            }
-        }
-        (burn_rates(site, status))
-        (detection(status))
-    };
-    document(site, &head, &main)
-}
-
-/// The part of the budget that is left, as a bar.
-fn budget(slo: &Slo) -> Markup {
-    let left = slo.left().clamp(0.0, 1.0);
-    let label = format!("{} left", percent(left));
-    html! {
-        svg.bb height="18" role="img" aria-label=(label) {
-            rect.track width="100%" height="18" {}
-            rect.under width=(format!("{:.2}%", left * 100.0)) height="18" {}
-        }
-    }
+    head
 }
 
 /// Burn rates beside their limits. The limit is always in the middle.
@@ -122,11 +146,11 @@ fn burn_rates(site: &Site, slo: &Slo) -> Markup {
 }
 
 fn burn(rate: f64, limit: f64, window_seconds: f64) -> Markup {
-    // The limit is in the middle, and four times the limit is at the end.
+    // The scale is logarithmic, from a hundredth of the limit to a hundred times the limit.
     let share = rate / limit.max(1e-9);
-    let width = if share <= 1.0 { share * 50.0 } else { (50.0 + share.log2() * 25.0).min(100.0) };
+    let width = 50.0 + 25.0 * share.clamp(0.01, 100.0).log10();
     let class = if share >= 1.0 { "over" } else { "under" };
-    let text = format!("{rate:.1}x in {}", duration(window_seconds));
+    let text = format!("{rate:.*}x in {}", usize::from(rate < 100.0), duration(window_seconds));
     html! {
         div.bbx {
             svg.bb height="12" role="img" aria-label=(text) {
@@ -135,31 +159,6 @@ fn burn(rate: f64, limit: f64, window_seconds: f64) -> Markup {
                 line x1="50%" x2="50%" y2="12" {}
             }
             span { (text) }
-        }
-    }
-}
-
-/// How long a full outage lasts until each rule notifies.
-fn detection(slo: &Slo) -> Markup {
-    html! {
-        section {
-            h2 { "When would it notify?" small { "if everything failed from now on" } }
-            table.t.narrow {
-                thead { tr { th { "Rule" } th { "After" } } }
-                tbody {
-                    @for rule in &slo.rules {
-                        tr {
-                            td { (text(&rule.name)) }
-                            td data-l="after" {
-                                @match rule.full_outage_fires_after_seconds {
-                                    Some(seconds) => (duration(seconds)),
-                                    None => { b.warn-t { "never" } }
-                                }
-                            }
-                        }
-                    }
-                }
-            }
         }
     }
 }

@@ -1,5 +1,6 @@
 //! Tests of whole pages: what the head says in each state, and that texts of others do nothing.
 
+mod charts;
 mod samples;
 mod site;
 
@@ -110,7 +111,7 @@ fn incident_answers_the_questions_of_a_person_on_call() {
             "bad",
             "checkout is down (status mismatch)",
             "Checkout has been down for 8 min in all 2 zones.",
-            "HTTP 502. Firing since 03:04. Nobody has acknowledged it.",
+            "HTTP 502 since 03:04:58. Nobody has acknowledged it.",
         ]
     );
     for part in [
@@ -153,12 +154,14 @@ fn pages(change: impl Fn(&mut Value)) -> Vec<(&'static str, String)> {
     let (episode, day) = (changed(samples::episode()), changed(samples::game_day()));
     let (change, window) = (changed(samples::annotation()), changed(samples::maintenance()));
     let text = budget["status"]["probe"].as_str().expect("a text");
-    let group = Group { count: 1, first: vec![(text.to_owned(), text.to_owned())] };
+    let group =
+        Group { count: 1, first: vec![(text.to_owned(), text.to_owned())], ..Group::default() };
     let first = Overview {
         search: Search { words: text.to_owned(), by: Grouping::Team },
         total: 2,
         down: 1,
         troubled: vec![of(troubled.clone())],
+        trends: vec![samples::trend(text)],
         groups: [(text.to_owned(), group)].into(),
         alerts: of(list(&firing)),
         slos: of(list(&budget)),
@@ -173,23 +176,27 @@ fn pages(change: impl Fn(&mut Value)) -> Vec<(&'static str, String)> {
         definition: text.to_owned(),
         slos: of(list(&budget)),
         alerts: of(list(&firing)),
-        episodes: of(list(&episode)),
+        around: samples::around(text),
+        hours: samples::history(text),
+        chosen: samples::history(text),
+        range: "",
     };
+    let objective = SloPage { slo: of(budget.clone()), ..samples::slo_page(text) };
     let case = Incident {
         episode: of(episode.clone()),
         held_by: vec![of(json!({"what": text}))],
         probe: Some(of(troubled)),
-        changes: of(list(&change)),
         links: vec![Link { name: text.to_owned(), url: text.to_owned() }],
+        ..samples::incident(text)
     };
     vec![
         ("overview", overview(&site, &first)),
         ("probe", super::probe(&site, &one)),
-        ("slo", super::slo(&site, &of(budget.clone()), &of(list(&firing)))),
+        ("slo", super::slo(&site, &objective)),
         ("slos", slos(&site, &of(list(&budget)), &of(list(&firing)), "")),
         ("incident", incident(&site, &case)),
         ("incidents", incidents(&site, &of(list(&episode)), &of(list(&firing)), "")),
-        ("gameday", gameday(&site, &of(day.clone()))),
+        ("gameday", gameday(&site, &of(day.clone()), &of(json!({"items": [day, day]})))),
         ("gamedays", gamedays(&site, &of(list(&day)), "")),
         ("message", message(&site, text)),
     ]

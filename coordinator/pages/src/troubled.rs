@@ -9,9 +9,11 @@ use crate::findings::{Findings, Firing, Overview};
 use crate::marks::{Mark, mark, runs_by_prober};
 use crate::runs::{failure, newest_bad, reach};
 use crate::shell::{Site, Tone, incident_path, probe_path};
+use crate::slo::outlook;
 use crate::times::{Now, moment};
+use crate::trends::day_strip;
 use crate::view::{Check, Object, Probe};
-use crate::words::{between, names, percent, text};
+use crate::words::{between, names, text};
 
 /// How many alerts are described in detail. The others are in a list.
 const IN_DETAIL: usize = 5;
@@ -103,7 +105,7 @@ fn facts(now: Now<'_>, firing: &Firing<'_>) -> Markup {
                 div { dt { (text(name)) } dd { (text(fact)) } }
             }
             @if let Some(slo) = firing.slo {
-                div { dt { "Budget" } dd { (percent(slo.status.left())) " left" } }
+                div { dt { "Budget" } dd { (outlook(&slo.status, now)) } }
             }
         }
     }
@@ -119,9 +121,10 @@ pub(crate) fn not_paging(site: &Site, view: &Overview, found: &Findings<'_>) -> 
                 table.t.wait {
                     thead { tr {
                         th { "Problem" } th { "What" } th { "Where" } th { "For" } th { "Notified" }
+                        th { "Last 24 h" }
                     } }
                     tbody {
-                        @for probe in &found.probes { (troubled_probe(site, found, probe)) }
+                        @for probe in &found.probes { (troubled_probe(site, view, found, probe)) }
                         @for ticket in tickets { (waiting_alert(now, ticket)) }
                     }
                 }
@@ -136,19 +139,29 @@ pub(crate) fn not_paging(site: &Site, view: &Overview, found: &Findings<'_>) -> 
     }
 }
 
-fn troubled_probe(site: &Site, found: &Findings<'_>, probe: &Object<Probe>) -> Markup {
+fn troubled_probe(
+    site: &Site,
+    view: &Overview,
+    found: &Findings<'_>,
+    probe: &Object<Probe>,
+) -> Markup {
     let Object { metadata, status } = probe;
+    let trends = view.trends.iter().filter(|trend| trend.namespace == metadata.namespace);
+    let day = trends.filter(|trend| trend.name == metadata.name).map(|trend| &trend.day);
+    let is_up = status.verdict == "up";
     html! {
         tr {
             td {
                 a href=(probe_path(&metadata.namespace, &metadata.name)) data-row {
-                    (mark(state_mark(&status.verdict))) (text(&metadata.name))
+                    (mark(if is_up { Mark::Path } else { state_mark(&status.verdict) }))
+                    (text(&metadata.name))
                 }
             }
             td { (what(status, site.now())) }
             td { (place(status)) }
-            td.top.nw { (between(status.since, site.now())) }
+            td.top.nw { @if !is_up { (between(status.since, site.now())) } }
             td data-l="Notified:" { (notified(site, found, probe)) }
+            td.wideonly { (day_strip(day)) }
         }
     }
 }
@@ -167,6 +180,7 @@ fn waiting_alert(now: Now<'_>, firing: &Firing<'_>) -> Markup {
             td {}
             td.top.nw { (between(status.since, now)) }
             td data-l="Notified:" { (knows.unwrap_or_else(|| handling.sentence(now))) }
+            td {}
         }
     }
 }
@@ -187,7 +201,7 @@ pub(crate) fn what(probe: &Probe, now: Now<'_>) -> String {
     if let Some(why) = &probe.nobody {
         return format!("no prober runs it: {}", text(why));
     }
-    match newest_bad(&probe.checks) {
+    match newest_bad(&probe.checks).filter(|_| probe.verdict != "unknown") {
         Some((_, run)) => {
             let (step, what) = failure(&probe.kind, run);
             format!("{step}: {what}")

@@ -42,6 +42,9 @@ macro_rules! views {
     )*};
 }
 
+mod game_days;
+pub use game_days::*;
+
 views! {
     /// The names of an object.
     Metadata {
@@ -207,6 +210,10 @@ views! {
         peer: String,
         /// Its trace.
         trace_id: String,
+        /// When the certificate that it saw expires.
+        certificate_expires_at: Option<Timestamp>,
+        /// The hops to the target, if it traced them.
+        path: String,
         /// Where its time went.
         phases: Vec<Phase>,
     }
@@ -267,6 +274,10 @@ views! {
         slo: String,
         /// The name of its rule.
         rule: String,
+        /// When the failure began, if that is known.
+        began_at: Option<Timestamp>,
+        /// Since when it is better.
+        cooling_since: Option<Timestamp>,
         /// When it fired.
         fired_at: Timestamp,
         /// When it ended.
@@ -371,90 +382,6 @@ views! {
         full_outage_fires_after_seconds: Option<f64>,
     }
 
-    /// A game day.
-    GameDay {
-        /// What was tried.
-        scenario: String,
-        /// Who started it.
-        actor: String,
-        /// `ended`, or what it does now.
-        phase: String,
-        /// `passed`, `failed`, `aborted` or `inconclusive`.
-        result: String,
-        /// Why it has this result.
-        reason: String,
-        /// When it began.
-        started_at: Timestamp,
-        /// When it ended.
-        ended_at: Option<Timestamp>,
-        /// What happened.
-        timeline: Vec<Happening>,
-        /// What was expected, and what happened.
-        measured: Vec<Measured>,
-        /// The runs while it lasted.
-        accounts: Vec<Account>,
-        /// Its faults.
-        faults: Vec<Fault>,
-    }
-
-    /// Something that happened during a game day.
-    Happening {
-        /// When.
-        at: Timestamp,
-        /// The same, counted from the beginning.
-        offset_seconds: f64,
-        /// The kind, such as `first_bad`.
-        what: String,
-        /// The details, in words.
-        detail: String,
-    }
-
-    /// An expectation of a scenario.
-    Measured {
-        /// What was expected.
-        what: String,
-        /// Within which time.
-        within_seconds: Option<f64>,
-        /// Another limit.
-        limit: String,
-        /// How long it took.
-        measured_seconds: Option<f64>,
-        /// What else was measured.
-        text: String,
-        /// Whether it was met.
-        ok: bool,
-        /// A remark.
-        note: String,
-    }
-
-    /// The runs of a probe during a game day.
-    Account {
-        /// The probe.
-        probe: String,
-        /// Slots that were due.
-        planned: u64,
-        /// Good runs.
-        good: u64,
-        /// Bad runs.
-        bad: u64,
-        /// Slots without a run that counts.
-        missed: u64,
-    }
-
-    /// A fault of a game day.
-    Fault {
-        /// Its kind.
-        kind: String,
-        /// The host that has it.
-        prober: String,
-        /// Its state, such as `undone`.
-        state: String,
-        /// When it began.
-        active_at: Option<Timestamp>,
-        /// When it ended.
-        ended_at: Option<Timestamp>,
-    }
-
     /// An announced change.
     Annotation {
         /// When it happened.
@@ -478,7 +405,24 @@ views! {
     }
 }
 
+impl Probe {
+    /// The probers that cannot reach a target which is up.
+    pub(crate) fn cut_off(&self) -> impl Iterator<Item = &Voter> {
+        let is_broken = |check: &&Check| check.findings.iter().any(|f| f.what == "path_broken");
+        self.checks.iter().filter(is_broken).flat_map(|c| &c.probers).filter(|v| v.voice == "down")
+    }
+}
+
 impl Slo {
+    /// When the budget is gone at the rate of the shortest window, while an alert fires.
+    pub(crate) fn gone_at(&self, now: Timestamp) -> Option<Timestamp> {
+        self.rules.iter().find(|rule| rule.state == "firing")?;
+        let fastest = self.rules.iter().min_by_key(|rule| rule.short_seconds as u64)?;
+        let rate = Some(fastest.short_burn).filter(|rate| *rate > 1.0 && self.left() > 0.0)?;
+        let seconds = self.left() * self.window_seconds / rate;
+        Timestamp::from_second(now.as_second() + seconds as i64).ok()
+    }
+
     /// The share of the budget that is left. Negative if more than all is spent.
     pub(crate) fn left(&self) -> f64 {
         self.budget.left_ppm as f64 / 1e6

@@ -220,11 +220,14 @@ fn details(v: &VoterRecord) -> impl DoubleEndedIterator<Item = RunDetail> + '_ {
 }
 
 fn detail(d: &RunDetail) -> Value {
+    let expires_s = Some(d.certificate_expires_s).filter(|s| *s != 0);
+    let certificate = expires_s.and_then(|s| jiff::Timestamp::from_second(s).ok());
     let phases: Vec<Value> =
         d.phases.iter().map(|p| json!({"name": p.name, "startSeconds": seconds_u(p.start_us), "durationSeconds": seconds_u(p.duration_us)})).collect();
     json!({
         "n": d.n, "at": time(d.started_at_us), "durationSeconds": seconds_u(d.duration_us), "reason": d.reason().label(),
         "message": text(&d.message), "traceId": text(&d.trace_id), "peer": text(&d.peer), "phases": phases,
+        "certificateExpiresAt": certificate.map(|at| at.to_string()), "path": text(&d.path),
         "lagSeconds": seconds_u(d.lag_us), "failedAttempts": d.failed_attempts.iter().map(failed_attempt).collect::<Vec<_>>(),
     })
 }

@@ -69,7 +69,7 @@ pub(super) fn find_item(
         }
         (Kind::GameDays, [namespace, name]) => {
             let found = state.game_days.get(&path_key([namespace, name]));
-            found.map(|d| Picked::Made(game_day(state, d)))
+            found.map(|d| Picked::Made(super::lanes::with_lanes(state, d, game_day(state, d))))
         }
         (Kind::Resources(kind), [namespace, name]) => {
             let found = state.resources.get(&probity_core::resource_key(kind, namespace, name));
@@ -132,6 +132,7 @@ pub(super) fn resource(r: &Resource, status: Value) -> Value {
             "namespace": r.namespace, "name": r.name, "labels": r.labels, "generation": r.generation,
             "createdAt": rfc3339(r.created_at_us), "updatedAt": rfc3339(r.updated_at_us),
             "createdBy": text(&r.created_by),
+            "annotations": document["metadata"]["annotations"],
         },
         "spec": document["spec"],
         "status": status,
@@ -269,6 +270,7 @@ pub(super) fn episode(state: &State, e: &EpisodeRecord) -> Value {
     let status = json!({
         "state": episode_word(e), "number": e.number, "traceId": text(&e.trace_id),
         "slo": e.slo, "rule": e.rule, "severity": e.severity_text(),
+        "beganAt": time(e.began_at_us), "coolingSince": time(e.cooling_since_us),
         "firedAt": time(e.fired_at_us), "resolvedAt": time(e.resolved_at_us),
         "labels": e.labels, "annotations": e.annotations,
         "acknowledged": handled::acknowledged(e), "receivers": receivers(state, &e.id),

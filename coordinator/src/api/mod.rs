@@ -17,6 +17,7 @@ mod incremental;
 mod items;
 mod json;
 mod kind;
+mod lanes;
 mod listing;
 mod lists;
 mod maintenance;
@@ -28,9 +29,11 @@ mod problems;
 mod read_slots;
 mod request;
 mod scope;
+pub(crate) mod spending;
 #[cfg(test)]
 mod split_reads_tests;
 mod status;
+pub(crate) mod surroundings;
 mod totals;
 
 pub(crate) use answer::{Answer, answer, slot};

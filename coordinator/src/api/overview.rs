@@ -2,20 +2,24 @@
 //! groups.
 
 use std::cmp::Reverse;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
-use probity_core::{State, checks};
-use probity_pages::{Group, Grouping, Search};
+use probity_core::{State, checks, pair_prefix, verdict};
+use probity_pages::surroundings::Event;
+use probity_pages::{Group, Grouping, Search, TRENDS_MAX, Trend};
 use probity_proto::v1::*;
 
 use super::incremental::{StateReader, fold_kind};
 use super::scope::Scope;
+use super::surroundings::windows;
 use crate::node::{Live, ProposeError};
 
 /// How many probes that are not up are named.
 const TROUBLED_MAX: usize = 20;
 /// How many names a group has.
 const NAMES_MAX: usize = 24;
+/// For how many targets of a probe the votes are read.
+const VOTED_MAX: usize = 50;
 /// How many groups there are. Further probes are in the group without a name.
 const GROUPS_MAX: usize = 200;
 
@@ -28,6 +32,10 @@ pub(crate) struct Wall {
     pub(crate) troubled: Vec<Troubled>,
     pub(crate) troubled_more: usize,
     pub(crate) groups: BTreeMap<String, Group>,
+    /// The names of the probes whose last day is shown: the troubled ones, and the others if they
+    /// are few.
+    pub(crate) trends: Vec<Trend>,
+    pub(crate) windows: Vec<Event>,
 }
 
 /// A probe that is not up. The order of the fields is the order of the probes.
@@ -50,7 +58,7 @@ struct Reading {
 }
 
 /// Reads all probes that `scope` may see and that contain every word of `search` in their name,
-/// namespace or labels.
+/// namespace or labels. The word `zone=NAME` also finds the probes that run in a zone.
 pub(crate) async fn wall(
     node: &impl StateReader,
     scope: &Scope,
@@ -62,20 +70,51 @@ pub(crate) async fn wall(
     wall.troubled.sort();
     wall.troubled_more = wall.troubled.len().saturating_sub(TROUBLED_MAX);
     wall.troubled.truncate(TROUBLED_MAX);
+    if wall.trends.len() > TRENDS_MAX {
+        wall.trends.clear();
+    }
+    wall.trends.extend(wall.troubled.iter().map(|probe| trend(&probe.namespace, &probe.name, &[])));
+    let scope = scope.clone();
+    let read = move |state: &State, _: &Live<'_>| windows(state, |of, _| scope.may_read(of));
+    wall.windows = node.read_state("wall", read).await?;
     Ok(wall)
+}
+
+fn trend(namespace: &str, name: &str, groups: &[&str]) -> Trend {
+    let groups = groups.iter().map(|group| ((*group).to_owned(), Default::default())).collect();
+    Trend { namespace: namespace.to_owned(), name: name.to_owned(), groups, ..Trend::default() }
+}
+
+/// The zones of the probers that run a probe.
+fn zones<'a>(state: &'a State, probe: &Resource) -> BTreeSet<&'a str> {
+    let checks = checks::records_of_probe(state, &probe.namespace, &probe.name).take(VOTED_MAX);
+    let voters = checks.flat_map(|check| state.voters.prefix(&pair_prefix(&check.check)));
+    let probers = voters.filter_map(|voter| state.probers.get(&voter.prober));
+    probers.map(|prober| prober.labels.get("zone").map_or("", String::as_str)).collect()
+}
+
+/// Whether some probers cannot reach a target that is up.
+fn has_broken_path(state: &State, check: &str) -> bool {
+    let is_broken = |finding| matches!(finding, verdict::Finding::PathBroken { .. });
+    state.voters.prefix(&pair_prefix(check)).any(|voter| voter.voice() == Verdict::Down)
+        && verdict::findings(state, check).into_iter().any(is_broken)
 }
 
 impl Reading {
     fn see(&mut self, state: &State, _: &Live<'_>, probe: &Resource) {
-        if !self.scope.may_read(&probe.namespace) || !self.matches(probe) {
+        if !self.scope.may_read(&probe.namespace) || !self.matches(state, probe) {
             return;
         }
         self.wall.total += 1;
         let (mut checks, mut is_up, mut down_since) = (0, false, None);
+        let mut is_cut_off = false;
         for check in checks::records_of_probe(state, &probe.namespace, &probe.name) {
             checks += 1;
             match check.verdict() {
-                Verdict::Up => is_up = true,
+                Verdict::Up => {
+                    is_up = true;
+                    is_cut_off |= checks <= VOTED_MAX && has_broken_path(state, &check.check);
+                }
                 Verdict::Down => {
                     let since = check.verdict_since_us;
                     down_since = Some(down_since.map_or(since, |first: i64| first.min(since)));
@@ -83,7 +122,21 @@ impl Reading {
                 Verdict::Unknown => {}
             }
         }
-        if !is_up || down_since.is_some() {
+        let is_fine = is_up && down_since.is_none() && (!is_cut_off || checks > VOTED_MAX);
+        let groups = self.groups_of(state, probe);
+        for name in &groups {
+            let has_room =
+                self.wall.groups.len() < GROUPS_MAX || self.wall.groups.contains_key(*name);
+            let name = if has_room { name } else { "" };
+            let group = self.wall.groups.entry(name.to_owned()).or_default();
+            group.count += usize::from(is_fine);
+            group.down += usize::from(down_since.is_some());
+            group.doubtful += usize::from(!is_fine && down_since.is_none());
+            if is_fine && group.first.len() < NAMES_MAX {
+                group.first.push((probe.namespace.clone(), probe.name.clone()));
+            }
+        }
+        if !is_fine {
             self.wall.down += usize::from(down_since.is_some());
             self.wall.troubled.push(Troubled {
                 is_down: Reverse(down_since.is_some()),
@@ -92,31 +145,31 @@ impl Reading {
                 name: probe.name.clone(),
                 checks,
             });
-            return;
-        }
-        let label = |name: &str| probe.labels.get(name).cloned();
-        let group = match self.by {
-            Grouping::Namespace => probe.namespace.clone(),
-            Grouping::Service => label("service").or_else(|| label("app")).unwrap_or_default(),
-            Grouping::Team => label("team").unwrap_or_default(),
-        };
-        let is_known = self.wall.groups.contains_key(&group);
-        let has_room = self.wall.groups.len() < GROUPS_MAX;
-        let name = if is_known || has_room { group } else { String::new() };
-        let group = self.wall.groups.entry(name).or_default();
-        group.count += 1;
-        if group.first.len() < NAMES_MAX {
-            group.first.push((probe.namespace.clone(), probe.name.clone()));
+        } else if self.wall.trends.len() <= TRENDS_MAX {
+            self.wall.trends.push(trend(&probe.namespace, &probe.name, &groups));
         }
     }
 
-    fn matches(&self, probe: &Resource) -> bool {
+    fn groups_of<'a>(&self, state: &'a State, probe: &'a Resource) -> Vec<&'a str> {
+        let label = |name: &str| probe.labels.get(name).map(String::as_str);
+        match self.by {
+            Grouping::Namespace => vec![&probe.namespace],
+            Grouping::Service => vec![label("service").or_else(|| label("app")).unwrap_or("")],
+            Grouping::Team => vec![label("team").unwrap_or("")],
+            Grouping::Zone => zones(state, probe).into_iter().collect(),
+        }
+    }
+
+    fn matches(&self, state: &State, probe: &Resource) -> bool {
         let contains = |text: &str, word: &str| text.to_lowercase().contains(word);
         self.words.iter().all(|word| {
             let label =
                 |(name, value): (&String, &String)| contains(&format!("{name}={value}"), word);
             contains(&format!("{}/{}", probe.namespace, probe.name), word)
                 || probe.labels.iter().any(label)
+                || word.strip_prefix("zone=").is_some_and(|name| {
+                    zones(state, probe).iter().any(|zone| zone.eq_ignore_ascii_case(name))
+                })
         })
     }
 }

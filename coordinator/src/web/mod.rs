@@ -20,6 +20,7 @@ mod memo;
 mod metrics;
 mod packed;
 mod pages;
+mod past;
 pub(crate) mod public;
 mod reader;
 mod shared;

@@ -4,13 +4,18 @@
 use axum::Router;
 use axum::extract::{Path, Query};
 use axum::routing::get;
+use probity_core::alerting::AlertSource;
 use probity_pages::view::{self, Object};
-use probity_pages::{Grouping, Incident, Link, Overview, ProbePage, Search};
+use probity_pages::{Grouping, Incident, Link, Overview, ProbePage, Search, SloPage};
+use probity_proto::v1::EpisodeRecord;
 use serde::Deserialize;
 
+use super::past::{HOUR_S, RangeQuery, period_between};
 use super::reader::{Reader, page, unreadable};
 use super::shared::Shared;
+use super::viewers::Problem;
 use crate::api;
+use crate::api::history::Period;
 use crate::leader::links::Links;
 
 pub(super) fn router() -> Router<Shared> {
@@ -45,8 +50,10 @@ page!(overview(reader, Query(asked) => Query<SearchQuery>) {
         // A probe that was deleted meanwhile is left out.
         troubled.extend(reader.probe(namespace, &format!("{name}{query}")).await.ok());
     }
-    let api::Wall { total, down, troubled_more, groups, .. } = found;
+    let api::Wall { total, down, troubled_more, groups, trends, windows, .. } = found;
     Ok(probity_pages::overview(&reader.site, &Overview {
+        trends: reader.trends(trends, search.by).await?,
+        windows,
         search,
         total,
         down,
@@ -62,22 +69,33 @@ page!(overview(reader, Query(asked) => Query<SearchQuery>) {
     }))
 });
 
-page!(probe(reader, Path((namespace, name)) => Path<(String, String)>) {
+page!(probe(
+    reader, Path((namespace, name)) => Path<(String, String)>, Query(asked) => Query<RangeQuery>
+) {
     let item = reader.read_value(&format!("probes/{namespace}/{name}")).await?;
     let definition = serde_saphyr::to_string(&item["spec"]).unwrap_or_default();
+    let hours = reader.history(&namespace, &name, Period::newest(90 * 24 * HOUR_S, HOUR_S)).await?;
+    let (range, period) = asked.period(&hours);
     Ok(probity_pages::probe(&reader.site, &ProbePage {
         probe: serde_json::from_value(item).map_err(|e| unreadable("probes", &e))?,
         definition,
         slos: reader.read(&format!("slos?namespace={namespace}")).await?,
         alerts: reader.read(&format!("alerts?namespace={namespace}")).await?,
-        episodes: reader.read(&format!("episodes?namespace={namespace}&limit=100")).await?,
+        around: reader.surroundings(&namespace, &name).await?,
+        chosen: reader.history(&namespace, &name, period).await?,
+        hours,
+        range,
     }))
 });
 
 page!(slo(reader, Path((namespace, name)) => Path<(String, String)>) {
-    let slo = reader.read(&format!("slos/{namespace}/{name}")).await?;
+    let slo: Object<view::Slo> = reader.read(&format!("slos/{namespace}/{name}")).await?;
     let alerts = reader.read(&format!("alerts?namespace={namespace}")).await?;
-    Ok(probity_pages::slo(&reader.site, &slo, &alerts))
+    let (mut spending, probe) = (reader.spending(&namespace, &name).await?, &slo.status.probe);
+    let period = Period::newest(2 * spending.window_hours * HOUR_S, HOUR_S);
+    api::spending::add_earlier(&mut spending, &reader.history(&namespace, probe, period).await?);
+    let around = reader.surroundings(&namespace, probe).await?;
+    Ok(probity_pages::slo(&reader.site, &SloPage { slo, alerts, spending, around }))
 });
 
 page!(incident(reader, Path((namespace, number)) => Path<(String, String)>) {
@@ -88,34 +106,54 @@ page!(incident(reader, Path((namespace, number)) => Path<(String, String)>) {
     let links = Links::of(&reader.shared.operator.config.links, &found.episode);
     let links = links.named().filter(|(name, _)| *name != "Incident");
     let links = links.map(|(name, url)| Link { name: name.to_owned(), url: url.to_owned() });
-    Ok(probity_pages::incident(&reader.site, &Incident {
+    let view = Incident {
         links: links.chain(reader.news_link(&found.episode).await?).collect(),
         episode: serde_json::from_value(found.item).map_err(|e| unreadable("episodes", &e))?,
         held_by: serde_json::from_value(found.held_by).unwrap_or_default(),
-        probe: match probe_of(&reader, &found.episode).await {
-            Some(name) => reader.probe(&namespace, &name).await.ok(),
-            None => None,
-        },
-        changes: reader.read(&format!("annotations?namespace={namespace}&limit=50")).await?,
-    }))
+        ..about_probe(&reader, &found.episode).await?
+    };
+    Ok(probity_pages::incident(&reader.site, &view))
 });
 
-/// The name of the probe that an incident is about.
-async fn probe_of(reader: &Reader, episode: &probity_proto::v1::EpisodeRecord) -> Option<String> {
-    use probity_core::alerting::AlertSource;
-    match AlertSource::parse(&episode.slo) {
-        AlertSource::Slo(slo) => {
-            let slo: Object<view::Slo> =
-                reader.read(&format!("slos/{}/{slo}", episode.namespace)).await.ok()?;
-            Some(slo.status.probe)
+/// Reads the parts of an incident that come from its probe and its SLO, if they still exist.
+async fn about_probe(reader: &Reader, episode: &EpisodeRecord) -> Result<Incident, Problem> {
+    let (mut view, namespace) = (Incident::default(), &episode.namespace);
+    let probe = match AlertSource::parse(&episode.slo) {
+        AlertSource::Slo(name) => {
+            let path = format!("slos/{namespace}/{name}");
+            let Ok(slo) = reader.read::<Object<view::Slo>>(&path).await else { return Ok(view) };
+            let (slo, _) = view.slo.insert((slo, reader.spending(namespace, name).await?));
+            slo.status.probe.clone()
         }
-        AlertSource::Probe { probe, .. } => Some(probe.to_owned()),
-        _ => None,
+        AlertSource::Probe { probe, .. } => probe.to_owned(),
+        AlertSource::Prober(_) | AlertSource::Targets(_) => return Ok(view),
+    };
+    view.probe = reader.probe(namespace, &probe).await.ok();
+    view.around = reader.surroundings(namespace, &probe).await?;
+    view.steps = reader.steps(episode, &probe).await?;
+    if episode.resolved_at_us != 0 {
+        let [fired_s, resolved_s] =
+            [episode.fired_at_us, episode.resolved_at_us].map(|us| us / 1_000_000);
+        let period = period_between(fired_s - 2 * HOUR_S, resolved_s + HOUR_S);
+        view.history = reader.history(namespace, &probe, period).await?;
     }
+    Ok(view)
 }
 
-page!(game_day(reader, Path(name) => Path<String>) {
-    let name = if name.contains('/') { name } else { format!("default/{name}") };
-    let day = reader.read(&format!("gamedays/{name}")).await?;
-    Ok(probity_pages::gameday(&reader.site, &day))
+/// What the address of a game day can contain.
+#[derive(Debug, Default, Deserialize)]
+#[serde(default)]
+struct ReportQuery {
+    /// Asks for the file that the browser saves, instead of the page.
+    report: bool,
+}
+
+page!(game_day(reader, Path(name) => Path<String>, Query(asked) => Query<ReportQuery>) {
+    let (namespace, name) = name.split_once('/').unwrap_or(("default", &name));
+    let day = reader.read(&format!("gamedays/{namespace}/{name}")).await?;
+    if asked.report {
+        return Ok(probity_pages::gameday_report(&day, reader.site.status.as_of.time));
+    }
+    let all = reader.read(&format!("gamedays?namespace={namespace}&limit=50")).await?;
+    Ok(probity_pages::gameday(&reader.site, &day, &all))
 });

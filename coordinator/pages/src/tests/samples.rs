@@ -3,8 +3,10 @@
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
+use crate::history::{History, Series};
+use crate::surroundings::{Event, EventKind, Spending, Surroundings};
 use crate::view::Object;
-use crate::{Group, Overview, Site};
+use crate::{Group, Incident, Overview, Site, SloPage, Trend};
 
 const NOW: &str = "2026-12-23T03:12:00Z";
 const BEGAN: &str = "2026-12-23T03:04:00Z";
@@ -75,6 +77,7 @@ pub(super) fn probe(name: &str, verdict: &str) -> Value {
         let run = json!({
             "at": "2026-12-23T03:11:00Z", "durationSeconds": 0.02, "reason": "status_mismatch",
             "message": "status 502, want 200-299", "peer": "203.0.113.10:443", "traceId": "4bf9",
+            "certificateExpiresAt": "2027-02-16T00:00:00Z", "path": "1 10.0.0.1 2ms, 2 *",
             "phases": [{"name": "connect", "startSeconds": 0.0, "durationSeconds": 0.0142}],
         });
         json!({
@@ -147,6 +150,14 @@ pub(super) fn game_day() -> Value {
         "timeline": [event(1.0, "injected"), event(2.0, "first_bad"), event(9.0, "delivered")],
         "measured": [{"what": "paged", "withinSeconds": 5.0, "measuredSeconds": 8.0, "ok": false,
                       "text": "", "limit": "", "note": "theory 8.6 s"}],
+        "faults": [{"kind": "proxy.reset", "prober": "fra-1", "activeAt": BEGAN}],
+        "lanes": [
+            {"subject": "shop-http", "runs": [{
+                "prober": "fra-1", "from": BEGAN, "intervalSeconds": 48.0, "count": 3,
+                "reason": "connect_refused",
+            }]},
+            {"subject": "shop/page", "limit": 14.4, "burns": [{"at": BEGAN, "long": 50.0}]},
+        ],
         "accounts": [{"probe": "shop-http", "planned": 30, "good": 10, "bad": 20, "missed": 0}],
     }})
 }
@@ -169,7 +180,8 @@ pub(super) fn view(probes: &[(usize, &str)], alerts: &[&Value]) -> Overview {
         view.total += count;
         if *verdict == "up" {
             let first = (0..*count).map(|i| ("shop".to_owned(), format!("web-{i}"))).collect();
-            view.groups.insert("shop".to_owned(), Group { count: *count, first });
+            view.groups
+                .insert("shop".to_owned(), Group { count: *count, first, ..Group::default() });
             continue;
         }
         view.down += if *verdict == "down" { *count } else { 0 };
@@ -177,4 +189,76 @@ pub(super) fn view(probes: &[(usize, &str)], alerts: &[&Value]) -> Overview {
         view.troubled.extend(std::iter::repeat_n(probe, *count));
     }
     view
+}
+
+/// The events of a probe, all with the same name.
+pub(super) fn around(name: &str) -> Surroundings {
+    let at = |time: &str| of(json!(format!("2026-12-23T{time}Z")));
+    let event = |(kind, from, to): (EventKind, &str, Option<&str>)| Event {
+        kind,
+        from: at(from),
+        to: to.map(at),
+        name: name.to_owned(),
+        path: "/incidents/shop/7".to_owned(),
+        rollback: format!("undo {name} of {from}"),
+        ..Event::default()
+    };
+    let events = [
+        (EventKind::Deploy, "03:04:10", Some("03:04:10")),
+        (EventKind::Incident, "03:04:00", None),
+        (EventKind::Deploy, "03:03:40", Some("03:03:40")),
+        (EventKind::Maintenance, "02:00:00", Some("02:30:00")),
+        (EventKind::GameDay, "01:00:00", Some("01:06:00")),
+    ];
+    Surroundings {
+        events: events.map(event).into(),
+        interval_seconds: 30.0,
+        failing_since: Some(at("03:04:00")),
+        fine_neighbours: vec![name.to_owned()],
+        trace_url: "https://traces.example.com/{traceId}".to_owned(),
+    }
+}
+
+/// Four hours since midnight. The last one is not over.
+pub(super) fn history(zone: &str) -> History {
+    let durations = vec![Some(0.02), None, Some(0.03), Some(0.04)];
+    let total = Series {
+        zone: zone.to_owned(),
+        good: vec![240, 240, 240, 48],
+        bad: vec![0, 0, 0, 32],
+        p50_seconds: durations.clone(),
+        p95_seconds: durations.clone(),
+        phase_seconds: [("connect", durations.clone()), ("tls", durations)].into(),
+        ..Series::default()
+    };
+    let (from, zones) = (of(json!("2026-12-23T00:00:00Z")), vec![total.clone(); 2]);
+    History { from, step_seconds: 3_600, total, zones, ..History::default() }
+}
+
+pub(super) fn trend(text: &str) -> Trend {
+    let groups = [text, "other"].map(|name| (name.to_owned(), history(text).total)).into();
+    Trend { name: text.to_owned(), target: text.to_owned(), groups, ..Trend::default() }
+}
+
+pub(super) fn slo_page(text: &str) -> SloPage {
+    let hours = vec![(of::<jiff::Timestamp>(json!(NOW)).as_second() / 3_600, 3)];
+    let spending = Spending { hours, window_hours: 720, share_of_run: 0.23, ..Spending::default() };
+    SloPage {
+        slo: of(slo("shop", "checkout")),
+        spending,
+        around: around(text),
+        ..SloPage::default()
+    }
+}
+
+pub(super) fn incident(text: &str) -> Incident {
+    let SloPage { slo, spending, around, .. } = slo_page(text);
+    Incident {
+        episode: of(episode()),
+        probe: Some(of(probe("checkout", "down"))),
+        around,
+        slo: Some((slo, spending)),
+        steps: vec![format!("1. look at `{text}`\n\n- call anna")],
+        ..Incident::default()
+    }
 }

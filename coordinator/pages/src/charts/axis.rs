@@ -1,0 +1,164 @@
+//! A time axis with lanes. Bands and marks go through all lanes.
+
+use jiff::{Span, Timestamp};
+use maud::{Markup, html};
+
+use super::labels::{Label, labels};
+use super::plot::pc;
+use crate::history::History;
+use crate::surroundings::{Event, EventKind};
+use crate::times::{Now, date};
+use crate::words::{duration, text};
+
+/// The distances that the times below an axis can have, in seconds. Longer ones are whole days.
+const TICKS_S: [i64; 14] =
+    [1, 2, 5, 10, 30, 60, 120, 300, 600, 1_800, 3_600, 7_200, 14_400, 43_200];
+const TICKS_MAX: f64 = 9.0;
+/// How many events are drawn, newest first.
+const EVENTS_MAX: usize = 60;
+/// How many characters of the name of an event are above the axis.
+const NAME_MAX: usize = 20;
+
+/// A time in seconds since 1970.
+pub(crate) fn seconds(at: Timestamp) -> f64 {
+    at.as_microsecond() as f64 / 1e6
+}
+
+/// An axis between two times, in seconds since 1970.
+#[derive(Default)]
+pub(crate) struct Axis {
+    pub(crate) from: f64,
+    pub(crate) to: f64,
+    /// If set, times are written as their distance from this one.
+    pub(crate) zero: Option<f64>,
+    behind: Vec<Markup>,
+    words: Vec<Label>,
+}
+
+impl Axis {
+    pub(crate) fn new(from: f64, to: f64) -> Axis {
+        Axis { from, to: to.max(from + 1.0), ..Axis::default() }
+    }
+
+    pub(crate) fn of(history: &History) -> Axis {
+        let from = seconds(history.from);
+        Axis::new(from, from + history.step_seconds as f64 * history.total.good.len() as f64)
+    }
+
+    /// The place of a time, from 0 to 1.
+    pub(crate) fn x(&self, at: f64) -> f64 {
+        ((at - self.from) / (self.to - self.from)).clamp(0.0, 1.0)
+    }
+
+    pub(crate) fn add_band(&mut self, from: f64, to: f64, class: &str) {
+        let width = (self.x(to) - self.x(from)).max(0.0025);
+        let x = self.x(from).min(1.0 - width);
+        self.behind.push(html! { rect.band.(class) x=(pc(x)) width=(pc(width)) height="100%" {} });
+    }
+
+    pub(crate) fn add_mark(&mut self, at: f64, class: &str) {
+        let x = pc(self.x(at));
+        self.behind.push(html! { line.mark.(class) x1=(x) x2=(x) y2="100%" {} });
+    }
+
+    pub(crate) fn add_word(&mut self, at: f64, text: String) {
+        self.words.push(Label { at: self.x(at), text, is_centred: false });
+    }
+
+    /// Adds the events that lie on the axis: a mark for each change, and a band for the others.
+    pub(crate) fn add_events(&mut self, events: &[Event], now: Now<'_>) {
+        let (first, last) = (self.from, self.to);
+        let timed = events.iter().map(|e| (e, seconds(e.from), seconds(e.to.unwrap_or(now.at))));
+        let visible = timed.filter(|(_, from, to)| *from <= last && *to >= first);
+        for (event, from, to) in visible.take(EVENTS_MAX) {
+            match event.kind {
+                EventKind::Incident => self.add_band(from, to, "incident"),
+                EventKind::Warning => {}
+                EventKind::GameDay => {
+                    self.add_band(from, to, "gameday");
+                    self.add_word(from, "game day".to_owned());
+                }
+                EventKind::Maintenance => {
+                    self.add_band(from, to, "maintenance");
+                    self.add_word(from, "maintenance".to_owned());
+                }
+                EventKind::Deploy | EventKind::NamespaceChange => {
+                    self.add_mark(from, "change");
+                    self.add_word(from, first_words(&text(&event.name)));
+                }
+            }
+        }
+    }
+
+    /// Round times on the clock of the viewer, or round distances from `zero`.
+    fn ticks(&self, now: Now<'_>) -> Vec<Label> {
+        let wanted = (self.to - self.from) / TICKS_MAX;
+        let step_s = TICKS_S.into_iter().find(|step| *step as f64 >= wanted);
+        let label = |at: f64, text| Label { at: self.x(at), text, is_centred: true };
+        if let Some(zero) = self.zero {
+            let offsets = (0..).map(|n| f64::from(n) * step_s.map_or(wanted, |s| s as f64));
+            let text =
+                |s: f64| if s == 0.0 { "0".to_owned() } else { duration(s).replace(".0", "") };
+            let offsets = offsets.take_while(|s| zero + s <= self.to);
+            return offsets.map(|s| label(zero + s, text(s))).collect();
+        }
+        let step = match step_s {
+            Some(step_s) => Span::new().seconds(step_s.max(60)),
+            None => Span::new().days(((wanted / 86_400.0).ceil() as i64).min(365)),
+        };
+        let first = now.local(Timestamp::from_second(self.from as i64).unwrap_or_default());
+        std::iter::successors(first.start_of_day().ok(), |at| at.checked_add(step).ok())
+            .map(|local| (local.timestamp(), local.hour() == 0 && local.minute() == 0))
+            .skip_while(|(at, _)| seconds(*at) < self.from)
+            .take_while(|(at, _)| seconds(*at) <= self.to)
+            .map(|(at, is_midnight)| {
+                let time = if is_midnight { date(at, now) } else { now.format(at, "%R") };
+                label(seconds(at), time.to_string())
+            })
+            .collect()
+    }
+
+    /// Draws the axis around its lanes. With the class `zoom`, the script can select a range.
+    pub(crate) fn draw(&self, now: Now<'_>, class: &str, lanes: &Markup) -> Markup {
+        let line = |words: &[Label]| {
+            let words = html! { svg.words height="16" aria-hidden="true" { (labels(words)) } };
+            lane(&html! {}, &words, &html! {})
+        };
+        html! {
+            div.axis.(class) data-from=(self.from) data-to=(self.to) data-zero=[self.zero]
+                tabindex="0" role="group" aria-label="Chart; the arrow keys move through its time" {
+                svg.bands aria-hidden="true" { @for mark in &self.behind { (mark) } }
+                @if !self.words.is_empty() { (line(&self.words)) }
+                (lanes)
+                (line(&self.ticks(now)))
+            }
+        }
+    }
+}
+
+/// The beginning of a name, without half a word.
+fn first_words(name: &str) -> String {
+    let Some((end, _)) = name.char_indices().nth(NAME_MAX) else { return name.to_owned() };
+    format!("{}…", name[..end].rsplit_once(' ').map_or(&name[..end], |(words, _)| words))
+}
+
+/// One lane: its name, its drawing, and its newest value.
+pub(crate) fn lane(name: &Markup, drawing: &Markup, value: &Markup) -> Markup {
+    html! { div.lane { span.name { (name) } (drawing) span.val { (value) } } }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::times::Zone;
+
+    #[test]
+    fn ticks_are_round_on_the_clock_of_the_viewer() {
+        let offset = jiff::tz::Offset::from_seconds(19_800).expect("5 h 30 min");
+        let zone = Zone::from(jiff::tz::TimeZone::fixed(offset));
+        let ticks = Axis::new(0.0, 86_400.0).ticks(Now { at: Timestamp::UNIX_EPOCH, zone: &zone });
+        let texts: Vec<&str> = ticks.iter().map(|tick| tick.text.as_str()).collect();
+        assert_eq!(texts, ["08:00", "12:00", "16:00", "20:00", "2\u{a0}Jan", "04:00"]);
+        assert_eq!(ticks[0].at, 2.5 / 24.0);
+    }
+}

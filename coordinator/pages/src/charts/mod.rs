@@ -1,0 +1,12 @@
+//! The parts of all charts. Everything with a time on a page shares one axis.
+//!
+//! Marks stretch with the page, and text does not: positions are percentages, and strokes keep
+//! their width. So one drawing serves a phone, a wall and the report file.
+
+mod axis;
+mod labels;
+mod plot;
+
+pub(crate) use axis::{Axis, lane, seconds};
+pub(crate) use labels::{Label, labels};
+pub(crate) use plot::{Plot, bar, pc, readout, round_top, strip};

@@ -1,0 +1,152 @@
+//! Lines, areas and strips of values at equal distances. A line stops where there is no value.
+
+use std::ops::Range;
+
+use maud::{Markup, html};
+
+/// A share as a length in a drawing.
+pub(crate) fn pc(share: f64) -> String {
+    format!("{:.2}%", share * 100.0)
+}
+
+/// The ranges of neighbours that have a value, or of those that have none.
+fn stretches(values: &[Option<f64>], has_value: bool) -> impl Iterator<Item = Range<usize>> {
+    let mut end = 0;
+    values.chunk_by(|a, b| a.is_some() == b.is_some()).filter_map(move |chunk| {
+        end += chunk.len();
+        (chunk[0].is_some() == has_value).then_some(end - chunk.len()..end)
+    })
+}
+
+/// Shares of bad runs. Good is a flat line, trouble rises from it, and no data is dotted. A share
+/// below `loud_from` stays grey.
+pub(crate) fn strip(shares: &[Option<f64>], loud_from: f64, height: u32, name: &str) -> Markup {
+    let base = |has_value| -> String {
+        stretches(shares, has_value).map(|r| format!("M{} 19h{}", r.start, r.len())).collect()
+    };
+    let (mut faint, mut loud, mut bad_steps) = (String::new(), String::new(), 0);
+    for (x, share) in shares.iter().enumerate() {
+        let Some(share) = share.filter(|share| *share > 0.0) else { continue };
+        bad_steps += 1;
+        if share < loud_from {
+            faint += &format!("M{x} 18v-3h1v3z");
+        } else {
+            let rise = 6.0 + 14.0 * (share / loud_from / 10.0).min(1.0).sqrt();
+            loud += &format!("M{x} 20v-{rise:.0}h1V20z");
+        }
+    }
+    let known = shares.iter().flatten().count();
+    html! {
+        svg.strip viewBox={ "0 0 " (shares.len().max(1)) " 20" } preserveAspectRatio="none"
+            height=(height) role="img"
+            aria-label={ (name) ": bad runs in " (bad_steps) " of " (known) " steps" } {
+            @for (class, d) in [("g", base(true)), ("m", base(false)), ("f", faint), ("b", loud)] {
+                @if !d.is_empty() { path class=(class) d=(d) {} }
+            }
+        }
+    }
+}
+
+/// A bar beside its number in a table.
+pub(crate) fn bar(share: f64, class: &str) -> Markup {
+    let width = pc(share.clamp(0.01, 1.0));
+    html! { svg height="12" aria-hidden="true" { rect.w.(class) width=(width) height="12" {} } }
+}
+
+/// A round number above nearly all values. One outlier must not flatten the others.
+pub(crate) fn round_top(values: &[Option<f64>]) -> f64 {
+    let mut sorted: Vec<f64> = values.iter().flatten().copied().collect();
+    sorted.sort_by(f64::total_cmp);
+    let high = sorted.get(sorted.len() * 99 / 100).map_or(1e-3, |high| high.max(1e-5) * 1.1);
+    let decade = 10f64.powf(high.log10().floor());
+    let mut round = [2.0, 3.0, 4.0, 6.0].into_iter().map(|factor| factor * decade);
+    round.find(|top| *top >= high).unwrap_or(10.0 * decade)
+}
+
+/// A drawing of `steps` values from 0 to `top`.
+pub(crate) struct Plot {
+    pub(crate) steps: usize,
+    pub(crate) top: f64,
+    /// In pixels.
+    pub(crate) height: u32,
+}
+
+impl Plot {
+    /// The height of a value as a share, from the top.
+    pub(crate) fn y(&self, value: f64) -> f64 {
+        1.0 - (value / self.top).clamp(0.0, 1.0)
+    }
+
+    /// A path through the middle of each step. It reaches the edges of its first and last step, so
+    /// a single value is visible too.
+    fn path(&self, values: &[Option<f64>], range: &Range<usize>) -> String {
+        let y = |x: usize| (self.y(values[x].unwrap_or(0.0)) * 200.0).round() as i32;
+        let rest = range.clone().skip(1).map(|x| format!("l2 {}", y(x) - y(x - 1)));
+        format!("M{} {}h1{}h1", 2 * range.start, y(range.start), rest.collect::<String>())
+    }
+
+    pub(crate) fn line(&self, values: &[Option<f64>], class: &str) -> Markup {
+        let d: String = stretches(values, true).map(|range| self.path(values, &range)).collect();
+        html! { path class=(class) d=(d) {} }
+    }
+
+    /// The area between a line and 0.
+    pub(crate) fn area(&self, values: &[Option<f64>], class: &str) -> Markup {
+        let closed = |r: Range<usize>| format!("{}V200H{}z", self.path(values, &r), 2 * r.start);
+        html! { path.area.(class) d=(stretches(values, true).map(closed).collect::<String>()) {} }
+    }
+
+    /// Draws `paths` over a line for each value in `grid`. `over` does not stretch.
+    pub(crate) fn draw(
+        &self,
+        name: &str,
+        grid: &[(f64, String)],
+        paths: &Markup,
+        over: &Markup,
+    ) -> Markup {
+        html! {
+            svg.plot height=(self.height) role="img" aria-label=(name) {
+                @for y in grid.iter().map(|(value, _)| pc(self.y(*value))) {
+                    line.grid x2="100%" y1=(y) y2=(y) {}
+                }
+                svg viewBox={ "0 0 " (2 * self.steps.max(1)) " 200" } preserveAspectRatio="none"
+                    width="100%" height="100%" { (paths) }
+                @for (value, text) in grid.iter().filter(|(_, text)| !text.is_empty()) {
+                    @let y = self.y(*value);
+                    text.y y=(pc(y)) dy=(if y < 0.05 { 13 } else { -3 }) { (text) }
+                }
+                (over)
+            }
+        }
+    }
+}
+
+/// Shows `usual`. Under the pointer, the script shows the value at that time.
+pub(crate) fn readout(
+    usual: &str,
+    values: &[Option<f64>],
+    write: impl Fn(f64) -> String,
+) -> Markup {
+    let texts: Vec<String> = values.iter().map(|v| v.map(&write).unwrap_or_default()).collect();
+    html! { b data-values=(texts.join("|")) { (usual) } }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn line_stops_where_there_is_no_value() {
+        let plot = Plot { steps: 4, top: 10.0, height: 50 };
+        let drawn = plot.line(&[Some(0.0), Some(5.0), None, Some(99.0)], "l1").0;
+        assert!(drawn.contains("d=\"M0 200h1l2 -100h1M6 0h1h1\""), "{drawn}");
+    }
+
+    #[test]
+    fn strip_tells_no_data_from_good_and_few_bad_runs_from_many() {
+        let drawn = strip(&[None, Some(0.0), Some(0.05), Some(1.0)], 0.1, 20, "web").0;
+        for part in ["m\" d=\"M0 19h1", "g\" d=\"M1 19h3", "f\" d=\"M2 ", "b\" d=\"M3 20v-20"] {
+            assert!(drawn.contains(part), "{part} is not in {drawn}");
+        }
+    }
+}

@@ -1,0 +1,64 @@
+//! The table cells that describe an incident or a game day, on the pages of its probe and its SLO.
+
+use jiff::Timestamp;
+use maud::{Markup, html};
+
+use crate::marks::{Mark, mark};
+use crate::surroundings::{Event, EventKind, Surroundings};
+use crate::times::{Now, moment};
+use crate::words::{between, capitalized, text};
+
+/// How many failures the page of a probe lists.
+const SHOWN: usize = 20;
+
+pub(crate) fn link(event: &Event) -> Markup {
+    html! { a href=(event.path) data-row { (capitalized(&text(&event.name))) } }
+}
+
+/// The headers of [`cells`].
+pub(crate) fn headers() -> Markup {
+    html! { th { "Began" } th { "Lasted" } th { "Alert" } th { "Acknowledged" } }
+}
+
+pub(crate) fn cells(event: &Event, now: Now<'_>) -> Markup {
+    let after = |at: Option<Timestamp>| {
+        html! {
+            @if let Some(at) = at { "after " (between(event.from, at)) }
+        }
+    };
+    html! {
+        td.nw data-l="Began" { (moment(event.from, now)) }
+        td.nw data-l="Lasted" {
+            (between(event.from, event.to.unwrap_or(now.at))) @if event.to.is_none() { " so far" }
+        }
+        td.nw data-l="Alert" { (after(event.fired_at)) }
+        td.nw data-l="Acknowledged" { (after(event.acknowledged_at)) }
+    }
+}
+
+/// The incidents and game days of a probe.
+pub(crate) fn failures(around: &Surroundings, now: Now<'_>) -> Markup {
+    let state = |event: &Event| match event.to {
+        _ if event.kind == EventKind::GameDay => Mark::Made,
+        Some(_) => Mark::Past,
+        None if event.kind == EventKind::Warning => Mark::Soon,
+        None => Mark::Down,
+    };
+    let listed =
+        || around.events.iter().filter(|e| e.kind.is_failure() || e.kind == EventKind::Warning);
+    html! {
+        section {
+            h2 { "Incidents" }
+            @if listed().next().is_none() { p.dim { "None." } } @else {
+                table.t {
+                    thead { tr { th { "What" } (headers()) } }
+                    tbody {
+                        @for event in listed().take(SHOWN) {
+                            tr { td { (mark(state(event))) (link(event)) } (cells(event, now)) }
+                        }
+                    }
+                }
+            }
+        }
+    }
+}

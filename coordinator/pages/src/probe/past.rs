@@ -1,0 +1,224 @@
+//! The past of a probe: its uptime, and its runs, latency, phases and zones on one time axis.
+
+use maud::{Markup, html};
+use probity_core::history::PHASES;
+
+use crate::charts::{Axis, Plot, lane, readout, round_top, strip};
+use crate::history::{Durations, History, Series};
+use crate::surroundings::Event;
+use crate::times::{Now, moment};
+use crate::words::{count, duration, percent, text, thousands};
+
+/// The ranges that a viewer can choose: the word in the address, the name, and the hours.
+pub const RANGES: [(&str, &str, usize); 5] = [
+    ("3h", "3\u{a0}hours", 3),
+    ("24h", "24\u{a0}hours", 24),
+    ("7d", "7\u{a0}days", 7 * 24),
+    ("30d", "30\u{a0}days", 30 * 24),
+    ("90d", "90\u{a0}days", 90 * 24),
+];
+/// A day is red from this share of bad runs, which is about 3 minutes.
+const BAD_DAY: f64 = 0.002;
+
+/// The uptime of four periods, and a cell for each day. `hours` has 90 days in steps of an hour.
+pub(super) fn uptime(hours: &History, runs_per_second: f64, now: Now<'_>) -> Markup {
+    let total = &hours.total;
+    let by_day = |counts: &[u64]| counts.chunks(24).map(|day| day.iter().sum()).collect();
+    let days = Series { good: by_day(&total.good), bad: by_day(&total.bad), ..Series::default() };
+    let shares = days.bad_shares();
+    let value = readout("each day", &shares, |bad| format!("{} up", percent(1.0 - bad)));
+    let lanes = lane(&html! { "90 days" }, &strip(&shares, BAD_DAY, 28, "90 days"), &value);
+    let known_hours = total.bad_shares().iter().skip_while(|share| share.is_none()).count();
+    html! {
+        dl.uptime {
+            @for (_, name, steps) in &RANGES[1..] {
+                div { dt { (name) } dd {
+                    b { (total.uptime(*steps).map_or("–".to_owned(), percent)) }
+                    small {
+                        @let down_s = downtime_s(total, *steps, runs_per_second);
+                        @if down_s > 0.0 { "down " (duration(down_s)) } @else { "no bad run" }
+                        @if (1..*steps * 9 / 10).contains(&known_hours) {
+                            ", data of " (duration(known_hours as f64 * 3_600.0))
+                        }
+                    }
+                } }
+            }
+        }
+        (Axis::of(hours).draw(now, "zoom", &lanes))
+    }
+}
+
+/// The bad runs of the newest hours as the time of a full outage. An hour that has only some of its
+/// runs, such as the present one, counts by the present schedule.
+fn downtime_s(hours: &Series, steps: usize, runs_per_second: f64) -> f64 {
+    let of_hour = |(good, bad): (&u64, &u64)| {
+        *bad as f64 / ((good + bad).max(1) as f64 / 3_600.0).max(runs_per_second)
+    };
+    hours.good.iter().zip(&hours.bad).rev().take(steps).map(of_hour).sum()
+}
+
+/// The chart of a range. `range` is its word in [`RANGES`], or empty for a selected one.
+pub(super) fn chart(history: &History, range: &str, events: &[Event], now: Now<'_>) -> Markup {
+    let mut axis = Axis::of(history);
+    axis.add_events(events, now);
+    let timed = history.zones.iter().filter_map(|zone| Some((median(&zone.p50_seconds)?, zone)));
+    // A zone that ran the probe only for a short time would leave most of the chart empty.
+    let steps_of = |zone: &Series| zone.p50_seconds.iter().flatten().count();
+    let most = history.zones.iter().map(steps_of).max().unwrap_or(0);
+    let steady = timed.filter(|(_, zone)| 10 * steps_of(zone) >= 9 * most);
+    let nearest = steady.min_by(|a, b| a.0.total_cmp(&b.0));
+    let has_zones = history.zones.len() > 1;
+    let lanes = html! {
+        (bad_runs(history))
+        @if let Some((_, zone)) = nearest { (latency(zone, has_zones)) (phases(zone)) }
+        @if has_zones { @for zone in &history.zones { (of_zone(zone)) } }
+    };
+    html! {
+        section #chart {
+            div.hh {
+                h2 {
+                    @match RANGES.iter().find(|(word, ..)| *word == range) {
+                        Some((_, name, _)) => { "Last " (name) }
+                        None => {
+                            (duration(axis.to - axis.from)) " from " (moment(history.from, now))
+                        }
+                    }
+                }
+                span.by role="group" aria-label="Range" {
+                    @for (word, ..) in RANGES {
+                        a href={ "?range=" (word) }
+                            aria-current=[(word == range).then_some("true")] { (word) }
+                    }
+                }
+                small.wideonly { "or drag over the chart" }
+            }
+            (axis.draw(now, "zoom", &lanes))
+        }
+    }
+}
+
+/// Says what a history lacks.
+pub(super) fn gaps(history: &History) -> Markup {
+    html! {
+        @if history.targets_left_out > 0 {
+            p.note {
+                "Without " (count(history.targets_left_out as u64, "further target")) ". "
+                code { "probity history --target" } " shows each one."
+            }
+        }
+        @if history.missing_files > 0 {
+            p.note.warn-t {
+                "This coordinator lacks " (count(history.missing_files as u64, "file"))
+                " of this history."
+            }
+        }
+    }
+}
+
+fn median(values: &Durations) -> Option<f64> {
+    let mut sorted: Vec<f64> = values.iter().flatten().copied().collect();
+    sorted.sort_by(f64::total_cmp);
+    sorted.get(sorted.len() / 2).copied()
+}
+
+fn newest(values: &Durations) -> Markup {
+    let last = values.iter().rev().flatten().next();
+    readout(&last.map_or("–".to_owned(), |last| duration(*last)), values, duration)
+}
+
+fn bad_runs(history: &History) -> Markup {
+    let (total, step_s) = (&history.total, history.step_seconds as f64);
+    let [good, bad] = [&total.good, &total.bad].map(|counts| counts.iter().sum::<u64>());
+    let (shares, sum) =
+        (total.bad_shares(), format!("{} of {}", thousands(bad), thousands(good + bad)));
+    // A tenth of 5 minutes is red. The same outage must stay red in a longer step.
+    let drawing = strip(&shares, (30.0 / step_s).max(BAD_DAY), 28, "All zones");
+    let name = html! { "Bad runs " small { "share in " (duration(step_s)) } };
+    lane(&name, &drawing, &readout(&sum, &shares, percent))
+}
+
+fn grid(top: f64) -> [(f64, String); 3] {
+    [(0.0, String::new()), (top / 2.0, duration(top / 2.0)), (top, duration(top))]
+}
+
+fn latency(zone: &Series, has_zones: bool) -> Markup {
+    let plot = Plot { steps: zone.good.len(), top: round_top(&zone.p99_seconds), height: 110 };
+    let all = [
+        ("p99", "l3", &zone.p99_seconds),
+        ("p95", "l2", &zone.p95_seconds),
+        ("p50", "l1", &zone.p50_seconds),
+    ];
+    let lines = html! { @for (_, class, values) in all { (plot.line(values, class)) } };
+    let name = html! {
+        "Latency "
+        small { "of good runs" @if has_zones { " from " (zone.name()) ", the nearest zone" } }
+    };
+    let values = html! {
+        span.outs { @for (name, _, values) in all { span { (newest(values)) " " (name) } } }
+    };
+    lane(&name, &plot.draw("Latency by percentile", &grid(plot.top), &lines, &html! {}), &values)
+}
+
+fn phases(zone: &Series) -> Markup {
+    let mut sum: Durations = vec![Some(0.0); zone.good.len()];
+    let mut stack = Vec::new();
+    for (place, name) in PHASES.into_iter().enumerate() {
+        let Some(values) = zone.phase_seconds.get(name) else { continue };
+        sum = sum.iter().zip(values).map(|(below, own)| Some((*below)? + (*own)?)).collect();
+        // The highest area is drawn first, and the lower ones cover it.
+        stack.insert(0, (format!("ph{place}"), name, values, sum.clone()));
+    }
+    let plot = Plot { steps: sum.len(), top: round_top(&sum), height: 78 };
+    let areas = html! { @for (class, _, _, top) in &stack { (plot.area(top, class)) } };
+    let values = html! {
+        span.outs {
+            @for (class, name, values, _) in &stack {
+                span { (newest(values)) " " i.sw.(class) {} (text(&name.replace('_', " "))) }
+            }
+        }
+    };
+    let drawing = plot.draw("Latency by phase", &grid(plot.top)[2..], &areas, &html! {});
+    let name = html! { "Phases " small { "of the mean run" } };
+    html! { @if stack.len() > 1 { (lane(&name, &drawing, &values)) } }
+}
+
+/// A zone is compared with its own usual value, because distance is not a fault.
+fn of_zone(zone: &Series) -> Markup {
+    let usual = median(&zone.p95_seconds);
+    let plot = Plot { steps: zone.good.len(), top: 2.0 * usual.unwrap_or(1.0), height: 26 };
+    let height = |share: Option<f64>| Some(share.filter(|bad| *bad > 0.0)?.sqrt() * plot.top);
+    let bad: Vec<Option<f64>> = zone.bad_shares().into_iter().map(height).collect();
+    let paths = html! { (plot.area(&bad, "failed")) (plot.line(&zone.p95_seconds, "l1")) };
+    let label = format!("95th percentile and bad runs from {}", zone.name());
+    let value = html! {
+        (newest(&zone.p95_seconds))
+        @if let Some(usual) = usual { " " small { "usual " (duration(usual)) } }
+    };
+    let drawing = plot.draw(&label, &[(plot.top / 2.0, String::new())], &paths, &html! {});
+    lane(&html! { (zone.name()) " " small { "p95" } }, &drawing, &value)
+}
+
+/// The slots of each zone in the range of the chart.
+pub(super) fn zone_counts(history: &History) -> Markup {
+    const COLUMNS: [&str; 4] = ["Good", "Bad", "Excused", "Missed"];
+    html! {
+        section {
+            h2 { "Runs by zone" small { "in the range of the chart" } }
+            table.t {
+                thead { tr { th { "Zone" } @for name in COLUMNS { th.num { (name) } } } }
+                tbody {
+                    @for zone in &history.zones {
+                        @let counts = [&zone.good, &zone.bad, &zone.excused, &zone.missed];
+                        tr {
+                            td { (zone.name()) }
+                            @for (name, counts) in COLUMNS.into_iter().zip(counts) {
+                                td.num data-l=(name) { (thousands(counts.iter().sum())) }
+                            }
+                        }
+                    }
+                }
+            }
+            p.note { "Uptime leaves out missed runs, and bad runs that a maintenance excuses." }
+        }
+    }
+}

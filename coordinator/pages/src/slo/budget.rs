@@ -1,0 +1,193 @@
+//! The budget of an SLO, past and ahead, and what spent it.
+
+use jiff::{SignedDuration, Timestamp};
+use maud::{Markup, html};
+
+use crate::charts::{Axis, Label, Plot, labels, lane, pc, readout, seconds};
+use crate::failures::{cells, headers, link};
+use crate::surroundings::{Event, EventKind, Spending, Surroundings};
+use crate::times::{Now, moment};
+use crate::view::Slo;
+use crate::words::{count, duration, percent, thousands};
+
+/// The steps of the chart in the past window. The window ahead has as many, and some more.
+const STEPS: usize = 240;
+/// How many failures get a letter, the most expensive ones first.
+const SPENDERS_MAX: usize = 10;
+
+/// A failure that spent a part of the budget.
+struct Spender<'a> {
+    event: &'a Event,
+    letter: char,
+    runs: f64,
+    share: f64,
+    /// When its last bad run leaves the window.
+    comes_back: Timestamp,
+}
+
+impl Spender<'_> {
+    fn class(&self) -> &'static str {
+        if self.event.kind == EventKind::GameDay { "gd" } else { "sp" }
+    }
+}
+
+pub(super) fn budget(
+    slo: &Slo,
+    spending: &Spending,
+    around: &Surroundings,
+    now: Now<'_>,
+) -> Markup {
+    let mut costs = spending.costs(around, now.at);
+    costs.sort_by(|a, b| b.1.total_cmp(&a.1));
+    costs.truncate(SPENDERS_MAX);
+    costs.sort_by_key(|(event, _)| event.from);
+    let mut spenders = Vec::new();
+    for ((event, runs), letter) in costs.into_iter().zip('A'..) {
+        let hour = event.to.unwrap_or(now.at).as_second() / 3_600 + spending.window_hours;
+        let comes_back =
+            Timestamp::from_duration(SignedDuration::from_hours(hour)).unwrap_or(now.at);
+        let share = runs * spending.share_of_run;
+        spenders.push(Spender { event, letter, runs, share, comes_back });
+    }
+    let allowed = (1.0 / spending.share_of_run.max(1e-12)).round() as u64;
+    let window = duration(slo.window_seconds);
+    html! {
+        section.first {
+            h2 {
+                "Budget left"
+                small {
+                    "of " (count(allowed, "bad run"))
+                    " in " (window) ", or " (duration(slo.budget.total_seconds))
+                    " of full outage. After " (window)
+                    " a failure no longer counts: + is what comes back"
+                }
+            }
+            (chart(spending, &spenders, now))
+            @if spending.limits_duration {
+                p.note { "The line lacks the slow runs that have left the window since then." }
+            }
+        }
+        section {
+            h2 { "What spent it" }
+            @if slo.window.bad == 0 {
+                p.dim { "No bad run counts in this window." }
+            } @else {
+                (shares(slo, &spenders))
+                (table(slo, spending, &spenders, now))
+            }
+            @if slo.window.excluded > 0 {
+                p.note { "Maintenance excludes " (count(slo.window.excluded, "run")) "." }
+            }
+        }
+    }
+}
+
+fn chart(spending: &Spending, spenders: &[Spender<'_>], now: Now<'_>) -> Markup {
+    let (now_s, window_s) = (seconds(now.at), spending.window_hours as f64 * 3_600.0);
+    let plot = Plot { steps: 2 * STEPS + STEPS / 10, top: 1.0, height: 230 };
+    // The end of a step, so that the last step of the past has the present budget.
+    let time = |step: usize| now_s + ((step + 1) as f64 / STEPS as f64 - 1.0) * window_s;
+    let mut axis = Axis::new(now_s - window_s, time(plot.steps - 1));
+    axis.add_band(now_s, axis.to, "ahead");
+    axis.add_mark(now_s, "solid");
+    axis.add_word(now_s, "if nothing else fails".to_owned());
+    let left_at = |at: f64| (at >= seconds(spending.since)).then(|| spending.left_at(at));
+    let left: Vec<Option<f64>> = (0..plot.steps).map(time).map(left_at).collect();
+    let (past, ahead) = (&left[..STEPS], [&[None; STEPS], &left[STEPS..]].concat());
+    let paths = html! {
+        (plot.area(past, "left")) (plot.line(past, "l1")) (plot.line(&ahead, "l1 dash"))
+    };
+    let back = |spender: &Spender<'_>| Label {
+        at: axis.x(seconds(spender.comes_back)),
+        text: format!("+{:.0} {}", (spender.share * 100.0).max(1.0), spender.letter),
+        is_centred: true,
+    };
+    let over = html! {
+        (keys(&axis, &plot, spending, spenders))
+        svg.back y="91%" { (labels(&spenders.iter().rev().map(back).collect::<Vec<_>>())) }
+    };
+    let grid = [0.0, 0.25, 0.5, 0.75, 1.0].map(|share| (share, percent(share)));
+    let drawing = plot.draw("Budget left, one window back and one ahead", &grid, &paths, &over);
+    let value = html! { (readout(&percent(spending.left_at(now_s)), &left, percent)) " left" };
+    axis.draw(now, "wide", &lane(&html! {}, &drawing, &value))
+}
+
+/// The letter of each failure, where the line falls. A letter that would cover another moves down.
+fn keys(axis: &Axis, plot: &Plot, spending: &Spending, spenders: &[Spender<'_>]) -> Markup {
+    let mut places: Vec<(f64, f64)> = Vec::new();
+    for spender in spenders {
+        let at = seconds(spender.event.from);
+        let x = axis.x(at);
+        let mut y = plot.y(spending.left_at(at - 3_600.0)).min(0.8);
+        while places.iter().any(|other| x - other.0 < 0.05 && (y - other.1).abs() < 0.08) {
+            y += 0.02;
+        }
+        places.push((x, y));
+    }
+    html! {
+        @for (spender, (x, y)) in spenders.iter().zip(places) {
+            // The left edge belongs to the numbers of the grid.
+            @if x > 0.05 && y < 0.92 {
+                svg.key.wideonly[x < 0.17] x=(pc(x)) y=(pc(y)) width="1" height="1" {
+                    circle.(spender.class()) cx="-11" cy="11" r="9" {}
+                    text x="-11" y="15" text-anchor="middle" { (spender.letter) }
+                }
+            }
+        }
+    }
+}
+
+/// The whole budget as one bar.
+fn shares(slo: &Slo, spenders: &[Spender<'_>]) -> Markup {
+    let (spent, left) = (1.0 - slo.left(), slo.left().max(0.0));
+    let named = spenders.iter().map(|s| (s.share, s.class(), s.letter.to_string()));
+    let other = (spent - spenders.iter().map(|s| s.share).sum::<f64>()).max(0.0);
+    let rest = [(other, "al", String::new()), (left, "lf", format!("{} left", percent(left)))];
+    let mut end = 0.0;
+    let parts = named.chain(rest).map(|(share, class, text)| {
+        let width = share / spent.max(1.0);
+        end += width;
+        (end - width, width, class, text)
+    });
+    html! {
+        svg.spent height="26" role="img" aria-label={ (percent(spent)) " of the budget is spent" } {
+            @for (x, width, class, text) in parts {
+                rect class=(class) x=(pc(x)) width=(pc(width)) height="26" {}
+                @if width > 0.01 + 0.022 * text.len() as f64 {
+                    text class=(class) x=(pc(x + width / 2.0)) y="18" text-anchor="middle" {
+                        (text)
+                    }
+                }
+            }
+        }
+    }
+}
+
+fn table(slo: &Slo, spending: &Spending, spenders: &[Spender<'_>], now: Now<'_>) -> Markup {
+    let other = slo.window.bad as f64 - spenders.iter().map(|s| s.runs).sum::<f64>();
+    let cost = |runs: f64| {
+        html! {
+            td.num.top { b { (percent(runs * spending.share_of_run)) } }
+            td.num data-l="Bad runs" { (thousands(runs.round() as u64)) }
+        }
+    };
+    html! {
+        table.t {
+            thead { tr {
+                th { "Event" } th.num { "Budget" } th.num { "Bad runs" } (headers())
+                th { "Comes back" }
+            } }
+            tbody {
+                @for spender in spenders.iter().rev() {
+                    tr {
+                        td { i.kk.(spender.class()) { (spender.letter) } " " (link(spender.event)) }
+                        (cost(spender.runs))
+                        (cells(spender.event, now))
+                        td.nw data-l="Comes back" { (moment(spender.comes_back, now)) }
+                    }
+                }
+                @if other >= 0.5 { tr { td { "Other bad runs" } (cost(other)) td colspan="5" {} } }
+            }
+        }
+    }
+}

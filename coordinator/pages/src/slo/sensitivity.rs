@@ -1,0 +1,76 @@
+//! When an SLO would notify: for each rule, and for several shares of bad runs.
+
+use maud::{Markup, html};
+use probity_proto::severity::is_urgent;
+
+use crate::charts::bar;
+use crate::view::{Rule, Slo};
+use crate::words::{duration, text};
+
+/// Percentages of bad runs.
+const PERCENTAGES: [f64; 8] = [100.0, 20.0, 5.0, 2.0, 1.0, 0.5, 0.2, 0.05];
+
+/// How long a steady share of bad runs lasts until a rule fires. `None` if it never does.
+fn fires_after(rule: &Rule, share: f64) -> Option<f64> {
+    let seconds = rule.full_outage_fires_after_seconds? / share;
+    (seconds <= rule.long_seconds * (1.0 + 1e-9)).then_some(seconds)
+}
+
+pub(super) fn sensitivity(slo: &Slo) -> Markup {
+    let fires = |share: f64| slo.rules.iter().any(|rule| fires_after(rule, share).is_some());
+    // One row in which no rule fires is enough.
+    let rows = PERCENTAGES.iter().filter(|percentage| fires(*percentage / 100.0)).count() + 1;
+    html! {
+        section {
+            h2 { "When would it notify?" small { "if this share of the runs began to fail" } }
+            table.t.sens {
+                thead { tr {
+                    th { "Bad runs" } th { "Time until somebody is notified" }
+                    @for rule in &slo.rules { th { (text(&rule.name)) } }
+                } }
+                tbody { @for bad in PERCENTAGES.into_iter().take(rows) { (row(slo, bad)) } }
+            }
+        }
+    }
+}
+
+fn row(slo: &Slo, percentage: f64) -> Markup {
+    let times = || slo.rules.iter().map(|rule| (rule, fires_after(rule, percentage / 100.0)));
+    // The first page counts, and without a page the first ticket.
+    let firing = times().filter_map(|(rule, after)| Some((!is_urgent(&rule.severity), after?)));
+    let first = firing.min_by_key(|(can_wait, after)| (*can_wait, *after as u64));
+    html! {
+        tr {
+            td { b { (percentage) "\u{a0}%" } }
+            td {
+                @match first {
+                    // The scale is logarithmic, from a second to 4 days.
+                    Some((true, after)) => (bar(after.log10() / 5.6, "ticket")),
+                    Some((false, after)) => (bar(after.log10() / 5.6, "page")),
+                    None => (bar(1.0, "never")),
+                }
+            }
+            @for (rule, after) in times() {
+                @let time = after.map_or("never".to_owned(), duration);
+                td.nw data-l=(text(&rule.name)) {
+                    @if after.is_some() && after == first.map(|(_, after)| after) { b { (time) } }
+                    @else { span.dim { (time) } }
+                }
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn smaller_share_takes_longer_and_one_below_the_limit_never_fires() {
+        let full_outage_fires_after_seconds = Some(52.0);
+        let rule =
+            Rule { long_seconds: 3_600.0, full_outage_fires_after_seconds, ..Rule::default() };
+        let times = [1.0, 0.2, 0.01].map(|share| fires_after(&rule, share));
+        assert_eq!(times, [Some(52.0), Some(260.0), None]);
+    }
+}

@@ -1,0 +1,176 @@
+//! What surrounds a probe: the events that its charts show as bands, and what helps in an incident.
+
+use jiff::Timestamp;
+
+/// What happened around one probe.
+#[derive(Debug, Clone, Default)]
+pub struct Surroundings {
+    /// Its events, newest first.
+    pub events: Vec<Event>,
+    /// The time between two runs of one prober.
+    pub interval_seconds: f64,
+    /// The first of the bad runs that still continue.
+    pub failing_since: Option<Timestamp>,
+    /// Other probes of its namespace that are up at the same address.
+    pub fine_neighbours: Vec<String>,
+    /// The address of a trace, with `{traceId}` for its id. Empty if there is none.
+    pub trace_url: String,
+}
+
+/// Something that has a place on a time axis.
+#[derive(Debug, Clone, Default)]
+pub struct Event {
+    /// What it is.
+    pub kind: EventKind,
+    /// When it began.
+    pub from: Timestamp,
+    /// When it ended. `None` while it lasts.
+    pub to: Option<Timestamp>,
+    /// What happened, in words.
+    pub name: String,
+    /// The address of its page, if it has one.
+    pub path: String,
+    /// When the first alert fired.
+    pub fired_at: Option<Timestamp>,
+    /// When a person acknowledged an alert.
+    pub acknowledged_at: Option<Timestamp>,
+    /// How to undo a change.
+    pub rollback: String,
+    /// The sender of a change. A rollback command is only as trustworthy as its sender.
+    pub sender: String,
+}
+
+/// The kinds of events.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub enum EventKind {
+    /// One or several alerts about the same failure.
+    #[default]
+    Incident,
+    /// An alert without bad runs, such as that about a certificate.
+    Warning,
+    /// A game day, with the alerts that it caused.
+    GameDay,
+    /// A window of a maintenance.
+    Maintenance,
+    /// An announced change of the probe, its service or its SLO.
+    Deploy,
+    /// An announced change of something in its namespace.
+    NamespaceChange,
+}
+
+impl EventKind {
+    /// Whether the event explains bad runs that spend a budget.
+    pub fn is_failure(self) -> bool {
+        matches!(self, EventKind::Incident | EventKind::GameDay)
+    }
+
+    pub(crate) fn is_change(self) -> bool {
+        matches!(self, EventKind::Deploy | EventKind::NamespaceChange)
+    }
+}
+
+impl Surroundings {
+    /// The incidents and game days, newest first.
+    pub(crate) fn failures(&self) -> impl Iterator<Item = &Event> {
+        self.events.iter().filter(|event| event.kind.is_failure())
+    }
+
+    /// The last change within a day before a time. A deploy of the service itself comes first.
+    pub(crate) fn change_before(&self, at: Timestamp) -> Option<&Event> {
+        let is_before = |e: &&Event| e.from <= at && at.as_second() - e.from.as_second() < 86_400;
+        let last = |kind| self.events.iter().filter(is_before).find(|event| event.kind == kind);
+        last(EventKind::Deploy).or_else(|| last(EventKind::NamespaceChange))
+    }
+}
+
+/// When the budget of an SLO was spent.
+#[derive(Debug, Clone, Default)]
+pub struct Spending {
+    /// Since when the SLO counts.
+    pub since: Timestamp,
+    /// The share of the budget that one bad run spends.
+    pub share_of_run: f64,
+    /// The hours with bad runs in the last two windows: hours since 1970, and runs.
+    pub hours: Vec<(i64, u64)>,
+    /// The hours of one window.
+    pub window_hours: i64,
+    /// Whether a slow run counts as bad.
+    pub limits_duration: bool,
+}
+
+impl Spending {
+    /// The hours with bad runs in the window that ends at a time, in seconds since 1970.
+    fn window_at(&self, at_s: f64) -> impl Iterator<Item = &(i64, u64)> {
+        let newest = at_s as i64 / 3_600;
+        self.hours.iter().filter(move |(hour, _)| (0..self.window_hours).contains(&(newest - hour)))
+    }
+
+    /// The share of the budget that is left at a time. For the future, no further run fails.
+    pub(crate) fn left_at(&self, at_s: f64) -> f64 {
+        1.0 - self.window_at(at_s).map(|(_, bad)| *bad).sum::<u64>() as f64 * self.share_of_run
+    }
+
+    /// The bad runs that each failure has in the present window. Failures in the same hour share
+    /// its runs by their durations.
+    pub(crate) fn costs<'a>(
+        &self,
+        around: &'a Surroundings,
+        now: Timestamp,
+    ) -> Vec<(&'a Event, f64)> {
+        let mut costs: Vec<(&Event, f64)> = around.failures().map(|event| (event, 0.0)).collect();
+        for (hour, bad) in self.window_at(now.as_second() as f64) {
+            let overlap = |event: &Event| {
+                let end = (event.to.unwrap_or(now).as_second() + 1).min((hour + 1) * 3_600);
+                (end - event.from.as_second().max(hour * 3_600)).max(0) as f64
+            };
+            let all: f64 = costs.iter().map(|(event, _)| overlap(event)).sum();
+            for (event, cost) in &mut costs {
+                *cost += *bad as f64 * overlap(event) / all.max(1.0);
+            }
+        }
+        costs.retain(|(_, cost)| *cost > 0.0);
+        costs
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn minute(minute: i64) -> Timestamp {
+        Timestamp::from_second(60 * minute).expect("a time")
+    }
+
+    fn event(kind: EventKind, from: i64, to: i64) -> Event {
+        Event { kind, from: minute(from), to: Some(minute(to)), ..Event::default() }
+    }
+
+    fn spending() -> Spending {
+        let hours = vec![(1, 40), (5, 10)];
+        Spending { hours, window_hours: 24, share_of_run: 0.01, ..Spending::default() }
+    }
+
+    #[test]
+    fn budget_comes_back_one_window_after_a_failure() {
+        let left = [0.5, 1.5, 24.5, 25.5, 29.5].map(|h| spending().left_at(h * 3_600.0));
+        assert_eq!(left, [1.0, 0.6, 0.5, 0.9, 1.0]);
+    }
+
+    #[test]
+    fn failures_of_one_hour_share_its_bad_runs() {
+        let events = vec![event(EventKind::GameDay, 100, 110), event(EventKind::Incident, 60, 90)];
+        let around = Surroundings { events, ..Surroundings::default() };
+        let costs = spending().costs(&around, minute(600));
+        assert_eq!(costs.iter().map(|(_, runs)| runs.round()).collect::<Vec<_>>(), [10.0, 30.0]);
+    }
+
+    #[test]
+    fn suspect_is_the_last_deploy_before_the_failure() {
+        let deploy = |at| event(EventKind::Deploy, at, at);
+        let other = event(EventKind::NamespaceChange, 25, 25);
+        let events = vec![deploy(31), other, deploy(20), deploy(10)];
+        let around = Surroundings { events, ..Surroundings::default() };
+        assert_eq!(around.change_before(minute(30)).map(|change| change.from), Some(minute(20)));
+        assert!(around.change_before(minute(3_000)).is_none(), "old deploys are not blamed");
+    }
+}

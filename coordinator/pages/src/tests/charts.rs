@@ -1,0 +1,74 @@
+//! Tests of what the pages make of histories, events and budgets.
+
+use super::samples::{self, of, site};
+use crate::*;
+
+#[track_caller]
+fn assert_has(page: &str, parts: &[&str]) {
+    let page = page.replace('\u{a0}', " ");
+    for part in parts {
+        assert!(page.contains(part), "{part} is not in {page}");
+    }
+}
+
+#[test]
+fn probe_shows_its_uptime_its_events_and_the_details_of_bad_runs() {
+    let view = ProbePage {
+        probe: of(samples::probe("checkout", "down")),
+        around: samples::around("v2"),
+        hours: samples::history("fra"),
+        chosen: samples::history("fra"),
+        ..ProbePage::default()
+    };
+    let expected = [
+        "<b>96 %</b><small>down 8 min, data of 4 h",
+        "class=\"band maintenance\" x=\"50.00%\" width=\"12.50%\"",
+        "class=\"band gameday\" x=\"25.00%\" width=\"2.50%\"",
+        "<b data-values=\"20 ms||30 ms|40 ms\">40 ms</b> p50",
+        "16 Feb 2027",
+        "<div>1 10.0.0.1 2ms</div><div>2 *</div>",
+        "href=\"https://traces.example.com/4bf9\"",
+    ];
+    assert_has(&probe(&site(), &view), &expected);
+}
+
+#[test]
+fn slo_says_what_spent_the_budget_and_when_it_is_gone() {
+    let page = slo(&site(), &samples::slo_page("outage"));
+    assert_has(&page, &["it is gone at 06:55.", "<b>69 %</b>", ">+69 A<", "22 Jan, 03:00"]);
+}
+
+#[test]
+fn incident_offers_the_rollback_of_the_last_deploy_before_it_and_then_the_steps() {
+    let page = incident(&site(), &samples::incident("v2"));
+    let expected = [
+        "<ol class=\"do\"><li><b>Roll back.</b> V2, 20 s before the first bad run.",
+        "<code>undo v2 of 03:03:40</code>",
+        "</pre></li><li>Look at <code>v2</code></li><li>Call anna</li></ol>",
+        "69 % of the budget so far.",
+    ];
+    assert_has(&page, &expected);
+}
+
+#[test]
+fn report_has_the_chart_of_the_page_and_needs_no_other_file() {
+    let day = of(samples::game_day());
+    let report = gameday_report(&day, site().now().at);
+    for page in [&report, &gameday(&site(), &day, &view::List::default())] {
+        assert_has(page, &["d=\"M0 9v-8M50 9v-8M100 9v-8\"", "limit 14.4x", "up to 50x"]);
+    }
+    assert_has(&report, &[".axis {"]);
+    for reference in ["<script", "src=", "href=\"/", "@import"] {
+        assert!(!report.contains(reference), "the report has {reference}");
+    }
+}
+
+#[test]
+fn overview_names_the_zone_that_cannot_reach_a_probe() {
+    let mut cut_off = samples::probe("search", "up");
+    let check = &mut cut_off["status"]["checks"][0];
+    check["findings"][0]["what"] = "path_broken".into();
+    check["probers"][1]["voice"] = "down".into();
+    let view = Overview { total: 1, troubled: vec![of(cut_off)], ..Overview::default() };
+    assert_has(&overview(&site(), &view), &["Some zones cannot reach search.", "from ams only"]);
+}

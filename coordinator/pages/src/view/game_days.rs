@@ -1,0 +1,137 @@
+//! The answers of the read API about game days.
+
+use jiff::Timestamp;
+use serde::Deserialize;
+
+views! {
+    /// A game day.
+    GameDay {
+        /// What was tried.
+        scenario: String,
+        /// Who started it.
+        actor: String,
+        /// `ended`, or what it does now.
+        phase: String,
+        /// `passed`, `failed`, `aborted` or `inconclusive`.
+        result: String,
+        /// Why it has this result.
+        reason: String,
+        /// When it began.
+        started_at: Timestamp,
+        /// When it ended.
+        ended_at: Option<Timestamp>,
+        /// What happened.
+        timeline: Vec<Happening>,
+        /// What was expected, and what happened.
+        measured: Vec<Measured>,
+        /// The runs while it lasted.
+        accounts: Vec<Account>,
+        /// Its faults.
+        faults: Vec<Fault>,
+        /// What its probes and alerts did. Lists leave them out.
+        lanes: Vec<Lane>,
+    }
+
+    /// Something that happened during a game day.
+    Happening {
+        /// When.
+        at: Timestamp,
+        /// The same, counted from the beginning.
+        offset_seconds: f64,
+        /// The kind, such as `first_bad`.
+        what: String,
+        /// The details, in words.
+        detail: String,
+    }
+
+    /// An expectation of a scenario.
+    Measured {
+        /// What was expected.
+        what: String,
+        /// Within which time.
+        within_seconds: Option<f64>,
+        /// Another limit.
+        limit: String,
+        /// How long it took.
+        measured_seconds: Option<f64>,
+        /// What else was measured.
+        text: String,
+        /// Whether it was met.
+        ok: bool,
+        /// A remark.
+        note: String,
+    }
+
+    /// The runs of a probe during a game day.
+    Account {
+        /// The probe.
+        probe: String,
+        /// Slots that were due.
+        planned: u64,
+        /// Good runs.
+        good: u64,
+        /// Bad runs.
+        bad: u64,
+        /// Slots without a run that counts.
+        missed: u64,
+    }
+
+    /// A fault of a game day.
+    Fault {
+        /// Its kind.
+        kind: String,
+        /// The host that has it.
+        prober: String,
+        /// Its state, such as `undone`.
+        state: String,
+        /// When it began.
+        active_at: Option<Timestamp>,
+        /// When it ended.
+        ended_at: Option<Timestamp>,
+    }
+
+    /// What one probe or alert did during a game day.
+    Lane {
+        /// The name of the probe or the alert.
+        subject: String,
+        /// The runs of a probe.
+        runs: Vec<LaneRuns>,
+        /// How many further runs were not recorded.
+        left_out: u64,
+        /// The burn rates of an alert.
+        burns: Vec<BurnSample>,
+        /// The burn rate at which the alert fires. 0 for a probe.
+        limit: f64,
+    }
+
+    /// Consecutive runs of one prober with the same outcome.
+    LaneRuns {
+        /// The prober.
+        prober: String,
+        /// When the first run was due.
+        from: Timestamp,
+        /// The time between two runs.
+        interval_seconds: f64,
+        /// How many runs.
+        count: u64,
+        /// `good`, or why not.
+        reason: String,
+    }
+
+    /// The burn rates of a rule at one time.
+    BurnSample {
+        /// When.
+        at: Timestamp,
+        /// In the long window.
+        long: f64,
+        /// In the short window.
+        short: f64,
+    }
+}
+
+impl GameDay {
+    /// The first event of a kind.
+    pub(crate) fn first(&self, what: &str) -> Option<&Happening> {
+        self.timeline.iter().find(|event| event.what == what)
+    }
+}

@@ -1,0 +1,43 @@
+//! Reads when the budget of an SLO was spent.
+//!
+//! The present window comes from the SLO's ledger, so the chart ends at the budget that all other
+//! places show. The budget of a past day also depends on the window before it, which only the
+//! history of the probe still has.
+
+use probity_core::{State, path_key, slo};
+use probity_pages::history::History;
+use probity_pages::surroundings::Spending;
+use probity_proto::v1::Bucket;
+
+use super::surroundings::timestamp;
+
+const HOUR_US: u64 = 3_600_000_000;
+
+/// Reads the present window of an SLO.
+pub(crate) fn of_slo(state: &State, namespace: &str, name: &str) -> Option<Spending> {
+    let (_, spec) = slo::find(state, namespace, name)?;
+    let ledger = state.ledgers.get(&path_key([namespace, name]))?;
+    let hourly = ledger.series.iter().find(|series| series.width_us == HOUR_US)?;
+    let excluded = ledger.excluded.as_ref().map_or(&[][..], |series| &series.buckets);
+    let counted = |hour: &Bucket| {
+        let place = excluded.binary_search_by_key(&hour.index, |bucket| bucket.index);
+        (hour.index as i64, hour.bad.saturating_sub(place.map_or(0, |place| excluded[place].bad)))
+    };
+    Some(Spending {
+        since: timestamp(ledger.created_at_us),
+        share_of_run: slo::share_of_budget_ppm(state, namespace, name, 1_000_000)? as f64 / 1e12,
+        hours: hourly.buckets.iter().map(counted).filter(|(_, bad)| *bad > 0).collect(),
+        window_hours: spec.window_us.div_ceil(HOUR_US) as i64,
+        limits_duration: spec.max_duration_us > 0,
+    })
+}
+
+/// Adds the hours before the present window. `hours` ends now, and has steps of an hour.
+pub(crate) fn add_earlier(spending: &mut Spending, hours: &History) {
+    let first = hours.from.as_second() / 3_600;
+    let window_start = first + hours.total.bad.len() as i64 - spending.window_hours;
+    let known_from = spending.hours.first().map_or(window_start, |(hour, _)| *hour);
+    let wanted = spending.since.as_second() / 3_600..known_from.min(window_start);
+    let all = (first..).zip(hours.total.bad.iter().copied());
+    spending.hours.extend(all.filter(|(hour, bad)| *bad > 0 && wanted.contains(hour)));
+}

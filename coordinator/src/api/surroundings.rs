@@ -1,0 +1,209 @@
+//! Reads what surrounds a probe, for its charts and its incidents: alerts, game days, maintenance,
+//! deploys, and the steps that its owners wrote. Everything comes from the probe's own namespace.
+
+use std::cmp::Reverse;
+use std::collections::BTreeSet;
+
+use jiff::Timestamp;
+use probity_core::alerting::AlertSource;
+use probity_core::{State, checks, maintenance, pair_prefix, resource_key, slo};
+use probity_pages::surroundings::{Event, EventKind, Surroundings};
+use probity_proto::key;
+use probity_proto::v1::*;
+use prost::Message;
+
+/// How many events of each kind are read, newest first.
+const EVENTS_MAX: usize = 100;
+/// How many checks are searched, so that the read stays short.
+const CHECKS_MAX: usize = 200;
+/// An alert dates its failure by a bucket, which can begin this long before the fault.
+const EARLY_S: i64 = 30;
+
+pub(crate) fn timestamp(us: i64) -> Timestamp {
+    Timestamp::from_microsecond(us).unwrap_or_default()
+}
+
+fn optional(us: i64) -> Option<Timestamp> {
+    (us != 0).then(|| timestamp(us))
+}
+
+/// Reads the surroundings of a probe. They are empty if it does not exist.
+pub(crate) fn of_probe(state: &State, namespace: &str, name: &str) -> Surroundings {
+    let Some(probe) = state.resources.get(&resource_key("Probe", namespace, name)) else {
+        return Surroundings::default();
+    };
+    let mut events = game_days(state, probe);
+    add_incidents(state, probe, &mut events);
+    events.extend(windows(state, |of, spec| of == namespace && maintenance::selects(spec, probe)));
+    events.extend(changes(state, probe));
+    events.sort_by_key(|event| Reverse(event.from));
+    let checks = || checks::records_of_probe(state, namespace, name).take(CHECKS_MAX);
+    let down = checks().find(|check| check.verdict() == Verdict::Down);
+    Surroundings {
+        events,
+        interval_seconds: checks().next().map_or(0.0, |check| check.interval_us as f64 / 1e6),
+        failing_since: down.and_then(|check| failing_since_us(state, check)).map(timestamp),
+        fine_neighbours: down.map(|check| fine_neighbours(state, check)).unwrap_or_default(),
+        trace_url: String::new(),
+    }
+}
+
+/// The first bad run of the probers that began to fail when the check went down. A path that was
+/// broken long before does not count.
+fn failing_since_us(state: &State, check: &CheckRecord) -> Option<i64> {
+    let runs_us = |runs: u32| i64::from(runs).saturating_mul(check.interval_us as i64);
+    let down_after = check.rule.unwrap_or_default().down_after.max(2);
+    let earliest = check.verdict_since_us - runs_us(down_after.saturating_add(2));
+    let failing = state.voters.prefix(&pair_prefix(&check.check)).filter(|v| v.bad_streak > 0);
+    let firsts = failing.map(|voter| voter.last_bad_at_us - runs_us(voter.bad_streak - 1));
+    firsts.filter(|first| *first >= earliest).min()
+}
+
+fn fine_neighbours(state: &State, down: &CheckRecord) -> Vec<String> {
+    let peer = |check: &CheckRecord| {
+        let voter = state.voters.prefix(&pair_prefix(&check.check)).next()?;
+        Some(RunDetail::decode(&voter.details.last()?[..]).ok()?.peer).filter(|p| !p.is_empty())
+    };
+    let Some(address) = peer(down) else { return Vec::new() };
+    let others = state.checks.prefix(&key::prefix(&[&down.namespace])).take(CHECKS_MAX);
+    let up = others.filter(|check| check.verdict() == Verdict::Up && check.probe != down.probe);
+    let same = up.filter(|check| peer(check).as_ref() == Some(&address));
+    same.map(|check| check.probe.clone()).collect::<BTreeSet<_>>().into_iter().collect()
+}
+
+fn game_days(state: &State, probe: &Resource) -> Vec<Event> {
+    let of_day = |day: &GameDayRecord| {
+        day.accounts.iter().find(|account| account.probe == probe.name)?;
+        let GameDayPlan { namespace, name, .. } = day.plan.as_ref()?;
+        Some(Event {
+            kind: EventKind::GameDay,
+            from: optional(day.injected_at_us)?,
+            to: optional(day.ended_at_us).map(|end| optional(day.undone_at_us).unwrap_or(end)),
+            name: format!("game day {name}"),
+            path: format!("/gamedays/{namespace}/{name}"),
+            ..Event::default()
+        })
+    };
+    state.game_days.prefix(&key::prefix(&[&probe.namespace])).filter_map(of_day).collect()
+}
+
+/// Adds the alerts of a probe. Several rules fire for one failure, and the slower ones end hours
+/// after it. So an alert that began during an earlier event is a part of that event.
+fn add_incidents(state: &State, probe: &Resource, events: &mut Vec<Event>) {
+    let is_of_probe = |episode: &&EpisodeRecord| match AlertSource::parse(&episode.slo) {
+        AlertSource::Probe { probe: name, .. } => name == probe.name,
+        AlertSource::Slo(name) => {
+            slo::find(state, &probe.namespace, name).is_some_and(|(_, s)| s.probe == probe.name)
+        }
+        AlertSource::Prober(_) | AlertSource::Targets(_) => false,
+    };
+    let of_namespace = state.episodes.prefix(&key::prefix(&[&probe.namespace]));
+    let mut episodes: Vec<&EpisodeRecord> = of_namespace.filter(is_of_probe).collect();
+    episodes.sort_by_key(|episode| episode.number);
+    for new in episodes[episodes.len().saturating_sub(EVENTS_MAX)..].iter().map(|e| incident(e)) {
+        let is_same = |old: &&mut Event| {
+            let fired_within =
+                new.fired_at >= Some(old.from) && old.to.is_none_or(|to| new.fired_at <= Some(to));
+            let distance_s = (new.from.as_second() - old.from.as_second()).abs();
+            // A long alert, such as that of a slow burn, does not swallow later failures.
+            distance_s <= EARLY_S && new.fired_at >= Some(old.from)
+                || fired_within && (new.from < old.from || old.kind == EventKind::GameDay)
+        };
+        let failures =
+            events.iter_mut().filter(|old| old.kind.is_failure() && new.kind.is_failure());
+        match failures.filter(is_same).max_by_key(|old| old.from) {
+            Some(old) => {
+                old.fired_at = old.fired_at.or(new.fired_at);
+                old.acknowledged_at = old.acknowledged_at.or(new.acknowledged_at);
+                if old.kind == EventKind::Incident {
+                    old.to = old.to.into_iter().chain(new.to).min();
+                }
+            }
+            None => events.push(new),
+        }
+    }
+}
+
+fn incident(episode: &EpisodeRecord) -> Event {
+    let of_policy = episode.annotations.get("summary").filter(|_| episode.summary.is_empty());
+    let to = optional(episode.cooling_since_us).or(optional(episode.resolved_at_us));
+    let summary = of_policy.unwrap_or(&episode.summary);
+    // The numbers between the problem and its reason were true only when the alert fired.
+    let name = match (summary.split_once(": "), summary.rsplit_once(" (")) {
+        (Some((problem, _)), Some((_, reason))) => format!("{problem} ({reason}"),
+        _ => summary.clone(),
+    };
+    Event {
+        kind: if episode.began_at_us == 0 { EventKind::Warning } else { EventKind::Incident },
+        from: optional(episode.began_at_us).unwrap_or(timestamp(episode.fired_at_us)),
+        to,
+        name: if to.is_some() { name.replacen(" is ", " was ", 1) } else { name },
+        path: format!("/incidents/{}/{}", episode.namespace, episode.number),
+        fired_at: optional(episode.fired_at_us),
+        acknowledged_at: episode.acknowledgement.as_ref().map(|taken| timestamp(taken.at_us)),
+        ..Event::default()
+    }
+}
+
+/// The running and past windows of maintenance for whose namespace and selection `wanted` holds.
+pub(crate) fn windows(
+    state: &State,
+    wanted: impl Fn(&str, &MaintenanceSpec) -> bool,
+) -> Vec<Event> {
+    let running = maintenance::all_running(state);
+    let running = running.map(|w| (&w.namespace, &w.spec, &w.maintenance, w.start_us, 0));
+    let past = state.past_maintenance.iter().rev();
+    running
+        .chain(past.map(|w| (&w.namespace, &w.spec, &w.maintenance, w.start_us, w.end_us)))
+        .filter(|(namespace, spec, ..)| spec.as_ref().is_some_and(|spec| wanted(namespace, spec)))
+        .take(EVENTS_MAX)
+        .map(|(_, _, name, start_us, end_us)| Event {
+            kind: EventKind::Maintenance,
+            from: timestamp(start_us),
+            to: optional(end_us),
+            name: format!("maintenance {name}"),
+            ..Event::default()
+        })
+        .collect()
+}
+
+fn changes(state: &State, probe: &Resource) -> Vec<Event> {
+    let services = ["service", "app"].into_iter().filter_map(|label| probe.labels.get(label));
+    let mut subjects: Vec<String> = services.map(|name| format!("Service/{name}")).collect();
+    subjects.push(format!("Probe/{}", probe.name));
+    for (slo, spec) in slo::of_probe(state, &probe.namespace, &probe.name) {
+        subjects.extend([format!("SLO/{}", slo.name), format!("Service/{}", spec.service)]);
+    }
+    let of_namespace = state.annotations.iter().rev().filter(|a| a.namespace == probe.namespace);
+    of_namespace
+        .filter(|a| a.subject.is_empty() || subjects.contains(&a.subject))
+        .take(EVENTS_MAX)
+        .map(|a| Event {
+            kind: if a.subject.is_empty() { EventKind::NamespaceChange } else { EventKind::Deploy },
+            from: timestamp(a.at_us),
+            to: Some(timestamp(a.at_us)),
+            name: a.text.clone(),
+            rollback: a.rollback.clone(),
+            sender: a.actor.clone(),
+            ..Event::default()
+        })
+        .collect()
+}
+
+/// The documents that can have steps for an alert: those of its probe, its SLO and its policy.
+pub(crate) fn documents(state: &State, episode: &EpisodeRecord, probe: &str) -> Vec<String> {
+    let namespace = &episode.namespace;
+    let policy = slo::find(state, namespace, &episode.slo).map_or("", |(_, spec)| &spec.policy);
+    [("Probe", probe), ("SLO", &episode.slo), ("BurnRatePolicy", policy)]
+        .into_iter()
+        .filter_map(|(kind, name)| state.resources.get(&resource_key(kind, namespace, name)))
+        .map(|resource| resource.document_json.clone())
+        .collect()
+}
+
+/// The annotation `steps` of a document. A policy can also have it in its `spec`.
+pub(crate) fn steps_in(document: &str) -> Option<String> {
+    let document: serde_json::Value = serde_json::from_str(document).ok()?;
+    let steps = |part: &str| document[part]["annotations"]["steps"].as_str().map(str::to_owned);
+    steps("metadata").or_else(|| steps("spec"))
+}

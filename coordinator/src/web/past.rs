@@ -1,0 +1,135 @@
+//! Reads the past for the pages: histories, events and budgets.
+//!
+//! These functions do not check roles. A handler calls them after it has read the probe, the SLO
+//! or the incident through the read API.
+
+use probity_core::{State, checks, slo};
+use probity_pages::history::History;
+use probity_pages::surroundings::{Spending, Surroundings};
+use probity_pages::{Grouping, RANGES, Trend};
+use probity_proto::lower;
+use probity_proto::v1::EpisodeRecord;
+use serde::Deserialize;
+
+use super::reader::Reader;
+use super::viewers::Problem;
+use crate::api::history::{HistoryOf, Period, histories};
+use crate::api::{self, spending, surroundings};
+
+pub(super) const HOUR_S: i64 = 3_600;
+/// The shortest range of a chart: six buckets.
+const RANGE_MIN_S: i64 = 1_800;
+
+/// The range of a chart in an address: a word, or two times in seconds since 1970.
+#[derive(Debug, Default, Deserialize)]
+#[serde(default)]
+pub(super) struct RangeQuery {
+    range: String,
+    from: Option<u32>,
+    to: Option<u32>,
+}
+
+impl RangeQuery {
+    /// The word of the range, and its time. The default is a day, and 3 hours for a new probe.
+    pub(super) fn period(&self, hours: &History) -> (&'static str, Period) {
+        if let (Some(from), Some(to)) = (self.from, self.to) {
+            return ("", period_between(from.into(), to.into()));
+        }
+        let is_new = hours.total.bad_shares().iter().rev().skip(3).all(Option::is_none);
+        let chosen = RANGES.into_iter().find(|(word, ..)| *word == self.range);
+        let (word, _, length) = chosen.unwrap_or(RANGES[usize::from(!is_new)]);
+        (word, Period { step_us: None, ..Period::newest(length as i64 * HOUR_S, 0) })
+    }
+}
+
+pub(super) fn period_between(from_s: i64, to_s: i64) -> Period {
+    let length_us = (to_s - from_s).max(RANGE_MIN_S) * 1_000_000;
+    Period { length_us, until_us: Some(to_s * 1_000_000), step_us: None }
+}
+
+impl Reader {
+    pub(super) async fn history(
+        &self,
+        namespace: &str,
+        probe: &str,
+        period: Period,
+    ) -> Result<History, Problem> {
+        let of =
+            HistoryOf { namespace: namespace.to_owned(), probe: probe.to_owned(), target: None };
+        let _slot = api::slot(&self.scope).await?;
+        Ok(histories(&self.shared.node, vec![of], period).await?.pop().unwrap_or_default())
+    }
+
+    pub(super) async fn surroundings(
+        &self,
+        namespace: &str,
+        probe: &str,
+    ) -> Result<Surroundings, Problem> {
+        let (namespace, probe, node) = (namespace.to_owned(), probe.to_owned(), &self.shared.node);
+        let found = node.query(move |state, _| surroundings::of_probe(state, &namespace, &probe));
+        let trace_url = self.shared.operator.config.links.trace_url.clone();
+        Ok(Surroundings { trace_url, ..found.await? })
+    }
+
+    pub(super) async fn spending(&self, namespace: &str, slo: &str) -> Result<Spending, Problem> {
+        let (namespace, slo, node) = (namespace.to_owned(), slo.to_owned(), &self.shared.node);
+        let found = node.query(move |state, _| spending::of_slo(state, &namespace, &slo));
+        Ok(found.await?.unwrap_or_default())
+    }
+
+    pub(super) async fn steps(
+        &self,
+        episode: &EpisodeRecord,
+        probe: &str,
+    ) -> Result<Vec<String>, Problem> {
+        let (episode, probe, node) = (episode.clone(), probe.to_owned(), &self.shared.node);
+        let found = node.query(move |state, _| surroundings::documents(state, &episode, &probe));
+        Ok(found.await?.iter().filter_map(|document| surroundings::steps_in(document)).collect())
+    }
+
+    /// Reads the last day of probes that have only their names and the names of their groups.
+    pub(super) async fn trends(
+        &self,
+        mut probes: Vec<Trend>,
+        by: Grouping,
+    ) -> Result<Vec<Trend>, Problem> {
+        if probes.is_empty() {
+            return Ok(probes);
+        }
+        let (node, _slot) = (&self.shared.node, api::slot(&self.scope).await?);
+        let described = node.query(move |state, _| {
+            probes.iter_mut().for_each(|probe| describe(state, probe));
+            (probes, state.checks.len())
+        });
+        let (mut probes, checks) = described.await?;
+        // In a large cluster each probe is in other files, and hours need a 24th of them.
+        let period = Period::newest(24 * HOUR_S, if checks > 64 { HOUR_S } else { HOUR_S / 4 });
+        let of = |p: &Trend| HistoryOf {
+            namespace: p.namespace.clone(),
+            probe: p.name.clone(),
+            target: None,
+        };
+        let days = histories(node, probes.iter().map(of).collect(), period).await?;
+        for (probe, history) in probes.iter_mut().zip(days) {
+            for (group, day) in &mut probe.groups {
+                let zone = history.zones.iter().find(|z| by == Grouping::Zone && z.zone == *group);
+                day.clone_from(zone.unwrap_or(&history.total));
+            }
+            probe.day = history.total;
+        }
+        Ok(probes)
+    }
+}
+
+fn describe(state: &State, probe: &mut Trend) {
+    let (namespace, name) = (&probe.namespace, &probe.name);
+    let spent = slo::of_probe(state, namespace, name)
+        .filter_map(|(slo, _)| slo::budget_spent_ppm(state, namespace, &slo.name));
+    probe.budget_left = spent.max().map(|ppm| 1.0 - ppm as f64 / 1e6);
+    let first = checks::records_of_probe(state, namespace, name).next();
+    if let Some((kind, target)) =
+        first.and_then(|c| c.spec.as_ref()?.kind.as_ref()).map(lower::describe)
+    {
+        probe.target = if target.contains("://") { target } else { format!("{kind} {target}") };
+    }
+}
