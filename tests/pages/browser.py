@@ -12,13 +12,18 @@ import urllib.request
 PROBLEMS = (pathlib.Path(__file__).parent / "problems.js").read_text()
 FLAGS = ["--headless=new", "--no-sandbox", "--disable-gpu", "--no-first-run", "--disable-background-networking",
          "--disable-component-update", "--disable-sync", "--hide-scrollbars"]
-ENTER, ESCAPE = "\ue007", "\ue00c"
+ENTER, ESCAPE, TAB = "\ue007", "\ue00c", "\ue004"
+GIVEN_PORTS = set()
 
 
 def free_port():
     with socket.socket() as free:
         free.bind(("127.0.0.1", 0))
-        return free.getsockname()[1]
+        port = free.getsockname()[1]
+    if port in GIVEN_PORTS:
+        return free_port()
+    GIVEN_PORTS.add(port)
+    return port
 
 
 def wait_for(what, look, seconds=60):
@@ -42,7 +47,7 @@ class Browser:
         self.driver = subprocess.Popen(["chromedriver", f"--port={port}"], stdout=subprocess.DEVNULL)
         wait_for("chromedriver", self.is_ready)
         options = {"args": [*FLAGS, f"--user-data-dir={self.profile.name}"]}
-        wanted = {"goog:chromeOptions": options, "goog:loggingPrefs": {"browser": "ALL"}}
+        wanted = {"goog:chromeOptions": options, "goog:loggingPrefs": {"browser": "ALL"}, "acceptInsecureCerts": True}
         session = self.call("POST", "/session", {"capabilities": {"alwaysMatch": wanted}})
         self.session = f"/session/{session['sessionId']}"
         return self
@@ -87,15 +92,56 @@ class Browser:
     def text(self, selector):
         return self.run(f"return document.querySelector({json.dumps(selector)})?.innerText ?? ''")
 
-    def press(self, key):
-        keys = [{"type": "keyDown", "value": key}, {"type": "keyUp", "value": key}]
+    def press(self, key, times=1):
+        keys = [{"type": "keyDown", "value": key}, {"type": "keyUp", "value": key}] * times
         actions = [{"type": "key", "id": "keyboard", "actions": keys}]
         self.call("POST", f"{self.session}/actions", {"actions": actions})
 
+    def wait_for_text(self, selector, part):
+        try:
+            wait_for(f"{part!r} in {selector}", lambda: part in self.text(selector))
+        except SystemExit:
+            print(self.text("body"))
+            raise
+
+    def element(self, selector):
+        found = self.call("POST", f"{self.session}/element", {"using": "css selector", "value": selector})
+        return f"{self.session}/element/{next(iter(found.values()))}"
+
     def click(self, selector):
         """Clicks as a person does. It fails if something covers the element."""
-        found = self.call("POST", f"{self.session}/element", {"using": "css selector", "value": selector})
-        self.call("POST", f"{self.session}/element/{next(iter(found.values()))}/click", {})
+        self.call("POST", f"{self.element(selector)}/click", {})
+
+    def type(self, selector, text):
+        """Replaces the text of a field."""
+        self.call("POST", f"{self.element(selector)}/clear", {})
+        self.call("POST", f"{self.element(selector)}/value", {"text": text})
+
+    def answer_question(self, answer):
+        """Answers a dialog with `accept` or `dismiss`."""
+        self.call("POST", f"{self.session}/alert/{answer}", {})
+
+    def unnamed(self):
+        """What lacks a name in the tree that Chromium gives to screen readers."""
+        roles = {"link", "button", "textbox", "searchbox", "image", "heading", "DisclosureTriangle"}
+        nodes = [node for node in self.devtools("Accessibility.getFullAXTree")["nodes"] if not node["ignored"]]
+        return [f"a screen reader finds a {node['role']['value']} without a name" for node in nodes
+                if node["role"]["value"] in roles and not node.get("name", {}).get("value")]
+
+    def beyond_keyboard(self):
+        """The controls that Tab does not reach with a visible ring. Updates pause meanwhile."""
+        count = self.run("""
+            if (window.show) [window.realShow, window.show] = [show, () => { shownAt = Date.now(); }];
+            const controls = document.querySelectorAll("a, button, summary, input, textarea, [tabindex='0']");
+            window.unreached = new Set([...controls].filter(control => control.checkVisibility()));
+            addEventListener("focusin", ({target}) => getComputedStyle(target).outlineStyle != "none" && unreached.delete(target));
+            return unreached.size""")
+        self.press(TAB, count)
+        return self.run("""
+            window.show = window.realShow;
+            document.activeElement.blur();
+            scrollTo(0, 0);
+            return [...unreached].map(control => `Tab does not reach ${control.outerHTML.slice(0, 80)}`)""")
 
     def problems(self):
         """What is wrong with the open page, including script errors and violations of its policy."""

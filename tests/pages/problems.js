@@ -96,7 +96,7 @@ for (const svg of document.querySelectorAll("svg")) {
 
 for (const element of document.querySelectorAll("a, button, summary, input")) {
   const box = element.getBoundingClientRect();
-  const name = element.getAttribute("aria-label") ?? element.textContent;
+  const name = element.getAttribute("aria-label") ?? (element.labels?.[0] ?? element).textContent;
   if (box.width && !name.trim()) problems.add(`${describe(element)} has no name`);
   if (element.matches("a") && !element.getAttribute("href")) problems.add(`the link ${quote(name)} leads nowhere`);
   const isInText = element.closest("p, td, th, li, dd, pre, footer");
