@@ -47,6 +47,11 @@ impl Screen {
     pub(crate) fn show(&mut self, lines: Vec<Line>) {
         self.draw(&lines);
         self.lines = lines;
+        self.confirm();
+    }
+
+    /// Notes that the lines were true until now.
+    pub(crate) fn confirm(&mut self) {
         self.shown_at = Timestamp::now();
     }
 

@@ -49,6 +49,7 @@ pub(super) async fn watch(
 
 /// Waits for another leader. Meanwhile, the screen says that its table is old.
 async fn watch_again(api: &mut Api, path: &str, screen: &mut Screen) -> Result<Watch, Fail> {
+    screen.confirm();
     screen.show_stale("no leader answers");
     loop {
         match api.watch(path).await {

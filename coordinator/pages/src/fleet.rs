@@ -12,7 +12,7 @@ use crate::marks::{Mark, mark};
 use crate::shell::{Head, Section, Site, Tone, document};
 use crate::times::{Now, ago};
 use crate::view::{List, Object};
-use crate::words::{between, capitalized, count, names, text, thousands};
+use crate::words::{between, count, names, text, thousands};
 
 /// The zones of a larger fleet are folded.
 const UNFOLDED_MAX: usize = 20;
@@ -104,6 +104,8 @@ pub fn fleet(site: &Site, fleet: &Fleet) -> String {
         zones.entry(&prober.status.zone).or_default().push(prober);
     }
     let row = |prober: &&Object<Prober>| prober_row(prober, fleet, site.now());
+    let mut members = fleet.members.items.clone();
+    members.sort_by(|a, b| a.metadata.name.cmp(&b.metadata.name));
     let main = html! {
         (filter("probers", &fleet.words, found.len()))
         (PROBERS.section("Not healthy", &troubled, row))
@@ -122,7 +124,7 @@ pub fn fleet(site: &Site, fleet: &Fleet) -> String {
                 }
             }
         }
-        (MEMBERS.section("Members of the cluster", &fleet.members.items, member_row))
+        (MEMBERS.section("Members of the cluster", &members, member_row))
         @if fleet.members.items.iter().all(|member| member.status.lag_entries.is_none()) {
             p.note { "Only the page of the leader shows the health and the lag of the members." }
         }
@@ -133,7 +135,7 @@ pub fn fleet(site: &Site, fleet: &Fleet) -> String {
 fn head(fleet: &Fleet) -> Head {
     let probers = &fleet.probers.items;
     let troubled: Vec<_> = probers.iter().filter(|prober| !prober.status.is_healthy()).collect();
-    let who = capitalized(&names(troubled.iter().map(|prober| prober.metadata.name.as_str())));
+    let who = names(troubled.iter().map(|prober| prober.metadata.name.as_str()));
     let mut members = fleet.members.items.iter();
     let member = members.find_map(|m| Some((text(&m.metadata.name), text(m.status.problem()?))));
     let all = count(probers.len() as u64, "prober");
@@ -142,9 +144,9 @@ fn head(fleet: &Fleet) -> Head {
         _ if probers.is_empty() => (Tone::Finding, "No prober has joined yet.".to_owned()),
         (None, []) if probers.len() == 1 => (Tone::Fine, "The only prober is healthy.".to_owned()),
         (None, []) => (Tone::Fine, format!("All {all} are healthy.")),
-        (None, [one]) if one.status.alive => (Tone::Finding, format!("{who} is sick.")),
-        (None, [_]) => (Tone::Finding, format!("{who} is silent.")),
-        (None, _) => (Tone::Finding, format!("{who} are not healthy.")),
+        (None, [one]) if one.status.alive => (Tone::Finding, format!("Prober {who} is sick.")),
+        (None, [_]) => (Tone::Finding, format!("Prober {who} is silent.")),
+        (None, _) => (Tone::Finding, format!("Probers {who} are not healthy.")),
     };
     let mut head = Head::new(Section::Fleet, tone, "fleet", sentence);
     let injecting = probers.iter().filter(|prober| prober.status.faults().next().is_some());

@@ -69,7 +69,7 @@ pub(crate) async fn probe_list(
     let page = page.min(total.div_ceil(PROBES_PER_PAGE)).max(1);
     let shown: Vec<_> = all.drain((page - 1) * PROBES_PER_PAGE..).take(PROBES_PER_PAGE).collect();
     let rows = node.query(|state, _| shown.into_iter().map(|found| row(state, found)).collect());
-    Ok(ProbeList { words, page, total, up, down, rows: rows.await? })
+    Ok(ProbeList { words, page, total, up, down, rows: rows.await?, ..ProbeList::default() })
 }
 
 fn matches(probe: &Resource, words: &str) -> bool {

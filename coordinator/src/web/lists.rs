@@ -3,7 +3,7 @@
 use axum::Router;
 use axum::extract::{Path, Query};
 use axum::routing::get;
-use probity_pages::Fleet;
+use probity_pages::{Fleet, ProbeList};
 use serde::Deserialize;
 
 use super::reader::page;
@@ -29,9 +29,10 @@ struct Filter {
 }
 
 page!(probes(reader, Query(filter) => Query<Filter>) {
+    let alerts = reader.read_all("alerts").await?;
     let _slot = api::slot(&reader.scope).await?;
     let list = api::probe_list(&reader.shared.node, &reader.scope, filter.q, filter.page).await?;
-    Ok(probity_pages::probes(&reader.site, &list))
+    Ok(probity_pages::probes(&reader.site, &ProbeList { alerts, ..list }))
 });
 
 page!(slos(reader, Query(filter) => Query<Filter>) {

@@ -54,7 +54,8 @@ pub(super) async fn deliver(
     if accepts(&page.request.headers, header::ACCEPT, EVENT_STREAM) {
         return stream(page, link);
     }
-    let drawing = page.share(page.draw()).await;
+    // Later requests get this drawing too, so its data must be as new as its beginning.
+    let drawing = page.share(async { page.draw(Instant::now()).await }).await;
     let body = drawing.html.response(&page.request.headers);
     (drawing.status, drawing.headers.clone(), body).into_response()
 }
@@ -92,9 +93,9 @@ impl Page {
         self.shared.viewers.pages.get(&key, self.viewer.since, draw).await
     }
 
-    async fn draw(&self) -> Arc<Drawing> {
+    async fn draw(&self, since: Instant) -> Arc<Drawing> {
         let mut request = Request::from_parts(self.request.clone(), Body::empty());
-        request.extensions_mut().insert(self.viewer.clone());
+        request.extensions_mut().insert(Viewer { since, ..self.viewer.clone() });
         let (mut head, body) = self.handler.clone().run(request).await.into_parts();
         head.headers.remove(header::CONTENT_LENGTH);
         let (status, html) = match to_bytes(body, PAGE_BYTES_MAX).await {
@@ -124,7 +125,7 @@ impl Page {
             }
             let draw = async {
                 let _turn = self.shared.viewers.drawings.acquire().await;
-                self.draw().await
+                self.draw(self.viewer.since).await
             };
             let drawing = self.share(draw).await;
             // After a passing failure, the page keeps what it shows, and then loses its colour.

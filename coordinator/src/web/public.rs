@@ -17,6 +17,7 @@ use probity_server::connections::Connections;
 use probity_server::descriptors::{self, ConnectionLimits};
 use probity_server::{listen, web};
 use tokio::net::TcpListener;
+use tokio::sync::watch;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
@@ -27,8 +28,11 @@ use super::reader::is_live;
 use crate::node::Node;
 use crate::status_page::{self, StatusPageConfig};
 
-/// How long a drawing is used.
-const AGE_MAX: Duration = Duration::from_secs(5);
+/// How long a drawing is used: `REST_FACTOR` times as long as its read took, within these limits.
+/// So a long history of many probes takes only a small part of the coordinator's time.
+const AGE_MIN: Duration = Duration::from_secs(5);
+const AGE_MAX: Duration = Duration::from_secs(30);
+const REST_FACTOR: u32 = 20;
 /// A cache in front of the page may also serve it while no coordinator answers.
 const CACHE_CONTROL: &str = "public, max-age=15, stale-if-error=86400";
 const CONTENT_POLICY: &str = "default-src 'none'; style-src 'self'; img-src data:; \
@@ -50,6 +54,8 @@ struct Public {
     node: Node,
     config: Arc<StatusPageConfig>,
     files: Memo<(), Option<Files>>,
+    /// How long the newest drawing is used.
+    age: watch::Sender<Duration>,
 }
 
 /// Serves the status page until `stop`.
@@ -66,12 +72,13 @@ pub(crate) async fn serve(
     for (file, (path, _)) in FILES.into_iter().enumerate() {
         router = router.route(path, get(move |public, request| answer(public, request, file)));
     }
-    let public = Arc::new(Public { node, config, files: Memo::default() });
+    let public =
+        Arc::new(Public { node, config, files: Memo::default(), age: watch::Sender::new(AGE_MIN) });
     web::serve(incoming, Router::with_state(router, public), stop).await;
 }
 
 async fn answer(State(public): State<Arc<Public>>, request: HeaderMap, file: usize) -> Response {
-    let since = Instant::now().checked_sub(AGE_MAX).unwrap_or_else(Instant::now);
+    let since = Instant::now().checked_sub(*public.age.borrow()).unwrap_or_else(Instant::now);
     // The drawing goes on if its client disconnects. Otherwise each client could begin a new one.
     let files = tokio::spawn(async move { public.files.get(&(), since, public.draw()).await });
     let Ok(Some(files)) = files.await else {
@@ -94,7 +101,9 @@ async fn answer(State(public): State<Arc<Public>>, request: HeaderMap, file: usi
 impl Public {
     async fn draw(&self) -> Option<Files> {
         let is_live = is_live(&self.node).await;
+        let began = Instant::now();
         let status = status_page::read(&self.node, &self.config, is_live).await.ok()?;
+        self.age.send_replace((began.elapsed() * REST_FACTOR).clamp(AGE_MIN, AGE_MAX));
         // A relative address also works below a path of another site.
         let style = ASSETS[0].trim_start_matches('/');
         let page = status_page(&status, &self.config.zone.clone().into(), style);

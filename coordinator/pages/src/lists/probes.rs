@@ -5,11 +5,12 @@ use maud::{Markup, html};
 use probity_proto::text::shorten;
 
 use super::table::{Columns, filter};
+use crate::attention::Handling;
 use crate::marks::{mark, ticks};
 use crate::shell::{Head, Section, Site, Tone, document, probe_path};
 use crate::times::Now;
 use crate::troubled::state_mark;
-use crate::view::{Metadata, Voter};
+use crate::view::{Alert, List, Metadata, Voter};
 use crate::words::{between, capitalized, count, duration, text, thousands};
 
 /// How many probes a page of the list has.
@@ -33,6 +34,8 @@ pub struct ProbeList {
     pub down: usize,
     /// The probes of this page, worst first.
     pub rows: Vec<ProbeRow>,
+    /// The alerts that are not inactive. They colour the head while a probe is down.
+    pub alerts: List<Alert>,
 }
 
 /// A probe, described by its worst target.
@@ -68,7 +71,8 @@ pub fn probes(site: &Site, list: &ProbeList) -> String {
         (_, 0) => part(list.up, "up"),
         (_, down) => part(down, "down"),
     };
-    let tone = if list.down > 0 { Tone::Finding } else { Tone::Fine };
+    let tones = list.alerts.items.iter().map(|alert| Handling::of(&alert.status).tone());
+    let tone = if list.down > 0 { tones.fold(Tone::Finding, Tone::max) } else { Tone::Fine };
     let pages = list.total.div_ceil(PROBES_PER_PAGE);
     let main = html! {
         (filter("probes", &list.words, list.total))

@@ -26,8 +26,8 @@ fn prober(name: &str, alive: bool, sick: bool) -> Value {
 fn fleet_names_its_problem_and_only_allowed_faults() {
     for (alive, sick, expected) in [
         (true, false, "All 2 probers are healthy."),
-        (true, true, "Fra-2 is sick."),
-        (false, false, "Fra-2 is silent."),
+        (true, true, "Prober fra-2 is sick."),
+        (false, false, "Prober fra-2 is silent."),
     ] {
         let items = [prober("fra-1", true, false), prober("fra-2", alive, sick)];
         let page =
