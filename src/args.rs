@@ -241,8 +241,8 @@ pub(crate) struct UpArgs {
     /// repeatable
     #[arg(long, value_name = "NAME=ADDR,SERVICE", value_parser = proxy::proxy)]
     pub(crate) proxy: Vec<probity_chaos::ProxyConfig>,
-    /// Faults that game days can inject, such as proxy.latency or 'proxy.*'; separate several with
-    /// commas
+    /// Faults that game days can inject, such as proxy.latency or 'network.*'; separate several
+    /// with commas. All except proxy.* need root, or an injector on this host
     #[arg(
         long,
         value_name = "KINDS",
@@ -251,6 +251,8 @@ pub(crate) struct UpArgs {
         value_parser = proxy::allowed_fault
     )]
     pub(crate) allow_faults: Vec<String>,
+    #[command(flatten)]
+    pub(crate) records: fault::RecordsDir,
     /// Directory for all data
     #[arg(long, default_value = "./probity-data", value_name = "DIR")]
     pub(crate) data_dir: PathBuf,

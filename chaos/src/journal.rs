@@ -29,6 +29,7 @@ pub(crate) struct Entry {
 #[serde(rename_all = "lowercase")]
 pub(crate) enum Step {
     Intent,
+    /// Only earlier versions wrote this step.
     Applied,
     Undone,
 }

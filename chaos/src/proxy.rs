@@ -25,6 +25,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use nix::sys::socket::{setsockopt, sockopt};
 use tokio::net::{TcpListener, UdpSocket};
 use tokio::sync::{Semaphore, watch};
 use tokio_util::task::TaskTracker;
@@ -73,6 +74,8 @@ impl Proxy {
         let socket = match protocol {
             Protocol::Tcp => {
                 let listener = TcpListener::bind(socket).await?;
+                // Accepted connections inherit this.
+                setsockopt(&listener, sockopt::TcpNoDelay, &true)?;
                 let local = listener.local_addr()?;
                 tasks.spawn(accept_loop(listener, link.clone(), tasks.clone()));
                 local
@@ -100,7 +103,7 @@ impl Proxy {
 
     /// Replaces the toxics, also for open connections.
     pub fn set_toxics(&self, toxics: Vec<Toxic>) {
-        self.link.touched.store(false, Ordering::Release);
+        self.link.disturbed.store(0, Ordering::Release);
         self.toxics.send_replace(Some(toxics.into()));
     }
 
@@ -109,9 +112,9 @@ impl Proxy {
         self.toxics.borrow().as_ref().is_some_and(|toxics| !toxics.is_empty())
     }
 
-    /// Whether the current toxics have affected a connection.
-    pub fn touched(&self) -> bool {
-        self.link.touched.load(Ordering::Acquire)
+    /// The connections or datagrams that the current toxics have affected.
+    pub fn disturbed(&self) -> u64 {
+        self.link.disturbed.load(Ordering::Acquire)
     }
 
     /// The bytes that the proxy has moved in a direction.

@@ -207,7 +207,8 @@ impl FleetService {
         let prober = hello.name.clone();
         let spool_id = hello.spool_id.clone();
         let (follows, of_cluster) = (hello.desired_revision, hello.cluster_id.clone());
-        self.node.shared.fleet.record_heartbeat(&prober, Heartbeat::default());
+        let without_pods = Heartbeat { pods: Some(PodList::default()), ..Heartbeat::default() };
+        self.node.shared.fleet.record_heartbeat(&prober, without_pods);
         match self.present(&prober, self.joins.join(hello)).await {
             // The commit may have taken long, and the prober's heartbeats were not read meanwhile.
             Ok(()) => self.node.shared.fleet.mark_alive(&prober),

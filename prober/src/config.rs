@@ -62,6 +62,8 @@ pub struct ProberConfig {
     pub self_check: SelfCheckConfig,
     /// The kinds of fault that the owner of the host allows.
     pub faults_allow: Vec<String>,
+    /// The socket of the injector.
+    pub injector: PathBuf,
     /// The fault proxies to run.
     pub proxies: Vec<ProxyConfig>,
     /// Serves the API of Toxiproxy for the fault proxies.
@@ -196,8 +198,10 @@ impl SelfCheck {
 
 config_object! {
     struct Faults {
-        /// Allowed kinds of faults, for example `[proxy.*]`.
+        /// Allowed kinds of faults, for example `[proxy.*, network.latency]`.
         allow: Vec<String> = "[]",
+        /// Socket of the injector, which all faults except `proxy.*` need.
+        injector: PathBuf = "/run/probity/injector.sock",
     }
 }
 
@@ -259,6 +263,19 @@ impl ProberConfig {
         let lines: Vec<String> =
             problems.into_iter().map(|p| format!("{}: {p}", path.display())).collect();
         Err(lines.join("\n"))
+    }
+
+    /// HOST:PORT of the coordinators and OTLP collectors, which no fault may cut off (rule R8).
+    /// `variable` reads the environment of the prober.
+    pub fn control_path(&self, variable: impl Fn(&str) -> Option<String>) -> Vec<String> {
+        let collector = |signal| {
+            let url: http::Uri =
+                variable(&format!("OTEL_EXPORTER_OTLP_{signal}ENDPOINT"))?.parse().ok()?;
+            let usual_port = if url.scheme_str() == Some("https") { 443 } else { 80 };
+            Some(format!("{}:{}", url.host()?, url.port_u16().unwrap_or(usual_port)))
+        };
+        let collectors = ["", "TRACES_", "METRICS_"].into_iter().filter_map(collector);
+        self.coordinators.iter().cloned().chain(collectors).collect()
     }
 
     /// The secret that scrapers can send.
@@ -372,6 +389,7 @@ impl File {
             bodies_bytes_max: self.bodies.max_bytes.0,
             self_check: self.self_check.into_config(),
             faults_allow: self.faults.allow,
+            injector: self.faults.injector,
             proxies: self
                 .proxies
                 .into_iter()

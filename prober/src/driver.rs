@@ -1,7 +1,9 @@
 //! The main task of the prober. It owns the session, and feeds it with the time, outcomes of runs,
 //! messages of the coordinator and events of the fault engine.
 
+mod announced;
 mod farewell;
+mod hello;
 mod inbox;
 
 use std::net::SocketAddr;
@@ -33,6 +35,7 @@ use crate::runs::Runs;
 use crate::selfcheck::{self, SelfCheckResult};
 use crate::store_file;
 use crate::stream::{self, StreamEvent};
+use announced::Announced;
 use inbox::Inbox;
 
 /// Capacity of the queue of stream events.
@@ -61,6 +64,7 @@ struct Driver {
     context: Arc<ProbeContext>,
     engine: Engine,
     fault_orders: FaultOrders,
+    announced: Announced,
     outgoing: Option<mpsc::Sender<ProberMessage>>,
     /// Whether the coordinator has sent its welcome. Rows are sent only after it.
     welcomed: bool,
@@ -133,6 +137,7 @@ async fn drive(
         start: Instant::now(),
         start_wall_us,
         context,
+        announced: Announced::new(engine.announcement()),
         engine,
         fault_orders: FaultOrders::default(),
         outgoing: None,
@@ -204,6 +209,8 @@ impl Services {
             journal_dir: config.data_dir.clone(),
             proxies: config.proxies.clone(),
             allow: config.faults_allow.clone(),
+            injector: config.injector.clone(),
+            control_path: config.control_path(|name| std::env::var(name).ok()),
             toxic_age_max: config.toxiproxy.map_or(Duration::ZERO, |toxiproxy| toxiproxy.age_max),
         };
         let (engine, fault_events) = Engine::open(engine_config).await?;
@@ -340,7 +347,13 @@ impl Driver {
     }
 
     fn send_heartbeat(&mut self) {
-        let Some(outgoing) = &self.outgoing else { return };
+        if self.announced.needs_hello() {
+            // Reconnect: the new hello has the new capabilities.
+            (self.outgoing, self.welcomed) = (None, false);
+        }
+        let Some(Ok(permit)) = self.outgoing.as_ref().map(mpsc::Sender::try_reserve) else {
+            return;
+        };
         let (spooled_rows, spooled_bytes, dropped_slots) = self.session.spooled();
         let (sick_since_us, sick_reason) = self
             .session
@@ -355,40 +368,9 @@ impl Driver {
             sick: self.session.self_check_failure().is_some(),
             sick_since_us,
             sick_reason,
+            pods: self.announced.take_changed_pods(),
         };
-        let _ =
-            outgoing.try_send(ProberMessage { message: Some(ToCoordinator::Heartbeat(heartbeat)) });
-    }
-
-    fn hello(&self) -> ProberHello {
-        let ping = &self.context.ping_hint;
-        let mut capabilities = self.engine.capabilities();
-        capabilities.extend(
-            ["http", "http3", "tcp", "dns", "tls", "udp", "grpc", "websocket"].map(|kind| {
-                Capability {
-                    name: format!("probe/{kind}"),
-                    available: true,
-                    ..Capability::default()
-                }
-            }),
-        );
-        capabilities.push(Capability {
-            name: "probe/icmp".to_owned(),
-            available: ping.is_empty(),
-            detail: ping.clone(),
-            undo: 0,
-        });
-        ProberHello {
-            name: self.config.name.clone(),
-            labels: self.config.labels.clone(),
-            version: env!("CARGO_PKG_VERSION").to_owned(),
-            spool_id: self.session.spool_id().to_owned(),
-            desired_revision: self.session.revision(),
-            capabilities,
-            proxies: self.engine.proxies(),
-            cluster_id: self.session.cluster_id().to_owned(),
-            acknowledged: self.session.acknowledged(),
-        }
+        permit.send(ProberMessage { message: Some(ToCoordinator::Heartbeat(heartbeat)) });
     }
 
     fn on_stream(&mut self, event: StreamEvent) {
@@ -492,7 +474,8 @@ impl Driver {
 
     fn on_fault(&mut self, event: FaultEvent) {
         let at = self.now() - event.ago.as_micros() as i64;
-        tracing::info!(prober = self.config.name, fault = event.fault_id, state = ?event.state, detail = event.detail, "fault changed its state");
+        let (prober, fault, detail) = (&self.config.name, &event.fault_id, &event.detail);
+        tracing::info!(prober, fault, state = ?event.state, detail, "fault changed its state");
         self.fault_orders.on_event(&event);
         self.session.faults.on_event(&event.fault_id, event.state, event.detail, event.undo, at);
         self.session.save_faults();

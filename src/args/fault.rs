@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
+use probity_host_faults::{HostFiles, TEST_AUTHORITY};
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum FaultCommand {
@@ -41,7 +42,10 @@ pub(crate) enum FaultCommand {
         records: RecordsDir,
     },
     /// Try each kind of fault where it disturbs nothing, and show what this host supports
-    Doctor,
+    Doctor {
+        #[command(flatten)]
+        files: HostFileArgs,
+    },
     /// Hold one fault; `run` starts this
     #[command(hide = true)]
     Worker,
@@ -68,6 +72,26 @@ pub(crate) struct RecordsDir {
     pub(crate) directory: PathBuf,
 }
 
+/// Files of this host. The injector has its own in its configuration.
+#[derive(Debug, Args)]
+pub(crate) struct HostFileArgs {
+    /// Socket of the container runtime (CRI) [default: that of containerd, k3s or CRI-O]
+    #[arg(long, value_name = "SOCKET")]
+    runtime_socket: Option<PathBuf>,
+    /// Certificate and key of an authority that clients trust, for tls.expired and tls.wrong-name
+    #[arg(long, value_name = "FILE", default_value = TEST_AUTHORITY)]
+    test_authority: PathBuf,
+}
+
+impl HostFileArgs {
+    pub(crate) fn files(&self) -> HostFiles {
+        HostFiles {
+            runtime_socket: self.runtime_socket.clone(),
+            test_authority: self.test_authority.clone(),
+        }
+    }
+}
+
 #[derive(Debug, Args)]
 pub(crate) struct FaultRunArgs {
     /// Kind of fault, such as network.latency
@@ -79,13 +103,15 @@ pub(crate) struct FaultRunArgs {
     #[arg(long, default_value = "supervised", value_name = "CLASS",
         value_parser = ["automatic", "supervised", "permanent"])]
     pub(crate) undo: String,
-    /// Connect to this address before, during and after the fault, and show the time
-    #[arg(long, value_name = "HOST:PORT")]
+    /// Connect to HOST:PORT, or ping HOST, before, during and after the fault, and show the time
+    #[arg(long, value_name = "HOST[:PORT]")]
     pub(crate) watch: Option<String>,
     /// Let the injector on this socket do it [default: the injector of this host, if you are not
     /// root or if the fault needs it]
     #[arg(long, value_name = "SOCKET")]
     pub(crate) injector: Option<PathBuf>,
+    #[command(flatten)]
+    pub(crate) files: HostFileArgs,
     #[command(flatten)]
     pub(crate) parameters: Parameters,
     #[command(flatten)]
@@ -108,7 +134,7 @@ pub(crate) struct Parameters {
     /// Part of the packets, such as 10%
     #[arg(long)]
     percent: Option<String>,
-    /// Rate in each direction, such as 10Mbit, or 1MiB for bytes per second
+    /// Rate of each direction or of the disk, such as 10Mbit, or 1MiB for bytes per second
     #[arg(long)]
     rate: Option<String>,
     /// Direction of the packets: in, out or both [default: both]
@@ -120,9 +146,15 @@ pub(crate) struct Parameters {
     /// Only packets that pass this interface
     #[arg(long)]
     interface: Option<String>,
-    /// Only in the network of the container with this id, as `docker ps` or `crictl ps` show it
+    /// Only in the container with this id, as `docker ps` or `crictl ps` show it
     #[arg(long, value_name = "ID")]
     container: Option<String>,
+    /// Only in this pod: labels such as app=checkout, or a name such as shop/checkout-1
+    #[arg(long, value_name = "SELECTOR")]
+    pod: Option<String>,
+    /// When the pod is replaced, move the fault to its successor
+    #[arg(long, num_args = 0, default_missing_value = "true")]
+    follow: Option<String>,
     /// Names of hosts, separated by commas, such as db.example.com, *.example.com or *
     #[arg(long, value_name = "NAMES")]
     name: Option<String>,
@@ -147,7 +179,8 @@ pub(crate) struct Parameters {
     /// Header of the answers, such as 'Retry-After: 60'
     #[arg(long, value_name = "NAME: VALUE")]
     header: Option<String>,
-    /// Processes: a name, an id, :PORT on which one listens, a file with an id, or a cgroup or unit
+    /// Processes: a name, an id, :PORT on which one listens, a file with an id, a cgroup or a unit.
+    /// A fault on packets then disturbs only the cgroup of these processes
     #[arg(long, value_name = "NAME")]
     process: Option<String>,
     /// Unit of systemd, such as nginx.service
@@ -171,6 +204,8 @@ impl Parameters {
             ("protocol", &self.protocol),
             ("interface", &self.interface),
             ("container", &self.container),
+            ("pod", &self.pod),
+            ("follow", &self.follow),
             ("name", &self.name),
             ("address", &self.address),
             ("size", &self.size),

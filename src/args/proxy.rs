@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use clap::Args;
 use probity_chaos::ProxyConfig;
 use probity_proto::units;
-use probity_scenario::KINDS;
+use probity_scenario::check_allowed;
 
 use super::blackbox::listen_address;
 
@@ -62,19 +62,7 @@ pub(super) fn proxy(text: &str) -> Result<ProxyConfig, String> {
 
 /// Checks the name of a kind of fault, or a pattern such as `proxy.*`.
 pub(super) fn allowed_fault(text: &str) -> Result<String, String> {
-    let names = || KINDS.iter().map(|kind| kind.name);
-    let is_known = match text.strip_suffix('*') {
-        Some(prefix) => names().any(|name| name.starts_with(prefix)),
-        None => names().any(|name| name == text),
-    };
-    if is_known {
-        return Ok(text.to_owned());
-    }
-    let names: Vec<&str> = names().collect();
-    Err(format!(
-        "unknown fault {text:?}: expected a pattern such as proxy.*, or {}",
-        names.join(", ")
-    ))
+    check_allowed(text).map(|()| text.to_owned())
 }
 
 #[cfg(test)]

@@ -59,24 +59,39 @@ pub(super) async fn plan(api: &mut Api, args: GameDayRunArgs, format: Format) ->
     Ok(ExitCode::SUCCESS)
 }
 
-/// One line per step: "demo: proxy.reset on shop-http, 30 s, 1 host, undo automatic".
-fn plan_lines(plan: &Value) -> Vec<String> {
+/// For each step, a line such as "demo: proxy.reset on shop-http, 30 s, 1 host (demo-a), undo
+/// automatic", and a line for each of its targets.
+fn plan_lines(plan: &Value) -> Vec<Line> {
     let cluster = cell(plan, "cluster");
-    list(plan, "steps")
-        .map(|step| {
-            let hosts = texts(step, "hosts");
-            format!(
-                "{cluster}: {} on {}, {}, {} host{} ({}), undo {}",
-                cell(step, "fault"),
-                cell(step, "object"),
-                duration(step, "holdSeconds"),
-                hosts.len(),
-                if hosts.len() == 1 { "" } else { "s" },
-                hosts.join(", "),
-                cell(step, "undo"),
-            )
-        })
-        .collect()
+    let mut lines = Vec::new();
+    for step in list(plan, "steps") {
+        let hosts = texts(step, "hosts");
+        lines.push(Line::from(format!(
+            "{cluster}: {}{}, {}, {} host{} ({}), undo {}",
+            cell(step, "fault"),
+            step["object"].as_str().map(|object| format!(" on {object}")).unwrap_or_default(),
+            duration(step, "holdSeconds"),
+            hosts.len(),
+            if hosts.len() == 1 { "" } else { "s" },
+            hosts.join(", "),
+            cell(step, "undo"),
+        )));
+        let mut table = Table::new(&["TARGET", "FAULT", "HOW"]);
+        for target in list(step, "targets") {
+            let by = format!("by {}, undo {}", cell(target, "mechanism"), cell(step, "undo"));
+            let (fault, how) = match target["refusal"].as_str() {
+                Some(refusal) => ("would refuse", refusal.to_owned()),
+                None if target["chosen"] == true => ("gets it", by),
+                None => ("not chosen", by),
+            };
+            table.row([cell(target, "name"), fault.to_owned(), how]);
+        }
+        lines.extend(table.lines().into_iter().map(Line::indented));
+        if let Some(more @ 1..) = step["targetsOmitted"].as_u64() {
+            lines.push(Line::from(format!("{more} more targets do not get it")).indented());
+        }
+    }
+    lines
 }
 
 /// Asks the user a yes-or-no question.

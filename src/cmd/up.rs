@@ -20,6 +20,7 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 use super::demo::{Demo, Ports};
+use super::fault::injector::OwnInjector;
 use super::{apply, get, kinds, server, slo};
 use crate::api::{Api, request_id};
 use crate::args::UpArgs;
@@ -81,6 +82,7 @@ pub(super) async fn run(args: UpArgs) -> Outcome {
         stops: Stops::default(),
         tasks: TaskTracker::new(),
         probers: JoinSet::new(),
+        injector: None,
     };
     let outcome = system.run(files, started).await;
     coordinator_stop.cancel();
@@ -153,6 +155,7 @@ struct System {
     stops: Stops,
     tasks: TaskTracker,
     probers: JoinSet<Result<(), probity_prober::Error>>,
+    injector: Option<OwnInjector>,
 }
 
 impl System {
@@ -199,6 +202,7 @@ impl System {
             demo.start(&self.tasks, &self.stops.shop).await?;
             files.insert(0, demo.resources(self.web));
         }
+        self.injector = OwnInjector::start(&self.args)?;
         for (i, zone) in ZONES.into_iter().enumerate() {
             let http = self.ports.free("prober's metrics", PROBER_PORT + i as u16)?;
             // One host has the proxies. All probers reach the services through them.
@@ -275,11 +279,15 @@ impl System {
             spool_age_max: SPOOL_AGE_MAX,
             // Even a laptop without a network can probe itself, so the self-check is off.
             self_check: SelfCheckConfig::off(),
-            // Without a proxy, this host has nothing that a game day can disturb.
-            faults_allow: if proxies.is_empty() {
-                Vec::new()
-            } else {
+            // All probers share one host, which must get each fault only once.
+            faults_allow: if zone == ZONES[0] {
                 self.args.allow_faults.clone()
+            } else {
+                Vec::new()
+            },
+            injector: match &self.injector {
+                Some(injector) => injector.socket.clone(),
+                None => probity_host_faults::SOCKET.into(),
             },
             proxies,
             toxiproxy: None,

@@ -1,16 +1,14 @@
 //! A fault in the network of one container does not disturb the host.
 
-use std::fs::File;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::process::{Child, Command};
 use std::time::Duration;
 
-use nix::sched::{CloneFlags, setns};
 use nix::sys::signal::Signal;
 
 use crate::common::run;
-use crate::host::{RunningFault, connect, echo_server, on_own_host, wait_until};
+use crate::host::{RunningFault, connect, echo_server, in_network_of, on_own_host, wait_until};
 
 const SHORT: Duration = Duration::from_millis(700);
 const ID: &str = "c0ffee0123456789c0ffee0123456789c0ffee0123456789c0ffee0123456789";
@@ -45,19 +43,8 @@ impl Container {
         None
     }
 
-    /// Runs this in the container's network.
-    fn inside<T: Send + 'static>(&self, work: impl FnOnce() -> T + Send + 'static) -> T {
-        let path = format!("/proc/{}/ns/net", self.process.id());
-        let thread = std::thread::spawn(move || {
-            let namespace = File::open(path).expect("the container runs");
-            setns(namespace, CloneFlags::CLONE_NEWNET).expect("it can be entered");
-            work()
-        });
-        thread.join().expect("no panic")
-    }
-
     fn connects(&self, server: SocketAddr) -> bool {
-        self.inside(move || connect(server, SHORT).is_ok())
+        in_network_of(self.process.id(), move || connect(server, SHORT).is_ok())
     }
 }
 
@@ -80,7 +67,7 @@ fn only_the_network_of_the_container_is_disturbed() {
         let records = tempfile::tempdir().expect("a directory");
         // Both networks have a server with this address.
         let server = echo_server("127.0.0.1:0");
-        container.inside(move || echo_server(&server.to_string()));
+        in_network_of(container.process.id(), move || echo_server(&server.to_string()));
         for kind in ["network.partition", "network.reject"] {
             let run = format!("{kind} --container {} --to {server} --for 1m", &ID[..12]);
             let fault = RunningFault::start(records.path(), &run);

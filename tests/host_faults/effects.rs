@@ -15,7 +15,7 @@ const SHORT: Duration = Duration::from_millis(700);
 const SERVERS: [&str; 2] = ["127.0.0.1:0", "[::1]:0"];
 
 /// Stops a fault with Ctrl-C, and checks what it says and that nothing is left.
-fn undo(fault: RunningFault, effect: &str) {
+pub(crate) fn undo(fault: RunningFault, effect: &str) {
     fault.signal(Signal::SIGINT);
     let finished = fault.finish();
     assert!(finished.output.contains("verified: nothing of it is left"), "{}", finished.output);
@@ -151,13 +151,16 @@ fn rules_of_others_are_untouched() {
 }
 
 /// A name server for every name, with one address.
-fn name_server() -> UdpSocket {
-    let server = UdpSocket::bind("127.0.0.1:53").expect("port 53 of the test's own host");
+pub(crate) fn name_server(address: &str) -> UdpSocket {
+    let server = UdpSocket::bind((address, 53)).expect("port 53 of the test's own host");
     let socket = server.try_clone().expect("a second handle");
     std::thread::spawn(move || {
         let mut buffer = [0; 512];
         while let Ok((length, client)) = socket.recv_from(&mut buffer) {
-            let mut answer = buffer[..length].to_vec();
+            // The header and the question, without the options that can follow them.
+            let name = buffer[12..length].iter().position(|byte| *byte == 0).expect("a name");
+            let mut answer = buffer[..12 + name + 5].to_vec();
+            answer[11] = 0;
             answer[2] |= 0x80;
             answer[7] = 1;
             answer.extend([0xc0, 12, 0, 1, 0, 1, 0, 0, 1, 0, 0, 4, 10, 0, 0, 1]);
@@ -187,12 +190,13 @@ fn ask(name: &str) -> std::io::Result<(u8, [u8; 4])> {
 fn names_are_broken_one_by_one() {
     on_own_host(|| {
         let records = tempfile::tempdir().expect("a directory");
-        let _server = name_server();
+        let _server = name_server("127.0.0.1");
         let normal = (0, [10, 0, 0, 1]);
         for (fault, expected) in [
             ("dns.nxdomain", Some(3)),
             ("dns.servfail", Some(2)),
             ("dns.timeout", None),
+            ("dns.latency --delay 30s", None),
             ("dns.answer --address 10.9.9.9", Some(0)),
         ] {
             let run = format!("{fault} --name *.shop.example --for 1m");

@@ -145,3 +145,18 @@ fn throttled_process_never_gets_more_than_its_part() {
         busy.wait().expect("it has ended");
     });
 }
+
+#[test]
+fn load_never_takes_more_than_its_part() {
+    on_own_host(|| {
+        let records = tempfile::tempdir().expect("a directory");
+        let fault = RunningFault::start(records.path(), "cpu.load --percent 30 --for 1m");
+        let worker = fault.worker().as_raw() as u32;
+        let (begin, before) = (Instant::now(), ticks(worker));
+        std::thread::sleep(Duration::from_secs(4));
+        let processors = std::thread::available_parallelism().expect("a number").get() as f64;
+        let percent = (ticks(worker) - before) as f64 / begin.elapsed().as_secs_f64() / processors;
+        println!("asked 30 % of all processors, measured {percent:.1} %");
+        assert!(percent > 0.0 && percent < 33.0, "{percent} %");
+    });
+}

@@ -4,16 +4,25 @@ use std::io::{BufRead, BufReader, Read, Write};
 use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::path::Path;
 use std::process::{Child, ChildStdout, Command, Stdio};
+use std::sync::RwLock;
 use std::time::{Duration, Instant};
 
-use nix::sched::{CloneFlags, unshare};
+use nix::sched::{CloneFlags, setns, unshare};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 
 use crate::common::{PATIENCE, probity};
 
+/// A test with many hosts needs all processors, so no other test runs beside it.
+static PROCESSORS: RwLock<()> = RwLock::new(());
+
 /// Runs a test on a host of its own. Commands that the test starts run there too.
 pub(crate) fn on_own_host(test: impl FnOnce() + Send + 'static) {
+    let _shared = PROCESSORS.read();
+    on_new_host(test);
+}
+
+fn on_new_host(test: impl FnOnce() + Send + 'static) {
     let thread = std::thread::spawn(|| {
         if let Err(error) = unshare(CloneFlags::CLONE_NEWNET) {
             println!("SKIPPED: cannot create a network namespace: {error} (this test needs root)");
@@ -26,6 +35,33 @@ pub(crate) fn on_own_host(test: impl FnOnce() + Send + 'static) {
     if let Err(panic) = thread.join() {
         std::panic::resume_unwind(panic);
     }
+}
+
+/// Runs the cases at the same time, each on a host of its own.
+pub(crate) fn on_own_hosts<T: Send + 'static>(cases: impl IntoIterator<Item = T>, test: fn(T)) {
+    let _alone = PROCESSORS.write();
+    std::thread::scope(|scope| {
+        for case in cases {
+            scope.spawn(move || on_new_host(move || test(case)));
+        }
+    });
+}
+
+/// Runs a shell script, which must succeed, and returns its output.
+pub(crate) fn sh(script: &str) -> String {
+    let output = Command::new("sh").args(["-ec", script]).output().expect("a shell");
+    assert!(output.status.success(), "{script}: {}", String::from_utf8_lossy(&output.stderr));
+    String::from_utf8_lossy(&output.stdout).into_owned()
+}
+
+/// Does some work in the network of a process. Commands that the work starts run there too.
+pub(crate) fn in_network_of<T: Send>(process: u32, work: impl FnOnce() -> T + Send) -> T {
+    let enter_and_work = || {
+        let namespace = std::fs::File::open(format!("/proc/{process}/ns/net")).expect("it runs");
+        setns(namespace, CloneFlags::CLONE_NEWNET).expect("it can be entered");
+        work()
+    };
+    std::thread::scope(|scope| scope.spawn(enter_and_work).join().expect("no panic"))
 }
 
 /// The rules of the packet filter, without the counters of other rules. Empty if `nft` is missing.

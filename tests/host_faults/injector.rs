@@ -1,65 +1,65 @@
-//! The injector serves others within the limits of its configuration, and its faults end whichever
-//! process dies or hangs.
+//! The injector serves others within the limits of its configuration.
 
+use std::os::unix::fs::PermissionsExt;
+use std::os::unix::net::UnixStream;
 use std::os::unix::process::CommandExt;
-use std::path::PathBuf;
-use std::process::{Child, Command};
-use std::time::{Duration, Instant};
+use std::path::{Path, PathBuf};
+use std::process::Command;
+use std::time::Duration;
 
-use nix::sys::signal::Signal::{self, SIGCONT, SIGINT, SIGKILL, SIGSTOP, SIGTERM};
-use nix::sys::signal::kill;
-use nix::unistd::Pid;
+use nix::sys::signal::Signal::SIGINT;
 
-use crate::common::probity;
-use crate::host::{
-    RunningFault, connect, echo_server, on_own_host, only_child, packet_filter, wait_until,
-};
-use crate::killed::is_alive;
+use crate::common::{Server, probity};
+use crate::host::{RunningFault, connect, echo_server, on_own_host, packet_filter, wait_until};
 
 const SHORT: Duration = Duration::from_millis(300);
 
 /// A user without any rights, on all Linux systems.
 const NOBODY: u32 = 65_534;
 
-struct RunningInjector {
-    child: Child,
-    directory: tempfile::TempDir,
+pub(crate) struct RunningInjector {
+    pub(crate) server: Server,
+    pub(crate) directory: tempfile::TempDir,
+}
+
+fn spawn(directory: &Path, crash: &str) -> Server {
+    let mut command = probity(&["injector", "--config", "injector.yaml", "--records", "records"]);
+    command.current_dir(directory).env("PROBITY_TEST_CRASH", crash);
+    let server = Server::spawn(command, &directory.join("log"));
+    let listens = || UnixStream::connect(directory.join("socket")).is_ok();
+    assert!(wait_until(listens), "the injector does not listen: {}", server.log());
+    server
 }
 
 impl RunningInjector {
     /// Starts an injector. `rules` are lines of its configuration.
-    fn start(rules: &str) -> RunningInjector {
+    pub(crate) fn start(rules: &str) -> RunningInjector {
+        RunningInjector::with_crash(rules, "")
+    }
+
+    /// Starts an injector that sends a signal to itself or its worker: `POINT:SIGNAL`.
+    pub(crate) fn with_crash(rules: &str, crash: &str) -> RunningInjector {
         let directory = tempfile::tempdir().expect("a directory");
         let config = directory.path().join("injector.yaml");
-        let socket = directory.path().join("socket");
-        std::fs::write(&config, format!("{rules}\nsocket: {}\n", socket.display()))
-            .expect("it is written");
-        let mut command = probity(&["injector", "--config"]);
-        command.arg(config).arg("--records").arg(directory.path().join("records"));
-        let child = command.spawn().expect("probity runs");
-        assert!(wait_until(|| socket.exists()), "the injector listens");
-        RunningInjector { child, directory }
+        std::fs::write(&config, format!("{rules}\nsocket: socket\n")).expect("it is written");
+        std::fs::set_permissions(config, PermissionsExt::from_mode(0o644)).expect("it exists");
+        RunningInjector { server: spawn(directory.path(), crash), directory }
     }
 
-    fn socket(&self) -> PathBuf {
+    /// Kills the injector, and starts a new one, as systemd does.
+    pub(crate) fn restart(&mut self) {
+        self.server.kill9();
+        self.server = spawn(self.directory.path(), "");
+    }
+
+    pub(crate) fn socket(&self) -> PathBuf {
         self.directory.path().join("socket")
-    }
-
-    fn process(&self) -> Pid {
-        Pid::from_raw(self.child.id() as i32)
     }
 
     /// Starts a fault that this injector holds.
     fn inject(&self, fault: &str) -> RunningFault {
         let arguments = format!("{fault} --injector {}", self.socket().display());
         RunningFault::start(self.directory.path(), &arguments)
-    }
-}
-
-impl Drop for RunningInjector {
-    fn drop(&mut self) {
-        let _ = self.child.kill();
-        let _ = self.child.wait();
     }
 }
 
@@ -101,11 +101,8 @@ fn only_named_users_may_ask() {
         for (users, expected) in [("[nobody]", Some(1)), ("[]", Some(2))] {
             let rules = format!("allow: ['network.*']\nusers: {users}");
             let injector = RunningInjector::start(&rules);
-            std::fs::set_permissions(
-                injector.directory.path(),
-                std::os::unix::fs::PermissionsExt::from_mode(0o755),
-            )
-            .expect("others may enter");
+            std::fs::set_permissions(injector.directory.path(), PermissionsExt::from_mode(0o755))
+                .expect("others may enter");
             let mut command = probity(&["fault", "run", "network.partition", "--to", "127.0.0.9"]);
             command.args(["--for", "1s", "--injector"]).arg(injector.socket()).uid(NOBODY);
             let output = command.output().expect("probity runs");
@@ -123,8 +120,7 @@ fn injector_that_stops_undoes_its_faults() {
         let mut injector = RunningInjector::start("allow: ['*']");
         let fault = injector.inject(&format!("network.partition --to {server} --for 1m"));
         connect(server, SHORT).expect_err("the peer is cut off");
-        kill(injector.process(), SIGTERM).expect("it runs");
-        assert!(injector.child.wait().expect("it ends").success());
+        assert_eq!(injector.server.stop(), 0);
         connect(server, SHORT).expect("the peer is back");
         assert_eq!((fault.finish().code, packet_filter()), (Some(1), String::new()));
     });
@@ -146,58 +142,27 @@ fn fault_of_the_injector_ends_with_its_client() {
     });
 }
 
-#[derive(Clone, Copy, PartialEq)]
-enum Process {
-    Client,
-    Injector,
-    Worker,
-}
-
-/// What happens to the processes of a fault, in this order.
-const CASES: [(&str, &[(Process, Signal)]); 9] = [
-    ("client killed", &[(Process::Client, SIGKILL)]),
-    ("injector killed", &[(Process::Injector, SIGKILL)]),
-    ("worker killed", &[(Process::Worker, SIGKILL)]),
-    ("client hangs", &[(Process::Client, SIGSTOP)]),
-    ("injector hangs", &[(Process::Injector, SIGSTOP)]),
-    ("worker hangs", &[(Process::Worker, SIGSTOP)]),
-    ("worker hangs, injector killed", &[(Process::Worker, SIGSTOP), (Process::Injector, SIGKILL)]),
-    ("injector hangs, client killed", &[(Process::Injector, SIGSTOP), (Process::Client, SIGKILL)]),
-    (
-        "all hang",
-        &[(Process::Client, SIGSTOP), (Process::Injector, SIGSTOP), (Process::Worker, SIGSTOP)],
-    ),
-];
-
-fn check(case: &str, signals: &[(Process, Signal)]) {
-    let server = echo_server("127.0.0.1:0");
-    let injector = RunningInjector::start("allow: ['*']");
-    let fault = injector.inject(&format!("network.partition --to {server} --for 1m"));
-    let (client, worker) = (fault.owner(), only_child(injector.child.id()));
-    for (process, signal) in signals {
-        let process = match process {
-            Process::Client => client,
-            Process::Injector => injector.process(),
-            Process::Worker => worker,
-        };
-        kill(process, *signal).expect("it runs");
-    }
-    let begin = Instant::now();
-    let is_undone =
-        || !is_alive(worker) && packet_filter().is_empty() && connect(server, SHORT).is_ok();
-    assert!(wait_until(is_undone), "{case}: {}", packet_filter());
-    println!("injector, {case}: undone after {:.1} s", begin.elapsed().as_secs_f64());
-    let _ = kill(client, SIGCONT);
+#[test]
+fn injector_keeps_no_threads_of_ended_faults() {
+    on_own_host(|| {
+        let injector = RunningInjector::start("allow: [network.latency]");
+        let tasks = format!("/proc/{}/task", injector.server.id());
+        let threads = || std::fs::read_dir(&tasks).expect("it runs").count();
+        let before = threads();
+        for _ in 0..3 {
+            drop(injector.inject("network.latency --delay 1ms --to 192.0.2.1 --for 1m"));
+        }
+        assert!(wait_until(|| threads() <= before), "{before} threads before, {} after", threads());
+    });
 }
 
 #[test]
-fn faults_end_whichever_process_dies_or_hangs() {
-    let cases = CASES.map(|(case, signals)| {
-        std::thread::spawn(move || on_own_host(move || check(case, signals)))
+fn configuration_that_others_can_change_is_refused() {
+    on_own_host(|| {
+        let injector = RunningInjector::start("allow: []");
+        let config = injector.directory.path().join("injector.yaml");
+        std::os::unix::fs::chown(&config, Some(NOBODY), None).expect("root may");
+        let refused = crate::common::run(&["injector", "--config", &config.to_string_lossy()]);
+        assert!(refused.err.contains("only root may change"), "{refused:?}");
     });
-    for case in cases {
-        if let Err(panic) = case.join() {
-            std::panic::resume_unwind(panic);
-        }
-    }
 }

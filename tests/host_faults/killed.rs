@@ -11,7 +11,9 @@ use nix::sys::signal::kill;
 use nix::unistd::Pid;
 
 use crate::common::probity;
-use crate::host::{RunningFault, connect, echo_server, on_own_host, packet_filter, wait_until};
+use crate::host::{
+    RunningFault, connect, echo_server, on_own_host, on_own_hosts, packet_filter, wait_until,
+};
 
 const SHORT: Duration = Duration::from_millis(300);
 
@@ -54,13 +56,13 @@ const OTHERS: [&str; 7] = [
 ];
 
 /// What a fault disturbs.
-struct Victim {
-    server: SocketAddr,
-    process: Child,
+pub(crate) struct Victim {
+    pub(crate) server: SocketAddr,
+    pub(crate) process: Child,
 }
 
 impl Victim {
-    fn new() -> Victim {
+    pub(crate) fn new() -> Victim {
         let process = Command::new("sleep").arg("300").spawn().expect("sleep runs");
         Victim { server: echo_server("127.0.0.1:0"), process }
     }
@@ -73,7 +75,7 @@ impl Victim {
     }
 
     /// Whether new connections work, and the process is not paused.
-    fn is_well(&self) -> bool {
+    pub(crate) fn is_well(&self) -> bool {
         let stat = std::fs::read_to_string(format!("/proc/{}/stat", self.process.id()));
         let is_paused = stat.expect("the process exists").contains(") t ");
         !is_paused && connect(self.server, SHORT).is_ok()
@@ -95,7 +97,7 @@ pub(crate) fn is_alive(process: Pid) -> bool {
 fn check(records: &Path, fault: &str, case: &str, signals: &[(Process, Signal)]) {
     let victim = Victim::new();
     let running =
-        RunningFault::start(records, &format!("{} --for 1m", victim.arguments(fault, records)));
+        RunningFault::start(records, &format!("{} --for 5m", victim.arguments(fault, records)));
     // The others disturb neither connections nor the process.
     if fault.starts_with("network") || fault.starts_with("process") {
         assert!(wait_until(|| !victim.is_well()), "{fault}: it has no effect");
@@ -112,31 +114,23 @@ fn check(records: &Path, fault: &str, case: &str, signals: &[(Process, Signal)])
     let _ = kill(owner, SIGCONT);
 }
 
-/// Runs all cases of a fault at the same time, each on a host of its own.
-fn check_all_cases(fault: &'static str) {
-    let cases = CASES.map(|(case, signals)| {
-        std::thread::spawn(move || {
-            on_own_host(move || {
-                let records = tempfile::tempdir().expect("a directory");
-                check(records.path(), fault, case, signals);
-            });
-        })
+/// Runs all cases of some faults at the same time, each on a host of its own.
+fn check_all_cases(faults: &[&'static str]) {
+    let cases = faults.iter().flat_map(|fault| CASES.map(|case| (*fault, case)));
+    on_own_hosts(cases, |(fault, (case, signals))| {
+        let records = tempfile::tempdir().expect("a directory");
+        check(records.path(), fault, case, signals);
     });
-    for case in cases {
-        if let Err(panic) = case.join() {
-            std::panic::resume_unwind(panic);
-        }
-    }
 }
 
 #[test]
 fn faults_on_the_network_end_when_processes_die_or_hang() {
-    ON_NETWORK.iter().for_each(|fault| check_all_cases(fault));
+    ON_NETWORK.chunks(3).for_each(check_all_cases);
 }
 
 #[test]
 fn other_faults_end_when_processes_die_or_hang() {
-    OTHERS.iter().for_each(|fault| check_all_cases(fault));
+    OTHERS.chunks(4).for_each(check_all_cases);
 }
 
 #[test]
@@ -161,7 +155,7 @@ fn leftover_record_is_listed_and_removed() {
 }
 
 /// The workers on this host: processes in the same network namespace.
-fn workers() -> usize {
+pub(crate) fn workers() -> Vec<Pid> {
     let namespace = |process: &Path| std::fs::read_link(process.join("ns/net")).ok();
     let here = namespace(Path::new("/proc/thread-self"));
     let processes = std::fs::read_dir("/proc").expect("the processes").flatten();
@@ -169,7 +163,8 @@ fn workers() -> usize {
         let arguments = std::fs::read(process.join("cmdline")).unwrap_or_default();
         arguments.ends_with(b"fault\0worker\0") && namespace(process) == here
     };
-    processes.map(|entry| entry.path()).filter(is_worker).count()
+    let found = processes.filter(|entry| is_worker(&entry.path()));
+    found.filter_map(|entry| entry.file_name().to_str()?.parse().ok()).map(Pid::from_raw).collect()
 }
 
 #[test]
@@ -184,10 +179,10 @@ fn nothing_is_left_whenever_the_command_is_killed() {
             command.args(run.split(' ')).arg(records.path()).stdout(std::process::Stdio::null());
             let mut child = command.spawn().expect("probity runs");
             std::thread::sleep(Duration::from_millis(step * 12));
-            *(if workers() > 0 { &mut with_worker } else { &mut without }) += 1;
+            *(if workers().is_empty() { &mut without } else { &mut with_worker }) += 1;
             child.kill().expect("it runs");
             child.wait().expect("it has ended");
-            let is_clean = || workers() == 0 && packet_filter().is_empty();
+            let is_clean = || workers().is_empty() && packet_filter().is_empty();
             assert!(wait_until(is_clean), "after {} ms: {}", step * 12, packet_filter());
         }
         println!("killed {without} times before the worker started, {with_worker} times after");

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use nix::sys::signal::Signal;
 
+use crate::authority::Authority;
 use crate::host::{RunningFault, connect, echo_server, on_own_host, packet_filter};
 
 const LIMIT: Duration = Duration::from_secs(10);
@@ -65,16 +66,18 @@ fn requests_are_disturbed_by_method_and_path() {
             let run = format!("--to {server} --method GET --path /api/* --for 1m");
             for (fault, status, body) in [
                 ("http.abort --status 502", "502", "injected by Probity\n"),
+                ("http.latency --delay 10ms", "200", "GET /api/x"),
                 ("http.body --body {}", "200", "{}"),
                 ("http.headers --header Retry-After:60", "200", "GET /api/x"),
             ] {
+                let adds_header = fault.starts_with("http.headers");
                 let fault = RunningFault::start(records.path(), &format!("{fault} {run}"));
                 // All requests use one connection.
                 let mut stream = connect(server, LIMIT).expect("a connection");
                 let (head, found) = ask(&mut stream, "GET /api/x");
                 assert!(head.contains(&format!(" {status} ")), "{head}");
                 assert_eq!(found, body, "{head}");
-                assert_eq!(head.contains("retry-after: 60"), body == "GET /api/x", "{head}");
+                assert_eq!(head.contains("retry-after: 60"), adds_header, "{head}");
                 assert_eq!(ask(&mut stream, "POST /api/x").1, "POST /api/x");
                 assert_eq!(ask(&mut stream, "GET /other").1, "GET /other");
                 undo(fault, "seen: 1 of 3 requests disturbed");
@@ -103,13 +106,15 @@ fn other_protocols_pass_the_http_proxy() {
     });
 }
 
-/// The error of a TLS client that trusts no authority.
-fn tls_error(server: SocketAddr) -> String {
+/// The error of a TLS client that trusts only the test authority.
+fn tls_error(server: SocketAddr, authority: &Authority) -> String {
+    let mut roots = rustls::RootCertStore::empty();
+    roots.add(authority.certificate.der().clone()).expect("a valid certificate");
     let provider = Arc::new(rustls::crypto::ring::default_provider());
     let config = rustls::ClientConfig::builder_with_provider(provider)
         .with_safe_default_protocol_versions()
         .expect("the versions")
-        .with_root_certificates(rustls::RootCertStore::empty())
+        .with_root_certificates(roots)
         .with_no_client_auth();
     let name = "shop.example".try_into().expect("a name");
     let mut client = rustls::ClientConnection::new(Arc::new(config), name).expect("a client");
@@ -123,16 +128,21 @@ fn tls_servers_have_a_bad_certificate_or_do_not_answer() {
     on_own_host(|| {
         let records = tempfile::tempdir().expect("a directory");
         let server = echo_server("127.0.0.1:0");
-        let normal = tls_error(server);
-        for (fault, expected) in
-            [("tls.untrusted", "UnknownIssuer"), ("tls.stalled", "temporarily unavailable")]
-        {
-            let run = format!("{fault} --to {server} --for 1m");
+        let authority = Authority::new();
+        let normal = tls_error(server, &authority);
+        for (fault, expected) in [
+            ("tls.expired", "certificate expired"),
+            ("tls.wrong-name", "not valid for name \"shop.example\""),
+            ("tls.untrusted", "UnknownIssuer"),
+            ("tls.stalled", "temporarily unavailable"),
+        ] {
+            let run =
+                format!("{fault} --to {server} --for 1m --test-authority {}", authority.path());
             let fault = RunningFault::start(records.path(), &run);
-            let error = tls_error(server);
+            let error = tls_error(server, &authority);
             assert!(error.contains(expected), "{run}: {error}");
             undo(fault, "seen: 1 of 1 requests disturbed");
-            assert_eq!(tls_error(server), normal);
+            assert_eq!(tls_error(server, &authority), normal);
         }
     });
 }

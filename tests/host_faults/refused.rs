@@ -1,5 +1,6 @@
 //! Faults that cannot or must not be injected are refused before the host is touched.
 
+use crate::authority::Authority;
 use crate::common::run;
 use crate::host::on_own_host;
 
@@ -19,14 +20,14 @@ fn all_problems_are_shown_at_once() {
             "--for",
             "2h",
             "--watch",
-            "db",
+            "db:x",
         ]);
         assert_eq!(refused.code, 2, "{}", refused.err);
         assert_eq!(
             refused.err.lines().collect::<Vec<_>>(),
             [
                 "error: network.loss is refused, and nothing was changed",
-                "  --watch: invalid address \"db\": expected HOST:PORT",
+                "  --watch: invalid address \"db:x\": expected HOST:PORT, or HOST for pings",
                 "  --for: a fault lasts at most 1h, and more than 0s",
                 "  --interface: this host has no interface \"eth7\"; it has lo",
                 "  --to: 10.0.0.7:22 is ssh, which faults leave alone so that people can reach \
@@ -39,9 +40,10 @@ fn all_problems_are_shown_at_once() {
 #[test]
 fn doctor_supports_all_kinds_here() {
     on_own_host(|| {
-        let doctor = run(&["fault", "doctor"]);
+        let authority = Authority::new();
+        let doctor = run(&["fault", "doctor", "--test-authority", &authority.path()]);
         let has_systemd = std::path::Path::new("/run/systemd/system").exists();
-        for kind in probity_host_faults::KINDS {
+        for kind in probity_scenario::host::KINDS {
             let line = doctor.out.lines().find(|line| line.starts_with(kind.name));
             let is_supported = line.is_some_and(|line| line.contains(" yes "));
             let expected = kind.name != "process.stop-unit" || has_systemd;
@@ -54,13 +56,13 @@ fn doctor_supports_all_kinds_here() {
 #[test]
 fn each_kind_is_documented() {
     let page = std::fs::read_to_string("docs/faults.md").expect("the page");
-    for kind in probity_host_faults::KINDS {
+    for kind in probity_scenario::host::KINDS {
         assert!(
             page.contains(&format!("| `{}` |", kind.name)),
             "docs/faults.md lacks {}",
             kind.name
         );
-        for parameter in kind.parameters {
+        for parameter in kind.parameters() {
             let option = format!("--{}", parameter.name);
             assert!(page.contains(&option), "docs/faults.md lacks {option}");
         }

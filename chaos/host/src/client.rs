@@ -1,55 +1,140 @@
-//! Asks the injector of this host for a fault. So a person without the rights of root can inject
+//! Asks the injector of this host. So a prober, or a person without the rights of root, can inject
 //! the faults that the owner of the host allows.
 
-use std::io::{self, BufReader, Error};
+use std::io::{self, BufReader};
+use std::net::Shutdown;
 use std::os::unix::net::UnixStream;
 use std::path::Path;
+use std::time::Duration;
 
-use crate::injector::{Answer, Question};
-use crate::lines::{read_line, read_lines, write_line};
-use crate::parameters::Problem;
+use probity_scenario::host::Problem;
+use socket2::{Domain, SockAddr, Socket, Type};
+
+use crate::lines::{read_line, write_line};
+use crate::observation::Observation;
 use crate::plan::{Plan, Wish};
-use crate::running::Running;
-use crate::worker::Report;
+use crate::questions::{Answer, Offer, Question};
+use crate::running::{Holder, Running, Status};
+use crate::worker::Order;
 
 /// The usual socket of the injector.
 pub const SOCKET: &str = "/run/probity/injector.sock";
 
-type Planned = (Box<Plan>, UnixStream);
+/// A plan resolves names and tries the fault. An injection waits for a unit to stop.
+const PLAN_TIMEOUT: Duration = Duration::from_secs(15);
+/// Other answers wait at most for the container runtime.
+const ANSWER_TIMEOUT: Duration = Duration::from_secs(3);
+/// The injector starts a stopped unit again before it answers.
+const END_TIMEOUT: Duration = Duration::from_secs(25);
 
-fn ask(socket: &Path, wish: &Wish, inject: bool) -> io::Result<Result<Planned, Vec<Problem>>> {
-    let mut stream = UnixStream::connect(socket)?;
-    // The injector does not read the question of a user whom it refuses.
-    let _ = write_line(&mut stream, &Question { wish: wish.clone(), inject });
-    // One byte at a time, because the lines after this one are read by somebody else.
-    let mut input = BufReader::with_capacity(1, stream.try_clone()?);
-    Ok(match read_line(&mut input)? {
-        Answer::Planned(plan) => Ok((plan, stream)),
-        Answer::Refused(problems) => Err(problems),
+fn ask(
+    path: &Path,
+    question: &Question,
+    timeout: Duration,
+) -> Result<(Answer, UnixStream), String> {
+    let exchange = || {
+        let socket = Socket::new(Domain::UNIX, Type::STREAM, None)?;
+        // This also limits the wait for a connection to an injector that hangs.
+        socket.set_write_timeout(Some(timeout))?;
+        socket.set_read_timeout(Some(timeout))?;
+        socket.connect(&SockAddr::unix(path)?)?;
+        let mut stream = UnixStream::from(socket);
+        // The injector does not read the question of a user whom it refuses.
+        let _ = write_line(&mut stream, question);
+        let answer = read_line(&mut BufReader::new(&stream))?;
+        stream.set_read_timeout(None)?;
+        io::Result::Ok((answer, stream))
+    };
+    exchange().map_err(|error| match error.kind() {
+        io::ErrorKind::WouldBlock => format!("the injector at {} hangs", path.display()),
+        io::ErrorKind::NotFound | io::ErrorKind::ConnectionRefused => {
+            format!("no injector listens on {}: start `probity injector`", path.display())
+        }
+        _ => format!("cannot ask the injector at {}: {error}", path.display()),
     })
 }
 
-impl Plan {
-    /// Lets the injector make a plan, or returns all reasons why it refuses.
-    pub fn ask(socket: &Path, wish: &Wish) -> io::Result<Result<Plan, Vec<Problem>>> {
-        Ok(ask(socket, wish, false)?.map(|(plan, _)| *plan))
+/// The reasons in an answer that is not the wanted one.
+fn problems_in(answer: Answer) -> Vec<Problem> {
+    match answer {
+        Answer::Refused(problems) => problems,
+        Answer::Planned(_) | Answer::Offer(_) | Answer::IsLeft(_) => {
+            vec![Problem::new("", "the injector answered another question")]
+        }
     }
 }
 
-impl Running {
-    /// Lets the injector inject a fault.
-    pub fn ask(socket: &Path, wish: &Wish) -> io::Result<Running> {
-        let (plan, stream) = ask(socket, wish, true)?.map_err(|problems| {
-            let problems: Vec<String> = problems.iter().map(Problem::to_string).collect();
-            Error::other(problems.join("; "))
-        })?;
-        let reports = read_lines(stream.try_clone()?);
-        match reports.recv() {
-            Ok(Report::Injected) => Ok(Running::by_injector(&plan.id, Box::new(stream), reports)),
-            Ok(Report::Failed(reason) | Report::Undone { lost: Some(reason), .. }) => {
-                Err(Error::other(reason))
-            }
-            _ => Err(Error::other("the injector has ended")),
-        }
+/// Writes problems on one line, with the names that parameters have in a scenario.
+pub fn join_problems(problems: &[Problem]) -> String {
+    let text = |problem: &Problem| problem.to_string().trim_start_matches("--").to_owned();
+    problems.iter().map(text).collect::<Vec<_>>().join("; ")
+}
+
+/// Asks what the host supports and allows.
+pub fn ask_offer(socket: &Path) -> Result<Offer, String> {
+    match ask(socket, &Question::Offer, ANSWER_TIMEOUT)?.0 {
+        Answer::Offer(offer) => Ok(offer),
+        other => Err(join_problems(&problems_in(other))),
+    }
+}
+
+/// Lets the injector look at the host. Succeeds if nothing is left of the fault with this label.
+pub fn verify_undone(socket: &Path, label: &str) -> Result<(), String> {
+    match ask(socket, &Question::IsLeft(label.to_owned()), ANSWER_TIMEOUT)?.0 {
+        Answer::IsLeft(false) => Ok(()),
+        Answer::IsLeft(true) => Err("a part of it is left: see `probity fault list`".to_owned()),
+        other => Err(join_problems(&problems_in(other))),
+    }
+}
+
+/// A fault that the injector has planned for this process.
+pub struct RemoteFault {
+    /// The injector's plan.
+    pub plan: Plan,
+    injector: Holder,
+    stream: UnixStream,
+}
+
+impl RemoteFault {
+    /// Lets the injector make a plan, or returns all reasons why it refuses.
+    pub fn plan(socket: &Path, wish: &Wish) -> Result<RemoteFault, Vec<Problem>> {
+        let problem = |message: String| vec![Problem::new("", message)];
+        let question = Question::Plan(Box::new(wish.clone()));
+        let (answer, stream) = ask(socket, &question, PLAN_TIMEOUT).map_err(problem)?;
+        let Answer::Planned(plan) = answer else { return Err(problems_in(answer)) };
+        let clone = || stream.try_clone().map_err(|error| problem(error.to_string()));
+        let injector = Holder::new("the injector", clone()?, clone()?);
+        Ok(RemoteFault { plan: *plan, injector, stream })
+    }
+
+    /// Lets the injector inject the fault. The plan is valid for the time of a lease.
+    pub fn inject(&mut self) -> io::Result<()> {
+        self.injector.send(&Order::Renew);
+        self.injector.wait_for_injection(PLAN_TIMEOUT)
+    }
+}
+
+impl Running for RemoteFault {
+    fn id(&self) -> &str {
+        &self.plan.id
+    }
+
+    fn observation(&self) -> Option<Observation> {
+        self.injector.observation
+    }
+
+    fn renew(&mut self) -> Status {
+        self.injector.renew()
+    }
+
+    fn end(&mut self) -> io::Result<()> {
+        self.injector.end(END_TIMEOUT)
+    }
+}
+
+impl Drop for RemoteFault {
+    /// Ends the thread that reads the reports. It would keep the connection open.
+    fn drop(&mut self) {
+        let _ = self.stream.shutdown(Shutdown::Both);
     }
 }

@@ -1,74 +1,140 @@
-//! Finds the network of a container. All runtimes put the id of a container into the names of its
-//! cgroups, so no runtime is asked.
+//! Finds the processes of containers and pods, and enters their networks. All runtimes put the id
+//! of a container into the names of its cgroups, so only the labels of pods need the runtime.
 
 use std::fs::{self, File};
 use std::io::{self, Error};
+use std::path::Path;
 
 use nix::sched::{CloneFlags, setns};
+use probity_proto::v1::Pod;
 use probity_scenario::Process;
-use serde::{Deserialize, Serialize};
+use probity_scenario::host::{Container, PodSelector, Successors};
 
-use crate::host::{Host, find_process, is_alive, network_namespace, process_ids};
-
-/// `docker ps` shows so many digits, and `crictl ps` one more.
-const ID_DIGITS_MIN: usize = 12;
-
-/// A container with a network of its own.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Container {
-    /// Its id, or the beginning of it.
-    pub id: String,
-    /// One of its processes.
-    process: Process,
-}
-
-fn namespace_of(pid: i32) -> String {
-    let link = fs::read_link(format!("/proc/{pid}/ns/net")).unwrap_or_default();
-    link.to_string_lossy().into_owned()
-}
+use crate::cgroup::cgroups_of;
+use crate::cri::{self, RuntimePod};
+use crate::host::{find_process, is_alive, process_ids};
 
 /// Whether a container's cgroup has this id. `cgroup` is the text of `/proc/PID/cgroup`.
-fn has_id(cgroup: &str, id: &str) -> bool {
-    cgroup.split(['/', '-', '.', ':', '\n']).any(|part| part.starts_with(id))
+pub(crate) fn has_id(cgroup: &str, id: &str) -> bool {
+    // The monitor of CRI-O and Podman has the id too, but runs outside the container.
+    !cgroup.contains("-conmon-")
+        && cgroup.split(['/', '-', '.', ':', '\n']).any(|part| part.starts_with(id))
 }
 
-impl Container {
-    /// Finds a container by its id.
-    pub(crate) fn find(id: &str) -> Result<Container, String> {
-        if id.len() < ID_DIGITS_MIN || !id.bytes().all(|byte| byte.is_ascii_hexdigit()) {
-            return Err(format!(
-                "invalid id {id:?}: expected at least {ID_DIGITS_MIN} hexadecimal digits, as \
-                 `docker ps` and `crictl ps` show them"
-            ));
-        }
-        let cgroup = |pid| fs::read_to_string(format!("/proc/{pid}/cgroup")).unwrap_or_default();
-        let found = process_ids().find(|pid| has_id(&cgroup(*pid), id)).and_then(find_process);
-        let process = found.ok_or_else(|| format!("no container {id} runs on this host"))?;
-        if namespace_of(process.pid) == network_namespace() {
-            return Err(format!("{id} uses the network of this host, not one of its own"));
-        }
-        Ok(Container { id: id.to_owned(), process })
+/// All processes with their cgroups, from the oldest to the newest.
+struct Processes(Vec<(Process, String)>);
+
+impl Processes {
+    fn read() -> Processes {
+        let mut all: Vec<Process> = process_ids().filter_map(find_process).collect();
+        all.sort_by_key(|process| process.started);
+        Processes(all.into_iter().map(|process| (process, cgroups_of(process.pid))).collect())
     }
 
-    /// Moves this thread into the container's network. Threads that it starts are there too.
-    pub(crate) fn enter(&self) -> io::Result<()> {
-        let namespace = File::open(format!("/proc/{}/ns/net", self.process.pid))?;
-        // Otherwise, another process can have its id by now.
-        if !is_alive(self.process) {
-            return Err(Error::other(format!("container {} has ended", self.id)));
-        }
-        Ok(setns(namespace, CloneFlags::CLONE_NEWNET)?)
+    fn oldest_in(&self, ids: &[String]) -> Option<Process> {
+        let is_in = |cgroup: &str| ids.iter().any(|id| cgroup.contains(id) && has_id(cgroup, id));
+        self.0.iter().find(|(_, cgroup)| is_in(cgroup)).map(|(process, _)| *process)
     }
+}
 
-    /// Looks at the host from within the container's network.
-    pub(crate) fn look(&self) -> io::Result<Host> {
-        let container = self.clone();
-        let thread = std::thread::spawn(move || {
-            container.enter()?;
-            Host::look()
-        });
-        thread.join().unwrap_or_else(|_| Err(Error::other("the look has panicked")))
+/// Whether a process shares its network with init or with this process.
+fn uses_host_network(process: Process) -> bool {
+    let namespace = |pid: &str| fs::read_link(format!("/proc/{pid}/ns/net")).ok();
+    [namespace("1"), namespace("thread-self")].contains(&namespace(&process.pid.to_string()))
+}
+
+fn check_own_network(container: Container) -> Result<Container, String> {
+    if uses_host_network(container.sandbox) {
+        return Err(format!(
+            "{} uses the network of this host, not one of its own",
+            container.name
+        ));
     }
+    Ok(container)
+}
+
+/// Finds a container by its id.
+pub(crate) fn find_container(id: &str) -> Result<Container, String> {
+    let ids = vec![id.to_owned()];
+    let main = Processes::read().oldest_in(&ids);
+    let main = main.ok_or_else(|| format!("no container {id} runs on this host"))?;
+    let name = format!("container {id}");
+    check_own_network(Container { name, sandbox: main, main, ids, successors: None })
+}
+
+/// A pod whose processes run.
+#[derive(Debug)]
+pub(crate) struct RunningPod {
+    /// The id of its sandbox.
+    pub(crate) id: String,
+    pub(crate) pod: Pod,
+    pub(crate) container: Container,
+}
+
+/// Lists the pods of this host, sorted by their names.
+pub(crate) fn running_pods(socket: Option<&Path>) -> Result<Vec<RunningPod>, String> {
+    let listed = cri::list_pods(&cri::find_socket(socket)?)?;
+    let processes = Processes::read();
+    let find = |RuntimePod { id, namespace, name, labels, containers }| {
+        let main = processes.oldest_in(&containers);
+        // CRI-O can run a pod without a process for its sandbox.
+        let sandbox = processes.oldest_in(std::slice::from_ref(&id)).or(main)?;
+        let container = Container {
+            name: format!("pod {namespace}/{name}"),
+            sandbox,
+            main: main.unwrap_or(sandbox),
+            ids: containers,
+            successors: None,
+        };
+        let pod = Pod { namespace, name, labels, host_network: uses_host_network(sandbox) };
+        Some(RunningPod { id, pod, container })
+    };
+    let mut pods: Vec<RunningPod> = listed.into_iter().filter_map(find).collect();
+    pods.sort_by(|a, b| a.container.name.cmp(&b.container.name));
+    Ok(pods)
+}
+
+/// Finds the only pod that matches.
+pub(crate) fn find_pod(socket: Option<&Path>, selector: &PodSelector) -> Result<Container, String> {
+    let all = running_pods(socket)?;
+    let matching: Vec<&RunningPod> = all.iter().filter(|p| selector.matches(&p.pod)).collect();
+    match matching[..] {
+        [] => Err(format!("none of the {} pods on this host matches {selector}", all.len())),
+        [found] => {
+            let successors = Some(Successors {
+                selector: selector.for_successors(&found.pod),
+                neighbours: all.iter().map(|pod| pod.id.clone()).collect(),
+            });
+            check_own_network(Container { successors, ..found.container.clone() })
+        }
+        _ => {
+            let name = |found: &&RunningPod| format!("{}/{}", found.pod.namespace, found.pod.name);
+            let names: Vec<String> = matching.iter().map(name).collect();
+            let (number, all) = (names.len(), names.join(", "));
+            Err(format!("{number} pods match: {all}. Choose one, such as {},{selector}", names[0]))
+        }
+    }
+}
+
+/// Does some work in the network of a container, or of this host if there is none. Sockets and
+/// threads that the work creates stay in that network.
+pub fn in_network_of<T: Send>(
+    container: Option<&Container>,
+    work: impl FnOnce() -> io::Result<T> + Send,
+) -> io::Result<T> {
+    let enter_and_work = || {
+        if let Some(container) = container {
+            let namespace = File::open(format!("/proc/{}/ns/net", container.sandbox.pid));
+            // Otherwise, another process can have its id by now.
+            if !is_alive(container.sandbox) {
+                return Err(Error::other(format!("{} has ended", container.name)));
+            }
+            setns(namespace?, CloneFlags::CLONE_NEWNET)?;
+        }
+        work()
+    };
+    let result = std::thread::scope(|scope| scope.spawn(enter_and_work).join());
+    result.unwrap_or_else(|_| Err(Error::other("a thread has panicked")))
 }
 
 #[cfg(test)]
@@ -87,5 +153,6 @@ mod tests {
             assert!(has_id(cgroup, id), "{cgroup}");
         }
         assert!(!has_id("0::/docker/99900123456789abcdef\n", id), "it is only a part of the id");
+        assert!(!has_id("0::/crio-conmon-0123456789abcdef99.scope\n", id), "it is the monitor");
     }
 }

@@ -3,7 +3,7 @@
 
 use std::net::IpAddr;
 
-use serde::{Deserialize, Serialize};
+use probity_scenario::host::{DnsEffect, Names};
 
 use crate::packet::{Layout, UDP, layout};
 
@@ -17,33 +17,6 @@ const NO_SUCH_NAME: u8 = 3;
 /// A name has at most 255 bytes.
 const LABELS_MAX: usize = 128;
 
-/// Names whose answers a fault disturbs.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Names {
-    /// Names such as `db.example.com`, or `*.example.com` for all names below one, in lower case.
-    pub patterns: Vec<String>,
-    /// Names that are never disturbed.
-    pub(crate) exempt: Vec<String>,
-}
-
-/// What happens to an answer.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub enum DnsEffect {
-    /// The name does not exist.
-    NoSuchName,
-    /// The name server has failed.
-    ServerFailure,
-    /// The answer is lost.
-    NoAnswer,
-    /// The answer waits.
-    Delay {
-        /// So long.
-        delay_us: u64,
-    },
-    /// The name has this address, and no address of the other family.
-    Address(IpAddr),
-}
-
 /// What to do with a packet.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Change {
@@ -52,16 +25,6 @@ pub(crate) enum Change {
     Drop,
     Delay(u64),
     Replace(Vec<u8>),
-}
-
-impl Names {
-    fn contain(&self, name: &str) -> bool {
-        let matches = |pattern: &String| match pattern.strip_prefix('*') {
-            Some(rest) => name.ends_with(rest),
-            None => name == pattern,
-        };
-        self.patterns.iter().any(matches) && !self.exempt.iter().any(|exempt| exempt == name)
-    }
 }
 
 fn number(bytes: &[u8], at: usize) -> Option<u16> {

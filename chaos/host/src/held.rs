@@ -4,15 +4,18 @@
 use std::io;
 
 use nix::sys::signal::Signal;
+use probity_scenario::host::Fault;
 
-use crate::fault::Fault;
-use crate::fill::Filled;
+use crate::cgroup::join_cgroups_of;
+use crate::container::in_network_of;
+use crate::fill::{Filled, fill};
 use crate::host::{is_alive, send_signal};
 use crate::load::Load;
 use crate::network::NetworkFault;
 use crate::observation::{Deed, Observation};
 use crate::pause::Paused;
 use crate::plan::Plan;
+use crate::slow_disk::SlowDisk;
 use crate::throttle::Throttle;
 use crate::unit;
 
@@ -24,6 +27,7 @@ pub(crate) enum Held {
     /// So many processes were killed.
     Killed(usize),
     Throttle(Throttle),
+    SlowDisk(SlowDisk),
     /// The name of a stopped unit.
     Stopped(String),
     Load(Load),
@@ -33,9 +37,15 @@ pub(crate) enum Held {
 impl Held {
     /// Injects the fault. If a part of it fails, nothing of it remains, except killed processes.
     pub(crate) fn inject(plan: &Plan, lease_ms: u64) -> io::Result<Held> {
+        if let (Some(container), Fault::Load { .. } | Fault::Fill { .. }) =
+            (&plan.container, &plan.fault)
+        {
+            join_cgroups_of(container.main)?;
+        }
         match &plan.fault {
             Fault::Network { effect, traffic } => {
-                NetworkFault::inject(plan, effect, traffic, lease_ms).map(Held::Network)
+                let inject = || NetworkFault::inject(plan, effect, traffic, lease_ms);
+                in_network_of(plan.container.as_ref(), inject).map(Held::Network)
             }
             Fault::Pause { processes } => Paused::pause(processes).map(Held::Paused),
             Fault::Kill { processes } => {
@@ -47,11 +57,14 @@ impl Held {
             Fault::Throttle { processes, ppm } => {
                 Throttle::begin(processes, f64::from(*ppm) / 1e6).map(Held::Throttle)
             }
+            Fault::SlowDisk { processes, bytes_per_s } => {
+                SlowDisk::begin(processes, *bytes_per_s).map(Held::SlowDisk)
+            }
             Fault::StopUnit { unit } => {
                 unit::stop(unit)?;
                 Ok(Held::Stopped(unit.clone()))
             }
-            Fault::Fill { space, bytes } => space.fill(*bytes).map(Held::Filled),
+            Fault::Fill { space, bytes } => fill(space, *bytes).map(Held::Filled),
             Fault::Load { ppm } => Load::begin(f64::from(*ppm) / 1e6).map(Held::Load),
         }
     }
@@ -64,6 +77,7 @@ impl Held {
             Held::Paused(_)
             | Held::Killed(_)
             | Held::Throttle(_)
+            | Held::SlowDisk(_)
             | Held::Stopped(_)
             | Held::Load(_)
             | Held::Filled(_) => Ok(()),
@@ -82,6 +96,7 @@ impl Held {
                 let (asked, measured, pauses) = throttle.measure();
                 Observation::Throttle { asked, measured, pauses }
             }
+            Held::SlowDisk(disk) => disk.observe(),
             Held::Stopped(unit) => Observation::Unit { stopped: !unit::is_running(unit)? },
             Held::Filled(filled) => Observation::Space { bytes: filled.bytes() },
             Held::Load(load) => {
@@ -104,7 +119,7 @@ impl Held {
                 Ok(())
             }
             Held::Stopped(unit) => unit::start(&unit),
-            Held::Killed(_) | Held::Load(_) | Held::Filled(_) => Ok(()),
+            Held::Killed(_) | Held::SlowDisk(_) | Held::Load(_) | Held::Filled(_) => Ok(()),
         }
     }
 }

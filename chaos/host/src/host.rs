@@ -12,6 +12,8 @@ use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use probity_scenario::Process;
 
+use crate::resolve::name_servers;
+
 const SSH_PORT: u16 = 22;
 
 /// What a plan needs to know about this host.
@@ -24,9 +26,17 @@ pub struct Host {
     pub interfaces: BTreeMap<String, bool>,
     /// The TCP ports of ssh servers.
     pub ssh_ports: Vec<u16>,
+    /// The name servers that programs on this host ask.
+    pub name_servers: Vec<IpAddr>,
 }
 
 impl Host {
+    /// The interfaces through which packets of the host leave.
+    pub(crate) fn used_interfaces(&self) -> Vec<String> {
+        let used = self.interfaces.iter().filter(|(_, is_used)| **is_used);
+        used.map(|(name, _)| name.clone()).collect()
+    }
+
     /// Looks at this host.
     pub fn look() -> io::Result<Host> {
         let mut interfaces = BTreeMap::new();
@@ -41,7 +51,12 @@ impl Host {
             let is_used = is_routed && found.flags.contains(InterfaceFlags::IFF_UP);
             *interfaces.entry(found.interface_name).or_insert(false) |= is_used;
         }
-        Ok(Host { is_root: nix::unistd::geteuid().is_root(), interfaces, ssh_ports: ssh_ports() })
+        Ok(Host {
+            is_root: nix::unistd::geteuid().is_root(),
+            interfaces,
+            ssh_ports: ssh_ports(),
+            name_servers: name_servers(),
+        })
     }
 }
 
@@ -59,7 +74,9 @@ fn ssh_ports() -> Vec<u16> {
         name.starts_with("sshd")
     };
     let sockets: BTreeSet<String> = process_ids().filter(is_ssh).flat_map(sockets_of).collect();
-    let own = tcp_sockets().into_iter().filter(|socket| sockets.contains(&socket.id));
+    let own = tcp_sockets()
+        .into_iter()
+        .filter(|socket| socket.is_listening && sockets.contains(&socket.id));
     let ports: BTreeSet<u16> = own.map(|socket| socket.port).chain([SSH_PORT]).collect();
     ports.into_iter().collect()
 }

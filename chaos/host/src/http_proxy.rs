@@ -15,12 +15,13 @@ use hyper::header::{self, HeaderName, HeaderValue};
 use hyper::service::service_fn;
 use hyper::{Request, Response, StatusCode};
 use hyper_util::rt::TokioIo;
+use probity_scenario::host::{HttpEffect, HttpFault};
 use tokio::io::copy_bidirectional;
 use tokio::net::TcpStream;
 use tokio::sync::Mutex;
 
+use crate::counts::Counts;
 use crate::marked::connect;
-use crate::proxied::{Counts, HttpEffect, HttpFault};
 
 /// A client that has not sent anything by then waits for the server, so it does not speak HTTP.
 const FIRST_BYTES_TIMEOUT: Duration = Duration::from_secs(1);

@@ -5,30 +5,36 @@
 //! says so, closes the connection, or does not renew the lease. When the injector starts, it undoes
 //! what an earlier one has left.
 
+use std::collections::BTreeMap;
 use std::fs;
 use std::io::{self, BufReader};
+use std::net::Shutdown;
 use std::os::unix::fs::PermissionsExt;
 use std::os::unix::net::{UnixListener, UnixStream};
 use std::path::{Path, PathBuf};
-use std::process::Command;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::mpsc::{Receiver, RecvTimeoutError};
 use std::time::{Duration, Instant};
 
 use nix::sys::socket::{getsockopt, sockopt::PeerCredentials};
-use serde::{Deserialize, Serialize};
+use probity_proto::v1::Pod;
+use probity_scenario::host::{KINDS, Problem};
 
+use crate::container::running_pods;
 use crate::host::Host;
 use crate::injector_config::InjectorConfig;
 use crate::lines::{read_line, read_lines, write_line};
-use crate::parameters::Problem;
-use crate::plan::{Plan, Wish};
-use crate::records::{Owner, Record};
+use crate::plan::{LENGTH_MAX_US, Plan, Wish};
+use crate::questions::{Answer, Offer, OfferedPod, Question};
+use crate::records::{Owner, Record, State};
 use crate::running::{Running, Status};
-use crate::worker::{LEASE, Order, Report};
+use crate::supervisor::{Supervised, Supervisor};
+use crate::support::try_kind;
+use crate::wait::wait_until;
+use crate::worker::{LEASE, Order, Report, us};
 
-/// How often a connection looks whether the injector stops.
+/// How often a connection looks whether its fault must end.
 const LOOK: Duration = Duration::from_millis(100);
 /// A client writes its question at once.
 const QUESTION_TIMEOUT: Duration = Duration::from_secs(5);
@@ -36,21 +42,7 @@ const QUESTION_TIMEOUT: Duration = Duration::from_secs(5);
 const CLIENTS_MAX: usize = 64;
 /// Faults end much faster, except for units that start slowly.
 const STOP_TIMEOUT: Duration = Duration::from_secs(30);
-
-/// The first line that a client writes.
-#[derive(Debug, Serialize, Deserialize)]
-pub(crate) struct Question {
-    pub(crate) wish: Wish,
-    /// Whether to inject the fault, or only to plan it.
-    pub(crate) inject: bool,
-}
-
-/// The first line that the injector writes. Reports follow it if the fault is injected.
-#[derive(Debug, Serialize, Deserialize)]
-pub(crate) enum Answer {
-    Planned(Box<Plan>),
-    Refused(Vec<Problem>),
-}
+const STOPS: &str = "the injector stops";
 
 /// The injector of a host.
 pub struct Injector {
@@ -58,8 +50,6 @@ pub struct Injector {
     pub config: InjectorConfig,
     /// The directory of the records.
     pub records: PathBuf,
-    /// Makes a command that calls [`run_worker`](crate::run_worker).
-    pub worker: fn() -> Command,
     /// Finds the coordinators that this host must still reach.
     pub coordinators: Box<dyn Fn() -> Vec<String> + Send + Sync>,
     /// Becomes true when the injector should end all faults and stop.
@@ -69,7 +59,9 @@ pub struct Injector {
 struct Service {
     injector: Injector,
     clients: AtomicUsize,
-    faults: AtomicUsize,
+    supervisor: Supervisor,
+    /// The result of trying each allowed kind at the start.
+    mechanisms: BTreeMap<String, Result<String, String>>,
 }
 
 /// Takes the socket. That of an injector that has died is replaced.
@@ -97,10 +89,17 @@ impl Injector {
         for record in Record::sweep(&self.records)? {
             tracing::warn!(id = record.id, fault = record.text, "undid a leftover fault");
         }
+        let mut mechanisms = BTreeMap::new();
+        for kind in KINDS {
+            let allowed = self.config.check_kind(kind.name);
+            let mechanism = allowed.and_then(|()| try_kind(kind, &self.config.files()).mechanism);
+            mechanisms.insert(kind.name.to_owned(), mechanism.map(str::to_owned));
+        }
         let listener = listen(&self.config.socket)?;
         tracing::info!(socket = %self.config.socket.display(), "injector started");
-        let (clients, faults) = (AtomicUsize::new(0), AtomicUsize::new(0));
-        let service = Arc::new(Service { injector: self, clients, faults });
+        let supervisor = Supervisor::new(Owner::Injector, &self.records, self.config.max_faults);
+        let clients = AtomicUsize::new(0);
+        let service = Arc::new(Service { injector: self, clients, supervisor, mechanisms });
         while !service.stops() {
             match listener.accept() {
                 Ok((client, _)) => service.admit(client),
@@ -113,10 +112,8 @@ impl Injector {
                 }
             }
         }
-        let begin = Instant::now();
-        while service.faults.load(Ordering::Relaxed) > 0 && begin.elapsed() < STOP_TIMEOUT {
-            std::thread::sleep(LOOK / 10);
-        }
+        service.supervisor.decide(|rules, now_us| rules.end_all(STOPS, now_us));
+        wait_until(STOP_TIMEOUT, || service.clients.load(Ordering::Relaxed) == 0);
         tracing::info!("injector stopped");
         fs::remove_file(&service.injector.config.socket)
     }
@@ -128,7 +125,7 @@ impl Service {
     }
 
     /// Serves a client in a thread, which also keeps its worker alive.
-    fn admit(self: &Arc<Self>, client: UnixStream) {
+    fn admit(self: &Arc<Self>, mut client: UnixStream) {
         if self.clients.fetch_add(1, Ordering::Relaxed) >= CLIENTS_MAX {
             tracing::warn!("rejected a client: {CLIENTS_MAX} are connected");
             self.clients.fetch_sub(1, Ordering::Relaxed);
@@ -136,47 +133,77 @@ impl Service {
         }
         let service = Arc::clone(self);
         std::thread::spawn(move || {
-            if let Err(error) = service.serve(client) {
+            if let Err(error) = service.serve(&mut client) {
                 tracing::info!(%error, "lost a client");
             }
+            // This also ends the thread that reads the orders.
+            let _ = client.shutdown(Shutdown::Both);
             service.clients.fetch_sub(1, Ordering::Relaxed);
         });
     }
 
-    fn serve(&self, mut client: UnixStream) -> io::Result<()> {
+    fn serve(&self, client: &mut UnixStream) -> io::Result<()> {
         client.set_nonblocking(false)?;
         client.set_read_timeout(Some(QUESTION_TIMEOUT))?;
-        let uid = getsockopt(&client, PeerCredentials)?.uid();
+        client.set_write_timeout(Some(QUESTION_TIMEOUT))?;
+        let uid = getsockopt(client, PeerCredentials)?.uid();
         if !self.injector.config.admits(uid) {
             tracing::warn!(uid, "refused a user");
             let message = format!("user {uid} may not ask the injector: add it to `users`");
-            return write_line(&mut client, &Answer::Refused(vec![Problem::new("", message)]));
+            return write_line(client, &Answer::Refused(vec![Problem::new("", message)]));
         }
         // The client writes the next line only after an answer, so nothing is lost in this buffer.
-        let question: Question = read_line(&mut BufReader::new(&client))?;
-        let plan = match self.plan(question.wish) {
-            Ok(plan) => plan,
-            Err(problems) => return write_line(&mut client, &Answer::Refused(problems)),
+        let answer = match read_line(&mut BufReader::new(&*client))? {
+            Question::Offer => Answer::Offer(self.offer()),
+            Question::IsLeft(label) => Answer::IsLeft(self.is_left(&label)?),
+            Question::Plan(wish) => match self.plan(*wish) {
+                Ok(plan) => return self.serve_fault(&plan, uid, client),
+                Err(problems) => Answer::Refused(problems),
+            },
         };
-        write_line(&mut client, &Answer::Planned(Box::new(plan.clone())))?;
-        if !question.inject {
-            return Ok(());
+        write_line(client, &answer)
+    }
+
+    fn duration_max_us(&self) -> u64 {
+        us(self.injector.config.max_duration.0).min(LENGTH_MAX_US)
+    }
+
+    fn offer(&self) -> Offer {
+        let config = &self.injector.config;
+        let describe = |Pod { namespace, name, labels, host_network }| OfferedPod {
+            namespace,
+            name,
+            labels,
+            host_network,
+        };
+        let pods = running_pods(config.runtime_socket.as_deref());
+        Offer {
+            mechanisms: self.mechanisms.clone(),
+            duration_max_us: self.duration_max_us(),
+            pods: pods.map(|pods| pods.into_iter().map(|found| describe(found.pod)).collect()),
         }
-        let limit = self.injector.config.max_faults;
-        let report = if self.faults.fetch_add(1, Ordering::SeqCst) < limit {
-            self.hold(&plan, uid, &mut client)
-        } else {
-            Report::Failed(format!("{limit} faults are active, and more are not allowed"))
-        };
-        self.faults.fetch_sub(1, Ordering::SeqCst);
-        write_line(&mut client, &report)
+    }
+
+    /// A record exists from before a fault is applied until its undo is verified.
+    fn is_left(&self, label: &str) -> io::Result<bool> {
+        for record in Record::all(&self.injector.records)? {
+            if record.label == label && record.state()? != State::Gone {
+                return Ok(true);
+            }
+        }
+        Ok(false)
     }
 
     fn plan(&self, mut wish: Wish) -> Result<Plan, Vec<Problem>> {
         let config = &self.injector.config;
+        if !wish.label.is_empty() {
+            // A game day asks for more than it has planned, because its orders can be late.
+            wish.length_us = wish.length_us.min(self.duration_max_us());
+        }
         let mut problems = config.problems(&wish);
         wish.coordinators.extend((self.injector.coordinators)());
         wish.protected_peers = config.protected_peers.clone();
+        wish.files = config.files();
         let host = Host::look().map_err(|error| vec![Problem::new("", error.to_string())])?;
         let plan = match Plan::make(&wish, &host) {
             Ok(plan) => plan,
@@ -186,63 +213,69 @@ impl Service {
             }
         };
         problems.extend(config.protected(&plan));
+        if let Err(conflict) = Record::check_conflicts(&plan, &self.injector.records) {
+            problems.push(Problem::new("", conflict.to_string()));
+        }
         if problems.is_empty() {
             return plan.check_support().map_err(|problem| vec![problem]);
         }
         Err(problems)
     }
 
-    /// Injects a fault, and holds it as long as the client wants. Returns the last report.
-    fn hold(&self, plan: &Plan, uid: u32, client: &mut UnixStream) -> Report {
-        let worker = (self.injector.worker)();
-        let records = &self.injector.records;
-        let mut running = match Running::start_for(Owner::Injector, plan, worker, records) {
-            Ok(running) => running,
-            Err(error) => return Report::Failed(error.to_string()),
+    /// Sends the plan. If the client then asks for the fault, holds it as long as the client wants.
+    fn serve_fault(&self, plan: &Plan, uid: u32, client: &mut UnixStream) -> io::Result<()> {
+        let planned_at = Instant::now();
+        client.set_read_timeout(None)?;
+        let orders: Receiver<Order> = read_lines(client.try_clone()?);
+        write_line(client, &Answer::Planned(Box::new(plan.clone())))?;
+        if orders.recv_timeout(LEASE) != Ok(Order::Renew) {
+            return Ok(());
+        }
+        if planned_at.elapsed() > LEASE || self.stops() {
+            return write_line(client, &Report::Failed("its plan has expired".to_owned()));
+        }
+        let mut fault = match self.supervisor.inject(plan) {
+            Ok(fault) => fault,
+            Err(error) => return write_line(client, &Report::Failed(error.to_string())),
         };
-        tracing::info!(id = plan.id, fault = %plan.fault, uid, "injected a fault");
-        let lost = self.relay(&mut running, client).err();
-        match running.end() {
-            Ok(observation) => {
+        tracing::info!(id = plan.id, fault = plan.text(), uid, plan.label, "injected a fault");
+        let lost = relay(&mut fault, &orders, client).err();
+        let report = match fault.end() {
+            Ok(()) => {
                 tracing::info!(id = plan.id, early = lost, "undid a fault");
-                Report::Undone { observation, lost }
+                Report::Undone { observation: fault.observation(), lost }
             }
             Err(error) => {
                 tracing::error!(id = plan.id, %error, "could not undo a fault");
                 Report::Failed(format!("cannot undo {}: {error}", plan.id))
             }
-        }
+        };
+        write_line(client, &report)
     }
+}
 
-    /// Renews the fault whenever the client does. An error says why the fault ended too early.
-    fn relay(&self, running: &mut Running, client: &mut UnixStream) -> Result<(), String> {
-        let lost = |error: io::Error| format!("the client is gone: {error}");
-        client.set_read_timeout(None).map_err(lost)?;
-        let orders: Receiver<Order> = read_lines(client.try_clone().map_err(lost)?);
-        write_line(client, &Report::Injected).map_err(lost)?;
-        let mut renewed_at = Instant::now();
-        loop {
-            if self.stops() {
-                return Err("the injector stops".to_owned());
-            }
-            match orders.recv_timeout(LOOK) {
-                Ok(Order::Renew) => {
-                    renewed_at = Instant::now();
-                    match running.renew() {
-                        Status::Active => {}
-                        Status::Undone => return Ok(()),
-                        Status::Lost(reason) => return Err(reason),
-                    }
-                    if let Some(observation) = running.observation() {
-                        write_line(client, &Report::Observed(observation)).map_err(lost)?;
-                    }
+/// Renews the fault whenever the client does. An error says why the fault ended too early.
+fn relay(
+    fault: &mut Supervised,
+    orders: &Receiver<Order>,
+    client: &mut UnixStream,
+) -> Result<(), String> {
+    let lost = |error: io::Error| format!("the client is gone: {error}");
+    write_line(client, &Report::Injected).map_err(lost)?;
+    // The client's first renewal has asked for the fault.
+    let mut order = Ok(Order::Renew);
+    loop {
+        match order {
+            Ok(Order::Renew) => match fault.renew() {
+                Status::Active => {
+                    write_line(client, &Report::Observed(fault.observation())).map_err(lost)?
                 }
-                Ok(Order::End) | Err(RecvTimeoutError::Disconnected) => return Ok(()),
-                Err(RecvTimeoutError::Timeout) if renewed_at.elapsed() > LEASE => {
-                    return Err("its lease was not renewed".to_owned());
-                }
-                Err(RecvTimeoutError::Timeout) => {}
-            }
+                Status::Undone => return Ok(()),
+                Status::Lost(reason) => return Err(reason),
+            },
+            Ok(Order::End) | Err(RecvTimeoutError::Disconnected) => return Ok(()),
+            Err(RecvTimeoutError::Timeout) => fault.end_reason().map_or(Ok(()), Err)?,
         }
+        order = orders.recv_timeout(LOOK);
     }
 }

@@ -1,6 +1,7 @@
 //! The configuration of the injector, `injector.yaml`. It belongs to the owner of the host: no
 //! client and no coordinator can allow more than this file.
 
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -8,9 +9,10 @@ use nix::unistd::User;
 use probity_proto::docs::FieldRow;
 use probity_rpc::config::{Time, file_docs};
 use probity_rpc::config_object;
+use probity_scenario::host::{Fault, Problem};
+use probity_scenario::{allows, check_allowed};
 
-use crate::fault::Fault;
-use crate::parameters::Problem;
+use crate::lookup::HostFiles;
 use crate::plan::{Plan, Wish};
 
 /// An example that starts.
@@ -38,15 +40,12 @@ config_object! {
         pub protected_processes: Vec<String> = "[]",
         /// Socket on which the injector listens.
         pub socket: PathBuf = "/run/probity/injector.sock",
+        /// Socket of the container runtime (CRI), which lists the pods.
+        pub runtime_socket: Option<PathBuf> => "the usual sockets",
+        /// File with the certificate and key of an authority that programs on this host trust.
+        /// Only `tls.expired` and `tls.wrong-name` need it.
+        pub test_authority: PathBuf = "/etc/probity/test-authority.pem",
     }
-}
-
-/// Whether the list has this kind, by its name or by a pattern such as `network.*`.
-fn allows(allow: &[String], kind: &str) -> bool {
-    allow.iter().any(|allowed| match allowed.strip_suffix('*') {
-        Some(beginning) => kind.starts_with(beginning),
-        None => allowed == kind,
-    })
 }
 
 impl InjectorConfig {
@@ -58,10 +57,46 @@ impl InjectorConfig {
             probity_rpc::yaml::parse(&text).map_err(|e| format!("{}:{e}", path.display()))?;
         let unknown =
             config.users.iter().filter(|name| !matches!(User::from_name(name), Ok(Some(_))));
+        let wrong = config.allow.iter().filter_map(|entry| check_allowed(entry).err());
         let lines: Vec<String> = unknown
             .map(|name| format!("{}: users: this host has no user {name:?}", path.display()))
+            .chain(wrong.map(|message| format!("{}: allow: {message}", path.display())))
             .collect();
         if lines.is_empty() { Ok(config) } else { Err(lines.join("\n")) }
+    }
+
+    /// A configuration that allows these kinds, and has the defaults of all other keys.
+    pub fn allowing(allow: Vec<String>, socket: PathBuf) -> InjectorConfig {
+        let defaults = probity_rpc::yaml::parse("allow: []").expect("the defaults are valid");
+        InjectorConfig { allow, socket, ..defaults }
+    }
+
+    /// Refuses a file that another user than root can change: this user could allow any fault.
+    pub fn check_owner(path: &Path) -> Result<(), String> {
+        const WRITABLE_BY_OTHERS: u32 = 0o022;
+        let name = path.display();
+        let file = std::fs::metadata(path).map_err(|e| format!("cannot read {name}: {e}"))?;
+        if file.uid() == 0 && file.mode() & WRITABLE_BY_OTHERS == 0 {
+            return Ok(());
+        }
+        Err(format!("only root may change {name}: run `chown root {name} && chmod go-w {name}`"))
+    }
+
+    pub(crate) fn files(&self) -> HostFiles {
+        HostFiles {
+            runtime_socket: self.runtime_socket.clone(),
+            test_authority: self.test_authority.clone(),
+        }
+    }
+
+    /// Refuses a kind that is not allowed, and names the line that would allow it.
+    pub(crate) fn check_kind(&self, kind: &str) -> Result<(), String> {
+        if allows(&self.allow, kind) {
+            return Ok(());
+        }
+        Err(format!(
+            "the owner of this host does not allow it: `allow: [{kind}]` in injector.yaml does"
+        ))
     }
 
     /// Whether a user may ask for faults.
@@ -73,11 +108,7 @@ impl InjectorConfig {
     /// What the owner of the host does not allow about a wish.
     pub(crate) fn problems(&self, wish: &Wish) -> Vec<Problem> {
         let mut problems = Vec::new();
-        if !allows(&self.allow, &wish.kind) {
-            let kind = &wish.kind;
-            let message = format!(
-                "the owner of this host does not allow it: `allow: [{kind}]` in injector.yaml does"
-            );
+        if let Err(message) = self.check_kind(&wish.kind) {
             problems.push(Problem::new("", message));
         }
         if Duration::from_micros(wish.length_us) > self.max_duration.0 {

@@ -2,24 +2,28 @@
 //! to end.
 //!
 //! [`Plan::make`] checks a fault against the host, and [`Plan::check_support`] tries it in a
-//! network namespace of its own. [`Running`] starts a worker process that holds the fault. The
+//! network namespace of its own. [`Supervisor`] starts a worker process that holds the fault. The
 //! fault ends with this worker, and it ends when its lease is not renewed. [`Record`] lists faults,
 //! and undoes them after their processes have died. [`Injector`] injects faults for processes
 //! without the rights of root, as far as the owner of the host allows.
 
+mod cgroup;
 mod client;
 mod container;
+mod counts;
+mod crash_point;
+mod cri;
 mod dns;
-mod fault;
 mod fill;
+mod follow;
 mod held;
 mod host;
 mod http_proxy;
 mod injector;
 mod injector_config;
-mod kinds;
 mod lines;
 mod load;
+mod lookup;
 mod marked;
 mod netlink;
 mod network;
@@ -27,12 +31,9 @@ mod nft;
 mod observation;
 mod pace;
 mod packet;
-mod parameters;
 mod pause;
-mod peer;
 mod plan;
-mod proxied;
-mod proxied_parameters;
+mod questions;
 mod queue;
 mod records;
 mod redirect;
@@ -40,6 +41,8 @@ mod resolve;
 mod rules;
 mod running;
 mod select;
+mod slow_disk;
+mod supervisor;
 mod support;
 mod throttle;
 mod tls_proxy;
@@ -48,22 +51,17 @@ mod unit;
 mod wait;
 mod worker;
 
-pub use client::SOCKET;
-pub use container::Container;
-pub use dns::{DnsEffect, Names};
-pub use fault::{Direction, Effect, Fault, Protocol, Traffic};
-pub use fill::Space;
+pub use client::{RemoteFault, SOCKET, ask_offer, join_problems, verify_undone};
+pub use container::in_network_of;
 pub use host::Host;
 pub use injector::Injector;
 pub use injector_config::{EXAMPLE, InjectorConfig, docs};
-pub use kinds::{KINDS, Kind, kind};
+pub use lookup::{HostFiles, TEST_AUTHORITY};
 pub use observation::{Deed, EffectSeen, Observation};
-pub use parameters::{Parameter, Problem};
-pub use peer::Peer;
 pub use plan::{Plan, Wish};
-pub use proxied::{HttpEffect, HttpFault, Proxied, TlsFault};
+pub use questions::{Offer, OfferedPod};
 pub use records::{RECORDS, Record, State};
 pub use running::{Running, Status};
-pub use select::Target;
-pub use support::{Support, supported};
+pub use supervisor::{Supervised, Supervisor};
+pub use support::{Support, supported, try_pods};
 pub use worker::{LEASE, run_worker};

@@ -1,13 +1,15 @@
 //! Messages between the processes of a fault: one JSON object on each line.
 
 use std::io::{self, BufRead, BufReader, Read, Write};
-use std::sync::mpsc::{Receiver, channel};
+use std::sync::mpsc::{Receiver, sync_channel};
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 /// Plans and observations are far shorter.
 const LINE_BYTES_MAX: u64 = 1 << 20;
+/// Messages that wait for their reader. Then the writer waits.
+const MESSAGES_MAX: usize = 64;
 
 /// Writes one message.
 pub(crate) fn write_line(output: &mut impl Write, message: &impl Serialize) -> io::Result<()> {
@@ -32,7 +34,7 @@ pub(crate) fn read_line<T: DeserializeOwned>(input: &mut impl BufRead) -> io::Re
 pub(crate) fn read_lines<T: DeserializeOwned + Send + 'static>(
     input: impl Read + Send + 'static,
 ) -> Receiver<T> {
-    let (messages, inbox) = channel();
+    let (messages, inbox) = sync_channel(MESSAGES_MAX);
     std::thread::spawn(move || {
         let mut input = BufReader::new(input);
         while let Ok(message) = read_line(&mut input) {

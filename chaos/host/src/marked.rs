@@ -1,18 +1,45 @@
-//! Connections of the proxy itself. They carry a mark, so that the packet filter does not lead them
-//! back into the proxy.
+//! Connections and packets that the worker itself sends. They carry a mark, so that the packet
+//! filter does not hand them to the worker again.
 
 use std::io;
 use std::net::{IpAddr, Ipv6Addr, SocketAddr};
 
 use nix::sys::socket::{getsockopt, setsockopt, sockopt};
+use socket2::{Domain, Socket, Type};
 use tokio::net::{TcpSocket, TcpStream};
 
-/// The mark of the proxy's own packets: "prob".
+use crate::packet::destination;
+
+/// The mark of the worker's own packets: "prob".
 pub(crate) const MARK: u32 = 0x7072_6f62;
 
-/// The mark of the connections that are led to a proxy with this port.
-pub(crate) fn connection_mark(port: u16) -> u32 {
-    MARK & 0xffff_0000 | u32::from(port)
+/// The mark of the connections that are led to the proxy of this fault. Its id has 24 bits.
+pub(crate) fn connection_mark(fault_id: &str) -> u32 {
+    MARK & 0xff00_0000 | u32::from_str_radix(fault_id, 16).unwrap_or(0)
+}
+
+/// Sends copies of whole IP packets, with their original senders.
+#[derive(Debug, Default)]
+pub(crate) struct CopySender {
+    /// For IPv4 and IPv6. Each is opened for its first packet.
+    sockets: [Option<Socket>; 2],
+}
+
+impl CopySender {
+    pub(crate) fn send(&mut self, packet: &[u8]) -> io::Result<()> {
+        let to = SocketAddr::new(destination(packet).ok_or(io::ErrorKind::InvalidData)?, 0);
+        let socket = match &mut self.sockets[usize::from(to.is_ipv6())] {
+            Some(socket) => socket,
+            missing => {
+                let whole_packets = Some(nix::libc::IPPROTO_RAW.into());
+                let socket =
+                    Socket::new(Domain::for_address(to), Type::RAW.nonblocking(), whole_packets)?;
+                socket.set_mark(MARK)?;
+                missing.insert(socket)
+            }
+        };
+        socket.send_to(packet, &to.into()).map(drop)
+    }
 }
 
 /// Where a client wanted to connect to.

@@ -3,7 +3,9 @@
 
 use std::io;
 
-use crate::fault::{Effect, Traffic, Way};
+use probity_scenario::host::{Effect, Traffic, Way};
+
+use crate::crash_point::crash_point;
 use crate::marked::connection_mark;
 use crate::netlink::{Netfilter, Request};
 use crate::nft::{Table, forget_connections, own_tables};
@@ -22,6 +24,8 @@ pub(crate) struct NetworkFault {
     tables: Vec<Table>,
     queues: Vec<Queue>,
     redirect: Option<Redirect>,
+    /// The mark of the redirected connections.
+    mark: u32,
     deed: Deed,
 }
 
@@ -29,6 +33,7 @@ fn deed(effect: &Effect) -> Deed {
     match effect {
         Effect::Latency { .. } | Effect::Reorder { .. } => Deed::Delayed,
         Effect::Loss { .. } | Effect::Partition => Deed::Lost,
+        Effect::Duplicate { .. } => Deed::Duplicated,
         Effect::Reject => Deed::Rejected,
         Effect::Bandwidth { .. } => Deed::Paced,
         Effect::Corrupt { .. } | Effect::Dns { .. } | Effect::Proxy(_) => Deed::Changed,
@@ -44,7 +49,7 @@ impl NetworkFault {
         lease_ms: u64,
     ) -> io::Result<NetworkFault> {
         let redirect = match effect {
-            Effect::Proxy(proxied) => Some(Redirect::start(proxied)?),
+            Effect::Proxy(proxied) => Some(Redirect::start(proxied, &plan.files.test_authority)?),
             _ => None,
         };
         let (queues, numbers) = match (Treatment::of(effect), plan.queue_form) {
@@ -55,13 +60,14 @@ impl NetworkFault {
             }
             _ => (Vec::new(), None),
         };
-        let handler = redirect.as_ref().map(|redirect| Handler::Proxy(redirect.port));
+        let mark = connection_mark(&plan.id);
+        let handler = redirect.as_ref().map(|r| Handler::Proxy { port: r.port, mark });
         let handler = handler.or(numbers.map(Handler::Queues));
         let tables = tables(&plan.id, effect, traffic, &plan.surroundings, handler);
         let mut netfilter = Netfilter::open()?;
         let requests: Vec<Request> = tables.iter().flat_map(|t| t.create(lease_ms)).collect();
         netfilter.change(&requests)?;
-        Ok(NetworkFault { netfilter, tables, queues, redirect, deed: deed(effect) })
+        Ok(NetworkFault { netfilter, tables, queues, redirect, mark, deed: deed(effect) })
     }
 
     fn change(&mut self, requests: fn(&Table) -> Vec<Request>) -> io::Result<()> {
@@ -90,11 +96,13 @@ impl NetworkFault {
             }
             io::Result::Ok(packets)
         };
-        let (matched, mut disturbed) = (sum(PEER_CHAINS)?, sum(EFFECT_CHAINS)?);
+        let mut disturbed = sum(EFFECT_CHAINS)?;
         // All packets of the peers enter the queue, and some pass as they are.
         if !self.queues.is_empty() {
             disturbed = self.queues.iter().map(Queue::disturbed).sum();
         }
+        // Packets keep arriving. In this order, each disturbed one is also counted as matched.
+        let matched = sum(PEER_CHAINS)?;
         Ok(Observation::Packets { matched, disturbed, deed: self.deed })
     }
 
@@ -102,11 +110,11 @@ impl NetworkFault {
     pub(crate) fn undo(mut self) -> io::Result<()> {
         // The kernel drops the packets in a queue when a table is removed. So they pass first.
         self.change(Table::end_lease)?;
+        crash_point("worker-ended-lease");
         self.queues.iter().for_each(Queue::release);
         if let Some(redirect) = self.redirect.take() {
-            let mark = connection_mark(redirect.port);
             redirect.end();
-            forget_connections(&mut self.netfilter, mark)?;
+            forget_connections(&mut self.netfilter, self.mark)?;
         }
         self.change(|table| vec![table.delete()])?;
         let left = own_tables(&mut self.netfilter)?;

@@ -100,6 +100,8 @@ pub(crate) enum Expression {
     LoadOutputInterface,
     /// Loads the mark of the packet's socket.
     LoadMark,
+    /// Loads the id of the cgroup at this depth that contains the packet's socket.
+    LoadCgroup(u32),
     /// Loads a port, for [`Expression::Redirect`].
     LoadPort(u16),
     /// Loads a mark, for [`Expression::MarkConnection`].
@@ -179,6 +181,9 @@ impl Expression {
             Expression::LoadFamily => meta(15),
             Expression::LoadProtocol => meta(16),
             Expression::LoadMark => meta(3),
+            Expression::LoadCgroup(depth) => {
+                ("socket", empty().number(1, 3).number(2, REGISTER).number(3, *depth))
+            }
             Expression::LoadPort(port) => {
                 let data = empty().bytes(1, &port.to_be_bytes());
                 ("immediate", empty().number(1, REGISTER).nested(2, data))

@@ -51,6 +51,15 @@ pub enum Observation {
         /// How often they were paused because they had used their share.
         pauses: u64,
     },
+    /// A limit on the disk traffic of processes.
+    Disk {
+        /// The bytes per second that were asked for.
+        asked: u64,
+        /// The bytes per second that the processes have read and written.
+        measured: u64,
+        /// How often a thread was paused because it exceeded the rate.
+        pauses: u64,
+    },
     /// A load on the processors.
     Load {
         /// The part of all processors that was asked for, in percent.
@@ -74,6 +83,8 @@ pub enum Deed {
     Paced,
     /// Its content is replaced, delayed or lost.
     Changed,
+    /// It arrives twice.
+    Duplicated,
     /// It is stopped.
     Paused,
     /// It is ended.
@@ -99,6 +110,7 @@ impl Deed {
             Deed::Rejected => "rejected",
             Deed::Paced => "paced",
             Deed::Changed => "changed",
+            Deed::Duplicated => "duplicated",
             Deed::Paused => "paused",
             Deed::Killed => "killed",
         }
@@ -117,6 +129,18 @@ impl EffectSeen {
 }
 
 impl Observation {
+    /// Adds the packets or requests that the same fault has met in an earlier pod.
+    pub(crate) fn add(&mut self, earlier: Observation) {
+        use Observation::{Packets, Requests};
+        if let Packets { matched, disturbed, .. } | Requests { matched, disturbed } = self
+            && let Packets { matched: m, disturbed: d, .. } | Requests { matched: m, disturbed: d } =
+                earlier
+        {
+            *matched += m;
+            *disturbed += d;
+        }
+    }
+
     /// Whether the fault had an effect.
     pub fn effect(&self) -> EffectSeen {
         match self {
@@ -128,12 +152,17 @@ impl Observation {
             Observation::Packets { .. } | Observation::Requests { .. } => EffectSeen::Seen,
             Observation::Processes { number: 0, .. } => EffectSeen::NothingMatched,
             Observation::Processes { .. } => EffectSeen::Seen,
+            Observation::Disk { measured: 0, .. } => EffectSeen::NothingMatched,
+            Observation::Disk { pauses: 0, .. } => EffectSeen::WithoutEffect,
+            Observation::Disk { .. } => EffectSeen::Seen,
+            Observation::Space { bytes: 0 } => EffectSeen::WithoutEffect,
             Observation::Space { .. } => EffectSeen::Seen,
             Observation::Unit { stopped: true } => EffectSeen::Seen,
             Observation::Unit { stopped: false } => EffectSeen::WithoutEffect,
             Observation::Throttle { pauses: 0, .. } => EffectSeen::WithoutEffect,
             Observation::Throttle { .. } => EffectSeen::Seen,
-            Observation::Load { measured, .. } if *measured > 0.0 => EffectSeen::Seen,
+            // A smaller load would be shown as 0.0 %.
+            Observation::Load { measured, .. } if *measured >= 0.05 => EffectSeen::Seen,
             Observation::Load { .. } => EffectSeen::WithoutEffect,
         }
     }
@@ -159,6 +188,9 @@ impl fmt::Display for Observation {
             Observation::Unit { stopped: false } => write!(f, "something has started the unit"),
             Observation::Throttle { asked, measured, .. } => {
                 write!(f, "at most {asked:.1} % of one processor, measured {measured:.1} %")
+            }
+            Observation::Disk { asked, measured, .. } => {
+                write!(f, "at most {} kB/s, measured {} kB/s", asked / 1_000, measured / 1_000)
             }
             Observation::Load { asked, measured } => {
                 write!(f, "asked {asked:.1} % of all processors, measured {measured:.1} %")

@@ -1,5 +1,7 @@
 //! The layout of IP packets that carry TCP or UDP, and a change that no checksum notices.
 
+use std::net::IpAddr;
+
 /// UDP in the header of IP.
 pub(crate) const UDP: u8 = 17;
 const TCP: u8 = 6;
@@ -29,6 +31,15 @@ pub(crate) fn layout(packet: &[u8]) -> Option<Layout> {
     };
     let payload = transport + header;
     (payload <= packet.len()).then_some(Layout { protocol, transport, payload })
+}
+
+/// The address to which a packet goes.
+pub(crate) fn destination(packet: &[u8]) -> Option<IpAddr> {
+    match packet.first()? >> 4 {
+        4 => Some(IpAddr::from(*packet.get(16..)?.first_chunk::<4>()?)),
+        6 => Some(IpAddr::from(*packet.get(24..)?.first_chunk::<16>()?)),
+        _ => None,
+    }
 }
 
 /// Lets two neighbouring words of 16 bits in the data change places. The checksum is a sum, so it

@@ -10,16 +10,16 @@ use nix::sys::ptrace::{self, Options};
 use nix::sys::signal::Signal;
 use nix::sys::wait::{WaitPidFlag, WaitStatus, waitpid};
 use nix::unistd::Pid;
+use probity_scenario::host::Target;
 
 use crate::host::is_alive;
-use crate::select::Target;
 
 /// A process can create threads while others are paused, so its threads are listed again. Each
 /// round pauses all that existed when it began.
 const ROUNDS_MAX: usize = 100;
 
 /// Processes that are paused. Their threads continue when this is dropped or its thread ends.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct Paused {
     /// The threads, and the signals that they still have to receive.
     threads: BTreeMap<i32, Option<Signal>>,
@@ -29,7 +29,7 @@ pub(crate) struct Paused {
 impl Paused {
     /// Pauses all threads of the processes. If one cannot be paused, all others continue.
     pub(crate) fn pause(targets: &[Target]) -> io::Result<Paused> {
-        let mut paused = Paused { threads: BTreeMap::new(), processes: 0 };
+        let mut paused = Paused::default();
         for target in targets {
             if !is_alive(target.process) {
                 continue;
@@ -46,30 +46,41 @@ impl Paused {
 
     fn pause_process(&mut self, pid: i32) -> io::Result<()> {
         for _ in 0..ROUNDS_MAX {
-            let threads = fs::read_dir(format!("/proc/{pid}/task"))?.flatten();
-            let ids = threads.filter_map(|entry| entry.file_name().to_str()?.parse().ok());
+            let ids = threads_of(pid)?;
             let new: Vec<i32> = ids.filter(|id| !self.threads.contains_key(id)).collect();
             if new.is_empty() {
                 return Ok(());
             }
             for id in new {
-                match pause_thread(Pid::from_raw(id)) {
-                    Ok(signal) => {
-                        self.threads.insert(id, signal);
-                    }
-                    // The thread has ended.
-                    Err(Errno::ESRCH) => {}
-                    Err(error) => return Err(error.into()),
-                }
+                self.add_thread(id)?;
             }
         }
         Err(Error::other("it creates threads faster than they can be paused"))
+    }
+
+    /// Pauses one more thread.
+    pub(crate) fn add_thread(&mut self, id: i32) -> io::Result<()> {
+        match pause_thread(Pid::from_raw(id)) {
+            Ok(signal) => {
+                self.threads.insert(id, signal);
+            }
+            // The thread has ended.
+            Err(Errno::ESRCH) => {}
+            Err(error) => return Err(error.into()),
+        }
+        Ok(())
     }
 
     /// The number of paused processes.
     pub(crate) fn number(&self) -> usize {
         self.processes
     }
+}
+
+/// The ids of the threads of a process.
+pub(crate) fn threads_of(pid: i32) -> io::Result<impl Iterator<Item = i32>> {
+    let threads = fs::read_dir(format!("/proc/{pid}/task"))?.flatten();
+    Ok(threads.filter_map(|entry| entry.file_name().to_str()?.parse().ok()))
 }
 
 /// Pauses a thread. Returns a signal that it was about to receive.

@@ -2,25 +2,28 @@
 //! problems at once.
 
 use std::collections::BTreeMap;
+use std::net::IpAddr;
 
 use probity_proto::units::format_duration;
 use probity_proto::v1::UndoClass;
-use probity_scenario::undo_word;
+use probity_scenario::host::{
+    Container, Effect, Fault, Parsed, Peer, Problem, Traffic, kind, parse_peer,
+};
+use probity_scenario::{Claim, similar_kinds, undo_class, undo_word};
 use serde::de::Error as _;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-use crate::fault::{Effect, Fault, Traffic};
+use crate::container::in_network_of;
 use crate::host::Host;
-use crate::kinds;
+use crate::lookup::HostFiles;
 use crate::nft::QueueForm;
-use crate::parameters::Problem;
-use crate::peer::{Peer, parse_peer};
 use crate::resolve::addresses_of;
 use crate::rules::Surroundings;
 use crate::treatment::Treatment;
 
 /// The longest fault. A person who is still there can start another one.
-const LENGTH_MAX_US: u64 = 3_600_000_000;
+pub(crate) const LENGTH_MAX_US: u64 = 3_600_000_000;
+const DNS_PORT: u16 = 53;
 
 /// What a person or a scenario asks for.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
@@ -34,11 +37,16 @@ pub struct Wish {
     /// The weakest undo class that is accepted.
     #[serde(serialize_with = "write_undo", deserialize_with = "read_undo")]
     pub undo: UndoClass,
-    /// HOST:PORT of the coordinators that this host must still reach.
+    /// HOST:PORT of the coordinators and OTLP collectors that this host must still reach.
     pub coordinators: Vec<String>,
     /// Peers that no fault may disturb. Only the injector sets them.
     #[serde(skip)]
     pub protected_peers: Vec<String>,
+    /// The files of this host. The injector sets its own.
+    #[serde(skip)]
+    pub files: HostFiles,
+    /// The id of the fault in its game day. Empty if a person asks.
+    pub label: String,
 }
 
 fn write_undo<S: Serializer>(undo: &UndoClass, output: S) -> Result<S::Ok, S::Error> {
@@ -60,6 +68,10 @@ pub struct Plan {
     pub fault: Fault,
     /// It ends after this time.
     pub length_us: u64,
+    /// The container or pod that it disturbs.
+    pub container: Option<Container>,
+    pub(crate) label: String,
+    pub(crate) files: HostFiles,
     pub(crate) surroundings: Surroundings,
     /// How this kernel hands packets to a process, if the fault needs that.
     pub(crate) queue_form: Option<QueueForm>,
@@ -82,38 +94,40 @@ impl Plan {
         let coordinators = resolve_exempt(&wish.coordinators, &mut problems);
         let protected = resolve_exempt(&wish.protected_peers, &mut problems);
         let mut surroundings = Surroundings {
-            interfaces: used_interfaces(host),
+            interfaces: host.used_interfaces(),
+            name_servers: Vec::new(),
             ssh_ports: host.ssh_ports.clone(),
             coordinators,
             protected,
         };
-        let undo = kinds::kind(&wish.kind).map(|kind| kind.undo);
-        if let Some(undo) = undo.filter(|undo| (*undo as i32) < wish.undo as i32) {
-            let word = undo_word(undo);
+        let Some(kind) = kind(&wish.kind) else {
+            problems.push(Problem::new("", explain_unknown_kind(&wish.kind)));
+            return Err(problems);
+        };
+        if (kind.undo as i32) < wish.undo as i32 {
+            let word = undo_word(kind.undo);
             let message = format!("{} is {word}: accept that with --undo {word}", wish.kind);
             problems.push(Problem::new("undo", message));
         }
-        let (fault, found) = kinds::parse(&wish.kind, &wish.parameters);
+        let Parsed { mut fault, container, problems: found } =
+            kind.parse(&wish.parameters, Some(&wish.files));
         problems.extend(found);
-        let Some(mut fault) = fault else { return Err(problems) };
-        if let Fault::Network { effect: Effect::Dns { names, .. }, .. } = &mut fault {
-            names.exempt = wish.coordinators.iter().map(|name| host_of(name)).collect();
-        }
-        if let Fault::Network { traffic, .. } = &fault {
-            let inside = traffic.container.as_ref().map(|container| container.look());
-            let host = match inside {
-                None => host.clone(),
-                Some(Ok(inside)) => {
-                    surroundings.interfaces = used_interfaces(&inside);
-                    surroundings.ssh_ports.clone_from(&inside.ssh_ports);
-                    inside
-                }
-                Some(Err(error)) => {
-                    problems.push(Problem::new("container", error.to_string()));
-                    return Err(problems);
-                }
-            };
-            problems.extend(interface_problem(traffic, &host));
+        if let Fault::Network { effect, traffic } = &mut fault {
+            let mut network = host.clone();
+            if container.is_some() {
+                network = in_network_of(container.as_ref(), Host::look)
+                    .map_err(|e| vec![Problem::new("container", e.to_string())])?;
+                surroundings.interfaces = network.used_interfaces();
+                surroundings.ssh_ports.clone_from(&network.ssh_ports);
+            }
+            if let Effect::Dns { names, .. } = effect {
+                names.exempt = wish.coordinators.iter().map(|name| host_of(name)).collect();
+                // The self-check of a prober asks about the root.
+                names.exempt.push(String::new());
+            } else if container.is_none() && !wish.coordinators.is_empty() {
+                surroundings.name_servers = host.name_servers.iter().map(name_server).collect();
+            }
+            problems.extend(interface_problem(traffic, &network));
             problems.extend(control_path_problems(traffic, &surroundings));
         }
         if !problems.is_empty() {
@@ -124,6 +138,9 @@ impl Plan {
             kind: wish.kind.clone(),
             fault,
             length_us: wish.length_us,
+            container,
+            label: wish.label.clone(),
+            files: wish.files.clone(),
             surroundings,
             queue_form: None,
         })
@@ -136,6 +153,9 @@ impl Plan {
             kind: kind.to_owned(),
             fault,
             length_us: 0,
+            container: None,
+            label: String::new(),
+            files: HostFiles::default(),
             surroundings: Surroundings::default(),
             queue_form: None,
         }
@@ -143,7 +163,19 @@ impl Plan {
 
     /// How reliably the fault is undone.
     pub fn undo(&self) -> UndoClass {
-        kinds::kind(&self.kind).map_or(UndoClass::Unspecified, |kind| kind.undo)
+        undo_class(&self.kind)
+    }
+
+    /// What the fault does, in one sentence.
+    pub fn text(&self) -> String {
+        let Some(container) = &self.container else { return self.fault.to_string() };
+        let successors = if container.successors.is_some() { " and its successors" } else { "" };
+        format!("in {}{successors}: {}", container.name, self.fault)
+    }
+
+    /// The objects that the fault cannot share with another one.
+    pub(crate) fn claims(&self) -> Vec<Claim> {
+        Claim::of(&self.fault, self.container.as_ref())
     }
 
     /// Whether a process must handle the packets.
@@ -153,6 +185,7 @@ impl Plan {
             Fault::Pause { .. }
             | Fault::Kill { .. }
             | Fault::Throttle { .. }
+            | Fault::SlowDisk { .. }
             | Fault::StopUnit { .. }
             | Fault::Fill { .. }
             | Fault::Load { .. } => false,
@@ -171,9 +204,19 @@ fn host_of(address: &str) -> String {
     host.trim_end_matches('.').to_ascii_lowercase()
 }
 
-fn used_interfaces(host: &Host) -> Vec<String> {
-    let used = host.interfaces.iter().filter(|(_, is_used)| **is_used);
-    used.map(|(name, _)| name.clone()).collect()
+fn name_server(address: &IpAddr) -> Peer {
+    Peer {
+        address: *address,
+        prefix: if address.is_ipv4() { 32 } else { 128 },
+        port: Some(DNS_PORT),
+    }
+}
+
+fn explain_unknown_kind(name: &str) -> String {
+    if name.starts_with("proxy.") {
+        return format!("{name} is not a fault on a host: use a game day, or `probity proxy`");
+    }
+    format!("unknown fault {name:?}: expected one of {}", similar_kinds(name))
 }
 
 /// The peers that no fault may disturb.
@@ -214,11 +257,15 @@ fn control_path_problems(traffic: &Traffic, surroundings: &Surroundings) -> Vec<
             );
             problems.push(Problem::new("to", message));
         }
+        if surroundings.name_servers.contains(peer) {
+            let message = format!("{peer} is a name server of the prober: use the faults dns.*");
+            problems.push(Problem::new("to", message));
+        }
         let is_coordinator = |c: &&Peer| c.port == Some(port) && c.address == peer.address;
         if let Some(coordinator) = surroundings.coordinators.iter().find(is_coordinator) {
             let message = format!(
-                "{coordinator} is a coordinator, which must be able to end faults: choose another \
-                 peer"
+                "{coordinator} is a coordinator or collector, which the prober needs: choose \
+                 another peer"
             );
             problems.push(Problem::new("to", message));
         }
@@ -246,6 +293,7 @@ mod tests {
             undo: UndoClass::Supervised,
             coordinators: vec!["10.0.0.1:7601".to_owned()],
             protected_peers: vec!["10.0.1.0/24".to_owned()],
+            ..Wish::default()
         }
     }
 
@@ -255,6 +303,7 @@ mod tests {
             is_root: true,
             interfaces: interfaces.iter().map(|(n, used)| ((*n).to_owned(), *used)).collect(),
             ssh_ports: vec![22, 2022],
+            name_servers: vec![[10, 0, 0, 53].into()],
         }
     }
 
@@ -271,7 +320,7 @@ mod tests {
                 "faults on this host need root: run it with sudo",
                 "--for: a fault lasts at most 1h, and more than 0s",
                 "--interface: this host has no interface \"eth7\"; it has eth0, lo, veth1",
-                "--to: 10.0.0.1:7601 is a coordinator, which must be able to end faults: choose \
+                "--to: 10.0.0.1:7601 is a coordinator or collector, which the prober needs: choose \
                  another peer",
                 "--to: 10.0.0.9:2022 is ssh, which faults leave alone so that people can reach \
                  the host: choose another port",
@@ -294,6 +343,7 @@ mod tests {
     fn networks_that_contain_the_control_path_are_accepted() {
         let wish = wish("network.partition", &[("to", "0.0.0.0/0")], 1_000_000);
         let plan = Plan::make(&wish, &host()).expect("a plan");
+        assert_eq!(plan.surroundings.name_servers[0].to_string(), "10.0.0.53:53");
         assert_eq!(plan.surroundings.interfaces, ["eth0", "lo"]);
         assert_eq!(plan.fault.to_string(), "packets to and from 0.0.0.0/0 are lost");
     }

@@ -10,6 +10,7 @@ use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
 use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
 use std::time::{Duration, Instant};
 
+use crate::marked::CopySender;
 use crate::netlink::{Attributes, Netfilter, QUEUE, Request, attribute, messages};
 use crate::treatment::{Decision, Treatment};
 
@@ -131,6 +132,7 @@ impl Queue {
             last_id: Arc::clone(&self.last_id),
             disturbed: Arc::clone(&self.disturbed),
             waiting,
+            copies: CopySender::default(),
         };
         std::thread::spawn(move || receiver.run());
         let (netfilter, number) = (Arc::clone(&self.netfilter), self.number);
@@ -155,7 +157,7 @@ fn us_since(start: Instant) -> u64 {
 }
 
 /// Raises the priority of this thread. If that is not allowed, delays are less exact.
-fn run_first() {
+pub(crate) fn run_first() {
     let _ = rustix::process::setpriority_process(None, PRIORITY);
 }
 
@@ -185,6 +187,7 @@ struct PacketReceiver {
     last_id: Arc<AtomicU32>,
     disturbed: Arc<AtomicU64>,
     waiting: Sender<Waiting>,
+    copies: CopySender,
 }
 
 impl PacketReceiver {
@@ -192,7 +195,8 @@ impl PacketReceiver {
         run_first();
         let mut buffer = vec![0; NOTE_BYTES_MAX];
         let netfilter = Arc::clone(&self.netfilter);
-        loop {
+        // Both threads end after the `Queue` is dropped. They would keep its network namespace.
+        while Arc::strong_count(&self.last_id) > 1 {
             // An error is a time-out because no packet has arrived, or a full buffer. Then the
             // kernel has let packets pass.
             let length = netfilter.receive(&mut buffer).unwrap_or(0);
@@ -211,7 +215,7 @@ impl PacketReceiver {
         self.last_id.store(id, Ordering::Relaxed);
         let now_us = us_since(self.start);
         let decision = self.treatment.decide(now_us, packet.bytes, packet.length, rand::random());
-        let is_disturbed = decision != Decision::Pass;
+        let mut is_disturbed = decision != Decision::Pass;
         let answer = match decision {
             Decision::PassAt(pass_at_us) => {
                 // The other thread runs as long as this one.
@@ -219,6 +223,10 @@ impl PacketReceiver {
                 None
             }
             Decision::Pass => Some(verdict(VERDICT, self.number, id, ACCEPT)),
+            Decision::Duplicate => {
+                is_disturbed = self.copies.send(packet.bytes).is_ok();
+                Some(verdict(VERDICT, self.number, id, ACCEPT))
+            }
             Decision::Drop => Some(verdict(VERDICT, self.number, id, DROP)),
             Decision::Replace(new) => {
                 let mut request = verdict(VERDICT, self.number, id, ACCEPT);
@@ -226,10 +234,10 @@ impl PacketReceiver {
                 Some(request)
             }
         };
+        self.disturbed.fetch_add(u64::from(is_disturbed), Ordering::Relaxed);
         if let Some(request) = answer {
             let _ = self.netfilter.notify(&request);
         }
-        self.disturbed.fetch_add(u64::from(is_disturbed), Ordering::Relaxed);
     }
 }
 

@@ -11,13 +11,15 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use nix::sys::signal::Signal;
-use probity_scenario::Process;
+use probity_scenario::host::{Container, Fault};
+use probity_scenario::{Claim, Process, check_conflict};
 use serde::{Deserialize, Serialize};
 
-use crate::fault::Fault;
+use crate::container::in_network_of;
 use crate::host::{boot_id, find_process, is_alive, network_namespace, send_signal};
+use crate::marked::connection_mark;
 use crate::netlink::Netfilter;
-use crate::nft::{PREFIX, delete_table, own_tables};
+use crate::nft::{PREFIX, delete_table, forget_connections, own_tables};
 use crate::plan::Plan;
 use crate::unit;
 use crate::wait::wait_until;
@@ -61,6 +63,11 @@ pub struct Record {
     boot: String,
     /// A unit of systemd that stays stopped when the processes have died.
     stopped_unit: Option<String>,
+    /// The id of the fault in its game day. Empty if a person asked.
+    pub label: String,
+    /// The objects that no other fault can disturb meanwhile.
+    claims: Vec<Claim>,
+    container: Option<Container>,
 }
 
 /// What a look at the host has found.
@@ -97,7 +104,7 @@ impl Record {
         Ok(Record {
             id: plan.id.clone(),
             kind: plan.kind.clone(),
-            text: plan.fault.to_string(),
+            text: plan.text(),
             ends_at_ms: now_ms() + plan.length_us / 1_000,
             owner: owner.ok_or_else(|| io::Error::other("/proc does not show this process"))?,
             owner_is,
@@ -105,6 +112,9 @@ impl Record {
             namespace: network_namespace(),
             boot: boot_id(),
             stopped_unit,
+            label: plan.label.clone(),
+            claims: plan.claims(),
+            container: plan.container.clone(),
         })
     }
 
@@ -121,7 +131,7 @@ impl Record {
     }
 
     /// Removes the record of a fault of which nothing is left.
-    fn remove(&self, directory: &Path) -> io::Result<()> {
+    pub(crate) fn remove(&self, directory: &Path) -> io::Result<()> {
         match fs::remove_file(path(directory, &self.id)) {
             Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
             _ => Ok(()),
@@ -167,6 +177,17 @@ impl Record {
         }
         remove_old_drafts(directory);
         Ok(undone)
+    }
+
+    /// Refuses a plan if a fault of any process on this host disturbs the same object.
+    pub fn check_conflicts(plan: &Plan, directory: &Path) -> io::Result<()> {
+        let claims = plan.claims();
+        for other in Record::all(directory)? {
+            if other.id != plan.id && other.runs(other.owner) {
+                check_conflict(&claims, &other.id, &other.claims).map_err(io::Error::other)?;
+            }
+        }
+        Ok(())
     }
 
     /// How long the fault still lasts.
@@ -225,11 +246,12 @@ impl Record {
         if !wait_until(UNDO_TIMEOUT, is_undone) {
             return Err(io::Error::other(format!("a process of fault {} does not end", self.id)));
         }
-        self.undo_rest(directory)
+        self.undo_rest()?;
+        self.remove(directory)
     }
 
-    /// Removes what a dead worker has left, looks again, and removes the record.
-    pub(crate) fn undo_rest(&self, directory: &Path) -> io::Result<()> {
+    /// Removes what a dead worker has left, and looks again.
+    pub(crate) fn undo_rest(&self) -> io::Result<()> {
         let tables = self.tables()?;
         if !tables.is_empty() {
             let mut netfilter = Netfilter::open()?;
@@ -243,7 +265,19 @@ impl Record {
         if let Some(name) = &self.stopped_unit {
             unit::start(name)?;
         }
-        self.remove(directory)
+        self.forget_redirects()
+    }
+
+    /// Makes the kernel forget the connections that it has led to the proxy of a dead worker.
+    fn forget_redirects(&self) -> io::Result<()> {
+        let has_proxy = self.claims.iter().any(|claim| matches!(claim, Claim::Connections { .. }));
+        let container = self.container.as_ref();
+        if !has_proxy || self.boot != boot_id() || container.is_some_and(|c| !is_alive(c.sandbox)) {
+            return Ok(());
+        }
+        in_network_of(container, || {
+            forget_connections(&mut Netfilter::open()?, connection_mark(&self.id))
+        })
     }
 }
 

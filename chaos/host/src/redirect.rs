@@ -3,18 +3,25 @@
 
 use std::io;
 use std::net::{Ipv4Addr, Ipv6Addr, TcpListener};
+use std::path::Path;
 use std::sync::Arc;
 use std::thread::JoinHandle;
+use std::time::Duration;
 
+use probity_scenario::host::Proxied;
 use tokio::net::TcpStream;
-use tokio::sync::watch;
+use tokio::sync::{Semaphore, watch};
 
+use crate::counts::Counts;
 use crate::marked::original_destination;
-use crate::proxied::{Counts, Proxied};
 use crate::{http_proxy, tls_proxy};
 
 /// A port is taken for IPv4 first. Another program can have the same port for IPv6.
 const ATTEMPTS: usize = 20;
+/// Connections that one listener serves at a time. Others wait in the backlog of the kernel.
+const CONNECTIONS_MAX: usize = 4_096;
+/// The usual reason why a client cannot be accepted is that no file descriptor is left.
+const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(20);
 
 /// A running proxy. It ends when this is dropped.
 #[derive(Debug)]
@@ -23,6 +30,13 @@ pub(crate) struct Redirect {
     pub(crate) counts: Arc<Counts>,
     ends_when_dropped: watch::Sender<()>,
     thread: JoinHandle<()>,
+}
+
+/// What all connections need.
+struct Shared {
+    proxied: Proxied,
+    authority: Option<tls_proxy::Authority>,
+    counts: Arc<Counts>,
 }
 
 /// Listens on the same port of both loopback addresses. A host can lack IPv6.
@@ -40,17 +54,22 @@ fn listen() -> io::Result<Vec<TcpListener>> {
 
 impl Redirect {
     /// Starts the proxy in a thread.
-    pub(crate) fn start(proxied: &Proxied) -> io::Result<Redirect> {
+    pub(crate) fn start(proxied: &Proxied, authority: &Path) -> io::Result<Redirect> {
+        let authority = match proxied {
+            Proxied::Tls(fault) => tls_proxy::read_authority(*fault, authority)?,
+            Proxied::Http(_) => None,
+        };
         let listeners = listen()?;
         let port = listeners[0].local_addr()?.port();
         let counts = Arc::new(Counts::default());
         let (sender, ended) = watch::channel(());
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-        let (proxied, shared) = (proxied.clone(), Arc::clone(&counts));
+        let shared =
+            Arc::new(Shared { proxied: proxied.clone(), authority, counts: Arc::clone(&counts) });
         let thread = std::thread::Builder::new().spawn(move || {
             runtime.block_on(async {
                 for listener in listeners {
-                    tokio::spawn(accept(listener, proxied.clone(), Arc::clone(&shared)));
+                    tokio::spawn(accept(listener, Arc::clone(&shared)));
                 }
                 let mut ended = ended;
                 let _ = ended.changed().await;
@@ -67,27 +86,43 @@ impl Redirect {
     }
 }
 
-async fn accept(listener: TcpListener, proxied: Proxied, counts: Arc<Counts>) -> io::Result<()> {
+async fn accept(listener: TcpListener, shared: Arc<Shared>) -> io::Result<()> {
     listener.set_nonblocking(true)?;
     let listener = tokio::net::TcpListener::from_std(listener)?;
+    let limit = Arc::new(Semaphore::new(CONNECTIONS_MAX));
     loop {
-        // An error belongs to one client, which has gone.
-        if let Ok((client, _)) = listener.accept().await {
-            tokio::spawn(serve(client, proxied.clone(), Arc::clone(&counts)));
-        }
+        let permit = Arc::clone(&limit).acquire_owned().await;
+        let Ok((client, _)) = listener.accept().await else {
+            tokio::time::sleep(ACCEPT_RETRY_DELAY).await;
+            continue;
+        };
+        let served = serve(client, Arc::clone(&shared));
+        tokio::spawn(async move {
+            // An error belongs to one client, which has gone.
+            let _ = served.await;
+            drop(permit);
+        });
     }
 }
 
-async fn serve(client: TcpStream, proxied: Proxied, counts: Arc<Counts>) -> io::Result<()> {
+async fn serve(client: TcpStream, shared: Arc<Shared>) -> io::Result<()> {
     let server = original_destination(&client)?;
     // Somebody has connected to the proxy itself.
     if server == client.local_addr()? {
         return Ok(());
     }
-    match proxied {
+    let counts = Arc::clone(&shared.counts);
+    match shared.proxied.clone() {
         Proxied::Http(fault) => http_proxy::serve(client, server, Arc::new(fault), counts).await,
         Proxied::Tls(fault) => {
-            tls_proxy::serve(client, &server.ip().to_string(), fault, &counts).await
+            tls_proxy::serve(
+                client,
+                &server.ip().to_string(),
+                fault,
+                shared.authority.as_ref(),
+                &counts,
+            )
+            .await
         }
     }
 }

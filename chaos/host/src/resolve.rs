@@ -10,3 +10,11 @@ pub(crate) fn addresses_of(name: &str) -> io::Result<Vec<IpAddr>> {
     addresses.dedup();
     Ok(addresses)
 }
+
+/// The name servers of this host.
+pub(crate) fn name_servers() -> Vec<IpAddr> {
+    // With systemd-resolved, the first file names only a local cache.
+    let files = ["/etc/resolv.conf", "/run/systemd/resolve/resolv.conf"];
+    let text = files.map(|file| std::fs::read_to_string(file).unwrap_or_default()).join("\n");
+    text.lines().filter_map(|line| line.strip_prefix("nameserver")?.trim().parse().ok()).collect()
+}

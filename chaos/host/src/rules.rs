@@ -4,17 +4,16 @@
 //! `peers_out` finds the packets of the peers, and `effect_in` or `effect_out` disturbs them. Both
 //! steps count, so the fault can tell "no traffic matched" from "matched without effect".
 //!
-//! Traffic that keeps the host reachable is exempt: ssh, the coordinators, the discovery of IPv6
-//! neighbours, and DHCP.
+//! Traffic that keeps the host reachable is exempt: ssh, the discovery of IPv6 neighbours, DHCP,
+//! and the coordinators, name servers and OTLP collectors of the host's probers.
 
+use probity_scenario::host::{Effect, LOOPBACK, Peer, Protocol, Traffic, Way};
 use serde::{Deserialize, Serialize};
 
-use crate::fault::{Effect, Protocol, Traffic, Way};
-use crate::marked::{MARK, connection_mark};
+use crate::marked::MARK;
 use crate::nft::{
     Chain, Comparison, Expression, Family, Header, Hook, PREFIX, QueueForm, QueueTarget, Table,
 };
-use crate::peer::{LOOPBACK, Peer};
 
 const ICMP: u8 = 1;
 const TCP: u8 = 6;
@@ -46,8 +45,10 @@ pub(crate) struct Surroundings {
     pub(crate) interfaces: Vec<String>,
     /// The TCP ports of ssh.
     pub(crate) ssh_ports: Vec<u16>,
-    /// The coordinators of the probers on this host.
+    /// The coordinators and the OTLP collectors of the probers on this host.
     pub(crate) coordinators: Vec<Peer>,
+    /// The name servers of these probers.
+    pub(crate) name_servers: Vec<Peer>,
     /// Other peers that no fault may disturb.
     pub(crate) protected: Vec<Peer>,
 }
@@ -73,8 +74,11 @@ impl Queues {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Handler {
     Queues(Queues),
-    /// A proxy that listens on this port.
-    Proxy(u16),
+    /// A proxy that listens on this port. Its connections get this mark.
+    Proxy {
+        port: u16,
+        mark: u32,
+    },
 }
 
 /// The chains that find packets, and the ones that disturb them.
@@ -152,9 +156,12 @@ fn exempt(
 ) -> Vec<Vec<Expression>> {
     let mut rules: Vec<Vec<Expression>> = Vec::new();
     for coordinator in &surroundings.coordinators {
-        rules.extend(peer_matches(coordinator, Protocol::Tcp, way, family));
+        // A coordinator can run on this host, so it can be either end of a packet.
+        for end in [Way::In, Way::Out] {
+            rules.extend(peer_matches(coordinator, Protocol::Tcp, end, family));
+        }
     }
-    for protected in &surroundings.protected {
+    for protected in surroundings.protected.iter().chain(&surroundings.name_servers) {
         rules.extend(peer_matches(protected, Protocol::Any, way, family));
     }
     // Peers with a port cannot match the traffic below.
@@ -203,6 +210,7 @@ fn effect_rules(effect: &Effect, handler: Option<Handler>, way: Way) -> Vec<Vec<
         | Effect::Bandwidth { .. }
         | Effect::Reorder { .. }
         | Effect::Corrupt { .. }
+        | Effect::Duplicate { .. }
         | Effect::Dns { .. } => {
             let mut rule = vec![Expression::Count];
             if let Some(Handler::Queues(queues)) = handler {
@@ -213,8 +221,8 @@ fn effect_rules(effect: &Effect, handler: Option<Handler>, way: Way) -> Vec<Vec<
         }
         Effect::Proxy(_) => {
             let mut rule = vec![Expression::Count];
-            if let Some(Handler::Proxy(port)) = handler {
-                let mark = Expression::LoadConnectionMark(connection_mark(port));
+            if let Some(Handler::Proxy { port, mark }) = handler {
+                let mark = Expression::LoadConnectionMark(mark);
                 rule.extend([mark, Expression::MarkConnection]);
                 rule.extend([Expression::LoadPort(port), Expression::Redirect]);
             }
@@ -239,8 +247,18 @@ fn effect_rules(effect: &Effect, handler: Option<Handler>, way: Way) -> Vec<Vec<
 }
 
 /// Where packets are disturbed: the family, the hook and its priority.
-fn hooks(effect: &Effect, way: Way) -> &'static [(Family, &'static str, u32, i32)] {
+fn hooks(
+    effect: &Effect,
+    traffic: &Traffic,
+    way: Way,
+) -> &'static [(Family, &'static str, u32, i32)] {
     match (effect, way) {
+        (Effect::Proxy(_), _) => &[(Family::Inet, "output", OUTPUT, DESTINATION_NAT)],
+        // Only these hooks know the socket of a packet.
+        (_, Way::In) if traffic.cgroup.is_some() => &[(Family::Inet, "input", INPUT, FILTER)],
+        (_, Way::Out) if traffic.cgroup.is_some() => {
+            &[(Family::Inet, "output", OUTPUT, BEFORE_TRACKING)]
+        }
         // A reset needs the route of the packet.
         (Effect::Reject, Way::In) => {
             &[(Family::Inet, "input", INPUT, FILTER), (Family::Inet, "forward_in", FORWARD, FILTER)]
@@ -249,7 +267,6 @@ fn hooks(effect: &Effect, way: Way) -> &'static [(Family, &'static str, u32, i32
             (Family::Inet, "output", OUTPUT, FILTER),
             (Family::Inet, "forward_out", FORWARD, FILTER),
         ],
-        (Effect::Proxy(_), _) => &[(Family::Inet, "output", OUTPUT, DESTINATION_NAT)],
         (_, Way::In) => &[(Family::Inet, "prerouting", PREROUTING, BEFORE_TRACKING)],
         // An earlier drop would tell a program that sends UDP: "operation not permitted".
         (Effect::Loss { .. } | Effect::Partition, Way::Out) => {
@@ -260,7 +277,7 @@ fn hooks(effect: &Effect, way: Way) -> &'static [(Family, &'static str, u32, i32
     }
 }
 
-/// The rule of a hook: it asks for the lease, and perhaps for the interface.
+/// The rule of a hook: it asks for the lease, and perhaps for the interface and the cgroup.
 fn entrance(traffic: &Traffic, family: Family, way: Way) -> Vec<Expression> {
     let mut rule = vec![Expression::LoadEtherType, Expression::Alive];
     if let (Family::Inet, Some(interface)) = (family, &traffic.interface) {
@@ -271,6 +288,10 @@ fn entrance(traffic: &Traffic, family: Family, way: Way) -> Vec<Expression> {
             Way::Out => Expression::LoadOutputInterface,
         });
         rule.push(is(&name));
+    }
+    if let Some(cgroup) = &traffic.cgroup {
+        rule.push(Expression::LoadCgroup(cgroup.path.matches('/').count() as u32));
+        rule.push(is(&cgroup.id.to_ne_bytes()));
     }
     rule.push(Expression::Jump(peers_chain(way)));
     rule
@@ -287,15 +308,15 @@ pub(crate) fn tables(
     let mut tables: Vec<Table> = Vec::new();
     for way in traffic.direction.parts() {
         let way = *way;
-        let hooks = hooks(effect, way);
+        let hooks = hooks(effect, traffic, way);
         let family = hooks[0].0;
         if tables.iter().all(|table| table.family != family) {
             tables.push(Table { family, name: format!("{PREFIX}{id}"), chains: Vec::new() });
         }
         let table = tables.iter_mut().find(|table| table.family == family).expect("just added");
         let mut found: Vec<Vec<Expression>> = exempt(traffic, surroundings, way, family);
-        if matches!(effect, Effect::Proxy(_)) {
-            // The proxy's own connections would come back to it.
+        if matches!(effect, Effect::Proxy(_) | Effect::Duplicate { .. }) {
+            // The worker's own packets would come back to it.
             found.push(vec![Expression::LoadMark, is(&MARK.to_ne_bytes())]);
         }
         found.iter_mut().for_each(|rule| rule.push(Expression::Return));

@@ -4,23 +4,17 @@
 use std::fs;
 use std::os::unix::process::parent_id;
 
-use probity_scenario::Process;
-use serde::{Deserialize, Serialize};
+use probity_scenario::host::{Container, Target};
 
+use crate::cgroup::cgroups_of;
+use crate::container::{has_id, in_network_of};
 use crate::host::{find_process, process_ids, sockets_of, tcp_sockets};
 
 /// Without these, people or Probity could not end the fault.
 /// So are programs whose names go on with a dash, such as `sshd-session`.
 const PROTECTED: [&str; 5] = ["init", "systemd", "sshd", "dbus-daemon", "probity"];
-
-/// A process that a fault disturbs.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Target {
-    /// The process.
-    pub process: Process,
-    /// Its name.
-    pub name: String,
-}
+/// PostgreSQL writes some more lines after the id.
+const PID_FILE_BYTES_MAX: u64 = 1_024;
 
 /// The name of a process: that of its program, or the one that the process gave itself.
 fn names(pid: i32) -> Option<[String; 2]> {
@@ -72,6 +66,14 @@ fn is_in_cgroup(cgroup: &str, wanted: &str) -> bool {
     })
 }
 
+/// Reads the id in a file. A scenario chooses the path, so it can be a device or a huge file.
+fn read_pid_file(path: &str) -> Option<i32> {
+    fs::metadata(path)
+        .ok()
+        .filter(|file| file.is_file() && (1..=PID_FILE_BYTES_MAX).contains(&file.len()))?;
+    fs::read_to_string(path).ok()?.lines().next()?.trim().parse().ok()
+}
+
 impl<'w> Wanted<'w> {
     fn parse(text: &'w str) -> Wanted<'w> {
         if let Ok(pid) = text.parse() {
@@ -82,8 +84,7 @@ impl<'w> Wanted<'w> {
             return Wanted::Sockets(listening.map(|socket| socket.id).collect());
         }
         if text.starts_with('/') {
-            let id = fs::read_to_string(text).ok().and_then(|text| text.trim().parse().ok());
-            return id.map_or(Wanted::Cgroup(text), Wanted::Id);
+            return read_pid_file(text).map_or(Wanted::Cgroup(text), Wanted::Id);
         }
         let is_unit = [".service", ".scope", ".slice"].iter().any(|end| text.ends_with(end));
         if is_unit { Wanted::Cgroup(text) } else { Wanted::Name(text) }
@@ -96,21 +97,26 @@ impl<'w> Wanted<'w> {
             Wanted::Sockets(ids) => {
                 !ids.is_empty() && sockets_of(pid).iter().any(|id| ids.contains(id))
             }
-            Wanted::Cgroup(wanted) => {
-                let cgroup = fs::read_to_string(format!("/proc/{pid}/cgroup")).unwrap_or_default();
-                is_in_cgroup(&cgroup, wanted)
-            }
+            Wanted::Cgroup(wanted) => is_in_cgroup(&cgroups_of(pid), wanted),
         }
     }
 }
 
 /// Finds processes by a name, an id, `:PORT` on which they listen, a file with an id, a cgroup, or
 /// a unit of systemd.
-pub(crate) fn select(wanted: &str, max: usize) -> Result<Vec<Target>, String> {
+pub(crate) fn select(
+    wanted: &str,
+    max: usize,
+    container: Option<&Container>,
+) -> Result<Vec<Target>, String> {
     let own_line = own_line();
-    let meant = Wanted::parse(wanted);
+    // A port belongs to the network of the container.
+    let meant =
+        in_network_of(container, || Ok(Wanted::parse(wanted))).map_err(|e| e.to_string())?;
+    let is_inside =
+        |pid: &i32| container.is_none_or(|c| c.ids.iter().any(|id| has_id(&cgroups_of(*pid), id)));
     let (mut found, mut protected) = (Vec::new(), None);
-    for pid in process_ids() {
+    for pid in process_ids().filter(is_inside) {
         let names = names(pid);
         if !meant.matches(pid, names.as_ref()) {
             continue;
@@ -163,10 +169,10 @@ mod tests {
         while !wait_for_names() {
             std::thread::yield_now();
         }
-        let refused = select("nap-for-a-test", 1).expect_err("two match");
+        let refused = select("nap-for-a-test", 1, None).expect_err("two match");
         assert!(refused.starts_with("2 processes match"), "{refused}");
-        assert_eq!(select("nap-for-a-test", 2).map(|found| found.len()), Ok(2));
-        let one = select(&ids[0].to_string(), 1).expect("one");
+        assert_eq!(select("nap-for-a-test", 2, None).map(|found| found.len()), Ok(2));
+        let one = select(&ids[0].to_string(), 1, None).expect("one");
         assert_eq!(one[0].process.pid, ids[0]);
         for child in &mut children {
             child.kill().expect("it runs");
@@ -194,7 +200,7 @@ mod tests {
         let mut child = std::process::Command::new("sleep").arg("60").spawn().expect("it runs");
         let file = tempfile::NamedTempFile::new().expect("a file");
         fs::write(file.path(), format!("{}\n", child.id())).expect("it is written");
-        let found = select(&file.path().display().to_string(), 1).expect("one process");
+        let found = select(&file.path().display().to_string(), 1, None).expect("one process");
         assert_eq!(found[0].process.pid, child.id() as i32);
         child.kill().expect("it runs");
         child.wait().expect("it has ended");
@@ -204,9 +210,9 @@ mod tests {
     fn processes_that_end_faults_are_protected() {
         let own = std::process::id().to_string();
         for wanted in ["1", own.as_str()] {
-            let refused = select(wanted, 1).expect_err(wanted);
+            let refused = select(wanted, 1, None).expect_err(wanted);
             assert!(refused.contains("is protected"), "{refused}");
         }
-        assert!(select("no-such-program", 1).is_err());
+        assert!(select("no-such-program", 1, None).is_err());
     }
 }

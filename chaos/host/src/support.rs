@@ -6,16 +6,14 @@ use std::io::{self, Error};
 use std::process::{Child, Command};
 
 use nix::sched::{CloneFlags, unshare};
+use probity_scenario::host::{Effect, Fault, KINDS, Kind, Problem, Space, Target};
 
-use crate::fault::{Effect, Fault};
-use crate::fill::Space;
+use crate::cri;
 use crate::held::Held;
 use crate::host::find_process;
-use crate::kinds::{self, Kind};
+use crate::lookup::HostFiles;
 use crate::nft::QueueForm;
-use crate::parameters::{Parameter, Problem};
 use crate::plan::Plan;
-use crate::select::Target;
 use crate::unit::find_systemd;
 
 /// The lease of an attempt, which ends at once.
@@ -48,11 +46,18 @@ fn remedy(fault: &Fault, error: &Error) -> &'static str {
         Fault::Network { .. } if is_forbidden => {
             "run it as root; a container also needs CAP_NET_ADMIN and CAP_SYS_ADMIN"
         }
+        Fault::Network { .. } if error.kind() == io::ErrorKind::InvalidData => {
+            "put the certificate and key of an authority that clients trust into this file"
+        }
+        Fault::Network { traffic, .. } if traffic.cgroup.is_some() => {
+            "the packets of a process need Linux 5.13 and `modprobe nft_socket`"
+        }
         Fault::Network { effect, .. } => match effect {
             Effect::Latency { .. }
             | Effect::Bandwidth { .. }
             | Effect::Reorder { .. }
             | Effect::Corrupt { .. }
+            | Effect::Duplicate { .. }
             | Effect::Dns { .. } => "try `modprobe -a nfnetlink_queue nft_queue`",
             Effect::Loss { .. } | Effect::Partition => {
                 "packets to a peer need Linux 5.16; try --direction in, or `modprobe -a nf_tables \
@@ -66,6 +71,9 @@ fn remedy(fault: &Fault, error: &Error) -> &'static str {
         Fault::StopUnit { .. } => "this fault needs systemd as the first process of the host",
         Fault::Pause { .. } | Fault::Throttle { .. } => {
             "run it as root, with CAP_SYS_PTRACE and `sysctl kernel.yama.ptrace_scope=1`"
+        }
+        Fault::SlowDisk { .. } => {
+            "it needs CAP_SYS_PTRACE, and a kernel with CONFIG_TASK_IO_ACCOUNTING"
         }
         Fault::Kill { .. } => "run it as root",
         Fault::Fill { .. } => "choose less, or another file system, such as ext4, XFS or tmpfs",
@@ -98,24 +106,28 @@ impl Drop for Victim {
 
 /// Injects the fault where it disturbs nothing, and undoes it.
 fn attempt(plan: &Plan) -> io::Result<()> {
-    let mut plan = plan.clone();
+    let mut plan = Plan { container: None, ..plan.clone() };
     match &mut plan.fault {
         Fault::Network { traffic, .. } => {
             traffic.interface = None;
             plan.surroundings.interfaces = vec!["lo".to_owned()];
             in_own_namespace(move || Held::inject(&plan, ATTEMPT_MS)?.undo())
         }
-        Fault::Pause { processes } | Fault::Throttle { processes, .. } => {
+        Fault::Pause { processes }
+        | Fault::Throttle { processes, .. }
+        | Fault::SlowDisk { processes, .. } => {
             let victim = Victim::start()?;
             *processes = vec![victim.target.clone()];
             Held::inject(&plan, ATTEMPT_MS)?.undo()
         }
-        Fault::Fill { bytes, .. } => {
+        Fault::Fill { bytes, space: Space::Disk(_) } => {
             *bytes = 1;
             Held::inject(&plan, ATTEMPT_MS)?.undo()
         }
         Fault::StopUnit { .. } => find_systemd(),
-        Fault::Kill { .. } | Fault::Load { .. } => Ok(()),
+        Fault::Kill { .. } | Fault::Load { .. } | Fault::Fill { space: Space::Memory, .. } => {
+            Ok(())
+        }
     }
 }
 
@@ -149,7 +161,7 @@ impl Plan {
             (Fault::Network { .. }, Some(QueueForm::Iptables)) => "nftables with NFQUEUE",
             (Fault::Pause { .. }, _) => "ptrace",
             (Fault::Kill { .. }, _) => "SIGKILL",
-            (Fault::Throttle { .. }, _) => "ptrace",
+            (Fault::Throttle { .. } | Fault::SlowDisk { .. }, _) => "ptrace",
             (Fault::StopUnit { .. }, _) => "systemctl",
             (Fault::Fill { space: Space::Memory, .. }, _) => "memory of a process",
             (Fault::Fill { space: Space::Disk(_), .. }, _) => "a file without a name",
@@ -158,25 +170,25 @@ impl Plan {
     }
 }
 
+/// Tries a kind of fault with the examples of its parameters.
+pub(crate) fn try_kind(kind: &'static Kind, files: &HostFiles) -> Support {
+    let needed = kind.parameters().into_iter().filter(|parameter| parameter.default.is_none());
+    let examples = needed.map(|p| (p.name.to_owned(), p.example.to_owned())).collect();
+    let plan = Plan::for_attempt(kind.name, kind.parse(&examples, None).fault);
+    let plan = Plan { files: files.clone(), ..plan }.check_support();
+    Support {
+        kind,
+        mechanism: plan.map(|plan| plan.mechanism()).map_err(|problem| problem.message),
+    }
+}
+
 /// Tries each kind of fault.
-pub fn supported() -> io::Result<Vec<Support>> {
-    let victim = Victim::start()?;
-    let attempt = |kind: &'static Kind| {
-        let needed = kind.parameters.iter().filter(|parameter| parameter.default.is_none());
-        let value = |parameter: &Parameter| match parameter.name {
-            "process" => victim.target.process.pid.to_string(),
-            _ => parameter.example.to_owned(),
-        };
-        let parameters = needed.map(|p| (p.name.to_owned(), value(p))).collect();
-        let plan = match kinds::parse(kind.name, &parameters) {
-            // The unit in the example does not exist here, and the attempt does not need it.
-            (Some(fault), problems) if problems.iter().all(|p| p.parameter == "unit") => {
-                Plan::for_attempt(kind.name, fault).check_support()
-            }
-            (_, problems) => Err(problems[0].clone()),
-        };
-        let mechanism = plan.map(|plan| plan.mechanism()).map_err(|problem| problem.message);
-        Support { kind, mechanism }
-    };
-    Ok(kinds::KINDS.iter().map(attempt).collect())
+pub fn supported(files: &HostFiles) -> Vec<Support> {
+    KINDS.iter().map(|kind| try_kind(kind, files)).collect()
+}
+
+/// Tries to list the pods of this host. Describes the runtime, or why it cannot be asked.
+pub fn try_pods(files: &HostFiles) -> Result<String, String> {
+    let socket = cri::find_socket(files.runtime_socket.as_deref())?;
+    Ok(format!("{} pods at {}", cri::list_pods(&socket)?.len(), socket.display()))
 }

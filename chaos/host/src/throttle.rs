@@ -11,10 +11,10 @@ use std::time::{Duration, Instant};
 
 use nix::time::{ClockId, clock_gettime};
 use nix::unistd::Pid;
+use probity_scenario::host::Target;
 
 use crate::host::is_alive;
 use crate::pause::Paused;
-use crate::select::Target;
 
 const PERIOD: Duration = Duration::from_millis(100);
 /// How often the thread looks at the used time.

@@ -1,29 +1,77 @@
-//! Answers instead of a TLS server: with a certificate from an unknown authority, or never.
+//! Answers instead of a TLS server: with a bad certificate, or never.
+//!
+//! A client names the first problem that it finds. So an expired certificate, and one for another
+//! name, come from an authority that the client trusts. The owner of the host provides it.
 
 use std::io::{self, Error};
+use std::path::Path;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, UNIX_EPOCH};
 
+use probity_scenario::host::TlsFault;
+use rcgen::{CertificateParams, DnType, Issuer, KeyPair};
 use rustls::ServerConfig;
-use rustls::pki_types::PrivateKeyDer;
+use rustls::pki_types::pem::PemObject;
+use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use tokio::io::AsyncReadExt;
 use tokio::net::TcpStream;
 use tokio_rustls::LazyConfigAcceptor;
 
-use crate::proxied::{Counts, TlsFault};
+use crate::counts::Counts;
 
 /// A client that needs longer for its first message does not speak TLS.
 const HELLO_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// A server with a new certificate for this name.
-fn untrusted(name: &str) -> io::Result<ServerConfig> {
-    let made = rcgen::generate_simple_self_signed(vec![name.to_owned()]).map_err(Error::other)?;
-    let key = PrivateKeyDer::Pkcs8(made.signing_key.serialize_der().into());
+const DAY: Duration = Duration::from_secs(24 * 3_600);
+/// No real server can have a name below `invalid` (RFC 2606).
+const WRONG_NAME: &str = "wrong-name.invalid";
+
+/// Signs certificates that the programs on this host trust.
+pub(crate) type Authority = Issuer<'static, KeyPair>;
+
+/// Reads the test authority, if the fault needs it.
+pub(crate) fn read_authority(fault: TlsFault, file: &Path) -> io::Result<Option<Authority>> {
+    let read = || -> Result<Authority, Box<dyn std::error::Error>> {
+        let pem = std::fs::read(file)?;
+        let key = KeyPair::try_from(&PrivateKeyDer::from_pem_slice(&pem)?)?;
+        Ok(Issuer::from_ca_cert_der(&CertificateDer::from_pem_slice(&pem)?, key)?)
+    };
+    match fault {
+        TlsFault::Untrusted | TlsFault::Stalled => Ok(None),
+        TlsFault::Expired | TlsFault::WrongName => read().map(Some).map_err(|error| {
+            Error::new(
+                io::ErrorKind::InvalidData,
+                format!("cannot read {}: {error}", file.display()),
+            )
+        }),
+    }
+}
+
+/// A server with a new certificate that has the problem of the fault, and no other.
+fn bad_server(
+    name: &str,
+    fault: TlsFault,
+    authority: Option<&Authority>,
+) -> io::Result<ServerConfig> {
+    let name = if fault == TlsFault::WrongName { WRONG_NAME } else { name };
+    let mut params = CertificateParams::new([name.to_owned()]).map_err(Error::other)?;
+    params.distinguished_name.push(DnType::CommonName, "injected by Probity");
+    params.use_authority_key_identifier_extension = authority.is_some();
+    let now = rcgen::date_time_ymd(1970, 1, 1) + UNIX_EPOCH.elapsed().unwrap_or_default();
+    params.not_before = now - 2 * DAY;
+    params.not_after = if fault == TlsFault::Expired { now - DAY } else { now + DAY };
+    let key = KeyPair::generate().map_err(Error::other)?;
+    let made = match authority {
+        Some(authority) => params.signed_by(&key, authority),
+        None => params.self_signed(&key),
+    };
+    let made = made.map_err(Error::other)?;
+    let key = PrivateKeyDer::Pkcs8(key.serialize_der().into());
     let provider = Arc::new(rustls::crypto::ring::default_provider());
     ServerConfig::builder_with_provider(provider)
         .with_safe_default_protocol_versions()
         .and_then(|builder| {
-            builder.with_no_client_auth().with_single_cert(vec![made.cert.der().clone()], key)
+            builder.with_no_client_auth().with_single_cert(vec![made.der().clone()], key)
         })
         .map_err(Error::other)
 }
@@ -34,6 +82,7 @@ pub(crate) async fn serve(
     mut client: TcpStream,
     server: &str,
     fault: TlsFault,
+    authority: Option<&Authority>,
     counts: &Counts,
 ) -> io::Result<()> {
     if fault == TlsFault::Stalled {
@@ -46,7 +95,7 @@ pub(crate) async fn serve(
     let hello = tokio::time::timeout(HELLO_TIMEOUT, hello).await??;
     let name = hello.client_hello().server_name().unwrap_or(server).to_owned();
     counts.count(true);
-    if hello.into_stream(Arc::new(untrusted(&name)?)).await.is_ok() {
+    if hello.into_stream(Arc::new(bad_server(&name, fault, authority)?)).await.is_ok() {
         counts.was_without_effect();
     }
     Ok(())

@@ -1,8 +1,9 @@
 //! Decides about each packet in a queue: by time for faults on the network, and by content for
 //! faults on names.
 
-use crate::dns::{Change, DnsEffect, Names, change};
-use crate::fault::Effect;
+use probity_scenario::host::{DnsEffect, Effect, Names};
+
+use crate::dns::{Change, change};
 use crate::pace::{Delay, Pace, Rate};
 use crate::packet::corrupt;
 
@@ -16,6 +17,8 @@ pub(crate) enum Decision {
     Drop,
     /// This packet passes instead.
     Replace(Vec<u8>),
+    /// It passes, and so does a copy.
+    Duplicate,
 }
 
 /// The rule for the packets of one queue.
@@ -27,6 +30,8 @@ pub(crate) enum Treatment {
     Reorder(u32, u64),
     /// Packets per million that are changed.
     Corrupt(u32),
+    /// Packets per million that are copied.
+    Duplicate(u32),
 }
 
 fn is_chosen(ppm: u32, random: f64) -> bool {
@@ -46,6 +51,7 @@ impl Treatment {
             Effect::Dns { names, effect } => Some(Treatment::Dns(names.clone(), effect.clone())),
             Effect::Reorder { ppm, delay_us } => Some(Treatment::Reorder(*ppm, *delay_us)),
             Effect::Corrupt { ppm } => Some(Treatment::Corrupt(*ppm)),
+            Effect::Duplicate { ppm } => Some(Treatment::Duplicate(*ppm)),
             Effect::Loss { .. } | Effect::Partition | Effect::Reject | Effect::Proxy(_) => None,
         }
     }
@@ -54,16 +60,16 @@ impl Treatment {
     pub(crate) fn needed_bytes(&self) -> u32 {
         match self {
             Treatment::Pace(_) | Treatment::Reorder(..) => 20,
-            Treatment::Dns(..) | Treatment::Corrupt(_) => 0xffff,
+            Treatment::Dns(..) | Treatment::Corrupt(_) | Treatment::Duplicate(_) => 0xffff,
         }
     }
 
-    /// Whether packets are replaced. Then the kernel must split large ones, and complete their
-    /// checksums, before they enter the queue.
+    /// Whether packets are replaced or copied. Then the kernel must split large ones, and complete
+    /// their checksums, before they enter the queue.
     pub(crate) fn replaces_packets(&self) -> bool {
         match self {
             Treatment::Pace(_) | Treatment::Reorder(..) => false,
-            Treatment::Dns(..) | Treatment::Corrupt(_) => true,
+            Treatment::Dns(..) | Treatment::Corrupt(_) | Treatment::Duplicate(_) => true,
         }
     }
 
@@ -91,7 +97,10 @@ impl Treatment {
                 let place = random * 1e6 / f64::from(*ppm);
                 corrupt(packet, place).map_or(Decision::Pass, Decision::Replace)
             }
-            Treatment::Reorder(..) | Treatment::Corrupt(_) => Decision::Pass,
+            Treatment::Duplicate(ppm) if is_chosen(*ppm, random) => Decision::Duplicate,
+            Treatment::Reorder(..) | Treatment::Corrupt(_) | Treatment::Duplicate(_) => {
+                Decision::Pass
+            }
             Treatment::Dns(names, effect) => match change(packet, names, effect) {
                 Change::Keep => Decision::Pass,
                 Change::Drop => Decision::Drop,

@@ -16,8 +16,8 @@ use nix::time::ClockId;
 use probity_scenario::Lease;
 use serde::{Deserialize, Serialize};
 
-use crate::fault::{Fault, Traffic};
-use crate::held::Held;
+use crate::crash_point::crash_point;
+use crate::follow::Placed;
 use crate::lines::{read_line, read_lines, write_line};
 use crate::observation::Observation;
 use crate::plan::Plan;
@@ -48,7 +48,7 @@ pub(crate) enum Report {
     /// The fault is in force.
     Injected,
     /// The answer to a renewal.
-    Observed(Observation),
+    Observed(Option<Observation>),
     /// The fault is undone, and the process has looked whether anything is left.
     Undone {
         observation: Option<Observation>,
@@ -85,7 +85,7 @@ fn read_start() -> io::Result<Start> {
     Ok(start)
 }
 
-fn us(duration: Duration) -> u64 {
+pub(crate) fn us(duration: Duration) -> u64 {
     duration.as_micros() as u64
 }
 
@@ -106,40 +106,44 @@ impl Deadline {
 }
 
 fn hold_fault() -> io::Result<()> {
+    let mut deadline = Deadline::new()?;
+    deadline.set(LEASE.as_millis() as u64)?;
     let Start { plan, .. } = read_start()?;
     let orders = read_lines(io::stdin());
-    let begin = Instant::now();
-    let mut lease = Lease::new(0, us(LEASE), plan.length_us);
+    let (begin, length_us) = (Instant::now(), plan.length_us);
+    let mut lease = Lease::new(0, us(LEASE), length_us);
     // The kernel's lease is as long as ours, or shorter at the end of the fault.
-    let left_ms = |now_us: u64| {
-        (plan.length_us.saturating_sub(now_us) / 1_000).clamp(1, LEASE.as_millis() as u64)
-    };
-    let mut deadline = Deadline::new()?;
+    let left_ms =
+        |now_us: u64| (length_us.saturating_sub(now_us) / 1_000).clamp(1, LEASE.as_millis() as u64);
+
     deadline.set(left_ms(0))?;
-    if let Fault::Network { traffic: Traffic { container: Some(container), .. }, .. } = &plan.fault
-    {
-        container.enter()?;
-    }
-    let mut fault = Held::inject(&plan, left_ms(0))?;
+    crash_point("worker-started");
+    let mut fault = Placed::inject(plan, left_ms(0))?;
+    crash_point("worker-applied");
     write(&Report::Injected)?;
-    loop {
+    let lost = loop {
+        let order = orders.recv_timeout(Duration::from_micros(lease.left_us(us(begin.elapsed()))));
         let now_us = us(begin.elapsed());
-        if lease.end_reason(now_us).is_some() {
-            break;
+        if let Some(reason) = lease.end_reason(now_us) {
+            break Some(reason.to_owned()).filter(|_| now_us < length_us);
         }
-        match orders.recv_timeout(Duration::from_micros(lease.left_us(now_us))) {
+        match order {
             Ok(Order::Renew) => {
-                let now_us = us(begin.elapsed());
                 lease.renew(now_us, us(LEASE));
                 deadline.set(left_ms(now_us))?;
-                fault.renew(left_ms(now_us))?;
+                crash_point("worker-renews");
+                if let Some(reason) = fault.renew(left_ms(now_us))? {
+                    break Some(reason);
+                }
+                crash_point("worker-renewed");
                 write(&Report::Observed(fault.observe()?))?;
             }
-            Ok(Order::End) | Err(RecvTimeoutError::Disconnected) => break,
+            Ok(Order::End) | Err(RecvTimeoutError::Disconnected) => break None,
             Err(RecvTimeoutError::Timeout) => {}
         }
-    }
-    let observation = fault.observe();
+    };
+    crash_point("worker-undoes");
     fault.undo()?;
-    write(&Report::Undone { observation: Some(observation?), lost: None })
+    crash_point("worker-undone");
+    write(&Report::Undone { observation: fault.observe()?, lost })
 }

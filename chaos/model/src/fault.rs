@@ -1,6 +1,6 @@
-//! The kinds of faults. Each kind is defined in one place, in [`KINDS`]: its name, its parameters
-//! with their types and defaults, its strongest undo class, its help text, and how it is built from
-//! a specification. Also parses and validates specifications from resources.
+//! The kinds of faults of the fault proxy. Each kind is defined in one place, in [`KINDS`]: its
+//! name, its parameters with their types and defaults, its undo class, its help text, and how it is
+//! built from a specification. Faults on hosts are in `host/kinds.rs`.
 
 use std::collections::BTreeMap;
 
@@ -59,8 +59,8 @@ pub struct FaultKind {
 
 const PROXY: (&str, ParamKind, Option<&str>) = ("proxy", ParamKind::Proxy, None);
 
-/// All kinds of faults that this version supports.
-pub const KINDS: &[FaultKind] = &[
+/// All kinds of faults of the proxy.
+pub(crate) const KINDS: &[FaultKind] = &[
     FaultKind {
         name: "proxy.latency",
         params: &[
@@ -135,25 +135,13 @@ pub const KINDS: &[FaultKind] = &[
 const PROXY_UNDO: UndoClass = UndoClass::Automatic;
 
 /// Finds a kind of fault by its name.
-pub fn kind(name: &str) -> Option<&'static FaultKind> {
+pub(crate) fn kind(name: &str) -> Option<&'static FaultKind> {
     KINDS.iter().find(|k| k.name == name)
 }
 
-/// The undo class of a kind of fault. Unspecified if this version does not know the kind.
-pub fn undo_class(kind_name: &str) -> UndoClass {
-    kind(kind_name).map_or(UndoClass::Unspecified, |kind| kind.undo)
-}
-
 /// The names of all kinds, for error messages.
-pub(crate) fn known_kinds() -> String {
+fn known_kinds() -> String {
     KINDS.iter().map(|k| k.name).collect::<Vec<_>>().join(", ")
-}
-
-impl FaultKind {
-    /// The name of the capability that a prober reports if its host allows this kind of fault.
-    pub fn capability(&self) -> String {
-        format!("fault/{}", self.name)
-    }
 }
 
 /// The given parameters of a specification, together with the defaults of its kind.

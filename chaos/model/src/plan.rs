@@ -5,28 +5,37 @@
 //! for the same fleet.
 
 use std::collections::BTreeMap;
-use std::hash::Hasher;
 
 use probity_proto::v1::resource::Spec;
 use probity_proto::v1::*;
 use probity_proto::{key, lower, units};
-use siphasher::sip::SipHasher13;
 
-use crate::fault::{self, Fault, FaultKind, undo_word};
+use crate::any_kind::AnyKind;
+use crate::fault::undo_word;
+use crate::targets::{Candidate, FleetHost, Need, check_parameters, choose_targets};
 
 /// A reason why a scenario cannot be planned with the given parameters and fleet.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{0}")]
 pub struct PlanProblem(pub String);
 
+/// The plan of a game day, and its explanation.
+#[derive(Debug, Clone, PartialEq)]
+pub struct Planned {
+    /// The plan that the coordinators carry out.
+    pub plan: GameDayPlan,
+    /// For each step, all hosts or pods that match its target group.
+    pub candidates: Vec<Vec<Candidate>>,
+}
+
 /// Plans a game day, or returns all problems. Fault ids are unique within the plan. When the plan
 /// is applied, the name of the game day is put before them.
 pub fn plan(
     scenario: &Resource,
     parameters: &BTreeMap<String, String>,
-    probers: &[&ProberRecord],
+    fleet: &[FleetHost],
     seed: u64,
-) -> Result<GameDayPlan, Vec<PlanProblem>> {
+) -> Result<Planned, Vec<PlanProblem>> {
     let Some(Spec::Scenario(spec)) = &scenario.spec else {
         return Err(vec![PlanProblem(format!(
             "{} {:?} is not a Scenario",
@@ -35,15 +44,15 @@ pub fn plan(
     };
     let mut problems = Vec::new();
     let values = fill_parameters(spec, parameters, &mut problems);
-    let steps = spec
+    let (steps, candidates) = spec
         .steps
         .iter()
-        .filter_map(|s| plan_step(spec, s, &values, probers, seed, &mut problems))
+        .filter_map(|s| plan_step(spec, s, &values, fleet, seed, &mut problems))
         .collect();
     if !problems.is_empty() {
         return Err(problems);
     }
-    Ok(GameDayPlan {
+    let plan = GameDayPlan {
         namespace: scenario.namespace.clone(),
         scenario: scenario.name.clone(),
         scenario_generation: scenario.generation,
@@ -56,7 +65,8 @@ pub fn plan(
         steps,
         abort_if: spec.abort_if.clone(),
         expect: spec.expect.clone(),
-    })
+    };
+    Ok(Planned { plan, candidates })
 }
 
 /// Maximum number of parameters of a game day. A scenario cannot define more.
@@ -115,16 +125,18 @@ fn plan_step(
     spec: &ScenarioSpec,
     step: &ScenarioStep,
     values: &BTreeMap<String, String>,
-    probers: &[&ProberRecord],
+    fleet: &[FleetHost],
     seed: u64,
     problems: &mut Vec<PlanProblem>,
-) -> Option<PlannedStep> {
+) -> Option<(PlannedStep, Vec<Candidate>)> {
     let mut report =
         |message: String| problems.push(PlanProblem(format!("step {}: {message}", step.name)));
     let mut params = BTreeMap::new();
     for (key, text) in &step.with {
         match lower::with_parameters(text, values) {
-            Ok(value) => drop(params.insert(key.clone(), value)),
+            Ok(value) => {
+                params.insert(key.clone(), value);
+            }
             Err(message) => report(message),
         }
     }
@@ -135,99 +147,36 @@ fn plan_step(
             .ok()
     };
     let (after_us, hold_us) = (time(&step.after)?, time(&step.r#for)?);
-    let kind = fault::kind(&step.fault)?;
-    let fault_spec = FaultSpec { kind: step.fault.clone(), params, undo: kind.undo as i32 };
-    let fault = match Fault::parse(&fault_spec) {
-        Ok(fault) => fault,
-        Err(error) => {
-            report(error.to_string());
-            return None;
-        }
-    };
-    if (kind.undo as i32) < step.undo {
-        report(format!("the undo class of {} is only {}", kind.name, undo_word(kind.undo)));
-    }
+    let kind = AnyKind::find(&step.fault)?;
     let group = spec.targets.iter().find(|t| t.name == step.target)?;
-    let chosen = pick_probers(group, &fault, kind, probers, seed);
-    match chosen {
-        Ok(chosen) => {
-            let faults = chosen
-                .into_iter()
-                .map(|prober| PlannedFault {
-                    fault_id: key::joined(&[&step.name, &prober]),
-                    prober,
-                    spec: Some(fault_spec.clone()),
-                })
-                .collect();
-            Some(PlannedStep { name: step.name.clone(), after_us, hold_us, faults })
+    for (field, message) in check_parameters(kind, Some(group), &params) {
+        report(format!("{field}: {message}"));
+    }
+    if (kind.undo() as i32) < step.undo {
+        report(format!("the undo class of {} is only {}", kind.name(), undo_word(kind.undo())));
+    }
+    let need = Need { kind, params: &params, hold_us };
+    let candidates = choose_targets(group, &need, fleet, seed).map_err(report).ok()?;
+    let plan_fault = |(number, target): (usize, &Candidate)| {
+        let mut params = params.clone();
+        let mut fault_id = key::joined(&[&step.name, &target.prober]);
+        if let Some(pod) = &target.pod {
+            params.insert("pod".to_owned(), pod.to_string());
+            fault_id = key::joined(&[&step.name, &target.prober, &number.to_string()]);
         }
-        Err(message) => {
-            report(message);
-            None
-        }
-    }
-}
-
-/// Picks the probers of a target group that get a fault, among those that can inject it. `percent`
-/// and `max` of the group limit their number.
-fn pick_probers(
-    group: &TargetGroup,
-    fault: &Fault,
-    kind: &FaultKind,
-    probers: &[&ProberRecord],
-    seed: u64,
-) -> Result<Vec<String>, String> {
-    let labels = group.selector.as_ref().map(|s| s.match_labels.clone()).unwrap_or_default();
-    let matching: Vec<&&ProberRecord> = probers
-        .iter()
-        .filter(|p| p.alive && labels.iter().all(|(k, v)| p.labels.get(k) == Some(v)))
-        .collect();
-    if matching.is_empty() {
-        return Err(format!("no live prober matches target group {:?}", group.name));
-    }
-    let capability = kind.capability();
-    let mut able: Vec<&&ProberRecord> = matching
-        .iter()
-        .copied()
-        .filter(|p| p.capabilities.iter().any(|c| c.name == capability && c.available))
-        .filter(|p| p.proxies.iter().any(|proxy| proxy.name == fault.proxy()))
-        .collect();
-    if able.is_empty() {
-        let why = matching
-            .iter()
-            .find_map(|p| p.capabilities.iter().find(|c| c.name == capability && !c.available))
-            .map(|c| c.detail.clone())
-            .unwrap_or_else(|| format!("none has a fault proxy {:?}", fault.proxy()));
-        return Err(format!(
-            "none of {} probers in target group {:?} can inject {}: {why}",
-            matching.len(),
-            group.name,
-            kind.name
-        ));
-    }
-    able.sort_by_key(|p| (shuffle_key(seed, &p.name), p.name.clone()));
-    let mut count = (able.len() * group.percent as usize).div_ceil(100).max(1);
-    if group.max > 0 {
-        count = count.min(group.max as usize);
-    }
-    let mut names: Vec<String> = able.into_iter().take(count).map(|p| p.name.clone()).collect();
-    names.sort();
-    Ok(names)
-}
-
-fn shuffle_key(seed: u64, name: &str) -> u64 {
-    let mut hasher = SipHasher13::new();
-    hasher.write_u64(seed);
-    hasher.write(name.as_bytes());
-    hasher.finish()
+        let spec = FaultSpec { kind: step.fault.clone(), params, undo: kind.undo() as i32 };
+        PlannedFault { fault_id, prober: target.prober.clone(), spec: Some(spec) }
+    };
+    let faults = candidates.iter().filter(|c| c.is_chosen).enumerate().map(plan_fault).collect();
+    Some((PlannedStep { name: step.name.clone(), after_us, hold_us, faults }, candidates))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn prober(name: &str) -> ProberRecord {
-        ProberRecord {
+    fn prober(name: &str) -> FleetHost {
+        let prober = ProberRecord {
             name: name.to_owned(),
             alive: true,
             capabilities: vec![Capability {
@@ -237,7 +186,8 @@ mod tests {
             }],
             proxies: vec![ProxyInfo { name: "db".to_owned(), ..ProxyInfo::default() }],
             ..ProberRecord::default()
-        }
+        };
+        FleetHost { prober, pods: Default::default() }
     }
 
     fn scenario() -> Resource {
@@ -252,6 +202,7 @@ mod tests {
             targets: vec![TargetGroup {
                 name: "app".to_owned(),
                 selector: None,
+                pods: None,
                 percent: 50,
                 max: 2,
             }],
@@ -280,19 +231,20 @@ mod tests {
 
     #[test]
     fn same_seed_picks_the_same_probers() {
-        let fleet: Vec<ProberRecord> = (0..6).map(|i| prober(&format!("p{i}"))).collect();
-        let refs: Vec<&ProberRecord> = fleet.iter().collect();
-        let one = plan(&scenario(), &BTreeMap::new(), &refs, 7).expect("plans");
-        let same = plan(&scenario(), &BTreeMap::new(), &refs, 7).expect("plans");
+        let fleet: Vec<FleetHost> = (0..6).map(|i| prober(&format!("p{i}"))).collect();
+
+        let one = plan(&scenario(), &BTreeMap::new(), &fleet, 7).expect("plans");
+        let same = plan(&scenario(), &BTreeMap::new(), &fleet, 7).expect("plans");
         assert_eq!(one, same);
+        let one = one.plan;
         assert_eq!(one.steps[0].faults.len(), 2, "50 % of 6 probers, limited to 2");
         assert_eq!(
             one.steps[0].faults[0].spec.as_ref().map(|s| s.params["delay"].as_str()),
             Some("300ms")
         );
         let picks: std::collections::BTreeSet<_> = (0..20)
-            .filter_map(|seed| plan(&scenario(), &BTreeMap::new(), &refs, seed).ok())
-            .map(|p| p.steps[0].faults[0].prober.clone())
+            .filter_map(|seed| plan(&scenario(), &BTreeMap::new(), &fleet, seed).ok())
+            .map(|p| p.plan.steps[0].faults[0].prober.clone())
             .collect();
         assert!(picks.len() > 1, "20 seeds all picked the same prober");
     }
@@ -300,22 +252,22 @@ mod tests {
     #[test]
     fn parameter_above_its_maximum_is_rejected() {
         let fleet = [prober("p")];
-        let refs: Vec<&ProberRecord> = fleet.iter().collect();
+
         let given = [("delay".to_owned(), "3s".to_owned())].into();
         let problems =
-            plan(&scenario(), &given, &refs, 1).expect_err("the delay is above its maximum");
+            plan(&scenario(), &given, &fleet, 1).expect_err("the delay is above its maximum");
         assert_eq!(problems[0].to_string(), "parameter delay: 3s is above its maximum of 2s");
     }
 
     #[test]
     fn prober_without_the_proxy_is_not_picked() {
         let mut other = prober("p");
-        other.proxies.clear();
-        let problems = plan(&scenario(), &BTreeMap::new(), &[&other], 1).expect_err("no proxy");
+        other.prober.proxies.clear();
+        let problems = plan(&scenario(), &BTreeMap::new(), &[other], 1).expect_err("no proxy");
         assert_eq!(
             problems[0].to_string(),
-            "step slow: none of 1 probers in target group \"app\" can inject proxy.latency: none \
-             has a fault proxy \"db\""
+            "step slow: none of 1 probers in target group \"app\" can inject proxy.latency: p: \
+             it has no fault proxy \"db\""
         );
     }
 }

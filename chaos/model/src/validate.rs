@@ -6,7 +6,9 @@ use probity_proto::lower::references;
 use probity_proto::units;
 use probity_proto::v1::*;
 
-use crate::fault::{self, check_params, known_kinds, undo_word};
+use crate::any_kind::{AnyKind, similar_kinds};
+use crate::fault::undo_word;
+use crate::targets::check_parameters;
 
 /// A problem in a scenario, and its place in the document.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -55,7 +57,8 @@ fn check_step(spec: &ScenarioSpec, step: &ScenarioStep, path: &str, found: &mut 
     let mut add = |field: &str, message: String, hint: String| {
         found.push(SpecProblem { path: format!("{path}.{field}"), message, hint })
     };
-    if !spec.targets.iter().any(|t| t.name == step.target) {
+    let group = spec.targets.iter().find(|t| t.name == step.target);
+    if group.is_none() {
         let known: Vec<&str> = spec.targets.iter().map(|t| t.name.as_str()).collect();
         add(
             "target",
@@ -83,24 +86,24 @@ fn check_step(spec: &ScenarioSpec, step: &ScenarioStep, path: &str, found: &mut 
             }
         }
     }
-    let Some(kind) = fault::kind(&step.fault) else {
+    let Some(kind) = AnyKind::find(&step.fault) else {
         add(
             "fault",
             format!("unknown fault {:?}", step.fault),
-            format!("known: {}", known_kinds()),
+            format!("known: {}", similar_kinds(&step.fault)),
         );
         return;
     };
-    for (name, message) in check_params(kind, &step.with, |value| value.contains("$(")) {
-        add(&format!("with.{name}"), message, String::new());
+    for (field, message) in check_parameters(kind, group, &step.with) {
+        add(&field, message, String::new());
     }
-    if (kind.undo as i32) < step.undo {
+    if (kind.undo() as i32) < step.undo {
         let message = format!(
             "the undo class of {} is {}, which is less reliable than the demanded {}",
-            kind.name,
-            undo_word(kind.undo),
+            kind.name(),
+            undo_word(kind.undo()),
             undo_word(step.undo())
         );
-        add("undo", message, format!("undo: {}", undo_word(kind.undo)));
+        add("undo", message, format!("undo: {}", undo_word(kind.undo())));
     }
 }

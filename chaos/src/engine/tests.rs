@@ -1,6 +1,9 @@
 use super::*;
+use crate::journal::Step;
+use crate::proxy::ProxyConfig;
 use std::net::SocketAddr;
 
+use probity_proto::v1::FaultSpec;
 use probity_server::connections::Connections;
 use probity_server::descriptors::ConnectionLimits;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -43,6 +46,7 @@ async fn engine_for(
         proxies,
         allow: allow.iter().map(|s| (*s).to_owned()).collect(),
         toxic_age_max: Duration::from_secs(600),
+        ..EngineConfig::default()
     };
     let (engine, events) = Engine::open(config).await.expect("opens");
     let address: ProxyAddress = engine.proxies()[0].listen.parse().expect("an address");
@@ -82,7 +86,7 @@ async fn reset_breaks_connections_until_it_is_undone() {
     let undone = events.recv().await.expect("an event");
     assert_eq!(
         (undone.state, undone.detail.as_str()),
-        (FaultState::Undone, "a fresh connection passes (test)")
+        (FaultState::Undone, "a fresh connection passes; 2 connections disturbed (test)")
     );
     assert_eq!(exchange(address).await.expect("passes"), b"hello");
     engine.shutdown().await;
@@ -119,8 +123,14 @@ async fn fault_that_the_host_does_not_allow_is_refused() {
         (FaultState::Refused, "proxy.reset is not allowed on this host")
     );
     assert_eq!(exchange(address).await.expect("passes"), b"hello");
-    let reset =
-        engine.capabilities().into_iter().find(|c| c.name == "fault/proxy.reset").expect("listed");
+    let reset = engine
+        .announcement()
+        .borrow()
+        .capabilities
+        .clone()
+        .into_iter()
+        .find(|c| c.name == "fault/proxy.reset")
+        .expect("listed");
     assert!(!reset.available);
 }
 
@@ -143,6 +153,7 @@ async fn fault_of_a_dead_process_is_reported_as_undone() {
         proxies: Vec::new(),
         allow: Vec::new(),
         toxic_age_max: Duration::from_secs(600),
+        ..EngineConfig::default()
     };
     let (_engine, mut events) = Engine::open(config).await.expect("opens");
     let event = events.recv().await.expect("an event");
@@ -167,6 +178,7 @@ async fn fault_of_a_process_that_still_runs_is_not_reported_as_undone() {
         proxies: Vec::new(),
         allow: Vec::new(),
         toxic_age_max: Duration::from_secs(600),
+        ..EngineConfig::default()
     };
     let (_engine, mut events) = Engine::open(config).await.expect("opens");
     let event = events.recv().await.expect("an event");

@@ -2,6 +2,7 @@
 
 use std::future::poll_fn;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use tokio::net::TcpStream;
@@ -21,16 +22,20 @@ struct Connection {
     toxics: watch::Receiver<Toxics>,
     up: Direction,
     down: Direction,
+    /// The current toxics have counted this connection as disturbed.
+    is_counted: Arc<AtomicBool>,
 }
 
 /// Serves a client until a side or a toxic ends the connection. `number` counts the connections of
 /// the proxy.
 pub(super) async fn serve(mut client: TcpStream, link: Arc<Link>, number: u64) {
+    let is_counted = Arc::new(AtomicBool::new(false));
     let mut connection = Connection {
         toxics: link.toxics.clone(),
-        up: Direction::new(Stream::Upstream, link.clone(), number),
-        down: Direction::new(Stream::Downstream, link.clone(), number),
+        up: Direction::new(Stream::Upstream, link.clone(), number, is_counted.clone()),
+        down: Direction::new(Stream::Downstream, link.clone(), number, is_counted.clone()),
         link,
+        is_counted,
     };
     let mut upstream = None;
     let ended = connection.run(&mut client, &mut upstream).await;
@@ -54,7 +59,7 @@ impl Connection {
             return self.hold(client).await;
         }
         let upstream = upstream.insert(self.connect().await?);
-        let _ = client.set_nodelay(true);
+
         let _ = upstream.set_nodelay(true);
         loop {
             {
@@ -95,6 +100,7 @@ impl Connection {
     /// Applies the current toxics. Fails if the proxy has stopped.
     fn change_toxics(&mut self) -> Result<(), Cut> {
         let toxics = self.toxics.borrow_and_update().clone().ok_or(Cut::Close)?;
+        self.is_counted.store(false, Ordering::Relaxed);
         self.up.change_toxics(&toxics)?;
         self.down.change_toxics(&toxics)
     }
@@ -110,7 +116,7 @@ impl Connection {
         if at_us > self.link.now_us() {
             return Ok(());
         }
-        self.link.mark_touched();
+        self.link.count_connection(&self.is_counted);
         Err(cut)
     }
 

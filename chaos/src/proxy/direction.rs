@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 use std::future::poll_fn;
 use std::io;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use bytes::{Buf, Bytes};
 use tokio::io::AsyncWriteExt;
@@ -76,10 +76,17 @@ pub(super) struct Direction {
     has_ended: bool,
     /// The receiver knows that the sender has closed its direction.
     is_finished: bool,
+    /// The connection is counted as disturbed. Both directions share this.
+    is_counted: Arc<AtomicBool>,
 }
 
 impl Direction {
-    pub(super) fn new(stream: Stream, link: Arc<Link>, connection: u64) -> Direction {
+    pub(super) fn new(
+        stream: Stream,
+        link: Arc<Link>,
+        connection: u64,
+        is_counted: Arc<AtomicBool>,
+    ) -> Direction {
         Direction {
             stream,
             dice: Dice { seed: link.seed, connection },
@@ -88,6 +95,7 @@ impl Direction {
             relay: Relay::default(),
             has_ended: false,
             is_finished: false,
+            is_counted,
         }
     }
 
@@ -107,7 +115,7 @@ impl Direction {
             }
         }
         if self.chain.discards_all() {
-            self.queue.link.mark_touched();
+            self.queue.link.count_connection(&self.is_counted);
         }
         Ok(())
     }
@@ -151,7 +159,7 @@ impl Direction {
         if let Some((at_us, cut)) = self.chain.cut()
             && at_us <= now_us
         {
-            self.queue.link.mark_touched();
+            self.queue.link.count_connection(&self.is_counted);
             return Err(cut);
         }
         while let Some(first) = self.queue.departures.front_mut()
@@ -224,7 +232,7 @@ impl Direction {
     fn push(&mut self, event: Event) {
         let link = self.queue.link.clone();
         if !self.chain.is_empty() {
-            link.mark_touched();
+            link.count_connection(&self.is_counted);
         }
         let before = self.queue.departures.len();
         self.chain.push(link.now_us(), event, &mut self.queue.departures);

@@ -33,8 +33,8 @@ pub(super) struct Link {
     pub(super) upstream: String,
     pub(super) seed: u64,
     pub(super) toxics: watch::Receiver<Toxics>,
-    /// Whether the current toxics have affected traffic.
-    pub(super) touched: AtomicBool,
+    /// The connections or datagrams that the current toxics have affected.
+    pub(super) disturbed: AtomicU64,
     /// Bytes that toxics hold back, in all connections together.
     pub(super) held_bytes: AtomicUsize,
     counters: [Counter; 2],
@@ -47,7 +47,7 @@ impl Link {
             upstream,
             seed,
             toxics,
-            touched: AtomicBool::default(),
+            disturbed: AtomicU64::default(),
             held_bytes: AtomicUsize::default(),
             counters: Default::default(),
             start: Instant::now(),
@@ -66,8 +66,11 @@ impl Link {
         }
     }
 
-    pub(super) fn mark_touched(&self) {
-        self.touched.store(true, Ordering::Release);
+    /// Counts a connection as disturbed, unless its other direction or an earlier call has.
+    pub(super) fn count_connection(&self, is_counted: &AtomicBool) {
+        if !is_counted.swap(true, Ordering::Relaxed) {
+            self.disturbed.fetch_add(1, Ordering::Relaxed);
+        }
     }
 
     /// The time since the proxy started.

@@ -104,7 +104,7 @@ async fn lost_direction_delivers_its_data_when_the_loss_ends() {
     let mut answer = [0; 5];
     let early = tokio::time::timeout(Duration::from_millis(200), stream.read(&mut answer)).await;
     assert!(early.is_err(), "{early:?}");
-    assert!(proxy.touched());
+    assert!(proxy.disturbed() > 0);
 
     proxy.set_toxics(Vec::new());
     stream.read_exact(&mut answer).await.expect("answers");
@@ -126,7 +126,7 @@ async fn toxics_end_connections_as_they_should() {
         let mut received = Vec::new();
         let end = stream.read_to_end(&mut received).await;
         assert_eq!(end.map(|_| received).map_err(|e| e.kind()), expected, "{effect:?}");
-        assert!(proxy.touched(), "{effect:?}");
+        assert!(proxy.disturbed() > 0, "{effect:?}");
     }
 }
 
@@ -196,5 +196,5 @@ async fn datagrams_find_their_way_back_and_suffer_toxics() {
     client.send(b"lost").await.expect("sends");
     let lost = tokio::time::timeout(Duration::from_millis(200), client.recv(&mut buffer)).await;
     assert!(lost.is_err(), "{lost:?}");
-    assert!(proxy.touched());
+    assert!(proxy.disturbed() > 0);
 }

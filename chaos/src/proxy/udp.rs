@@ -184,7 +184,7 @@ impl Client {
         if toxics.is_empty() {
             return self.send(upstream, stream, &data).await;
         }
-        self.link.mark_touched();
+        self.link.disturbed.fetch_add(1, Ordering::Relaxed);
         let now_us = self.link.now_us();
         for delay_us in toxics.delays_us() {
             if delay_us == 0 {

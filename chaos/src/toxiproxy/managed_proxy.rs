@@ -335,9 +335,6 @@ impl ManagedProxy {
     /// Whether a game day can add these toxics. Otherwise, returns the reason.
     pub(crate) fn check_fault(&self, toxics: &[Toxic]) -> Result<(), String> {
         let name = &self.name;
-        if self.has_fault {
-            return Err(format!("fault proxy {name:?} already has an active fault"));
-        }
         if self.running.is_none() || !self.toxics.is_empty() {
             return Err(format!("a client of Toxiproxy's API disturbs fault proxy {name:?}"));
         }

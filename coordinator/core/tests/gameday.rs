@@ -16,6 +16,13 @@ const FAULT: &str = "default/outage-1/f1";
 
 /// Starts a game day with one fault on `p0`, which the prober confirms at once.
 fn world_with_active_fault() -> World {
+    let mut world = world_with_unseen_fault();
+    report_state(&mut world, FaultState::Seen, "", 0);
+    world
+}
+
+/// The same game day, but no traffic has met its fault.
+fn world_with_unseen_fault() -> World {
     let mut world = World::new();
     world.join("p0", "a");
     let fault = PlannedFault {
@@ -58,6 +65,16 @@ fn wait_for_result(world: &mut World) -> (GameDayResult, String, Option<u32>) {
     let day = world.state.game_days.get("default/outage-1").expect("there").clone();
     assert_eq!(day.phase(), GameDayPhase::Ended, "{day:?}");
     (day.result(), day.result_reason, tested_ppm(world.state.faults.iter()))
+}
+
+#[test]
+fn game_day_is_inconclusive_when_nothing_met_its_fault() {
+    let mut world = world_with_unseen_fault();
+    world.pass(HOLD);
+    report_state(&mut world, FaultState::Undone, "no traffic matched", 0);
+    let (result, reason, _) = wait_for_result(&mut world);
+    assert_eq!(result, GameDayResult::Inconclusive);
+    assert_eq!(reason, "proxy.reset on p0 had no effect, so it tested nothing: no traffic matched");
 }
 
 #[test]
@@ -313,6 +330,7 @@ fn run_outage(world: &mut World, alert: &str, status: u32) -> GameDayRecord {
     };
     world.apply(Op::StartGameDay(StartGameDay { plan: Some(plan), trace_id: String::new() }));
     report_state(world, FaultState::Active, "", 0);
+    report_state(world, FaultState::Seen, "", 0);
 
     report_for(world, 10, Reason::ConnectRefused);
     deliver_notifications(world, status);

@@ -5,9 +5,10 @@ use probity_core::alerting::reach::{self, Answers, ReceiverReach, RuleReach};
 use probity_core::{State, access, gameday, pair_prefix, path_key, slo};
 use probity_proto::v1::resource::Spec;
 use probity_proto::v1::*;
-use probity_scenario::{Fault, undo_word};
+use probity_scenario::undo_word;
 use serde_json::{Value, json};
 
+use super::game_day_plan;
 use super::handled;
 use super::json::{compact, milli, rfc3339, seconds, seconds_u, text, time};
 use super::kind::Kind;
@@ -366,7 +367,7 @@ pub(super) fn game_day(state: &State, d: &GameDayRecord) -> Value {
     let budgets: Vec<Value> =
         d.budgets.iter().map(|b| json!({"slo": b.slo, "startPpm": b.start_ppm, "endPpm": b.end_ppm, "bad": b.bad_end.saturating_sub(b.bad_start)})).collect();
     let faults = || state.faults.iter().filter(|f| f.game_day == key);
-    let mut status = plan(&state.meta().cluster_name, &plan_record);
+    let mut status = game_day_plan::plan(&state.meta().cluster_name, &plan_record, &[]);
     let more = json!({
         "scenario": plan_record.scenario, "phase": phase, "result": if result == "none" { Value::Null } else { result.into() }, "reason": text(&d.result_reason),
         "actor": d.actor, "startedAt": time(d.started_at_us), "endedAt": time(d.ended_at_us), "step": d.step, "traceId": text(&d.trace_id),
@@ -390,28 +391,6 @@ fn account_delta(a: &ProbeAccount) -> Option<Value> {
     Some(json!({
         "probe": a.probe, "planned": planned, "good": good, "bad": bad, "missed": missed, "pending": pending,
     }))
-}
-
-/// A game day's plan, as `gameday plan` shows it: its steps, the hosts that run them, and their
-/// durations.
-pub(crate) fn plan(cluster: &str, plan: &GameDayPlan) -> Value {
-    let steps: Vec<Value> = plan
-        .steps
-        .iter()
-        .map(|step| {
-            let spec = step.faults.first().and_then(|f| f.spec.clone()).unwrap_or_default();
-            let object = Fault::parse(&spec).map(|f| f.proxy().to_owned()).unwrap_or_default();
-            json!({
-                "name": step.name, "fault": spec.kind, "object": object, "params": spec.params, "undo": undo_word(spec.undo()),
-                "afterSeconds": seconds_u(step.after_us), "holdSeconds": seconds_u(step.hold_us),
-                "hosts": step.faults.iter().map(|f| f.prober.clone()).collect::<Vec<_>>(),
-            })
-        })
-        .collect();
-    json!({
-        "cluster": cluster, "namespace": plan.namespace, "scenario": plan.scenario, "parameters": plan.parameters, "seed": plan.seed,
-        "maxDurationSeconds": seconds_u(plan.max_duration_us), "steps": steps,
-    })
 }
 
 fn event(e: &EventRecord) -> Value {

@@ -10,6 +10,7 @@ mod diff;
 mod error;
 #[cfg(any(test, feature = "fuzz"))]
 mod fixed_state;
+mod game_day_plan;
 mod handled;
 pub(crate) mod history;
 mod incident;
@@ -41,9 +42,10 @@ pub(crate) use diff::diff;
 pub(crate) use error::ViewError;
 #[cfg(any(test, feature = "fuzz"))]
 pub(crate) use fixed_state::FixedState;
+pub(crate) use game_day_plan::plan;
 pub(crate) use incident::incident;
 pub(crate) use incremental::{TimeSlice, fold, fold_kind, walk};
-pub(crate) use items::{plan, slo_summary};
+pub(crate) use items::slo_summary;
 pub(crate) use json::rfc3339;
 pub(crate) use overview::{Troubled, Wall, wall};
 pub(crate) use probe_list::{newest_runs, probe_list};

@@ -6,8 +6,14 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
 
 use probity_core::desired::Touched;
-use probity_proto::v1::Heartbeat;
+use probity_proto::v1::{Heartbeat, Pod};
+use prost::Message;
 use tokio::sync::Notify;
+
+/// The pods of one host. Kubernetes runs at most 110 on a node by default, with about 300 bytes of
+/// labels each.
+const PODS_MAX: usize = 512;
+const PODS_BYTES_MAX: usize = 256 << 10;
 
 /// The last heartbeat of a prober.
 #[derive(Debug, Clone)]
@@ -16,6 +22,8 @@ pub struct LastHeartbeat {
     pub at: Instant,
     /// The numbers that the prober reported about itself.
     pub heartbeat: Heartbeat,
+    /// The pods that the prober has announced last.
+    pub pods: Arc<[Pod]>,
 }
 
 /// What the leader keeps in memory about the probers.
@@ -55,11 +63,25 @@ impl Drop for Listener<'_> {
     }
 }
 
+fn limit_pods(prober: &str, pods: Vec<Pod>) -> Arc<[Pod]> {
+    let (announced, mut bytes) = (pods.len(), 0);
+    let fits = |pod: &Pod| {
+        bytes += pod.encoded_len();
+        bytes <= PODS_BYTES_MAX
+    };
+    let kept: Arc<[Pod]> = pods.into_iter().take(PODS_MAX).take_while(fits).collect();
+    if kept.len() < announced {
+        tracing::warn!(prober, announced, kept = kept.len(), "a prober announced too many pods");
+    }
+    kept
+}
+
 impl FleetMemory {
-    pub(crate) fn record_heartbeat(&self, prober: &str, heartbeat: Heartbeat) {
-        if let Ok(mut heard) = self.heard.lock() {
-            heard.insert(prober.to_owned(), LastHeartbeat { at: Instant::now(), heartbeat });
-        }
+    pub(crate) fn record_heartbeat(&self, prober: &str, mut heartbeat: Heartbeat) {
+        let announced = heartbeat.pods.take().map(|list| limit_pods(prober, list.pods));
+        let mut heard = self.lock();
+        let pods = announced.or_else(|| Some(heard.get(prober)?.pods.clone())).unwrap_or_default();
+        heard.insert(prober.to_owned(), LastHeartbeat { at: Instant::now(), heartbeat, pods });
     }
 
     /// Counts the prober as heard now. Used while the coordinator, not the prober, delays its

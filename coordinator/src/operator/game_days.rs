@@ -4,6 +4,7 @@ use probity_core::{State, resource_key};
 use probity_proto::v1::command::Op;
 use probity_proto::v1::*;
 use probity_rpc::v1::*;
+use probity_scenario::FleetHost;
 use tonic::{Request, Status};
 
 use super::service::{OperatorService, run_blocking};
@@ -32,20 +33,20 @@ impl OperatorService {
         };
         let (scenario, cluster) = self.node.query(look).await.map_err(Status::from)?;
         let scenario = scenario.map_err(Status::failed_precondition)?;
-        let take = |all: &mut Vec<ProberRecord>, _: &State, _: &Live<'_>, p: &ProberRecord| {
-            all.push(p.clone());
+        let take = |all: &mut Vec<FleetHost>, _: &State, live: &Live<'_>, p: &ProberRecord| {
+            let pods = live.fleet.get(&p.name).map(|heard| heard.pods.clone()).unwrap_or_default();
+            all.push(FleetHost { prober: p.clone(), pods });
         };
         let probers = api::fold(&self.node, |state| &state.probers, Vec::new(), take)
             .await
             .map_err(Status::from)?;
         let planned = run_blocking(move || {
-            let probers: Vec<&ProberRecord> = probers.iter().collect();
             let plan = probity_scenario::plan(&scenario, &parameters, &probers, seed);
-            let plan = plan.map_err(|problems| {
+            let planned = plan.map_err(|problems| {
                 problems.iter().map(ToString::to_string).collect::<Vec<_>>().join("; ")
             })?;
-            let json = api::plan(&cluster, &plan).to_string();
-            Ok::<_, String>((plan, json))
+            let json = api::plan(&cluster, &planned.plan, &planned.candidates).to_string();
+            Ok::<_, String>((planned.plan, json))
         })
         .await?;
         let (plan, plan_json) = planned.map_err(Status::failed_precondition)?;

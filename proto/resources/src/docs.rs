@@ -1099,7 +1099,8 @@ const FIELDS: &[(&str, &str, &str, &str)] = &[
         "scenario.spec.targets",
         "object",
         "",
-        "Probers that inject faults, as NAME: {selector: {matchLabels}, percent, max}.",
+        "Hosts or pods that get faults, as NAME: {selector: {matchLabels}, pods: {matchLabels, \
+         namespace}, percent, max}.",
     ),
     (
         "scenario.spec.steadyState",

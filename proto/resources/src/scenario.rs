@@ -103,12 +103,29 @@ fn targets(f: &mut Fields<'_>, mistakes: &mut Mistakes) -> Vec<TargetGroup> {
             selector.match_labels = s.map("matchLabels", mistakes);
             s.finish(mistakes);
         }
+        let pods = t.get("pods").and_then(|at| pod_targets(&at, mistakes));
         let percent = t.int("percent", 1..=100, mistakes).unwrap_or(100) as u32;
         let max = t.int("max", 1..=10_000, mistakes).unwrap_or(0) as u32;
         t.finish(mistakes);
-        found.push(TargetGroup { name, selector: Some(selector), percent, max });
+        found.push(TargetGroup { name, selector: Some(selector), percent, max, pods });
     }
     found
+}
+
+fn pod_targets(at: &At<'_>, mistakes: &mut Mistakes) -> Option<PodTargets> {
+    let mut f = at.fields(mistakes)?;
+    let match_labels = f.map("matchLabels", mistakes);
+    let namespace = f.text("namespace", mistakes).unwrap_or_default();
+    f.finish(mistakes);
+    if match_labels.is_empty() {
+        mistakes.add(
+            &at.path,
+            at.place(),
+            "has no labels",
+            "expected for example {matchLabels: {app: checkout}}",
+        );
+    }
+    Some(PodTargets { match_labels, namespace })
 }
 
 fn conditions(f: &mut Fields<'_>, key: &'static str, mistakes: &mut Mistakes) -> Vec<Condition> {

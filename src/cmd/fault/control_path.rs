@@ -1,8 +1,10 @@
-//! Finds the coordinators that this host must still reach during a fault (rule R8).
+//! Finds the coordinators and collectors that this host must still reach during a fault (rule R8).
 
 use std::path::Path;
 
 use probity_prober::ProberConfig;
+
+const CONFIG_BYTES_MAX: u64 = 1 << 20;
 
 /// These addresses of `--server`, and the coordinators of all probers that run on this host.
 pub(super) fn coordinators(servers: &[String]) -> Vec<String> {
@@ -23,8 +25,18 @@ fn coordinators_of(process: &Path) -> Option<Vec<String>> {
     let config = config_of_prober(&arguments)?;
     // A relative path begins in the directory of the process.
     let path = process.join("cwd").join(config);
+    // Any user can start a process with such arguments, and name a device or a pipe.
+    std::fs::metadata(&path)
+        .ok()
+        .filter(|file| file.is_file() && (1..CONFIG_BYTES_MAX).contains(&file.len()))?;
     let config = ProberConfig::load(&path, true).or_else(|_| ProberConfig::load(&path, false));
-    config.ok().map(|config| config.coordinators)
+    let environment = std::fs::read(process.join("environ")).unwrap_or_default();
+    let environment = String::from_utf8_lossy(&environment);
+    let variable = |name: &str| {
+        let mut entries = environment.split('\0').filter_map(|entry| entry.split_once('='));
+        entries.find(|(key, _)| *key == name).map(|(_, value)| value.to_owned())
+    };
+    Some(config.ok()?.control_path(variable))
 }
 
 fn config_of_prober<'a>(arguments: &[&'a str]) -> Option<&'a str> {

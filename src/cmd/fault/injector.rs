@@ -1,15 +1,20 @@
-//! The command `injector`: reads the configuration, and runs the service until a signal.
+//! The command `injector`: reads the configuration, and runs the service until a signal. Also
+//! runs the injector of `probity up`.
 
+use std::path::PathBuf;
 use std::process::ExitCode;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::thread::JoinHandle;
+use std::time::Duration;
 
-use probity_host_faults::{Injector, InjectorConfig};
+use probity_host_faults::{Injector, InjectorConfig, ask_offer};
 use probity_otel::Otel;
+use probity_scenario::allows_host_faults;
 
 use super::control_path;
-use super::planning::{look, worker};
-use crate::args::{Global, InjectorArgs};
+use super::planning::look;
+use crate::args::{Global, InjectorArgs, UpArgs};
 use crate::cmd::server;
 use crate::output::print_out;
 use crate::{Fail, Outcome};
@@ -25,6 +30,7 @@ pub(crate) fn run(args: InjectorArgs, global: &Global) -> Outcome {
     if !look()?.is_root {
         return Err(Fail::misuse("the injector needs root: run it with sudo".to_owned()));
     }
+    InjectorConfig::check_owner(&args.config).map_err(Fail::misuse)?;
     server::begin("info", &Otel::default());
     let stop = Arc::new(AtomicBool::new(false));
     let stopped = Arc::clone(&stop);
@@ -36,7 +42,6 @@ pub(crate) fn run(args: InjectorArgs, global: &Global) -> Outcome {
     let injector = Injector {
         config,
         records: args.records.directory,
-        worker,
         coordinators: Box::new(move || control_path::coordinators(&servers)),
         stop,
     };
@@ -44,4 +49,46 @@ pub(crate) fn run(args: InjectorArgs, global: &Global) -> Outcome {
     tokio::task::block_in_place(|| injector.run())
         .map_err(|error| Fail::no(format!("the injector has failed: {error}")))?;
     Ok(ExitCode::SUCCESS)
+}
+
+/// The injector of `probity up`, in a thread. It ends its faults and stops when this is dropped.
+pub(crate) struct OwnInjector {
+    pub(crate) socket: PathBuf,
+    stop: Arc<AtomicBool>,
+    thread: Option<JoinHandle<std::io::Result<()>>>,
+}
+
+impl OwnInjector {
+    /// Starts an injector if `up` runs as root, and allows a fault that needs one.
+    pub(crate) fn start(args: &UpArgs) -> Result<Option<OwnInjector>, Fail> {
+        if !allows_host_faults(&args.allow_faults) || !look()?.is_root {
+            return Ok(None);
+        }
+        let (socket, stop) = (args.data_dir.join("injector.sock"), Arc::<AtomicBool>::default());
+        let injector = Injector {
+            config: InjectorConfig::allowing(args.allow_faults.clone(), socket.clone()),
+            records: args.records.directory.clone(),
+            coordinators: Box::new(|| control_path::coordinators(&[])),
+            stop: Arc::clone(&stop),
+        };
+        let thread = std::thread::spawn(move || injector.run());
+        while ask_offer(&socket).is_err() {
+            if thread.is_finished() {
+                let error = thread.join().ok().and_then(Result::err).map(|e| e.to_string());
+                let reason = error.unwrap_or_default();
+                return Err(Fail::no(format!("cannot start the injector: {reason}")));
+            }
+            std::thread::sleep(Duration::from_millis(20));
+        }
+        Ok(Some(OwnInjector { socket, stop, thread: Some(thread) }))
+    }
+}
+
+impl Drop for OwnInjector {
+    fn drop(&mut self) {
+        self.stop.store(true, Ordering::Relaxed);
+        if let Some(thread) = self.thread.take() {
+            let _ = thread.join();
+        }
+    }
 }

@@ -10,7 +10,7 @@ mod watch;
 use std::path::Path;
 use std::process::ExitCode;
 
-use probity_host_faults::{Record, State, run_worker, supported};
+use probity_host_faults::{HostFiles, Record, State, run_worker, supported, try_pods};
 use probity_scenario::undo_word;
 use serde_json::{Value, json};
 
@@ -34,7 +34,7 @@ pub(crate) fn run(command: FaultCommand, global: &Global) -> Outcome {
         }
         FaultCommand::List { records } => list(&read_records(&records.directory)?, format),
         FaultCommand::Undo { id, records, .. } => undo(id.as_deref(), &records.directory),
-        FaultCommand::Doctor => doctor(format),
+        FaultCommand::Doctor { files } => doctor(&files.files(), format),
         FaultCommand::Worker => Ok(run_worker()),
     }
 }
@@ -58,6 +58,7 @@ fn list(records: &[Record], format: Format) -> Outcome {
             "id": record.id,
             "kind": record.kind,
             "text": record.text,
+            "gameDayFault": Some(&record.label).filter(|label| !label.is_empty()),
             "state": state,
             "endsInSeconds": record.left().as_secs_f64(),
         }));
@@ -100,11 +101,14 @@ fn undo(id: Option<&str>, directory: &Path) -> Outcome {
     if failed.is_empty() { Ok(ExitCode::SUCCESS) } else { Err(Fail::no(failed.join("\n"))) }
 }
 
-fn doctor(format: Format) -> Outcome {
+fn doctor(files: &HostFiles, format: Format) -> Outcome {
     if !look()?.is_root {
         return Err(Fail::no("only root can try faults: run `sudo probity fault doctor`"));
     }
-    let found = supported().map_err(|e| Fail::no(format!("cannot try faults here: {e}")))?;
+    let found = supported(files);
+    let pods = try_pods(files);
+    let (Ok(detail) | Err(detail)) = &pods;
+    let pods_json = json!({"supported": pods.is_ok(), "detail": detail});
     let item = |support: &probity_host_faults::Support| {
         let (is_supported, detail) = match &support.mechanism {
             Ok(mechanism) => (true, (*mechanism).to_owned()),
@@ -119,13 +123,15 @@ fn doctor(format: Format) -> Outcome {
         })
     };
     let items: Vec<Value> = found.iter().map(item).collect();
-    print_result(format, &json!({"items": items}), || {
+    print_result(format, &json!({"items": items, "pods": pods_json}), || {
         let mut table = Table::new(&["FAULT", "SUPPORTED", "UNDO", "BY"]);
         for item in &items {
             let text = |key: &str| item[key].as_str().unwrap_or_default().to_owned();
             let is_supported = if item["supported"] == true { "yes" } else { "no" };
             table.row([text("kind"), is_supported.to_owned(), text("undo"), text("detail")]);
         }
+        let has_pods = if pods.is_ok() { "yes" } else { "no" };
+        table.row(["in pods", has_pods, "-", detail].map(str::to_owned));
         table.lines()
     });
     let all = found.iter().all(|support| support.mechanism.is_ok());

@@ -1,11 +1,14 @@
 //! Plans a fault: reads the arguments, and decides whether this command or the injector holds it.
 
+use std::io;
 use std::path::{Path, PathBuf};
-use std::process::Command;
 
-use probity_host_faults::{Host, Plan, Problem, Running, SOCKET, Wish, kind};
+use probity_host_faults::{
+    Host, Plan, Record, RemoteFault, Running, SOCKET, Supervisor, Wish, join_problems,
+};
 use probity_proto::units::parse_duration;
 use probity_proto::v1::UndoClass;
+use probity_scenario::host::{Problem, kind};
 use probity_scenario::undo_word;
 use serde_json::{Value, json};
 
@@ -20,14 +23,6 @@ pub(super) enum Place {
     Worker,
     /// The injector with this socket, which gets the same wish again.
     Injector(PathBuf, Box<Wish>),
-}
-
-/// The command that holds one fault.
-pub(super) fn worker() -> Command {
-    // The program can be replaced while it runs; this path still finds it.
-    let mut worker = Command::new("/proc/self/exe");
-    worker.args(["fault", "worker"]);
-    worker
 }
 
 impl Place {
@@ -52,20 +47,27 @@ impl Place {
         Ok(Place::Injector(socket, Box::new(wish.clone())))
     }
 
-    fn plan(&self, wish: &Wish, host: &Host) -> Result<Plan, Vec<Problem>> {
+    fn plan(&self, wish: &Wish, host: &Host, records: &Path) -> Result<Plan, Vec<Problem>> {
         match self {
-            Place::Worker => Plan::make(wish, host)?.check_support().map_err(|p| vec![p]),
-            Place::Injector(socket, wish) => Plan::ask(socket, wish).unwrap_or_else(|error| {
-                let message = format!("cannot ask the injector at {}: {error}", socket.display());
-                Err(vec![Problem { parameter: String::new(), message }])
-            }),
+            Place::Worker => {
+                let plan = Plan::make(wish, host)?;
+                Record::check_conflicts(&plan, records)
+                    .map_err(|conflict| vec![Problem::new("", conflict.to_string())])?;
+                plan.check_support().map_err(|problem| vec![problem])
+            }
+            Place::Injector(socket, wish) => Ok(RemoteFault::plan(socket, wish)?.plan.clone()),
         }
     }
 
-    pub(super) fn inject(&self, plan: &Plan, records: &Path) -> std::io::Result<Running> {
+    pub(super) fn inject(&self, plan: &Plan, records: &Path) -> io::Result<Box<dyn Running>> {
         match self {
-            Place::Worker => Running::start(plan, worker(), records),
-            Place::Injector(socket, wish) => Running::ask(socket, wish),
+            Place::Worker => Ok(Box::new(Supervisor::for_command(records)?.inject(plan)?)),
+            Place::Injector(socket, wish) => {
+                let mut fault = RemoteFault::plan(socket, wish)
+                    .map_err(|problems| io::Error::other(join_problems(&problems)))?;
+                fault.inject()?;
+                Ok(Box::new(fault))
+            }
         }
     }
 }
@@ -88,12 +90,13 @@ pub(super) fn make_plan(args: &FaultRunArgs, global: &Global) -> Result<(Plan, P
         length_us,
         undo: undo_class(&args.undo),
         coordinators: control_path::coordinators(&global.server),
+        files: args.files.files(),
         ..Wish::default()
     };
     let host = look()?;
     let planned = Place::choose(args, &host, &wish)
         .map_err(|problem| vec![problem])
-        .and_then(|place| Ok((place.plan(&wish, &host)?, place)));
+        .and_then(|place| Ok((place.plan(&wish, &host, &args.records.directory)?, place)));
     match planned {
         Ok(planned) if problems.is_empty() => Ok(planned),
         found => {
@@ -127,7 +130,7 @@ fn promise(undo: UndoClass) -> &'static str {
 pub(super) fn plan_lines(plan: &Plan) -> Vec<Line> {
     let length = seconds(plan.length_us as f64 / 1e6);
     vec![
-        format!("plan      {}", plan.fault).into(),
+        format!("plan      {}", plan.text()).into(),
         format!("length    {length}, by {}", plan.mechanism()).into(),
         format!("undo      {}: {}", undo_word(plan.undo()), promise(plan.undo())).into(),
     ]
@@ -136,7 +139,7 @@ pub(super) fn plan_lines(plan: &Plan) -> Vec<Line> {
 pub(super) fn plan_json(plan: &Plan) -> Value {
     json!({
         "kind": plan.kind,
-        "text": plan.fault.to_string(),
+        "text": plan.text(),
         "forSeconds": plan.length_us as f64 / 1e6,
         "mechanism": plan.mechanism(),
         "undo": undo_word(plan.undo()),

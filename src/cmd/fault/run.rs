@@ -9,6 +9,8 @@ use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
 use std::time::{Duration, Instant};
 
 use probity_host_faults::{EffectSeen, Observation, Plan, Running, Status};
+use probity_proto::v1::UndoClass;
+use probity_scenario::host::Container;
 use serde_json::{Value, json};
 use tokio::signal::unix::{SignalKind, signal};
 
@@ -74,9 +76,9 @@ fn wait_for_signals(events: &Sender<Event>) {
 }
 
 /// Connects once a second, until the receiver is gone.
-fn watch(target: String, events: Sender<Event>) {
+fn watch(target: String, container: Option<Container>, events: Sender<Event>) {
     std::thread::spawn(move || {
-        while events.send(Event::Watched(Attempt::make(&target))).is_ok() {
+        while events.send(Event::Watched(Attempt::make(&target, container.as_ref()))).is_ok() {
             std::thread::sleep(RENEWAL);
         }
     });
@@ -89,9 +91,10 @@ pub(super) fn run(plan: &Plan, place: &Place, args: &FaultRunArgs, format: Forma
             print_lines(&[line]);
         }
     });
+    let container = plan.container.as_ref();
     let mut observed = Observed::default();
     if let Some(target) = &args.watch {
-        let before = Attempt::make(target);
+        let before = Attempt::make(target, container);
         printer.line(format!("before    {}", before.text()));
         observed.before = Some(before);
     }
@@ -104,19 +107,25 @@ pub(super) fn run(plan: &Plan, place: &Place, args: &FaultRunArgs, format: Forma
     let injected = format!("{:<9} injected  {}", since(begin), running.id());
     printer.line(injected);
     if let Some(target) = &args.watch {
-        watch(target.clone(), events);
+        watch(target.clone(), container.cloned(), events);
     }
-    let ending = hold(&mut running, plan, &inbox, begin, &mut observed, printer);
+    let ending = hold(running.as_mut(), plan, &inbox, begin, &mut observed, printer);
     let undo_begin = Instant::now();
     let id = running.id().to_owned();
-    let observation = running.end().map_err(|error| {
+    running.end().map_err(|error| {
         Fail::no(format!("cannot undo {id}: {error}\n  try: sudo probity fault undo {id}"))
     })?;
+    let observation = running.observation();
     let took = seconds(undo_begin.elapsed().as_secs_f64());
-    observed.after = args.watch.as_deref().map(Attempt::make);
+    observed.after = args.watch.as_deref().map(|target| Attempt::make(target, container));
     let after = observed.after.as_ref().map(|a| format!(", {}", a.text())).unwrap_or_default();
     let word = ending.word;
-    printer.line(format!("{word:<9} undone after {took}, verified: nothing of it is left{after}"));
+    let result = if plan.undo() == UndoClass::Permanent {
+        "its effect is permanent".to_owned()
+    } else {
+        format!("undone after {took}, verified: nothing of it is left")
+    };
+    printer.line(format!("{word:<9} {result}{after}"));
     let effect = observation.map_or(EffectSeen::NothingMatched, |seen| seen.effect());
     let text = observation.map(|seen| format!(": {seen}")).unwrap_or_default();
     printer.line(format!("effect    {}{text}", effect.word()));
@@ -138,18 +147,19 @@ fn since(begin: Instant) -> String {
 
 /// Renews the lease until the fault ends.
 fn hold(
-    running: &mut Running,
+    running: &mut dyn Running,
     plan: &Plan,
     events: &Receiver<Event>,
     begin: Instant,
     observed: &mut Observed,
     printer: Printer,
 ) -> Ending {
-    let length = Duration::from_micros(plan.length_us);
+    // The time that the injection took is not a part of the length.
+    let end = Instant::now() + Duration::from_micros(plan.length_us);
     let (mut renew_at, mut line_at) = (begin, begin + LINE);
     loop {
         let now = Instant::now();
-        if now >= begin + length {
+        if now >= end {
             return Ending { word: "end", lost: None };
         }
         if OUTPUT_CLOSED.is_cancelled() {
@@ -170,7 +180,7 @@ fn hold(
             let seen = running.observation().map(|seen| seen.to_string()).unwrap_or_default();
             printer.line(format!("{:<9} {seen}  {connect}", since(begin)).trim_end().to_owned());
         }
-        let next = renew_at.min(line_at).min(begin + length);
+        let next = renew_at.min(line_at).min(end);
         match events.recv_timeout(next.saturating_duration_since(Instant::now())) {
             Ok(Event::Signal(word)) => return Ending { word, lost: None },
             Ok(Event::Watched(attempt)) => {
@@ -204,7 +214,7 @@ fn result_json(
         "during": connect(&observed.during),
         "after": connect(&observed.after),
     });
-    result["undone"] = json!(true);
+    result["undone"] = json!(plan.undo() != UndoClass::Permanent);
     result["endedEarly"] = json!(ending.lost);
     result
 }

@@ -1,28 +1,37 @@
-//! The fault engine of a prober, without a kernel. It has the active faults, with the product's own
-//! [`Lease`]s, and the journal that survives the process. It checks the rules R4 and R5 in true
-//! time.
+//! The fault engine of a prober, without a kernel. It drives the product's own [`Lifecycle`], and
+//! has the journal that survives the process. It checks the rules R4 to R6 in true time.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use probity_core::gameday::LEASE_US;
-use probity_scenario::Lease;
+use probity_proto::v1::FaultState;
+use probity_scenario::{Lease, Lifecycle, Step};
 
 /// How much longer than its lease a fault may last.
 const GRACE_US: u64 = 1_000_000;
 
 #[derive(Debug)]
 struct Active {
-    lease: Lease,
     /// The time of the last renewal, in true time.
     renewed_at: u64,
     ends_by: u64,
 }
 
 /// The engine of one process.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(crate) struct Engine {
+    rules: Lifecycle,
     active: BTreeMap<String, Active>,
 }
+
+impl Default for Engine {
+    fn default() -> Engine {
+        Engine { rules: Lifecycle::new(usize::MAX), active: BTreeMap::new() }
+    }
+}
+
+/// The id of a fault, its new state, and the reason.
+pub(crate) type Change = (String, FaultState, String);
 
 /// The part of a host that survives its processes.
 #[derive(Debug, Default)]
@@ -59,34 +68,60 @@ impl Engine {
         if !journal.started.insert(order.id.clone()) {
             return Err(format!("fault {} started a second time", order.id));
         }
-        journal.open.insert(order.id.clone());
         let lease = Lease::new(clock_us, order.lease_us, order.not_after_us);
+        self.rules.admit(&order.id, Vec::new(), lease)?;
         self.active.insert(
             order.id,
-            Active { lease, renewed_at: now, ends_by: now.saturating_add(order.not_after_us) },
+            Active { renewed_at: now, ends_by: now.saturating_add(order.not_after_us) },
         );
         Ok(())
     }
 
     pub(crate) fn renew(&mut self, id: &str, lease_us: u64, clock_us: u64, now: u64) {
         if let Some(active) = self.active.get_mut(id) {
-            active.lease.renew(clock_us, lease_us);
+            self.rules.renew(id, lease_us, clock_us);
             active.renewed_at = now;
         }
     }
 
-    /// Ends a fault. Returns whether it was active.
-    pub(crate) fn end(&mut self, id: &str, journal: &mut Journal) -> bool {
-        journal.open.remove(id);
-        self.active.remove(id).is_some()
+    pub(crate) fn end(&mut self, id: &str, reason: &str, clock_us: u64) {
+        self.rules.end(id, reason, clock_us);
     }
 
-    /// The faults whose lease or time is over, with the reason.
-    pub(crate) fn over(&self, clock_us: u64) -> Vec<(String, &'static str)> {
-        self.active
-            .iter()
-            .filter_map(|(id, a)| a.lease.end_reason(clock_us).map(|why| (id.clone(), why)))
-            .collect()
+    /// Carries out the steps that are due. An error means that rule R6 is broken.
+    pub(crate) fn run_steps(
+        &mut self,
+        journal: &mut Journal,
+        clock_us: u64,
+    ) -> Result<Vec<Change>, String> {
+        let mut changes = Vec::new();
+        while let Some((id, step)) = self.rules.take_step(clock_us) {
+            let reason = self.rules.end_reason(&id, clock_us).unwrap_or("active").to_owned();
+            match step {
+                Step::Record => {
+                    journal.open.insert(id.clone());
+                }
+                Step::Apply if !journal.open.contains(&id) => {
+                    return Err(format!("fault {id} is applied before it is recorded"));
+                }
+                Step::Apply => {
+                    changes.push((id.clone(), FaultState::Active, reason.clone()));
+                    changes.push((id.clone(), FaultState::Seen, reason));
+                }
+                Step::Undo => {
+                    self.active.remove(&id);
+                    changes.push((id.clone(), FaultState::Undone, reason));
+                }
+                Step::Forget if self.active.contains_key(&id) => {
+                    return Err(format!("fault {id} is forgotten before it is undone"));
+                }
+                Step::Forget => {
+                    journal.open.remove(&id);
+                }
+            }
+            self.rules.finish_step(&id, Ok(()), clock_us);
+        }
+        Ok(changes)
     }
 
     /// R5: finds a fault that should have ended. Clocks may differ by `drift_ppm`.

@@ -359,8 +359,8 @@ impl World {
         if !self.prober_stored(p, stored) {
             return;
         }
-        self.apply_fault_actions(p);
         self.end_leases(p);
+        self.apply_fault_actions(p);
         self.report(p);
         self.heartbeat(p);
         self.plan_wake(p);
@@ -415,29 +415,29 @@ impl World {
         let prober = &mut self.probers[p];
         let (clock_us, cluster) = (prober.lease_clock_us(now), prober.cluster_us(now));
         let Some(process) = &mut prober.process else { return };
-        let mut events = Vec::new();
         for action in process.session.fault_actions(cluster) {
             match action {
                 FaultAction::Start { fault_id, lease_us, not_after_us, .. } => {
-                    let order = Order { id: fault_id.clone(), lease_us, not_after_us };
+                    let order = Order { id: fault_id, lease_us, not_after_us };
                     if let Err(broken) =
                         process.engine.start(order, &mut prober.journal, clock_us, now)
                     {
                         return self.violate("R4", broken);
                     }
                     self.counts.add("game-day fault started");
-                    events.push((fault_id, FaultState::Active, "active".to_owned()));
                 }
                 FaultAction::Renew { fault_id, lease_us } => {
                     process.engine.renew(&fault_id, lease_us, clock_us, now)
                 }
                 FaultAction::End { fault_id, reason } => {
-                    if process.engine.end(&fault_id, &mut prober.journal) {
-                        events.push((fault_id, FaultState::Undone, reason));
-                    }
+                    process.engine.end(&fault_id, &reason, clock_us)
                 }
             }
         }
+        let events = match process.engine.run_steps(&mut prober.journal, clock_us) {
+            Ok(events) => events,
+            Err(broken) => return self.violate("R6", broken),
+        };
         let started = events.iter().any(|(_, state, _)| *state == FaultState::Active);
         for (id, state, detail) in events {
             self.fault_event(p, &id, state, &detail);
@@ -452,16 +452,16 @@ impl World {
         let prober = &mut self.probers[p];
         let clock_us = prober.lease_clock_us(now);
         let Some(process) = &mut prober.process else { return };
-        let over = process.engine.over(clock_us);
-        for (id, _) in &over {
-            process.engine.end(id, &mut prober.journal);
-        }
+        let events = match process.engine.run_steps(&mut prober.journal, clock_us) {
+            Ok(events) => events,
+            Err(broken) => return self.violate("R6", broken),
+        };
         if let Some(broken) = process.engine.outlived(now, drift) {
             return self.violate("R5", broken);
         }
-        for (id, why) in over {
+        for (id, state, why) in events {
             self.counts.add("game-day fault ended by its lease");
-            self.fault_event(p, &id, FaultState::Undone, why);
+            self.fault_event(p, &id, state, &why);
         }
     }
 

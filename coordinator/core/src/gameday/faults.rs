@@ -132,7 +132,9 @@ pub(crate) fn on_reports(state: &mut State, reports: &[ProberFaultReport]) {
 /// Applies a report to the record of its fault. Returns the entry for the timeline, or `None` if
 /// the report is not news.
 fn update(fault: &mut FaultRecord, report: &FaultReport) -> Option<(Event, String)> {
-    let by_whom = format!("{} by {}", kind_of(fault), fault.prober);
+    let pod = fault.spec.as_ref().and_then(|spec| spec.params.get("pod"));
+    let place = pod.map(|pod| format!(" in pod {pod}")).unwrap_or_default();
+    let by_whom = format!("{}{place} by {}", kind_of(fault), fault.prober);
     let entry = match report.state() {
         FaultState::Active if fault.active_at_us == 0 => {
             fault.active_at_us = report.at_us;
@@ -140,7 +142,7 @@ fn update(fault: &mut FaultRecord, report: &FaultReport) -> Option<(Event, Strin
         }
         FaultState::Seen if fault.seen_at_us == 0 => {
             fault.seen_at_us = report.at_us;
-            (Event::EffectSeen, format!("{} touched traffic", kind_of(fault)))
+            (Event::EffectSeen, format!("{by_whom}: {}", report.detail))
         }
         FaultState::Undone => (Event::Undone, format!("verified: {}", report.detail)),
         FaultState::Unknown => (Event::UndoUnknown, format!("{by_whom}: {}", report.detail)),

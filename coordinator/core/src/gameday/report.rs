@@ -139,8 +139,8 @@ pub fn tested_ppm<'f>(faults: impl Iterator<Item = &'f FaultRecord>) -> Option<u
     (tested * 1_000_000).checked_div(planned).and_then(|ppm| u32::try_from(ppm).ok())
 }
 
-/// Measures, and derives the result. The game day is inconclusive if an undo was not verified or a
-/// fault ended early, because it then tested less than planned.
+/// Measures, and derives the result. The game day is inconclusive if an undo was not verified, or
+/// if a fault ended early or had no effect, because it then tested less than planned.
 pub(crate) fn result(
     state: &State,
     day: &mut GameDayRecord,
@@ -157,6 +157,14 @@ pub(crate) fn result(
     doubts.extend(early.iter().take(EARLY_NAMED_MAX).map(|f| describe_early_end(f)));
     if early.len() > EARLY_NAMED_MAX {
         doubts.push(format!("{} more faults ended early", early.len() - EARLY_NAMED_MAX));
+    }
+    let mut unseen = faults.iter().filter(|f| f.seen_at_us == 0 && !ended_early(f));
+    if let Some(first) = unseen.next() {
+        let (kind, prober, detail) = (faults::kind_of(first), &first.prober, &first.detail);
+        doubts.push(format!("{kind} on {prober} had no effect, so it tested nothing: {detail}"));
+        if let more @ 1.. = unseen.count() {
+            doubts.push(format!("{more} more faults had no effect"));
+        }
     }
     if !doubts.is_empty() {
         return (GameDayResult::Inconclusive, doubts.join("; "));

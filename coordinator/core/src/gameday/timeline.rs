@@ -15,7 +15,7 @@ pub(super) enum Event {
     FaultMissing,
     /// A prober injected a fault.
     Injected,
-    /// A fault touched traffic for the first time.
+    /// A fault had an effect for the first time.
     EffectSeen,
     /// A prober verified that a fault is undone.
     Undone,

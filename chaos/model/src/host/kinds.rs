@@ -5,19 +5,20 @@ use std::collections::BTreeMap;
 
 use probity_proto::v1::UndoClass;
 
-use crate::dns::DnsEffect;
-use crate::fault::{Direction, Effect, Fault};
-use crate::fill::Space;
-use crate::parameters::{Parameter, Problem, Reader, optional, required};
-use crate::proxied::{HttpEffect, Proxied, TlsFault};
+use super::fault::{Direction, DnsEffect, Effect, Fault};
+use super::objects::{Container, Lookup, Space};
+use super::parameters::{Parameter, Problem, Reader, optional, required};
+use super::proxied::{HttpEffect, Proxied, TlsFault};
 
 /// A kind of fault.
 #[derive(Debug, Clone, Copy)]
 pub struct Kind {
     /// The name, such as `network.latency`.
     pub name: &'static str,
-    /// Its parameters.
-    pub parameters: &'static [Parameter],
+    /// Its parameters, without those of its scope.
+    parameters: &'static [Parameter],
+    /// What it can disturb, besides the whole host.
+    pub scope: Scope,
     /// How reliably it is undone.
     pub undo: UndoClass,
     /// Help text: the effect of the fault.
@@ -25,11 +26,37 @@ pub struct Kind {
     build: fn(&mut Reader<'_>) -> Fault,
 }
 
+/// What a kind of fault can disturb, besides the whole host.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Scope {
+    /// Nothing else.
+    Host,
+    /// A container or a pod.
+    Container,
+    /// The packets of a container, of a pod and its successors, or of a process's cgroup.
+    Network,
+}
+
+/// The result of the parser. If some parameters have problems, the fault has the others, so that
+/// they can still be compared with the host.
+#[derive(Debug, Clone)]
+pub struct Parsed {
+    /// The fault.
+    pub fault: Fault,
+    /// The container or pod that it disturbs.
+    pub container: Option<Container>,
+    /// The problems of all parameters.
+    pub problems: Vec<Problem>,
+}
+
 const TO: Parameter = required("to", "10.0.0.7:5432");
 const DIRECTION: Parameter = optional("direction", "both");
 const PROTOCOL: Parameter = optional("protocol", "any");
 const INTERFACE: Parameter = optional("interface", "");
 const CONTAINER: Parameter = optional("container", "");
+const POD: Parameter = optional("pod", "");
+const FOLLOW: Parameter = optional("follow", "false");
+const OF_PROCESS: Parameter = optional("process", "");
 const DELAY: Parameter = required("delay", "100ms");
 const NAME: Parameter = required("name", "db.example.com");
 const PROCESS: Parameter = required("process", "nginx");
@@ -43,7 +70,8 @@ const URL_PATH: Parameter = optional("path", "*");
 pub const KINDS: &[Kind] = &[
     Kind {
         name: "network.latency",
-        parameters: &[TO, DELAY, optional("jitter", "0s"), PROTOCOL, INTERFACE, CONTAINER],
+        parameters: &[TO, DELAY, optional("jitter", "0s"), PROTOCOL, INTERFACE],
+        scope: Scope::Network,
         undo: UndoClass::Automatic,
         text: "delays the packets that arrive from a peer, so each round trip takes longer",
         build: |read| {
@@ -57,7 +85,8 @@ pub const KINDS: &[Kind] = &[
     },
     Kind {
         name: "network.loss",
-        parameters: &[TO, PERCENT, DIRECTION, PROTOCOL, INTERFACE, CONTAINER],
+        parameters: &[TO, PERCENT, DIRECTION, PROTOCOL, INTERFACE],
+        scope: Scope::Network,
         undo: UndoClass::Automatic,
         text: "drops a random part of the packets to and from a peer",
         build: |read| {
@@ -68,7 +97,8 @@ pub const KINDS: &[Kind] = &[
     },
     Kind {
         name: "network.partition",
-        parameters: &[TO, DIRECTION, PROTOCOL, INTERFACE, CONTAINER],
+        parameters: &[TO, DIRECTION, PROTOCOL, INTERFACE],
+        scope: Scope::Network,
         undo: UndoClass::Automatic,
         text: "drops all packets to and from a peer",
         build: |read| {
@@ -78,7 +108,8 @@ pub const KINDS: &[Kind] = &[
     },
     Kind {
         name: "network.reject",
-        parameters: &[TO, PROTOCOL, INTERFACE, CONTAINER],
+        parameters: &[TO, PROTOCOL, INTERFACE],
+        scope: Scope::Network,
         undo: UndoClass::Automatic,
         text: "resets connections with a peer (TCP RST), and answers other packets with ICMP \
                \"port unreachable\"",
@@ -86,7 +117,8 @@ pub const KINDS: &[Kind] = &[
     },
     Kind {
         name: "network.bandwidth",
-        parameters: &[TO, required("rate", "10Mbit"), DIRECTION, PROTOCOL, INTERFACE, CONTAINER],
+        parameters: &[TO, required("rate", "10Mbit"), DIRECTION, PROTOCOL, INTERFACE],
+        scope: Scope::Network,
         undo: UndoClass::Automatic,
         text: "limits the bytes per second with a peer, in each direction",
         build: |read| {
@@ -97,7 +129,8 @@ pub const KINDS: &[Kind] = &[
     },
     Kind {
         name: "network.reorder",
-        parameters: &[TO, PERCENT, DELAY, PROTOCOL, INTERFACE, CONTAINER],
+        parameters: &[TO, PERCENT, DELAY, PROTOCOL, INTERFACE],
+        scope: Scope::Network,
         undo: UndoClass::Automatic,
         text: "delays a random part of the packets from a peer, so others overtake them",
         build: |read| {
@@ -107,7 +140,8 @@ pub const KINDS: &[Kind] = &[
     },
     Kind {
         name: "network.corrupt",
-        parameters: &[TO, PERCENT, DIRECTION, PROTOCOL, INTERFACE, CONTAINER],
+        parameters: &[TO, PERCENT, DIRECTION, PROTOCOL, INTERFACE],
+        scope: Scope::Network,
         undo: UndoClass::Automatic,
         text: "changes data in a random part of the packets to and from a peer, unnoticed by \
                checksums",
@@ -118,29 +152,45 @@ pub const KINDS: &[Kind] = &[
         },
     },
     Kind {
+        name: "network.duplicate",
+        parameters: &[TO, PERCENT, DIRECTION, PROTOCOL, INTERFACE],
+        scope: Scope::Network,
+        undo: UndoClass::Automatic,
+        text: "delivers a random part of the packets to and from a peer twice",
+        build: |read| {
+            let ppm = read.percent_ppm("percent");
+            let direction = read.direction();
+            read.network(Effect::Duplicate { ppm }, direction)
+        },
+    },
+    Kind {
         name: "dns.nxdomain",
-        parameters: &[NAME, CONTAINER],
+        parameters: &[NAME],
+        scope: Scope::Network,
         undo: UndoClass::Automatic,
         text: "name servers say that a name does not exist",
         build: |read| read.dns(DnsEffect::NoSuchName),
     },
     Kind {
         name: "dns.servfail",
-        parameters: &[NAME, CONTAINER],
+        parameters: &[NAME],
+        scope: Scope::Network,
         undo: UndoClass::Automatic,
         text: "name servers fail for a name",
         build: |read| read.dns(DnsEffect::ServerFailure),
     },
     Kind {
         name: "dns.timeout",
-        parameters: &[NAME, CONTAINER],
+        parameters: &[NAME],
+        scope: Scope::Network,
         undo: UndoClass::Automatic,
         text: "name servers do not answer about a name",
         build: |read| read.dns(DnsEffect::NoAnswer),
     },
     Kind {
         name: "dns.latency",
-        parameters: &[NAME, DELAY, CONTAINER],
+        parameters: &[NAME, DELAY],
+        scope: Scope::Network,
         undo: UndoClass::Automatic,
         text: "name servers answer late about a name",
         build: |read| {
@@ -150,7 +200,8 @@ pub const KINDS: &[Kind] = &[
     },
     Kind {
         name: "dns.answer",
-        parameters: &[NAME, required("address", "192.0.2.1"), CONTAINER],
+        parameters: &[NAME, required("address", "192.0.2.1")],
+        scope: Scope::Network,
         undo: UndoClass::Automatic,
         text: "a name has another address",
         build: |read| {
@@ -160,7 +211,8 @@ pub const KINDS: &[Kind] = &[
     },
     Kind {
         name: "http.abort",
-        parameters: &[TO, optional("status", "503"), METHOD, URL_PATH, CONTAINER],
+        parameters: &[TO, optional("status", "503"), METHOD, URL_PATH],
+        scope: Scope::Network,
         undo: UndoClass::Automatic,
         text: "answers requests with an error, instead of the server",
         build: |read| {
@@ -170,7 +222,8 @@ pub const KINDS: &[Kind] = &[
     },
     Kind {
         name: "http.latency",
-        parameters: &[TO, DELAY, METHOD, URL_PATH, CONTAINER],
+        parameters: &[TO, DELAY, METHOD, URL_PATH],
+        scope: Scope::Network,
         undo: UndoClass::Automatic,
         text: "delays requests",
         build: |read| {
@@ -180,7 +233,8 @@ pub const KINDS: &[Kind] = &[
     },
     Kind {
         name: "http.body",
-        parameters: &[TO, required("body", "{}"), METHOD, URL_PATH, CONTAINER],
+        parameters: &[TO, required("body", "{}"), METHOD, URL_PATH],
+        scope: Scope::Network,
         undo: UndoClass::Automatic,
         text: "replaces the bodies of answers",
         build: |read| {
@@ -190,7 +244,8 @@ pub const KINDS: &[Kind] = &[
     },
     Kind {
         name: "http.headers",
-        parameters: &[TO, required("header", "Retry-After: 60"), METHOD, URL_PATH, CONTAINER],
+        parameters: &[TO, required("header", "Retry-After: 60"), METHOD, URL_PATH],
+        scope: Scope::Network,
         undo: UndoClass::Automatic,
         text: "adds a header to answers, or replaces it",
         build: |read| {
@@ -199,15 +254,33 @@ pub const KINDS: &[Kind] = &[
         },
     },
     Kind {
+        name: "tls.expired",
+        parameters: &[TO],
+        scope: Scope::Network,
+        undo: UndoClass::Automatic,
+        text: "a server has a certificate that expired yesterday",
+        build: |read| read.proxied(Proxied::Tls(TlsFault::Expired)),
+    },
+    Kind {
+        name: "tls.wrong-name",
+        parameters: &[TO],
+        scope: Scope::Network,
+        undo: UndoClass::Automatic,
+        text: "a server has a certificate for another name",
+        build: |read| read.proxied(Proxied::Tls(TlsFault::WrongName)),
+    },
+    Kind {
         name: "tls.untrusted",
-        parameters: &[TO, CONTAINER],
+        parameters: &[TO],
+        scope: Scope::Network,
         undo: UndoClass::Automatic,
         text: "a server has a certificate from an unknown authority",
         build: |read| read.proxied(Proxied::Tls(TlsFault::Untrusted)),
     },
     Kind {
         name: "tls.stalled",
-        parameters: &[TO, CONTAINER],
+        parameters: &[TO],
+        scope: Scope::Network,
         undo: UndoClass::Automatic,
         text: "a server accepts connections, but does not answer a TLS hello",
         build: |read| read.proxied(Proxied::Tls(TlsFault::Stalled)),
@@ -215,6 +288,7 @@ pub const KINDS: &[Kind] = &[
     Kind {
         name: "process.pause",
         parameters: &[PROCESS, MAX],
+        scope: Scope::Container,
         undo: UndoClass::Automatic,
         text: "stops all threads of a process, as a debugger does",
         build: |read| Fault::Pause { processes: read.processes() },
@@ -222,6 +296,7 @@ pub const KINDS: &[Kind] = &[
     Kind {
         name: "process.kill",
         parameters: &[PROCESS, MAX],
+        scope: Scope::Container,
         undo: UndoClass::Permanent,
         text: "kills a process (SIGKILL)",
         build: |read| Fault::Kill { processes: read.processes() },
@@ -229,6 +304,7 @@ pub const KINDS: &[Kind] = &[
     Kind {
         name: "process.stop-unit",
         parameters: &[required("unit", "nginx.service")],
+        scope: Scope::Host,
         undo: UndoClass::Supervised,
         text: "stops a unit of systemd, and starts it again",
         build: |read| Fault::StopUnit { unit: read.unit() },
@@ -236,6 +312,7 @@ pub const KINDS: &[Kind] = &[
     Kind {
         name: "cpu.throttle",
         parameters: &[PROCESS, PERCENT, MAX],
+        scope: Scope::Container,
         undo: UndoClass::Automatic,
         text: "gives processes only a part of one processor",
         build: |read| Fault::Throttle {
@@ -246,6 +323,7 @@ pub const KINDS: &[Kind] = &[
     Kind {
         name: "memory.fill",
         parameters: &[SIZE],
+        scope: Scope::Container,
         undo: UndoClass::Automatic,
         text: "uses up memory",
         build: |read| read.fill(Space::Memory),
@@ -253,16 +331,29 @@ pub const KINDS: &[Kind] = &[
     Kind {
         name: "disk.fill",
         parameters: &[SIZE, required("path", "/")],
+        scope: Scope::Container,
         undo: UndoClass::Automatic,
         text: "uses up the space of a file system",
         build: |read| {
-            let path = read.text("path").unwrap_or_default();
-            read.fill(Space::Disk(path.into()))
+            let disk = read.disk();
+            read.fill(disk)
+        },
+    },
+    Kind {
+        name: "disk.bandwidth",
+        parameters: &[PROCESS, required("rate", "1MiB"), MAX],
+        scope: Scope::Container,
+        undo: UndoClass::Automatic,
+        text: "limits the bytes per second that processes read from and write to disks",
+        build: |read| Fault::SlowDisk {
+            processes: read.processes(),
+            bytes_per_s: read.rate("rate"),
         },
     },
     Kind {
         name: "cpu.load",
         parameters: &[PERCENT],
+        scope: Scope::Container,
         undo: UndoClass::Automatic,
         text: "keeps a part of all processors busy",
         build: |read| Fault::Load { ppm: read.percent_ppm("percent") },
@@ -274,17 +365,26 @@ pub fn kind(name: &str) -> Option<&'static Kind> {
     KINDS.iter().find(|kind| kind.name == name)
 }
 
-/// Parses the parameters of a fault. If some have problems, the fault has the others, so that they
-/// can still be compared with the host. An unknown kind has no fault.
-pub(crate) fn parse(name: &str, given: &BTreeMap<String, String>) -> (Option<Fault>, Vec<Problem>) {
-    let Some(kind) = kind(name) else {
-        let known: Vec<&str> = KINDS.iter().map(|kind| kind.name).collect();
-        let message = format!("unknown fault {name:?}: expected one of {}", known.join(", "));
-        return (None, vec![Problem::new("", message)]);
-    };
-    let mut reader = Reader::new(kind.name, kind.parameters, given);
-    let fault = (kind.build)(&mut reader);
-    (Some(fault), reader.problems)
+impl Kind {
+    /// All its parameters.
+    pub fn parameters(&self) -> Vec<Parameter> {
+        let of_scope: &[Parameter] = match self.scope {
+            Scope::Host => &[],
+            Scope::Container => &[CONTAINER, POD],
+            Scope::Network => &[CONTAINER, POD, FOLLOW, OF_PROCESS],
+        };
+        [self.parameters, of_scope].concat()
+    }
+
+    /// Parses the parameters. Without a host, it checks only the form of their values.
+    pub fn parse(&self, given: &BTreeMap<String, String>, host: Option<&dyn Lookup>) -> Parsed {
+        let mut reader = Reader::new(self.name, self.parameters(), given, host);
+        if self.scope != Scope::Host {
+            reader.read_container();
+        }
+        let fault = (self.build)(&mut reader);
+        Parsed { fault, container: reader.container, problems: reader.problems }
+    }
 }
 
 #[cfg(test)]
@@ -293,7 +393,7 @@ mod tests {
 
     fn problems(name: &str, given: &[(&str, &str)]) -> Vec<String> {
         let given = given.iter().map(|(k, v)| ((*k).to_owned(), (*v).to_owned())).collect();
-        let problems = parse(name, &given).1;
+        let problems = kind(name).expect(name).parse(&given, None).problems;
         problems.iter().map(Problem::to_string).collect()
     }
 
@@ -305,8 +405,8 @@ mod tests {
                 &[("delay", "1s"), ("percent", "ten"), ("direction", "up"), ("to", "10.0.0.7:0")]
             ),
             [
-                "--delay: network.loss has no such parameter; it has --to, --percent, \
-                 --direction, --protocol, --interface, --container",
+                "--delay: network.loss has no such parameter; it has to, percent, direction, \
+                 protocol, interface, container, pod, follow, process",
                 "--percent: invalid percentage \"ten%\": expected for example 50%",
                 "--direction: unknown direction \"up\": expected in, out or both",
                 "--to: invalid port \"0\" in \"10.0.0.7:0\": expected a number from 1 to 65535",
@@ -327,21 +427,16 @@ mod tests {
             (
                 "network.bandwidth",
                 vec![to, ("rate", "0B")],
-                "--rate: nothing would pass: use network.partition",
+                "--rate: nothing would pass: expected for example 10Mbit",
             ),
         ] {
             assert_eq!(problems(name, &given), [expected]);
         }
-        assert!(problems("network.lag", &[])[0].starts_with("unknown fault \"network.lag\""));
     }
 
     #[test]
     fn each_kind_can_be_built() {
-        // The others look for a process or a unit.
-        let looks = |kind: &&Kind| {
-            kind.parameters.iter().any(|parameter| ["process", "unit"].contains(&parameter.name))
-        };
-        for kind in KINDS.iter().filter(|kind| !looks(kind)) {
+        for kind in KINDS {
             let needed = kind.parameters.iter().filter(|parameter| parameter.default.is_none());
             let given: Vec<(&str, &str)> = needed.map(|p| (p.name, p.example)).collect();
             assert_eq!(problems(kind.name, &given), Vec::<String>::new(), "{}", kind.name);

@@ -1,14 +1,16 @@
 //! Reads the parameters of faults on HTTP and TLS.
 
-use crate::fault::{Direction, Effect, Fault, Protocol, Traffic};
-use crate::parameters::Reader;
-use crate::proxied::{HttpEffect, HttpFault, Proxied};
+use super::fault::{Direction, Effect, Fault, Protocol, Traffic};
+use super::parameters::Reader;
+use super::proxied::{HttpEffect, HttpFault, Proxied};
 
 fn parse_header(text: &str) -> Result<(String, String), String> {
     let (name, value) = text.split_once(':').unwrap_or((text, ""));
     let (name, value) = (name.trim(), value.trim());
-    let is_valid = name.parse::<hyper::header::HeaderName>().is_ok()
-        && value.parse::<hyper::header::HeaderValue>().is_ok();
+    // RFC 9110, sections 5.1 and 5.5.
+    let is_token = |c: char| c.is_ascii_alphanumeric() || "!#$%&'*+-.^_`|~".contains(c);
+    let is_valid =
+        !name.is_empty() && name.chars().all(is_token) && !value.contains(char::is_control);
     if is_valid && text.contains(':') {
         return Ok((name.to_owned(), value.to_owned()));
     }
@@ -37,15 +39,15 @@ impl Reader<'_> {
 
     pub(crate) fn proxied(&mut self, proxied: Proxied) -> Fault {
         let peers = self.peers();
-        if let Some(peer) = peers.iter().find(|peer| peer.port.is_none()) {
-            self.report("to", format!("{peer} needs a port, for example {peer}:80"));
+        if peers.iter().any(|peer| peer.port.is_none()) {
+            self.report("to", "each peer needs a port, for example 10.0.0.7:80");
         }
         let traffic = Traffic {
             peers,
             direction: Direction::Out,
             protocol: Protocol::Tcp,
             interface: None,
-            container: self.container(),
+            cgroup: self.cgroup(),
         };
         Fault::Network { effect: Effect::Proxy(proxied), traffic }
     }

@@ -2,7 +2,6 @@
 //! worker, so no program needs another configuration.
 
 use std::fmt;
-use std::sync::atomic::{AtomicU64, Ordering};
 
 use probity_proto::units::format_duration;
 use serde::{Deserialize, Serialize};
@@ -48,37 +47,17 @@ pub enum HttpEffect {
 pub enum TlsFault {
     /// The server has a certificate for its name from an unknown authority.
     Untrusted,
+    /// The server has a certificate from the host's test authority that expired yesterday.
+    Expired,
+    /// The server has a certificate from the host's test authority for another name.
+    WrongName,
     /// The server never answers the first message.
     Stalled,
 }
 
-/// What the proxy has met so far.
-#[derive(Debug, Default)]
-pub(crate) struct Counts {
-    matched: AtomicU64,
-    disturbed: AtomicU64,
-}
-
-impl Counts {
-    pub(crate) fn count(&self, is_disturbed: bool) {
-        self.matched.fetch_add(1, Ordering::Relaxed);
-        self.disturbed.fetch_add(u64::from(is_disturbed), Ordering::Relaxed);
-    }
-
-    /// A request or connection that was counted as disturbed has not noticed it.
-    pub(crate) fn was_without_effect(&self) {
-        self.disturbed.fetch_sub(1, Ordering::Relaxed);
-    }
-
-    /// All requests or connections, and the disturbed ones.
-    pub(crate) fn read(&self) -> (u64, u64) {
-        (self.matched.load(Ordering::Relaxed), self.disturbed.load(Ordering::Relaxed))
-    }
-}
-
 impl HttpFault {
     /// Whether a request is disturbed.
-    pub(crate) fn matches(&self, method: &str, path: &str) -> bool {
+    pub fn matches(&self, method: &str, path: &str) -> bool {
         let has_path = match self.path.strip_suffix('*') {
             Some(beginning) => path.starts_with(beginning),
             None => path == self.path,
@@ -92,6 +71,10 @@ impl fmt::Display for Proxied {
         let http = match self {
             Proxied::Tls(TlsFault::Untrusted) => {
                 return write!(f, "get a certificate from an unknown authority");
+            }
+            Proxied::Tls(TlsFault::Expired) => return write!(f, "get an expired certificate"),
+            Proxied::Tls(TlsFault::WrongName) => {
+                return write!(f, "get a certificate for another name");
             }
             Proxied::Tls(TlsFault::Stalled) => return write!(f, "get no answer to a TLS hello"),
             Proxied::Http(http) => http,

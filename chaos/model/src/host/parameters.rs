@@ -8,18 +8,16 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use probity_proto::units;
 use serde::{Deserialize, Serialize};
 
-use crate::container::Container;
-use crate::dns::{DnsEffect, Names};
-use crate::fault::{Direction, Effect, Fault, Protocol, Traffic};
-use crate::fill::Space;
-use crate::peer::{Peer, parse_peer};
-use crate::resolve::addresses_of;
-use crate::select::{Target, select};
-use crate::unit::parse_unit;
+use super::fault::{Direction, DnsEffect, Effect, Fault, Names, Protocol, Traffic};
+use super::objects::{Cgroup, Container, Lookup, Space, Target};
+use super::peer::{Peer, parse_peer};
+use super::pod::PodSelector;
 
 /// Each peer needs a rule, and the kernel compares each packet with all of them.
 const PEERS_MAX: usize = 64;
 const DNS_PORT: u16 = 53;
+/// `docker ps` shows so many digits of an id, and `crictl ps` one more.
+const ID_DIGITS_MIN: usize = 12;
 /// More processes than this are rather a host, or a mistake.
 const PROCESSES_MAX: usize = 100;
 /// Longer delays look like a partition: use `network.partition`.
@@ -46,7 +44,8 @@ pub struct Problem {
 }
 
 impl Problem {
-    pub(crate) fn new(parameter: &str, message: impl Into<String>) -> Problem {
+    /// A problem of a parameter.
+    pub fn new(parameter: &str, message: impl Into<String>) -> Problem {
         Problem { parameter: parameter.to_owned(), message: message.into() }
     }
 }
@@ -80,12 +79,29 @@ fn parse_name(text: &str) -> Result<String, String> {
     Err(format!("invalid name {text:?}: expected for example db.example.com, *.example.com or *"))
 }
 
+fn parse_flag(text: &str) -> Result<bool, String> {
+    text.parse().map_err(|_| format!("invalid value {text:?}: expected true or false"))
+}
+
+fn parse_container_id(id: &str) -> Result<String, String> {
+    if id.len() >= ID_DIGITS_MIN && id.bytes().all(|byte| byte.is_ascii_hexdigit()) {
+        return Ok(id.to_owned());
+    }
+    Err(format!(
+        "invalid id {id:?}: expected at least {ID_DIGITS_MIN} hexadecimal digits, as `docker ps` \
+         and `crictl ps` show them"
+    ))
+}
+
 /// Reads parameters and collects their problems. A value with a problem is replaced by a default,
 /// so that the other parameters are still read.
 pub(crate) struct Reader<'g> {
     kind: &'static str,
-    parameters: &'static [Parameter],
+    parameters: Vec<Parameter>,
     given: &'g BTreeMap<String, String>,
+    /// `None` if only the form of the values is checked.
+    host: Option<&'g dyn Lookup>,
+    pub(crate) container: Option<Container>,
     pub(crate) problems: Vec<Problem>,
 }
 
@@ -93,15 +109,16 @@ impl<'g> Reader<'g> {
     /// Begins to read. A parameter that the kind does not have is a problem.
     pub(crate) fn new(
         kind: &'static str,
-        parameters: &'static [Parameter],
+        parameters: Vec<Parameter>,
         given: &'g BTreeMap<String, String>,
+        host: Option<&'g dyn Lookup>,
     ) -> Reader<'g> {
-        let known: Vec<String> = parameters.iter().map(|p| format!("--{}", p.name)).collect();
+        let known: Vec<&str> = parameters.iter().map(|p| p.name).collect();
         let message = format!("{kind} has no such parameter; it has {}", known.join(", "));
         let is_unknown = |name: &&String| parameters.iter().all(|p| p.name != **name);
         let unknown = given.keys().filter(is_unknown);
         let problems = unknown.map(|name| Problem::new(name, message.clone())).collect();
-        Reader { kind, parameters, given, problems }
+        Reader { kind, parameters, given, host, container: None, problems }
     }
 
     pub(crate) fn report(&mut self, name: &str, message: impl Into<String>) {
@@ -179,7 +196,7 @@ impl<'g> Reader<'g> {
                     "invalid rate {text:?}: expected for example 10Mbit, or 1MiB for bytes per \
                      second"
                 )),
-                Ok(0) => Err("nothing would pass: use network.partition".to_owned()),
+                Ok(0) => Err("nothing would pass: expected for example 10Mbit".to_owned()),
                 Ok(rate) => Ok(rate),
             }
         })
@@ -206,8 +223,13 @@ impl<'g> Reader<'g> {
     pub(crate) fn peers(&mut self) -> Vec<Peer> {
         let Some(text) = self.text("to") else { return Vec::new() };
         let mut peers = Vec::new();
+        let host = self.host;
+        let resolve = |name: &str| match host {
+            Some(host) => host.resolve(name),
+            None => Ok(vec![Ipv4Addr::UNSPECIFIED.into()]),
+        };
         for part in text.split(',') {
-            match parse_peer(part, addresses_of) {
+            match parse_peer(part, resolve) {
                 Ok(found) => peers.extend(found),
                 Err(message) => self.report("to", message),
             }
@@ -223,11 +245,47 @@ impl<'g> Reader<'g> {
         peers
     }
 
-    pub(crate) fn container(&mut self) -> Option<Container> {
-        self.parsed("container", |id| match id {
-            "" => Ok(None),
-            id => Container::find(id).map(Some),
-        })
+    /// Asks the host for the object that a parameter names.
+    fn look_up<T>(
+        &mut self,
+        name: &str,
+        find: impl FnOnce(&dyn Lookup) -> Result<T, String>,
+    ) -> Option<T> {
+        find(self.host?).map_err(|message| self.report(name, message)).ok()
+    }
+
+    /// Reads `container`, `pod` and `follow`. Call it first: other parameters refer to the result.
+    pub(crate) fn read_container(&mut self) {
+        let follows = self.given.contains_key("follow") && self.parsed("follow", parse_flag);
+        if follows && !self.given.contains_key("pod") {
+            self.report("follow", "only a pod can be followed: choose one");
+        }
+        self.container = match (self.given.get("container"), self.given.get("pod")) {
+            (None, None) => None,
+            (Some(_), Some(_)) => {
+                self.report("pod", "choose either a pod or a container");
+                None
+            }
+            (Some(_), None) => {
+                let id = self.parsed("container", |id| parse_container_id(id).map(Some));
+                id.and_then(|id| self.look_up("container", |host| host.find_container(&id)))
+            }
+            (None, Some(_)) => {
+                let selector = self.parsed("pod", |text| PodSelector::parse(text).map(Some));
+                let pod = selector.and_then(|s| self.look_up("pod", |host| host.find_pod(&s)));
+                pod.map(|pod| Container { successors: pod.successors.filter(|_| follows), ..pod })
+            }
+        };
+    }
+
+    /// The cgroup of `process`, for a fault on packets.
+    pub(crate) fn cgroup(&mut self) -> Option<Cgroup> {
+        let wanted = self.given.get("process")?;
+        if self.given.contains_key("pod") || self.given.contains_key("container") {
+            self.report("process", "choose either a process, or a pod or container");
+            return None;
+        }
+        self.look_up("process", |host| host.find_cgroup(wanted))
     }
 
     pub(crate) fn address(&mut self) -> IpAddr {
@@ -249,10 +307,21 @@ impl<'g> Reader<'g> {
             direction: Direction::In,
             protocol: Protocol::Udp,
             interface: None,
-            container: self.container(),
+            cgroup: self.cgroup(),
         };
         let names = Names { patterns, exempt: Vec::new() };
         Fault::Network { effect: Effect::Dns { names, effect }, traffic }
+    }
+
+    /// The file system at `path`, as the host or the container sees it.
+    pub(crate) fn disk(&mut self) -> Space {
+        let path = self.text("path").unwrap_or_default();
+        Space::Disk(match &self.container {
+            Some(container) => {
+                format!("/proc/{}/root/{}", container.main.pid, path.trim_start_matches('/')).into()
+            }
+            None => path.into(),
+        })
     }
 
     pub(crate) fn fill(&mut self, space: Space) -> Fault {
@@ -260,7 +329,7 @@ impl<'g> Reader<'g> {
             0 => Err("0 bytes fill nothing: expected for example 1GiB".to_owned()),
             bytes => Ok(bytes),
         });
-        match space.available_bytes() {
+        match self.host.map_or(Ok(u64::MAX), |host| host.available_bytes(&space)) {
             Ok(available) if bytes > available => {
                 let mib = available >> 20;
                 self.report("size", format!("it is more than the {mib} MiB that are available"));
@@ -280,14 +349,14 @@ impl<'g> Reader<'g> {
             _ => Err(format!("invalid number {text:?}: expected 1 to {PROCESSES_MAX}")),
         });
         let Some(wanted) = self.text("process") else { return Vec::new() };
-        select(&wanted, max).unwrap_or_else(|message| {
-            self.report("process", message);
-            Vec::new()
-        })
+        let container = self.container.clone();
+        self.look_up("process", |host| host.find_processes(&wanted, max, container.as_ref()))
+            .unwrap_or_default()
     }
 
     pub(crate) fn unit(&mut self) -> String {
-        self.parsed("unit", parse_unit)
+        let Some(name) = self.text("unit") else { return String::new() };
+        self.look_up("unit", |host| host.find_unit(&name)).unwrap_or_default()
     }
 
     pub(crate) fn network(&mut self, effect: Effect, direction: Direction) -> Fault {
@@ -296,7 +365,7 @@ impl<'g> Reader<'g> {
             direction,
             protocol: self.protocol(),
             interface: self.text("interface").filter(|name| !name.is_empty()),
-            container: self.container(),
+            cgroup: self.cgroup(),
         };
         Fault::Network { effect, traffic }
     }

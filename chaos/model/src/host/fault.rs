@@ -1,16 +1,14 @@
 //! A fault as values: what it does, and to which traffic. Explains itself in one sentence.
 
 use std::fmt;
+use std::net::IpAddr;
 
 use probity_proto::units::{self, decimal};
 use serde::{Deserialize, Serialize};
 
-use crate::container::Container;
-use crate::dns::{DnsEffect, Names};
-use crate::fill::Space;
-use crate::peer::Peer;
-use crate::proxied::Proxied;
-use crate::select::Target;
+use super::objects::{Cgroup, Space, Target};
+use super::peer::Peer;
+use super::proxied::Proxied;
 
 /// The direction of packets, as this host sees it.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -26,7 +24,7 @@ pub enum Direction {
 
 impl Direction {
     /// The single directions in it.
-    pub(crate) fn parts(self) -> &'static [Way] {
+    pub fn parts(self) -> &'static [Way] {
         match self {
             Direction::In => &[Way::In],
             Direction::Out => &[Way::Out],
@@ -37,8 +35,10 @@ impl Direction {
 
 /// One direction.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Way {
+pub enum Way {
+    /// From the peer.
     In,
+    /// To the peer.
     Out,
 }
 
@@ -65,8 +65,46 @@ pub struct Traffic {
     pub protocol: Protocol,
     /// Only packets that pass this interface.
     pub interface: Option<String>,
-    /// Only packets in the network of this container.
-    pub container: Option<Container>,
+    /// Only packets of the processes in this cgroup.
+    pub cgroup: Option<Cgroup>,
+}
+
+/// Names whose answers a fault disturbs.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Names {
+    /// Names such as `db.example.com`, or `*.example.com` for all names below one, in lower case.
+    pub patterns: Vec<String>,
+    /// Names that are never disturbed.
+    pub exempt: Vec<String>,
+}
+
+/// What happens to an answer.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum DnsEffect {
+    /// The name does not exist.
+    NoSuchName,
+    /// The name server has failed.
+    ServerFailure,
+    /// The answer is lost.
+    NoAnswer,
+    /// The answer waits.
+    Delay {
+        /// So long.
+        delay_us: u64,
+    },
+    /// The name has this address, and no address of the other family.
+    Address(IpAddr),
+}
+
+impl Names {
+    /// Whether the fault disturbs this name.
+    pub fn contain(&self, name: &str) -> bool {
+        let matches = |pattern: &String| match pattern.strip_prefix('*') {
+            Some(rest) => name.ends_with(rest),
+            None => name == pattern,
+        };
+        self.patterns.iter().any(matches) && !self.exempt.iter().any(|exempt| exempt == name)
+    }
 }
 
 /// What happens to the packets.
@@ -103,6 +141,11 @@ pub enum Effect {
     /// A random part of them has wrong data.
     Corrupt {
         /// Changed packets per million.
+        ppm: u32,
+    },
+    /// A random part of them arrives twice.
+    Duplicate {
+        /// Duplicated packets per million.
         ppm: u32,
     },
     /// Connections pass a proxy, which disturbs HTTP or TLS.
@@ -142,6 +185,13 @@ pub enum Fault {
         processes: Vec<Target>,
         /// All of them together get so much, in millionths.
         ppm: u32,
+    },
+    /// Processes read and write disks at a limited rate.
+    SlowDisk {
+        /// These processes.
+        processes: Vec<Target>,
+        /// The rate of all of them together.
+        bytes_per_s: u64,
     },
     /// A unit of systemd is stopped.
     StopUnit {
@@ -215,6 +265,9 @@ impl fmt::Display for Effect {
                 let percent = decimal(u64::from(*ppm), 10_000);
                 write!(f, "have wrong data with a chance of {percent} %")
             }
+            Effect::Duplicate { ppm } => {
+                write!(f, "arrive twice with a chance of {} %", decimal(u64::from(*ppm), 10_000))
+            }
             Effect::Partition => write!(f, "are lost"),
             Effect::Proxy(proxied) => write!(f, "{proxied}"),
             Effect::Reject => write!(f, "are rejected with a TCP reset or ICMP"),
@@ -245,11 +298,12 @@ fn names(targets: &[Target]) -> String {
 
 impl Fault {
     /// The processes that the fault names.
-    pub(crate) fn processes(&self) -> &[Target] {
+    pub fn processes(&self) -> &[Target] {
         match self {
             Fault::Pause { processes }
             | Fault::Kill { processes }
-            | Fault::Throttle { processes, .. } => processes,
+            | Fault::Throttle { processes, .. }
+            | Fault::SlowDisk { processes, .. } => processes,
             Fault::Network { .. }
             | Fault::StopUnit { .. }
             | Fault::Fill { .. }
@@ -260,8 +314,8 @@ impl Fault {
 
 impl fmt::Display for Fault {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        if let Fault::Network { traffic: Traffic { container: Some(container), .. }, .. } = self {
-            write!(f, "in container {}: ", container.id)?;
+        if let Fault::Network { traffic: Traffic { cgroup: Some(cgroup), .. }, .. } = self {
+            write!(f, "in cgroup {}: ", cgroup.path)?;
         }
         match self {
             Fault::Network { effect: effect @ Effect::Dns { .. }, .. } => {
@@ -281,6 +335,10 @@ impl fmt::Display for Fault {
             Fault::Throttle { processes, ppm } => {
                 let percent = decimal(u64::from(*ppm), 10_000);
                 write!(f, "{} gets at most {percent} % of one processor", names(processes))
+            }
+            Fault::SlowDisk { processes, bytes_per_s } => {
+                let kb = decimal(*bytes_per_s, 1_000);
+                write!(f, "{} reads and writes disks at {kb} kB/s", names(processes))
             }
             Fault::StopUnit { unit } => write!(f, "{unit} is stopped"),
             Fault::Fill { space, bytes } => {

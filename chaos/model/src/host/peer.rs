@@ -19,7 +19,7 @@ pub struct Peer {
 }
 
 /// The loopback networks.
-pub(crate) const LOOPBACK: [Peer; 2] = [
+pub const LOOPBACK: [Peer; 2] = [
     Peer { address: IpAddr::V4(Ipv4Addr::new(127, 0, 0, 0)), prefix: 8, port: None },
     Peer { address: IpAddr::V6(Ipv6Addr::LOCALHOST), prefix: 128, port: None },
 ];
@@ -33,25 +33,25 @@ fn bytes(address: IpAddr) -> Vec<u8> {
 
 impl Peer {
     /// The mask of the network, as bytes.
-    pub(crate) fn mask(&self) -> Vec<u8> {
+    pub fn mask(&self) -> Vec<u8> {
         let bits = |byte: usize| usize::from(self.prefix).saturating_sub(byte * 8).min(8);
         let length = bytes(self.address).len();
         (0..length).map(|byte| (0xff00u16 >> bits(byte)) as u8).collect()
     }
 
     /// The address with the bits of the host cleared, as bytes.
-    pub(crate) fn network(&self) -> Vec<u8> {
+    pub fn network(&self) -> Vec<u8> {
         bytes(self.address).iter().zip(self.mask()).map(|(byte, mask)| byte & mask).collect()
     }
 
     /// Whether an address belongs to this network.
-    pub(crate) fn contains(&self, address: IpAddr) -> bool {
+    pub fn contains(&self, address: IpAddr) -> bool {
         let other = Peer { address, ..*self };
         self.address.is_ipv4() == address.is_ipv4() && other.network() == self.network()
     }
 
     /// Whether all traffic of the other peer is also traffic of this one.
-    pub(crate) fn covers(&self, other: &Peer) -> bool {
+    pub fn covers(&self, other: &Peer) -> bool {
         let has_port = self.port.is_none() || self.port == other.port;
         has_port && self.prefix <= other.prefix && self.contains(other.address)
     }
@@ -97,7 +97,7 @@ fn split_port(text: &str) -> Result<(&str, Option<u16>), String> {
 }
 
 /// Parses one peer. `resolve` finds the addresses of a name; each becomes a peer.
-pub(crate) fn parse_peer(
+pub fn parse_peer(
     text: &str,
     resolve: impl Fn(&str) -> io::Result<Vec<IpAddr>>,
 ) -> Result<Vec<Peer>, String> {

@@ -1,0 +1,94 @@
+//! Decides what happens to a fault when its pod or container ends. The fault ends too, unless it
+//! follows the pod: then it moves to the first new pod on this host that has the same labels.
+
+use std::io;
+use std::os::linux::net::SocketAddrExt;
+use std::os::unix::net::{SocketAddr, UnixDatagram};
+
+use probity_scenario::host::{Container, Fault, Successors};
+
+use crate::container::{in_network_of, running_pods};
+use crate::held::Held;
+use crate::host::{Host, is_alive};
+use crate::observation::Observation;
+use crate::plan::Plan;
+
+/// A fault, and the place where it is in force at present.
+#[derive(Debug)]
+pub(crate) struct Placed {
+    plan: Plan,
+    /// `None` between a pod and its successor.
+    held: Option<Held>,
+    /// What the fault has met in earlier pods.
+    earlier: Option<Observation>,
+    /// A name that can exist only once in the network of the successor. So the faults of two
+    /// replaced pods do not both move to the same new one.
+    reservation: Option<UnixDatagram>,
+}
+
+impl Placed {
+    pub(crate) fn inject(plan: Plan, lease_ms: u64) -> io::Result<Placed> {
+        let held = Some(Held::inject(&plan, lease_ms)?);
+        Ok(Placed { plan, held, earlier: None, reservation: None })
+    }
+
+    /// Renews the lease. Returns a reason if the fault must end because its place is gone.
+    pub(crate) fn renew(&mut self, lease_ms: u64) -> io::Result<Option<String>> {
+        if let Some(held) = &mut self.held {
+            held.renew(lease_ms)?;
+        }
+        let ended = self.plan.container.clone().filter(|container| !is_alive(container.sandbox));
+        // The end of the container is the purpose of a kill.
+        let Some(ended) = ended.filter(|_| !matches!(self.plan.fault, Fault::Kill { .. })) else {
+            return Ok(None);
+        };
+        let Some(successors) = &ended.successors else {
+            return Ok(Some(format!("{} has ended", ended.name)));
+        };
+        self.undo()?;
+        self.move_to_successor(successors, lease_ms)?;
+        Ok(None)
+    }
+
+    /// Injects the fault into a successor, if one runs. Otherwise, the next renewal tries again.
+    fn move_to_successor(&mut self, successors: &Successors, lease_ms: u64) -> io::Result<()> {
+        let pods = running_pods(self.plan.files.runtime_socket.as_deref()).unwrap_or_default();
+        let name = SocketAddr::from_abstract_name(format!("probity/{}", self.plan.kind))?;
+        for found in pods {
+            let is_new = !successors.neighbours.contains(&found.id);
+            if !is_new || found.pod.host_network || !successors.selector.matches(&found.pod) {
+                continue;
+            }
+            let reserve = || Ok((UnixDatagram::bind_addr(&name)?, Host::look()?));
+            let Ok((reservation, inside)) = in_network_of(Some(&found.container), reserve) else {
+                continue;
+            };
+            self.reservation = Some(reservation);
+            self.plan.surroundings.interfaces = inside.used_interfaces();
+            self.plan.container =
+                Some(Container { successors: Some(successors.clone()), ..found.container });
+            self.held = Some(Held::inject(&self.plan, lease_ms)?);
+            break;
+        }
+        Ok(())
+    }
+
+    /// What the fault has met in all its places.
+    pub(crate) fn observe(&mut self) -> io::Result<Option<Observation>> {
+        let Some(held) = &mut self.held else { return Ok(self.earlier) };
+        let mut observation = held.observe()?;
+        if let Some(earlier) = self.earlier {
+            observation.add(earlier);
+        }
+        Ok(Some(observation))
+    }
+
+    /// Undoes the fault in its present place, and keeps what it has met there.
+    pub(crate) fn undo(&mut self) -> io::Result<()> {
+        let observation = self.observe();
+        self.reservation = None;
+        self.held.take().map_or(Ok(()), Held::undo)?;
+        self.earlier = observation?;
+        Ok(())
+    }
+}

@@ -1,0 +1,124 @@
+//! All kinds of faults, for code that treats faults of the proxy and faults on hosts alike:
+//! scenarios, plans and allow lists.
+
+use std::collections::BTreeMap;
+
+use probity_proto::v1::UndoClass;
+
+use crate::fault::{self, FaultKind};
+use crate::host::{self, Scope};
+
+/// A kind of fault.
+#[derive(Debug, Clone, Copy)]
+pub enum AnyKind {
+    /// The prober injects it into one of its fault proxies.
+    Proxy(&'static FaultKind),
+    /// The injector injects it into the host.
+    Host(&'static host::Kind),
+}
+
+impl AnyKind {
+    /// All kinds that this version supports.
+    pub fn all() -> impl Iterator<Item = AnyKind> {
+        fault::KINDS.iter().map(AnyKind::Proxy).chain(host::KINDS.iter().map(AnyKind::Host))
+    }
+
+    /// Finds a kind by its name.
+    pub fn find(name: &str) -> Option<AnyKind> {
+        AnyKind::all().find(|kind| kind.name() == name)
+    }
+
+    /// The name in resources, such as `network.loss`.
+    pub fn name(self) -> &'static str {
+        match self {
+            AnyKind::Proxy(kind) => kind.name,
+            AnyKind::Host(kind) => kind.name,
+        }
+    }
+
+    /// How reliably a fault of this kind is undone.
+    pub fn undo(self) -> UndoClass {
+        match self {
+            AnyKind::Proxy(kind) => kind.undo,
+            AnyKind::Host(kind) => kind.undo,
+        }
+    }
+
+    /// The name of the capability that a prober announces for this kind.
+    pub fn capability(self) -> String {
+        format!("fault/{}", self.name())
+    }
+
+    /// The refusal of a prober whose owner does not allow this kind.
+    pub fn not_allowed(self) -> String {
+        let name = self.name();
+        format!("not allowed on this host (faults.allow: [{name}] in its configuration allows it)")
+    }
+
+    pub(crate) fn can_disturb_pods(self) -> bool {
+        match self {
+            AnyKind::Proxy(_) => false,
+            AnyKind::Host(kind) => kind.scope != Scope::Host,
+        }
+    }
+
+    /// Returns the problems of parameters: (name, message). Values with a reference such as
+    /// `$(params.delay)` are not checked, because they are known only later.
+    pub(crate) fn check(self, given: &BTreeMap<String, String>) -> Vec<(String, String)> {
+        let is_unresolved = |value: &str| value.contains("$(");
+        match self {
+            AnyKind::Proxy(kind) => fault::check_params(kind, given, is_unresolved),
+            AnyKind::Host(kind) => {
+                let known = kind.parameters();
+                let is_known_later = |name: &String| {
+                    known.iter().any(|parameter| parameter.name == name)
+                        && given.get(name).is_some_and(|value| is_unresolved(value))
+                };
+                let problems = kind.parse(given, None).problems.into_iter();
+                problems
+                    .filter(|p| !is_known_later(&p.parameter))
+                    .map(|p| (p.parameter, p.message))
+                    .collect()
+            }
+        }
+    }
+}
+
+/// The undo class of a kind of fault. Unspecified if this version does not know the kind.
+pub fn undo_class(kind: &str) -> UndoClass {
+    AnyKind::find(kind).map_or(UndoClass::Unspecified, AnyKind::undo)
+}
+
+/// Whether an allow list has a kind, by its name or by a pattern such as `network.*`.
+pub fn allows(allow: &[String], kind: &str) -> bool {
+    allow.iter().any(|allowed| match allowed.strip_suffix('*') {
+        Some(beginning) => kind.starts_with(beginning),
+        None => allowed == kind,
+    })
+}
+
+/// Whether an allow list has a kind that needs the injector.
+pub fn allows_host_faults(allow: &[String]) -> bool {
+    host::KINDS.iter().any(|kind| allows(allow, kind.name))
+}
+
+/// Checks one entry of an allow list: it must allow at least one kind.
+pub fn check_allowed(entry: &str) -> Result<(), String> {
+    if AnyKind::all().any(|kind| allows(&[entry.to_owned()], kind.name())) {
+        return Ok(());
+    }
+    Err(format!(
+        "unknown fault {entry:?}: expected a pattern such as proxy.*, or {}",
+        similar_kinds(entry)
+    ))
+}
+
+/// The names of the kinds in the family of an unknown name, such as `network.`, or else all names.
+pub fn similar_kinds(unknown: &str) -> String {
+    let mut names: Vec<&str> = AnyKind::all().map(AnyKind::name).collect();
+    let is_similar = |name: &&str| name.split('.').next() == unknown.split('.').next();
+    if names.iter().any(is_similar) {
+        names.retain(is_similar);
+    }
+    names.join(", ")
+}

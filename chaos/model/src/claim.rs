@@ -1,0 +1,82 @@
+//! Conflicts between faults. A fault claims each object that it cannot share with another fault.
+//! Faults without a common claim compose: two delays of the same packets add up.
+
+use std::fmt;
+
+use serde::{Deserialize, Serialize};
+
+use crate::host::{Container, Effect, Fault, Peer, Target};
+use crate::process::Process;
+
+/// An object that only one fault at a time can disturb.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Claim {
+    /// The fault proxy with this name.
+    Proxy(String),
+    /// A process, which only one other process can pause.
+    Process(Target),
+    /// The unit of systemd with this name.
+    Unit(String),
+    /// The connections to a peer, which the kernel leads to only one proxy.
+    Connections {
+        /// The process that holds the network of a container. `None`: the network of the host.
+        sandbox: Option<Process>,
+        /// The peer.
+        peer: Peer,
+    },
+}
+
+impl Claim {
+    /// The claims of a fault on a host.
+    pub fn of(fault: &Fault, container: Option<&Container>) -> Vec<Claim> {
+        match fault {
+            Fault::Network { effect: Effect::Proxy(_), traffic } => {
+                let sandbox = container.map(|container| container.sandbox);
+                traffic
+                    .peers
+                    .iter()
+                    .map(|peer| Claim::Connections { sandbox, peer: *peer })
+                    .collect()
+            }
+            Fault::Pause { processes }
+            | Fault::Throttle { processes, .. }
+            | Fault::SlowDisk { processes, .. } => {
+                processes.iter().cloned().map(Claim::Process).collect()
+            }
+            Fault::StopUnit { unit } => vec![Claim::Unit(unit.clone())],
+            Fault::Network { .. }
+            | Fault::Kill { .. }
+            | Fault::Fill { .. }
+            | Fault::Load { .. } => Vec::new(),
+        }
+    }
+
+    fn overlaps(&self, other: &Claim) -> bool {
+        if let Claim::Connections { sandbox, peer } = self
+            && let Claim::Connections { sandbox: other_sandbox, peer: other_peer } = other
+        {
+            return sandbox == other_sandbox
+                && (peer.covers(other_peer) || other_peer.covers(peer));
+        }
+        self == other
+    }
+}
+
+impl fmt::Display for Claim {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Claim::Proxy(name) => write!(f, "fault proxy {name:?}"),
+            Claim::Process(target) => write!(f, "{} ({})", target.name, target.process.pid),
+            Claim::Unit(name) => write!(f, "{name}"),
+            Claim::Connections { peer, .. } => write!(f, "the connections to {peer}"),
+        }
+    }
+}
+
+/// Refuses the wanted claims if the active fault `id` holds one of them.
+pub fn check_conflict(wanted: &[Claim], id: &str, held: &[Claim]) -> Result<(), String> {
+    match held.iter().find(|held| wanted.iter().any(|wanted| wanted.overlaps(held))) {
+        Some(claim) => Err(format!("fault {id} already disturbs {claim}: end that fault first")),
+        None => Ok(()),
+    }
+}

@@ -1,0 +1,22 @@
+//! The vocabulary of faults on hosts: their kinds, their parameters, and the values that describe
+//! them.
+//!
+//! Coordinators and hosts use the same parser. A coordinator checks only the form of the values. A
+//! host also gives the parser a [`Lookup`], which finds its processes, pods and addresses.
+
+mod fault;
+mod kinds;
+mod objects;
+mod parameters;
+mod peer;
+mod pod;
+mod proxied;
+mod proxied_parameters;
+
+pub use fault::{Direction, DnsEffect, Effect, Fault, Names, Protocol, Traffic, Way};
+pub use kinds::{KINDS, Kind, Parsed, Scope, kind};
+pub use objects::{Cgroup, Container, Lookup, Space, Successors, Target};
+pub use parameters::{Parameter, Problem};
+pub use peer::{LOOPBACK, Peer, parse_peer};
+pub use pod::PodSelector;
+pub use proxied::{HttpEffect, HttpFault, Proxied, TlsFault};

@@ -1,0 +1,85 @@
+//! The objects on a host that parameters name: processes, containers, cgroups and space. Only the
+//! host can find them, so the parser asks a [`Lookup`].
+
+use std::io;
+use std::net::IpAddr;
+use std::path::PathBuf;
+
+use serde::{Deserialize, Serialize};
+
+use super::pod::PodSelector;
+use crate::process::Process;
+
+/// A process that a fault disturbs.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Target {
+    /// The process.
+    pub process: Process,
+    /// Its name.
+    pub name: String,
+}
+
+/// What is filled.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Space {
+    /// The memory of the host.
+    Memory,
+    /// The file system that has this directory.
+    Disk(PathBuf),
+}
+
+/// A cgroup of version 2, as the packet filter identifies it.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Cgroup {
+    /// Its path, such as `/system.slice/nginx.service`.
+    pub path: String,
+    /// The number of its inode.
+    pub id: u64,
+}
+
+/// A container or a pod with a network of its own.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Container {
+    /// Its name for people, such as `pod shop/checkout-1`.
+    pub name: String,
+    /// The process that holds its network. In a pod, this process outlives the containers.
+    pub sandbox: Process,
+    /// The oldest process of its containers. Loads run in the cgroups of this process.
+    pub main: Process,
+    /// The ids of its containers.
+    pub ids: Vec<String>,
+    /// The pods that get the fault when this one ends. `None`: the fault ends with it.
+    pub successors: Option<Successors>,
+}
+
+/// The pods that can replace a pod.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Successors {
+    /// A successor matches this selector.
+    pub selector: PodSelector,
+    /// The ids of the pods that ran when the fault began. They are neighbours, not successors.
+    pub neighbours: Vec<String>,
+}
+
+/// Finds objects on a host. An error says what is wrong, and what would work.
+pub trait Lookup {
+    /// Finds the addresses of a name.
+    fn resolve(&self, name: &str) -> io::Result<Vec<IpAddr>>;
+    /// Finds a container by the beginning of its id.
+    fn find_container(&self, id: &str) -> Result<Container, String>;
+    /// Finds the only pod that matches, and describes its successors.
+    fn find_pod(&self, selector: &PodSelector) -> Result<Container, String>;
+    /// Finds at most `max` processes, on the host or in a container.
+    fn find_processes(
+        &self,
+        wanted: &str,
+        max: usize,
+        container: Option<&Container>,
+    ) -> Result<Vec<Target>, String>;
+    /// Finds the cgroup of the wanted processes.
+    fn find_cgroup(&self, wanted: &str) -> Result<Cgroup, String>;
+    /// Finds a running unit of systemd, and returns its whole name.
+    fn find_unit(&self, name: &str) -> Result<String, String>;
+    /// Measures the bytes that are still available.
+    fn available_bytes(&self, space: &Space) -> io::Result<u64>;
+}

@@ -1,0 +1,105 @@
+//! Chooses pods by their labels and names, in the notation of `kubectl`.
+
+use std::collections::BTreeMap;
+use std::fmt;
+
+use probity_proto::v1::Pod;
+use serde::{Deserialize, Serialize};
+
+/// What a pod must have, written as `app=checkout,tier=web`, `checkout-1` or `shop/checkout-1`.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct PodSelector {
+    /// Its namespace in Kubernetes.
+    pub namespace: Option<String>,
+    /// Its name.
+    pub name: Option<String>,
+    /// Its labels.
+    pub labels: BTreeMap<String, String>,
+}
+
+impl PodSelector {
+    /// Parses labels and at most one name, separated by commas.
+    pub fn parse(text: &str) -> Result<PodSelector, String> {
+        let invalid = || {
+            format!("invalid pod {text:?}: expected for example app=checkout or shop/checkout-1")
+        };
+        let is_word = |word: &str| {
+            !word.is_empty()
+                && word.chars().all(|c| c.is_ascii_alphanumeric() || "-_./".contains(c))
+        };
+        let mut selector = PodSelector::default();
+        for part in text.split(',').map(str::trim) {
+            if let Some((key, value)) = part.split_once('=') {
+                if !is_word(key) || !value.is_empty() && !is_word(value) {
+                    return Err(invalid());
+                }
+                selector.labels.insert(key.to_owned(), value.to_owned());
+                continue;
+            }
+            if !is_word(part) || selector.name.is_some() {
+                return Err(invalid());
+            }
+            let split = part.split_once('/');
+            selector.namespace = split.map(|(namespace, _)| namespace.to_owned());
+            selector.name = Some(split.map_or(part, |(_, name)| name).to_owned());
+        }
+        Ok(selector)
+    }
+
+    /// Whether a pod has everything that the selector names.
+    pub fn matches(&self, pod: &Pod) -> bool {
+        self.namespace.as_ref().is_none_or(|namespace| *namespace == pod.namespace)
+            && self.name.as_ref().is_none_or(|name| *name == pod.name)
+            && self.labels.iter().all(|(key, value)| pod.labels.get(key) == Some(value))
+    }
+
+    /// The selector for the successors of a pod that matches. A Deployment gives each pod a new
+    /// name, so the name counts only if there are no labels.
+    pub fn for_successors(&self, pod: &Pod) -> PodSelector {
+        PodSelector {
+            namespace: Some(pod.namespace.clone()),
+            name: self.name.clone().filter(|_| self.labels.is_empty()),
+            labels: self.labels.clone(),
+        }
+    }
+}
+
+impl fmt::Display for PodSelector {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let name = self.name.iter().map(|name| match &self.namespace {
+            Some(namespace) => format!("{namespace}/{name}"),
+            None => name.clone(),
+        });
+        let labels = self.labels.iter().map(|(key, value)| format!("{key}={value}"));
+        write!(f, "{}", name.chain(labels).collect::<Vec<_>>().join(","))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn pods_are_chosen_by_labels_and_names() {
+        let pod = Pod {
+            namespace: "shop".to_owned(),
+            name: "web-1".to_owned(),
+            labels: [("app".to_owned(), "web".to_owned())].into(),
+            host_network: false,
+        };
+        for (text, expected) in [
+            ("app=web", true),
+            ("web-1", true),
+            ("shop/web-1,app=web", true),
+            ("test/web-1", false),
+            ("app=web,tier=db", false),
+        ] {
+            let selector = PodSelector::parse(text).expect(text);
+            assert_eq!(selector.matches(&pod), expected, "{text}");
+            assert_eq!(selector.to_string(), text);
+        }
+        for wrong in ["", "=web", "app!=web", "app==web", "a,b", "app in (web)"] {
+            assert!(PodSelector::parse(wrong).is_err(), "{wrong}");
+        }
+    }
+}

@@ -1,0 +1,259 @@
+//! Chooses the hosts or pods that get the fault of a step.
+//!
+//! Probers announce what their hosts support and allow, and which pods run there. So a plan knows
+//! beforehand which targets would refuse. `percent` and `max` apply to the others.
+
+use std::collections::BTreeMap;
+use std::hash::Hasher;
+use std::sync::Arc;
+
+use probity_proto::units::format_duration;
+use probity_proto::v1::*;
+use siphasher::sip::SipHasher13;
+
+use crate::any_kind::AnyKind;
+use crate::host::PodSelector;
+
+/// An error names the reasons of at most this many targets.
+const REFUSALS_NAMED_MAX: usize = 3;
+
+/// A host of the fleet.
+#[derive(Debug, Clone)]
+pub struct FleetHost {
+    /// Its prober.
+    pub prober: ProberRecord,
+    /// The pods that run on it.
+    pub pods: Arc<[Pod]>,
+}
+
+/// A host or a pod that matches a target group.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Candidate {
+    /// The prober of the host.
+    pub prober: String,
+    /// The name of the pod, and the labels by which the group chose it.
+    pub pod: Option<PodSelector>,
+    /// The mechanism that would inject the fault, or why the target would refuse.
+    pub mechanism: Result<String, String>,
+    /// Whether it gets the fault.
+    pub is_chosen: bool,
+}
+
+impl Candidate {
+    /// Its name for people: `edge-1`, or `pod shop/web-1 on edge-1`.
+    pub fn name(&self) -> String {
+        match &self.pod {
+            Some(pod) => {
+                let name = PodSelector { labels: BTreeMap::new(), ..pod.clone() };
+                format!("pod {name} on {}", self.prober)
+            }
+            None => self.prober.clone(),
+        }
+    }
+}
+
+/// What a step needs of a host.
+pub(crate) struct Need<'s> {
+    pub(crate) kind: AnyKind,
+    pub(crate) params: &'s BTreeMap<String, String>,
+    pub(crate) hold_us: u64,
+}
+
+/// Checks the parameters of a step for its target group. Returns (field of the step, message).
+pub(crate) fn check_parameters(
+    kind: AnyKind,
+    group: Option<&TargetGroup>,
+    given: &BTreeMap<String, String>,
+) -> Vec<(String, String)> {
+    let mut given = given.clone();
+    let mut problems = Vec::new();
+    if group.is_some_and(|group| group.pods.is_some()) {
+        if !kind.can_disturb_pods() {
+            let message = format!("{} cannot disturb pods: choose a group of hosts", kind.name());
+            problems.push(("target".to_owned(), message));
+        } else if given.insert("pod".to_owned(), "any".to_owned()).is_some() {
+            let message = "the target group already chooses pods: remove this parameter";
+            problems.push(("with.pod".to_owned(), message.to_owned()));
+        }
+    }
+    problems
+        .extend(kind.check(&given).into_iter().map(|(name, why)| (format!("with.{name}"), why)));
+    problems
+}
+
+/// The mechanism by which a host would inject the fault, or why it would refuse.
+fn find_mechanism(prober: &ProberRecord, need: &Need<'_>) -> Result<String, String> {
+    let name = need.kind.capability();
+    let capability = prober.capabilities.iter().find(|capability| capability.name == name);
+    let capability = capability.ok_or_else(|| need.kind.not_allowed())?;
+    if !capability.available {
+        return Err(capability.detail.clone());
+    }
+    match need.kind {
+        AnyKind::Proxy(_) => {
+            let wanted = need.params.get("proxy").map_or("", String::as_str);
+            if prober.proxies.iter().any(|proxy| proxy.name == wanted) {
+                return Ok("its fault proxy".to_owned());
+            }
+            Err(format!("it has no fault proxy {wanted:?}"))
+        }
+        AnyKind::Host(_) if need.hold_us > capability.duration_max_us => Err(format!(
+            "faults last at most {} on this host (maxDuration in injector.yaml)",
+            format_duration(capability.duration_max_us)
+        )),
+        AnyKind::Host(_) => Ok(capability.detail.clone()),
+    }
+}
+
+/// The host itself, or its pods that match the group.
+fn candidates_on(host: &FleetHost, group: &TargetGroup, need: &Need<'_>) -> Vec<Candidate> {
+    let itself = Candidate {
+        prober: host.prober.name.clone(),
+        pod: None,
+        mechanism: find_mechanism(&host.prober, need),
+        is_chosen: false,
+    };
+    let Some(pods) = &group.pods else { return vec![itself] };
+    let selector = PodSelector {
+        namespace: Some(pods.namespace.clone()).filter(|namespace| !namespace.is_empty()),
+        name: None,
+        labels: pods.match_labels.clone(),
+    };
+    let candidate = |pod: &Pod| {
+        let (namespace, name) = (Some(pod.namespace.clone()), Some(pod.name.clone()));
+        let mut candidate = itself.clone();
+        candidate.pod = Some(PodSelector { namespace, name, labels: selector.labels.clone() });
+        if pod.host_network {
+            candidate.mechanism = Err("it uses the network of its host".to_owned());
+        }
+        candidate
+    };
+    host.pods.iter().filter(|pod| selector.matches(pod)).map(candidate).collect()
+}
+
+/// Lists the targets that match a group, and chooses among those that would not refuse.
+pub(crate) fn choose_targets(
+    group: &TargetGroup,
+    need: &Need<'_>,
+    fleet: &[FleetHost],
+    seed: u64,
+) -> Result<Vec<Candidate>, String> {
+    let labels = group.selector.as_ref().map(|s| s.match_labels.clone()).unwrap_or_default();
+    let hosts = fleet.iter().filter(|FleetHost { prober, .. }| {
+        prober.alive && labels.iter().all(|(key, value)| prober.labels.get(key) == Some(value))
+    });
+    let mut candidates: Vec<Candidate> =
+        hosts.flat_map(|host| candidates_on(host, group, need)).collect();
+    candidates.sort_by_cached_key(Candidate::name);
+    let mut able: Vec<&mut Candidate> =
+        candidates.iter_mut().filter(|c| c.mechanism.is_ok()).collect();
+    if able.is_empty() {
+        return Err(explain_no_target(group, need, &candidates));
+    }
+    able.sort_by_cached_key(|candidate| shuffle_key(seed, &candidate.name()));
+    let mut count = (able.len() * group.percent as usize).div_ceil(100).max(1);
+    if group.max > 0 {
+        count = count.min(group.max as usize);
+    }
+    able.into_iter().take(count).for_each(|candidate| candidate.is_chosen = true);
+    Ok(candidates)
+}
+
+fn explain_no_target(group: &TargetGroup, need: &Need<'_>, candidates: &[Candidate]) -> String {
+    let (name, kind) = (&group.name, need.kind.name());
+    let refusal = |c: &Candidate| Some(format!("{}: {}", c.name(), c.mechanism.as_ref().err()?));
+    let refusals: Vec<String> =
+        candidates.iter().filter_map(refusal).take(REFUSALS_NAMED_MAX).collect();
+    let why = refusals.join("; ");
+    match (candidates.len(), &group.pods) {
+        (0, None) => format!("no live prober matches target group {name:?}"),
+        (0, Some(_)) => format!(
+            "no pod matches target group {name:?} (`probity describe prober NAME` shows whether a \
+             host can list its pods)"
+        ),
+        (n, None) => {
+            format!("none of {n} probers in target group {name:?} can inject {kind}: {why}")
+        }
+        (n, Some(_)) => format!("none of {n} pods in target group {name:?} can get {kind}: {why}"),
+    }
+}
+
+fn shuffle_key(seed: u64, name: &str) -> u64 {
+    let mut hasher = SipHasher13::new();
+    hasher.write_u64(seed);
+    hasher.write(name.as_bytes());
+    hasher.finish()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn kind(name: &str) -> AnyKind {
+        AnyKind::find(name).expect(name)
+    }
+
+    fn pairs(pairs: &[(&str, &str)]) -> BTreeMap<String, String> {
+        pairs.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned())).collect()
+    }
+
+    /// A host with two pods `web`, a third on the network of the host, and a pod `db`.
+    fn host(name: &str, duration_max_us: u64) -> FleetHost {
+        let capabilities = vec![Capability {
+            name: "fault/cpu.load".to_owned(),
+            available: true,
+            duration_max_us,
+            ..Capability::default()
+        }];
+        let pod = |(number, app)| Pod {
+            namespace: "shop".to_owned(),
+            name: format!("{app}-{number}"),
+            labels: pairs(&[("app", app)]),
+            host_network: number == 2,
+        };
+        FleetHost {
+            prober: ProberRecord {
+                name: name.to_owned(),
+                alive: true,
+                capabilities,
+                ..ProberRecord::default()
+            },
+            pods: ["web", "web", "web", "db"].into_iter().enumerate().map(pod).collect(),
+        }
+    }
+
+    fn web_pods(percent: u32, max: u32) -> TargetGroup {
+        let pods = PodTargets { match_labels: pairs(&[("app", "web")]), namespace: String::new() };
+        TargetGroup { pods: Some(pods), percent, max, ..TargetGroup::default() }
+    }
+
+    #[test]
+    fn percentage_and_count_apply_to_the_pods_that_would_not_refuse() {
+        let fleet = [host("a", 60), host("b", 60), host("short", 59)];
+        let need = Need { kind: kind("cpu.load"), params: &BTreeMap::new(), hold_us: 60 };
+        for (percent, max, expected) in [(100, 0, 4), (50, 0, 2), (1, 0, 1), (100, 3, 3)] {
+            let all = choose_targets(&web_pods(percent, max), &need, &fleet, 7).expect("targets");
+            assert_eq!(all.iter().filter(|c| c.is_chosen).count(), expected, "{percent} %, {max}");
+            let refusing = all.iter().filter(|c| c.mechanism.is_err() && !c.is_chosen);
+            assert_eq!(refusing.count(), 5, "{all:?}");
+        }
+    }
+
+    #[test]
+    fn parameters_are_checked_without_a_host() {
+        let pods = web_pods(100, 0);
+        for (name, group, given, expected) in [
+            ("network.loss", None, pairs(&[("to", "db:1"), ("percent", "$(params.p)")]), ""),
+            ("network.loss", None, pairs(&[("to", "db:0")]), "with.percent with.to"),
+            ("dns.timeout", None, pairs(&[("name", "*"), ("x", "$(params.p)")]), "with.x"),
+            ("dns.timeout", None, pairs(&[("name", "*"), ("follow", "true")]), "with.follow"),
+            ("dns.timeout", Some(&pods), pairs(&[("name", "*"), ("follow", "true")]), ""),
+            ("dns.timeout", Some(&pods), pairs(&[("name", "*"), ("pod", "a")]), "with.pod"),
+            ("process.stop-unit", Some(&pods), pairs(&[("unit", "a")]), "target"),
+        ] {
+            let problems = check_parameters(kind(name), group, &given);
+            let fields: Vec<&str> = problems.iter().map(|(field, _)| field.as_str()).collect();
+            assert_eq!(fields.join(" "), expected, "{name}: {problems:?}");
+        }
+    }
+}

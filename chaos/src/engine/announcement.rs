@@ -1,0 +1,86 @@
+//! Finds out which faults this host supports and allows, and which pods it runs. The prober
+//! announces both, so that a game day is planned only for targets that will accept it.
+
+use std::time::Duration;
+
+use probity_host_faults::{Offer, OfferedPod, ask_offer};
+use probity_proto::v1::{Capability, Pod};
+use probity_scenario::{AnyKind, allows, allows_host_faults};
+use tokio::sync::watch;
+
+use super::interface::EngineConfig;
+
+/// How often the injector is asked. A plan can name a pod that ended at most this long ago.
+const ASK_INTERVAL: Duration = Duration::from_secs(3);
+/// The capability to list the pods of the host.
+const PODS: &str = "target/pods";
+
+/// What a host supports and allows.
+#[derive(Debug, Clone, Default, PartialEq)]
+pub struct Announcement {
+    /// The kinds of faults. Those on the host are listed only if the prober allows them, because
+    /// the coordinators store the list with every report of the prober.
+    pub capabilities: Vec<Capability>,
+    /// The pods that run on the host.
+    pub pods: Vec<Pod>,
+}
+
+fn capability(name: String, detail: Result<String, String>) -> Capability {
+    let available = detail.is_ok();
+    Capability { name, available, detail: detail.unwrap_or_else(|why| why), ..Default::default() }
+}
+
+fn announce(config: &EngineConfig, offer: Option<Result<Offer, String>>) -> Announcement {
+    let mut announcement = Announcement::default();
+    for kind in AnyKind::all() {
+        let is_allowed = allows(&config.allow, kind.name());
+        let mut duration_max_us = 0;
+        let detail = match (kind, offer.as_ref().filter(|_| is_allowed)) {
+            (AnyKind::Proxy(_), _) if !is_allowed => Err(kind.not_allowed()),
+            (AnyKind::Proxy(_), _) if config.proxies.is_empty() => {
+                Err("this host has no fault proxy (proxies: in its configuration adds one)".into())
+            }
+            (AnyKind::Proxy(_), _) => Ok(String::new()),
+            (AnyKind::Host(_), None) => continue,
+            (AnyKind::Host(_), Some(Err(why))) => Err(why.clone()),
+            (AnyKind::Host(_), Some(Ok(offer))) => {
+                duration_max_us = offer.duration_max_us;
+                let unknown = || Err("the injector does not know it: restart it".to_owned());
+                offer.mechanisms.get(kind.name()).cloned().unwrap_or_else(unknown)
+            }
+        };
+        let (undo, named) = (kind.undo() as i32, capability(kind.capability(), detail));
+        announcement.capabilities.push(Capability { undo, duration_max_us, ..named });
+    }
+    if let Some(Ok(Offer { pods, .. })) = offer {
+        let detail = pods.as_ref().map(|_| String::new()).map_err(String::clone);
+        announcement.capabilities.push(capability(PODS.to_owned(), detail));
+        for OfferedPod { namespace, name, labels, host_network } in pods.unwrap_or_default() {
+            announcement.pods.push(Pod { namespace, name, labels, host_network });
+        }
+    }
+    announcement
+}
+
+async fn ask_injector(config: &EngineConfig) -> Announcement {
+    let socket = config.injector.clone();
+    let offer = tokio::task::spawn_blocking(move || ask_offer(&socket)).await;
+    announce(config, offer.ok())
+}
+
+/// Makes the first announcement, and keeps it true as long as it has a receiver.
+pub(super) async fn start(config: EngineConfig) -> watch::Receiver<Announcement> {
+    if !allows_host_faults(&config.allow) {
+        return watch::channel(announce(&config, None)).1;
+    }
+    let (sender, receiver) = watch::channel(ask_injector(&config).await);
+    tokio::spawn(async move {
+        while tokio::time::timeout(ASK_INTERVAL, sender.closed()).await.is_err() {
+            let new = ask_injector(&config).await;
+            if *sender.borrow() != new {
+                sender.send_replace(new);
+            }
+        }
+    });
+    receiver
+}

@@ -1,0 +1,136 @@
+//! A fault of a game day that the injector holds for the prober.
+//!
+//! A thread talks to the injector, so a slow injector delays no other fault. The thread renews the
+//! injector's lease only when the engine says so. If the engine hangs, the fault therefore ends.
+
+use std::path::{Path, PathBuf};
+use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
+use std::time::{Duration, Instant};
+
+use probity_host_faults::{
+    EffectSeen, Observation, RemoteFault, Running, Status, Wish, join_problems, verify_undone,
+};
+use tokio::sync::mpsc;
+
+/// How often the injector's lease of 5 s is renewed.
+const RENEWAL: Duration = Duration::from_secs(1);
+/// Each renewal returns the effect so far. Until there is one, renewals are more frequent.
+const EARLY_RENEWAL: Duration = Duration::from_millis(200);
+/// The engine permits a fault every 20 ms. After this long without that, the fault is not injected.
+const PERMIT_TIMEOUT: Duration = Duration::from_secs(2);
+/// How long the thread waits for a new injector that can verify an undo. systemd needs 1 s.
+const RESTART_WAIT: Duration = Duration::from_secs(10);
+
+/// What the thread reports to the engine.
+#[derive(Debug)]
+pub(super) enum News {
+    /// The description of the injected fault, or why it was not injected.
+    Applied(Result<String, String>),
+    Observed(Observation),
+    /// The fault has ended by itself, for this reason.
+    Lost(String),
+    /// Whether the undo is verified.
+    Undone(Result<(), String>),
+}
+
+/// The engine's handle on the thread. Dropping it undoes the fault.
+pub(super) struct HostFault(SyncSender<()>);
+
+impl HostFault {
+    /// Starts the thread. Its news carry the label of the wish.
+    pub(super) fn apply(
+        socket: PathBuf,
+        wish: Wish,
+        news: mpsc::Sender<(String, News)>,
+    ) -> Result<HostFault, String> {
+        let (sender, permits) = sync_channel(1);
+        let thread = Thread { socket, wish, permits, news };
+        let started = std::thread::Builder::new().spawn(move || thread.run());
+        started.map(|_| HostFault(sender)).map_err(|e| format!("cannot start a thread: {e}"))
+    }
+
+    /// Permits the fault to start, or to continue.
+    pub(super) fn permit(&self) {
+        let _ = self.0.try_send(());
+    }
+}
+
+/// Asks the injector until it has verified an undo, or until the time is over.
+pub(super) fn wait_until_undone(socket: &Path, id: &str, limit: Duration) -> Result<(), String> {
+    let begin = Instant::now();
+    loop {
+        let result = verify_undone(socket, id);
+        if result.is_ok() || begin.elapsed() >= limit {
+            return result;
+        }
+        std::thread::sleep(EARLY_RENEWAL);
+    }
+}
+
+struct Thread {
+    socket: PathBuf,
+    wish: Wish,
+    permits: Receiver<()>,
+    news: mpsc::Sender<(String, News)>,
+}
+
+impl Thread {
+    fn report(&self, news: News) {
+        let _ = self.news.blocking_send((self.wish.label.clone(), news));
+    }
+
+    fn run(self) {
+        let mut fault = self.plan();
+        match &mut fault {
+            Ok(fault) => self.hold(fault),
+            Err(reason) => self.report(News::Applied(Err(reason.clone()))),
+        }
+        // The engine decides when it is the turn of this undo.
+        while self.permits.recv().is_ok() {}
+        self.report(News::Undone(fault.map_or(Ok(()), |fault| self.undo(fault))));
+    }
+
+    fn plan(&self) -> Result<RemoteFault, String> {
+        let fault = RemoteFault::plan(&self.socket, &self.wish).map_err(|p| join_problems(&p))?;
+        // The game day can have ended during the planning, so only a new permit counts.
+        let _ = self.permits.try_recv();
+        self.permits.recv_timeout(PERMIT_TIMEOUT).map_err(|_| "it was ended before its start")?;
+        Ok(fault)
+    }
+
+    /// Injects the fault, and renews it until it is lost or the engine ends it.
+    fn hold(&self, fault: &mut RemoteFault) {
+        if let Err(error) = fault.inject() {
+            return self.report(News::Applied(Err(error.to_string())));
+        }
+        self.report(News::Applied(Ok(fault.plan.text())));
+        let mut renewed_at = Instant::now();
+        while self.permits.recv().is_ok() {
+            let is_seen = fault.observation().is_some_and(|o| o.effect() == EffectSeen::Seen);
+            if renewed_at.elapsed() < if is_seen { RENEWAL } else { EARLY_RENEWAL } {
+                continue;
+            }
+            renewed_at = Instant::now();
+            match fault.renew() {
+                Status::Active => self.report_observation(fault),
+                Status::Undone => {
+                    return self.report(News::Lost("it reached its maximum duration".to_owned()));
+                }
+                Status::Lost(reason) => return self.report(News::Lost(reason)),
+            }
+        }
+    }
+
+    fn report_observation(&self, fault: &RemoteFault) {
+        if let Some(observation) = fault.observation() {
+            self.report(News::Observed(observation));
+        }
+    }
+
+    fn undo(&self, mut fault: RemoteFault) -> Result<(), String> {
+        let ended = fault.end();
+        self.report_observation(&fault);
+        drop(fault);
+        ended.or_else(|_| wait_until_undone(&self.socket, &self.wish.label, RESTART_WAIT))
+    }
+}

@@ -1,0 +1,65 @@
+//! What a prober gives to its fault engine, and what it gets back.
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use probity_proto::v1::{FaultSpec, FaultState, UndoClass};
+use tokio::sync::oneshot;
+
+use crate::proxy::ProxyConfig;
+
+/// The configuration of an engine.
+#[derive(Debug, Clone, Default)]
+pub struct EngineConfig {
+    /// The directory of the journal.
+    pub journal_dir: PathBuf,
+    /// The fault proxies to run.
+    pub proxies: Vec<ProxyConfig>,
+    /// The kinds of fault that the owner of the host allows, such as `proxy.reset` or `proxy.*`. An
+    /// empty list allows none.
+    pub allow: Vec<String>,
+    /// A toxic of a client of Toxiproxy's API ends after this time, unless the client changes it.
+    pub toxic_age_max: Duration,
+    /// The socket of the injector, which holds the faults on the host.
+    pub injector: PathBuf,
+    /// HOST:PORT of the coordinators and collectors that no fault may cut off (rule R8).
+    pub control_path: Vec<String>,
+}
+
+/// An order to inject a fault.
+#[derive(Debug, Clone)]
+pub struct FaultOrder {
+    /// The id of the fault. An id is never reused.
+    pub fault_id: String,
+    /// The kind of the fault and its parameters.
+    pub spec: FaultSpec,
+    /// The fault ends after this time unless the lease is renewed.
+    pub lease: Duration,
+    /// The fault ends after this time, even if the lease is renewed.
+    pub not_after: Duration,
+}
+
+/// A change of a fault's state.
+#[derive(Debug, Clone, PartialEq)]
+pub struct FaultEvent {
+    /// The id of the fault.
+    pub fault_id: String,
+    /// The new state.
+    pub state: FaultState,
+    /// An explanation for people.
+    pub detail: String,
+    /// How reliably the fault is undone.
+    pub undo: UndoClass,
+    /// The earliest time of the change, as time before now. The end of a fault is reported only
+    /// after its verification, and sometimes only by the next process.
+    pub ago: Duration,
+}
+
+#[derive(Debug)]
+pub(super) enum Order {
+    Start(FaultOrder),
+    Renew(String, Duration),
+    End(String, String),
+    EndAll(String),
+    Shutdown(oneshot::Sender<()>),
+}

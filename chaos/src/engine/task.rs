@@ -1,0 +1,329 @@
+//! The task of the prober's fault engine. It feeds the rules in [`Lifecycle`] with orders and with
+//! the time, carries out their steps, and reports each change of a fault.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use probity_host_faults::{EffectSeen, LEASE, Wish};
+use probity_proto::v1::{FaultState, UndoClass};
+use probity_scenario::{AnyKind, Claim, Fault, Lease, Lifecycle, Step, allows, undo_class};
+use tokio::sync::mpsc;
+use tokio::time::Instant;
+
+use super::host_fault::{HostFault, News};
+use super::interface::{EngineConfig, FaultEvent, FaultOrder, Order};
+use super::proxy_fault::ProxyFault;
+use crate::journal::{self, Journal};
+use crate::toxiproxy::{Question, Registry, reached};
+
+/// How often the engine checks active faults for a first effect on traffic and for an expired
+/// lease.
+const CHECK_INTERVAL: Duration = Duration::from_millis(20);
+/// How often the journal records that faults are still active. If this process dies, the next one
+/// reads from it until when they were.
+const JOURNAL_INTERVAL: Duration = Duration::from_secs(1);
+/// Faults at the same time, and the capacity of the queue of their news.
+const FAULTS_MAX: usize = 256;
+/// How long an engine that stops waits for the injector. The next process verifies the rest.
+const STOP_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// What the engine must undo.
+enum Applied {
+    Proxy(ProxyFault),
+    Host(HostFault),
+}
+
+struct Active {
+    order: FaultOrder,
+    /// `None` for a fault on the host.
+    on_proxy: Option<Fault>,
+    applied: Option<Applied>,
+    /// The last state that was reported: wanted, active or seen.
+    state: FaultState,
+    /// The effect so far, in words.
+    effect: Option<String>,
+    /// When the fault was last known to be in force.
+    confirmed_at: Instant,
+    /// When the fault ended at the earliest. The verification of its undo can come much later.
+    undo_at: Option<Instant>,
+}
+
+impl Active {
+    /// Notes that the fault is in force now. After a gap of a whole lease, this process has hung,
+    /// and the injector has ended the fault meanwhile.
+    fn confirm(&mut self) {
+        if self.on_proxy.is_none() && self.confirmed_at.elapsed() > LEASE {
+            self.undo_at.get_or_insert(self.confirmed_at);
+        }
+        self.confirmed_at = Instant::now();
+    }
+}
+
+pub(super) struct Task {
+    config: EngineConfig,
+    rules: Lifecycle,
+    active: BTreeMap<String, Active>,
+    journal: Journal,
+    proxies: Registry,
+    events: mpsc::Sender<FaultEvent>,
+    news: mpsc::Sender<(String, News)>,
+    /// The zero point of the lease times.
+    start: Instant,
+    /// When the journal last recorded that faults are still active.
+    journaled_at: Instant,
+}
+
+fn us(duration: Duration) -> u64 {
+    u64::try_from(duration.as_micros()).unwrap_or(u64::MAX)
+}
+
+fn event(order: &FaultOrder, state: FaultState, detail: String) -> FaultEvent {
+    let (fault_id, undo) = (order.fault_id.clone(), undo_class(&order.spec.kind));
+    FaultEvent { fault_id, state, detail, undo, ago: Duration::ZERO }
+}
+
+impl Task {
+    pub(super) async fn run(
+        config: EngineConfig,
+        journal: Journal,
+        proxies: Registry,
+        events: mpsc::Sender<FaultEvent>,
+        mut orders: mpsc::Receiver<Order>,
+        mut questions: mpsc::Receiver<Question>,
+    ) {
+        let (news, mut inbox) = mpsc::channel(FAULTS_MAX);
+        let (rules, active, start) = (Lifecycle::new(FAULTS_MAX), BTreeMap::new(), Instant::now());
+        let mut task = Task {
+            config,
+            rules,
+            active,
+            journal,
+            proxies,
+            events,
+            news,
+            start,
+            journaled_at: start,
+        };
+        let mut ticker = tokio::time::interval(CHECK_INTERVAL);
+        ticker.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
+        let done = loop {
+            let next_end = task.proxies.next_end();
+            tokio::select! {
+                order = orders.recv() => match order {
+                    Some(Order::Start(order)) => task.start(order).await,
+                    Some(Order::Renew(id, time)) => task.rules.renew(&id, us(time), task.now_us()),
+                    Some(Order::End(id, reason)) => task.rules.end(&id, &reason, task.now_us()),
+                    Some(Order::EndAll(reason)) => task.rules.end_all(&reason, task.now_us()),
+                    Some(Order::Shutdown(done)) => break Some(done),
+                    None => break None,
+                },
+                Some((id, news)) = inbox.recv() => task.on_news(&id, news).await,
+                _ = ticker.tick(), if !task.rules.is_empty() => task.check_active().await,
+                Some(question) = questions.recv() => question.answer(&mut task.proxies).await,
+                () = reached(next_end) => task.proxies.end_expired(Instant::now()).await,
+            }
+            task.run_steps().await;
+        };
+        task.stop(inbox).await;
+        if let Some(done) = done {
+            let _ = done.send(());
+        }
+    }
+
+    async fn stop(&mut self, mut inbox: mpsc::Receiver<(String, News)>) {
+        self.rules.end_all("the prober is stopping", self.now_us());
+        let begin = Instant::now();
+        while !self.rules.is_empty() && begin.elapsed() < STOP_TIMEOUT {
+            self.run_steps().await;
+            if let Ok(Some((id, news))) = tokio::time::timeout(CHECK_INTERVAL, inbox.recv()).await {
+                self.on_news(&id, news).await;
+            }
+        }
+        self.proxies.stop().await;
+    }
+
+    fn now_us(&self) -> u64 {
+        us(self.start.elapsed())
+    }
+
+    async fn start(&mut self, order: FaultOrder) {
+        if self.rules.contains(&order.fault_id) {
+            return;
+        }
+        match self.admit(&order) {
+            Ok(on_proxy) => {
+                let (id, state) = (order.fault_id.clone(), FaultState::Wanted);
+                let active = Active {
+                    order,
+                    on_proxy,
+                    applied: None,
+                    state,
+                    effect: None,
+                    confirmed_at: Instant::now(),
+                    undo_at: None,
+                };
+                self.active.insert(id, active);
+            }
+            Err(reason) => {
+                let _ = self.events.send(event(&order, FaultState::Refused, reason)).await;
+            }
+        }
+    }
+
+    /// Returns the parsed fault if it is one of a proxy. The injector checks the others.
+    fn admit(&mut self, order: &FaultOrder) -> Result<Option<Fault>, String> {
+        let on_proxy = match AnyKind::find(&order.spec.kind) {
+            Some(AnyKind::Host(_)) => None,
+            Some(AnyKind::Proxy(_)) | None => {
+                Some(Fault::parse(&order.spec).map_err(|e| e.to_string())?)
+            }
+        };
+        if !allows(&self.config.allow, &order.spec.kind) {
+            return Err(format!("{} is not allowed on this host", order.spec.kind));
+        }
+        let claims = on_proxy.iter().map(|fault| Claim::Proxy(fault.proxy().to_owned())).collect();
+        let lease = Lease::new(self.now_us(), us(order.lease), us(order.not_after));
+        self.rules.admit(&order.fault_id, claims, lease)?;
+        Ok(on_proxy)
+    }
+
+    async fn run_steps(&mut self) {
+        while let Some((id, step)) = self.rules.take_step(self.now_us()) {
+            match step {
+                Step::Record => self.write_journal(&id, journal::Step::Intent),
+                Step::Apply => self.apply(&id).await,
+                Step::Undo => self.undo(&id).await,
+                // If this fails, the next process verifies the undo again.
+                Step::Forget => self.write_journal(&id, journal::Step::Undone),
+            }
+        }
+        self.active.retain(|id, _| self.rules.contains(id));
+    }
+
+    fn write_journal(&mut self, id: &str, step: journal::Step) {
+        let kind = self.active.get(id).map_or("", |active| &active.order.spec.kind);
+        let written = self.journal.write(id, kind, step);
+        let result = written.map_err(|e| format!("cannot write the fault journal: {e}"));
+        self.rules.finish_step(id, result, self.now_us());
+    }
+
+    async fn apply(&mut self, id: &str) {
+        let now_us = self.now_us();
+        let Some(active) = self.active.get_mut(id) else { return };
+        let spec = &active.order.spec;
+        if let Some(fault) = &active.on_proxy {
+            let detail = format!("{} on proxy {}", spec.kind, fault.proxy());
+            let result = ProxyFault::apply(fault, &mut self.proxies, now_us).map(|applied| {
+                active.applied = Some(Applied::Proxy(applied));
+                detail
+            });
+            return self.on_applied(id, result).await;
+        }
+        let wish = Wish {
+            kind: spec.kind.clone(),
+            parameters: spec.params.clone(),
+            length_us: us(active.order.not_after),
+            undo: spec.undo(),
+            coordinators: self.config.control_path.clone(),
+            label: id.to_owned(),
+            ..Wish::default()
+        };
+        match HostFault::apply(self.config.injector.clone(), wish, self.news.clone()) {
+            Ok(fault) => active.applied = Some(Applied::Host(fault)),
+            Err(reason) => self.on_applied(id, Err(reason)).await,
+        }
+    }
+
+    async fn undo(&mut self, id: &str) {
+        self.observe_proxy(id).await;
+        let Some(active) = self.active.get_mut(id) else { return };
+        active.confirm();
+        active.undo_at.get_or_insert_with(Instant::now);
+        let result = match active.applied.take() {
+            None => Ok(String::new()),
+            Some(Applied::Proxy(fault)) => fault.undo(&mut self.proxies).await,
+            // Its thread reports the result.
+            Some(Applied::Host(_)) => return,
+        };
+        self.on_undone(id, result).await;
+    }
+
+    async fn on_news(&mut self, id: &str, news: News) {
+        match news {
+            News::Applied(result) => self.on_applied(id, result).await,
+            News::Observed(seen) => self.on_observed(id, seen.effect(), seen.to_string()).await,
+            News::Lost(reason) => self.rules.end(id, &reason, self.now_us()),
+            News::Undone(result) => {
+                let is_permanent =
+                    |active: &Active| active.order.spec.undo() == UndoClass::Permanent;
+                let finding = if self.active.get(id).is_some_and(is_permanent) {
+                    "it has ended, but its effect is permanent"
+                } else {
+                    "nothing of it is left"
+                };
+                self.on_undone(id, result.map(|()| finding.to_owned())).await;
+            }
+        }
+    }
+
+    async fn on_applied(&mut self, id: &str, result: Result<String, String>) {
+        if let (Ok(detail), Some(active)) = (&result, self.active.get_mut(id)) {
+            active.state = FaultState::Active;
+            active.confirmed_at = Instant::now();
+            let _ = self.events.send(event(&active.order, active.state, detail.clone())).await;
+        }
+        self.rules.finish_step(id, result.map(drop), self.now_us());
+    }
+
+    async fn on_observed(&mut self, id: &str, effect: EffectSeen, met: String) {
+        let Some(active) = self.active.get_mut(id) else { return };
+        active.confirm();
+        active.effect = Some(match effect {
+            EffectSeen::Seen => met.clone(),
+            EffectSeen::NothingMatched => effect.word().to_owned(),
+            EffectSeen::WithoutEffect => format!("{}: {met}", effect.word()),
+        });
+        if effect == EffectSeen::Seen && active.state == FaultState::Active {
+            active.state = FaultState::Seen;
+            let _ = self.events.send(event(&active.order, active.state, met)).await;
+        }
+    }
+
+    async fn on_undone(&mut self, id: &str, result: Result<String, String>) {
+        let Some(active) = self.active.get(id) else { return };
+        let reason = self.rules.end_reason(id, self.now_us()).unwrap_or_default();
+        let effect = active.effect.as_ref().map(|met| format!("; {met}")).unwrap_or_default();
+        let (state, detail) = match &result {
+            Ok(_) if active.state == FaultState::Wanted => (FaultState::Refused, reason.to_owned()),
+            Ok(finding) => (FaultState::Undone, format!("{finding}{effect} ({reason})")),
+            Err(finding) => (FaultState::Unknown, format!("{finding}{effect} ({reason})")),
+        };
+        let ago = active.undo_at.map(|at| at.elapsed()).unwrap_or_default();
+        let _ = self.events.send(FaultEvent { ago, ..event(&active.order, state, detail) }).await;
+        self.rules.finish_step(id, result.map(drop), self.now_us());
+    }
+
+    async fn observe_proxy(&mut self, id: &str) {
+        if let Some(Active { applied: Some(Applied::Proxy(fault)), .. }) = self.active.get(id)
+            && let Some((effect, met)) = fault.observe(&self.proxies)
+        {
+            self.on_observed(id, effect, met).await;
+        }
+    }
+
+    /// Looks for the first effects on proxies, and permits the faults on the host to continue.
+    async fn check_active(&mut self) {
+        if self.journaled_at.elapsed() >= JOURNAL_INTERVAL {
+            self.journaled_at = Instant::now();
+            self.journal.record_alive();
+        }
+        for id in self.active.keys().cloned().collect::<Vec<_>>() {
+            self.observe_proxy(&id).await;
+            if let Some(Applied::Host(fault)) = &self.active[&id].applied
+                && self.rules.end_reason(&id, self.now_us()).is_none()
+            {
+                fault.permit();
+            }
+        }
+    }
+}

@@ -1,0 +1,62 @@
+//! The plan of a game day, as `gameday plan` shows it: its steps, their durations, and for each
+//! host or pod the mechanism of the fault or the reason for a refusal.
+
+use std::collections::BTreeSet;
+
+use probity_proto::v1::{GameDayPlan, PlannedStep};
+use probity_scenario::{Candidate, undo_word};
+use serde_json::{Value, json};
+
+use super::json::seconds_u;
+
+/// A step lists at most this many targets that do not get its fault.
+const UNCHOSEN_MAX: usize = 100;
+/// The parameters that name what a fault disturbs.
+const OBJECTS: [&str; 6] = ["proxy", "to", "name", "process", "unit", "path"];
+
+fn target(candidate: &Candidate) -> Value {
+    json!({
+        "name": candidate.name(),
+        "chosen": candidate.is_chosen,
+        "mechanism": candidate.mechanism.as_ref().ok(),
+        "refusal": candidate.mechanism.as_ref().err(),
+    })
+}
+
+fn step(step: &PlannedStep, candidates: &[Candidate]) -> Value {
+    let mut spec = step.faults.first().and_then(|f| f.spec.clone()).unwrap_or_default();
+    if candidates.iter().any(|candidate| candidate.pod.is_some()) {
+        // Each fault of the step has another pod.
+        spec.params.remove("pod");
+    }
+    let mut listed: Vec<&Candidate> = candidates.iter().collect();
+    listed.sort_by_key(|candidate| (!candidate.is_chosen, candidate.mechanism.is_ok()));
+    listed.truncate(step.faults.len() + UNCHOSEN_MAX);
+    json!({
+        "name": step.name,
+        "fault": spec.kind,
+        "object": OBJECTS.iter().find_map(|name| spec.params.get(*name)),
+        "params": spec.params,
+        "undo": undo_word(spec.undo()),
+        "afterSeconds": seconds_u(step.after_us),
+        "holdSeconds": seconds_u(step.hold_us),
+        "hosts": step.faults.iter().map(|f| &f.prober).collect::<BTreeSet<_>>(),
+        "targetsOmitted": candidates.len() - listed.len(),
+        "targets": listed.into_iter().map(target).collect::<Vec<_>>(),
+    })
+}
+
+/// `candidates` has a list for each step. It is empty for a stored plan.
+pub(crate) fn plan(cluster: &str, plan: &GameDayPlan, candidates: &[Vec<Candidate>]) -> Value {
+    let explain =
+        |(number, planned)| step(planned, candidates.get(number).map_or(&[], Vec::as_slice));
+    json!({
+        "cluster": cluster,
+        "namespace": plan.namespace,
+        "scenario": plan.scenario,
+        "parameters": plan.parameters,
+        "seed": plan.seed,
+        "maxDurationSeconds": seconds_u(plan.max_duration_us),
+        "steps": plan.steps.iter().enumerate().map(explain).collect::<Vec<_>>(),
+    })
+}

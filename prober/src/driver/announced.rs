@@ -1,0 +1,41 @@
+//! What a prober announces about its host. Capabilities change rarely, so they are in the hello,
+//! which the coordinators store. Pods change often, so they are in heartbeats.
+
+use probity_chaos::Announcement;
+use probity_proto::v1::*;
+use tokio::sync::watch;
+
+/// What the current stream has announced.
+pub(super) struct Announced {
+    newest: watch::Receiver<Announcement>,
+    capabilities: Vec<Capability>,
+    pods: Vec<Pod>,
+}
+
+impl Announced {
+    pub(super) fn new(newest: watch::Receiver<Announcement>) -> Announced {
+        Announced { newest, capabilities: Vec::new(), pods: Vec::new() }
+    }
+
+    /// Returns the capabilities for a hello. The hello makes the leader forget the pods.
+    pub(super) fn start_stream(&mut self) -> Vec<Capability> {
+        self.capabilities.clone_from(&self.newest.borrow().capabilities);
+        self.pods.clear();
+        self.capabilities.clone()
+    }
+
+    /// Whether the capabilities have changed since the last hello.
+    pub(super) fn needs_hello(&self) -> bool {
+        self.newest.borrow().capabilities != self.capabilities
+    }
+
+    /// The pods, unless the leader knows them.
+    pub(super) fn take_changed_pods(&mut self) -> Option<PodList> {
+        let newest = self.newest.borrow();
+        if newest.pods == self.pods {
+            return None;
+        }
+        self.pods.clone_from(&newest.pods);
+        Some(PodList { pods: self.pods.clone() })
+    }
+}

@@ -1,0 +1,32 @@
+//! The first message that a prober sends to a coordinator: its name, its capabilities, and how far
+//! its reports and assignments have come.
+
+use probity_proto::v1::*;
+
+use super::Driver;
+
+impl Driver {
+    pub(super) fn hello(&mut self) -> ProberHello {
+        let mut capabilities = self.announced.start_stream();
+        let probe = |kind: &str, obstacle: &str| Capability {
+            name: format!("probe/{kind}"),
+            available: obstacle.is_empty(),
+            detail: obstacle.to_owned(),
+            ..Capability::default()
+        };
+        let kinds = ["http", "http3", "tcp", "dns", "tls", "udp", "grpc", "websocket"];
+        capabilities.extend(kinds.map(|kind| probe(kind, "")));
+        capabilities.push(probe("icmp", &self.context.ping_hint));
+        ProberHello {
+            name: self.config.name.clone(),
+            labels: self.config.labels.clone(),
+            version: env!("CARGO_PKG_VERSION").to_owned(),
+            spool_id: self.session.spool_id().to_owned(),
+            desired_revision: self.session.revision(),
+            capabilities,
+            proxies: self.engine.proxies(),
+            cluster_id: self.session.cluster_id().to_owned(),
+            acknowledged: self.session.acknowledged(),
+        }
+    }
+}

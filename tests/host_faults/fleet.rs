@@ -1,0 +1,164 @@
+//! A cluster on hosts of its own, with the addresses of `scenarios/hosts.yaml`.
+//!
+//! The test's host is the router, and runs the coordinator, the database and the name server. The
+//! hosts `a` and `b` each have a prober and an injector, and the shop runs on `b`.
+
+use std::path::Path;
+use std::process::Command;
+
+use serde_json::Value;
+
+use crate::common::{Client, CommandOutput, Server, probity, wait_for};
+use crate::effects::name_server;
+use crate::host::{echo_server, in_network_of, sh};
+use crate::injector::RunningInjector;
+
+const COORDINATOR: &str = "10.0.0.1:7601";
+
+pub(crate) struct FleetHost {
+    pub(crate) prober: Server,
+    pub(crate) injector: RunningInjector,
+    /// A process that keeps the network of the host.
+    network: Server,
+}
+
+pub(crate) struct Fleet {
+    pub(crate) a: FleetHost,
+    pub(crate) b: FleetHost,
+    pub(crate) shop: Server,
+    pub(crate) coordinator: Server,
+    pub(crate) client: Client,
+    pub(crate) directory: tempfile::TempDir,
+}
+
+fn start_server(directory: &Path, role: &str, name: &str) -> Server {
+    let mut command = probity(&[role, "--config", &format!("{name}.yaml")]);
+    command.current_dir(directory);
+    Server::spawn(command, &directory.join(format!("{name}.log")))
+}
+
+/// Waits for the output of a command. It asks rarely, because several fleets share the processors.
+fn wait_json(
+    client: &Client,
+    what: &str,
+    arguments: &[&str],
+    is_wanted: impl Fn(&Value) -> bool,
+) -> Value {
+    client.wait_json(what, arguments, |value| {
+        if !is_wanted(value) {
+            std::thread::sleep(std::time::Duration::from_secs(1));
+        }
+        is_wanted(value)
+    })
+}
+
+impl FleetHost {
+    fn start(directory: &Path, zone: &str, subnet: u8, rules: &str) -> FleetHost {
+        let mut sleep = Command::new("unshare");
+        sleep.args(["--net", "sh", "-c", "echo ready; exec sleep 900"]);
+        let network = Server::spawn(sleep, &directory.join(format!("{zone}.network")));
+        wait_for("the network", || network.log().contains("ready").then_some(()));
+        let id = network.id();
+        sh(&format!(
+            "ip link add to-{zone} up type veth peer name eth0 netns {id}
+             ip address add 10.0.{subnet}.254/24 dev to-{zone}"
+        ));
+        let script = format!(
+            "ip link set lo up; ip link set eth0 up; ip address add 10.0.{subnet}.1/24 dev eth0
+             ip route add default via 10.0.{subnet}.254"
+        );
+        in_network_of(id, || sh(&script));
+        let injector = in_network_of(id, || RunningInjector::start(rules));
+        let config = format!(
+            "{{name: {zone}, coordinators: ['{COORDINATOR}'], labels: {{zone: {zone}}}, \
+             dataDir: {zone}, tls: {{dir: tls/{zone}}}, faults: {{allow: ['*'], injector: {}}}, \
+             selfCheck: {{route: false, resolver: false}}}}",
+            injector.socket().display()
+        );
+        std::fs::write(directory.join(format!("{zone}.yaml")), config).expect("it is written");
+        let prober = in_network_of(id, || start_server(directory, "prober", zone));
+        FleetHost { prober, injector, network }
+    }
+
+    /// Does some work on this host.
+    pub(crate) fn inside<T: Send>(&mut self, work: impl FnOnce(&mut Self) -> T + Send) -> T {
+        in_network_of(self.network.id(), || work(self))
+    }
+}
+
+/// Starts the shop. Faults never kill a process of Probity, so it is another program.
+fn start_shop(host: &mut FleetHost, directory: &Path) -> Server {
+    let script = "$s = IO::Socket::INET->new(LocalPort => 8080, Listen => 64, ReuseAddr => 1); \
+                  close $c while $c = $s->accept";
+    let mut perl = Command::new("perl");
+    perl.args(["-MIO::Socket::INET", "-e", script]);
+    host.inside(|_| Server::spawn(perl, &directory.join("shop.log")))
+}
+
+impl Fleet {
+    /// Starts everything. The arguments are the configurations of the two injectors.
+    pub(crate) fn start(rules_of_a: &str, rules_of_b: &str) -> Fleet {
+        let directory = tempfile::tempdir().expect("a directory");
+        let path = directory.path();
+        sh("for n in 1 7 53; do ip address add 10.0.0.$n dev lo; done");
+        sh("echo 1 > /proc/sys/net/ipv4/ip_forward");
+        echo_server("10.0.0.7:5432");
+        name_server("10.0.0.53");
+        let init = "ca init --dir tls --coordinator c=10.0.0.1 --prober a --prober b --admin me";
+        let made = probity(&[]).args(init.split(' ')).current_dir(path).output();
+        assert!(made.expect("probity runs").status.success());
+        let config = format!(
+            "{{cluster: test, name: c, dataDir: c, tls: {{dir: tls/c}}, initialMembers: \
+             {{c: '{COORDINATOR}'}}, listen: {{http: '10.0.0.1:7600', grpc: '{COORDINATOR}'}}}}"
+        );
+        std::fs::write(path.join("c.yaml"), config).expect("it is written");
+        let coordinator = start_server(path, "coordinator", "c");
+        let client = Client { server: COORDINATOR.to_owned(), tls_dir: Some(path.join("tls/me")) };
+        wait_for("the cluster", || (client.run(&["cluster", "init"]).code == 0).then_some(()));
+        let a = FleetHost::start(path, "a", 1, rules_of_a);
+        let mut b = FleetHost::start(path, "b", 2, rules_of_b);
+        let shop = start_shop(&mut b, path);
+        wait_json(&client, "the probers", &["status"], |status| status["probers"]["alive"] == 2);
+        Fleet { a, b, shop, coordinator, client, directory }
+    }
+
+    /// Applies `scenarios/hosts.yaml`, and waits until its probes are up.
+    pub(crate) fn apply_examples(&self) {
+        self.client.apply(self.directory.path(), include_str!("../../scenarios/hosts.yaml"));
+        wait_json(&self.client, "the steady state", &["get", "probes", "-n", "hosts"], |list| {
+            let is_up = |probe: &Value| probe["status"]["verdict"] == "up";
+            list["items"].as_array().is_some_and(|probes| probes.iter().all(is_up))
+        });
+    }
+
+    /// Applies a scenario with one step, whose target group is named `all`.
+    pub(crate) fn apply_scenario(&self, name: &str, group: &str, step: &str) {
+        let text = format!(
+            "{{apiVersion: probity/v1, kind: Scenario, metadata: {{name: {name}, namespace: \
+             hosts}}, spec: {{targets: {{all: {group}}}, steps: [{{name: s, target: all, \
+             {step}}}]}}}}"
+        );
+        self.client.apply(self.directory.path(), &text);
+    }
+
+    /// Runs a command in the namespace of the scenarios.
+    pub(crate) fn run(&self, command: &str) -> CommandOutput {
+        self.client.run(&command.split(' ').chain(["-n", "hosts"]).collect::<Vec<_>>())
+    }
+
+    /// Waits until the first game day of a scenario has the wanted status, and returns the status.
+    pub(crate) fn wait_for_day(&self, scenario: &str, is_wanted: impl Fn(&Value) -> bool) -> Value {
+        let arguments = ["get", "gameday", &format!("{scenario}-1"), "-n", "hosts"];
+        wait_json(&self.client, scenario, &arguments, |day| is_wanted(&day["status"]))["status"]
+            .take()
+    }
+
+    pub(crate) fn restart_shop(&mut self) {
+        self.shop = start_shop(&mut self.b, self.directory.path());
+    }
+
+    pub(crate) fn restart_prober_a(&mut self) {
+        let directory = self.directory.path();
+        self.a.inside(|a| a.prober = start_server(directory, "prober", "a"));
+    }
+}

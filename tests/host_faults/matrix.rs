@@ -1,0 +1,187 @@
+//! The kill matrix of the injector: each `automatic` fault meets SIGKILL and SIGSTOP of the client,
+//! the injector and the worker, in every order, and between any two steps. Afterwards the host must
+//! be as before.
+//!
+//! The faults take turns, so each case runs once. With `PROBITY_KILL_MATRIX=full`, each case runs
+//! with each fault. The client speaks to the injector as a prober does; `game_days.rs` kills real
+//! probers.
+
+use std::io::Write;
+use std::time::{Duration, Instant};
+
+use nix::sys::signal::Signal::{self, SIGINT, SIGKILL, SIGSTOP};
+use nix::sys::signal::kill;
+use probity_proto::v1::UndoClass;
+use probity_scenario::host::{KINDS, Kind};
+
+use crate::authority::Authority;
+use crate::common::{Server, probity};
+use crate::host::{connect, on_own_hosts, only_child, sh, wait_until};
+use crate::injector::RunningInjector;
+use crate::killed::{Victim, is_alive, workers};
+
+const HOSTS_AT_A_TIME: usize = 16;
+
+/// The crash points of the injector and of the worker, up to the first renewal.
+const POINTS_OF_START: [&str; 8] = [
+    "after-Record",
+    "after-worker-start",
+    "worker-started",
+    "worker-applied",
+    "after-Apply",
+    "after-renewal",
+    "worker-renews",
+    "worker-renewed",
+];
+/// The crash points of the undo.
+const POINTS_OF_END: [&str; 6] = [
+    "worker-undoes",
+    ONLY_ON_NETWORK,
+    "worker-undone",
+    "after-worker-end",
+    "after-Undo",
+    "after-Forget",
+];
+const ONLY_ON_NETWORK: &str = "worker-ended-lease";
+
+#[derive(Debug, Clone, Copy, PartialEq)]
+enum Process {
+    Client,
+    Injector,
+    Worker,
+}
+
+#[derive(Debug, Clone)]
+enum Case {
+    /// These signals, in this order, while the fault is in force.
+    Signals(Vec<(Process, Signal)>),
+    /// A process gets this signal at a crash point.
+    At(&'static str, Signal),
+}
+
+/// Adds all sequences that begin with these signals, and in which no process gets two.
+fn add_orders(first: &[(Process, Signal)], cases: &mut Vec<Case>) {
+    for process in [Process::Client, Process::Injector, Process::Worker] {
+        if first.iter().any(|(earlier, _)| *earlier == process) {
+            continue;
+        }
+        for signal in [SIGKILL, SIGSTOP] {
+            let signals = [first, &[(process, signal)]].concat();
+            add_orders(&signals, cases);
+            cases.push(Case::Signals(signals));
+        }
+    }
+}
+
+/// Everything on the host that a fault could change.
+fn describe_host(victim: &Victim) -> String {
+    let process = format!("/proc/{}", victim.process.id());
+    sh(&format!(
+        "nft list ruleset || true; tc qdisc; ip route show table all; ip rule
+         cat /proc/net/netfilter/nfnetlink_queue || true
+         cat {process}/cgroup; grep TracerPid {process}/status
+         cat /proc/mounts"
+    ))
+}
+
+fn start_client(kind: &Kind, victim: &Victim, injector: &RunningInjector) -> Server {
+    let mut command = probity(&["fault", "run", kind.name, "--for", "5m", "--injector"]);
+    command.arg(injector.socket());
+    for parameter in kind.parameters().iter().filter(|parameter| parameter.default.is_none()) {
+        command.arg(format!("--{}", parameter.name)).arg(match parameter.name {
+            "to" => victim.server.to_string(),
+            "process" => victim.process.id().to_string(),
+            "path" => injector.directory.path().display().to_string(),
+            "percent" => "1%".to_owned(),
+            _ => parameter.example.to_owned(),
+        });
+    }
+    Server::spawn(command, &injector.directory.path().join("client"))
+}
+
+fn check((kind, case): (&Kind, Case)) {
+    let name = format!("{}, {case:?}", kind.name);
+    let (victim, authority) = (Victim::new(), Authority::new());
+    let before = describe_host(&victim);
+    let rules = format!("allow: [{}]\ntestAuthority: {}", kind.name, authority.path());
+    let mut injector = match &case {
+        Case::Signals(_) => RunningInjector::start(&rules),
+        Case::At(point, signal) => {
+            RunningInjector::with_crash(&rules, &format!("{point}:{signal}"))
+        }
+    };
+    let client = start_client(kind, &victim, &injector);
+    let mut _open_connection = None;
+    if !matches!(case, Case::At(point, _) if POINTS_OF_START.contains(&point)) {
+        assert!(wait_until(|| client.log().contains("injected")), "{name}: {}", client.log());
+        let connection = connect(victim.server, Duration::from_millis(200));
+        _open_connection = connection.ok().inspect(|mut stream| drop(stream.write(b"GET ")));
+    }
+    match &case {
+        Case::Signals(signals) => {
+            let worker = only_child(injector.server.id());
+            for (process, signal) in signals {
+                match process {
+                    Process::Client => client.signal(*signal),
+                    Process::Injector => injector.server.signal(*signal),
+                    // The worker can have died of an earlier signal.
+                    Process::Worker => kill(worker, *signal).unwrap_or_default(),
+                }
+            }
+        }
+        Case::At(point, _) => {
+            if POINTS_OF_END.contains(point) {
+                client.signal(SIGINT);
+            }
+            let is_reached = || injector.server.log().contains("reached the crash point");
+            assert!(wait_until(is_reached), "{name}: {}", injector.server.log());
+        }
+    }
+
+    let begin = Instant::now();
+    let started = workers();
+    let have_ended = || !started.iter().any(|worker| is_alive(*worker));
+    assert!(wait_until(have_ended), "{name}: the worker still runs");
+    println!("{name}: ended after {:.1} s", begin.elapsed().as_secs_f64());
+    wait_until(|| describe_host(&victim) == before);
+    assert_eq!(describe_host(&victim), before, "{name}");
+    assert!(wait_until(|| victim.is_well()), "{name}: the victim is still disturbed");
+
+    injector.restart();
+    let records = injector.directory.path().join("records");
+    assert_eq!(probity_host_faults::Record::all(&records).expect("the records"), [], "{name}");
+    assert_eq!(sh("conntrack -L | grep 'mark=[1-9]' || true"), "", "{name}: redirects are left");
+}
+
+fn check_all(cases: &[Case]) {
+    let is_full = std::env::var("PROBITY_KILL_MATRIX").is_ok_and(|value| value == "full");
+    let mut pairs = Vec::new();
+    for (turn, case) in cases.iter().enumerate() {
+        let fits = |kind: &&Kind| {
+            let is_network = kind.scope == probity_scenario::host::Scope::Network;
+            kind.undo == UndoClass::Automatic
+                && (is_network || !matches!(case, Case::At(ONLY_ON_NETWORK, _)))
+        };
+        let kinds: Vec<&Kind> = KINDS.iter().filter(fits).collect();
+        let chosen = kinds.iter().cycle().skip(turn).take(if is_full { kinds.len() } else { 1 });
+        pairs.extend(chosen.map(|kind| (*kind, case.clone())));
+    }
+    pairs.chunks(HOSTS_AT_A_TIME).for_each(|chunk| on_own_hosts(chunk.to_vec(), check));
+}
+
+#[test]
+fn host_is_restored_after_signals_in_every_order() {
+    let mut cases = Vec::new();
+    add_orders(&[], &mut cases);
+    check_all(&cases);
+}
+
+#[test]
+fn host_is_restored_after_a_signal_between_any_two_steps() {
+    if !cfg!(debug_assertions) {
+        return println!("SKIPPED: only debug builds have crash points");
+    }
+    let points = POINTS_OF_START.into_iter().chain(POINTS_OF_END);
+    let cases = points.flat_map(|point| [SIGKILL, SIGSTOP].map(|signal| Case::At(point, signal)));
+    check_all(&cases.collect::<Vec<_>>());
+}
