@@ -6,7 +6,8 @@ use std::time::{Duration, Instant};
 
 use nix::sys::signal::Signal;
 
-use crate::host::{RunningFault, on_own_host};
+use crate::common::Server;
+use crate::host::{RunningFault, on_own_host, on_own_hosts};
 
 const PACKETS: u32 = 10_000;
 /// A correct fault fails this test once in 30,000 runs.
@@ -124,12 +125,12 @@ fn ticks(process: u32) -> u64 {
 
 #[test]
 fn throttled_process_never_gets_more_than_its_part() {
-    on_own_host(|| {
+    // Beside other tests, the process could get less than its part anyway.
+    on_own_hosts([()], |()| {
         let records = tempfile::tempdir().expect("a directory");
-        let mut busy = std::process::Command::new("sh")
-            .args(["-c", "while :; do :; done"])
-            .spawn()
-            .expect("a shell");
+        let mut shell = std::process::Command::new("sh");
+        shell.args(["-c", "while :; do :; done"]);
+        let busy = Server::spawn(shell, &records.path().join("log"));
         let run = format!("cpu.throttle --process {} --percent 20 --for 1m", busy.id());
         let fault = RunningFault::start(records.path(), &run);
         let (begin, before) = (Instant::now(), ticks(busy.id()));
@@ -141,8 +142,6 @@ fn throttled_process_never_gets_more_than_its_part() {
         fault.signal(Signal::SIGINT);
         let finished = fault.finish();
         assert!(finished.output.contains("seen: at most 20.0 %"), "{}", finished.output);
-        busy.kill().expect("it runs");
-        busy.wait().expect("it has ended");
     });
 }
 

@@ -146,3 +146,22 @@ fn tls_servers_have_a_bad_certificate_or_do_not_answer() {
         }
     });
 }
+
+#[test]
+fn wrong_name_has_an_effect_only_on_a_client_that_checks_it() {
+    on_own_host(|| {
+        let (records, authority) = (tempfile::tempdir().expect("a directory"), Authority::new());
+        let file = authority.path();
+        for (check, effect) in [("--no-insecure", "seen: 1 of 1"), ("--insecure", "without effect")]
+        {
+            let run = format!("tls.wrong-name --to 127.0.0.1:443 --for 1m --test-authority {file}");
+            let fault = RunningFault::start(records.path(), &run);
+            let mut curl = std::process::Command::new("curl");
+            curl.args([check, "--noproxy", "*", "--cacert", &file, "https://127.0.0.1"]);
+            if curl.output().is_err() {
+                return println!("SKIPPED: curl is not installed");
+            }
+            undo(fault, effect);
+        }
+    });
+}

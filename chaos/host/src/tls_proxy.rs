@@ -95,7 +95,10 @@ pub(crate) async fn serve(
     let hello = tokio::time::timeout(HELLO_TIMEOUT, hello).await??;
     let name = hello.client_hello().server_name().unwrap_or(server).to_owned();
     counts.count(true);
-    if hello.into_stream(Arc::new(bad_server(&name, fault, authority)?)).await.is_ok() {
+    let mut stream = hello.into_stream(Arc::new(bad_server(&name, fault, authority)?)).await?;
+    // Some clients, such as curl, check the name after the handshake, and then close.
+    let first_byte = tokio::time::timeout(HELLO_TIMEOUT, stream.read_u8()).await;
+    if !matches!(first_byte, Ok(Err(_))) {
         counts.was_without_effect();
     }
     Ok(())
