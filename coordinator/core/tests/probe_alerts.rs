@@ -226,6 +226,7 @@ fn slow_runs_fire_when_more_than_the_percentile_allows() {
     let summary = &episode.annotations["summary"];
     assert!(summary.ends_with("runs in the last 10 min took longer than 800 ms"), "{summary}");
     assert!(episode.annotations["description"].contains("10 % are allowed"), "{episode:?}");
+    assert!(episode.annotations["description"].starts_with("Since: "), "{episode:?}");
 
     world.pass(12 * MINUTE);
     assert_eq!(firing(&world), ["probe:web"], "no data does not resolve it");

@@ -122,6 +122,7 @@ fn slower(state: &State, check: &str, target: &str, slow: &SlowerThan) -> Eviden
         problem: format!("{target} is slow"),
         extent: format!("{percent} % of the runs in the last {window} took longer than {limit}"),
         outlook: format!("{} of {} runs; {allowed} % are allowed", counted.slow, counted.all),
+        since_us: evidence::slow_since_us(state, check, slow).unwrap_or(0),
         seen_from: seen_from(state, &probers, assigned(state, check)),
         ..Evidence::default()
     }

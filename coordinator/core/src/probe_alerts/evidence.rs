@@ -118,6 +118,19 @@ pub(super) fn count_slow(state: &State, check: &str, slow: &SlowerThan) -> Count
     Counted { slow: sum.bad, all: sum.good + sum.bad }
 }
 
+/// When the target became slow: the start of the oldest bucket in the window that has more slow
+/// runs than the rule allows.
+pub(super) fn slow_since_us(state: &State, check: &str, slow: &SlowerThan) -> Option<i64> {
+    let series = runs_of(state.check_alerts.get(check)?, slow)?.series.as_ref()?;
+    let newest = state.now().max(0) as u64 / series.width_us.max(1);
+    let allowed_milli = 100_000u64.saturating_sub(u64::from(slow.percentile_milli));
+    let first = ((newest + 1).saturating_sub(BUCKETS)..=newest).find(|bucket| {
+        let sum = ledger::sum(series, *bucket, *bucket);
+        sum.bad.saturating_mul(100_000) > (sum.good + sum.bad).saturating_mul(allowed_milli)
+    })?;
+    Some((first * series.width_us) as i64)
+}
+
 /// Evaluates `slowerThan`. It needs half of the runs that the window should have: with fewer, the
 /// alert neither fires nor resolves.
 ///
