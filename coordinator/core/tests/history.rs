@@ -202,8 +202,8 @@ fn report_all(world: &mut World, random: &mut u64, files: &mut Files) {
     }
 }
 
-/// Runs one day, and multiplies its files by the days that are kept. For the numbers in
-/// docs/history.md, set `PROBITY_CHECKS=10000` and add `--nocapture`.
+/// Runs one day of 200 checks, or of `PROBITY_CHECKS`, and scales the result. `--nocapture` shows
+/// the numbers of docs/history.md.
 #[test]
 fn ten_thousand_checks_fit_into_the_limits() {
     let checks: u64 = std::env::var("PROBITY_CHECKS").map_or(200, |n| n.parse().expect("a number"));

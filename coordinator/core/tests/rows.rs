@@ -273,6 +273,6 @@ fn row_changes_only_its_own_records() {
     world.rows(vec![row]);
     let mut tables: Vec<u32> = world.state.take_changes().iter().map(|c| c.table).collect();
     tables.dedup();
-    // The tables of the prober, its vote and its assignment.
-    assert_eq!(tables, [4, 6, 7]);
+    // The tables of the prober, its vote, its assignment and the open history.
+    assert_eq!(tables, [4, 6, 7, 120]);
 }

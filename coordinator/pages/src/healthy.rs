@@ -85,6 +85,7 @@ fn summary(name: &str, group: &Group, per_dot: usize) -> Markup {
                 path.dots d={ "M0 0h" (dots / 8 * 3 + 3) "v" (dots % 8 * 3) "h-3V24H0z" } {}
                 @if group.down > 0 { rect.h.down width=(width(group.down)) height="24" {} }
                 @if group.doubtful > 0 {
+                    rect.cut x=(width(group.down)) width=(width(group.doubtful)) height="24" {}
                     rect.h.path x=(width(group.down)) width=(width(group.doubtful)) height="12" {}
                 }
             }

@@ -149,6 +149,8 @@ fn troubled_probe(
     let trends = view.trends.iter().filter(|trend| trend.namespace == metadata.namespace);
     let day = trends.filter(|trend| trend.name == metadata.name).map(|trend| &trend.day);
     let is_up = status.verdict == "up";
+    // A probe without a run has had no verdict yet.
+    let has_beginning = !is_up && status.since.as_second() > 0;
     html! {
         tr {
             td {
@@ -159,7 +161,7 @@ fn troubled_probe(
             }
             td { (what(status, site.now())) }
             td { (place(status)) }
-            td.top.nw { @if !is_up { (between(status.since, site.now())) } }
+            td.top.nw { @if has_beginning { (between(status.since, site.now())) } }
             td data-l="Notified:" { (notified(site, found, probe)) }
             td.wideonly { (day_strip(day)) }
         }
@@ -207,6 +209,7 @@ pub(crate) fn what(probe: &Probe, now: Now<'_>) -> String {
             format!("{step}: {what}")
         }
         None if probe.last_reason.is_empty() => "no run yet".to_owned(),
+        None if probe.last_reason == "good" => "too few probers report".to_owned(),
         None => text(&probe.last_reason),
     }
 }

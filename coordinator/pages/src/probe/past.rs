@@ -49,12 +49,13 @@ pub(super) fn uptime(hours: &History, runs_per_second: f64, now: Now<'_>) -> Mar
 }
 
 /// The bad runs of the newest hours as the time of a full outage. An hour that has only some of its
-/// runs, such as the present one, counts by the present schedule.
+/// runs, such as the present one, counts by the hour before it or by the present schedule.
 fn downtime_s(hours: &Series, steps: usize, runs_per_second: f64) -> f64 {
-    let of_hour = |(good, bad): (&u64, &u64)| {
-        *bad as f64 / ((good + bad).max(1) as f64 / 3_600.0).max(runs_per_second)
+    let rate = |hour: usize| (hours.good[hour] + hours.bad[hour]).max(1) as f64 / 3_600.0;
+    let of_hour = |hour: usize| {
+        hours.bad[hour] as f64 / rate(hour).max(rate(hour.saturating_sub(1))).max(runs_per_second)
     };
-    hours.good.iter().zip(&hours.bad).rev().take(steps).map(of_hour).sum()
+    (0..hours.bad.len()).rev().take(steps).map(of_hour).sum()
 }
 
 /// The chart of a range. `range` is its word in [`RANGES`], or empty for a selected one.
