@@ -1,7 +1,9 @@
 use super::*;
 use crate::journal::Step;
 use crate::proxy::ProxyConfig;
+use std::collections::BTreeMap;
 use std::net::SocketAddr;
+use std::time::Instant;
 
 use probity_proto::v1::FaultSpec;
 use probity_server::connections::Connections;

@@ -346,6 +346,7 @@ fn timeline_shows_what_the_plan_expects() {
     let expected = [
         "steady",
         "injected",
+        "effect_seen",
         "first_bad",
         "down",
         "firing",
