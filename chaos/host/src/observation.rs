@@ -132,12 +132,13 @@ impl Observation {
     /// Adds the packets or requests that the same fault has met in an earlier pod.
     pub(crate) fn add(&mut self, earlier: Observation) {
         use Observation::{Packets, Requests};
-        if let Packets { matched, disturbed, .. } | Requests { matched, disturbed } = self
-            && let Packets { matched: m, disturbed: d, .. } | Requests { matched: m, disturbed: d } =
-                earlier
-        {
-            *matched += m;
-            *disturbed += d;
+        let (Packets { matched, disturbed, .. } | Requests { matched, disturbed }) = earlier else {
+            return;
+        };
+        let (matched_before, disturbed_before) = (matched, disturbed);
+        if let Packets { matched, disturbed, .. } | Requests { matched, disturbed } = self {
+            *matched += matched_before;
+            *disturbed += disturbed_before;
         }
     }
 
