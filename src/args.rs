@@ -152,7 +152,7 @@ pub(crate) enum Command {
     Explain(ExplainArgs),
     /// Show cluster health; exits with 1 when degraded
     Status,
-    /// Show what needs a person now, and keep it up to date
+    /// Show a live overview of the problems that need attention
     #[command(after_help = "Examples:\n  probity top\n  probity top team=payments")]
     Top {
         /// Show only probes that contain all these words in their names or labels
@@ -181,7 +181,7 @@ pub(crate) enum Command {
     /// Inject faults into this host, and undo them; needs no cluster
     #[command(subcommand)]
     Fault(FaultCommand),
-    /// Run an injector: it injects faults for users and probers without the rights of root
+    /// Run an injector: a root service that injects faults for unprivileged users and probers
     Injector(InjectorArgs),
     /// Hold back alerts during planned work
     #[command(subcommand)]
@@ -196,7 +196,7 @@ pub(crate) enum Command {
             service/checkout \\\n    --rollback 'kubectl rollout undo deploy/checkout'\n  probity \
             get annotations")]
     Annotate(AnnotateArgs),
-    /// Test where alerts are sent
+    /// Test the receivers of alerts
     #[command(subcommand)]
     Receiver(ReceiverCommand),
     /// Manage discovered targets of probes

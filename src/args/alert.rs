@@ -18,7 +18,7 @@ pub(crate) enum AlertCommand {
         #[arg(value_name = "SLO/RULE")]
         name: String,
     },
-    /// Say that you take care of a firing alert; also acknowledges it in PagerDuty and Opsgenie
+    /// Acknowledge a firing alert, also in PagerDuty and Opsgenie
     #[command(
         after_help = "Examples:\n  probity alert ack checkout/page-1h --reason 'rolling back'\n  \
             probity alert ack checkout/page-1h --undo"
@@ -27,10 +27,10 @@ pub(crate) enum AlertCommand {
         /// The alert, as SLO/RULE or PROBE/RULE
         #[arg(value_name = "SLO/RULE")]
         name: String,
-        /// Reason, or what you do
+        /// Note for others, such as 'rolling back'
         #[arg(long, default_value = "", hide_default_value = true)]
         reason: String,
-        /// Say that you no longer take care of it
+        /// Withdraw the acknowledgement
         #[arg(long, conflicts_with = "reason")]
         undo: bool,
     },
@@ -48,7 +48,7 @@ pub(crate) enum AlertCommand {
     Silence(SilenceArgs),
     /// List the silences that are in force
     Silences,
-    /// End silences before their time
+    /// End silences early
     #[command(after_help = "Example:\n  probity alert unsilence s-3")]
     Unsilence {
         /// Ids, such as s-3

@@ -12,7 +12,7 @@ pub(crate) enum CaCommand {
             --coordinator c2=127.0.0.1 --coordinator c3=127.0.0.1 \\\n      --prober edge-1 \
             --prober edge-2 --admin me")]
     Init(CaInitArgs),
-    /// Create a token: for a single enrolment, or for reading over HTTP
+    /// Create a token: for a single enrolment, for reading, or for adding annotations
     #[command(
         after_help = "Examples:\n  probity ca token --prober edge-3 > token\n  probity ca token \
             --client anna=operator:shop,chaos:shop,viewer\n  probity ca token --coordinator \
@@ -149,7 +149,7 @@ pub(crate) struct CaRevokeArgs {
     /// Treat the argument as a name, even if it looks like a serial number
     #[arg(long)]
     pub(crate) name: bool,
-    /// Reason for the audit log
+    /// Reason for the revocation, which the audit log shows
     #[arg(long, default_value = "requested by the admin")]
     pub(crate) reason: String,
 }

@@ -41,7 +41,7 @@ pub(crate) enum FaultCommand {
         #[command(flatten)]
         records: RecordsDir,
     },
-    /// Try each kind of fault where it disturbs nothing, and show what this host supports
+    /// Test each kind of fault without disturbing this host, and show which kinds it supports
     Doctor {
         #[command(flatten)]
         files: HostFileArgs,
@@ -103,11 +103,11 @@ pub(crate) struct FaultRunArgs {
     #[arg(long, default_value = "supervised", value_name = "CLASS",
         value_parser = ["automatic", "supervised", "permanent"])]
     pub(crate) undo: String,
-    /// Connect to HOST:PORT, or ping HOST, before, during and after the fault, and show the time
+    /// Measure latency before, during and after the fault: connect to HOST:PORT, or ping HOST
     #[arg(long, value_name = "HOST[:PORT]")]
     pub(crate) watch: Option<String>,
-    /// Let the injector on this socket do it [default: the injector of this host, if you are not
-    /// root or if the fault needs it]
+    /// Socket of the injector to use [default: the injector of this host, if you are not root or
+    /// if the fault needs it]
     #[arg(long, value_name = "SOCKET")]
     pub(crate) injector: Option<PathBuf>,
     #[command(flatten)]
@@ -131,7 +131,7 @@ pub(crate) struct Parameters {
     /// The delay varies by at most this much in either direction
     #[arg(long, value_name = "DURATION")]
     jitter: Option<String>,
-    /// Part of the packets, such as 10%
+    /// Share of the packets, or of processor time for cpu.*, such as 10%
     #[arg(long)]
     percent: Option<String>,
     /// Rate of each direction or of the disk, such as 10Mbit, or 1MiB for bytes per second
@@ -158,7 +158,7 @@ pub(crate) struct Parameters {
     /// Names of hosts, separated by commas, such as db.example.com, *.example.com or *
     #[arg(long, value_name = "NAMES")]
     name: Option<String>,
-    /// Address that the names have
+    /// IP address that dns.answer returns for the names
     #[arg(long, value_name = "IP")]
     address: Option<String>,
     /// Bytes to use up, such as 1GiB
@@ -179,14 +179,14 @@ pub(crate) struct Parameters {
     /// Header of the answers, such as 'Retry-After: 60'
     #[arg(long, value_name = "NAME: VALUE")]
     header: Option<String>,
-    /// Processes: a name, an id, :PORT on which one listens, a file with an id, a cgroup or a unit.
-    /// A fault on packets then disturbs only the cgroup of these processes
+    /// Processes to disturb: a name, PID, listening :PORT, PID file, cgroup or systemd unit. A
+    /// fault on packets then disturbs only the cgroup of these processes
     #[arg(long, value_name = "NAME")]
     process: Option<String>,
     /// Unit of systemd, such as nginx.service
     #[arg(long)]
     unit: Option<String>,
-    /// Refuse if more processes match [default: 1]
+    /// Maximum number of matching processes; with more, the fault is refused [default: 1]
     #[arg(long, value_name = "NUMBER")]
     max: Option<String>,
 }

@@ -17,7 +17,7 @@ pub(crate) enum GameDayCommand {
     Report {
         /// Name, such as shop-outage-1
         name: String,
-        /// Also write the report with its charts to this file, which needs no server
+        /// Also write the report with its charts to this standalone HTML file
         #[arg(long, value_name = "FILE")]
         html: Option<std::path::PathBuf>,
     },
@@ -25,7 +25,7 @@ pub(crate) enum GameDayCommand {
     Abort {
         /// Name, such as shop-outage-1
         name: String,
-        /// Reason for the report
+        /// Reason for the abort, which the report shows
         #[arg(long, default_value = "requested by the operator")]
         reason: String,
     },

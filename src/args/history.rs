@@ -12,7 +12,8 @@ pub(crate) struct HistoryArgs {
     #[arg(long, default_value = "24h", value_name = "DURATION")]
     #[arg(value_parser = probity_proto::units::parse_duration)]
     pub(crate) since: u64,
-    /// Time of one character, rounded up to whole buckets [default: a 48th of --since]
+    /// Time that one character of the chart covers, rounded up to whole buckets [default: a 48th
+    /// of --since]
     #[arg(long, value_name = "DURATION", value_parser = probity_proto::units::parse_duration)]
     pub(crate) step: Option<u64>,
     /// Show only the target with this key

@@ -11,7 +11,7 @@ pub(crate) enum MaintenanceCommand {
             maintenance start '*' --for 10m          everything in the namespace"
     )]
     Start(MaintenanceStartArgs),
-    /// End the present window of a maintenance now; a recurring one begins again at its next time
+    /// End the current window of a maintenance now; later windows still take place
     #[command(after_help = "Example:\n  probity maintenance end web")]
     End {
         /// Name of the maintenance [default: the one that runs]

@@ -106,7 +106,7 @@ pub(crate) fn wait_until(is_true: impl Fn() -> bool) -> bool {
     false
 }
 
-/// The only child of a process, which any of its threads can have started.
+/// Returns the only child of a process. Searches all threads, because any of them can start it.
 pub(crate) fn only_child(parent: u32) -> Pid {
     let threads = std::fs::read_dir(format!("/proc/{parent}/task")).expect("its threads").flatten();
     let children = threads.map(|thread| std::fs::read_to_string(thread.path().join("children")));

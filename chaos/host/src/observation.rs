@@ -118,7 +118,7 @@ impl Deed {
 }
 
 impl EffectSeen {
-    /// The answer in words.
+    /// The effect as text for the user, such as "no traffic matched".
     pub fn word(self) -> &'static str {
         match self {
             EffectSeen::Seen => "seen",

@@ -177,7 +177,7 @@ impl Registry {
         json_answer(StatusCode::CREATED, self.proxy(&name)?.output())
     }
 
-    /// Adds a proxy, whose name is free.
+    /// Adds a proxy. The caller has checked that its name is unused.
     async fn add(&mut self, new: NewProxy) -> Result<(), ApiError> {
         if self.proxies.len() >= PROXIES_MAX {
             let message = format!("there are already {PROXIES_MAX} proxies");

@@ -51,7 +51,7 @@ pub const TARGETS_MAX: usize = 10_000;
 pub const NAMESPACE_MAINTENANCES_MAX: usize = 500;
 /// Future windows of one maintenance.
 pub const PLANNED_MAX: usize = 16;
-/// Each text of an annotation. A notification has to contain them.
+/// Maximum size of each text of an annotation, so that the texts fit into a notification.
 pub const ANNOTATION_BYTES_MAX: usize = 1_000;
 /// The plan of a game day. This is enough for 1,000 faults with some parameters each.
 pub const PLAN_BYTES_MAX: usize = 1 << 20;

@@ -29,8 +29,8 @@ const COMPARED_NEWCOMERS_MAX: usize = 16;
 /// checks then want a newcomer.
 const PLACE_ALL_SHARE: usize = 8;
 
-/// Places a check and updates its verdict. If this command has already placed its share, the check
-/// is marked and the pass places it later.
+/// Places a check and updates its verdict. If this command has reached its limit of placements,
+/// marks the check for a later rebalancing pass instead.
 pub(crate) fn place_or_defer(state: &mut State, fleet: &Fleet, check: &str) {
     if state.current.placed_now < bugs::batch_size(PLACED_PER_COMMAND) {
         state.current.placed_now += 1;

@@ -23,7 +23,7 @@ pub(crate) enum Mark {
     Unknown,
     /// Over.
     Past,
-    /// Done on purpose.
+    /// Caused by a game day.
     Made,
 }
 

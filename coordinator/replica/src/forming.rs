@@ -28,7 +28,7 @@ use crate::validate_message::conf_problem;
 /// One of the first members, as it identified itself.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Founder {
-    /// Its id, which is new if it lost its data, its name and its addresses.
+    /// The member's id, name and addresses. A member that lost its data has a new id.
     pub record: MemberRecord,
     /// The cluster that it belongs to, or an empty text.
     pub cluster_id: String,

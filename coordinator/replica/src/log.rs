@@ -135,7 +135,7 @@ impl Log {
         self.entries.extend(entries);
     }
 
-    /// The position of an entry in memory. The entry may also be the next one to come.
+    /// The position of an entry in memory. `index` may be one past the last entry.
     fn offset(&self, index: u64) -> usize {
         (index - self.truncated.0 - 1) as usize
     }
@@ -160,8 +160,8 @@ impl Log {
         self.entries.len() as u64 > entries || self.bytes > bytes
     }
 
-    /// The first index to keep if the log is longer than `entries_max` or `bytes_max`. A quarter of
-    /// both limits is kept, and every entry that is not applied.
+    /// Returns the first index to keep if the log exceeds `entries_max` or `bytes_max`. The log
+    /// keeps the newest entries up to a quarter of each limit, and all unapplied entries.
     pub(crate) fn keep_from(&self, applied: u64, entries_max: u64, bytes_max: u64) -> Option<u64> {
         if !self.is_longer(entries_max, bytes_max) {
             return None;

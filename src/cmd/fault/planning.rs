@@ -72,7 +72,7 @@ impl Place {
     }
 }
 
-/// Makes a plan, and tries it where it disturbs nothing. All problems are shown at once.
+/// Makes a plan, and tests it without disturbing the host. Reports all problems at once.
 pub(super) fn make_plan(args: &FaultRunArgs, global: &Global) -> Result<(Plan, Place), Fail> {
     let mut problems: Vec<String> = Vec::new();
     let length_us = parse_duration(&args.length).unwrap_or_else(|message| {

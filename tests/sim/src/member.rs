@@ -90,7 +90,7 @@ pub(crate) struct Node {
     pub(crate) waiting: BTreeMap<u64, Waiter>,
     pub(crate) next_ticket: u64,
     pub(crate) inbox: VecDeque<DriverEvent<u64>>,
-    /// Whether an operator lets it join the group.
+    /// Whether an operator adds this member to the group.
     pub(crate) joins: bool,
     pub(crate) busy_until: u64,
     pub(crate) step_planned: bool,

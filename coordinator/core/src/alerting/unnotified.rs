@@ -36,7 +36,7 @@ pub struct Unnotified {
 }
 
 impl Unnotified {
-    /// Adds a resource that the change puts.
+    /// Adds a resource that the change creates or updates.
     pub fn add(&mut self, state: &State, change: &Change<'_>, resource: &Resource) {
         let Resource { namespace, name, .. } = resource;
         match &resource.spec {

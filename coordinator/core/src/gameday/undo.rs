@@ -1,5 +1,4 @@
-//! The way out of a game day: all its faults are withdrawn, after the last step or because the game
-//! day is aborted.
+//! Withdraws all faults of a game day, after its last step or when it is aborted.
 
 use probity_proto::v1::*;
 

@@ -96,7 +96,8 @@ impl Plot {
         html! { path.area.(class) d=(stretches(values, true).map(closed).collect::<String>()) {} }
     }
 
-    /// Draws `paths` over a line for each value in `grid`. `over` does not stretch.
+    /// Draws a grid line for each value in `grid`, then `paths`, then `over`. `paths` stretches
+    /// with the chart; `over` does not.
     pub(crate) fn draw(
         &self,
         name: &str,

@@ -1,4 +1,4 @@
-//! The list of game days: which run now, and which scenarios failed the last time?
+//! The list of game days: the running ones, and the scenarios whose last run failed.
 
 use std::collections::BTreeSet;
 

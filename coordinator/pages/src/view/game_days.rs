@@ -6,7 +6,7 @@ use serde::Deserialize;
 views! {
     /// A game day.
     GameDay {
-        /// What was tried.
+        /// The name of the scenario.
         scenario: String,
         /// Who started it.
         actor: String,
