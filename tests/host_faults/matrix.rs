@@ -3,8 +3,7 @@
 //! be as before.
 //!
 //! The faults take turns, so each case runs once. With `PROBITY_KILL_MATRIX=full`, each case runs
-//! with each fault. The client speaks to the injector as a prober does; `game_days.rs` kills real
-//! probers.
+//! with each fault. The client is `probity fault run`, or a prober in a game day.
 
 use std::io::Write;
 use std::time::{Duration, Instant};
@@ -19,6 +18,7 @@ use crate::common::{Server, probity};
 use crate::host::{connect, on_own_hosts, only_child, sh, wait_until};
 use crate::injector::RunningInjector;
 use crate::killed::{Victim, is_alive, workers};
+use crate::single::inject_by_prober;
 
 const HOSTS_AT_A_TIME: usize = 16;
 
@@ -55,20 +55,22 @@ enum Process {
 enum Case {
     /// These signals, in this order, while the fault is in force.
     Signals(Vec<(Process, Signal)>),
+    /// The same with a prober as the client.
+    InGameDay(Vec<(Process, Signal)>),
     /// A process gets this signal at a crash point.
     At(&'static str, Signal),
 }
 
 /// Adds all sequences that begin with these signals, and in which no process gets two.
-fn add_orders(first: &[(Process, Signal)], cases: &mut Vec<Case>) {
+fn add_orders(first: &[(Process, Signal)], orders: &mut Vec<Vec<(Process, Signal)>>) {
     for process in [Process::Client, Process::Injector, Process::Worker] {
         if first.iter().any(|(earlier, _)| *earlier == process) {
             continue;
         }
         for signal in [SIGKILL, SIGSTOP] {
             let signals = [first, &[(process, signal)]].concat();
-            add_orders(&signals, cases);
-            cases.push(Case::Signals(signals));
+            add_orders(&signals, orders);
+            orders.push(signals);
         }
     }
 }
@@ -84,19 +86,32 @@ fn describe_host(victim: &Victim) -> String {
     ))
 }
 
-fn start_client(kind: &Kind, victim: &Victim, injector: &RunningInjector) -> Server {
-    let mut command = probity(&["fault", "run", kind.name, "--for", "5m", "--injector"]);
-    command.arg(injector.socket());
+/// Returns the client that asks for the fault, and its coordinator if it is a prober.
+fn start_client(
+    kind: &Kind,
+    case: &Case,
+    victim: &Victim,
+    injector: &RunningInjector,
+) -> (Server, Option<Server>) {
+    let mut parameters = Vec::new();
     for parameter in kind.parameters().iter().filter(|parameter| parameter.default.is_none()) {
-        command.arg(format!("--{}", parameter.name)).arg(match parameter.name {
+        let value = match parameter.name {
             "to" => victim.server.to_string(),
             "process" => victim.process.id().to_string(),
             "path" => injector.directory.path().display().to_string(),
             "percent" => "1%".to_owned(),
             _ => parameter.example.to_owned(),
-        });
+        };
+        parameters.push((parameter.name, value));
     }
-    Server::spawn(command, &injector.directory.path().join("client"))
+    if let Case::InGameDay(_) = case {
+        let (coordinator, prober) = inject_by_prober(injector, (kind.name, &parameters), &[]);
+        return (prober, Some(coordinator));
+    }
+    let mut command = probity(&["fault", "run", kind.name, "--for", "5m", "--injector"]);
+    command.arg(injector.socket());
+    command.args(parameters.iter().map(|(name, value)| format!("--{name}={value}")));
+    (Server::spawn(command, &injector.directory.path().join("client")), None)
 }
 
 fn check((kind, case): (&Kind, Case)) {
@@ -105,20 +120,22 @@ fn check((kind, case): (&Kind, Case)) {
     let before = describe_host(&victim);
     let rules = format!("allow: [{}]\ntestAuthority: {}", kind.name, authority.path());
     let mut injector = match &case {
-        Case::Signals(_) => RunningInjector::start(&rules),
+        Case::Signals(_) | Case::InGameDay(_) => RunningInjector::start(&rules),
         Case::At(point, signal) => {
             RunningInjector::with_crash(&rules, &format!("{point}:{signal}"))
         }
     };
-    let client = start_client(kind, &victim, &injector);
+    let (client, _coordinator) = start_client(kind, &case, &victim, &injector);
     let mut _open_connection = None;
     if !matches!(case, Case::At(point, _) if POINTS_OF_START.contains(&point)) {
-        assert!(wait_until(|| client.log().contains("injected")), "{name}: {}", client.log());
+        let is_injected =
+            || matches!(case, Case::InGameDay(_)) || client.log().contains("injected");
+        assert!(wait_until(is_injected), "{name}: {}", client.log());
         let connection = connect(victim.server, Duration::from_millis(200));
         _open_connection = connection.ok().inspect(|mut stream| drop(stream.write(b"GET ")));
     }
     match &case {
-        Case::Signals(signals) => {
+        Case::Signals(signals) | Case::InGameDay(signals) => {
             let worker = only_child(injector.server.id());
             for (process, signal) in signals {
                 match process {
@@ -153,10 +170,10 @@ fn check((kind, case): (&Kind, Case)) {
     assert_eq!(sh("conntrack -L | grep 'mark=[1-9]' || true"), "", "{name}: redirects are left");
 }
 
-fn check_all(cases: &[Case]) {
+fn check_all(cases: impl Iterator<Item = Case>) {
     let is_full = std::env::var("PROBITY_KILL_MATRIX").is_ok_and(|value| value == "full");
     let mut pairs = Vec::new();
-    for (turn, case) in cases.iter().enumerate() {
+    for (turn, case) in cases.enumerate() {
         let fits = |kind: &&Kind| {
             let is_network = kind.scope == probity_scenario::host::Scope::Network;
             kind.undo == UndoClass::Automatic
@@ -171,9 +188,16 @@ fn check_all(cases: &[Case]) {
 
 #[test]
 fn host_is_restored_after_signals_in_every_order() {
-    let mut cases = Vec::new();
-    add_orders(&[], &mut cases);
-    check_all(&cases);
+    let mut orders = Vec::new();
+    add_orders(&[], &mut orders);
+    check_all(orders.into_iter().map(Case::Signals));
+}
+
+#[test]
+fn host_is_restored_after_signals_in_every_order_during_a_game_day() {
+    let mut orders = Vec::new();
+    add_orders(&[], &mut orders);
+    check_all(orders.into_iter().map(Case::InGameDay));
 }
 
 #[test]
@@ -183,5 +207,5 @@ fn host_is_restored_after_a_signal_between_any_two_steps() {
     }
     let points = POINTS_OF_START.into_iter().chain(POINTS_OF_END);
     let cases = points.flat_map(|point| [SIGKILL, SIGSTOP].map(|signal| Case::At(point, signal)));
-    check_all(&cases.collect::<Vec<_>>());
+    check_all(cases);
 }

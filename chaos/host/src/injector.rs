@@ -126,6 +126,8 @@ impl Service {
 
     /// Serves a client in a thread, which also keeps its worker alive.
     fn admit(self: &Arc<Self>, mut client: UnixStream) {
+        // A user without rights must not take the places of the others.
+        let Some(uid) = self.check_user(&mut client) else { return };
         if self.clients.fetch_add(1, Ordering::Relaxed) >= CLIENTS_MAX {
             tracing::warn!("rejected a client: {CLIENTS_MAX} are connected");
             self.clients.fetch_sub(1, Ordering::Relaxed);
@@ -133,7 +135,7 @@ impl Service {
         }
         let service = Arc::clone(self);
         std::thread::spawn(move || {
-            if let Err(error) = service.serve(&mut client) {
+            if let Err(error) = service.serve(&mut client, uid) {
                 tracing::info!(%error, "lost a client");
             }
             // This also ends the thread that reads the orders.
@@ -142,16 +144,23 @@ impl Service {
         });
     }
 
-    fn serve(&self, client: &mut UnixStream) -> io::Result<()> {
+    /// Returns the user of a client, or refuses it. One line fits into a new socket, so this never
+    /// waits.
+    fn check_user(&self, client: &mut UnixStream) -> Option<u32> {
+        let uid = getsockopt(client, PeerCredentials).ok()?.uid();
+        if self.injector.config.admits(uid) {
+            return Some(uid);
+        }
+        tracing::warn!(uid, "refused a user");
+        let message = format!("user {uid} may not ask the injector: add it to `users`");
+        let _ = write_line(client, &Answer::Refused(vec![Problem::new("", message)]));
+        None
+    }
+
+    fn serve(&self, client: &mut UnixStream, uid: u32) -> io::Result<()> {
         client.set_nonblocking(false)?;
         client.set_read_timeout(Some(QUESTION_TIMEOUT))?;
         client.set_write_timeout(Some(QUESTION_TIMEOUT))?;
-        let uid = getsockopt(client, PeerCredentials)?.uid();
-        if !self.injector.config.admits(uid) {
-            tracing::warn!(uid, "refused a user");
-            let message = format!("user {uid} may not ask the injector: add it to `users`");
-            return write_line(client, &Answer::Refused(vec![Problem::new("", message)]));
-        }
         // The client writes the next line only after an answer, so nothing is lost in this buffer.
         let answer = match read_line(&mut BufReader::new(&*client))? {
             Question::Offer => Answer::Offer(self.offer()),

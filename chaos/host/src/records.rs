@@ -140,6 +140,11 @@ impl Record {
 
     /// All records in a directory.
     pub fn all(directory: &Path) -> io::Result<Vec<Record>> {
+        Record::read_each(directory)?.into_iter().collect()
+    }
+
+    /// Reads the records in the order of their ends. Damaged ones come last.
+    fn read_each(directory: &Path) -> io::Result<Vec<io::Result<Record>>> {
         let entries = match fs::read_dir(directory) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
             entries => entries?,
@@ -154,29 +159,31 @@ impl Record {
                     let path = path.display();
                     let hint = "delete it after you have looked for leftovers";
                     io::Error::other(format!("{path} is damaged: {error}; {hint}"))
-                })?;
+                });
                 records.push(record);
             }
         }
-        records.sort_by_key(|record: &Record| record.ends_at_ms);
+        records.sort_by_key(|read: &io::Result<Record>| {
+            read.as_ref().map_or(u64::MAX, |record| record.ends_at_ms)
+        });
         Ok(records)
     }
 
     /// Undoes what dead processes have left, and removes the records of faults that are gone.
-    /// Returns the faults of which something was left.
+    /// Returns the faults of which something was left. If a record is damaged or its undo fails,
+    /// the others are still undone.
     pub fn sweep(directory: &Path) -> io::Result<Vec<Record>> {
-        let mut undone = Vec::new();
-        for record in Record::all(directory)? {
+        let sweep_one = |read: io::Result<Record>| {
+            let record = read?;
             let state = record.state()?;
             if state != State::Active {
                 record.undo(directory)?;
             }
-            if state == State::LeftOver {
-                undone.push(record);
-            }
-        }
+            Ok((state == State::LeftOver).then_some(record))
+        };
+        let results: Vec<_> = Record::read_each(directory)?.into_iter().map(sweep_one).collect();
         remove_old_drafts(directory);
-        Ok(undone)
+        results.into_iter().filter_map(Result::transpose).collect()
     }
 
     /// Refuses a plan if a fault of any process on this host disturbs the same object.
@@ -326,6 +333,16 @@ mod tests {
             let error = Record::all(directory.path()).expect_err("unknown is not undone");
             assert!(error.to_string().contains("a1.json is damaged"), "{error}");
         }
+    }
+
+    #[test]
+    fn damaged_record_does_not_keep_the_others_from_being_swept() {
+        let directory = tempfile::tempdir().expect("a directory");
+        let old = Record { boot: "another".to_owned(), ..record() };
+        old.write(directory.path()).expect("it is written");
+        fs::write(path(directory.path(), "a1"), "{").expect("it is written");
+        Record::sweep(directory.path()).expect_err("the damage is reported");
+        assert!(!path(directory.path(), &old.id).exists());
     }
 
     #[test]

@@ -155,13 +155,15 @@ fn exempt(
     family: Family,
 ) -> Vec<Vec<Expression>> {
     let mut rules: Vec<Vec<Expression>> = Vec::new();
-    for coordinator in &surroundings.coordinators {
-        // A coordinator can run on this host, so it can be either end of a packet.
+    let coordinators = surroundings.coordinators.iter().map(|peer| (peer, Protocol::Tcp));
+    let name_servers = surroundings.name_servers.iter().map(|peer| (peer, Protocol::Any));
+    for (server, protocol) in coordinators.chain(name_servers) {
+        // The server can run on this host, so it can be either end of a packet.
         for end in [Way::In, Way::Out] {
-            rules.extend(peer_matches(coordinator, Protocol::Tcp, end, family));
+            rules.extend(peer_matches(server, protocol, end, family));
         }
     }
-    for protected in surroundings.protected.iter().chain(&surroundings.name_servers) {
+    for protected in &surroundings.protected {
         rules.extend(peer_matches(protected, Protocol::Any, way, family));
     }
     // Peers with a port cannot match the traffic below.
