@@ -25,9 +25,19 @@ pub(crate) use outcome::{Fail, Outcome, exit};
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
+fn start_runtime(command: &args::Command) -> std::io::Result<tokio::runtime::Runtime> {
+    let mut builder = tokio::runtime::Builder::new_multi_thread();
+    if let args::Command::Proxy(_) = command {
+        // The programs under test need the other cores. More threads mostly wake each other.
+        let cores = std::thread::available_parallelism().map_or(1, usize::from);
+        builder.worker_threads(cores.div_ceil(2));
+    }
+    builder.enable_all().build()
+}
+
 fn main() -> ExitCode {
     let cli = args::Cli::parse();
-    let runtime = match tokio::runtime::Builder::new_multi_thread().enable_all().build() {
+    let runtime = match start_runtime(&cli.command) {
         Ok(runtime) => runtime,
         Err(error) => {
             output::print_err!("error: cannot start the async runtime: {error}");

@@ -15,6 +15,7 @@ mod direction;
 mod link;
 mod pipe;
 mod relay;
+mod sockets;
 #[cfg(test)]
 mod tests;
 mod toxic;
@@ -25,7 +26,6 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use nix::sys::socket::{setsockopt, sockopt};
 use tokio::net::{TcpListener, UdpSocket};
 use tokio::sync::{Semaphore, watch};
 use tokio_util::task::TaskTracker;
@@ -73,9 +73,7 @@ impl Proxy {
         let ProxyAddress { protocol, socket } = config.listen;
         let socket = match protocol {
             Protocol::Tcp => {
-                let listener = TcpListener::bind(socket).await?;
-                // Accepted connections inherit this.
-                setsockopt(&listener, sockopt::TcpNoDelay, &true)?;
+                let listener = sockets::listen(socket)?;
                 let local = listener.local_addr()?;
                 tasks.spawn(accept_loop(listener, link.clone(), tasks.clone()));
                 local

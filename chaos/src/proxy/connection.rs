@@ -12,6 +12,7 @@ use super::chain::{Cut, NEVER};
 use super::direction::Direction;
 use super::link::{Link, Toxics};
 use super::relay::poll_read;
+use super::sockets;
 use super::toxic::Stream;
 
 /// How long connecting to the upstream may take.
@@ -60,7 +61,6 @@ impl Connection {
         }
         let upstream = upstream.insert(self.connect().await?);
 
-        let _ = upstream.set_nodelay(true);
         loop {
             {
                 let (mut client_read, mut client_write) = client.split();
@@ -85,7 +85,7 @@ impl Connection {
     }
 
     async fn connect(&mut self) -> Result<TcpStream, Cut> {
-        let connecting = TcpStream::connect(&*self.link.upstream);
+        let connecting = sockets::connect(&self.link.upstream);
         tokio::select! {
             connected = tokio::time::timeout(CONNECT_TIMEOUT, connecting) => match connected {
                 Ok(Ok(upstream)) => Ok(upstream),

@@ -1,13 +1,11 @@
 //! A pipe between two sockets, through which the kernel moves data without copying it (splice).
 
-use std::ffi::OsString;
 use std::io;
 use std::os::fd::OwnedFd;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use nix::fcntl::{FcntlArg, OFlag, SpliceFFlags, fcntl, splice};
-use nix::sys::socket::setsockopt;
-use nix::sys::socket::sockopt::TcpCongestion;
+
 use tokio::io::Interest;
 use tokio::net::TcpStream;
 
@@ -32,15 +30,6 @@ impl Pipe {
         let (read, write) = nix::unistd::pipe2(OFlag::O_NONBLOCK | OFlag::O_CLOEXEC)?;
         let _ = fcntl(&write, FcntlArg::F_SETPIPE_SZ(PIPE_BYTES));
         Ok(Pipe { read, write, bytes: 0 })
-    }
-
-    /// Prepares a socket for much data. BBR, the default of many hosts, sets a timer for each
-    /// packet. Packets to the same host need no such pace, and the timers take a fifth of the
-    /// processor time.
-    pub(super) fn prepare(to: &TcpStream) {
-        if to.peer_addr().is_ok_and(|address| address.ip().to_canonical().is_loopback()) {
-            let _ = setsockopt(to, TcpCongestion, &OsString::from("reno"));
-        }
     }
 
     /// Moves data from a socket into the empty pipe. Returns 0 at the end of the data.

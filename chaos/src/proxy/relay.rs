@@ -62,7 +62,6 @@ impl Relay {
                 self.copied = 0;
                 // Without a free file descriptor, the direction continues to copy.
                 self.pipe = Pipe::new().ok();
-                Pipe::prepare(to.as_ref());
             }
             let received = match &mut self.pipe {
                 Some(pipe) => {

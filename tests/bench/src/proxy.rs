@@ -84,19 +84,21 @@ pub(crate) async fn run(
         rows.extend(rows_of(name, load, &programs, &mut measured));
     }
     print_table(&rows);
+    let direct = apply(&[echo], Load::Connect, CLIENTS, Duration::from_secs(seconds))?;
+    println!("Without a proxy: {} connections per second.", direct / seconds.max(1));
+    println!("A proxy makes two connections of each one, on the same cores.");
     Ok(())
 }
 
-/// Serves each connection on a thread of its own. Returns the address.
+/// Serves connections, and returns the address. A new thread for each connection would take more
+/// time than the proxy, so a fixed number of threads accept them.
 fn serve(handle: fn(TcpStream)) -> Result<SocketAddr, Error> {
     let listener = TcpListener::bind("127.0.0.1:0")?;
-    let address = listener.local_addr()?;
-    thread::spawn(move || {
-        while let Ok((stream, _)) = listener.accept() {
-            thread::spawn(move || handle(stream));
-        }
-    });
-    Ok(address)
+    for _ in 0..4 * CLIENTS {
+        let listener = listener.try_clone()?;
+        thread::spawn(move || listener.incoming().map_while(Result::ok).for_each(handle));
+    }
+    Ok(listener.local_addr()?)
 }
 
 /// Starts Probity, and Toxiproxy if it is installed, with the same proxies.
@@ -149,10 +151,10 @@ fn round(program: &Program, load: Load, time: Duration, into: &mut Measured) -> 
         Load::Stream { clients } => clients,
         Load::Connect => CLIENTS,
     };
-    apply(program, load, clients, WARM_UP)?;
+    apply(&program.proxies, load, clients, WARM_UP)?;
     let pid = program.process.0.id();
     let (cpu, start) = (cpu_seconds(pid), Instant::now());
-    let moved = apply(program, load, clients, time)? as f64;
+    let moved = apply(&program.proxies, load, clients, time)? as f64;
     let seconds = start.elapsed().as_secs_f64();
     into.per_cpu_s.push(moved / (cpu_seconds(pid) - cpu).max(0.01));
     into.per_s.push(moved / seconds);
@@ -160,11 +162,11 @@ fn round(program: &Program, load: Load, time: Duration, into: &mut Measured) -> 
 }
 
 /// Runs the clients for a time. Returns the number of bytes or connections.
-fn apply(program: &Program, load: Load, clients: usize, time: Duration) -> Result<u64, Error> {
+fn apply(proxies: &[SocketAddr], load: Load, clients: usize, time: Duration) -> Result<u64, Error> {
     let end = Instant::now() + time;
     let threads: Vec<_> = (0..clients)
         .map(|client| {
-            let proxies = program.proxies.clone();
+            let proxies = proxies.to_vec();
             thread::spawn(move || match load {
                 Load::Stream { .. } => stream_until(proxies[client], end),
                 Load::Connect => connect_until(&proxies, client, end),
