@@ -368,7 +368,8 @@ pub(crate) struct EventsArgs {
 pub(crate) struct AnnotateArgs {
     /// What has changed
     pub(crate) text: String,
-    /// The changed object: service/NAME, probe/NAME or slo/NAME [default: the whole namespace]
+    /// The changed object: service/NAME, probe/NAME or slo/NAME; incident/NUMBER for a note
+    /// [default: the whole namespace]
     #[arg(long = "for", value_name = "KIND/NAME")]
     pub(crate) subject: Option<String>,
     /// Page with details

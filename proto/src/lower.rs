@@ -28,7 +28,8 @@ impl ChecksSize {
         }
         Err(format!(
             "the checks have more than {} MiB: each target has a copy of its probe's options, and \
-             this one has {} bytes (apply fewer targets at a time, or shorten options such as the body)",
+             this one has {} bytes (apply fewer targets at a time, or shorten options such as the \
+             body)",
             CHECKS_BYTES_MAX >> 20,
             check.encoded_len()
         ))

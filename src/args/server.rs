@@ -9,7 +9,7 @@ pub(crate) struct ServerArgs {
     /// Configuration file
     #[arg(long, value_name = "FILE")]
     pub(crate) config: PathBuf,
-    /// Check the configuration, and exit
+    /// Check the configuration and the given files, and exit
     #[arg(long)]
     pub(crate) check: bool,
     /// Use plain text instead of mutual TLS; allowed only if every address is on loopback

@@ -275,9 +275,10 @@ pub(super) async fn token(
         .map_err(|s| api.fail(&s))?;
     let until = format_time(reply.expires_at_us / 1_000_000);
     if format == Format::Json {
-        print_json(
-            &json!({"id": id, "token": token, "for": part.name, "roles": request.grants, "expiresAt": until}),
-        );
+        print_json(&json!({
+            "id": id, "token": token, "for": part.name, "roles": request.grants,
+            "expiresAt": until,
+        }));
         return Ok(ExitCode::SUCCESS);
     }
     // Standard output only contains the token, so that it can be piped.

@@ -239,7 +239,9 @@ impl System {
         tokio::select! {
             () = self.stop.cancelled() => {}
             // A prober that ends by itself has failed: report the error, and end.
-            Some(Ok(ended)) = self.probers.join_next() => ended.map_err(|e| Fail::of(exit::NO, &e))?,
+            Some(Ok(ended)) = self.probers.join_next() => {
+                ended.map_err(|e| Fail::of(exit::NO, &e))?;
+            }
         }
         print_lines(&["", "stopping: undoing faults and saving results"]);
         Ok(())

@@ -52,6 +52,25 @@ def test_pointer(test, cluster):
     test.expect("eight keys select 15 minutes", selected_seconds(browser) == 900)
 
 
+def test_updates(test, cluster):
+    """Updates without the history leave the chart as it is, and a later one brings new runs."""
+    browser = test.browser
+    browser.open(cluster.url("/probes/default/shop-http"))
+    first = browser.text("#zones")
+    for _ in range(2):
+        browser.run("return new Promise(done => addEventListener('updated', () => done(true)))")
+        test.expect("the chart stays", "Latency" in browser.text("#history"))
+    wait_for("new runs in the history", lambda: browser.text("#zones") != first)
+
+
+def test_report_link(test, cluster, name):
+    test.browser.open(cluster.url(f"/gamedays/default/{name}"))
+    test.browser.devtools("Browser.setDownloadBehavior", behavior="allow", downloadPath=str(cluster.directory))
+    test.browser.click("a[download]")
+    saved = cluster.directory / f"{name}.html"
+    wait_for("the saved report", lambda: saved.exists() and "<style>" in saved.read_text())
+
+
 def test_report(test, cluster, name):
     path = cluster.directory / "report.html"
     cluster.command("gameday", "report", name, "--html", str(path), check=False)
@@ -67,4 +86,6 @@ def test_report(test, cluster, name):
 def test_charts(test, cluster, game_day):
     test_history(test, cluster)
     test_pointer(test, cluster)
+    test_updates(test, cluster)
+    test_report_link(test, cluster, game_day)
     test_report(test, cluster, game_day)

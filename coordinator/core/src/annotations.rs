@@ -13,7 +13,13 @@ use crate::{audit, events, number_key};
 pub const ANNOTATIONS_KEPT: usize = 2_000;
 
 /// The kinds of objects that an annotation can be about.
-pub const SUBJECT_KINDS: [&str; 3] = ["Probe", "SLO", "Service"];
+pub const SUBJECT_KINDS: [&str; 4] = ["Probe", "SLO", "Service", "Incident"];
+
+/// Whether an annotation with this subject is a note in the timeline of an incident. A note is not
+/// a change, so no failure is blamed on it.
+pub fn is_note(subject: &str) -> bool {
+    subject.starts_with("Incident/")
+}
 
 /// Adds an annotation. Returns its number.
 pub(crate) fn add(state: &mut State, command: &Command, op: &Annotate) -> u64 {

@@ -34,7 +34,10 @@ pub fn find(state: &State, actor: &str, id: &str) -> Option<CommandResult> {
 /// the client evaluates the new state and retries with the same id.
 pub(crate) fn remember(state: &mut State, command: &Command, result: &CommandResult) {
     let id = &command.request_id;
-    let conflict = matches!(&result.result, Some(command_result::Result::Refused(r)) if r.code() == RefusalCode::Conflict);
+    let conflict = matches!(
+        &result.result,
+        Some(command_result::Result::Refused(r)) if r.code() == RefusalCode::Conflict
+    );
     if id.is_empty() || names::request_id(id).is_err() || conflict {
         return;
     }

@@ -75,32 +75,33 @@ impl<'a> Handling<'a> {
     }
 
     /// Says who takes care of it.
-    pub(crate) fn sentence(&self, now: Now<'_>) -> String {
+    pub(crate) fn sentence(&self, now: Now<'_>) -> Markup {
         if let Some(taken) = self.acknowledged {
-            return format!("{} acknowledged it at {}.", text(&taken.by), moment(taken.at, now));
+            return html! { (text(&taken.by)) " acknowledged it at " (moment(taken.at, now)) "." };
         }
         match self.held_by.first() {
-            _ if self.is_accepted() => "Nobody has acknowledged it.".to_owned(),
-            Some(hold) => format!("Notifications are held back by {}.", text(&hold.what)),
-            None if self.receivers.is_empty() => "No receiver gets it.".to_owned(),
-            None => "No receiver has accepted it yet.".to_owned(),
+            _ if self.is_accepted() => html! { "Nobody has acknowledged it." },
+            Some(hold) => html! { "Notifications are held back by " (text(&hold.what)) "." },
+            None if self.receivers.is_empty() => html! { "No receiver gets it." },
+            None => html! { "No receiver has accepted it yet." },
         }
     }
 
     /// What each receiver knows: `PagerDuty accepted it at 03:04.`
-    pub(crate) fn receivers(&self, now: Now<'_>) -> Vec<(bool, String)> {
+    pub(crate) fn receivers(&self, now: Now<'_>) -> Vec<(bool, Markup)> {
         let knows = |delivery: &Delivery| {
-            let name = text(&delivery.receiver);
-            let known = match (delivery.delivered_at, self.held_by.first()) {
-                (Some(at), _) if delivery.delivered => {
-                    format!("{name} accepted it at {}.", moment(at, now))
+            let known = html! {
+                (text(&delivery.receiver))
+                @match (delivery.delivered_at, self.held_by.first()) {
+                    (Some(at), _) if delivery.delivered => { " accepted it at " (moment(at, now)) }
+                    (_, Some(hold)) if delivery.suppressed => {
+                        " is not notified: " (text(&hold.what))
+                    }
+                    _ if delivery.suppressed => " is not notified now",
+                    _ if delivery.last_error.is_empty() => " has not accepted it yet",
+                    _ => { " did not accept it: " (text(&delivery.last_error)) }
                 }
-                (_, Some(hold)) if delivery.suppressed => {
-                    format!("{name} is not notified: {}.", text(&hold.what))
-                }
-                _ if delivery.suppressed => format!("{name} is not notified now."),
-                _ if delivery.last_error.is_empty() => format!("{name} has not accepted it yet."),
-                _ => format!("{name} did not accept it: {}.", text(&delivery.last_error)),
+                "."
             };
             (delivery.delivered, known)
         };
@@ -109,11 +110,16 @@ impl<'a> Handling<'a> {
 }
 
 /// A button that acknowledges an alert. The script shows it, because it needs the script.
-pub(crate) fn acknowledge_button(namespace: &str, source: AlertSource<'_>, rule: &str) -> Markup {
+pub(crate) fn acknowledge_button(
+    namespace: &str,
+    source: AlertSource<'_>,
+    rule: &str,
+    is_one_of_several: bool,
+) -> Markup {
     let alert = source.alert_name(rule);
     html! {
         button.btn.one.ack hidden data-namespace=(namespace) data-alert=(alert.as_str()) {
-            "Acknowledge"
+            "Acknowledge" @if is_one_of_several { " " (subject(source)) }
         }
     }
 }

@@ -25,9 +25,13 @@
     return new Date(time * 1000).toLocaleString("en-GB", parts);
   };
 
-  const point = next => {
+  const showUsual = () => {
     usual.forEach((text, value) => { value.textContent = text; });
     usual.clear();
+  };
+
+  const point = next => {
+    showUsual();
     at = next?.axis.isConnected && next.axis.matches(".axis") ? next : undefined;
     pointer.hidden = !at;
     if (!at) return;
@@ -74,10 +78,8 @@
   addEventListener("pointerup", openSelection);
   addEventListener("pointercancel", () => point());
   addEventListener("focusout", event => { if (event.target === at?.axis) point(); });
-  addEventListener("updated", () => {
-    usual.clear();
-    point(at);
-  });
+  addEventListener("updating", showUsual);
+  addEventListener("updated", () => point(at));
 
   addEventListener("keydown", event => {
     const axis = event.target;

@@ -6,8 +6,9 @@
 use std::collections::BTreeSet;
 
 use maud::{Markup, html};
+use probity_core::alerting::AlertSource;
 
-use crate::view::{GameDay, Object};
+use crate::view::{Episode, GameDay, Object};
 use crate::words::text;
 
 /// The namespaces in which a viewer has a role. `None` means all. The default is empty.
@@ -34,8 +35,10 @@ impl Namespaces {
 /// What a viewer may change.
 #[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Permissions {
-    /// Where the viewer may publish news.
+    /// Where the viewer may publish news and silence alerts.
     pub publish: Namespaces,
+    /// Where the viewer may write notes.
+    pub annotate: Namespaces,
     /// Where the viewer may abort a game day. One namespace is enough for a halt.
     pub end_faults: Namespaces,
 }
@@ -60,6 +63,43 @@ pub(crate) fn end_faults_buttons(may: &Permissions, day: &Object<GameDay>) -> Ma
             form #halt data-post="/api/v1/halts" data-ask=(HALT) method="post" {
                 input type="hidden" name="reason" value={ "during game day " (text(name)) };
                 button.btn { "Halt all faults" }
+            }
+        }
+    }
+}
+
+/// The form that silences the alert of an incident. It also helps after the incident, if the alert
+/// comes and goes.
+pub(crate) fn silence_form(may: &Permissions, incident: &Object<Episode>) -> Markup {
+    let Object { metadata, status } = incident;
+    let source = AlertSource::parse(&status.slo);
+    let alert = source.alert_name(&status.rule);
+    html! {
+        @if may.publish.contains(&metadata.namespace) {
+            form #silence .line data-post="/api/v1/silences" method="post" {
+                input type="hidden" name="namespace" value=(metadata.namespace);
+                input type="hidden" name="alert" value=(alert.as_str());
+                @if let AlertSource::Probe { target, .. } = source {
+                    input type="hidden" name="target" value=(target);
+                }
+                input name="reason" required placeholder="Reason" aria-label="Reason of a silence";
+                button.btn name="for" value="1h" { "Silence for 1\u{a0}h" }
+                button.btn name="for" value="8h" { "for 8\u{a0}h" }
+            }
+        }
+    }
+}
+
+/// The form that adds a note to the timeline of an incident.
+pub(crate) fn note_form(may: &Permissions, incident: &Object<Episode>) -> Markup {
+    let Object { metadata, status } = incident;
+    html! {
+        @if may.annotate.contains(&metadata.namespace) {
+            form #note .line data-post="/api/v1/annotations" method="post" {
+                input type="hidden" name="namespace" value=(metadata.namespace);
+                input type="hidden" name="for" value={ "Incident/" (status.number) };
+                input name="text" required placeholder="What did you try?" aria-label="Note";
+                button.btn { "Add" }
             }
         }
     }

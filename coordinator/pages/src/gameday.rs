@@ -53,7 +53,25 @@ pub fn gameday(site: &Site, day: &Object<GameDay>, all: &List<GameDay>) -> Strin
                 download={ (metadata.name) ".html" } { "Report as a file" }
         }
     };
-    document(site, &head, &body(status, &trend(status, all, now), now))
+    let main = html! {
+        (body(status, &trend(status, all, now), now))
+        @if status.phase == "ended" { (again(day)) }
+    };
+    document(site, &head, &main)
+}
+
+/// A page only ends faults. The command that starts them shows its plan first.
+fn again(day: &Object<GameDay>) -> Markup {
+    let (scenario, namespace) = (text(&day.status.scenario), text(&day.metadata.namespace));
+    html! {
+        section {
+            h2 { "Run it again" small { "with default parameters and a new seed" } }
+            pre.command {
+                code { "probity gameday run " (scenario) " -n " (namespace) }
+                button.link.copy { "Copy" }
+            }
+        }
+    }
 }
 
 /// Builds the report of a game day as of a time: one file in UTC, without a script or a link.

@@ -7,18 +7,19 @@ use jiff::Timestamp;
 use maud::{Markup, html};
 use probity_core::alerting::AlertSource;
 
-use self::advice::{Advice, with_commands};
+use self::advice::Advice;
 use crate::attention::{Handling, acknowledge_button, outage, place};
 use crate::charts::{Axis, lane, readout, strip};
+use crate::controls::{note_form, silence_form};
 use crate::history::History;
-use crate::marks::{Mark, mark, runs_by_prober};
+use crate::marks::{Mark, mark, runs_by_prober, with_commands};
 use crate::runs::{failure, ladder, newest_bad, newest_bad_runs};
 use crate::shell::{Head, Section, Site, document, probe_path, slo_path};
 use crate::slo::outlook;
 use crate::surroundings::{Spending, Surroundings};
 use crate::times::{Now, clock, moment};
 use crate::troubled::failing_check;
-use crate::view::{Episode, Hold, Object, Probe, Slo};
+use crate::view::{Annotation, Episode, Hold, Object, Probe, Slo};
 use crate::words::{between, capitalized, duration, names, percent, text, thousands};
 
 /// What the page of an incident shows.
@@ -38,6 +39,8 @@ pub struct Incident {
     pub slo: Option<(Object<Slo>, Spending)>,
     /// The annotations `steps` of the probe, the SLO and the policy.
     pub steps: Vec<String>,
+    /// The notes of the people who work on it.
+    pub notes: Vec<Object<Annotation>>,
     /// Where to read on.
     pub links: Vec<Link>,
 }
@@ -88,13 +91,14 @@ pub fn incident(site: &Site, view: &Incident) -> String {
     let main = html! {
         div.inc {
             div {
-                @if episode.resolved_at.is_none() { (advice.draw()) }
+                // Updates compare by place. The forms keep theirs, and so their typed text.
+                @if episode.resolved_at.is_none() { (advice.draw()) } @else { section hidden {} }
                 (why(view, now))
-                (timeline(view, now))
+                (timeline(view, &note_form(&site.may, &view.episode), now))
             }
             div {
-                @if view.probe.is_some() { (for_whom(view, now)) }
-                (who_knows(&handling, now))
+                @if view.probe.is_some() { (for_whom(view, now)) } @else { section hidden {} }
+                (who_knows(&handling, &silence_form(&site.may, &view.episode), now))
                 (cost(view, now))
                 @if let Some(Probe { kind, checks, .. }) = view.present() {
                     div.o6 { (newest_bad_runs(kind, checks, &view.around.trace_url, now)) }
@@ -156,7 +160,8 @@ fn buttons(view: &Incident) -> Markup {
     let Object { metadata, status } = &view.episode;
     html! {
         @if status.resolved_at.is_none() && status.acknowledged.is_none() {
-            (acknowledge_button(&metadata.namespace, AlertSource::parse(&status.slo), &status.rule))
+            @let source = AlertSource::parse(&status.slo);
+            (acknowledge_button(&metadata.namespace, source, &status.rule, false))
         }
         @for link in &view.links { a.btn href=(link.url) { (text(&link.name)) } }
         @if let Some(Object { metadata, .. }) = &view.probe {
@@ -191,15 +196,15 @@ fn head(view: &Incident, now: Now<'_>) -> Head {
 }
 
 /// In which state an incident is, and since when.
-fn state(episode: &Episode, now: Now<'_>) -> String {
+fn state(episode: &Episode, now: Now<'_>) -> Markup {
     let fired = moment(episode.fired_at, now);
     match (episode.state.as_str(), episode.resolved_at) {
-        (_, Some(at)) => {
-            let lasted = between(episode.fired_at, at);
-            format!("It fired at {fired} and was resolved at {}, after {lasted}.", moment(at, now))
-        }
-        ("firing", _) => format!("Firing since {fired}."),
-        _ => format!("Cooling down: it fired at {fired}, and it is better now."),
+        (_, Some(at)) => html! {
+            "It fired at " (fired) " and was resolved at " (moment(at, now)) ", after "
+            (between(episode.fired_at, at)) "."
+        },
+        ("firing", _) => html! { "Firing since " (fired) "." },
+        _ => html! { "Cooling down: it fired at " (fired) ", and it is better now." },
     }
 }
 
@@ -247,7 +252,7 @@ fn why(view: &Incident, now: Now<'_>) -> Markup {
     }
 }
 
-fn who_knows(handling: &Handling<'_>, now: Now<'_>) -> Markup {
+fn who_knows(handling: &Handling<'_>, form: &Markup, now: Now<'_>) -> Markup {
     html! {
         section.o4 {
             h2 { "Who knows" }
@@ -257,12 +262,13 @@ fn who_knows(handling: &Handling<'_>, now: Now<'_>) -> Markup {
                     li { (mark(if is_accepted { Mark::Up } else { Mark::Unknown })) (known) }
                 }
             }
+            (form)
         }
     }
 }
 
 /// What happened around the incident, newest first.
-fn timeline(view: &Incident, now: Now<'_>) -> Markup {
+fn timeline(view: &Incident, form: &Markup, now: Now<'_>) -> Markup {
     const BEFORE_S: i64 = 3_600;
     let episode = &view.episode.status;
     let mut all = vec![(episode.fired_at, format!("Alert {} fired", text(&episode.rule)))];
@@ -294,10 +300,14 @@ fn timeline(view: &Incident, now: Now<'_>) -> Markup {
     for change in view.around.events.iter().filter(|e| e.kind.is_change() && is_around(e.from)) {
         all.push((change.from, format!("Change: {}", text(&change.name))));
     }
+    for Object { status: note, .. } in &view.notes {
+        all.push((note.at, format!("{}: {}", text(&note.actor), text(&note.text))));
+    }
     all.sort_by_key(|(at, _)| std::cmp::Reverse(*at));
     html! {
         section.o5 {
             h2 { "Timeline" }
+            (form)
             ol.log.tl { @for (at, what) in &all { li { (clock(*at, now)) span { (what) } } } }
         }
     }

@@ -54,7 +54,7 @@ pub use search::{Grouping, Search};
 pub use shell::{Site, Tone, message};
 pub use slo::{SloPage, slo};
 pub use times::Zone;
-pub use trends::Trend;
+pub use trends::{FEW_PROBES, Trend};
 
 /// The style sheet of all pages.
 pub const STYLE: &str =

@@ -33,14 +33,15 @@ async function post(path, fields) {
     headers: { "Content-Type": "application/json" },
     body: JSON.stringify(fields),
   }).catch(() => new Response("", { status: 503 }));
-  const { error, warning } = await answer.json().catch(() => ({}));
+  const { error, warning, message } = await answer.json().catch(() => ({}));
   if (!answer.ok) {
     refusal.textContent = `That did not work: ${error?.message ?? "the coordinator is silent"}`;
-    return;
+    return false;
   }
-  refusal.textContent = warning ?? "";
+  refusal.textContent = warning ?? message ?? "";
   if (isLive) connect();
   else location.reload();
+  return true;
 }
 
 addEventListener("submit", async event => {
@@ -52,7 +53,7 @@ addEventListener("submit", async event => {
   const fields = Object.fromEntries(new FormData(form, submitter));
   for (const field of all("[type=number]", form)) fields[field.name] = field.valueAsNumber;
   form.ariaBusy = "true";
-  await post(path, fields);
+  if (await post(path, fields) && isLive) form.reset();
   form.ariaBusy = null;
 });
 
@@ -78,12 +79,15 @@ showButtons(document);
 // place of a screen reader survive an update.
 function patch(now, next) {
   if (now.isEqualNode(next)) return;
+  // Most updates leave out the history.
+  if (next.hasAttribute?.("data-keep") && now.id === next.id) return;
   if (now.nodeName !== next.nodeName || now.id !== next.id || !now.attributes) {
     now.replaceWith(next);
     return;
   }
   for (const name of now.getAttributeNames()) {
-    if (!next.hasAttribute(name)) now.removeAttribute(name);
+    // A form stays busy until its answer arrives.
+    if (!next.hasAttribute(name) && name !== "aria-busy") now.removeAttribute(name);
   }
   for (const { name, value } of next.attributes) {
     if (now.getAttribute(name) !== value) now.setAttribute(name, value);
@@ -107,6 +111,7 @@ function show(html) {
   for (const details of all("details", page)) {
     details.open = choices.get(nameOf(details)) ?? details.open;
   }
+  dispatchEvent(new Event("updating"));
   const link = document.activeElement?.getAttribute("href");
   for (const part of PARTS) patch(document.querySelector(part), page.querySelector(part));
   // The focus follows a row that has moved.

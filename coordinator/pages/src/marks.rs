@@ -4,11 +4,20 @@
 use jiff::Timestamp;
 use maud::{Markup, html};
 use probity_proto::reason::Class;
-use probity_proto::text::shorten;
+use probity_proto::text::{printable, shorten};
 
 use crate::times::Now;
 use crate::view::{Outcomes, Voter};
 use crate::words::{reason, text};
+
+/// A sentence in which text between backticks is a command. Commands keep their plain spaces.
+pub(crate) fn with_commands(line: &str) -> Markup {
+    html! {
+        @for (i, part) in line.split('`').enumerate() {
+            @if i % 2 == 1 { code { (printable(part)) } } @else { (text(part)) }
+        }
+    }
+}
 
 /// A state, which has its own shape.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

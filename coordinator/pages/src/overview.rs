@@ -5,9 +5,11 @@ use maud::{Markup, html};
 use crate::attention::{Handling, outage, pause};
 use crate::findings::{Findings, Firing, Overview};
 use crate::healthy::{TRENDS_MAX, healthy};
+use crate::marks::with_commands;
 use crate::recent::{last_hours, what_changed};
 use crate::shell::{Head, Section, Site, Tone, document};
 use crate::times::{Now, moment};
+use crate::trends::{FEW_PROBES, coverage};
 use crate::troubled::{actions, needs_you, not_paging};
 use crate::view::{Alert, Object, Probe};
 use crate::words::{capitalized, count, names, names_of, text, thousands};
@@ -16,6 +18,7 @@ use crate::words::{capitalized, count, names, names_of, text, thousands};
 pub fn overview(site: &Site, view: &Overview) -> String {
     let (now, found) = (site.now(), Findings::of(view));
     let remarks = remarks(site, view);
+    let is_few = view.total <= FEW_PROBES && !view.trends.is_empty();
     let main = html! {
         (last_hours(now, view))
         (needs_you(now, &found))
@@ -23,13 +26,14 @@ pub fn overview(site: &Site, view: &Overview) -> String {
         @if !remarks.is_empty() {
             section {
                 h2 { "To be repaired" }
-                ul.ev { @for remark in remarks { li { (text(remark)) } } }
+                ul.ev { @for remark in remarks { li { (with_commands(remark)) } } }
             }
         }
-        div.cols[view.up() <= TRENDS_MAX] {
+        div.few[is_few].cols[!is_few && view.up() <= TRENDS_MAX] {
             @if view.up() == 0 { div {} } @else {
                 (healthy(view.up(), &view.groups, &view.trends, &view.search))
             }
+            @if is_few && view.up() == view.total { (coverage(&view.trends, &view.game_days, now)) }
             (what_changed(now, view))
         }
     };
@@ -55,7 +59,7 @@ pub(crate) fn head(now: Now<'_>, view: &Overview, found: &Findings<'_>) -> Head 
     head.search = view.search.clone();
     head.more = more(now, view, found);
     if let Some(first) = found.urgent.first() {
-        head.actions = actions(first);
+        head.actions = actions(first, found.urgent.len() > 1);
     }
     head
 }

@@ -34,6 +34,8 @@ pub struct ProbePage {
     pub alerts: List<Alert>,
     /// Its events.
     pub around: Surroundings,
+    /// The browser keeps the parts that it has drawn from the next three fields, which are empty.
+    pub keeps_history: bool,
     /// The last 90 days, in steps of an hour.
     pub hours: History,
     /// The range that the viewer has chosen.
@@ -71,9 +73,11 @@ pub fn probe(site: &Site, view: &ProbePage) -> String {
     let runs_per_second = probe.prober_count as f64 / view.around.interval_seconds.max(1e-3);
     let included = 1.0 - view.hours.targets_left_out as f64 / probe.check_count.max(1) as f64;
     let main = html! {
-        (past::uptime(&view.hours, runs_per_second * included, now))
-        (past::gaps(if view.chosen.missing_files > 0 { &view.chosen } else { &view.hours }))
-        (past::chart(&view.chosen, view.range, &view.around.events, now))
+        (of_history(view, "history", || html! {
+            (past::uptime(&view.hours, runs_per_second * included, now))
+            (past::gaps(if view.chosen.missing_files > 0 { &view.chosen } else { &view.hours }))
+            (past::chart(&view.chosen, view.range, &view.around.events, now))
+        }))
         @if probe.check_count > 1 { (targets(probe, now)) }
         div.half {
             div {
@@ -82,13 +86,18 @@ pub fn probe(site: &Site, view: &ProbePage) -> String {
             }
             div {
                 (probers(&probe.checks, now))
-                (past::zone_counts(&view.chosen))
+                (of_history(view, "zones", || past::zone_counts(&view.chosen)))
                 (budgets(view, now))
             }
         }
         (failures(&view.around, now))
     };
     document(site, &head(view, now), &main)
+}
+
+/// A part of the page that an update can leave out.
+fn of_history(view: &ProbePage, id: &str, draw: impl FnOnce() -> Markup) -> Markup {
+    html! { div id=(id) data-keep[view.keeps_history] { @if !view.keeps_history { (draw()) } } }
 }
 
 fn head(view: &ProbePage, now: Now<'_>) -> Head {

@@ -229,7 +229,9 @@ fn footer(status: &Status) -> Markup {
             span.age { "Live, " (duration(status.as_of.age_seconds)) " old" }
             span { (reached) " of " (count(status.members.len() as u64, "coordinator")) }
             span { (healthy) " of " (count(probers.total, "prober")) " healthy" }
-            span { (runs.unexplained) " of " (thousands(runs.planned)) " runs unexplained" }
+            @if runs.planned > 0 {
+                span { (runs.unexplained) " of " (thousands(runs.planned)) " runs unexplained" }
+            }
             @if let Some(halt) = &status.halt {
                 span { b { "Faults are halted: " (text(&halt.reason)) } }
             }

@@ -172,6 +172,7 @@ fn pages(change: impl Fn(&mut Value)) -> Vec<(&'static str, String)> {
         ..Overview::default()
     };
     let one = ProbePage {
+        keeps_history: false,
         probe: of(troubled.clone()),
         definition: text.to_owned(),
         slos: of(list(&budget)),

@@ -8,8 +8,13 @@ use crate::charts::strip;
 use crate::history::Series;
 use crate::marks::{Mark, mark};
 use crate::search::Grouping;
-use crate::shell::probe_path;
-use crate::words::{duration, percent, text};
+use crate::shell::{game_day_path, probe_path};
+use crate::times::{Now, ago};
+use crate::view::{GameDay, List};
+use crate::words::{duration, names, percent, text};
+
+/// Up to this number of probes, the overview has room for their uptime and their alerts.
+pub const FEW_PROBES: usize = 8;
 
 /// A probe with its last day.
 #[derive(Debug, Clone, Default)]
@@ -22,6 +27,10 @@ pub struct Trend {
     pub target: String,
     /// The smallest share that is left of the budgets of its SLOs.
     pub budget_left: Option<f64>,
+    /// The share of good runs in 30 days. It is read only for [`FEW_PROBES`].
+    pub uptime: Option<f64>,
+    /// Whether one of its urgent alerts can reach a receiver. It is read only for [`FEW_PROBES`].
+    pub can_page: bool,
     /// The last 24 hours.
     pub day: Series,
     /// The groups that it is in, with the last 24 hours as each group sees them.
@@ -40,10 +49,13 @@ pub(crate) fn day_strip<'a>(days: impl Iterator<Item = &'a Series>) -> Markup {
 fn numbers(probes: &[(&Trend, &Series)]) -> Markup {
     let days = || probes.iter().map(|(_, day)| *day);
     let newest = days().filter_map(|day| day.p95_seconds.iter().rev().find_map(|p95| *p95));
+    let uptime = probes.iter().filter_map(|(probe, _)| probe.uptime).reduce(f64::min);
     let left = probes.iter().filter_map(|(probe, _)| probe.budget_left).reduce(f64::min);
     html! {
         (day_strip(days()))
         span.num.wideonly { (newest.reduce(f64::max).map(duration).unwrap_or_default()) }
+        @if let Some(uptime) = uptime { span.num.wideonly.month { (percent(uptime)) } }
+        @else { span.wideonly.month {} }
         @match left {
             Some(left) if left > 0.0 => span.num { (percent(left)) },
             Some(_) => b.num.warn-t { "spent" },
@@ -79,7 +91,7 @@ pub(crate) fn folded(trends: &[Trend], by: Grouping) -> Markup {
     html! {
         div.gr.head aria-hidden="true" {
             span {} span.wideonly {} span { "Last 24 h" } span.num.wideonly { "p95" }
-            span.num { "Budget left" }
+            span.num.wideonly.month { "Up in 30 days" } span.num { "Budget left" }
         }
         @for (name, probes) in &groups {
             @let names: Vec<String> = probes.iter().take(12).map(|(p, _)| text(&p.name)).collect();
@@ -91,6 +103,29 @@ pub(crate) fn folded(trends: &[Trend], by: Grouping) -> Markup {
                         (numbers(probes))
                     }
                     (rows(probes))
+                }
+            }
+        }
+    }
+}
+
+/// Which of a few probes can page, and whether a game day has tested the alerts.
+pub(crate) fn coverage(trends: &[Trend], game_days: &List<GameDay>, now: Now<'_>) -> Markup {
+    let (with, without): (Vec<_>, Vec<_>) = trends.iter().partition(|probe| probe.can_page);
+    let named = |probes: &[&Trend]| names(probes.iter().map(|probe| probe.name.as_str()));
+    let newest = game_days.items.iter().find(|day| day.status.phase == "ended");
+    html! {
+        section {
+            h2 { "Would somebody be paged?" }
+            p.prose {
+                @if !with.is_empty() { "Yes for " b { (named(&with)) } ". " }
+                @if !without.is_empty() { "Not for " b { (named(&without)) } ". " }
+                @if let Some(day) = newest {
+                    "The newest " a href=(game_day_path(&day.metadata)) { "game day" } ", "
+                    (ago(day.status.started_at, now)) ": " (text(&day.status.result)) "."
+                } @else {
+                    "A game day shows whether the page arrives: "
+                    code { "probity gameday run --help" }
                 }
             }
         }

@@ -6,7 +6,7 @@ use maud::{Markup, html};
 
 use crate::attention::{Handling, acknowledge_button, pause, place, source};
 use crate::findings::{Findings, Firing, Overview};
-use crate::marks::{Mark, mark, runs_by_prober};
+use crate::marks::{Mark, mark, runs_by_prober, with_commands};
 use crate::runs::{failure, newest_bad, reach};
 use crate::shell::{Site, Tone, incident_path, probe_path};
 use crate::slo::outlook;
@@ -19,13 +19,13 @@ use crate::words::{between, names, text};
 const IN_DETAIL: usize = 5;
 
 /// What a person can do about an alert.
-pub(crate) fn actions(firing: &Firing<'_>) -> Markup {
+pub(crate) fn actions(firing: &Firing<'_>, is_one_of_several: bool) -> Markup {
     let Object { metadata, status } = firing.alert;
     let (source, rule) = source(metadata);
     html! {
         p.act {
             @if status.acknowledged.is_none() {
-                (acknowledge_button(&metadata.namespace, source, rule))
+                (acknowledge_button(&metadata.namespace, source, rule, is_one_of_several))
             }
             @if let Some(path) = incident_path(&status.episode) {
                 a.btn href=(path) { "Open the incident" }
@@ -55,7 +55,7 @@ pub(crate) fn needs_you(now: Now<'_>, found: &Findings<'_>) -> Markup {
 }
 
 fn in_detail(now: Now<'_>, firing: &Firing<'_>) -> Markup {
-    let status = &firing.alert.status;
+    let (status, namespace) = (&firing.alert.status, &firing.alert.metadata.namespace);
     let runs = firing.probe.and_then(|probe| newest_bad(&probe.status.checks).zip(Some(probe)));
     html! {
         article.now {
@@ -63,6 +63,7 @@ fn in_detail(now: Now<'_>, firing: &Firing<'_>) -> Markup {
                 h3 {
                     a href=(incident_path(&status.episode).unwrap_or_else(|| "/incidents".into()))
                         data-row { (mark(Mark::Down)) (firing.subject()) }
+                    @if namespace != "default" { " " small { (text(namespace)) } }
                 }
                 @if let Some(((_, run), probe)) = runs { (reach(&probe.status.kind, run)) }
             }
@@ -84,7 +85,7 @@ pub(crate) fn failing_check(checks: &[Check]) -> &[crate::view::Voter] {
 
 /// The facts of a firing alert, as its notification says them.
 fn facts(now: Now<'_>, firing: &Firing<'_>) -> Markup {
-    const WANTED: [&str; 3] = ["Changed", "Meanwhile", "Seen from"];
+    const WANTED: [&str; 2] = ["Changed", "Meanwhile"];
     const RECEIVERS: usize = 2;
     let status = &firing.alert.status;
     let handling = Handling::of(status);
@@ -102,7 +103,10 @@ fn facts(now: Now<'_>, firing: &Firing<'_>) -> Markup {
                 }
             }
             @for (name, fact) in lines.filter(|(name, _)| WANTED.contains(name)) {
-                div { dt { (text(name)) } dd { (text(fact)) } }
+                div { dt { (text(name)) } dd { (with_commands(fact)) } }
+            }
+            @if let Some(probe) = firing.probe.filter(|probe| probe.status.verdict == "down") {
+                div { dt { "Down" } dd { (place(&probe.status)) } }
             }
             @if let Some(slo) = firing.slo {
                 div { dt { "Budget" } dd { (outlook(&slo.status, now)) } }

@@ -46,7 +46,8 @@ pub(crate) struct Full {
 /// Whether the error means that nothing was written because the disk is full.
 pub(crate) fn is_full(error: &Fatal) -> bool {
     use std::io::ErrorKind::{QuotaExceeded, StorageFull};
-    matches!(error, Fatal::Store(redb::Error::Io(e)) if matches!(e.kind(), StorageFull | QuotaExceeded))
+    let Fatal::Store(redb::Error::Io(e)) = error else { return false };
+    matches!(e.kind(), StorageFull | QuotaExceeded)
 }
 
 impl Replica {

@@ -309,7 +309,10 @@ impl Replica {
                 self.check_version()?;
                 // If the result has an older index, this request was answered before. Then its
                 // change was made before, too.
-                accepted = matches!(&result.result, Some(command_result::Result::Applied(applied)) if applied.index == entry.index);
+                accepted = matches!(
+                    &result.result,
+                    Some(command_result::Result::Applied(applied)) if applied.index == entry.index
+                );
                 Reply::Applied { index: entry.index, result }
             } else {
                 Reply::refused(

@@ -11,6 +11,7 @@ use super::incremental::StateReader;
 use super::read_slots::{ReadSlots, Slot, WAITING_PER_CALLER_MAX};
 use super::request::{ReadRequest, parse_request};
 use super::scope::Scope;
+use super::survey::Survey;
 use super::{history, listing, lists, overview_json, totals};
 use crate::node::ProposeError;
 
@@ -53,6 +54,16 @@ impl Answer {
     }
 }
 
+/// Answers `/api/v1/status` with a survey that the caller has already.
+pub(crate) async fn status_with(
+    node: &impl StateReader,
+    scope: &Scope,
+    survey: Survey,
+) -> Result<Answer, ProposeError> {
+    let (value, as_of) = totals::status(node, scope, std::future::ready(Ok(survey))).await?;
+    Ok(Answer::of(&value, as_of))
+}
+
 /// Answers a path such as `/api/v1/probes?namespace=shop`, limited to what `scope` may see.
 pub(crate) async fn answer(
     node: &impl StateReader,
@@ -72,7 +83,7 @@ pub(crate) async fn answer(
         },
     };
     let read = match asked {
-        ReadRequest::Status => Ok(totals::status(node, scope).await?),
+        ReadRequest::Status => Ok(totals::status(node, scope, totals::survey(node, scope)).await?),
         ReadRequest::Probes(query) => listing::probes(node, Arc::new(query), None).await?,
         ReadRequest::Probe(query, namespace, name) => {
             listing::probes(node, Arc::new(query), Some((namespace, name))).await?

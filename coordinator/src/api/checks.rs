@@ -142,12 +142,18 @@ fn discovered(state: &State, r: &Resource) -> Value {
         return json!({"targets": 0, "pending": true});
     };
     let held = (d.held_since_us != 0).then(|| {
-        let keys: std::collections::BTreeSet<&str> = d.held.iter().map(|t| t.key.as_str()).collect();
-        let lost: Vec<&str> = d.targets.iter().map(|t| t.key.as_str()).filter(|key| !keys.contains(key)).collect();
-        json!({"targets": d.held.len(), "since": time(d.held_since_us), "revision": d.held_revision, "lost": lost.len(), "lostFirst": lost.iter().take(10).collect::<Vec<_>>()})
+        let keys: std::collections::BTreeSet<&str> =
+            d.held.iter().map(|t| t.key.as_str()).collect();
+        let lost: Vec<&str> =
+            d.targets.iter().map(|t| t.key.as_str()).filter(|key| !keys.contains(key)).collect();
+        json!({
+            "targets": d.held.len(), "since": time(d.held_since_us), "revision": d.held_revision,
+            "lost": lost.len(), "lostFirst": lost.iter().take(10).collect::<Vec<_>>(),
+        })
     });
     json!({
-        "targets": d.targets.len(), "changedAt": time(d.changed_at_us), "error": text(&d.error), "failingSince": time(d.failing_since_us),
+        "targets": d.targets.len(), "changedAt": time(d.changed_at_us), "error": text(&d.error),
+        "failingSince": time(d.failing_since_us),
         "note": text(&d.note), "held": held,
     })
 }
@@ -170,7 +176,10 @@ pub(super) fn check(state: &State, c: &CheckRecord) -> Value {
             let zone = state.probers.get(name).and_then(|p| p.labels.get("zone")).cloned();
             let sick = state.probers.get(name).is_some_and(|p| p.sick).then_some(true);
             let Some(v) = state.voters.get(&pair_key(&c.check, name)) else {
-                return json!({"prober": name, "zone": zone, "sick": sick, "voice": "unknown", "recent": [], "details": []});
+                return json!({
+                    "prober": name, "zone": zone, "sick": sick, "voice": "unknown", "recent": [],
+                    "details": [],
+                });
             };
             json!({
                 "prober": name,
@@ -180,7 +189,9 @@ pub(super) fn check(state: &State, c: &CheckRecord) -> Value {
                 "lastReason": v.last_reason().label(),
                 "lastAt": time(v.last_at_us),
                 "lastDurationSeconds": seconds_u(v.last_duration_us),
-                "recent": v.recent.iter().map(|o| json!({"count": o.count, "reason": o.reason().label()})).collect::<Vec<_>>(),
+                "recent": v.recent.iter().map(|o| json!({
+                    "count": o.count, "reason": o.reason().label(),
+                })).collect::<Vec<_>>(),
                 "details": details(v).map(|d| detail(&d)).collect::<Vec<_>>(),
             })
         })
@@ -188,8 +199,10 @@ pub(super) fn check(state: &State, c: &CheckRecord) -> Value {
     let nobody = voters.is_empty().then(|| why_nobody(state, c));
     json!({
         "nobody": nobody,
-        "check": c.check, "target": target, "verdict": verdict_word(c.verdict()), "since": time(c.verdict_since_us),
-        "generation": c.generation, "probers": voters, "findings": verdict::findings(state, &c.check).iter().map(finding).collect::<Vec<_>>(),
+        "check": c.check, "target": target, "verdict": verdict_word(c.verdict()),
+        "since": time(c.verdict_since_us),
+        "generation": c.generation, "probers": voters,
+        "findings": verdict::findings(state, &c.check).iter().map(finding).collect::<Vec<_>>(),
     })
 }
 
@@ -222,16 +235,30 @@ fn details(v: &VoterRecord) -> impl DoubleEndedIterator<Item = RunDetail> + '_ {
 fn detail(d: &RunDetail) -> Value {
     let expires_s = Some(d.certificate_expires_s).filter(|s| *s != 0);
     let certificate = expires_s.and_then(|s| jiff::Timestamp::from_second(s).ok());
-    let phases: Vec<Value> =
-        d.phases.iter().map(|p| json!({"name": p.name, "startSeconds": seconds_u(p.start_us), "durationSeconds": seconds_u(p.duration_us)})).collect();
+    let phases: Vec<Value> = d
+        .phases
+        .iter()
+        .map(|p| {
+            json!({
+                "name": p.name, "startSeconds": seconds_u(p.start_us),
+                "durationSeconds": seconds_u(p.duration_us),
+            })
+        })
+        .collect();
     json!({
-        "n": d.n, "at": time(d.started_at_us), "durationSeconds": seconds_u(d.duration_us), "reason": d.reason().label(),
-        "message": text(&d.message), "traceId": text(&d.trace_id), "peer": text(&d.peer), "phases": phases,
+        "n": d.n, "at": time(d.started_at_us), "durationSeconds": seconds_u(d.duration_us),
+        "reason": d.reason().label(),
+        "message": text(&d.message), "traceId": text(&d.trace_id), "peer": text(&d.peer),
+        "phases": phases,
         "certificateExpiresAt": certificate.map(|at| at.to_string()), "path": text(&d.path),
-        "lagSeconds": seconds_u(d.lag_us), "failedAttempts": d.failed_attempts.iter().map(failed_attempt).collect::<Vec<_>>(),
+        "lagSeconds": seconds_u(d.lag_us),
+        "failedAttempts": d.failed_attempts.iter().map(failed_attempt).collect::<Vec<_>>(),
     })
 }
 
 fn failed_attempt(a: &FailedAttempt) -> Value {
-    json!({"reason": a.reason().label(), "durationSeconds": seconds_u(a.duration_us), "message": text(&a.message)})
+    json!({
+        "reason": a.reason().label(), "durationSeconds": seconds_u(a.duration_us),
+        "message": text(&a.message),
+    })
 }

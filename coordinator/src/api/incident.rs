@@ -11,6 +11,9 @@ use super::json::compact;
 use super::scope::Scope;
 use crate::node::{Live, Node, ProposeError};
 
+/// How many notes the timeline shows.
+const NOTES_MAX: usize = 100;
+
 /// An episode, and what its receivers know.
 #[derive(Debug, Clone)]
 pub(crate) struct Incident {
@@ -19,6 +22,8 @@ pub(crate) struct Incident {
     pub(crate) item: Value,
     /// Why some receivers are not notified, or null.
     pub(crate) held_by: Value,
+    /// The newest notes, as in the list of annotations.
+    pub(crate) notes: Value,
 }
 
 /// Reads the episode with this number, if `scope` may see its namespace.
@@ -43,5 +48,9 @@ fn find(state: &State, namespace: &str, number: u64) -> Option<Incident> {
     let episode = state.episodes.prefix(&of_namespace).find(|e| e.number == number)?.clone();
     let item = compact(items::episode(state, &episode));
     let held_by = held_by(state, &episode);
-    Some(Incident { episode, item, held_by })
+    let subject = format!("Incident/{number}");
+    let notes =
+        state.annotations.iter().filter(|a| a.subject == subject && a.namespace == namespace);
+    let notes = notes.rev().take(NOTES_MAX).map(|note| compact(items::annotation(note))).collect();
+    Some(Incident { episode, item, held_by, notes })
 }

@@ -86,9 +86,10 @@ pub(super) fn find_item(
 }
 
 fn item(kind: &str, namespace: &str, name: &str, status: Value) -> Value {
-    compact(
-        json!({"apiVersion": "probity/v1", "kind": kind, "metadata": {"namespace": text(namespace), "name": name}, "status": status}),
-    )
+    compact(json!({
+        "apiVersion": "probity/v1", "kind": kind,
+        "metadata": {"namespace": text(namespace), "name": name}, "status": status,
+    }))
 }
 
 pub(super) fn member(live: &Live<'_>, m: &MemberRecord) -> Value {
@@ -130,7 +131,8 @@ pub(super) fn resource(r: &Resource, status: Value) -> Value {
         "apiVersion": api,
         "kind": r.kind,
         "metadata": {
-            "namespace": r.namespace, "name": r.name, "labels": r.labels, "generation": r.generation,
+            "namespace": r.namespace, "name": r.name, "labels": r.labels,
+            "generation": r.generation,
             "createdAt": rfc3339(r.created_at_us), "updatedAt": rfc3339(r.updated_at_us),
             "createdBy": text(&r.created_by),
             "annotations": document["metadata"]["annotations"],
@@ -165,11 +167,14 @@ fn slo_status(state: &State, namespace: &str, name: &str) -> Option<Value> {
         .iter()
         .map(|r| {
             json!({
-                "name": r.rule.name, "severity": r.rule.severity_text(), "burnRate": milli(r.rule.burn_rate_milli),
-                "longSeconds": seconds_u(r.rule.long_us), "shortSeconds": seconds_u(r.rule.short_us),
+                "name": r.rule.name, "severity": r.rule.severity_text(),
+                "burnRate": milli(r.rule.burn_rate_milli),
+                "longSeconds": seconds_u(r.rule.long_us),
+                "shortSeconds": seconds_u(r.rule.short_us),
                 "state": alert_word(r.state), "since": time(r.since_us),
                 "longBurn": milli(r.long_burn_milli), "shortBurn": milli(r.short_burn_milli),
-                "fullOutageFiresAfterSeconds": seconds_u(r.full_outage_us), "failuresToFire": r.failures_to_fire, "oneFailureFires": r.failures_to_fire <= 1,
+                "fullOutageFiresAfterSeconds": seconds_u(r.full_outage_us),
+                "failuresToFire": r.failures_to_fire, "oneFailureFires": r.failures_to_fire <= 1,
             })
         })
         .collect();
@@ -177,9 +182,13 @@ fn slo_status(state: &State, namespace: &str, name: &str) -> Option<Value> {
         "probe": spec.probe,
         "targetPpm": explain.target_ppm,
         "windowSeconds": seconds_u(explain.window_us),
-        "budget": {"totalSeconds": seconds_u(explain.budget_us), "leftSeconds": left_us as f64 / 1e6, "leftPpm": left_ppm, "spentPpm": explain.spent_ppm},
+        "budget": {
+            "totalSeconds": seconds_u(explain.budget_us), "leftSeconds": left_us as f64 / 1e6,
+            "leftPpm": left_ppm, "spentPpm": explain.spent_ppm,
+        },
         "window": {
-            "planned": explain.window.planned, "good": explain.window.good, "bad": explain.window.bad,
+            "planned": explain.window.planned, "good": explain.window.good,
+            "bad": explain.window.bad,
             "missed": explain.window.missed, "excluded": explain.excluded,
         },
         "rules": rules,
@@ -227,8 +236,10 @@ fn receivers(state: &State, episode: &str) -> Vec<Value> {
         .prefix(&pair_prefix(episode))
         .map(|row| {
             json!({
-                "receiver": row.receiver, "resolved": row.resolved, "delivered": row.delivered_revision == row.revision,
-                "attempts": row.attempts, "lastStatus": row.last_status, "lastError": text(&row.last_error),
+                "receiver": row.receiver, "resolved": row.resolved,
+                "delivered": row.delivered_revision == row.revision,
+                "attempts": row.attempts, "lastStatus": row.last_status,
+                "lastError": text(&row.last_error),
                 "deliveredAt": time(row.delivered_at_us), "suppressed": row.suppressed,
             })
         })
@@ -238,9 +249,11 @@ fn receivers(state: &State, episode: &str) -> Vec<Value> {
 pub(super) fn alert(state: &State, a: &AlertRecord) -> Value {
     let episode = state.episodes.get(&a.episode);
     let status = json!({
-        "state": alert_word(a.state()), "severity": a.severity_text(), "since": time(a.since_us), "episode": text(&a.episode),
+        "state": alert_word(a.state()), "severity": a.severity_text(), "since": time(a.since_us),
+        "episode": text(&a.episode),
         "longBurn": milli(a.long_burn_milli), "shortBurn": milli(a.short_burn_milli),
-        "labels": episode.map(|e| e.labels.clone()), "annotations": episode.map(|e| e.annotations.clone()),
+        "labels": episode.map(|e| e.labels.clone()),
+        "annotations": episode.map(|e| e.annotations.clone()),
         "acknowledged": episode.map(handled::acknowledged),
         "heldBy": episode.map(|e| handled::held_by(state, e)),
         "receivers": receivers(state, &a.episode),
@@ -310,15 +323,26 @@ pub(super) fn prober(live: &Live<'_>, p: &ProberRecord, checks: usize) -> Value 
     let capabilities: Vec<Value> = p
         .capabilities
         .iter()
-        .map(|c| json!({"name": c.name, "available": c.available, "detail": text(&c.detail), "undo": (c.undo != 0).then(|| undo_word(c.undo()))}))
+        .map(|c| {
+            json!({
+                "name": c.name, "available": c.available, "detail": text(&c.detail),
+                "undo": (c.undo != 0).then(|| undo_word(c.undo())),
+            })
+        })
         .collect();
     let status = json!({
-        "alive": p.alive, "since": time(p.since_us), "sick": p.sick, "sickReason": text(&p.sick_reason), "sickSince": if p.sick { time(p.sick_since_us) } else { Value::Null }, "zone": p.labels.get("zone"), "version": p.version,
+        "alive": p.alive, "since": time(p.since_us), "sick": p.sick,
+        "sickReason": text(&p.sick_reason),
+        "sickSince": if p.sick { time(p.sick_since_us) } else { Value::Null },
+        "zone": p.labels.get("zone"), "version": p.version,
         "checks": checks,
         "capabilities": capabilities,
-        "proxies": p.proxies.iter().map(|x| json!({"name": x.name, "listen": x.listen, "upstream": x.upstream})).collect::<Vec<_>>(),
+        "proxies": p.proxies.iter().map(|x| json!({
+            "name": x.name, "listen": x.listen, "upstream": x.upstream,
+        })).collect::<Vec<_>>(),
         "lastHeartbeatSeconds": heard.map(|h| h.at.elapsed().as_secs_f64()),
-        "spooledRows": heard.map(|h| h.heartbeat.spooled_rows), "spooledBytes": heard.map(|h| h.heartbeat.spooled_bytes),
+        "spooledRows": heard.map(|h| h.heartbeat.spooled_rows),
+        "spooledBytes": heard.map(|h| h.heartbeat.spooled_bytes),
         "droppedSlots": heard.map(|h| h.heartbeat.dropped_slots),
         "eligibleAt": (p.eligible_at_us > live.now_us).then(|| rfc3339(p.eligible_at_us)),
     });
@@ -331,8 +355,10 @@ fn fault_status(f: &FaultRecord) -> Value {
     let spec = f.spec.clone().unwrap_or_default();
     let word = f.state().as_str_name().trim_start_matches("FAULT_STATE_").to_lowercase();
     json!({
-        "id": f.id, "gameDay": f.game_day, "prober": f.prober, "kind": spec.kind, "params": spec.params, "state": word, "undo": undo_word(spec.undo()),
-        "fence": f.fence, "notAfter": time(f.not_after_us), "activeAt": time(f.active_at_us), "seenAt": time(f.seen_at_us), "endedAt": time(f.ended_at_us),
+        "id": f.id, "gameDay": f.game_day, "prober": f.prober, "kind": spec.kind,
+        "params": spec.params, "state": word, "undo": undo_word(spec.undo()),
+        "fence": f.fence, "notAfter": time(f.not_after_us), "activeAt": time(f.active_at_us),
+        "seenAt": time(f.seen_at_us), "endedAt": time(f.ended_at_us),
         "detail": text(&f.detail), "wanted": f.wanted, "holdSeconds": seconds_u(f.hold_us),
         "inForceSeconds": (f.ended_at_us != 0).then(|| seconds_u(f.in_force_us)),
     })
@@ -350,7 +376,12 @@ pub(super) fn game_day(state: &State, d: &GameDayRecord) -> Value {
     let timeline: Vec<Value> = d
         .timeline
         .iter()
-        .map(|t| json!({"at": time(t.at_us), "offsetSeconds": seconds(t.at_us - d.started_at_us), "errorSeconds": seconds_u(t.clock_error_us), "what": t.what, "detail": t.detail}))
+        .map(|t| {
+            json!({
+                "at": time(t.at_us), "offsetSeconds": seconds(t.at_us - d.started_at_us),
+                "errorSeconds": seconds_u(t.clock_error_us), "what": t.what, "detail": t.detail,
+            })
+        })
         .collect();
     let measured: Vec<Value> = d
         .measured
@@ -358,22 +389,35 @@ pub(super) fn game_day(state: &State, d: &GameDayRecord) -> Value {
         .map(|m| {
             json!({
                 "what": m.what, "withinSeconds": (m.within_us > 0).then(|| seconds_u(m.within_us)),
-                "measuredSeconds": m.text.is_empty().then(|| seconds(m.measured_us)), "errorSeconds": m.text.is_empty().then(|| seconds_u(m.error_us)),
+                "measuredSeconds": m.text.is_empty().then(|| seconds(m.measured_us)),
+                "errorSeconds": m.text.is_empty().then(|| seconds_u(m.error_us)),
                 "ok": m.ok, "text": text(&m.text), "limit": text(&m.limit), "note": text(&m.note),
             })
         })
         .collect();
     let accounts: Vec<Value> = d.accounts.iter().filter_map(account_delta).collect();
-    let budgets: Vec<Value> =
-        d.budgets.iter().map(|b| json!({"slo": b.slo, "startPpm": b.start_ppm, "endPpm": b.end_ppm, "bad": b.bad_end.saturating_sub(b.bad_start)})).collect();
+    let budgets: Vec<Value> = d
+        .budgets
+        .iter()
+        .map(|b| {
+            json!({
+                "slo": b.slo, "startPpm": b.start_ppm, "endPpm": b.end_ppm,
+                "bad": b.bad_end.saturating_sub(b.bad_start),
+            })
+        })
+        .collect();
     let faults = || state.faults.iter().filter(|f| f.game_day == key);
     let mut status = game_day_plan::plan(&state.meta().cluster_name, &plan_record, &[]);
     let more = json!({
-        "scenario": plan_record.scenario, "phase": phase, "result": if result == "none" { Value::Null } else { result.into() }, "reason": text(&d.result_reason),
-        "actor": d.actor, "startedAt": time(d.started_at_us), "endedAt": time(d.ended_at_us), "step": d.step, "traceId": text(&d.trace_id),
+        "scenario": plan_record.scenario, "phase": phase,
+        "result": if result == "none" { Value::Null } else { result.into() },
+        "reason": text(&d.result_reason),
+        "actor": d.actor, "startedAt": time(d.started_at_us), "endedAt": time(d.ended_at_us),
+        "step": d.step, "traceId": text(&d.trace_id),
         "injectedAt": time(d.injected_at_us), "undoneAt": time(d.undone_at_us),
         "timeline": timeline, "measured": measured, "accounts": accounts, "budgets": budgets,
-        "faults": faults().map(fault_status).collect::<Vec<_>>(), "testedPpm": gameday::tested_ppm(faults()),
+        "faults": faults().map(fault_status).collect::<Vec<_>>(),
+        "testedPpm": gameday::tested_ppm(faults()),
     });
     if let (Some(status), Value::Object(more)) = (status.as_object_mut(), more) {
         status.extend(more);
@@ -389,20 +433,26 @@ fn account_delta(a: &ProbeAccount) -> Option<Value> {
     let missed = growth(|a| a.missed.values().sum());
     let pending = planned.saturating_sub(good + bad + missed);
     Some(json!({
-        "probe": a.probe, "planned": planned, "good": good, "bad": bad, "missed": missed, "pending": pending,
+        "probe": a.probe, "planned": planned, "good": good, "bad": bad, "missed": missed,
+        "pending": pending,
     }))
 }
 
 fn event(e: &EventRecord) -> Value {
-    let status = json!({"sequence": e.sequence, "at": time(e.at_us), "kind": e.kind, "subject": e.subject, "namespace": text(&e.namespace), "message": e.message});
+    let status = json!({
+        "sequence": e.sequence, "at": time(e.at_us), "kind": e.kind, "subject": e.subject,
+        "namespace": text(&e.namespace), "message": e.message,
+    });
     item("Event", &e.namespace, &e.sequence.to_string(), status)
 }
 
 fn audit(a: &AuditRecord) -> Value {
     let document = |t: &str| serde_json::from_str::<Value>(t).unwrap_or_else(|_| text(t));
     let status = json!({
-        "sequence": a.sequence, "at": time(a.at_us), "actor": a.actor, "origin": text(&a.origin), "action": a.action, "subject": a.subject,
-        "before": document(&a.before_json), "after": document(&a.after_json), "credential": text(&a.credential),
+        "sequence": a.sequence, "at": time(a.at_us), "actor": a.actor, "origin": text(&a.origin),
+        "action": a.action, "subject": a.subject,
+        "before": document(&a.before_json), "after": document(&a.after_json),
+        "credential": text(&a.credential),
     });
     item("Audit", &a.namespace, &a.sequence.to_string(), status)
 }
@@ -411,8 +461,10 @@ fn audit(a: &AuditRecord) -> Value {
 pub(super) fn token(t: &TokenRecord) -> Value {
     let status = json!({
         "use": access::use_word(t.r#use()), "for": t.name, "roles": t.grants, "hosts": t.hosts,
-        "createdAt": time(t.created_at_us), "createdBy": t.created_by, "expiresAt": time(t.expires_at_us),
-        "usedAt": time(t.used_at_us), "usedFrom": text(&t.used_from), "revokedAt": time(t.revoked_at_us),
+        "createdAt": time(t.created_at_us), "createdBy": t.created_by,
+        "expiresAt": time(t.expires_at_us),
+        "usedAt": time(t.used_at_us), "usedFrom": text(&t.used_from),
+        "revokedAt": time(t.revoked_at_us),
     });
     item("Token", "", &t.id, status)
 }

@@ -8,6 +8,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use probity_core::alerting::undelivered::is_listed;
+use probity_core::annotations::is_note;
 use probity_core::{Key, Record, State, number_key};
 use probity_proto::v1::*;
 use serde_json::Value;
@@ -164,8 +165,12 @@ impl List {
     }
 
     fn pick_annotations(&mut self, state: &State, query: &Query, turn: &mut TimeSlice) -> bool {
-        let is_seen =
-            |a: &&AnnotationRecord| query.includes(&a.namespace) && query.concerns(&a.subject);
+        // Notes are listed only for their incident, so that they do not hide the changes.
+        let is_seen = |a: &&AnnotationRecord| {
+            query.includes(&a.namespace)
+                && query.concerns(&a.subject)
+                && (query.subject.is_some() || !is_note(&a.subject))
+        };
         let keys = || {
             let seen = state.annotations.iter().filter(is_seen);
             seen.map(|a| (a.sequence as i64, a.key())).collect()

@@ -35,9 +35,10 @@ pub(crate) mod spending;
 mod split_reads_tests;
 mod status;
 pub(crate) mod surroundings;
+mod survey;
 mod totals;
 
-pub(crate) use answer::{Answer, answer, slot};
+pub(crate) use answer::{Answer, answer, slot, status_with};
 pub(crate) use diff::diff;
 pub(crate) use error::ViewError;
 #[cfg(any(test, feature = "fuzz"))]
@@ -51,4 +52,5 @@ pub(crate) use overview::{Troubled, Wall, wall};
 pub(crate) use probe_list::{newest_runs, probe_list};
 pub(crate) use request::may_differ;
 pub(crate) use scope::{Rights, Scope};
-pub(crate) use totals::{total, verdicts};
+pub(crate) use survey::Survey;
+pub(crate) use totals::{survey, total, verdicts};

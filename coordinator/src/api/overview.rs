@@ -12,6 +12,7 @@ use probity_proto::v1::*;
 use super::incremental::{StateReader, fold_kind};
 use super::scope::Scope;
 use super::surroundings::windows;
+use super::totals::doubted_checks;
 use crate::node::{Live, ProposeError};
 
 /// How many probes that are not up are named.
@@ -54,6 +55,8 @@ struct Reading {
     scope: Scope,
     words: Vec<String>,
     by: Grouping,
+    /// The checks that some prober sees as down.
+    doubted: BTreeSet<String>,
     wall: Wall,
 }
 
@@ -65,7 +68,8 @@ pub(crate) async fn wall(
     search: &Search,
 ) -> Result<Wall, ProposeError> {
     let words = search.words.split_whitespace().map(str::to_lowercase).collect();
-    let reading = Reading { scope: scope.clone(), words, by: search.by, wall: Wall::default() };
+    let (by, doubted) = (search.by, doubted_checks(node).await?);
+    let reading = Reading { scope: scope.clone(), words, by, doubted, wall: Wall::default() };
     let Reading { mut wall, .. } = fold_kind(node, "Probe", reading, Reading::see).await?;
     wall.troubled.sort();
     wall.troubled_more = wall.troubled.len().saturating_sub(TROUBLED_MAX);
@@ -85,6 +89,16 @@ fn trend(namespace: &str, name: &str, groups: &[&str]) -> Trend {
     Trend { namespace: namespace.to_owned(), name: name.to_owned(), groups, ..Trend::default() }
 }
 
+/// The names and labels of a probe, in which a search looks for its words.
+pub(super) fn searched_text(probe: &Resource) -> String {
+    let mut text = String::with_capacity(128);
+    text.extend([&probe.namespace, "/", &probe.name]);
+    for (name, value) in &probe.labels {
+        text.extend([" ", name, "=", value]);
+    }
+    text
+}
+
 /// The zones of the probers that run a probe.
 fn zones<'a>(state: &'a State, probe: &Resource) -> BTreeSet<&'a str> {
     let checks = checks::records_of_probe(state, &probe.namespace, &probe.name).take(VOTED_MAX);
@@ -96,8 +110,7 @@ fn zones<'a>(state: &'a State, probe: &Resource) -> BTreeSet<&'a str> {
 /// Whether some probers cannot reach a target that is up.
 fn has_broken_path(state: &State, check: &str) -> bool {
     let is_broken = |finding| matches!(finding, verdict::Finding::PathBroken { .. });
-    state.voters.prefix(&pair_prefix(check)).any(|voter| voter.voice() == Verdict::Down)
-        && verdict::findings(state, check).into_iter().any(is_broken)
+    verdict::findings(state, check).into_iter().any(is_broken)
 }
 
 impl Reading {
@@ -113,7 +126,9 @@ impl Reading {
             match check.verdict() {
                 Verdict::Up => {
                     is_up = true;
-                    is_cut_off |= checks <= VOTED_MAX && has_broken_path(state, &check.check);
+                    is_cut_off |= checks <= VOTED_MAX
+                        && self.doubted.contains(&check.check)
+                        && has_broken_path(state, &check.check);
                 }
                 Verdict::Down => {
                     let since = check.verdict_since_us;
@@ -125,10 +140,12 @@ impl Reading {
         let is_fine = is_up && down_since.is_none() && (!is_cut_off || checks > VOTED_MAX);
         let groups = self.groups_of(state, probe);
         for name in &groups {
-            let has_room =
-                self.wall.groups.len() < GROUPS_MAX || self.wall.groups.contains_key(*name);
-            let name = if has_room { name } else { "" };
-            let group = self.wall.groups.entry(name.to_owned()).or_default();
+            let all = &mut self.wall.groups;
+            let new_name = if all.len() < GROUPS_MAX { name } else { "" };
+            let group = match all.get_mut(*name) {
+                Some(group) => group,
+                None => all.entry(new_name.to_owned()).or_default(),
+            };
             group.count += usize::from(is_fine);
             group.down += usize::from(down_since.is_some());
             group.doubtful += usize::from(!is_fine && down_since.is_none());
@@ -161,12 +178,12 @@ impl Reading {
     }
 
     fn matches(&self, state: &State, probe: &Resource) -> bool {
-        let contains = |text: &str, word: &str| text.to_lowercase().contains(word);
+        if self.words.is_empty() {
+            return true;
+        }
+        let text = searched_text(probe).to_lowercase();
         self.words.iter().all(|word| {
-            let label =
-                |(name, value): (&String, &String)| contains(&format!("{name}={value}"), word);
-            contains(&format!("{}/{}", probe.namespace, probe.name), word)
-                || probe.labels.iter().any(label)
+            text.contains(word)
                 || word.strip_prefix("zone=").is_some_and(|name| {
                     zones(state, probe).iter().any(|zone| zone.eq_ignore_ascii_case(name))
                 })

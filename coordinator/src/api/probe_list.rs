@@ -10,6 +10,7 @@ use probity_proto::lower;
 use probity_proto::v1::*;
 
 use super::incremental::{fold, fold_kind};
+use super::overview::searched_text;
 use super::scope::Scope;
 use crate::node::{Live, Node, ProposeError};
 
@@ -58,7 +59,8 @@ pub(crate) async fn probe_list(
 ) -> Result<ProbeList, ProposeError> {
     let (scope, wanted) = (scope.clone(), words.clone());
     let see = move |all: &mut Vec<Found>, state: &State, _: &Live<'_>, probe: &Resource| {
-        if scope.may_read(&probe.namespace) && (wanted.is_empty() || matches(probe, &wanted)) {
+        let matches = || wanted.is_empty() || contains_words(&[&searched_text(probe)], &wanted);
+        if scope.may_read(&probe.namespace) && matches() {
             all.push(rank_probe(state, probe));
         }
     };
@@ -70,14 +72,6 @@ pub(crate) async fn probe_list(
     let shown: Vec<_> = all.drain((page - 1) * PROBES_PER_PAGE..).take(PROBES_PER_PAGE).collect();
     let rows = node.query(|state, _| shown.into_iter().map(|found| row(state, found)).collect());
     Ok(ProbeList { words, page, total, up, down, rows: rows.await?, ..ProbeList::default() })
-}
-
-fn matches(probe: &Resource, words: &str) -> bool {
-    let mut text = format!("{}/{}", probe.namespace, probe.name);
-    for (name, value) in &probe.labels {
-        text.extend([" ", name, "=", value]);
-    }
-    contains_words(&[&text], words)
 }
 
 fn rank_probe(state: &State, probe: &Resource) -> Found {

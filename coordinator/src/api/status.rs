@@ -1,10 +1,8 @@
 //! `/api/v1/status`: an overview of the cluster, with a list of the problems that a person should
 //! look at.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
-use probity_core::account::AccountView;
-use probity_core::admission::Change;
 use probity_core::alerting;
 use probity_core::alerting::holds::{self, Mute};
 use probity_core::alerting::reach::{self, Answers};
@@ -14,11 +12,11 @@ use probity_proto::v1::*;
 use probity_replica::Role;
 use serde_json::{Value, json};
 
-use super::alert_labels::AlertLabels;
 use super::handled::AlertCounts;
 use super::json::{account as account_json, compact, rfc3339, text};
 use super::problems::{FirstLines, Found};
 use super::scope::Scope;
+use super::survey::Survey;
 use crate::node::{DISK_FULL, Live};
 
 /// The name of a member, or its id if the name is not known.
@@ -41,8 +39,6 @@ pub(super) enum Part {
     Discoveries,
     Outbox,
     Faults,
-    /// Probes, routes and SLOs, after the outbox, which has the answers of the receivers.
-    Routing,
 }
 
 impl Part {
@@ -52,15 +48,8 @@ impl Part {
             Part::Alerts => Some(Part::Discoveries),
             Part::Discoveries => Some(Part::Outbox),
             Part::Outbox => Some(Part::Faults),
-            Part::Faults => Some(Part::Routing),
-            Part::Routing => None,
+            Part::Faults => None,
         }
-    }
-
-    /// The key after which the rows of this part begin. Resources that sort before probes are
-    /// skipped.
-    pub(super) fn start(self) -> Key {
-        if matches!(self, Part::Routing) { Key::from("Probe") } else { Key::default() }
     }
 }
 
@@ -83,8 +72,6 @@ pub(super) struct Overview {
     untold: FirstLines,
     undelivered: usize,
     answers: Answers,
-    silent_alerts: FirstLines,
-    alert_labels: AlertLabels,
 }
 
 impl Overview {
@@ -106,8 +93,6 @@ impl Overview {
             untold: FirstLines::default(),
             undelivered: 0,
             answers: Answers::default(),
-            silent_alerts: FirstLines::default(),
-            alert_labels: AlertLabels::default(),
         }
     }
 
@@ -150,8 +135,8 @@ impl Overview {
         }
     }
 
-    /// Completes the answers of the receivers, which the routing needs.
-    pub(super) fn begin_routing(&mut self, state: &State) {
+    /// Finds the receivers whose newest answer is a failed test. The outbox must be read before.
+    pub(super) fn add_failed_tests(&mut self, state: &State) {
         state.receiver_tests.iter().for_each(|test| self.answers.add_test(test));
         for test in state.receiver_tests.iter().filter(|t| self.scope.may_read(&t.namespace)) {
             let (namespace, receiver) = (&test.namespace, &test.receiver);
@@ -162,25 +147,6 @@ impl Overview {
                     format!("receiver {namespace}/{receiver} did not accept its last test: {error}")
                 });
             }
-        }
-        if self.scope.is_whole() {
-            let problem = reach::silent_prober_alerts(state, &self.answers);
-            problem.into_iter().for_each(|problem| self.silent_alerts.add(|| problem));
-        }
-    }
-
-    /// Looks for routes that match no alert, and for alerts that reach no receiver.
-    pub(super) fn routing(&mut self, state: &State, r: &Resource) {
-        if !self.scope.may_read(&r.namespace) {
-            return;
-        }
-        if let Some(problem) = reach::dead_route(state, &Change::default(), r) {
-            self.silent_alerts.add(|| problem);
-        }
-        let rules = reach::of_resource(state, &Change::default(), r, &self.answers);
-        self.alert_labels.add(r, &rules);
-        for problem in reach::silent_rules(r, &rules) {
-            self.silent_alerts.add(|| problem);
         }
     }
 
@@ -214,6 +180,8 @@ impl Overview {
 /// Sums up the checks that `scope` sees.
 pub(super) struct Seen {
     pub(super) scope: Scope,
+    /// The checks that some prober sees as down. Only they can have a broken path.
+    pub(super) doubted: BTreeSet<String>,
     pub(super) after: Key,
     pub(super) up: usize,
     pub(super) down: usize,
@@ -230,9 +198,10 @@ pub(super) struct Seen {
 }
 
 impl Seen {
-    pub(super) fn new(scope: Scope) -> Seen {
+    pub(super) fn new(scope: Scope, doubted: BTreeSet<String>) -> Seen {
         Seen {
             scope,
+            doubted,
             after: Key::default(),
             up: 0,
             down: 0,
@@ -264,7 +233,10 @@ pub(super) fn head(state: &State, live: &Live<'_>, scope: &Scope) -> Head {
     let mutes = holds::mutes(state).into_iter().filter(|mute| scope.may_read(&mute.namespace));
     let muted: Vec<Value> = mutes.map(|mute| to_mute(&mute)).collect();
     let value = json!({
-        "cluster": {"id": meta.cluster_id, "name": meta.cluster_name, "version": meta.version, "initialized": !meta.cluster_id.is_empty()},
+        "cluster": {
+            "id": meta.cluster_id, "name": meta.cluster_name, "version": meta.version,
+            "initialized": !meta.cluster_id.is_empty(),
+        },
         "leader": leader,
         "term": live.status.term,
         "index": live.status.applied,
@@ -311,9 +283,9 @@ fn unusable_receivers(state: &State, scope: &Scope) -> Vec<String> {
 
 /// Builds the whole status. The account of all runs covers the whole cluster, because it names no
 /// object.
-pub(super) fn to_json(head: Head, overview: Overview, seen: Seen, total: &AccountView) -> Value {
+pub(super) fn to_json(head: Head, overview: Overview, seen: Seen, survey: Survey) -> Value {
     let Head { mut value, members: mut found, halt } = head;
-    let o = overview;
+    let (o, total) = (overview, &survey.runs);
     value["probers"] = json!({"total": o.probers, "alive": o.alive, "sick": o.sick});
     o.alert_counts.write(&mut value);
     value["notifications"] = json!({"undelivered": o.undelivered});
@@ -361,9 +333,7 @@ pub(super) fn to_json(head: Head, overview: Overview, seen: Seen, total: &Accoun
             (o.undelivered, if o.undelivered == 1 { "notification" } else { "notifications" });
         found.add(format!("{count} {noun} not delivered: see `probity alert undelivered -A`"));
     }
-    let dead = o.alert_labels.dead_routes();
-    found.some(dead, "routes match no alert", |line| line);
-    found.first(o.silent_alerts, "problems of routes and alerts that cannot notify anybody");
+    found.0.extend(survey.routing);
     found.0.extend(halt);
     value["degraded"] = found.0.into();
     compact(value)
@@ -379,7 +349,8 @@ pub(super) fn member(live: &Live<'_>, m: &MemberRecord) -> Value {
         _ => "unknown",
     };
     json!({
-        "id": format!("{:x}", m.id), "name": m.name, "address": m.address, "httpAddress": m.http_address, "version": m.software_version,
+        "id": format!("{:x}", m.id), "name": m.name, "address": m.address,
+        "httpAddress": m.http_address, "version": m.software_version,
         "role": role,
         "matchIndex": progress.map(|p| p.matched),
         "votes": status.voters.contains(&m.id) || status.voters_outgoing.contains(&m.id),

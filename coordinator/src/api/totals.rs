@@ -1,6 +1,8 @@
 //! Sums over all checks, read in pieces: the verdicts for `status` and `/metrics`, and the account
 //! of all runs.
 
+use std::collections::BTreeSet;
+
 use probity_core::account::AccountView;
 use probity_core::alerting;
 use probity_core::verdict::{self, Finding};
@@ -14,22 +16,43 @@ use super::incremental::{IncrementalRead, StateReader, TimeSlice, fold, run, wal
 use super::problems::TOLD;
 use super::scope::Scope;
 use super::status::{self, Overview, Part, Seen};
+use super::survey::{Survey, routing_problems};
 use crate::node::{Live, ProposeError};
 
-/// `/api/v1/status`.
+/// `/api/v1/status`. The caller supplies the slow part, usually by [`survey`].
 pub(super) async fn status(
     node: &impl StateReader,
     scope: &Scope,
+    survey: impl Future<Output = Result<Survey, ProposeError>>,
 ) -> Result<(Value, AsOf), ProposeError> {
     let of = scope.clone();
     let look = move |state: &State, live: &Live<'_>| {
-        (status::head(state, live, &of), AsOf::now(state, live), live.now_us)
+        (status::head(state, live, &of), AsOf::now(state, live))
     };
-    let (head, as_of, now_us) = node.read_state("api::status::head", look).await?;
+    let (head, as_of) = node.read_state("api::status::head", look).await?;
     let overview = run(node, Overview::new(scope.clone())).await?;
-    let seen = run(node, Seen::new(scope.clone())).await?;
-    let total = total(node, now_us).await?;
-    Ok((status::to_json(head, overview, seen, &total), as_of))
+    let seen = run(node, Seen::new(scope.clone(), doubted_checks(node).await?)).await?;
+    Ok((status::to_json(head, overview, seen, survey.await?), as_of))
+}
+
+/// Reads the slow part of the status.
+pub(crate) async fn survey(node: &impl StateReader, scope: &Scope) -> Result<Survey, ProposeError> {
+    let routing = routing_problems(node, scope.clone()).await?;
+    let now_us = node.read_state("api::survey", |_, live| live.now_us).await?;
+    Ok(Survey { routing, runs: total(node, now_us).await? })
+}
+
+/// The checks that some prober sees as down. One pass over the votes is much faster than a search
+/// for the votes of each check.
+pub(super) async fn doubted_checks(
+    node: &impl StateReader,
+) -> Result<BTreeSet<String>, ProposeError> {
+    let see = |all: &mut BTreeSet<String>, _: &State, _: &Live<'_>, voter: &VoterRecord| {
+        if voter.voice() == Verdict::Down {
+            all.insert(voter.check.clone());
+        }
+    };
+    fold(node, |state| &state.voters, BTreeSet::new(), see).await
 }
 
 impl IncrementalRead for Overview {
@@ -45,20 +68,14 @@ impl IncrementalRead for Overview {
                 }
                 Part::Outbox => walk(&state.outbox, part_after, turn, |r| self.delivery(state, r)),
                 Part::Faults => walk(&state.faults, part_after, turn, |f| self.fault(f)),
-                Part::Routing => {
-                    walk(&state.resources, part_after, turn, |r| self.routing(state, r))
-                }
             };
             if !over {
                 self.after = after;
                 return false;
             }
             self.part = part.next();
-            after = self.part.map(Part::start).unwrap_or_default();
-            if let Some(Part::Routing) = self.part {
-                self.begin_routing(state);
-            }
         }
+        self.add_failed_tests(state);
         true
     }
 }
@@ -78,7 +95,9 @@ impl IncrementalRead for Seen {
 
 impl Seen {
     fn look_at(&mut self, state: &State, check: &CheckRecord) {
-        let is_watched = assign::of_check(state, &check.check).any(|a| a.until_us == 0);
+        // A verdict needs the vote of an assigned prober. This saves a search for most checks.
+        let is_watched = check.verdict() == Verdict::Up
+            || assign::of_check(state, &check.check).any(|a| a.until_us == 0);
         if !is_watched && maintenance::pause_of(state, &check.namespace, &check.probe).is_some() {
             self.paused += 1;
             return;
@@ -108,7 +127,7 @@ impl Seen {
                     self.unwatched.push((of, 1, why));
                 }
             }
-        } else if check.verdict() != Verdict::Down {
+        } else if check.verdict() != Verdict::Down && self.doubted.contains(&check.check) {
             for finding in verdict::findings(state, &check.check) {
                 if let Finding::PathBroken { zones, probers } = finding {
                     self.broken += 1;

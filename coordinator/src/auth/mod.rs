@@ -36,8 +36,13 @@ use openid::{OpenId, looks_like_jwt};
 
 /// The methods behind the buttons of the pages. A person who can log in at the identity provider
 /// has all its roles for these, and can otherwise only read and annotate.
-const PAGE_METHODS: [&str; 4] =
-    ["Operator/AcknowledgeAlert", "Operator/AbortGameDay", "Operator/Halt", "Operator/PublishNews"];
+const PAGE_METHODS: [&str; 5] = [
+    "Operator/AcknowledgeAlert",
+    "Operator/SilenceAlerts",
+    "Operator/AbortGameDay",
+    "Operator/Halt",
+    "Operator/PublishNews",
+];
 
 /// Reduces the roles that a caller has on the pages to those for all other requests.
 pub(crate) fn outside_pages(caller: Caller) -> Caller {

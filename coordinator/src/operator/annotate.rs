@@ -1,7 +1,8 @@
 //! Handles annotations: changes that people and CI announce. They arrive over gRPC, and over HTTP
 //! for programs that have only `curl`.
 
-use probity_core::annotations::SUBJECT_KINDS;
+use probity_core::annotations::{SUBJECT_KINDS, is_note};
+use probity_proto::key;
 use probity_proto::v1::Annotate;
 use probity_proto::v1::command::Op;
 use probity_rpc::access::ANNOTATE;
@@ -24,9 +25,25 @@ impl OperatorService {
         let annotation = checked(asked, &admitted)?;
         let namespace = annotation.namespace.clone();
         admitted.in_namespace(&namespace)?;
+        if is_note(&annotation.subject) {
+            self.must_have_incident(namespace.clone(), annotation.subject.clone()).await?;
+        }
         let command = admitted.command(&request_id, Op::Annotate(annotation));
         let applied = self.node.propose(command).await.map_err(Status::from)?;
         Ok(AnnotateReply { name: applied.name, namespace })
+    }
+
+    async fn must_have_incident(&self, namespace: String, subject: String) -> Result<(), Status> {
+        let missing = format!(
+            "{subject} does not exist in namespace {namespace}: see `probity alert history`"
+        );
+        let exists = self.node.query(move |state, _| {
+            state
+                .episodes
+                .prefix(&key::prefix(&[&namespace]))
+                .any(|episode| subject == format!("Incident/{}", episode.number))
+        });
+        if exists.await? { Ok(()) } else { Err(Status::not_found(missing)) }
     }
 }
 
@@ -79,7 +96,10 @@ fn parse_subject(text: &str) -> Result<String, String> {
     let is_name = !name.is_empty() && name.len() <= NAME_BYTES_MAX && !name.contains('/');
     match known {
         Some(kind) if is_name => Ok(format!("{kind}/{}", one_line(name))),
-        _ => Err(format!("invalid object {text:?}: expected Service/NAME, Probe/NAME or SLO/NAME")),
+        _ => Err(format!(
+            "invalid object {text:?}: expected Service/NAME, Probe/NAME, SLO/NAME or \
+             Incident/NUMBER"
+        )),
     }
 }
 
@@ -94,6 +114,7 @@ mod tests {
             ("service/checkout", Some("Service/checkout")),
             ("slo/web", Some("SLO/web")),
             ("Probe/web", Some("Probe/web")),
+            ("incident/7", Some("Incident/7")),
             ("checkout", None),
             ("probe/shop/web", None),
             ("probe/", None),

@@ -10,6 +10,7 @@ use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
 use axum::routing::post;
 use axum::{Json, Router};
+use probity_proto::units::parse_duration;
 use probity_rpc::client::request_id;
 use probity_rpc::v1::operator_server::Operator;
 use probity_rpc::v1::*;
@@ -29,12 +30,13 @@ use crate::auth::forward::Sender;
 
 pub(super) const ANNOTATIONS: &str = "/api/v1/annotations";
 const ACKNOWLEDGEMENTS: &str = "/api/v1/acknowledgements";
+pub(super) const SILENCES: &str = "/api/v1/silences";
 const ABORTS: &str = "/api/v1/aborts";
 const HALTS: &str = "/api/v1/halts";
 const NEWS: &str = "/api/v1/news";
 /// The paths that accept POST.
-pub(super) const PATHS: [&str; 7] =
-    [ANNOTATIONS, ACKNOWLEDGEMENTS, ABORTS, HALTS, NEWS, LOGIN, LOGOUT];
+pub(super) const PATHS: [&str; 8] =
+    [ANNOTATIONS, ACKNOWLEDGEMENTS, SILENCES, ABORTS, HALTS, NEWS, LOGIN, LOGOUT];
 /// Enough for an annotation with its longest texts.
 const BODY_BYTES_MAX: usize = 16 * 1_024;
 
@@ -42,6 +44,7 @@ pub(super) fn router() -> Router<Shared> {
     Router::new()
         .route(ANNOTATIONS, post(handle::<Annotation>))
         .route(ACKNOWLEDGEMENTS, post(handle::<Acknowledgement>))
+        .route(SILENCES, post(handle::<Silence>))
         .route(ABORTS, post(handle::<Abort>))
         .route(HALTS, post(handle::<Halt>))
         .route(NEWS, post(handle::<News>))
@@ -162,6 +165,46 @@ impl Change for Acknowledgement {
         let (Acknowledgement { namespace, alert }, request_id) = (self, request_id());
         let asked = AcknowledgeAlertRequest { request_id, namespace, alert, ..Default::default() };
         on_leader!(on.acknowledge_alert(asked, by)).await.map(|_| json!({}))
+    }
+}
+
+#[derive(Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Silence {
+    namespace: String,
+    /// An SLO or a probe, or one of its alerts.
+    alert: String,
+    /// One target of the probe. Empty for all.
+    #[serde(default)]
+    target: String,
+    #[serde(rename = "for")]
+    length: String,
+    reason: String,
+}
+
+impl Change for Silence {
+    const METHOD: &str = "SilenceAlerts";
+    const EXAMPLE: (&str, &str) =
+        ("silence", r#"{"namespace": "shop", "alert": "SLO", "for": "1h", "reason": "known"}"#);
+
+    async fn make(self, on: &Shared, by: Author) -> Result<Value, Status> {
+        let Silence { namespace, alert, target, length, reason } = self;
+        let duration_us =
+            parse_duration(&length).map_err(|e| Status::invalid_argument(format!("for: {e}")))?;
+        let message = format!("{alert} is silenced for {length}.");
+        let mut asked = SilenceAlertsRequest {
+            request_id: request_id(),
+            namespace,
+            alert,
+            duration_us,
+            reason,
+            ..Default::default()
+        };
+        if !target.is_empty() {
+            asked.r#match.insert("target".to_owned(), target);
+        }
+        let reply = on_leader!(on.silence_alerts(asked, by)).await?;
+        Ok(json!({"name": reply.id, "message": message}))
     }
 }
 

@@ -3,8 +3,12 @@
 //! A request with `Accept: text/event-stream` gets the page at the same address every 2 s. Each
 //! event is the whole page, so a client that misses one loses nothing. Viewers with the same
 //! address, roles and time zone share one drawing and its compression.
+//!
+//! The history of a probe is the largest part of its page, and has steps of 5 minutes. So only one
+//! event in 30 s has it.
 
 use std::convert::Infallible;
+use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
@@ -27,6 +31,8 @@ use super::shared::Shared;
 use super::viewers::{Drawing, STREAMS_MAX, Viewer};
 
 const PERIOD: Duration = Duration::from_secs(2);
+/// One of this many updates has the history.
+const HISTORY_PERIODS: u64 = 15;
 const EVENT_STREAM: &str = "text/event-stream";
 /// The largest page. Its lists are limited, so a page is far smaller.
 const PAGE_BYTES_MAX: usize = 4 << 20;
@@ -114,11 +120,19 @@ impl Page {
         is_packed: bool,
     ) -> Result<(), mpsc::error::SendError<Bytes>> {
         let (credential, mut sum) = (credential(&self.request.headers), Crc::new());
+        let began = self.shared.viewers.began;
+        // Viewers of one page get the history together, and those of other pages at other times.
+        let hash = BuildHasherDefault::<DefaultHasher>::new().hash_one(self.request.uri.path());
+        let round_of = |period: u64| (period + hash % HISTORY_PERIODS) / HISTORY_PERIODS;
+        let present_period = || began.elapsed().as_secs() / PERIOD.as_secs();
+        let mut sent_round = round_of(present_period());
         if is_packed {
             client.send(GZIP_HEADER.into()).await?;
         }
         loop {
-            self.viewer.since = next_period(self.shared.viewers.began);
+            let period = present_period() + 1;
+            self.viewer.since = began + Duration::from_secs(period * PERIOD.as_secs());
+            self.viewer.keeps_history = round_of(period) == sent_round;
             tokio::time::sleep_until(self.viewer.since).await;
             if !matches!(self.shared.gate.caller(link, credential.as_deref()).await, Ok(Some(_))) {
                 break;
@@ -133,15 +147,11 @@ impl Page {
                 let event = drawing.event.get_or_init(|| Packed::new(event(&drawing.html.plain)));
                 let bytes = if is_packed { event.part(&mut sum) } else { event.plain.clone() };
                 client.send(bytes).await?;
+                sent_round = round_of(period);
             }
         }
         if is_packed { client.send(gzip_end(&sum)).await } else { Ok(()) }
     }
-}
-
-fn next_period(began: Instant) -> Instant {
-    let periods = began.elapsed().as_secs() / PERIOD.as_secs() + 1;
-    began + Duration::from_secs(periods * PERIOD.as_secs())
 }
 
 /// A text as one event. No line of the text can end the event or begin another field.

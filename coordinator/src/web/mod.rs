@@ -24,6 +24,7 @@ mod past;
 pub(crate) mod public;
 mod reader;
 mod shared;
+mod surveys;
 mod viewers;
 pub(crate) mod webhooks;
 
@@ -73,6 +74,7 @@ pub(crate) fn router(
         .route("/metrics", get(prometheus))
         .route("/api/v1/{*path}", get(api))
         .route(changes::ANNOTATIONS, get(api))
+        .route(changes::SILENCES, get(api))
         .layer(middleware::from_fn_with_state(shared.clone(), admit))
         // These two need no credential. They reveal only that a coordinator is here, and whether it
         // is ready.

@@ -16,6 +16,7 @@ use super::shared::Shared;
 use super::viewers::Problem;
 use crate::api;
 use crate::api::history::Period;
+use crate::egress::encode;
 use crate::leader::links::Links;
 
 pub(super) fn router() -> Router<Shared> {
@@ -25,6 +26,11 @@ pub(super) fn router() -> Router<Shared> {
         .route("/slos/{namespace}/{name}", get(slo))
         .route("/incidents/{namespace}/{number}", get(incident))
         .route("/gamedays/{*name}", get(game_day))
+}
+
+/// The path of an object in the read API. The names come from an address, so they can be any text.
+fn path_of(kind: &str, namespace: &str, name: &str) -> String {
+    format!("{kind}/{}/{}", encode(namespace), encode(name))
 }
 
 /// What the address of the first page can contain.
@@ -72,24 +78,29 @@ page!(overview(reader, Query(asked) => Query<SearchQuery>) {
 page!(probe(
     reader, Path((namespace, name)) => Path<(String, String)>, Query(asked) => Query<RangeQuery>
 ) {
-    let item = reader.read_value(&format!("probes/{namespace}/{name}")).await?;
+    let item = reader.read_value(&path_of("probes", &namespace, &name)).await?;
     let definition = serde_saphyr::to_string(&item["spec"]).unwrap_or_default();
-    let hours = reader.history(&namespace, &name, Period::newest(90 * 24 * HOUR_S, HOUR_S)).await?;
-    let (range, period) = asked.period(&hours);
-    Ok(probity_pages::probe(&reader.site, &ProbePage {
+    let mut view = ProbePage {
         probe: serde_json::from_value(item).map_err(|e| unreadable("probes", &e))?,
         definition,
-        slos: reader.read(&format!("slos?namespace={namespace}")).await?,
-        alerts: reader.read(&format!("alerts?namespace={namespace}")).await?,
+        slos: reader.read_shared(&format!("slos?namespace={namespace}")).await?,
+        alerts: reader.read_shared(&format!("alerts?namespace={namespace}")).await?,
         around: reader.surroundings(&namespace, &name).await?,
-        chosen: reader.history(&namespace, &name, period).await?,
-        hours,
-        range,
-    }))
+        keeps_history: reader.keeps_history,
+        ..ProbePage::default()
+    };
+    if !view.keeps_history {
+        let all = Period::newest(90 * 24 * HOUR_S, HOUR_S);
+        view.hours = reader.history(&namespace, &name, all).await?;
+        let (range, period) = asked.period(&view.hours);
+        view.range = range;
+        view.chosen = reader.history(&namespace, &name, period).await?;
+    }
+    Ok(probity_pages::probe(&reader.site, &view))
 });
 
 page!(slo(reader, Path((namespace, name)) => Path<(String, String)>) {
-    let slo: Object<view::Slo> = reader.read(&format!("slos/{namespace}/{name}")).await?;
+    let slo: Object<view::Slo> = reader.read(&path_of("slos", &namespace, &name)).await?;
     let alerts = reader.read(&format!("alerts?namespace={namespace}")).await?;
     let (mut spending, probe) = (reader.spending(&namespace, &name).await?, &slo.status.probe);
     let period = Period::newest(2 * spending.window_hours * HOUR_S, HOUR_S);
@@ -110,6 +121,7 @@ page!(incident(reader, Path((namespace, number)) => Path<(String, String)>) {
         links: links.chain(reader.news_link(&found.episode).await?).collect(),
         episode: serde_json::from_value(found.item).map_err(|e| unreadable("episodes", &e))?,
         held_by: serde_json::from_value(found.held_by).unwrap_or_default(),
+        notes: serde_json::from_value(found.notes).map_err(|e| unreadable("annotations", &e))?,
         ..about_probe(&reader, &found.episode).await?
     };
     Ok(probity_pages::incident(&reader.site, &view))
@@ -150,7 +162,7 @@ struct ReportQuery {
 
 page!(game_day(reader, Path(name) => Path<String>, Query(asked) => Query<ReportQuery>) {
     let (namespace, name) = name.split_once('/').unwrap_or(("default", &name));
-    let day = reader.read(&format!("gamedays/{namespace}/{name}")).await?;
+    let day = reader.read(&path_of("gamedays", namespace, name)).await?;
     if asked.report {
         return Ok(probity_pages::gameday_report(&day, reader.site.status.as_of.time));
     }

@@ -3,11 +3,14 @@
 //! These functions do not check roles. A handler calls them after it has read the probe, the SLO
 //! or the incident through the read API.
 
-use probity_core::{State, checks, slo};
+use probity_core::admission::Change;
+use probity_core::alerting::reach::{self, Answers};
+use probity_core::{State, checks, resource_key, slo};
 use probity_pages::history::History;
 use probity_pages::surroundings::{Spending, Surroundings};
-use probity_pages::{Grouping, RANGES, Trend};
+use probity_pages::{FEW_PROBES, Grouping, RANGES, Trend};
 use probity_proto::lower;
+use probity_proto::severity::is_urgent;
 use probity_proto::v1::EpisodeRecord;
 use serde::Deserialize;
 
@@ -99,6 +102,12 @@ impl Reader {
         let (node, _slot) = (&self.shared.node, api::slot(&self.scope).await?);
         let described = node.query(move |state, _| {
             probes.iter_mut().for_each(|probe| describe(state, probe));
+            if probes.len() <= FEW_PROBES {
+                let answers = Answers::of(state);
+                probes
+                    .iter_mut()
+                    .for_each(|probe| probe.can_page = can_page(state, probe, &answers));
+            }
             (probes, state.checks.len())
         });
         let (mut probes, checks) = described.await?;
@@ -117,14 +126,31 @@ impl Reader {
             }
             probe.day = history.total;
         }
+        if probes.len() <= FEW_PROBES && probes.iter().any(|probe| !probe.groups.is_empty()) {
+            let period = Period::newest(30 * 24 * HOUR_S, 24 * HOUR_S);
+            let months = histories(node, probes.iter().map(of).collect(), period).await?;
+            for (probe, month) in probes.iter_mut().zip(months) {
+                probe.uptime = month.total.uptime(30);
+            }
+        }
         Ok(probes)
     }
+}
+
+fn can_page(state: &State, probe: &Trend, answers: &Answers) -> bool {
+    let own = state.resources.get(&resource_key("Probe", &probe.namespace, &probe.name));
+    let slos = slo::of_probe(state, &probe.namespace, &probe.name).map(|(slo, _)| slo);
+    slos.chain(own)
+        .flat_map(|resource| reach::of_resource(state, &Change::default(), resource, answers))
+        .filter(|rule| rule.obstacle.is_none())
+        .any(|rule| rule.labels.get("severity").is_some_and(|severity| is_urgent(severity)))
 }
 
 fn describe(state: &State, probe: &mut Trend) {
     let (namespace, name) = (&probe.namespace, &probe.name);
     let spent = slo::of_probe(state, namespace, name)
         .filter_map(|(slo, _)| slo::budget_spent_ppm(state, namespace, &slo.name));
+
     probe.budget_left = spent.max().map(|ppm| 1.0 - ppm as f64 / 1e6);
     let first = checks::records_of_probe(state, namespace, name).next();
     if let Some((kind, target)) =

@@ -1,15 +1,18 @@
 //! What the handlers of all pages share: they read answers of the read API for their viewer, and
 //! answer with a page or with the reason why there is none.
 
+use std::pin::Pin;
 use std::time::Duration;
 
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
+
 use probity_pages::view::{self, List, Object};
 use probity_pages::{Link, Site};
 use probity_proto::v1::EpisodeRecord;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
+use tokio::time::Instant;
 
 use super::assets::{ASSETS, document};
 use super::shared::{Shared, status_of};
@@ -23,6 +26,11 @@ use crate::status_page;
 const FRESH_TIMEOUT: Duration = Duration::from_secs(1);
 /// How many pages of a list of the read API are read. Each has up to 1,000 objects.
 const LIST_PAGES_MAX: usize = 32;
+
+/// With more resources and checks than this, a page does not wait for the survey.
+const SURVEYED_AT_ONCE_MAX: usize = 1_000;
+/// A survey in the background begins after this time, so that it does not delay its own page.
+const SURVEY_DELAY: Duration = Duration::from_millis(500);
 
 /// Waits for the newest state. Returns whether a quorum has confirmed it.
 pub(super) async fn is_live(node: &Node) -> bool {
@@ -46,17 +54,20 @@ pub(super) struct Reader {
     pub(super) shared: Shared,
     pub(super) scope: Scope,
     pub(super) site: Site,
+    /// See [`Viewer`].
+    since: Instant,
+    pub(super) keeps_history: bool,
 }
 
 impl Reader {
     /// Begins a page: reads the state of the cluster, which each page shows.
     pub(super) async fn begin(shared: Shared, viewer: Viewer) -> Result<Reader, Response> {
-        let Viewer { scope, may, zone, since } = viewer;
+        let Viewer { scope, may, zone, since, keeps_history } = viewer;
         let site = Site { assets: ASSETS.clone(), zone, may, ..Site::default() };
-        let mut reader = Reader { shared, scope, site };
+        let mut reader = Reader { shared, scope, site, since, keeps_history };
         let read = async {
             let is_live = is_live(&reader.shared.node).await;
-            Ok((reader.read("status").await?, is_live))
+            Ok((reader.read_status().await?, is_live))
         };
         let found = reader.shared.viewers.statuses.get(reader.scope.rights(), since, read).await;
         match found {
@@ -66,15 +77,43 @@ impl Reader {
         Ok(reader)
     }
 
+    async fn read_status(&self) -> Result<view::Status, Problem> {
+        let Shared { node, viewers, .. } = &self.shared;
+        let size = node.query(|state, _| state.resources.len() + state.checks.len()).await?;
+        if size <= SURVEYED_AT_ONCE_MAX {
+            return self.read("status").await;
+        }
+        let work = survey_later(node.clone(), self.scope.clone());
+        let survey = viewers.surveys.newest(self.scope.rights().clone(), Instant::now(), work);
+        let _slot = api::slot(&self.scope).await?;
+        parse("status", &api::status_with(node, &self.scope, survey).await?.json())
+    }
+
     pub(super) async fn read_value(&self, path: &str) -> Result<Value, Problem> {
         self.read(path).await
     }
 
     /// Reads an answer of the read API.
     pub(super) async fn read<T: DeserializeOwned>(&self, path: &str) -> Result<T, Problem> {
+        parse(path, &self.read_json(path).await?)
+    }
+
+    /// Reads an answer that the pages of other viewers need at the same time.
+    pub(super) async fn read_shared<T: DeserializeOwned>(&self, path: &str) -> Result<T, Problem> {
+        let key = (self.scope.rights().clone(), path.to_owned());
+        let read = async { Ok(self.read_json(path).await?.into()) };
+        parse(path, &self.shared.viewers.lists.get(&key, self.since, read).await?)
+    }
+
+    /// The future is large, and many handlers contain it. In a box it is compiled only once.
+    fn read_json(
+        &self,
+        path: &str,
+    ) -> Pin<Box<dyn Future<Output = Result<String, Problem>> + Send + '_>> {
         let path = format!("/api/v1/{path}");
-        let answer = api::answer(&self.shared.node, &path, &self.scope).await??;
-        serde_json::from_str(&answer.json()).map_err(|e| unreadable(&path, &e))
+        Box::pin(
+            async move { Ok(api::answer(&self.shared.node, &path, &self.scope).await??.json()) },
+        )
     }
 
     /// Reads all objects of a kind.
@@ -129,6 +168,16 @@ impl Reader {
             Err(problem) => self.refuse(&problem),
         }
     }
+}
+
+async fn survey_later(node: Node, scope: Scope) -> Option<api::Survey> {
+    tokio::time::sleep(SURVEY_DELAY).await;
+    let _slot = api::slot(&scope).await.ok()?;
+    api::survey(&node, &scope).await.ok()
+}
+
+fn parse<T: DeserializeOwned>(path: &str, json: &str) -> Result<T, Problem> {
+    serde_json::from_str(json).map_err(|e| unreadable(path, &e))
 }
 
 pub(super) fn unreadable(path: &str, e: &serde_json::Error) -> Problem {

@@ -4,13 +4,14 @@ use std::sync::{Arc, OnceLock};
 
 use axum::http::{HeaderMap, StatusCode};
 use probity_pages::{Namespaces, Permissions, Zone, view};
-use probity_rpc::access::{CHANGE, Caller, END_FAULTS};
+use probity_rpc::access::{ANNOTATE, CHANGE, Caller, END_FAULTS};
 use tokio::sync::Semaphore;
 use tokio::time::Instant;
 
 use super::memo::Memo;
 use super::packed::Packed;
-use crate::api::{Rights, Scope};
+use super::surveys::Surveys;
+use crate::api::{Rights, Scope, Survey};
 
 /// How many pages can get updates at the same time.
 pub(super) const STREAMS_MAX: usize = 1_000;
@@ -25,23 +26,34 @@ pub(super) struct Viewer {
     pub(super) zone: Zone,
     /// The page must contain all that was committed before this time.
     pub(super) since: Instant,
+    /// The browser keeps the charts of the history, so an update leaves them out.
+    pub(super) keeps_history: bool,
 }
 
-/// Requests with equal keys get the same page: address, rights, permissions and time zone.
-pub(super) type PageKey = (String, Rights, Permissions, String);
+/// Requests with equal keys get the same page: address, rights, permissions, time zone, and
+/// whether the browser keeps the history.
+pub(super) type PageKey = (String, Rights, Permissions, String, bool);
 
 impl Viewer {
-    /// `reader` has the roles for reading, and `actor` those for the buttons.
+    /// `reader` has the roles for reading and annotating, and `actor` those for the buttons.
     pub(super) fn new(reader: &Caller, actor: &Caller, zone: Zone) -> Viewer {
         let may = Permissions {
             publish: Namespaces(actor.namespaces(CHANGE)),
+            annotate: Namespaces(reader.namespaces(ANNOTATE)),
             end_faults: Namespaces(actor.namespaces(END_FAULTS)),
         };
-        Viewer { scope: Scope::of(reader).nameless(), may, zone, since: Instant::now() }
+        Viewer {
+            scope: Scope::of(reader).nameless(),
+            may,
+            zone,
+            since: Instant::now(),
+            keeps_history: false,
+        }
     }
 
     pub(super) fn key(&self, address: String) -> PageKey {
-        (address, self.scope.rights().clone(), self.may.clone(), self.zone.name().to_owned())
+        let zone = self.zone.name().to_owned();
+        (address, self.scope.rights().clone(), self.may.clone(), zone, self.keeps_history)
     }
 }
 
@@ -68,6 +80,9 @@ pub(super) struct Viewers {
     pub(super) pages: Memo<PageKey, Arc<Drawing>>,
     /// The state of the cluster, which each page shows, and whether a quorum confirms it.
     pub(super) statuses: Memo<Rights, Result<(view::Status, bool), Problem>>,
+    pub(super) surveys: Surveys<Rights, Survey>,
+    /// The lists that the pages of all probes of a namespace need, by their paths.
+    pub(super) lists: Memo<(Rights, String), Result<Arc<str>, Problem>>,
     pub(super) streams: Arc<Semaphore>,
     pub(super) drawings: Semaphore,
     /// All streams count their periods from this time, so they want their updates together.
@@ -79,6 +94,8 @@ impl Default for Viewers {
         Viewers {
             pages: Memo::default(),
             statuses: Memo::default(),
+            surveys: Surveys::default(),
+            lists: Memo::default(),
             streams: Arc::new(Semaphore::new(STREAMS_MAX)),
             drawings: Semaphore::new(DRAWINGS_MAX),
             began: Instant::now(),

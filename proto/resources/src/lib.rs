@@ -201,8 +201,8 @@ fn read(tree: &Node, default_namespace: &str, mistakes: &mut Mistakes) -> Option
     })
 }
 
-/// The document without the keys that the server sets, and without the namespace. The resource itself
-/// has the namespace, which can also come from the command line.
+/// The document without the keys that the server sets, and without the namespace. The resource
+/// itself has the namespace, which can also come from the command line.
 fn stored_document(tree: &Node) -> serde_json::Value {
     let mut document = tree.json();
     if let Some(fields) = document.as_object_mut() {

@@ -283,7 +283,8 @@ impl Node {
     }
 
     pub(super) fn is_null(&self) -> bool {
-        matches!(&*self.value, Value::Scalar(text, false) if matches!(text.as_str(), "" | "~" | "null"))
+        let Value::Scalar(text, false) = &*self.value else { return false };
+        matches!(text.as_str(), "" | "~" | "null")
     }
 
     /// Converts the node to JSON. Plain scalars follow YAML's core schema.

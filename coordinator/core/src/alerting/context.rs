@@ -9,6 +9,7 @@ use probity_proto::text::printable;
 use probity_proto::times::duration;
 use probity_proto::v1::*;
 
+use crate::annotations::is_note;
 use crate::state::{State, resource_key};
 use crate::table::path_key;
 use crate::{gameday, maintenance};
@@ -67,7 +68,7 @@ impl Context {
         let oldest = beginning.from_us - CHANGED_BEFORE_US;
         let newest_first = state.annotations.iter().rev().take_while(|a| a.at_us >= oldest);
         let mut changes: Vec<(Relation, u64, &AnnotationRecord)> = newest_first
-            .filter(|a| a.namespace == subject.namespace)
+            .filter(|a| a.namespace == subject.namespace && !is_note(&a.subject))
             .map(|a| (subject.relation(&a.subject), beginning.from_us.abs_diff(a.at_us), a))
             .collect();
         changes.sort_by_key(|(relation, distance, a)| (*relation, *distance, a.sequence));
@@ -268,6 +269,13 @@ mod tests {
             assert!(context.lines[0].contains(when), "{:?}", context.lines);
             assert_eq!(context.rollback.as_deref(), rollback);
         }
+    }
+
+    #[test]
+    fn note_of_an_incident_is_not_a_change() {
+        let mut state = State::new();
+        state.annotations.put(change(1, 5, "Incident/7", "called the bank"));
+        assert_eq!(around(&mut state).lines, [""; 0]);
     }
 
     #[test]

@@ -173,6 +173,9 @@ fn of_probe(
     spec: &ProbeSpec,
     answers: &Answers,
 ) -> Vec<RuleReach> {
+    if spec.alerts.is_empty() {
+        return Vec::new();
+    }
     let (namespace, probe) = (&resource.namespace, &resource.name);
     let blind = (!after.change.puts(resource)).then(|| blind_probe(after.state, resource));
     let blind = blind.flatten();

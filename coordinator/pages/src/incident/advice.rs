@@ -5,6 +5,7 @@ use jiff::Timestamp;
 use maud::{Markup, html};
 use probity_proto::text::printable;
 
+use crate::marks::with_commands;
 use crate::surroundings::{EventKind, Surroundings};
 use crate::words::{between, capitalized, text};
 
@@ -82,13 +83,4 @@ fn without_bullet(line: &str) -> &str {
     let line = line.trim();
     let numbered = line.trim_start_matches(|c: char| c.is_ascii_digit()).strip_prefix(". ");
     numbered.or_else(|| line.strip_prefix("- ")).unwrap_or(line)
-}
-
-/// A sentence in which text between backticks is a command. Commands keep their plain spaces.
-pub(super) fn with_commands(line: &str) -> Markup {
-    html! {
-        @for (i, part) in line.split('`').enumerate() {
-            @if i % 2 == 1 { code { (printable(part)) } } @else { (text(part)) }
-        }
-    }
 }

@@ -21,6 +21,7 @@ use crate::stats::{cpu_seconds, median, percentile, print_table};
 use system::{Error, FAILING, System, probe_name};
 
 const REQUESTS_PER_PAGE: usize = 20;
+const ROUNDS: usize = 4;
 /// How long viewers watch: five updates, and one report of each prober.
 const WATCH_TIME: Duration = Duration::from_secs(10);
 
@@ -45,26 +46,36 @@ pub(crate) async fn run(probity: &Path, probes: usize, viewers: usize) -> Result
     rows.push(cells(["target for /", "100", "", "15"]));
     print_table(&rows);
 
-    let before = cpu_seconds(system.pid);
+    println!();
+    measure_updates(&system, (0..viewers).map(probe_path).collect()).await
+}
+
+/// The leader's other work varies, so the times with and without viewers take turns.
+async fn measure_updates(system: &System, probe_paths: Vec<String>) -> Result<(), Error> {
+    let header = format!("{} viewers", probe_paths.len());
+    let loads = [
+        ("no viewer", Vec::new()),
+        ("all on the overview", vec!["/".to_owned(); probe_paths.len()]),
+        ("each on another probe", probe_paths),
+    ];
+    let (mut spent_s, mut updates) = ([0.0; 3], [0; 3]);
     tokio::time::sleep(WATCH_TIME).await;
-    let idle_s = cpu_seconds(system.pid) - before;
-    let header = format!("{viewers} viewers for {} s", WATCH_TIME.as_secs());
-    let mut rows = vec![cells([&header, "updates", "fewest for one", "processor ms for each"])];
-    for (name, paths) in [
-        ("all on the overview", vec!["/".to_owned(); viewers]),
-        ("each on another probe", (0..viewers).map(probe_path).collect()),
-    ] {
-        let before = cpu_seconds(system.pid);
-        let counts = try_join_all(paths.iter().map(|path| count_updates(&system, path))).await?;
-        let spent_ms = (cpu_seconds(system.pid) - before - idle_s) * 1e3;
-        let (all, fewest) = (counts.iter().sum::<usize>(), counts.iter().min().unwrap_or(&0));
-        let each = format!("{:.2}", spent_ms / all as f64);
-        rows.push(cells([name, &all.to_string(), &fewest.to_string(), &each]));
+    for _ in 0..ROUNDS {
+        for (place, (_, paths)) in loads.iter().enumerate() {
+            let before = cpu_seconds(system.pid);
+            let watching = try_join_all(paths.iter().map(|path| count_updates(system, path)));
+            let (counts, ()) = tokio::join!(watching, tokio::time::sleep(WATCH_TIME));
+            updates[place] += counts?.iter().sum::<usize>();
+            spent_s[place] += cpu_seconds(system.pid) - before;
+        }
+    }
+    let mut rows = vec![cells([&header, "updates", "processor s", "more ms for each update"])];
+    for (((name, _), own_s), updates) in loads.iter().zip(spent_s).zip(updates) {
+        let each = format!("{:.2}", (own_s - spent_s[0]) * 1e3 / updates.max(1) as f64);
+        rows.push(cells([name, &updates.to_string(), &format!("{own_s:.2}"), &each]));
     }
     rows.push(cells(["target", "", "", "1"]));
-    println!();
     print_table(&rows);
-    println!("Without viewers, the leader used {idle_s:.2} s in that time. This is subtracted.");
     Ok(())
 }
 

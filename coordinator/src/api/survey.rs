@@ -1,0 +1,72 @@
+//! The slow part of the status: whether each alert rule can reach a receiver, and the account of
+//! all runs. Both need a look at every probe, so the pages of a large cluster do not wait for them.
+
+use probity_core::State;
+use probity_core::account::AccountView;
+use probity_core::admission::Change;
+use probity_core::alerting::reach::{self, Answers};
+use probity_proto::v1::Resource;
+
+use super::alert_labels::AlertLabels;
+use super::incremental::{StateReader, fold, fold_kind};
+use super::problems::{FirstLines, Found};
+use super::scope::Scope;
+use crate::node::{Live, ProposeError};
+
+/// The result of a look at all probes.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Survey {
+    /// Describes the routes that match no alert, and the alerts that reach no receiver.
+    pub(super) routing: Vec<String>,
+    pub(super) runs: AccountView,
+}
+
+struct Routing {
+    scope: Scope,
+    answers: Answers,
+    silent: FirstLines,
+    labels: AlertLabels,
+}
+
+/// Reads the lines for [`Survey::routing`].
+pub(super) async fn routing_problems(
+    node: &impl StateReader,
+    scope: Scope,
+) -> Result<Vec<String>, ProposeError> {
+    let answers = fold(node, |s| &s.outbox, Answers::default(), |all, _, _, row| all.add(row));
+    let answers = answers.await?;
+    let begin = |state: &State, _: &Live<'_>| Routing::begin(state, scope, answers);
+    let mut routing = node.read_state("api::survey", begin).await?;
+    for kind in ["Probe", "Route", "SLO"] {
+        routing = fold_kind(node, kind, routing, Routing::see).await?;
+    }
+    let mut found = Found::default();
+    found.some(routing.labels.dead_routes(), "routes match no alert", |line| line);
+    found.first(routing.silent, "problems of routes and alerts that cannot notify anybody");
+    Ok(found.0)
+}
+
+impl Routing {
+    fn begin(state: &State, scope: Scope, mut answers: Answers) -> Routing {
+        state.receiver_tests.iter().for_each(|test| answers.add_test(test));
+        let mut silent = FirstLines::default();
+        if scope.is_whole()
+            && let Some(problem) = reach::silent_prober_alerts(state, &answers)
+        {
+            silent.add(|| problem);
+        }
+        Routing { scope, answers, silent, labels: AlertLabels::default() }
+    }
+
+    fn see(&mut self, state: &State, _: &Live<'_>, resource: &Resource) {
+        if !self.scope.may_read(&resource.namespace) {
+            return;
+        }
+        let rules = reach::of_resource(state, &Change::default(), resource, &self.answers);
+        self.labels.add(resource, &rules);
+        let dead = reach::dead_route(state, &Change::default(), resource);
+        for problem in dead.into_iter().chain(reach::silent_rules(resource, &rules)) {
+            self.silent.add(|| problem);
+        }
+    }
+}

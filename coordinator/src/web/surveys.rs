@@ -1,0 +1,76 @@
+//! Repeats the slow part of the status in the background, for the pages of a large cluster.
+//!
+//! A page never waits for it. So its remarks about routes and its account of runs are some seconds
+//! old, and the first page after a pause gets them with its first update.
+
+use std::collections::BTreeMap;
+use std::sync::{Mutex, PoisonError};
+use std::time::Duration;
+
+use tokio::sync::watch;
+use tokio::time::Instant;
+
+/// The work is repeated after this time, if a page wants its result.
+const REPEAT_AFTER: Duration = Duration::from_secs(10);
+/// An older result is not shown.
+const AGE_MAX: Duration = Duration::from_secs(60);
+/// How many results are kept.
+const KEYS_MAX: usize = 512;
+
+/// For each key: when the newest work began, and the newest result.
+#[derive(Debug)]
+pub(super) struct Surveys<K, V>(Mutex<BTreeMap<K, (Instant, watch::Receiver<V>)>>);
+
+impl<K, V> Default for Surveys<K, V> {
+    fn default() -> Self {
+        Surveys(Mutex::default())
+    }
+}
+
+impl<K: Ord, V: Clone + Default + Send + Sync + 'static> Surveys<K, V> {
+    /// Returns the newest result, or the default if there is none. Starts `work` if it is due.
+    /// If the work fails, the result before it stays.
+    pub(super) fn newest(
+        &self,
+        key: K,
+        now: Instant,
+        work: impl Future<Output = Option<V>> + Send + 'static,
+    ) -> V {
+        let mut all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        all.retain(|_, (began, _)| now - *began < AGE_MAX);
+        let (newest, is_due) = match all.get(&key) {
+            Some((began, result)) => {
+                let has_ended = result.has_changed().is_err();
+                (result.borrow().clone(), has_ended && now - *began >= REPEAT_AFTER)
+            }
+            None => (V::default(), all.len() < KEYS_MAX),
+        };
+        if is_due {
+            let (sender, result) = watch::channel(newest.clone());
+            all.insert(key, (now, result));
+            tokio::spawn(async move { work.await.map(|value| sender.send_replace(value)) });
+        }
+        newest
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn result_is_renewed_in_the_background_and_forgotten_when_old() {
+        let (surveys, start) = (Surveys::default(), Instant::now());
+        for (key, second, expected) in
+            [("a", 1, 0), ("a", 2, 1), ("b", 3, 0), ("a", 11, 1), ("a", 12, 11), ("a", 99, 0)]
+        {
+            let now = start + Duration::from_secs(second);
+            assert_eq!(
+                surveys.newest(key, now, async move { Some(second) }),
+                expected,
+                "at {second}"
+            );
+            tokio::task::yield_now().await;
+        }
+    }
+}
