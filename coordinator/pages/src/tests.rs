@@ -117,7 +117,7 @@ fn incident_answers_the_questions_of_a_person_on_call() {
     for part in [
         "<li>If the change is the cause, go back: <code>undo a &amp; b</code></li>",
         "<dt>Changed</dt><dd>checkout v2 was deployed, 28\u{a0}s before</dd>",
-        "oncall accepted it at 03:04.",
+        "oncall accepted it at <time title=\"2026-12-23 03:04:",
         "<li><b>TCP</b><span>14\u{a0}ms</span></li>",
         "href=\"https://wiki.example.com/a\">Runbook</a>",
         "data-namespace=\"shop\" data-alert=\"checkout/down\"",
@@ -138,7 +138,8 @@ fn incident_says_who_has_it_and_why_a_receiver_was_not_notified() {
 
     episode["status"]["acknowledged"] = json!({"by": "otto", "at": "2026-12-23T03:05:00Z"});
     let page = incident(&site(), &Incident { episode: of(episode), ..Incident::default() });
-    assert!(page.contains("otto acknowledged it at 03:05.") && !page.contains("ack\""), "{page}");
+    let taken = "otto acknowledged it at <time title=\"2026-12-23 03:05:00 UTC\">03:05</time>.";
+    assert!(page.contains(taken) && !page.contains("ack\""), "{page}");
 }
 
 /// Every page, made of samples in which `change` replaces texts.
