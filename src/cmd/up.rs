@@ -224,10 +224,12 @@ impl System {
             stale: false,
             token: None,
         })?;
-        if !files.is_empty() {
-            self.run_until_stopped(apply_files(&mut api, std::mem::take(files))).await?;
-        }
         self.run_until_stopped(async {
+            // Otherwise apply would warn for each probe that no prober runs it.
+            wait_for_probers(&mut api).await;
+            if !files.is_empty() {
+                apply_files(&mut api, std::mem::take(files)).await?;
+            }
             wait_until_probing(&mut api).await;
             Ok(())
         })
@@ -368,18 +370,28 @@ async fn apply_files(api: &mut Api, files: Vec<SourceFile>) -> Result<(), Fail> 
     Ok(())
 }
 
+/// Waits until all probers have joined. Stops waiting after a time limit.
+async fn wait_for_probers(api: &mut Api) {
+    let deadline = Instant::now() + VERDICTS_TIMEOUT;
+    while Instant::now() < deadline {
+        if let Ok(status) = api.read("/api/v1/status").await
+            && at(&status, "probers.alive").as_u64() >= Some(ZONES.len() as u64)
+        {
+            return;
+        }
+        tokio::time::sleep(Duration::from_millis(50)).await;
+    }
+}
+
 /// Waits until every check has a verdict, or a reason for having none. Stops waiting after a time
 /// limit.
 async fn wait_until_probing(api: &mut Api) {
     let deadline = Instant::now() + VERDICTS_TIMEOUT;
     while Instant::now() < deadline {
-        if let (Ok(status), Ok(probes)) =
-            (api.read("/api/v1/status").await, api.read("/api/v1/probes?checks=false").await)
+        if let Ok(probes) = api.read("/api/v1/probes?checks=false").await
+            && list(&probes, "items").all(settled)
         {
-            let fleet = at(&status, "probers.alive").as_u64() >= Some(ZONES.len() as u64);
-            if fleet && list(&probes, "items").all(settled) {
-                return;
-            }
+            return;
         }
         tokio::time::sleep(Duration::from_millis(100)).await;
     }
