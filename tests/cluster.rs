@@ -166,7 +166,8 @@ spec:
   targets: {{proxy: {{max: 1}}}}
   steadyState: [{{probe: shop-http, verdict: up}}]
   steps:
-    - {{name: outage, fault: proxy.reset, target: proxy, with: {{proxy: shop-http}}, after: 1s, for: 25s, undo: automatic}}
+    - {{name: outage, fault: proxy.reset, target: proxy, with: {{proxy: shop-http}},
+       after: 1s, for: 25s, undo: automatic}}
   expect:
     - {{probe: shop-http, verdict: down, within: 15s, recoversWithin: 30s}}
     - {{alert: shop/page, firesWithin: 25s, resolvesWithin: 60s}}

@@ -18,7 +18,8 @@ spec:
   targets: {proxy: {max: 1}}
   steadyState: [{probe: shop-http, verdict: up}]
   steps:
-    - {name: outage, fault: proxy.reset, target: proxy, with: {proxy: shop-http}, after: 1s, for: 14s, undo: automatic}
+    - {name: outage, fault: proxy.reset, target: proxy, with: {proxy: shop-http},
+       after: 1s, for: 14s, undo: automatic}
   abortIf: [{probe: shop-tcp, verdict: down}]
   expect:
     - {probe: shop-http, verdict: down, within: 10s, recoversWithin: 20s}
@@ -61,6 +62,7 @@ fn up(dir: &Path) -> (Server, Client) {
     ] {
         assert!(screen.contains(words), "{words:?} is not in {screen}");
     }
+    assert!(!screen.contains("nobody runs it"), "{screen}");
     let printed = screen
         .split("--server ")
         .nth(1)

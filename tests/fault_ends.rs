@@ -36,7 +36,8 @@ impl System {
         let config = dir.join("p1.yaml");
         let text = format!(
             "name: p1\ncoordinators: [{}]\ndataDir: {}\nfaults: {{allow: [proxy.reset]}}\n\
-             proxies: [{{name: shop, listen: \"{}\", upstream: \"{}\"}}]\nallowLoopback: true\nselfCheck: {{route: false, resolver: false}}\n",
+             proxies: [{{name: shop, listen: \"{}\", upstream: \"{}\"}}]\nallowLoopback: true\n\
+             selfCheck: {{route: false, resolver: false}}\n",
             (0..coordinators)
                 .map(|i| format!("{:?}", group.address(i)))
                 .collect::<Vec<_>>()
@@ -52,10 +53,13 @@ impl System {
             dir,
             &format!(
                 "apiVersion: probity/v1\nkind: Probe\nmetadata: {{name: shop}}\n\
-                 spec: {{interval: 500ms, timeout: 400ms, target: \"http://{}\", http: {{}}}}\n---\n\
-                 apiVersion: probity/v1\nkind: Scenario\nmetadata: {{name: outage}}\nspec:\n  maxDuration: 10m\n  \
+                 spec: {{interval: 500ms, timeout: 400ms, target: \"http://{}\", http: {{}}}}\n\
+                 ---\n\
+                 apiVersion: probity/v1\nkind: Scenario\nmetadata: {{name: outage}}\nspec:\n  \
+                 maxDuration: 10m\n  \
                  targets: {{proxy: {{max: 1}}}}\n  steadyState: [{{probe: shop, verdict: up}}]\n  \
-                 steps: [{{name: cut, fault: proxy.reset, target: proxy, with: {{proxy: shop}}, for: {hold}, undo: automatic}}]\n  \
+                 steps: [{{name: cut, fault: proxy.reset, target: proxy, with: {{proxy: shop}}, \
+                 for: {hold}, undo: automatic}}]\n  \
                  expect: [{{probe: shop, verdict: down, within: 20s}}]\n",
                 address(3)
             ),

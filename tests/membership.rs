@@ -111,6 +111,12 @@ fn member_without_its_disk_is_refused_until_it_is_replaced() {
 fn members_can_form_a_new_cluster_when_the_old_one_is_gone() {
     let dir = tempfile::tempdir().expect("a directory");
     let mut group = Group::start(dir.path(), 3, 3);
+    // The survivor can only refuse names that it has applied already.
+    let survivor = Client { server: group.address(2), tls_dir: None };
+    survivor.wait_json("all names", &["cluster", "status", "--stale"], |members| {
+        let items = members["items"].as_array().into_iter().flatten();
+        items.filter(|m| matches!(m["metadata"]["name"].as_str(), Some("c1" | "c2"))).count() == 2
+    });
     for i in 0..2 {
         group.server(i).kill9();
         std::fs::remove_dir_all(group.data(i)).expect("the data directory is deleted");

@@ -250,14 +250,15 @@ mod tests {
             r#"probity_prober_slot_lag_seconds_bucket{prober="p",le="+Inf"} 4"#,
             r#"probity_prober_slot_lag_seconds_sum{prober="p"} 9.000401"#,
             r#"probity_prober_failed_attempts_total{prober="p"} 4"#,
-            r#"probity_probe_runs_total{prober="p",namespace="shop",probe="checkout",outcome="bad",reason="connect_refused"} 1"#,
-            r#"probity_probe_runs_total{prober="p",namespace="shop",probe="checkout",outcome="missed",reason="prober_off"} 1"#,
-            r#"probity_probe_duration_seconds_bucket{prober="p",namespace="shop",probe="checkout",le="0.001"} 1"#,
-            r#"probity_probe_duration_seconds_bucket{prober="p",namespace="shop",probe="checkout",le="0.025"} 2"#,
-            r#"probity_probe_duration_seconds_bucket{prober="p",namespace="shop",probe="checkout",le="+Inf"} 2"#,
-            r#"probity_probe_duration_seconds_sum{prober="p",namespace="shop",probe="checkout"} 0.021"#,
-            r#"probity_probe_duration_seconds_count{prober="p",namespace="shop",probe="checkout"} 2"#,
+            r#"probity_probe_runs_total{PROBE,outcome="bad",reason="connect_refused"} 1"#,
+            r#"probity_probe_runs_total{PROBE,outcome="missed",reason="prober_off"} 1"#,
+            r#"probity_probe_duration_seconds_bucket{PROBE,le="0.001"} 1"#,
+            r#"probity_probe_duration_seconds_bucket{PROBE,le="0.025"} 2"#,
+            r#"probity_probe_duration_seconds_bucket{PROBE,le="+Inf"} 2"#,
+            r#"probity_probe_duration_seconds_sum{PROBE} 0.021"#,
+            r#"probity_probe_duration_seconds_count{PROBE} 2"#,
         ] {
+            let line = line.replace("PROBE", r#"prober="p",namespace="shop",probe="checkout""#);
             assert!(text.lines().any(|l| l == line), "{line} is not in\n{text}");
         }
     }

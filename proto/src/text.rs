@@ -15,7 +15,8 @@ pub fn is_active(c: char) -> bool {
             // Zero-width space and direction marks; embeddings and overrides; invisible operators
             // and isolates. The two joiners (U+200C, U+200D) are not escaped, because Persian and
             // emoji need them.
-            | '\u{200b}' | '\u{200e}'..='\u{200f}' | '\u{202a}'..='\u{202e}' | '\u{2060}'..='\u{206f}'
+            | '\u{200b}' | '\u{200e}'..='\u{200f}' | '\u{202a}'..='\u{202e}'
+            | '\u{2060}'..='\u{206f}'
             // Separators of lines and paragraphs.
             | '\u{2028}' | '\u{2029}'
             // Byte order mark; annotations; tags.

@@ -297,14 +297,21 @@ mod tests {
     #[test]
     fn a_probe_shows_who_says_what_and_the_worst_newest_run() {
         let run = |reason: &str, at: &str| {
-            json!({"at": at, "reason": reason, "peer": "10.0.0.1:80", "durationSeconds": 0.002, "traceId": "t", "message": "refused",
-            "phases": [{"name": "resolve", "durationSeconds": 0.001}, {"name": "connect", "durationSeconds": 0.001}]})
+            json!({"at": at, "reason": reason, "peer": "10.0.0.1:80", "durationSeconds": 0.002,
+                "traceId": "t", "message": "refused",
+            "phases": [{"name": "resolve", "durationSeconds": 0.001}, {"name": "connect",
+                "durationSeconds": 0.001}]})
         };
-        let item = json!({"metadata": {"namespace": "shop", "name": "web", "labels": {}}, "spec": {}, "status": {"kind": "tcp", "target": "h:80", "verdict": "down",
+        let item = json!({"metadata": {"namespace": "shop", "name": "web", "labels": {}},
+            "spec": {}, "status": {"kind": "tcp", "target": "h:80", "verdict": "down",
             "runs": {"planned": 5, "good": 1, "bad": 2, "missed": {"prober_off": 1}, "pending": 1},
-            "checks": [{"check": "shop/web", "target": "h:80", "verdict": "down", "probers": [{"prober": "a", "zone": "z", "voice": "down", "lastReason": "connect_refused",
-                "recent": [{"count": 1, "reason": "good"}, {"count": 2, "reason": "connect_refused"}],
-                "details": [run("connect_refused", "2026-01-01T00:00:00Z"), run("good", "2026-01-02T00:00:00Z")]}]}]}});
+            "checks": [{"check": "shop/web", "target": "h:80", "verdict": "down",
+                "probers": [{"prober": "a", "zone": "z", "voice": "down",
+                "lastReason": "connect_refused",
+                "recent": [{"count": 1, "reason": "good"}, {"count": 2,
+                    "reason": "connect_refused"}],
+                "details": [run("connect_refused", "2026-01-01T00:00:00Z"), run("good",
+                    "2026-01-02T00:00:00Z")]}]}]}});
         let text = format!("{:?}", probe(&item));
         for words in [
             "shop/web",

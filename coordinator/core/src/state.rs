@@ -135,9 +135,11 @@ macro_rules! state {
 
             /// All rows, encoded, in (table, key) order. Snapshots and backups contain them.
             pub fn rows(&self) -> impl Iterator<Item = (u32, Key, Vec<u8>)> + '_ {
-                let rows: Box<dyn Iterator<Item = (u32, Key, Vec<u8>)> + '_> = Box::new(std::iter::empty());
+                let rows: Box<dyn Iterator<Item = (u32, Key, Vec<u8>)> + '_> =
+                    Box::new(std::iter::empty());
                 $(let rows = Box::new(rows.chain(
-                    self.$field.iter().map(|r| ($number, r.key(), prost::Message::encode_to_vec(r))),
+                    self.$field.iter()
+                        .map(|r| ($number, r.key(), prost::Message::encode_to_vec(r))),
                 ));)*
                 rows
             }
@@ -170,7 +172,8 @@ state! {
     /// The desired state of each episode at each receiver.
     outbox: OutboxRecord = 11, key |r| pair_key(&r.episode, &r.receiver);
     /// Runs of scenarios, newest kept.
-    game_days: GameDayRecord = 12, key |r| r.plan.as_ref().map(|p| path_key([&p.namespace, &p.name])).unwrap_or_default();
+    game_days: GameDayRecord = 12,
+        key |r| r.plan.as_ref().map(|p| path_key([&p.namespace, &p.name])).unwrap_or_default();
     /// Disturbances wanted, active or ended.
     faults: FaultRecord = 13, key |r| Key::from(&r.id);
     /// What happened, newest kept.

@@ -23,13 +23,19 @@ fn reencode<M: Message + Default>(bytes: &[u8]) -> Result<Vec<u8>, prost::Decode
 
 /// All messages that are written to the store, the log or a prober's spool.
 fn stored() -> BTreeMap<&'static str, Reencode> {
-    macro_rules! types { ($($name:ident)*) => { BTreeMap::from([$((stringify!($name), reencode::<$name> as Reencode)),*]) } }
+    macro_rules! types {
+        ($($name:ident)*) => {
+            BTreeMap::from([$((stringify!($name), reencode::<$name> as Reencode)),*])
+        };
+    }
     types! {
-        MetaRecord MemberRecord Resource ProberRecord CheckRecord VoterRecord AssignmentRecord LedgerRecord AlertRecord EpisodeRecord
-        OutboxRecord GameDayRecord FaultRecord EventRecord AuditRecord AnnotationRecord NewsRecord RequestRecord TokenRecord RevocationRecord DiscoveryRecord RetiredCheckRecord SilenceRecord ReceiverTestRecord Command CommandResult ReportRow AssignmentSpec
-        HardStateRecord ConfStateRecord ConfChangeRecord RaftEntry RaftEntries StateRows SnapshotManifest BackupPart Formation
-        OpenHistoryRecord HistorySegmentRecord HistorySweepRecord PastMaintenanceRecord
-        GameDayLaneRecord
+        MetaRecord MemberRecord Resource ProberRecord CheckRecord VoterRecord AssignmentRecord
+        LedgerRecord AlertRecord EpisodeRecord OutboxRecord GameDayRecord FaultRecord EventRecord
+        AuditRecord AnnotationRecord NewsRecord RequestRecord TokenRecord RevocationRecord
+        DiscoveryRecord RetiredCheckRecord SilenceRecord ReceiverTestRecord Command CommandResult
+        ReportRow AssignmentSpec HardStateRecord ConfStateRecord ConfChangeRecord RaftEntry
+        RaftEntries StateRows SnapshotManifest BackupPart Formation OpenHistoryRecord
+        HistorySegmentRecord HistorySweepRecord PastMaintenanceRecord GameDayLaneRecord
     }
 }
 

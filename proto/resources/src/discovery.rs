@@ -169,7 +169,8 @@ mod tests {
 
     #[test]
     fn groups_in_the_format_of_prometheus_are_read() {
-        let json = r#"[{"targets": ["a:1", "b:2"], "labels": {"store": "s1", "__meta_x": "y"}}, {"targets": ["c:3"]}]"#;
+        let json = r#"[{"targets": ["a:1", "b:2"], "labels": {"store": "s1", "__meta_x": "y"}},
+                       {"targets": ["c:3"]}]"#;
         let yaml = "- targets: [a:1, 'b:2']\n  labels:\n    store: s1\n    __meta_x: y\n- \
             targets:\n  - c:3\n  labels: null\n";
         assert_eq!(parse_groups(json), parse_groups(yaml));
@@ -186,11 +187,13 @@ mod tests {
             ("[1]", "group 1: expected {targets: [...], labels: {...}}"),
             (
                 r#"[{"targets": "a:1"}]"#,
-                r#"group 1: unknown or wrong "targets" (expected targets, a list, and labels, a mapping)"#,
+                "group 1: unknown or wrong \"targets\" \
+                 (expected targets, a list, and labels, a mapping)",
             ),
             (
                 r#"[{"target": ["a:1"]}]"#,
-                r#"group 1: unknown or wrong "target" (expected targets, a list, and labels, a mapping)"#,
+                "group 1: unknown or wrong \"target\" \
+                 (expected targets, a list, and labels, a mapping)",
             ),
             (r#"[{"targets": [["a"]]}]"#, "group 1: a target is not text (expected host:port)"),
             (
@@ -206,7 +209,8 @@ mod tests {
     #[test]
     fn keys_labels_and_bounds() {
         let found = |text: &str| parse_groups(text).expect("groups");
-        let both = r#"[{"targets": ["a:1"], "labels": {"store": "s1", "__meta_x": "m"}}, {"targets": ["b:2"], "labels": {"store": "s2"}}]"#;
+        let both = r#"[{"targets": ["a:1"], "labels": {"store": "s1", "__meta_x": "m"}},
+                       {"targets": ["b:2"], "labels": {"store": "s2"}}]"#;
         let (targets, note) =
             targets_of(&spec("$(target.labels.store)", &[], true), found(both)).expect("targets");
         assert_eq!(
@@ -243,7 +247,12 @@ mod tests {
         );
         let wrong = r#"[{"targets": ["no-port"]}]"#;
         let none = targets_of(&spec("$(target.address)", &[], true), found(wrong));
-        assert_eq!(none, Err(r#"nothing that can be checked was found: no-port: invalid address "no-port": expected host:port"#.to_owned()));
+        assert_eq!(
+            none,
+            Err("nothing that can be checked was found: no-port: \
+                 invalid address \"no-port\": expected host:port"
+                .to_owned())
+        );
         assert_eq!(
             targets_of(&spec("$(target.address)", &[], true), Vec::new()),
             Err("nothing was found".to_owned())

@@ -34,18 +34,18 @@ pub(crate) struct Untrusted(String);
 pub(crate) trait Io: AsyncRead + AsyncWrite + Send + Unpin {}
 impl<T: AsyncRead + AsyncWrite + Send + Unpin> Io for T {}
 
+type Connection = TokioIo<Box<dyn Io>>;
 type Failure = Box<dyn std::error::Error + Send + Sync>;
 
 /// A connector for tonic. It always dials `address` and ignores the URI.
 pub(crate) fn connector(
     address: String,
     trust: Trust,
-) -> impl Service<Uri, Response = TokioIo<Box<dyn Io>>, Error = Failure, Future: Send> + Send + 'static
-{
+) -> impl Service<Uri, Response = Connection, Error = Failure, Future: Send> + Send + 'static {
     tower::service_fn(move |_: Uri| dial(address.clone(), trust.clone()))
 }
 
-async fn dial(address: String, trust: Trust) -> Result<TokioIo<Box<dyn Io>>, Failure> {
+async fn dial(address: String, trust: Trust) -> Result<Connection, Failure> {
     let (config, authority) = match &trust {
         Trust::Loopback => (None, String::new()),
         Trust::Files(files) => {

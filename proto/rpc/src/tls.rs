@@ -58,7 +58,11 @@ pub enum TlsError {
         what: &'static str,
     },
     /// The certificate has expired, or is not valid yet.
-    #[error("the certificate of {name:?} in {} {when} (`probity ca token` makes a token to enrol again)", path.display())]
+    #[error(
+        "the certificate of {name:?} in {} {when} (`probity ca token` makes a token to enrol \
+         again)",
+        path.display()
+    )]
     NotNow {
         /// The path of the file.
         path: PathBuf,

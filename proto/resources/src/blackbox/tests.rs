@@ -34,11 +34,13 @@ fn defaults_are_those_of_blackbox_exporter() {
 #[test]
 fn http_options_are_read() {
     let Prober::Http(http) = parse_module(
-        "    prober: http\n    http:\n      valid_status_codes: [200, 404]\n      method: POST\n      \
+        "    prober: http\n    http:\n      valid_status_codes: [200, 404]\n      \
+         method: POST\n      \
          headers: {Host: x, X-A: b}\n      body_size_limit: 10MB\n      no_follow_redirects: \
          true\n      fail_if_ssl: true\n      fail_if_body_matches_regexp: ['{\"a\"']\n      \
          fail_if_header_not_matches: [{header: Vary, regexp: '.*'}]\n      basic_auth: {username: \
-         u, password: p}\n      preferred_ip_protocol: ip4\n      ip_protocol_fallback: false\n      \
+         u, password: p}\n      preferred_ip_protocol: ip4\n      \
+         ip_protocol_fallback: false\n      \
          body: hello\n",
     ) else {
         panic!("not http")

@@ -243,7 +243,8 @@ mod tests {
             })
             .collect();
         let doubles = json!({"$defs": definitions, "$ref": "#/$defs/d0"});
-        let with_each_level = json!({"allOf": [{"properties": {"a": {"$ref": "#"}}}, {"items": {"$ref": "#"}},
+        let with_each_level = json!({"allOf": [{"properties": {"a": {"$ref": "#"}}},
+            {"items": {"$ref": "#"}},
                              {"properties": {"a": {"$ref": "#"}}}]});
         let chain: serde_json::Map<String, Value> = (0..1_000)
             .map(|i| (format!("d{i}"), json!({"$ref": format!("#/$defs/d{}", i + 1)})))
