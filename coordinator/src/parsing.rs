@@ -4,11 +4,15 @@
 //! A text of some megabytes can take seconds to parse. So a caller parses one text at a time, and
 //! all callers together only a few. The others wait in the order of their arrival. An apply is
 //! refused if too many are waiting.
+//!
+//! Handing a short text to a thread takes longer than parsing it. So one turn parses as many of the
+//! caller's waiting texts as fit into a few milliseconds.
 
-use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, PoisonError, Weak};
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::time::{Duration, Instant};
 
-use tokio::sync::Semaphore;
+use tokio::sync::{AcquireError, Semaphore, oneshot};
 use tonic::Status;
 
 use crate::keyed_limit::{KeyedLimit, LimitReached, Permit};
@@ -23,6 +27,35 @@ const LARGE_TEXTS_PER_CALLER_MAX: usize = 8;
 const LARGE_TEXTS_MAX: usize = 32;
 /// Smaller texts are not counted, because they use little memory while they wait.
 const LARGE_BYTES: usize = 64 << 10;
+/// After this time, a turn does not begin with another text.
+const TURN: Duration = Duration::from_millis(2);
+
+/// The parse of one text. It is empty once a thread has taken it.
+type Job = Mutex<Option<Box<dyn FnOnce() + Send>>>;
+
+/// The waiting texts of one caller.
+#[derive(Debug)]
+struct Queue {
+    turns: Arc<Semaphore>,
+    /// The request owns its job, so the text of a cancelled request is freed at once.
+    jobs: Mutex<VecDeque<Weak<Job>>>,
+}
+
+impl Queue {
+    fn jobs(&self) -> MutexGuard<'_, VecDeque<Weak<Job>>> {
+        self.jobs.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn parse_for_one_turn(&self) {
+        let began = Instant::now();
+        while began.elapsed() < TURN {
+            let Some(job) = self.jobs().pop_front() else { return };
+            if let Some(parse) = job.upgrade().and_then(|job| job.lock().ok()?.take()) {
+                parse();
+            }
+        }
+    }
+}
 
 /// The permits for parsing, and the callers that wait for one.
 #[derive(Debug, Clone)]
@@ -32,8 +65,8 @@ pub(crate) struct Parsing(Arc<Turns>);
 struct Turns {
     waiting: Arc<KeyedLimit<String>>,
     all: Arc<Semaphore>,
-    /// The permits of each caller that has one or waits for one.
-    each: Mutex<BTreeMap<String, Weak<Semaphore>>>,
+    /// The queue of each caller that has a turn or waits for one.
+    each: Mutex<BTreeMap<String, Weak<Queue>>>,
 }
 
 impl Default for Parsing {
@@ -79,26 +112,42 @@ impl Parsing {
         caller: &str,
         parse: impl FnOnce() -> T + Send + 'static,
     ) -> Result<T, String> {
-        let closed = |_| "the coordinator is stopping".to_owned();
-        let own = self.turns_of(caller).acquire_owned().await.map_err(closed)?;
-        let shared = self.0.all.clone().acquire_owned().await.map_err(closed)?;
-        let parsing = tokio::task::spawn_blocking(move || {
-            let parsed = parse();
-            drop((own, shared));
-            parsed
-        });
-        parsing.await.map_err(|e| format!("the text could not be parsed: {e}"))
+        let (sender, parsed) = oneshot::channel();
+        let job: Arc<Job> = Arc::new(Mutex::new(Some(Box::new(|| {
+            let _ = sender.send(parse());
+        }))));
+        let queue = self.queue_of(caller);
+        queue.jobs().push_back(Arc::downgrade(&job));
+        tokio::select! {
+            biased;
+            parsed = parsed => parsed.map_err(|_| "the text could not be parsed".to_owned()),
+            _ = self.take_turns(&queue) => Err("the coordinator is stopping".to_owned()),
+        }
     }
 
-    fn turns_of(&self, caller: &str) -> Arc<Semaphore> {
-        let mut each = self.0.each.lock().unwrap_or_else(PoisonError::into_inner);
-        if let Some(turns) = each.get(caller).and_then(Weak::upgrade) {
-            return turns;
+    /// Starts one turn after the other, until the future is dropped.
+    async fn take_turns(&self, queue: &Arc<Queue>) -> Result<(), AcquireError> {
+        loop {
+            let own = queue.turns.clone().acquire_owned().await?;
+            let shared = self.0.all.clone().acquire_owned().await?;
+            let queue = queue.clone();
+            tokio::task::spawn_blocking(move || {
+                queue.parse_for_one_turn();
+                drop((own, shared));
+            });
         }
-        each.retain(|_, turns| turns.strong_count() > 0);
+    }
+
+    fn queue_of(&self, caller: &str) -> Arc<Queue> {
+        let mut each = self.0.each.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some(queue) = each.get(caller).and_then(Weak::upgrade) {
+            return queue;
+        }
+        each.retain(|_, queue| queue.strong_count() > 0);
         let turns = Arc::new(Semaphore::new(PARSES_PER_CALLER_MAX));
-        each.insert(caller.to_owned(), Arc::downgrade(&turns));
-        turns
+        let queue = Arc::new(Queue { turns, jobs: Mutex::default() });
+        each.insert(caller.to_owned(), Arc::downgrade(&queue));
+        queue
     }
 }
 
@@ -166,5 +215,22 @@ mod tests {
         assert!(refused.message().starts_with("anna has 8 large applies under way"), "{refused:?}");
         assert!(large("bob").is_ok());
         assert!(parsing.begin("anna", LARGE_BYTES).is_ok_and(|place| place.is_none()));
+    }
+
+    #[tokio::test]
+    async fn text_of_a_cancelled_request_is_freed_while_the_turn_is_taken() {
+        let parsing = Parsing::default();
+        let queue = parsing.queue_of("anna");
+        let turn = queue.turns.acquire().await.expect("the turn is free");
+        let text = Arc::new("text");
+        let copy = text.clone();
+
+        let waiting = parsing.run("anna", move || copy.len());
+        assert!(tokio::time::timeout(Duration::ZERO, waiting).await.is_err());
+
+        assert_eq!(Arc::strong_count(&text), 1);
+        drop(turn);
+        let later = tokio::join!(parsing.run("anna", || 1), parsing.run("anna", || 2));
+        assert_eq!(later, (Ok(1), Ok(2)));
     }
 }

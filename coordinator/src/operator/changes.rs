@@ -29,37 +29,19 @@ impl OperatorService {
     ) -> Result<ApplyReply, Status> {
         let admitted = Admitted::of(&request)?;
         self.must_lead_or_hint().await?;
-        let mut asked = request.into_inner();
-        let files = std::mem::take(&mut asked.files)
-            .into_iter()
-            .map(|f| probity_resources::SourceFile { name: f.name, text: f.text });
-        let (files, namespace) = (files.collect::<Vec<_>>(), asked.default_namespace.clone());
-        let caller = &admitted.caller.name;
-        let bytes = files.iter().map(|f| f.text.len()).sum();
-        let parse =
-            info_span!(target: WORK, "parse", probity.files = files.len(), probity.bytes = bytes);
-        let place = self.parsing.begin(caller, bytes)?;
-        let parsed = self
-            .parsing
-            .run(caller, move || {
-                let mut parsed = probity_resources::parse(&files, &namespace);
-                maintenance::resolve_all(&mut parsed, Timestamp::now());
-                parsed
-            })
-            .instrument(parse)
-            .await
-            .map_err(Status::internal)?;
+        let asked = request.into_inner();
+        let caller = admitted.caller.name.clone();
+        let (files, bytes) = (asked.files.len(), asked.files.iter().map(|f| f.text.len()).sum());
+        let parse = info_span!(target: WORK, "parse", probity.files = files, probity.bytes = bytes);
+        let place = self.parsing.begin(&caller, bytes)?;
+        let parsing = self.parsing.run(&caller, move || parse_request(asked, &admitted));
+        let review = parsing.instrument(parse).await.map_err(Status::internal)??;
         drop(place);
-        let mut namespaces: BTreeSet<&str> =
-            parsed.resources.iter().map(|p| p.resource.namespace.as_str()).collect();
-        if asked.prune {
-            namespaces.insert(&asked.default_namespace);
-        }
-        namespaces.into_iter().try_for_each(|namespace| admitted.in_namespace(namespace))?;
-        let review = run_blocking(move || Review::of_apply(parsed, asked, &admitted)).await?;
-        let review = review.map_err(Status::from)?;
         let reviewed = self.decide(review).await?;
         let answer = info_span!(target: WORK, "answer");
+        if reviewed.has_quick_reply() {
+            return Ok(answer.in_scope(|| reviewed.reply()));
+        }
         run_blocking(move || reviewed.reply()).instrument(answer).await
     }
 
@@ -113,6 +95,24 @@ impl OperatorService {
         }
         Err(Status::aborted("the resources keep changing under this change; try again"))
     }
+}
+
+/// Parses the files of an apply, checks that the caller may change their namespaces, and starts the
+/// review. This can take seconds.
+fn parse_request(mut asked: ApplyRequest, admitted: &Admitted) -> Result<Box<Review>, Status> {
+    let files: Vec<_> = std::mem::take(&mut asked.files)
+        .into_iter()
+        .map(|f| probity_resources::SourceFile { name: f.name, text: f.text })
+        .collect();
+    let mut parsed = probity_resources::parse(&files, &asked.default_namespace);
+    maintenance::resolve_all(&mut parsed, Timestamp::now());
+    let mut namespaces: BTreeSet<&str> =
+        parsed.resources.iter().map(|p| p.resource.namespace.as_str()).collect();
+    if asked.prune {
+        namespaces.insert(&asked.default_namespace);
+    }
+    namespaces.into_iter().try_for_each(|namespace| admitted.in_namespace(namespace))?;
+    Review::of_apply(parsed, asked, admitted).map_err(Status::from)
 }
 
 /// Says that the resources do not exist. The text stays short enough for a gRPC header.

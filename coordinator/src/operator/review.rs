@@ -183,6 +183,13 @@ impl Review {
         Review::new(admitted, &asked.request_id, asked.purge, Vec::new(), deletes).map(Box::new)
     }
 
+    /// Whether [`Review::reply`] has no differences to compute, and little memory to free.
+    pub(crate) fn has_quick_reply(&self) -> bool {
+        const QUICK_BYTES_MAX: usize = 16 << 10;
+        let bytes: usize = self.parsed.iter().map(|p| p.resource.document_json.len()).sum();
+        self.applied && bytes <= QUICK_BYTES_MAX
+    }
+
     /// Restarts the review, because the resources have changed meanwhile.
     pub(crate) fn start_again(&mut self) {
         self.change.deletes_only(self.deletes);
