@@ -6,7 +6,9 @@ use std::path::{Path, PathBuf};
 
 /// Dependencies that no source names: the folder of the crate, the dependency, and why it is
 /// needed. Remove the entry when a source names the dependency, or when it is not declared.
-const NEEDED_ANYWAY: [(&str, &str, &str); 0] = [];
+const NEEDED_ANYWAY: [(&str, &str, &str); 3] =
+    [("", "memchr", SHARED), ("", "protobuf", SHARED), ("", "regex-automata", SHARED)];
+const SHARED: &str = "it gives build scripts and the program the same features";
 
 fn read(path: &Path) -> String {
     std::fs::read_to_string(path).unwrap_or_else(|e| panic!("{}: {e}", path.display()))
@@ -76,6 +78,8 @@ fn every_declared_dependency_is_used() {
     for folder in crates() {
         let (mut in_src, mut everywhere) = (Vec::new(), Vec::new());
         files(&root.join(&folder), ".rs", &mut everywhere);
+        // This file names dependencies without using them.
+        everywhere.retain(|path| !path.ends_with(file!()));
         let outside = |path: &PathBuf| path.starts_with(root.join(&folder).join("tests"));
         in_src.extend(everywhere.iter().filter(|path| !outside(path)).cloned());
         let (in_src, everywhere) = (words(&in_src), words(&everywhere));

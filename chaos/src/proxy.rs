@@ -67,6 +67,11 @@ impl Proxy {
     /// Starts to listen and to forward traffic. The proxy repeats its random decisions if it gets
     /// the same seed, toxics and connections again.
     pub async fn start(config: ProxyConfig, seed: u64) -> io::Result<Proxy> {
+        Proxy::listen(config, seed)
+    }
+
+    /// This function is not async, so the tasks of a proxy are compiled once, in this crate.
+    fn listen(config: ProxyConfig, seed: u64) -> io::Result<Proxy> {
         let (toxics, receiver) = watch::channel(Some(Arc::default()));
         let link = Arc::new(Link::new(config.upstream.clone(), seed, receiver));
         let tasks = TaskTracker::new();
@@ -79,7 +84,9 @@ impl Proxy {
                 local
             }
             Protocol::Udp => {
-                let socket = UdpSocket::bind(socket).await?;
+                let socket = std::net::UdpSocket::bind(socket)?;
+                socket.set_nonblocking(true)?;
+                let socket = UdpSocket::from_std(socket)?;
                 let local = socket.local_addr()?;
                 tasks.spawn(udp::serve(socket, link.clone(), tasks.clone()));
                 local

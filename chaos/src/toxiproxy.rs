@@ -10,6 +10,7 @@ mod registry;
 #[cfg(test)]
 mod tests;
 
+use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -63,14 +64,15 @@ impl Api {
     }
 
     /// Serves until `stop`.
-    pub async fn serve(
+    pub fn serve(
         self,
         listener: TcpListener,
         connections: Arc<Connections>,
         stop: CancellationToken,
-    ) {
+    ) -> Pin<Box<dyn Future<Output = ()> + Send>> {
         let router = Router::new().fallback(answer).with_state(self);
-        web::serve(incoming(listener, None, connections, stop.clone()), router, stop).await;
+        // With the box, the server is compiled once, and not in the crate of each caller.
+        Box::pin(web::serve(incoming(listener, None, connections, stop.clone()), router, stop))
     }
 }
 

@@ -3,6 +3,7 @@
 
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
+use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -182,7 +183,15 @@ fn open_file(dir: &Path, path: &Path) -> Result<(Replica, SyncTimes), StartError
 }
 
 /// Starts a coordinator. It runs until `stop` is cancelled.
-pub async fn start(
+pub fn start(
+    config: CoordinatorConfig,
+    stop: CancellationToken,
+) -> Pin<Box<dyn Future<Output = Result<Running, StartError>> + Send>> {
+    // With the box, the caller's crate does not compile the servers again.
+    Box::pin(start_parts(config, stop))
+}
+
+async fn start_parts(
     config: CoordinatorConfig,
     stop: CancellationToken,
 ) -> Result<Running, StartError> {
@@ -195,7 +204,7 @@ pub async fn start(
     };
     let member = Member::start(&config, &listeners, stop)?;
     if let Some((listener, page)) = public {
-        member.tasks.spawn(public::serve(listener, page, member.node.clone(), member.stop.clone()));
+        member.spawn(public::serve(listener, page, member.node.clone(), member.stop.clone()));
     }
     let common = Common::new(&config);
     member.spawn_leader_tasks(&config, &common);
@@ -326,21 +335,25 @@ impl Member {
         Ok(Member { node, own, peers, driver, tasks, stop })
     }
 
+    fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
+        self.tasks.spawn(crate::tasks::boxed(task));
+    }
+
     /// Spawns the tasks that work while this member leads.
     fn spawn_leader_tasks(&self, config: &CoordinatorConfig, common: &Common) {
         let (node, stop) = (&self.node, &self.stop);
         let Common { policy, secrets, parsing, endpoints, notifier } = common;
         let traces = GameDayTraces::new(config.otel.clone());
-        self.tasks.spawn(leader::run(node.clone(), notifier.clone(), traces, stop.clone()));
+        self.spawn(leader::run(node.clone(), notifier.clone(), traces, stop.clone()));
         let targets_dir = config.targets_dir.clone();
         let sources = Sources::new(secrets.clone(), targets_dir, *policy, parsing.clone());
-        self.tasks.spawn(discovery::run(node.clone(), sources, stop.clone()));
-        self.tasks.spawn(maintenance::run(node.clone(), stop.clone()));
-        self.tasks.spawn(alertmanager_silences::run(node.clone(), endpoints.clone(), stop.clone()));
+        self.spawn(discovery::run(node.clone(), sources, stop.clone()));
+        self.spawn(maintenance::run(node.clone(), stop.clone()));
+        self.spawn(alertmanager_silences::run(node.clone(), endpoints.clone(), stop.clone()));
         for switch in config.heartbeats.clone() {
             let (secrets, endpoints) = (secrets.clone(), endpoints.clone());
             let beat = heartbeat::run(node.clone(), switch, secrets, endpoints, stop.clone());
-            self.tasks.spawn(beat);
+            self.spawn(beat);
         }
     }
 
@@ -352,14 +365,14 @@ impl Member {
         let tls = || config.tls.clone();
         let peers = self.peers.clone();
         let find = find_members(others, tls(), node.clone(), peers, own.clone(), stop.clone());
-        self.tasks.spawn(find);
+        self.spawn(find);
         let endpoints = common.endpoints.clone();
         let (found, unreachable) = watch::channel(Unreachable::default());
         let check = watch_receivers(node.clone(), endpoints.clone(), found, stop.clone());
-        self.tasks.spawn(check);
-        self.tasks.spawn(upkeep::look_after(node.clone(), tls(), stop.clone()));
+        self.spawn(check);
+        self.spawn(upkeep::look_after(node.clone(), tls(), stop.clone()));
         let (own, stop) = (own.clone(), stop.clone());
-        self.tasks.spawn(keep_own_record(node.clone(), own, tls(), endpoints, unreachable, stop));
+        self.spawn(keep_own_record(node.clone(), own, tls(), endpoints, unreachable, stop));
     }
 
     /// Serves both listeners. Returns the service for operators.
@@ -395,7 +408,7 @@ impl Member {
         let names: Vec<String> =
             config.http_names.iter().cloned().chain(config.links.host()).collect();
         let pages = crate::web::router(operator.clone(), gate, connections, common.secrets, &names);
-        self.tasks.spawn(web::serve(incoming, pages, stop.clone()));
+        self.spawn(web::serve(incoming, pages, stop.clone()));
         Ok(operator)
     }
 }

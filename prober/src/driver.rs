@@ -10,6 +10,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
+use futures_util::future::BoxFuture;
 use probity_chaos::{Engine, EngineConfig, FaultEvent};
 use probity_proto::reason::Class;
 use probity_proto::v1::coordinator_message::Message as FromCoordinator;
@@ -84,7 +85,12 @@ struct Driver {
 ///
 /// A thread of its own keeps the schedule. It hands out slots before they are due, so that runs
 /// start on time however busy the other threads are.
-pub async fn run(config: ProberConfig, stop: CancellationToken) -> Result<(), Error> {
+pub fn run(config: ProberConfig, stop: CancellationToken) -> BoxFuture<'static, Result<(), Error>> {
+    // With the box, the caller's crate does not compile the prober again.
+    Box::pin(run_on_thread(config, stop))
+}
+
+async fn run_on_thread(config: ProberConfig, stop: CancellationToken) -> Result<(), Error> {
     let workers = Handle::current();
     // If the caller drops this future, the prober stops too.
     let stop = stop.child_token();

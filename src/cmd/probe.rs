@@ -3,7 +3,7 @@
 
 use std::process::ExitCode;
 
-use probity_prober::kinds::{ContextConfig, Hop, run as run_once};
+use probity_prober::kinds::{ContextConfig, Hop, run_boxed as run_once};
 use probity_prober::policy::AddressPolicy;
 use probity_prober::{ProbeContext, RunInfo, RunResult};
 use probity_proto::lower;

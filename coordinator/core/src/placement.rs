@@ -44,7 +44,8 @@ pub fn explain_unplaceable(state: &State, placement: &Placement) -> Option<Strin
             Some(format!("no prober has the labels {}", labels.join(", ")))
         }
         (n, 0) => Some(format!(
-            "none of the {n} selected probers supports {}: upgrade them",
+            "none of the {n} selected probers supports {}: use a current build with \
+             --features full",
             placement.needs.join(", ")
         )),
         _ => None,

@@ -61,7 +61,7 @@ impl StateReader for Node {
         &self,
         work: impl FnOnce() -> T + Send + 'static,
     ) -> Result<T, ProposeError> {
-        tokio::task::spawn_blocking(work).await.map_err(|_| ProposeError::Stopping)
+        crate::tasks::run_blocking(work).await.map_err(|_| ProposeError::Stopping)
     }
 }
 

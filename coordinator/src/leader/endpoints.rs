@@ -267,7 +267,7 @@ impl Endpoints {
             }
             builder.build().map_err(|e| cause(&e))
         };
-        let build = async { tokio::task::spawn_blocking(build).await.map_err(|e| e.to_string())? };
+        let build = async { crate::tasks::run_blocking(build).await.map_err(|e| e.to_string())? };
         self.clients.get(&format!("{}\n{}", tls.ca, tls.identity), build).await
     }
 

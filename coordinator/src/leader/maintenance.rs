@@ -58,7 +58,7 @@ async fn plan_next(node: &Node) -> Result<bool, ProposeError> {
     }
     let now = Timestamp::from_microsecond(now_us).unwrap_or_default();
     let plans = move || unplanned.into_iter().filter_map(|next| plan(next, now)).collect();
-    let plans: Vec<MaintenancePlan> = tokio::task::spawn_blocking(plans).await.unwrap_or_default();
+    let plans: Vec<MaintenancePlan> = crate::tasks::run_blocking(plans).await.unwrap_or_default();
     if !plans.is_empty() {
         let op = Op::PlanMaintenance(PlanMaintenance { plans });
         node.propose(Node::command(op)).await?;

@@ -81,7 +81,7 @@ async fn client_config(tls: &TlsTexts) -> Result<ClientConfig, String> {
         roots.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
         roots
     };
-    let host = HOST.get_or_try_init(|| tokio::task::spawn_blocking(load)).await;
+    let host = HOST.get_or_try_init(|| crate::tasks::run_blocking(load)).await;
     let mut roots = host.map_err(|e| e.to_string())?.clone();
     let (added, _) = roots.add_parsable_certificates(
         CertificateDer::pem_slice_iter(tls.ca.as_bytes()).filter_map(Result::ok),

@@ -42,6 +42,8 @@ use query_times::{QueryTimes, function_name};
 use tokio::sync::{Semaphore, mpsc, oneshot, watch};
 use tracing::Span;
 
+use crate::tasks::{Untyped, typed};
+
 /// Capacity of the request channel. When it is full, callers wait.
 pub(crate) const REQUESTS: usize = 1_024;
 /// Capacity of the channel for messages from other members. It is separate from the requests
@@ -326,13 +328,21 @@ impl Node {
         name: &'static str,
         look: impl FnOnce(&State, &Live<'_>) -> T + Send + 'static,
     ) -> Result<T, ProposeError> {
-        self.call(|tx| {
-            let look = move |state: &State, live: &Live<'_>| {
-                let _ = tx.send(look(state, live));
-            };
-            Request::Query(Query { name, look: Box::new(look) })
-        })
-        .await
+        let (tx, found) = oneshot::channel::<Untyped>();
+        let look = Box::new(move |state: &State, live: &Live<'_>| {
+            let _ = tx.send(Box::new(look(state, live)));
+        });
+        self.run_query(Query { name, look }, found).await.map(typed)
+    }
+
+    /// The part of a query that is not generic, so that its ninety callers share one copy.
+    async fn run_query(
+        &self,
+        query: Query,
+        found: oneshot::Receiver<Untyped>,
+    ) -> Result<Untyped, ProposeError> {
+        self.requests.send(Request::Query(query)).await.map_err(|_| ProposeError::Stopping)?;
+        found.await.map_err(|_| ProposeError::Stopping)
     }
 
     /// Waits until this member has applied everything that was committed before the call

@@ -64,5 +64,5 @@ impl OperatorService {
 pub(super) async fn run_blocking<T: Send + 'static>(
     work: impl FnOnce() -> T + Send + 'static,
 ) -> Result<T, Status> {
-    tokio::task::spawn_blocking(work).await.map_err(|e| Status::internal(e.to_string()))
+    crate::tasks::run_blocking(work).await.map_err(|e| Status::internal(e.to_string()))
 }

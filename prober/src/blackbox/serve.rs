@@ -11,6 +11,7 @@ use axum::http::{HeaderMap, StatusCode, header};
 use axum::middleware::{self, Next};
 use axum::response::{Html, IntoResponse, Response};
 use axum::routing::{get, post};
+use futures_util::future::BoxFuture;
 use probity_resources::blackbox::{Module, Prober};
 use probity_server::connections::{Connections, Owner};
 use probity_server::listen::{Link, incoming};
@@ -40,14 +41,15 @@ pub fn router(exporter: Arc<Exporter>) -> Router {
 
 /// Serves all paths without authentication, as blackbox_exporter does. `connections` limits the
 /// number of connections.
-pub async fn serve(
+pub fn serve(
     listener: TcpListener,
     exporter: Arc<Exporter>,
     connections: Arc<Connections>,
     stop: CancellationToken,
-) {
+) -> BoxFuture<'static, ()> {
     let router = router(exporter).layer(middleware::from_fn(keep_used));
-    web::serve(incoming(listener, None, connections, stop.clone()), router, stop).await;
+    // With the box, the server is compiled in this crate, which is optimised for speed.
+    Box::pin(web::serve(incoming(listener, None, connections, stop.clone()), router, stop))
 }
 
 /// Marks a connection as used when it sends a request. There is no authentication here, so at the

@@ -4,6 +4,7 @@
 use probity_proto::v1::*;
 
 use super::Driver;
+use crate::kinds::NO_HTTP3;
 
 impl Driver {
     pub(super) fn hello(&mut self) -> ProberHello {
@@ -14,8 +15,9 @@ impl Driver {
             detail: obstacle.to_owned(),
             ..Capability::default()
         };
-        let kinds = ["http", "http3", "tcp", "dns", "tls", "udp", "grpc", "websocket"];
+        let kinds = ["http", "tcp", "dns", "tls", "udp", "grpc", "websocket"];
         capabilities.extend(kinds.map(|kind| probe(kind, "")));
+        capabilities.push(probe("http3", if cfg!(feature = "http3") { "" } else { NO_HTTP3 }));
         capabilities.push(probe("icmp", &self.context.ping_hint));
         ProberHello {
             name: self.config.name.clone(),

@@ -204,6 +204,13 @@ fn excerpt(text: &str) -> String {
     }
 }
 
+#[cfg(not(feature = "json-schema"))]
+fn json_schema(_: &Patterns, _: &str, _: &Value) -> Result<(), Failure> {
+    let hint = "this build has no JSON Schema: build it with --features json-schema";
+    Err(Failure::new(Reason::Unsupported, hint))
+}
+
+#[cfg(feature = "json-schema")]
 fn json_schema(patterns: &Patterns, schema: &str, value: &Value) -> Result<(), Failure> {
     let schema = patterns.schema(schema)?;
     let validator = match schema.validator_of(value) {

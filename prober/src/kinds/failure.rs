@@ -5,6 +5,9 @@ use std::io;
 use probity_proto::names::LABELS_MAX;
 use probity_proto::v1::Reason;
 
+/// The reason why the default build does not run a probe over HTTP/3.
+pub(crate) const NO_HTTP3: &str = "this build has no HTTP/3: build it with --features http3";
+
 /// The reason why an attempt failed.
 #[derive(Debug)]
 pub(crate) struct Failure {

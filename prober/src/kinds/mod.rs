@@ -16,6 +16,8 @@ mod grpc;
 mod host_drops;
 mod http;
 pub(crate) mod icmp;
+#[cfg(feature = "json-schema")]
+mod json_schema;
 mod large_body;
 mod line_dialogue;
 mod net;
@@ -24,6 +26,7 @@ mod outcome_rules;
 mod patterns;
 mod phases;
 mod proxy;
+#[cfg(feature = "http3")]
 mod quic;
 mod result;
 mod stalls;
@@ -36,6 +39,7 @@ mod work;
 
 use std::time::Duration;
 
+use futures_util::future::BoxFuture;
 use probity_otel::SpanIds;
 use probity_proto::check::CheckName;
 use probity_proto::reason::Class;
@@ -49,7 +53,7 @@ use attempt::Attempt;
 pub use body_budget::BODIES_BYTES_MAX;
 pub use context::{ContextConfig, ProbeContext};
 use failure::{Failure, check_header_count};
-pub(crate) use failure::{error_with_causes, io_reason};
+pub(crate) use failure::{NO_HTTP3, error_with_causes, io_reason};
 pub(crate) use grpc::CODES as GRPC_CODES;
 pub use icmp::Hop;
 pub(crate) use line_dialogue::LABELS_FACT;
@@ -58,6 +62,15 @@ pub use result::{RunInfo, RunResult};
 use stalls::Stalls;
 pub(crate) use tls::add_pem;
 use work::OwnWork;
+
+/// Like [`run`], for other crates. With the box, they do not compile all kinds of probes again.
+pub fn run_boxed<'a>(
+    context: &'a ProbeContext,
+    spec: &'a CheckSpec,
+    info: &'a RunInfo<'_>,
+) -> BoxFuture<'a, RunResult> {
+    Box::pin(run(context, spec, info))
+}
 
 /// Runs a check once, with its retries and within its time-out.
 pub async fn run(context: &ProbeContext, spec: &CheckSpec, info: &RunInfo<'_>) -> RunResult {

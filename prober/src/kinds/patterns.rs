@@ -3,25 +3,21 @@
 use std::borrow::Cow;
 use std::sync::Arc;
 
-use jsonschema::{PatternOptions, Validator};
 use probity_proto::v1::Reason;
-use probity_resources::json::path::{Effort, Size};
-use probity_resources::json::schema::evaluations;
+use probity_resources::json::path::Effort;
 use regex::bytes::{Regex, RegexBuilder};
 use serde_json::Value;
 use serde_json_path::JsonPath;
 
 use super::Failure;
+#[cfg(feature = "json-schema")]
+use super::json_schema::Schema;
 use crate::cache::Cache;
 
 /// Maximum number of cached patterns of each kind. Probes from one template share theirs.
 const COMPILED_MAX: usize = 4_096;
 /// Maximum memory of a compiled regular expression, the same as when the resource is read.
 const REGEX_BYTES_MAX: usize = 1 << 20;
-
-/// Maximum number of evaluations of a JSON Schema on one body. They take some seconds in the worst
-/// case.
-const EVALUATIONS_MAX: u64 = 100_000_000;
 
 /// A JSONPath. It rejects documents for which it would take too long.
 #[derive(Debug)]
@@ -38,33 +34,12 @@ impl Path {
     }
 }
 
-/// A JSON Schema. It rejects documents for which it would take too long.
-#[derive(Debug)]
-pub(crate) struct Schema {
-    validator: Validator,
-    /// The maximum number of evaluations for each value of a document.
-    evaluations: u64,
-}
-
-impl Schema {
-    /// The validator for a document. The error is a message for people.
-    pub(crate) fn validator_of(&self, document: &Value) -> Result<&Validator, String> {
-        let values = Size::of(document).values;
-        if values.saturating_mul(self.evaluations) <= EVALUATIONS_MAX {
-            return Ok(&self.validator);
-        }
-        Err(format!(
-            "the schema may take too long on a body of {values} values (want a simpler schema, \
-             or a smaller body)"
-        ))
-    }
-}
-
 /// The caches, by source text.
 #[derive(Debug)]
 pub(crate) struct Patterns {
     regexes: Cache<String, Arc<Regex>>,
     paths: Cache<String, Arc<Path>>,
+    #[cfg(feature = "json-schema")]
     schemas: Cache<String, Arc<Schema>>,
 }
 
@@ -73,6 +48,7 @@ impl Patterns {
         Patterns {
             regexes: Cache::new(COMPILED_MAX),
             paths: Cache::new(COMPILED_MAX),
+            #[cfg(feature = "json-schema")]
             schemas: Cache::new(COMPILED_MAX),
         }
     }
@@ -95,17 +71,10 @@ impl Patterns {
         })
     }
 
+    #[cfg(feature = "json-schema")]
     pub(crate) fn schema(&self, schema: &str) -> Result<Arc<Schema>, Failure> {
         self.schemas.get_or_insert_with(schema, || {
-            let value: Value = serde_json::from_str(schema).map_err(unusable)?;
-            let evaluations = evaluations(&value).map_err(unusable)?;
-            // This engine takes linear time, the default one may take exponential time.
-            let engine = PatternOptions::regex().size_limit(REGEX_BYTES_MAX);
-            let validator = jsonschema::options()
-                .with_pattern_options(engine)
-                .build(&value)
-                .map_err(|e| unusable(format!("invalid JSON Schema: {e}")))?;
-            Ok(Arc::new(Schema { validator, evaluations }))
+            Schema::compile(schema, REGEX_BYTES_MAX).map(Arc::new).map_err(unusable)
         })
     }
 }

@@ -20,15 +20,15 @@ use probity_proto::v1::{NetOptions, Reason, TlsOptions};
 use quinn::crypto::rustls::QuicClientConfig;
 use quinn::udp::{RecvMeta, Transmit};
 use quinn::{
-    AsyncUdpSocket, Connecting, ConnectionError, Endpoint, EndpointConfig, TransportConfig,
-    UdpPoller, VarInt,
+    AsyncTimer, AsyncUdpSocket, Connecting, ConnectionError, Endpoint, EndpointConfig,
+    TokioRuntime, TransportConfig, UdpPoller, VarInt,
 };
 use tokio::io::ReadBuf;
 use tokio::net::UdpSocket;
 use tokio::sync::Notify;
 
 use super::net::{io_reason, udp_socket};
-use super::tls::{QuicTls, ServerIdentity};
+use super::tls::quic::{QuicTls, ServerIdentity};
 use super::work::WorkClock;
 use super::{Attempt, Failure};
 
@@ -59,6 +59,20 @@ static TRANSPORT: LazyLock<Arc<TransportConfig>> = LazyLock::new(|| {
         .max_idle_timeout(None);
     Arc::new(transport)
 });
+
+impl quinn::Runtime for WorkClock {
+    fn new_timer(&self, at: std::time::Instant) -> Pin<Box<dyn AsyncTimer>> {
+        TokioRuntime.new_timer(at)
+    }
+
+    fn spawn(&self, future: Pin<Box<dyn Future<Output = ()> + Send>>) {
+        tokio::spawn(self.measure(future));
+    }
+
+    fn wrap_udp_socket(&self, socket: std::net::UdpSocket) -> io::Result<Arc<dyn AsyncUdpSocket>> {
+        TokioRuntime.wrap_udp_socket(socket)
+    }
+}
 
 /// A connection with a completed handshake.
 pub(super) struct QuicConnection {

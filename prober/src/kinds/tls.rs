@@ -2,6 +2,8 @@
 //! certificates are not trusted.
 
 mod config;
+#[cfg(feature = "http3")]
+pub(super) mod quic;
 
 use std::future::poll_fn;
 use std::pin::Pin;
@@ -17,29 +19,8 @@ use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
 
 use super::{Attempt, Failure, certificate, net, ocsp};
-use config::{LAST_SEEN, RecordingVerifier, Seen, TlsConfig};
-pub(crate) use config::{ServerIdentity, Tls, add_pem};
-
-/// TLS for QUIC connections, whose handshakes quinn drives.
-#[derive(Debug)]
-pub(crate) struct QuicTls {
-    made: TlsConfig,
-    pub(crate) server_name: String,
-}
-
-impl QuicTls {
-    /// Returns the configuration of one connection, and the place where its server's data is
-    /// recorded.
-    pub(crate) fn connection_config(&self) -> (ClientConfig, ServerIdentity) {
-        let shown = ServerIdentity::default();
-        let mut config = ClientConfig::clone(&self.made.config);
-        config.dangerous().set_certificate_verifier(Arc::new(RecordingVerifier {
-            recipient: Some(shown.clone()),
-            ..RecordingVerifier::clone(&self.made.verifier)
-        }));
-        (config, shown)
-    }
-}
+use config::{LAST_SEEN, Seen, TlsConfig};
+pub(crate) use config::{Tls, add_pem};
 
 /// TLS for additional connections to a server, which the run neither measures nor reports.
 #[derive(Debug, Clone)]
@@ -106,43 +87,6 @@ impl Attempt<'_> {
             check_certificate(options, &chain, &stapled)?;
         }
         Ok(stream)
-    }
-
-    /// Prepares TLS for QUIC connections to a server.
-    pub(crate) async fn quic_tls(
-        &self,
-        host: &str,
-        options: &TlsOptions,
-        alpn: &[&[u8]],
-    ) -> Result<QuicTls, Failure> {
-        let identity = self.client_identity(host, options).await?;
-        let (made, server_name) = self.cached_config(host, options, alpn, identity)?;
-        Ok(QuicTls { made, server_name: server_name.to_str().into_owned() })
-    }
-
-    /// Reports what the server sent in a QUIC handshake, and checks its certificate.
-    pub(crate) fn check_quic_handshake<T>(
-        &mut self,
-        shown: &ServerIdentity,
-        options: &TlsOptions,
-        handshake: Result<T, Failure>,
-    ) -> Result<T, Failure> {
-        let seen = shown.take();
-        let chain = seen.as_ref().map(|s| self.report_server(s, options));
-        match (seen.map(|s| s.verified), &handshake) {
-            // quinn only reports the TLS alert, so the verifier's error is used instead.
-            (Some(Err(e)), Err(_)) if !options.skip_verify => {
-                return Err(tls_failure(&std::io::Error::new(std::io::ErrorKind::InvalidData, e)));
-            }
-            _ => {}
-        }
-        let done = handshake?;
-        // QUIC always uses TLS 1.3 (RFC 9001, section 4.2).
-        self.fact("tls.protocol.version", "1.3");
-        if let Some((chain, stapled)) = chain {
-            check_certificate(options, &chain, &stapled)?;
-        }
-        Ok(done)
     }
 
     fn tls_config(

@@ -6,7 +6,6 @@
 //! [`super::stalls`] uses the result to decide whether a failure is the target's.
 
 use std::cell::Cell;
-use std::io;
 use std::pin::Pin;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -14,7 +13,6 @@ use std::task::{Context, Poll};
 use std::time::{Duration, Instant};
 
 use nix::time::{ClockId, clock_gettime};
-use quinn::{AsyncTimer, AsyncUdpSocket, TokioRuntime};
 use tokio::task::JoinHandle;
 
 /// A shorter poll counts with its whole duration. For a longer one, the processor time is read,
@@ -93,20 +91,6 @@ where
 {
     fn execute(&self, future: F) {
         drop(self.spawn(future));
-    }
-}
-
-impl quinn::Runtime for WorkClock {
-    fn new_timer(&self, at: Instant) -> Pin<Box<dyn AsyncTimer>> {
-        TokioRuntime.new_timer(at)
-    }
-
-    fn spawn(&self, future: Pin<Box<dyn Future<Output = ()> + Send>>) {
-        tokio::spawn(self.measure(future));
-    }
-
-    fn wrap_udp_socket(&self, socket: std::net::UdpSocket) -> io::Result<Arc<dyn AsyncUdpSocket>> {
-        TokioRuntime.wrap_udp_socket(socket)
     }
 }
 

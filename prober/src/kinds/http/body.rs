@@ -14,6 +14,7 @@ use probity_proto::v1::{HttpCheck, Reason};
 use super::super::body_budget::{FREE_BYTES, Reservation};
 use super::super::{Attempt, Failure};
 use super::error::failure;
+#[cfg(feature = "http3")]
 use super::http3;
 use super::step::content_length;
 
@@ -27,6 +28,7 @@ const ZSTD_WINDOW_MAX: u64 = 8 << 20;
 /// The body of an answer while it is received.
 pub(super) enum Received {
     Tcp(Incoming),
+    #[cfg(feature = "http3")]
     Quic(Box<http3::Body>),
 }
 
@@ -36,6 +38,7 @@ impl Received {
         match self {
             Received::Tcp(body) if hyper::body::Body::is_end_stream(body) => None,
             Received::Tcp(_) => content_length(headers),
+            #[cfg(feature = "http3")]
             Received::Quic(body) => body.announced(),
         }
     }
@@ -53,6 +56,7 @@ impl Received {
                     Err(e) => return Some(Err(failure(&e))),
                 }
             },
+            #[cfg(feature = "http3")]
             Received::Quic(body) => body.chunk().await,
         }
     }
@@ -61,6 +65,7 @@ impl Received {
     fn missing(&self) -> u64 {
         match self {
             Received::Tcp(_) => 0,
+            #[cfg(feature = "http3")]
             Received::Quic(body) => body.missing(),
         }
     }

@@ -12,19 +12,23 @@ use tokio::time::Instant;
 use tokio_util::task::AbortOnDropHandle;
 
 use super::super::net::TcpConnection;
+#[cfg(feature = "http3")]
 use super::super::quic::QuicConnection;
 use super::super::work::WorkClock;
 use super::super::{Attempt, Failure, assert, proxy};
+use super::body;
 use super::error::{Error, HEAD_BYTES_MAX, failure};
+#[cfg(feature = "http3")]
+use super::http3;
 use super::pool::{PooledConnection, Sender};
 use super::request::{Draft, basic};
 use super::step::{Answer, Shared, Step};
-use super::{body, http3};
 
 /// A new connection, before its first request.
 enum NewConnection {
     H1(TcpConnection),
     H2(TcpConnection),
+    #[cfg(feature = "http3")]
     H3(QuicConnection),
 }
 
@@ -257,6 +261,7 @@ async fn spawn_driver(
             let driver = work.spawn(async move { drop(connection.await) });
             return Ok((Sender::H2(sender), AbortOnDropHandle::new(driver)));
         }
+        #[cfg(feature = "http3")]
         NewConnection::H3(quic) => {
             let (sender, driver) = http3::open(quic, work).await?;
             return Ok((Sender::H3(sender), driver));
@@ -273,6 +278,28 @@ fn h1() -> http1::Builder {
     builder
 }
 
+#[cfg(feature = "http3")]
+async fn open_quic(
+    attempt: &mut Attempt<'_>,
+    shared: Shared<'_>,
+    endpoint: &Endpoint<'_>,
+) -> Result<NewConnection, Failure> {
+    if !endpoint.secure {
+        return Err(Failure::new(Reason::VersionMismatch, "HTTP/3 needs an https URL"));
+    }
+    if shared.check.proxy.is_some() {
+        return Err(Failure::new(
+            Reason::Unsupported,
+            "HTTP/3 does not support a proxy, but the probe has one",
+        ));
+    }
+    let addresses = attempt.resolve(endpoint.host).await?;
+    attempt
+        .quic(&addresses, endpoint.port, endpoint.host, shared.tls, &[b"h3"])
+        .await
+        .map(NewConnection::H3)
+}
+
 /// Opens a connection to the target.
 async fn open_connection(
     attempt: &mut Attempt<'_>,
@@ -281,20 +308,10 @@ async fn open_connection(
     version: HttpVersion,
 ) -> Result<NewConnection, Failure> {
     if version == HttpVersion::HttpVersion3 {
-        if !endpoint.secure {
-            return Err(Failure::new(Reason::VersionMismatch, "HTTP/3 needs an https URL"));
-        }
-        if shared.check.proxy.is_some() {
-            return Err(Failure::new(
-                Reason::Unsupported,
-                "HTTP/3 does not support a proxy, but the probe has one",
-            ));
-        }
-        let addresses = attempt.resolve(endpoint.host).await?;
-        return attempt
-            .quic(&addresses, endpoint.port, endpoint.host, shared.tls, &[b"h3"])
-            .await
-            .map(NewConnection::H3);
+        #[cfg(feature = "http3")]
+        return open_quic(attempt, shared, endpoint).await;
+        #[cfg(not(feature = "http3"))]
+        return Err(Failure::new(Reason::Unsupported, super::super::failure::NO_HTTP3));
     }
     let stream = match &shared.check.proxy {
         Some(proxy) => {

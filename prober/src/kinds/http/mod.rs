@@ -5,6 +5,7 @@ mod body;
 mod connect;
 mod cookies;
 mod error;
+#[cfg(feature = "http3")]
 mod http3;
 mod oauth;
 mod pool;

@@ -16,6 +16,7 @@ use super::super::Attempt;
 use super::super::work::WorkClock;
 use super::body::Received;
 use super::error::{Error, failure};
+#[cfg(feature = "http3")]
 use super::http3;
 
 /// Maximum number of pooled connections of all probes together. They use at most an eighth of the
@@ -33,6 +34,7 @@ pub(super) type Body = Full<Bytes>;
 pub(super) enum Sender {
     H1(http1::SendRequest<Body>),
     H2(http2::SendRequest<Body>),
+    #[cfg(feature = "http3")]
     H3(http3::Sender),
 }
 
@@ -41,6 +43,7 @@ impl Sender {
         match self {
             Sender::H1(_) => Version::HTTP_11,
             Sender::H2(_) => Version::HTTP_2,
+            #[cfg(feature = "http3")]
             Sender::H3(_) => Version::HTTP_3,
         }
     }
@@ -49,6 +52,7 @@ impl Sender {
         match self {
             Sender::H1(sender) => sender.is_closed(),
             Sender::H2(sender) => sender.is_closed(),
+            #[cfg(feature = "http3")]
             Sender::H3(sender) => sender.closed(),
         }
     }
@@ -59,6 +63,7 @@ impl Sender {
         let ready = match self {
             Sender::H1(sender) => sender.ready().await,
             Sender::H2(sender) => sender.ready().await,
+            #[cfg(feature = "http3")]
             Sender::H3(_) => Ok(()),
         };
         ready.map_err(|_| Error::Unsent)
@@ -72,12 +77,13 @@ impl Sender {
         self.ready().await?;
         // Start the phase before the request is handed over. Another thread may write it and
         // receive the response before this one continues.
-        if !matches!(self, Sender::H3(_)) {
+        if self.version() != Version::HTTP_3 {
             attempt.phases.begin("first_byte");
         }
         let answered = match self {
             Sender::H1(sender) => sender.send_request(request).await,
             Sender::H2(sender) => sender.send_request(request).await,
+            #[cfg(feature = "http3")]
             Sender::H3(sender) => {
                 let response = sender.send(attempt, request).await?;
                 return Ok(response.map(|body| Received::Quic(Box::new(body))));

@@ -28,6 +28,7 @@ pub(super) type ConfigKey = (TlsOptions, Vec<Vec<u8>>, String);
 #[derive(Debug, Clone)]
 pub(super) struct TlsConfig {
     pub(super) config: Arc<ClientConfig>,
+    #[cfg_attr(not(feature = "http3"), expect(dead_code, reason = "only QUIC needs it"))]
     pub(super) verifier: Arc<RecordingVerifier>,
 }
 
@@ -137,6 +138,7 @@ impl ServerIdentity {
         *self.0.lock().unwrap_or_else(PoisonError::into_inner) = Some(seen);
     }
 
+    #[cfg(feature = "http3")]
     pub(super) fn take(&self) -> Option<Seen> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner).take()
     }

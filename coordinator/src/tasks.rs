@@ -1,0 +1,30 @@
+//! Starts tasks and blocking work behind boxes. The compiler makes a copy of tokio's task code,
+//! about 200 functions, for each type that is spawned. With a box, all callers share one copy.
+
+use std::any::Any;
+use std::pin::Pin;
+
+use tokio::task::JoinError;
+
+/// A value on its way from another thread. Only its receiver knows its type.
+pub(crate) type Untyped = Box<dyn Any + Send>;
+
+/// Restores the type that the sender of the value has erased.
+pub(crate) fn typed<T: 'static>(value: Untyped) -> T {
+    *value.downcast().expect("the sender and the receiver use the same type")
+}
+
+/// Erases the type of a task before it is spawned.
+pub(crate) fn boxed(
+    task: impl Future<Output = ()> + Send + 'static,
+) -> Pin<Box<dyn Future<Output = ()> + Send>> {
+    Box::pin(task)
+}
+
+/// Runs `work` on a thread for blocking work, and waits for its result.
+pub(crate) async fn run_blocking<T: Send + 'static>(
+    work: impl FnOnce() -> T + Send + 'static,
+) -> Result<T, JoinError> {
+    let work: Box<dyn FnOnce() -> Untyped + Send> = Box::new(|| Box::new(work()));
+    tokio::task::spawn_blocking(work).await.map(typed)
+}
