@@ -164,7 +164,7 @@ config_object! {
 config_object! {
     struct Bodies {
         /// Maximum size of all answers together, at least 1MiB, beyond the first 64KiB of each.
-        /// Runs that find no room are missed.
+        /// A run is missed if its answer does not fit.
         max_bytes: Size = "256MiB",
     }
 }
@@ -253,9 +253,7 @@ impl ProberConfig {
     pub fn load(path: &Path, insecure: bool) -> Result<ProberConfig, String> {
         let text = std::fs::read_to_string(path)
             .map_err(|e| format!("cannot read {}: {e}", path.display()))?;
-        let file: File =
-            probity_rpc::yaml::parse(&text).map_err(|e| format!("{}:{e}", path.display()))?;
-        let config = file.into_config();
+        let config = ProberConfig::parse(&text).map_err(|e| format!("{}:{e}", path.display()))?;
         let problems = config.problems(insecure);
         if problems.is_empty() {
             return Ok(config);
@@ -263,6 +261,11 @@ impl ProberConfig {
         let lines: Vec<String> =
             problems.into_iter().map(|p| format!("{}: {p}", path.display())).collect();
         Err(lines.join("\n"))
+    }
+
+    /// Parses a configuration, without checking its values or reading the files that it names.
+    pub fn parse(text: &str) -> Result<ProberConfig, String> {
+        probity_rpc::yaml::parse(text).map(File::into_config).map_err(|e| e.to_string())
     }
 
     /// HOST:PORT of the coordinators and OTLP collectors, which no fault may cut off (rule R8).

@@ -9,7 +9,7 @@ use nix::sched::{CloneFlags, unshare};
 
 use crate::common::{PATIENCE, run};
 use crate::effects::name_server;
-use crate::host::{connect, echo_server, on_own_host, sh};
+use crate::host::{RunningFault, connect, echo_server, on_own_host, sh};
 use crate::injector::RunningInjector;
 use crate::single::inject_by_prober;
 
@@ -36,6 +36,22 @@ fn answers(name_server: &str, limit: Duration) -> bool {
     let socket = UdpSocket::bind("127.0.0.1:0").expect("a free port");
     socket.set_read_timeout(Some(limit)).expect("a valid time");
     socket.send_to(&QUESTION, (name_server, 53)).and_then(|_| socket.recv(&mut [0; 512])).is_ok()
+}
+
+#[test]
+fn fault_on_the_port_of_a_client_spares_its_ssh_session() {
+    on_own_host(|| {
+        let records = tempfile::tempdir().expect("a directory");
+        let mut session = connect(echo_server("127.0.0.1:22"), PATIENCE).expect("ssh listens");
+        let client = session.local_addr().expect("its address");
+        let _fault =
+            RunningFault::start(records.path(), &format!("network.reject --to {client} --for 1m"));
+
+        session.write_all(b"ls").expect("it is sent");
+
+        session.set_read_timeout(Some(PATIENCE)).expect("a valid time");
+        session.read_exact(&mut [0; 2]).expect("the session continues");
+    });
 }
 
 #[test]

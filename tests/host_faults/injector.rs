@@ -4,7 +4,7 @@ use std::os::unix::fs::PermissionsExt;
 use std::os::unix::net::UnixStream;
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
-use std::process::Command;
+use std::process::{Command, Stdio};
 use std::time::Duration;
 
 use nix::sys::signal::Signal::SIGINT;
@@ -87,6 +87,25 @@ fn owner_of_the_host_sets_the_limits() {
             assert!(error.contains(expected), "{run}: {error}");
         }
         assert_eq!(packet_filter(), "");
+    });
+}
+
+#[test]
+fn script_is_protected_by_its_own_name() {
+    on_own_host(|| {
+        let injector = RunningInjector::start("allow: ['*']\nprotectedProcesses: [shop-worker]");
+        let script = "printf shop-worker >/proc/self/comm; read line";
+        let mut command = Command::new("sh");
+        let mut worker = command.args(["-c", script]).stdin(Stdio::piped()).spawn().expect("sh");
+        let name = || std::fs::read_to_string(format!("/proc/{}/comm", worker.id()));
+        assert!(wait_until(|| name().is_ok_and(|name| name == "shop-worker\n")));
+
+        let mut plan = probity(&["fault", "plan", "process.pause", "--for", "1s", "--process"]);
+        plan.arg(worker.id().to_string()).arg("--injector").arg(injector.socket());
+        let error = String::from_utf8(plan.output().expect("probity runs").stderr).expect("text");
+
+        worker.wait().expect("it ends with its input");
+        assert!(error.contains("protects shop-worker"), "{error}");
     });
 }
 

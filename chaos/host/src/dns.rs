@@ -72,7 +72,7 @@ fn answer(dns: &[u8], question_end: usize, code: u8, address: Option<IpAddr>) ->
     message
 }
 
-/// The sum of the internet checksum (RFC 1071), before it is folded.
+/// Adds up 16-bit words for the internet checksum (RFC 1071), without folding the carries.
 fn sum(bytes: &[u8]) -> u32 {
     let pair = |pair: &[u8]| u32::from(pair[0]) << 8 | u32::from(*pair.get(1).unwrap_or(&0));
     bytes.chunks(2).map(pair).sum()

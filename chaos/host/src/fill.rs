@@ -1,15 +1,17 @@
 //! Uses up memory or disk space. Both belong to this process, so the kernel frees them when it
 //! ends: the file on the disk has no name.
 
-use std::fs::{File, OpenOptions};
+use std::fs::File;
 use std::io;
-use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
+use std::os::fd::OwnedFd;
+use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 use std::sync::{Arc, Mutex, PoisonError};
 
 use nix::errno::Errno;
-use nix::fcntl::{FallocateFlags, OFlag, fallocate};
-use nix::sys::statvfs::statvfs;
+use nix::fcntl::{FallocateFlags, OFlag, OpenHow, ResolveFlag, fallocate, open, openat, openat2};
+use nix::sys::stat::Mode;
+use nix::sys::statvfs::fstatvfs;
 use probity_scenario::host::Space;
 
 /// The kernel ends the process with the highest number first when memory runs out.
@@ -36,8 +38,8 @@ pub(crate) fn available_bytes(space: &Space) -> io::Result<u64> {
             let kib = line.and_then(|line| line.trim().strip_suffix(" kB")?.parse::<u64>().ok());
             kib.map(|kib| kib * 1_024).ok_or_else(|| io::Error::other("/proc/meminfo is odd"))
         }
-        Space::Disk(directory) => {
-            let found = statvfs(directory)?;
+        Space::Disk { path, root } => {
+            let found = fstatvfs(find_directory(path, root.as_deref())?)?;
             Ok(found.blocks_available() * found.fragment_size())
         }
     }
@@ -47,7 +49,7 @@ pub(crate) fn available_bytes(space: &Space) -> io::Result<u64> {
 pub(crate) fn fill(space: &Space, bytes: u64) -> io::Result<Filled> {
     match space {
         Space::Memory => fill_memory(bytes),
-        Space::Disk(directory) => fill_disk(directory, bytes),
+        Space::Disk { path, root } => fill_disk(&find_directory(path, root.as_deref())?, bytes),
     }
 }
 
@@ -67,10 +69,17 @@ fn fill_memory(bytes: u64) -> io::Result<Filled> {
     Ok(Filled::Memory(memory))
 }
 
-fn fill_disk(directory: &Path, bytes: u64) -> io::Result<Filled> {
-    let mut options = OpenOptions::new();
-    options.write(true).custom_flags(OFlag::O_TMPFILE.bits());
-    let mut file = options.open(directory)?;
+/// Finds a directory. In a container, a link such as `/var/run` must not lead to the host's `/run`.
+fn find_directory(path: &Path, root: Option<&Path>) -> nix::Result<OwnedFd> {
+    let flags = OFlag::O_PATH | OFlag::O_DIRECTORY | OFlag::O_CLOEXEC;
+    let Some(root) = root else { return open(path, flags, Mode::empty()) };
+    let inside = OpenHow::new().flags(flags).resolve(ResolveFlag::RESOLVE_IN_ROOT);
+    openat2(open(root, flags, Mode::empty())?, path, inside)
+}
+
+fn fill_disk(directory: &OwnedFd, bytes: u64) -> io::Result<Filled> {
+    let flags = OFlag::O_TMPFILE | OFlag::O_WRONLY | OFlag::O_CLOEXEC;
+    let mut file = File::from(openat(directory, ".", flags, Mode::S_IWUSR)?);
     match fallocate(&file, FallocateFlags::empty(), 0, bytes as i64) {
         Ok(()) => {}
         // This file system can only be filled by writing.
@@ -100,9 +109,20 @@ mod tests {
     use super::*;
 
     #[test]
+    fn link_in_a_container_does_not_lead_to_the_host() {
+        let [root, host] = [0; 2].map(|_| tempfile::tempdir().expect("a directory"));
+        std::os::unix::fs::symlink(host.path(), root.path().join("link")).expect("a link");
+        let inside = |path: &str| Space::Disk { path: path.into(), root: Some(root.path().into()) };
+
+        assert!(available_bytes(&inside("/")).is_ok());
+        let error = fill(&inside("/link"), 1).expect_err("the container lacks the link's target");
+        assert_eq!(error.kind(), io::ErrorKind::NotFound);
+    }
+
+    #[test]
     fn file_without_a_name_uses_the_disk_until_it_is_dropped() {
         let directory = tempfile::tempdir().expect("a directory");
-        let space = Space::Disk(directory.path().to_owned());
+        let space = Space::Disk { path: directory.path().to_owned(), root: None };
         assert!(available_bytes(&space).expect("a number") > 0);
         let filled = match fill(&space, 1 << 20) {
             Ok(filled) => filled,

@@ -1,6 +1,7 @@
 //! The configuration of the injector, `injector.yaml`. It belongs to the owner of the host: no
 //! client and no coordinator can allow more than this file.
 
+use std::collections::BTreeSet;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -9,11 +10,13 @@ use nix::unistd::User;
 use probity_proto::docs::FieldRow;
 use probity_rpc::config::{Time, file_docs};
 use probity_rpc::config_object;
-use probity_scenario::host::{Fault, Problem};
+use probity_scenario::host::{Fault, Problem, Traffic};
 use probity_scenario::{allows, check_allowed};
 
 use crate::lookup::HostFiles;
 use crate::plan::{Plan, Wish};
+use crate::select::{names_with_units, processes_in, short_names};
+use crate::unit::names_of;
 
 /// An example that starts.
 pub const EXAMPLE: &str = include_str!("../injector.yaml");
@@ -121,13 +124,18 @@ impl InjectorConfig {
 
     /// The protected processes and units that a fault would disturb.
     pub(crate) fn protected(&self, plan: &Plan) -> Vec<Problem> {
-        let mut names: Vec<&str> =
-            plan.fault.processes().iter().map(|target| target.name.as_str()).collect();
+        let mut pids: Vec<i32> = plan.fault.processes().iter().map(|t| t.process.pid).collect();
+        let mut names = BTreeSet::new();
         if let Fault::StopUnit { unit } = &plan.fault {
-            names.extend([unit.as_str(), unit.trim_end_matches(".service")]);
+            pids.extend(processes_in(unit));
+            let aliases = names_of(unit).unwrap_or_default();
+            names.extend(aliases.iter().chain([unit]).flat_map(|name| short_names(name)));
         }
-        let protected =
-            names.into_iter().filter(|name| self.protected_processes.iter().any(|p| p == name));
+        if let Fault::Network { traffic: Traffic { cgroup: Some(cgroup), .. }, .. } = &plan.fault {
+            pids.extend(processes_in(&cgroup.path));
+        }
+        names.extend(pids.into_iter().flat_map(names_with_units));
+        let protected = self.protected_processes.iter().filter(|name| names.contains(*name));
         let message = |name| format!("the owner of this host protects {name} (protectedProcesses)");
         protected.map(|name| Problem::new("", message(name))).collect()
     }

@@ -7,7 +7,7 @@ use std::net::IpAddr;
 use probity_proto::units::format_duration;
 use probity_proto::v1::UndoClass;
 use probity_scenario::host::{
-    Container, Effect, Fault, Parsed, Peer, Problem, Traffic, kind, parse_peer,
+    Container, Effect, Fault, Parsed, Peer, Problem, Protocol, Traffic, kind, parse_peer,
 };
 use probity_scenario::{Claim, similar_kinds, undo_class, undo_word};
 use serde::de::Error as _;
@@ -18,7 +18,7 @@ use crate::host::Host;
 use crate::lookup::HostFiles;
 use crate::nft::QueueForm;
 use crate::resolve::addresses_of;
-use crate::rules::Surroundings;
+use crate::rules::{DHCP_PORTS, Surroundings};
 use crate::treatment::Treatment;
 
 /// The longest fault. A person who is still there can start another one.
@@ -121,7 +121,8 @@ impl Plan {
                 surroundings.ssh_ports.clone_from(&network.ssh_ports);
             }
             if let Effect::Dns { names, .. } = effect {
-                names.exempt = wish.coordinators.iter().map(|name| host_of(name)).collect();
+                let peers = wish.coordinators.iter().chain(&wish.protected_peers);
+                names.exempt = peers.map(|name| host_of(name)).collect();
                 // The self-check of a prober asks about the root.
                 names.exempt.push(String::new());
             } else if container.is_none() && !wish.coordinators.is_empty() {
@@ -257,6 +258,10 @@ fn control_path_problems(traffic: &Traffic, surroundings: &Surroundings) -> Vec<
             );
             problems.push(Problem::new("to", message));
         }
+        if DHCP_PORTS.contains(&port) && traffic.protocol != Protocol::Tcp {
+            let message = format!("{peer} is DHCP, which the host needs to keep its address");
+            problems.push(Problem::new("to", message));
+        }
         if surroundings.name_servers.contains(peer) {
             let message = format!("{peer} is a name server of the prober: use the faults dns.*");
             problems.push(Problem::new("to", message));
@@ -327,6 +332,19 @@ mod tests {
                 "--to: the owner of this host protects 10.0.1.7: choose another peer",
             ]
         );
+    }
+
+    #[test]
+    fn names_of_protected_peers_are_exempt_from_faults_on_names() {
+        let mut wish = wish("dns.nxdomain", &[("name", "*")], 1_000_000);
+        wish.protected_peers = vec!["localhost:5432".to_owned()];
+
+        let plan = Plan::make(&wish, &host()).expect("a plan");
+
+        let Fault::Network { effect: Effect::Dns { names, .. }, .. } = plan.fault else {
+            panic!("{:?} is not a fault on names", plan.fault)
+        };
+        assert!(names.exempt.contains(&"localhost".to_owned()), "{names:?}");
     }
 
     #[test]

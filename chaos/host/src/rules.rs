@@ -23,7 +23,7 @@ const ICMP_V6: u8 = 58;
 const DISCOVERY: [u8; 2] = [133, 137];
 const TCP_FLAGS_AT: u32 = 13;
 const TCP_RESET: u8 = 4;
-const DHCP_PORTS: [u16; 4] = [67, 68, 546, 547];
+pub(crate) const DHCP_PORTS: [u16; 4] = [67, 68, 546, 547];
 
 const PREROUTING: u32 = 0;
 const INPUT: u32 = 1;
@@ -149,6 +149,7 @@ fn peer_matches(peer: &Peer, protocol: Protocol, way: Way, family: Family) -> Ve
 
 /// Finds packets that no fault may disturb.
 fn exempt(
+    effect: &Effect,
     traffic: &Traffic,
     surroundings: &Surroundings,
     way: Way,
@@ -166,8 +167,8 @@ fn exempt(
     for protected in &surroundings.protected {
         rules.extend(peer_matches(protected, Protocol::Any, way, family));
     }
-    // Peers with a port cannot match the traffic below.
-    if traffic.peers.iter().all(|peer| peer.port.is_some()) {
+    // These faults only match answers of name servers, which can also run on loopback.
+    if matches!(effect, Effect::Dns { .. }) {
         return rules;
     }
     let names_loopback =
@@ -316,7 +317,7 @@ pub(crate) fn tables(
             tables.push(Table { family, name: format!("{PREFIX}{id}"), chains: Vec::new() });
         }
         let table = tables.iter_mut().find(|table| table.family == family).expect("just added");
-        let mut found: Vec<Vec<Expression>> = exempt(traffic, surroundings, way, family);
+        let mut found: Vec<Vec<Expression>> = exempt(effect, traffic, surroundings, way, family);
         if matches!(effect, Effect::Proxy(_) | Effect::Duplicate { .. }) {
             // The worker's own packets would come back to it.
             found.push(vec![Expression::LoadMark, is(&MARK.to_ne_bytes())]);

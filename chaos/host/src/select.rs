@@ -9,6 +9,7 @@ use probity_scenario::host::{Container, Target};
 use crate::cgroup::cgroups_of;
 use crate::container::{has_id, in_network_of};
 use crate::host::{find_process, process_ids, sockets_of, tcp_sockets};
+use crate::small_file::read_small_file;
 
 /// Without these, people or Probity could not end the fault.
 /// So are programs whose names go on with a dash, such as `sshd-session`.
@@ -66,12 +67,31 @@ fn is_in_cgroup(cgroup: &str, wanted: &str) -> bool {
     })
 }
 
-/// Reads the id in a file. A scenario chooses the path, so it can be a device or a huge file.
+/// The processes of a cgroup or a unit, and of those below it.
+pub(crate) fn processes_in(cgroup: &str) -> Vec<i32> {
+    process_ids().filter(|pid| is_in_cgroup(&cgroups_of(*pid), cgroup)).collect()
+}
+
+/// The name of a process, if people or Probity need it to end a fault.
+pub(crate) fn protected_name(pid: i32) -> Option<String> {
+    names(pid).filter(is_protected).map(|[program, _]| program)
+}
+
+/// All names by which the owner of a host can protect a process: its own, and those of its units.
+pub(crate) fn names_with_units(pid: i32) -> Vec<String> {
+    let cgroups = cgroups_of(pid);
+    let units = cgroups.split(['/', '\n']).filter(|part| part.ends_with(".service"));
+    names(pid).into_iter().flatten().chain(units.flat_map(short_names)).collect()
+}
+
+/// The names by which people know a unit: `db@16.service`, `db@16` and `db`.
+pub(crate) fn short_names(unit: &str) -> [String; 3] {
+    let name = unit.trim_end_matches(".service");
+    [unit, name, name.split('@').next().unwrap_or(name)].map(str::to_owned)
+}
+
 fn read_pid_file(path: &str) -> Option<i32> {
-    fs::metadata(path)
-        .ok()
-        .filter(|file| file.is_file() && (1..=PID_FILE_BYTES_MAX).contains(&file.len()))?;
-    fs::read_to_string(path).ok()?.lines().next()?.trim().parse().ok()
+    read_small_file(path.as_ref(), PID_FILE_BYTES_MAX)?.lines().next()?.trim().parse().ok()
 }
 
 impl<'w> Wanted<'w> {
@@ -193,6 +213,11 @@ mod tests {
         ] {
             assert_eq!(is_in_cgroup(cgroup, wanted), expected, "{wanted}");
         }
+    }
+
+    #[test]
+    fn unit_is_known_without_its_ending_and_its_instance() {
+        assert_eq!(short_names("db@16.service"), ["db@16.service", "db@16", "db"]);
     }
 
     #[test]

@@ -120,7 +120,7 @@ fn attempt(plan: &Plan) -> io::Result<()> {
             *processes = vec![victim.target.clone()];
             Held::inject(&plan, ATTEMPT_MS)?.undo()
         }
-        Fault::Fill { bytes, space: Space::Disk(_) } => {
+        Fault::Fill { bytes, space: Space::Disk { .. } } => {
             *bytes = 1;
             Held::inject(&plan, ATTEMPT_MS)?.undo()
         }
@@ -164,7 +164,7 @@ impl Plan {
             (Fault::Throttle { .. } | Fault::SlowDisk { .. }, _) => "ptrace",
             (Fault::StopUnit { .. }, _) => "systemctl",
             (Fault::Fill { space: Space::Memory, .. }, _) => "memory of a process",
-            (Fault::Fill { space: Space::Disk(_), .. }, _) => "a file without a name",
+            (Fault::Fill { space: Space::Disk { .. }, .. }, _) => "a file without a name",
             (Fault::Load { .. }, _) => "threads that compute",
         }
     }

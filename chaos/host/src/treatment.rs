@@ -17,7 +17,7 @@ pub(crate) enum Decision {
     Drop,
     /// This packet passes instead.
     Replace(Vec<u8>),
-    /// It passes, and so does a copy.
+    /// The packet passes twice.
     Duplicate,
 }
 

@@ -4,6 +4,7 @@ use std::io::{self, Error};
 use std::process::Command;
 use std::time::Duration;
 
+use crate::select::{processes_in, protected_name};
 use crate::wait::wait_until;
 
 /// A unit that needs longer to stop is started again, and the fault is refused. The lease of the
@@ -35,18 +36,55 @@ pub(crate) fn is_running(unit: &str) -> io::Result<bool> {
     Ok(["active", "activating", "reloading"].contains(&state.as_str()))
 }
 
-/// Checks that a unit runs, and that the host does not need it. Returns its whole name.
+/// The names in some properties of a unit, which are separated by commas.
+fn related(unit: &str, properties: &str) -> io::Result<Vec<String>> {
+    let names = systemctl(&["show", "--property", properties, "--value", "--", unit])?;
+    Ok(names.split_whitespace().map(str::to_owned).collect())
+}
+
+/// All names of a unit, with its aliases.
+pub(crate) fn names_of(unit: &str) -> io::Result<Vec<String>> {
+    related(unit, "Id,Names")
+}
+
+/// Checks that a service runs, and that nothing else needs it. Returns its whole name.
 pub(crate) fn parse_unit(text: &str) -> Result<String, String> {
     let unit = if text.contains('.') { text.to_owned() } else { format!("{text}.service") };
-    let name = unit.split(['.', '@']).next().unwrap_or_default();
-    if PROTECTED.contains(&name) || name.starts_with("systemd") || name.starts_with("probity") {
-        return Err(format!("{unit} is protected: people and Probity need it to end the fault"));
+    // systemctl expands patterns such as `ss[h].service`.
+    let is_plain = |c: char| c.is_ascii_alphanumeric() || ":-_.@\\".contains(c);
+    if !unit.ends_with(".service") || !unit.chars().all(is_plain) {
+        return Err(format!("invalid unit {text:?}: expected one service, such as nginx.service"));
     }
-    match is_running(&unit) {
-        Ok(true) => Ok(unit),
-        Ok(false) => Err(format!("{unit} does not run, so it cannot be stopped")),
-        Err(error) => Err(format!("cannot look at {unit}: {error}")),
+    let cannot_look = |error| format!("cannot look at {unit}: {error}");
+    let id = related(&unit, "Id").map_err(cannot_look)?.pop().unwrap_or_else(|| unit.clone());
+    match find_obstacle(&id).map_err(cannot_look)? {
+        Some(obstacle) => Err(format!("{unit} {obstacle}")),
+        None => Ok(id),
     }
+}
+
+/// Says why a unit must not be stopped.
+fn find_obstacle(unit: &str) -> io::Result<Option<String>> {
+    let is_protected = |unit: &String| {
+        let name = unit.split(['.', '@']).next().unwrap_or_default();
+        PROTECTED.contains(&name) || name.starts_with("systemd") || name.starts_with("probity")
+    };
+    let has_protected_process = processes_in(unit).into_iter().find_map(protected_name).is_some();
+    if has_protected_process || names_of(unit)?.iter().any(is_protected) {
+        return Ok(Some("is protected: people and Probity need it to end the fault".to_owned()));
+    }
+    if !is_running(unit)? {
+        return Ok(Some("does not run, so it cannot be stopped".to_owned()));
+    }
+    // systemd would stop these too, and would not start them together with the unit.
+    for other in related(unit, "RequiredBy,RequisiteOf,BoundBy,ConsistsOf,PropagatesStopTo")? {
+        if is_running(&other)? {
+            return Ok(Some(format!(
+                "is needed by {other}, which would stay stopped: use process.pause instead"
+            )));
+        }
+    }
+    Ok(None)
 }
 
 fn change(action: &str, unit: &str, runs: bool, limit: Duration) -> io::Result<()> {
@@ -65,4 +103,15 @@ pub(crate) fn stop(unit: &str) -> io::Result<()> {
 /// Starts a unit, unless it runs.
 pub(crate) fn start(unit: &str) -> io::Result<()> {
     if is_running(unit)? { Ok(()) } else { change("start", unit, true, START_TIMEOUT) }
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn patterns_and_other_kinds_of_units_are_refused() {
+        for text in ["ss[h].service", "ss*", "sysinit.target", "a b"] {
+            let error = super::parse_unit(text).expect_err(text);
+            assert!(error.starts_with("invalid unit"), "{error}");
+        }
+    }
 }

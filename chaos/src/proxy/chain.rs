@@ -21,7 +21,7 @@ pub(super) const NEVER: u64 = u64::MAX;
 /// a router's buffer is full.
 const BACKLOG_US: u64 = 100_000;
 
-/// Something that passes through a direction.
+/// Data or a close signal that travels in one direction of a connection.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Event {
     Data(Bytes),

@@ -48,7 +48,7 @@ config_object! {
         pub(super) name: String,
         /// Probes that must be up, as `NAMESPACE/NAME`.
         probes: Vec<String>,
-        /// Head of the page while only this service is down.
+        /// Headline of the page while only this service is down.
         pub(super) when_down: Option<String>,
     }
 }

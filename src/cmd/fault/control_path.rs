@@ -2,6 +2,7 @@
 
 use std::path::Path;
 
+use probity_host_faults::read_small_file;
 use probity_prober::ProberConfig;
 
 const CONFIG_BYTES_MAX: u64 = 1 << 20;
@@ -25,18 +26,15 @@ fn coordinators_of(process: &Path) -> Option<Vec<String>> {
     let config = config_of_prober(&arguments)?;
     // A relative path begins in the directory of the process.
     let path = process.join("cwd").join(config);
-    // Any user can start a process with such arguments, and name a device or a pipe.
-    std::fs::metadata(&path)
-        .ok()
-        .filter(|file| file.is_file() && (1..CONFIG_BYTES_MAX).contains(&file.len()))?;
-    let config = ProberConfig::load(&path, true).or_else(|_| ProberConfig::load(&path, false));
+    // Any user can start a process with such arguments, and name any file.
+    let config = ProberConfig::parse(&read_small_file(&path, CONFIG_BYTES_MAX)?).ok()?;
     let environment = std::fs::read(process.join("environ")).unwrap_or_default();
     let environment = String::from_utf8_lossy(&environment);
     let variable = |name: &str| {
         let mut entries = environment.split('\0').filter_map(|entry| entry.split_once('='));
         entries.find(|(key, _)| *key == name).map(|(_, value)| value.to_owned())
     };
-    Some(config.ok()?.control_path(variable))
+    Some(config.control_path(variable))
 }
 
 fn config_of_prober<'a>(arguments: &[&'a str]) -> Option<&'a str> {

@@ -345,7 +345,7 @@ impl fmt::Display for Fault {
                 let mib = *bytes >> 20;
                 match space {
                     Space::Memory => write!(f, "{mib} MiB of memory are used up"),
-                    Space::Disk(path) => {
+                    Space::Disk { path, .. } => {
                         write!(f, "{mib} MiB of the disk at {} are used up", path.display())
                     }
                 }

@@ -24,8 +24,13 @@ pub struct Target {
 pub enum Space {
     /// The memory of the host.
     Memory,
-    /// The file system that has this directory.
-    Disk(PathBuf),
+    /// The file system that has a directory.
+    Disk {
+        /// The path of the directory.
+        path: PathBuf,
+        /// The root directory of a container. The path and its links stay inside it.
+        root: Option<PathBuf>,
+    },
 }
 
 /// A cgroup of version 2, as the packet filter identifies it.

@@ -315,13 +315,9 @@ impl<'g> Reader<'g> {
 
     /// The file system at `path`, as the host or the container sees it.
     pub(crate) fn disk(&mut self) -> Space {
-        let path = self.text("path").unwrap_or_default();
-        Space::Disk(match &self.container {
-            Some(container) => {
-                format!("/proc/{}/root/{}", container.main.pid, path.trim_start_matches('/')).into()
-            }
-            None => path.into(),
-        })
+        let path = self.text("path").unwrap_or_default().into();
+        let root = self.container.as_ref().map(|c| format!("/proc/{}/root", c.main.pid).into());
+        Space::Disk { path, root }
     }
 
     pub(crate) fn fill(&mut self, space: Space) -> Fault {
