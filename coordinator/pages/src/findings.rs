@@ -92,16 +92,22 @@ impl<'a> Firing<'a> {
     }
 
     pub(crate) fn subject(&self) -> String {
-        match self.probe {
-            Some(probe) => text(&probe.metadata.name),
-            None => subject(source(&self.alert.metadata).0),
+        match (self.probe, self.slo) {
+            (Some(probe), _) => text(&probe.metadata.name),
+            (None, Some(slo)) => text(&slo.status.probe),
+            (None, None) => subject(source(&self.alert.metadata).0),
         }
+    }
+
+    /// Whether its probe is down. The alert of an SLO still fires for minutes after an outage.
+    pub(crate) fn is_down(&self) -> bool {
+        self.probe.is_some_and(|probe| probe.status.verdict == "down")
     }
 
     /// What is wrong, as a sentence.
     pub(crate) fn sentence(&self, now: Now<'_>) -> String {
         match (self.probe, self.alert.status.annotations.get("summary")) {
-            (Some(probe), _) if probe.status.verdict == "down" => outage(probe, now),
+            (Some(probe), _) if self.is_down() => outage(probe, now),
             (_, Some(summary)) => format!("{}.", capitalized(&text(summary))),
             (_, None) => format!("Alert {} fires.", text(&self.alert.metadata.name)),
         }
@@ -119,7 +125,7 @@ impl<'a> Firing<'a> {
 /// What the page has to say, sorted by how urgent it is.
 pub(crate) struct Findings<'a> {
     /// The alerts that need a person at once, one for each probe. Those that nobody has come
-    /// first, then the oldest.
+    /// first, then those whose probe is down, then the oldest.
     pub(crate) urgent: Vec<Firing<'a>>,
     /// The other alerts.
     pub(crate) tickets: Vec<Firing<'a>>,
@@ -139,7 +145,7 @@ impl<'a> Findings<'a> {
             found.into_iter().partition(Firing::is_urgent);
         urgent.sort_by_key(|firing| {
             let alert = &firing.alert.status;
-            (std::cmp::Reverse(Handling::of(alert).tone()), alert.since)
+            (std::cmp::Reverse(Handling::of(alert).tone()), !firing.is_down(), alert.since)
         });
         let mut seen = BTreeSet::new();
         urgent.retain(|firing| {
@@ -149,6 +155,15 @@ impl<'a> Findings<'a> {
         let probes = view.troubled.iter().filter(|probe| !is_paged(probe)).collect();
         let elsewhere = others.iter().filter(|firing| firing.is_urgent()).count();
         Findings { urgent, tickets, elsewhere, probes }
+    }
+
+    /// The urgent alerts that the head leaves to its second line, because only the first one is
+    /// about a probe that is down.
+    pub(crate) fn beside_the_outage(&self) -> &[Firing<'a>] {
+        match &self.urgent[..] {
+            [first, rest @ ..] if first.is_down() && !rest.iter().any(Firing::is_down) => rest,
+            _ => &[],
+        }
     }
 
     /// The alerts that can wait, and whose probe has no other place on the page.

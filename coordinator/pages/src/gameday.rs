@@ -12,23 +12,23 @@ use crate::marks::{Mark, mark};
 use crate::shell::{Head, Section, Site, Tone, document, game_day_path, skeleton};
 use crate::times::{Now, Zone, moment};
 use crate::view::{GameDay, Happening, List, Measured, Object};
-use crate::words::{capitalized, duration, names, text, thousands};
+use crate::words::{capitalized, count, duration, names, text, thousands};
 
 /// When an event with this name happened, counted from the beginning.
 fn at(day: &GameDay, what: &str) -> Option<f64> {
     day.first(what).map(|event| event.offset_seconds)
 }
 
-/// Says how long it took until somebody was notified.
+/// Says how long it took until a receiver accepted the alert.
 pub(crate) fn sentence(day: &GameDay) -> String {
     let injected = at(day, "injected").or(at(day, "effect_seen"));
     let notified = at(day, "delivered").or(at(day, "notified"));
     match (injected, notified, day.phase.as_str()) {
         (Some(from), Some(to), _) => {
-            format!("On-call was notified {} after the fault began.", duration(to - from))
+            format!("On-call was paged {} after the fault began.", duration(to - from))
         }
-        (Some(_), None, "ended") => "Nobody was notified of the fault.".to_owned(),
-        (Some(_), None, _) => "The fault is active. Nobody was notified yet.".to_owned(),
+        (Some(_), None, "ended") => "Nobody was paged for the fault.".to_owned(),
+        (Some(_), None, _) => "The fault is active. Nobody was paged yet.".to_owned(),
         (None, _, "ended") => "No fault was injected.".to_owned(),
         (None, ..) => "The game day is about to begin.".to_owned(),
     }
@@ -95,12 +95,19 @@ fn head(day: &Object<GameDay>, now: Now<'_>) -> Head {
         "passed" | "" => Tone::Fine,
         _ => Tone::Finding,
     };
-    let mut head = Head::new(Section::GameDays, tone, &name, sentence(status));
+    let (mut sentence, has_failed) = (sentence(status), status.result == "failed");
+    if has_failed {
+        let failed = status.measured.iter().filter(|measured| !measured.ok).count();
+        let all = count(status.measured.len() as u64, "expectation");
+        sentence = format!("{sentence} {failed} of {all} failed.");
+    }
+    let mut head = Head::new(Section::GameDays, tone, &name, sentence);
     head.more = html! {
         "Game day " (name) ", " (now.format(status.started_at, "%-d %b, %R")) ", by "
         (text(&status.actor)) ". "
         b { (capitalized(if status.result.is_empty() { "running" } else { &status.result })) } "."
-        @if !status.reason.is_empty() { " " (capitalized(&text(&status.reason))) "." }
+        @if has_failed { " Expected, but not seen: " (text(&status.reason)) "." }
+        @else if !status.reason.is_empty() { " " (capitalized(&text(&status.reason))) "." }
     };
     head
 }
@@ -165,7 +172,7 @@ fn timeline(events: &[Happening], zero_s: f64) -> Markup {
     html! {
         section {
             h2 { "Timeline" }
-            ol.log.tl {
+            ol.log.tl.offsets {
                 @for event in events {
                     li {
                         @let offset = event.offset_seconds - zero_s;
@@ -174,9 +181,9 @@ fn timeline(events: &[Happening], zero_s: f64) -> Markup {
                                 (if offset < 0.0 { "−" } else { "+" }) (duration(offset.abs()))
                             }
                         }
-                        span {
-                            b { (text(&event.what.replace('_', " "))) } " " (text(&event.detail))
-                        }
+                        @let what = event.what.replace('_', " ");
+                        @let detail = event.detail.strip_prefix(&format!("{what} "));
+                        span { b { (text(&what)) } " " (text(detail.unwrap_or(&event.detail))) }
                     }
                 }
             }
@@ -235,6 +242,21 @@ fn went(day: &GameDay) -> Markup {
                         }
                     }
                 }
+                (how_to_page_sooner(day))
+            }
+        }
+    }
+}
+
+/// Suggests an alert on the probe itself, if the alert of an SLO fired long after the verdict.
+fn how_to_page_sooner(day: &GameDay) -> Markup {
+    const DOWN_FOR_S: f64 = 10.0;
+    let waited_s = at(day, "firing").zip(at(day, "down")).map_or(0.0, |(to, from)| to - from);
+    html! {
+        @if waited_s > 2.0 * DOWN_FOR_S && day.lanes.iter().any(|lane| lane.limit > 0.0) {
+            p.note {
+                (duration(waited_s - DOWN_FOR_S)) " less if the probe pages too: "
+                code { "alerts: [{downFor: " (DOWN_FOR_S) "s}]" }
             }
         }
     }
@@ -245,13 +267,15 @@ fn expected(day: &GameDay) -> Markup {
     let is_judged = matches!(day.result.as_str(), "passed" | "failed");
     let limit = |m: &Measured| m.within_seconds.map_or_else(|| text(&m.limit), duration);
     let value = |m: &Measured| m.measured_seconds.map_or_else(|| text(&m.text), duration);
+    let mut failed_first: Vec<&Measured> = day.measured.iter().collect();
+    failed_first.sort_by_key(|measured| measured.ok);
     html! {
         section {
             h2 { "Expected and measured" }
             table.t {
                 thead { tr { th { "Expected" } th { "Measured" } th { "Within" } th {} } }
                 tbody {
-                    @for measured in &day.measured {
+                    @for measured in failed_first {
                         tr {
                             td {
                                 (mark(match (measured.ok, is_judged) {

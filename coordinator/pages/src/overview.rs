@@ -44,13 +44,11 @@ pub(crate) fn head(now: Now<'_>, view: &Overview, found: &Findings<'_>) -> Head 
     let (tone, title, sentence) = match &found.urgent[..] {
         [] => calm(now, view, found),
         [first, rest @ ..] => {
-            let subjects: Vec<String> = found.urgent.iter().map(Firing::subject).collect();
-            let who = names(subjects.iter().map(String::as_str));
-            let verb = if rest.is_empty() { "is" } else { "are" };
-            let title = format!("{who} {verb} failing");
-            let sentence = match rest {
-                [] => first.sentence(now),
-                _ => format!("{}.", capitalized(&title)),
+            let (title, sentence) = if rest.len() == found.beside_the_outage().len() {
+                (format!("{} is failing", first.subject()), first.sentence(now))
+            } else {
+                let title = format!("{} are failing", subjects(&found.urgent));
+                (title.clone(), format!("{}.", capitalized(&title)))
             };
             (Handling::of(&first.alert.status).tone(), title, sentence)
         }
@@ -62,6 +60,11 @@ pub(crate) fn head(now: Now<'_>, view: &Overview, found: &Findings<'_>) -> Head 
         head.actions = actions(first, found.urgent.len() > 1);
     }
     head
+}
+
+fn subjects(alerts: &[Firing<'_>]) -> String {
+    let subjects: Vec<String> = alerts.iter().map(Firing::subject).collect();
+    names(subjects.iter().map(String::as_str))
 }
 
 /// The answer while nobody is needed at once.
@@ -131,6 +134,11 @@ fn more(now: Now<'_>, view: &Overview, found: &Findings<'_>) -> Markup {
         @match found.urgent.first() {
             Some(first) => {
                 (Handling::of(&first.alert.status).sentence(now)) " "
+                @match found.beside_the_outage() {
+                    [] => {}
+                    [one] => { "An alert also fires for " (one.subject()) ". " }
+                    several => { "Alerts also fire for " (subjects(several)) ". " }
+                }
                 @if others > 0 {
                     (count(others as u64, "other problem")) " can wait. "
                 }

@@ -9,7 +9,7 @@ use probity_core::alerting::AlertSource;
 use crate::attention::{Handling, source};
 use crate::marks::{Mark, mark};
 use crate::shell::{Head, Section, Site, Tone, document, probe_path};
-use crate::surroundings::{Spending, Surroundings};
+use crate::surroundings::{EventKind, Spending, Surroundings};
 use crate::times::{Now, moment};
 use crate::view::{Alert, List, Metadata, Object, Rule, Slo};
 use crate::words::{between, duration, names, percent, text};
@@ -103,7 +103,10 @@ fn head(view: &SloPage, now: Now<'_>) -> Head {
     head.actions = html! {
         p.act {
             @if let Some(open) = around.failures().find(|event| event.to.is_none()) {
-                a.btn.one href=(open.path) { "Open what spends it" }
+                a.btn.one href=(open.path) {
+                    "Open the "
+                    @if open.kind == EventKind::GameDay { "game day" } @else { "incident" }
+                }
             }
             a.btn href=(probe_path(&slo.metadata.namespace, &status.probe)) {
                 "Probe " (text(&status.probe))

@@ -65,9 +65,36 @@ fn overview_is_red_until_somebody_takes_care() {
     taken["status"]["acknowledged"] = json!({"by": "anna", "at": "2026-12-23T03:05:00Z"});
     let pale = red.replace("Nobody has acknowledged it.", "anna acknowledged it at 03:05.");
     check(&[UP, DOWN], &[&taken], ["taken", "checkout is failing", &pale]);
-    let two = "Checkout and search are failing. Nobody has acknowledged it. 4 of 5 probes are up.";
-    let other = alert("search/page-1h", "page");
-    check(&[UP, DOWN], &[&page, &other], ["bad", "checkout and search are failing", two]);
+}
+
+#[test]
+fn head_names_the_probe_that_is_down_before_older_alerts() {
+    let (down, mut older) = (alert("probe:checkout/down", "page"), alert("search/page-1h", "page"));
+    older["status"]["since"] = json!("2026-12-23T02:00:00Z");
+    let outage = "Checkout has been down for 8 min in all 2 zones. Nobody has acknowledged it. An \
+                  alert also fires for search. 4 of 5 probes are up.";
+    check(&[UP, DOWN], &[&older, &down], ["bad", "checkout is failing", outage]);
+    let both = "Search and checkout are failing. Nobody has acknowledged it.";
+    check(&[UP], &[&older, &down], ["bad", "search and checkout are failing", both]);
+}
+
+#[test]
+fn failed_game_day_says_what_it_missed_and_how_to_page_sooner() {
+    let mut day = samples::game_day();
+    day["status"]["reason"] = json!("cart stays up");
+    let events = [(0, "injected"), (5, "down"), (52, "firing"), (53, "delivered")];
+    day["status"]["timeline"] =
+        events.map(|(at, what)| json!({"offsetSeconds": at, "what": what})).into();
+
+    let page = gameday(&site(), &of(day), &view::List::default());
+
+    let [_, _, sentence, more] = head(&page);
+    assert_eq!(
+        sentence,
+        "On-call was paged 53 s after the fault began. 1 of 1 expectation failed."
+    );
+    assert!(more.ends_with("Failed. Expected, but not seen: cart stays up."), "{more}");
+    assert!(page.contains("37\u{a0}s less if the probe pages too"), "{page}");
 }
 
 #[test]

@@ -70,6 +70,8 @@ fn in_detail(now: Now<'_>, firing: &Firing<'_>) -> Markup {
             div {
                 @if let Some(probe) = firing.probe {
                     (runs_by_prober(failing_check(&probe.status.checks)))
+                } @else if firing.slo.is_some() {
+                    p.dim { "The alert fires until few enough of the recent runs are bad." }
                 }
             }
             (facts(now, firing))
@@ -105,7 +107,7 @@ fn facts(now: Now<'_>, firing: &Firing<'_>) -> Markup {
             @for (name, fact) in lines.filter(|(name, _)| WANTED.contains(name)) {
                 div { dt { (text(name)) } dd { (with_commands(fact)) } }
             }
-            @if let Some(probe) = firing.probe.filter(|probe| probe.status.verdict == "down") {
+            @if let Some(probe) = firing.probe.filter(|_| firing.is_down()) {
                 div { dt { "Down" } dd { (place(&probe.status)) } }
             }
             @if let Some(slo) = firing.slo {

@@ -38,7 +38,7 @@ pub(crate) fn duration(seconds: f64) -> String {
     match seconds {
         s if s < 0.001 => text(&format!("{us} µs")),
         s if s < 0.01 => text(&format!("{:.1} ms", s * 1e3)),
-        s if (1.0..10.0).contains(&s) => text(&format!("{s:.1} s")),
+        s if (1.0..10.0).contains(&s) => text(&format!("{s:.1} s").replace(".0", "")),
         _ => text(&times::duration(us)),
     }
 }
@@ -151,6 +151,7 @@ mod tests {
             (0.000_103, "103 µs"),
             (0.0021, "2.1 ms"),
             (0.402, "402 ms"),
+            (3.0, "3 s"),
             (8.64, "8.6 s"),
             (52.3, "52 s"),
             (500.0, "8 min 20 s"),

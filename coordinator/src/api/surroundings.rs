@@ -36,13 +36,20 @@ pub(crate) fn of_probe(state: &State, namespace: &str, name: &str) -> Surroundin
     add_incidents(state, probe, &mut events);
     events.extend(windows(state, |of, spec| of == namespace && maintenance::selects(spec, probe)));
     events.extend(changes(state, probe));
-    events.sort_by_key(|event| Reverse(event.from));
     let checks = || checks::records_of_probe(state, namespace, name).take(CHECKS_MAX);
     let down = checks().find(|check| check.verdict() == Verdict::Down);
+    let failing_since = down.and_then(|check| failing_since_us(state, check)).map(timestamp);
+    // While a failure lasts, the probers know its beginning better than the buckets of its alert.
+    for open in events.iter_mut().filter(|e| e.kind == EventKind::Incident && e.to.is_none()) {
+        let is_same =
+            |at: &Timestamp| (0..=EARLY_S).contains(&at.duration_since(open.from).as_secs());
+        open.from = failing_since.filter(is_same).unwrap_or(open.from);
+    }
+    events.sort_by_key(|event| Reverse(event.from));
     Surroundings {
         events,
         interval_seconds: checks().next().map_or(0.0, |check| check.interval_us as f64 / 1e6),
-        failing_since: down.and_then(|check| failing_since_us(state, check)).map(timestamp),
+        failing_since,
         fine_neighbours: down.map(|check| fine_neighbours(state, check)).unwrap_or_default(),
         trace_url: String::new(),
     }

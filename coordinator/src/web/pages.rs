@@ -6,7 +6,7 @@ use axum::extract::{Path, Query};
 use axum::routing::get;
 use probity_core::alerting::AlertSource;
 use probity_pages::view::{self, Object};
-use probity_pages::{Grouping, Incident, Link, Overview, ProbePage, Search, SloPage};
+use probity_pages::{FEW_PROBES, Grouping, Incident, Link, Overview, ProbePage, Search, SloPage};
 use probity_proto::v1::EpisodeRecord;
 use serde::Deserialize;
 
@@ -44,12 +44,25 @@ struct SearchQuery {
 /// A probe with more targets is shown without their runs.
 const TARGETS_IN_DETAIL: usize = 50;
 
-page!(overview(reader, Query(asked) => Query<SearchQuery>) {
+/// Reads the probes of the overview. If the viewer has not chosen a grouping and all probes are in
+/// one namespace, they are folded by service, because one group would be a long list.
+async fn read_wall(reader: &Reader, asked: &SearchQuery) -> Result<(Search, api::Wall), Problem> {
+    let (node, scope) = (&reader.shared.node, &reader.scope);
+    let _slot = api::slot(scope).await?;
     let search = Search { words: asked.q.trim().to_owned(), by: Grouping::parse(&asked.by) };
-    let found = {
-        let _slot = api::slot(&reader.scope).await?;
-        api::wall(&reader.shared.node, &reader.scope, &search).await?
-    };
+    let found = api::wall(node, scope, &search).await?;
+    if asked.by.is_empty() && found.groups.len() == 1 && found.total > FEW_PROBES {
+        let search = Search { by: Grouping::Service, ..search.clone() };
+        let by_service = api::wall(node, scope, &search).await?;
+        if by_service.groups.len() > 1 {
+            return Ok((search, by_service));
+        }
+    }
+    Ok((search, found))
+}
+
+page!(overview(reader, Query(asked) => Query<SearchQuery>) {
+    let (search, found) = read_wall(&reader, &asked).await?;
     let mut troubled = Vec::new();
     for api::Troubled { namespace, name, checks, .. } in &found.troubled {
         let query = if *checks > TARGETS_IN_DETAIL { "?checks=false" } else { "" };

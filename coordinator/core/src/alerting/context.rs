@@ -115,7 +115,10 @@ impl Subject<'_> {
 
 impl Beginning {
     fn relative(&self, at_us: i64) -> String {
-        if at_us < self.from_us {
+        // "1 s before" could really be 26 s, if the failure began somewhere within 25 s.
+        if at_us < self.from_us && self.from_us - at_us < self.to_us - self.from_us {
+            "shortly before it began".to_owned()
+        } else if at_us < self.from_us {
             format!("{} before it began", duration(self.from_us.abs_diff(at_us)))
         } else if at_us < self.to_us {
             "when it began".to_owned()
@@ -136,7 +139,7 @@ fn author(change: &AnnotationRecord) -> String {
 }
 
 /// The game days that injected faults since the failure began. Those that are about the same probe
-/// come first.
+/// come first. The sentences stay true when they are read later.
 fn game_days(state: &State, subject: Subject<'_>, beginning: Beginning) -> Vec<String> {
     let mut found: Vec<(bool, i64, String)> = Vec::new();
     for day in state.game_days.iter().filter(|day| day.injected_at_us != 0) {
@@ -146,10 +149,11 @@ fn game_days(state: &State, subject: Subject<'_>, beginning: Beginning) -> Vec<S
         }
         let (is_over, undone_at) = (day.undone_at_us != 0, day.undone_at_us);
         let line = if !is_over && day.phase() != GameDayPhase::Ended {
-            format!("Meanwhile: game day {} injects faults now", plan.name)
+            format!("Meanwhile: game day {} injected faults when this alert fired", plan.name)
         } else if is_over && undone_at >= beginning.from_us {
             let ago = duration((state.now() - undone_at).max(0) as u64);
-            format!("Meanwhile: game day {} injected faults until {ago} ago", plan.name)
+            let name = &plan.name;
+            format!("Meanwhile: game day {name} injected faults until {ago} before this alert")
         } else {
             continue;
         };
@@ -250,7 +254,7 @@ mod tests {
             context.lines,
             [
                 "Changed: checkout v1.2.3 was deployed (anna, sent by ci, 4 min before it began)",
-                "Changed: the proxy was updated (ci, 20 s before it began)",
+                "Changed: the proxy was updated (ci, shortly before it began)",
             ]
         );
         assert_eq!(context.rollback.as_deref(), Some("undo 4"));
@@ -294,8 +298,8 @@ mod tests {
         state.game_days.put(game_day("outage-3", -90, -10));
         let lines = around(&mut state).lines;
         let expected = [
-            "Meanwhile: game day outage-2 injected faults until 40 s ago",
-            "Meanwhile: game day outage-1 injects faults now",
+            "Meanwhile: game day outage-2 injected faults until 40 s before this alert",
+            "Meanwhile: game day outage-1 injected faults when this alert fired",
         ];
         assert!(expected.iter().all(|line| lines.contains(&(*line).to_owned())), "{lines:?}");
         assert_eq!(lines.len(), expected.len(), "{lines:?}");

@@ -96,9 +96,10 @@ impl Axis {
         let step_s = TICKS_S.into_iter().find(|step| *step as f64 >= wanted);
         let label = |at: f64, text| Label { at: self.x(at), text, is_centred: true };
         if let Some(zero) = self.zero {
-            let offsets = (0..).map(|n| f64::from(n) * step_s.map_or(wanted, |s| s as f64));
-            let text =
-                |s: f64| if s == 0.0 { "0".to_owned() } else { duration(s).replace(".0", "") };
+            // The number is limited, because a wrong clock can put `zero` years before the axis.
+            let step_s = step_s.map_or(wanted, |s| s as f64);
+            let offsets = (0..=TICKS_MAX as u32).map(|n| f64::from(n) * step_s);
+            let text = |s: f64| if s == 0.0 { "0".to_owned() } else { duration(s) };
             let offsets = offsets.take_while(|s| zero + s <= self.to);
             return offsets.map(|s| label(zero + s, text(s))).collect();
         }
@@ -151,6 +152,14 @@ pub(crate) fn lane(name: &Markup, drawing: &Markup, value: &Markup) -> Markup {
 mod tests {
     use super::*;
     use crate::times::Zone;
+
+    #[test]
+    fn ticks_are_few_if_zero_is_long_before_the_axis() {
+        let mut axis = Axis::new(1e6, 1e6 + 60.0);
+        axis.zero = Some(0.0);
+        let ticks = axis.ticks(Now { at: Timestamp::UNIX_EPOCH, zone: &Zone::default() });
+        assert!(ticks.len() <= TICKS_MAX as usize + 1, "{} ticks", ticks.len());
+    }
 
     #[test]
     fn ticks_are_round_on_the_clock_of_the_viewer() {

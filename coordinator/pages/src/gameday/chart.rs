@@ -27,8 +27,7 @@ pub(super) fn chart(day: &GameDay, now: Now<'_>) -> Markup {
     let zero = day.first("injected").map_or(day.started_at, |event| event.at);
     axis.zero = Some(seconds(zero));
     axis.add_mark(seconds(zero), "fault");
-    for (what, word) in [("delivered", "notified"), ("undone", "undone"), ("resolved", "resolved")]
-    {
+    for (what, word) in [("delivered", "paged"), ("undone", "undone"), ("resolved", "resolved")] {
         let Some(at) = day.first(what).map(|event| seconds(event.at)) else { continue };
         if what == "delivered" {
             axis.add_band(seconds(zero), at, "gameday");

@@ -38,7 +38,8 @@ pub(super) fn uptime(hours: &History, runs_per_second: f64, now: Now<'_>) -> Mar
                         @let down_s = downtime_s(total, *steps, runs_per_second);
                         @if down_s > 0.0 { "down " (duration(down_s)) } @else { "no bad run" }
                         @if (1..*steps * 9 / 10).contains(&known_hours) {
-                            ", data of " (duration(known_hours as f64 * 3_600.0))
+                            ", data of " @if known_hours == 1 { "less than " }
+                            (duration(known_hours as f64 * 3_600.0))
                         }
                     }
                 } }
