@@ -18,7 +18,8 @@ use crate::target;
 
 type Error = Box<dyn std::error::Error>;
 
-/// Each proxy program runs this many proxies, because a single address runs out of ports.
+/// Each proxy program runs this many proxies, each with its own upstream. A single address has only
+/// enough ports for 14,000 connections per second.
 const PROXIES: usize = 16;
 /// Clients that open connections at the same time.
 const CLIENTS: usize = 8;
@@ -64,16 +65,15 @@ pub(crate) async fn run(
     })?;
     let load = std::fs::read_to_string("/proc/loadavg").unwrap_or_default();
     println!("load average {}; medians of {rounds} rounds of {seconds} s", load.trim());
-    let mut rows = vec![
-        ["LOAD", "PROXY", "PER CPU SECOND", "PER SECOND", "RATIO"].map(str::to_owned).to_vec(),
-    ];
+    let header = ["LOAD", "PROXY", "PER CPU SECOND", "RATIO", "PER SECOND", "RATIO"];
+    let mut rows = vec![header.map(str::to_owned).to_vec()];
     let loads = [
-        ("1 stream", sink, Load::Stream { clients: 1 }),
-        ("8 streams", sink, Load::Stream { clients: CLIENTS }),
-        ("connections", echo, Load::Connect),
+        ("1 stream", &sink, Load::Stream { clients: 1 }),
+        ("8 streams", &sink, Load::Stream { clients: CLIENTS }),
+        ("connections", &echo, Load::Connect),
     ];
-    for (name, upstream, load) in loads {
-        let programs = start(probity, toxiproxy, upstream, dir.path()).await?;
+    for (name, upstreams, load) in loads {
+        let programs = start(probity, toxiproxy, upstreams, dir.path()).await?;
         let mut measured: Vec<Measured> = programs.iter().map(|_| Measured::default()).collect();
         for _ in 0..rounds {
             // The programs take turns, so that other load on the machine affects both.
@@ -84,28 +84,32 @@ pub(crate) async fn run(
         rows.extend(rows_of(name, load, &programs, &mut measured));
     }
     print_table(&rows);
-    let direct = apply(&[echo], Load::Connect, CLIENTS, Duration::from_secs(seconds))?;
+    let direct = apply(&echo, Load::Connect, CLIENTS, Duration::from_secs(seconds))?;
     println!("Without a proxy: {} connections per second.", direct / seconds.max(1));
     println!("A proxy makes two connections of each one, on the same cores.");
     Ok(())
 }
 
-/// Serves connections, and returns the address. A new thread for each connection would take more
+/// Serves connections, and returns the addresses. A new thread for each connection would take more
 /// time than the proxy, so a fixed number of threads accept them.
-fn serve(handle: fn(TcpStream)) -> Result<SocketAddr, Error> {
-    let listener = TcpListener::bind("127.0.0.1:0")?;
-    for _ in 0..4 * CLIENTS {
-        let listener = listener.try_clone()?;
-        thread::spawn(move || listener.incoming().map_while(Result::ok).for_each(handle));
+fn serve(handle: fn(TcpStream)) -> Result<Vec<SocketAddr>, Error> {
+    let mut addresses = Vec::new();
+    for _ in 0..PROXIES {
+        let listener = TcpListener::bind("127.0.0.1:0")?;
+        for _ in 0..CLIENTS {
+            let listener = listener.try_clone()?;
+            thread::spawn(move || listener.incoming().map_while(Result::ok).for_each(handle));
+        }
+        addresses.push(listener.local_addr()?);
     }
-    Ok(listener.local_addr()?)
+    Ok(addresses)
 }
 
 /// Starts Probity, and Toxiproxy if it is installed, with the same proxies.
 async fn start(
     probity: &Path,
     toxiproxy: &Path,
-    upstream: SocketAddr,
+    upstreams: &[SocketAddr],
     dir: &Path,
 ) -> Result<Vec<Program>, Error> {
     let mut programs = Vec::new();
@@ -114,9 +118,8 @@ async fn start(
         let proxies: Vec<SocketAddr> =
             ports[1..].iter().map(|port| ([127, 0, 0, 1], *port).into()).collect();
         let config = dir.join(format!("{name}.json"));
-        let list = proxies.iter().map(
-            |listen| serde_json::json!({"name": listen, "listen": listen, "upstream": upstream}),
-        );
+        let proxy = |(at, to)| serde_json::json!({"name": at, "listen": at, "upstream": to});
+        let list = proxies.iter().zip(upstreams).map(proxy);
         std::fs::write(&config, serde_json::to_vec(&list.collect::<Vec<_>>())?)?;
         let api = ports[0].to_string();
         let mut command = if name == "probity" {
@@ -215,15 +218,17 @@ fn rows_of(
         Load::Stream { .. } => format!("{:.2} GB", value / 1e9),
         Load::Connect => format!("{value:.0}"),
     };
-    let ours = median(&mut measured[0].per_cpu_s);
+    let medians = |of: &mut Measured| (median(&mut of.per_cpu_s), median(&mut of.per_s));
+    let ours = medians(&mut measured[0]);
     let row = |(program, measured): (&Program, &mut Measured)| {
-        let per_cpu_s = median(&mut measured.per_cpu_s);
+        let (per_cpu_s, per_s) = medians(measured);
         vec![
             name.to_owned(),
             program.name.to_owned(),
             text(per_cpu_s),
-            text(median(&mut measured.per_s)),
-            format!("{:.1}", ours / per_cpu_s),
+            format!("{:.1}", ours.0 / per_cpu_s),
+            text(per_s),
+            format!("{:.1}", ours.1 / per_s),
         ]
     };
     programs.iter().zip(measured).map(row).collect()
