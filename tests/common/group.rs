@@ -27,7 +27,7 @@ impl Group {
         Group::start_with(dir, room, first, None, Vec::new())
     }
 
-    /// Does the same with these environment variables.
+    /// Like `start`, with these environment variables. All `members` form the cluster.
     pub fn start_in(dir: &Path, members: usize, environment: Vec<(String, String)>) -> Group {
         Group::start_with(dir, members, members, None, environment)
     }
@@ -101,7 +101,7 @@ impl Group {
         self.dir.join(format!("c{}.yaml", i + 1)).display().to_string()
     }
 
-    /// Writes the configuration of a coordinator. The first members name each other.
+    /// Writes the configuration of coordinator `i`, with `first` members in `initialMembers`.
     pub fn configure(&self, i: usize, first: usize) {
         let members: Vec<String> =
             (0..first).map(|m| format!("c{}: \"{}\"", m + 1, self.address(m))).collect();

@@ -41,7 +41,7 @@ pub const CAPABILITIES_MAX: usize = 256;
 pub const PROXIES_MAX: usize = 256;
 /// Voters and learners of a cluster.
 pub const MEMBERS_MAX: usize = 64;
-/// Receivers that a coordinator reports because it could not notify them.
+/// The most receivers that a coordinator may report as impossible to notify.
 pub const UNUSABLE_RECEIVERS_MAX: usize = 100;
 /// Roles of a token, and host names in a certificate.
 pub const GRANTS_MAX: usize = 64;

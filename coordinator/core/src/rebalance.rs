@@ -25,8 +25,8 @@ const EXAMINED_PER_COMMAND: usize = 2_000;
 /// With more newcomers than this, every check is placed again. Comparing each check with each
 /// newcomer would cost more.
 const COMPARED_NEWCOMERS_MAX: usize = 16;
-/// Every check is also placed again when more than one in this many probers is new, because most
-/// checks then want a newcomer.
+/// Every check is also placed again when more than 1/8 of the probers are new, because a new
+/// prober is then a better match for most checks.
 const PLACE_ALL_SHARE: usize = 8;
 
 /// Places a check and updates its verdict. If this command has reached its limit of placements,

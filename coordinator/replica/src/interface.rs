@@ -44,9 +44,9 @@ pub struct Config {
     /// A smaller file is not compacted.
     pub compact_bytes_min: u64,
     /// A disk is slow if the 99th percentile of its commits takes at least this many
-    /// microseconds...
+    /// microseconds.
     pub slow_persist_us: u64,
-    /// ...and a leader hands over if its disk was slow for this many ticks.
+    /// A leader hands over if its disk was slow for this many ticks.
     pub slow_ticks: u64,
     /// The newest command version that this build understands. Tests set another one to play a
     /// newer or an older build.

@@ -149,7 +149,7 @@ pub(crate) async fn total(node: &impl StateReader, t: i64) -> Result<AccountView
 /// during a count, by checks that were already counted. Then the count starts again.
 const WALKS: usize = 4;
 
-/// Counts all runs by the names of checks, whether a check still exists or not. So a check whose
+/// Counts all runs by walking the names of both existing and retired checks. So a check whose
 /// target disappears or returns during the count is counted exactly once.
 pub(super) struct Total {
     t: i64,

@@ -22,7 +22,7 @@ use crate::keyed_limit::{KeyedLimit, Permit};
 
 /// The limit for known clients: enough for 16 MiB over a slow line.
 const MESSAGE_TIMEOUT: Duration = Duration::from_secs(120);
-/// The limit for clients without a credential. They enrol, and send only a key and a token.
+/// The time limit for clients without a credential. They enrol, and send only a key and a token.
 const ENROLMENT_TIMEOUT: Duration = Duration::from_secs(5);
 /// The largest message of most calls.
 const SMALL_BYTES_MAX: usize = 64 * 1_024;

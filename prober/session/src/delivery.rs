@@ -64,8 +64,8 @@ impl Session {
     }
 
     /// Removes the rows that the coordinators have committed. If the store turns out to be an older
-    /// copy, the session begins a new spool: the caller must reconnect, because acknowledgements
-    /// on a stream are for the spool of its hello.
+    /// copy, the session begins a new spool. The caller must then reconnect, because a stream only
+    /// acknowledges rows of the spool that its hello message named.
     pub fn on_ack(&mut self, ack: &RowsAck) -> Option<OldCopy> {
         let first = std::mem::take(&mut self.delivery.awaits_first_ack);
         if ack.spool_id != self.spool_id {

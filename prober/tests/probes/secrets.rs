@@ -12,7 +12,7 @@ use super::common::*;
 
 const SECRET: &str = "s3cr3t\"value/with+more=than&80-characters-so-that-every-message-\
     that-shows-a-part-of-it-cuts-it-in-the-middle";
-/// A result must not contain any part of this length.
+/// A result must not contain this many consecutive bytes of the secret.
 const PART: usize = 8;
 
 fn with_secret() -> (ProbeContext, tempfile::TempDir) {

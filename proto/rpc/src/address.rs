@@ -18,7 +18,7 @@ pub enum AddressPolicy {
     /// All addresses. Used for one-shot probes and `up`, and if the owner allows both kinds of near
     /// addresses.
     Anywhere,
-    /// This host too, but not its link or a metadata service.
+    /// Remote addresses and this host, but not link-local addresses or metadata services.
     LoopbackToo,
     /// The link and metadata services too, but not this host.
     LinkToo,

@@ -9,7 +9,7 @@ use std::sync::OnceLock;
 
 use tokio::runtime::{Builder, Handle, Runtime};
 
-/// `None` if the threads could not be started.
+/// The runtime for handshakes, or `None` if its threads could not be started.
 static THREADS: OnceLock<Option<Runtime>> = OnceLock::new();
 
 /// Handshakes use up to half of the processors.

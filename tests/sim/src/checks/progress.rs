@@ -45,7 +45,7 @@ impl World {
         }
     }
 
-    /// The first demand that is not met yet.
+    /// Describes the first condition for progress that the cluster does not meet yet.
     fn unmet_demand(&mut self) -> Option<String> {
         let Some(leader) = self.leader() else {
             let seen = |member: &crate::member::Member| match &member.node {
