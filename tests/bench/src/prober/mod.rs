@@ -237,10 +237,13 @@ impl Running {
     async fn counts(&self) -> Result<Counts, Error> {
         let mut stream = TcpStream::connect(("127.0.0.1", self.http)).await?;
         stream
-            .write_all(b"GET /metrics HTTP/1.1\r\nhost: bench\r\nconnection: close\r\n\r\n")
+            .write_all(b"GET /metrics HTTP/1.1\r\nhost: localhost\r\nconnection: close\r\n\r\n")
             .await?;
         let mut text = String::new();
         stream.read_to_string(&mut text).await?;
+        if !text.starts_with("HTTP/1.1 200") {
+            return Err(format!("the prober refused to show its metrics: {text}").into());
+        }
         let mut counts = Counts::default();
         for line in text.lines().filter(|l| l.starts_with("probity_probe_runs_total")) {
             let n = line.rsplit(' ').next().and_then(|n| n.parse::<u64>().ok()).unwrap_or(0);
