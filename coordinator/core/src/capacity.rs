@@ -88,9 +88,20 @@ fn bytes(resource: &Resource) -> usize {
     resource.document_json.len() + options
 }
 
+/// Whether these resources fit in any case: the whole cluster stays within the limits of one
+/// namespace. Most changes need only this check, which looks up nothing.
+fn surely_fit(state: &State, puts: &[Resource]) -> bool {
+    let mut size = state.index.sizes.cluster;
+    puts.iter().for_each(|new| size.add(bytes(new)));
+    size.resources <= NAMESPACE_RESOURCES_MAX && size.bytes <= NAMESPACE_BYTES_MAX
+}
+
 /// Returns the first limit that a change would exceed. A change that makes nothing larger is always
 /// allowed.
 pub fn problem(state: &State, change: &Change<'_>) -> Option<AdmissionProblem> {
+    if surely_fit(state, &change.puts) {
+        return None;
+    }
     let before = &state.index.sizes;
     let mut after = Sizes { cluster: before.cluster, namespaces: BTreeMap::new() };
     let puts = change.puts.iter().map(|r| &r.namespace);

@@ -4,6 +4,7 @@
 //! decoded here (rule R3): the text is cut at the borders of its fields, and the pieces are
 //! compared as bytes. That is linear in the text, and gives the same bytes on every member.
 
+use std::borrow::Cow;
 use std::collections::BTreeMap;
 
 /// Objects inside objects are compared up to this depth; a deeper one is a value like any other.
@@ -19,13 +20,15 @@ const BYTES_MAX: usize = 4 * 1024;
 /// value.
 const FIELD_BYTES: usize = 32;
 
+/// The values of an object, by name.
+type Fields<'t> = BTreeMap<&'t str, &'t str>;
+
 /// Returns the fields that differ, as the old side and the new side. A missing document is an empty
 /// text, and so is its side. Texts that are not compact JSON objects are compared as one value.
 pub(crate) fn difference(old: &str, new: &str) -> (String, String) {
-    let mut room = BYTES_MAX;
-    let mut left_out = 0;
-    let (mut before, mut after) =
-        compare(or_empty(old), or_empty(new), 0, &mut room, &mut left_out);
+    let mut found = Difference { room: BYTES_MAX, ..Difference::default() };
+    found.compare(or_empty(old), or_empty(new), 0);
+    let Difference { mut before, mut after, left_out, .. } = found;
     if left_out > 0 {
         for side in [&mut before, &mut after] {
             if let Some(end) = side.strip_suffix('}') {
@@ -43,47 +46,84 @@ fn or_empty(document: &str) -> &str {
     if document.is_empty() { "{}" } else { document }
 }
 
-fn compare(
-    old: &str,
-    new: &str,
-    depth: usize,
-    room: &mut usize,
-    left_out: &mut usize,
-) -> (String, String) {
-    let (Some(old_fields), Some(new_fields)) = (fields(old), fields(new)) else {
-        if let (Some(old), Some(new)) = (elements(old), elements(new)) {
-            return compare_lists(&old, &new, room);
+/// Both sides, while they are written.
+#[derive(Default)]
+struct Difference {
+    before: String,
+    after: String,
+    /// How many more bytes both sides can get.
+    room: usize,
+    /// How many fields did not fit.
+    left_out: usize,
+}
+
+impl Difference {
+    fn compare(&mut self, old: &str, new: &str, depth: usize) {
+        if depth < DEPTH_MAX
+            && let (Some(old), Some(new)) = (fields(old), fields(new))
+        {
+            self.compare_objects(&old, &new, depth);
+        } else if let (Some(old), Some(new)) = (elements(old), elements(new)) {
+            self.compare_lists(&old, &new);
+        } else {
+            self.add_values(old, new);
         }
-        return (shorten(old, room), shorten(new, room));
-    };
-    if depth == DEPTH_MAX {
-        return (shorten(old, room), shorten(new, room));
     }
-    let mut keys: Vec<&str> = old_fields.keys().chain(new_fields.keys()).copied().collect();
-    keys.sort_unstable();
-    keys.dedup();
-    let (mut before, mut after) = (Vec::new(), Vec::new());
-    for key in keys {
-        let (was, is) = (old_fields.get(key).copied(), new_fields.get(key).copied());
-        if was == is {
-            continue;
+
+    fn compare_objects(&mut self, old: &Fields<'_>, new: &Fields<'_>, depth: usize) {
+        let mut keys: Vec<&str> = old.keys().chain(new.keys()).copied().collect();
+        keys.sort_unstable();
+        keys.dedup();
+        self.before.push('{');
+        self.after.push('{');
+        for key in keys {
+            let (was, is) = (old.get(key).copied(), new.get(key).copied());
+            if was != is {
+                self.compare_field(key, was, is, depth);
+            }
         }
-        let Some(rest) = room.checked_sub(key.len() + FIELD_BYTES) else {
-            *left_out += 1;
-            continue;
+        self.before.push('}');
+        self.after.push('}');
+    }
+
+    fn compare_field(&mut self, key: &str, was: Option<&str>, is: Option<&str>, depth: usize) {
+        let Some(rest) = self.room.checked_sub(key.len() + FIELD_BYTES) else {
+            self.left_out += 1;
+            return;
         };
-        *room = rest;
+        self.room = rest;
+        let (before_length, after_length) = (self.before.len(), self.after.len());
+        for side in [&mut self.before, &mut self.after] {
+            let comma = if side.ends_with('{') { "" } else { "," };
+            side.extend([comma, "\"", key, "\":"]);
+        }
         // An object that was added or removed is shown by its fields, like a changed one.
-        let (a, b) = match (was, is) {
-            (Some(was), Some(is)) => compare(was, is, depth + 1, room, left_out),
-            (Some(was), None) => compare(was, nothing_like(was), depth + 1, room, left_out),
-            (None, Some(is)) => compare(nothing_like(is), is, depth + 1, room, left_out),
-            (None, None) => continue,
-        };
-        before.extend(was.map(|_| format!("\"{key}\":{a}")));
-        after.extend(is.map(|_| format!("\"{key}\":{b}")));
+        let nothing = nothing_like(was.or(is).unwrap_or_default());
+        self.compare(was.unwrap_or(nothing), is.unwrap_or(nothing), depth + 1);
+        if was.is_none() {
+            self.before.truncate(before_length);
+        }
+        if is.is_none() {
+            self.after.truncate(after_length);
+        }
     }
-    (format!("{{{}}}", before.join(",")), format!("{{{}}}", after.join(",")))
+
+    /// Compares two lists without their common beginning and end.
+    fn compare_lists(&mut self, old: &[&str], new: &[&str]) {
+        let same = |pairs: &mut dyn Iterator<Item = (&&str, &&str)>| {
+            pairs.take_while(|(old, new)| old == new).count()
+        };
+        let start = same(&mut old.iter().zip(new));
+        let (old, new) = (&old[start..], &new[start..]);
+        let end = same(&mut old.iter().rev().zip(new.iter().rev()));
+        let list = |items: &[&str]| format!("[{}]", items[..items.len() - end].join(","));
+        self.add_values(&list(old), &list(new));
+    }
+
+    fn add_values(&mut self, old: &str, new: &str) {
+        self.before.push_str(&shorten(old, &mut self.room));
+        self.after.push_str(&shorten(new, &mut self.room));
+    }
 }
 
 /// The value to compare with if the other side has none.
@@ -91,23 +131,11 @@ fn nothing_like(value: &str) -> &'static str {
     if value.starts_with('{') { "{}" } else { "null" }
 }
 
-/// Compares two lists without their common beginning and end.
-fn compare_lists(old: &[&str], new: &[&str], room: &mut usize) -> (String, String) {
-    let same = |pairs: &mut dyn Iterator<Item = (&&str, &&str)>| {
-        pairs.take_while(|(old, new)| old == new).count()
-    };
-    let start = same(&mut old.iter().zip(new));
-    let (old, new) = (&old[start..], &new[start..]);
-    let end = same(&mut old.iter().rev().zip(new.iter().rev()));
-    let mut list = |items: &[&str]| shorten(&format!("[{}]", items.join(",")), room);
-    (list(&old[..old.len() - end]), list(&new[..new.len() - end]))
-}
-
 /// The value itself, or the beginning of a long value as text.
-fn shorten(value: &str, room: &mut usize) -> String {
+fn shorten<'v>(value: &'v str, room: &mut usize) -> Cow<'v, str> {
     if value.len() <= VALUE_BYTES_MAX.min(*room) {
         *room -= value.len();
-        return value.to_owned();
+        return value.into();
     }
     let plain = |c: &char| !c.is_control() && !matches!(c, '"' | '\\');
     let mut start = String::new();
@@ -118,12 +146,12 @@ fn shorten(value: &str, room: &mut usize) -> String {
         start.push(c);
     }
     *room -= start.len();
-    format!("\"{start}... ({} bytes)\"", value.len())
+    format!("\"{start}... ({} bytes)\"", value.len()).into()
 }
 
 /// Splits the text of a JSON object into names, without quotes, and values. Both stay escaped.
 /// Returns `None` if the text is not an object.
-fn fields(object: &str) -> Option<BTreeMap<&str, &str>> {
+fn fields(object: &str) -> Option<Fields<'_>> {
     let inner = object.strip_prefix('{')?.strip_suffix('}')?;
     let mut fields = BTreeMap::new();
     let mut at = 0;
