@@ -8,7 +8,7 @@ use maud::{Markup, html};
 use probity_core::alerting::AlertSource;
 
 use self::advice::Advice;
-use crate::attention::{Handling, acknowledge_button, outage, place};
+use crate::attention::{Handling, acknowledge_button, outage, place, subject};
 use crate::charts::{Axis, lane, readout, strip};
 use crate::controls::{note_form, silence_form};
 use crate::history::History;
@@ -176,9 +176,17 @@ fn head(view: &Incident, now: Now<'_>) -> Head {
     let handling = Handling::of_incident(episode, &view.held_by);
     let is_open = episode.resolved_at.is_none();
     let down = view.probe.as_ref().filter(|probe| is_open && probe.status.verdict == "down");
+    let about = match &view.probe {
+        Some(probe) => text(&probe.metadata.name),
+        None => subject(AlertSource::parse(&episode.slo)),
+    };
+    // The summary was written when the alert fired, and is in the present tense.
+    let is_firing = episode.state == "firing";
     let sentence = match down {
         Some(probe) => outage(probe, now),
-        None => format!("{}.", capitalized(&text(summary))),
+        None if is_firing => format!("{}.", capitalized(&text(summary))),
+        None if is_open => format!("The alert about {about} is cooling down."),
+        None => format!("The alert about {about} is resolved."),
     };
     let mut head = Head::new(Section::Incidents, handling.tone(), summary, sentence);
     head.more = html! {
@@ -191,6 +199,7 @@ fn head(view: &Incident, now: Now<'_>) -> Head {
             "."
         } @else { (state(episode, now)) }
         @if is_open { " " (handling.sentence(now)) }
+        @if !is_firing { " It said: “" (text(summary)) "”." }
     };
     head
 }
@@ -204,7 +213,7 @@ fn state(episode: &Episode, now: Now<'_>) -> Markup {
             (between(episode.fired_at, at)) "."
         },
         ("firing", _) => html! { "Firing since " (fired) "." },
-        _ => html! { "Cooling down: it fired at " (fired) ", and it is better now." },
+        _ => html! { "It fired at " (fired) ", and it is better now." },
     }
 }
 

@@ -154,6 +154,22 @@ fn incident_answers_the_questions_of_a_person_on_call() {
 }
 
 #[test]
+fn incident_that_no_longer_fires_does_not_claim_an_outage() {
+    for (state, resolved_at) in [("cooling down", None), ("resolved", Some("2026-12-23T03:10:00Z"))]
+    {
+        let mut episode = samples::episode();
+        episode["status"]["state"] = json!(state);
+        episode["status"]["resolvedAt"] = json!(resolved_at);
+
+        let page = incident(&site(), &Incident { episode: of(episode), ..Incident::default() });
+
+        let [_, _, sentence, more] = head(&page);
+        assert_eq!(sentence, format!("The alert about checkout is {state}."));
+        assert!(more.ends_with("It said: “checkout is down (status mismatch)”."), "{more}");
+    }
+}
+
+#[test]
 fn incident_says_who_has_it_and_why_a_receiver_was_not_notified() {
     let mut episode = samples::episode();
     episode["status"]["receivers"] = json!([{"receiver": "oncall", "suppressed": true}]);
