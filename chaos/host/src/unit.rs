@@ -36,15 +36,15 @@ pub(crate) fn is_running(unit: &str) -> io::Result<bool> {
     Ok(["active", "activating", "reloading"].contains(&state.as_str()))
 }
 
-/// The names in some properties of a unit, which are separated by commas.
-fn related(unit: &str, properties: &str) -> io::Result<Vec<String>> {
+/// Returns the unit names that some properties of a unit list, for example `"RequiredBy,BoundBy"`.
+fn read_properties(unit: &str, properties: &str) -> io::Result<Vec<String>> {
     let names = systemctl(&["show", "--property", properties, "--value", "--", unit])?;
     Ok(names.split_whitespace().map(str::to_owned).collect())
 }
 
 /// All names of a unit, with its aliases.
 pub(crate) fn names_of(unit: &str) -> io::Result<Vec<String>> {
-    related(unit, "Id,Names")
+    read_properties(unit, "Id,Names")
 }
 
 /// Checks that a service runs, and that nothing else needs it. Returns its whole name.
@@ -56,7 +56,8 @@ pub(crate) fn parse_unit(text: &str) -> Result<String, String> {
         return Err(format!("invalid unit {text:?}: expected one service, such as nginx.service"));
     }
     let cannot_look = |error| format!("cannot look at {unit}: {error}");
-    let id = related(&unit, "Id").map_err(cannot_look)?.pop().unwrap_or_else(|| unit.clone());
+    let id =
+        read_properties(&unit, "Id").map_err(cannot_look)?.pop().unwrap_or_else(|| unit.clone());
     match find_obstacle(&id).map_err(cannot_look)? {
         Some(obstacle) => Err(format!("{unit} {obstacle}")),
         None => Ok(id),
@@ -77,7 +78,9 @@ fn find_obstacle(unit: &str) -> io::Result<Option<String>> {
         return Ok(Some("does not run, so it cannot be stopped".to_owned()));
     }
     // systemd would stop these too, and would not start them together with the unit.
-    for other in related(unit, "RequiredBy,RequisiteOf,BoundBy,ConsistsOf,PropagatesStopTo")? {
+    for other in
+        read_properties(unit, "RequiredBy,RequisiteOf,BoundBy,ConsistsOf,PropagatesStopTo")?
+    {
         if is_running(&other)? {
             return Ok(Some(format!(
                 "is needed by {other}, which would stay stopped: use process.pause instead"

@@ -335,7 +335,7 @@ impl Node {
         self.run_query(Query { name, look }, found).await.map(typed)
     }
 
-    /// The part of a query that is not generic, so that its ninety callers share one copy.
+    /// The part of a query that is not generic, so that all its callers share one copy.
     async fn run_query(
         &self,
         query: Query,
