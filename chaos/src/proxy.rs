@@ -26,13 +26,14 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use tokio::net::{TcpListener, UdpSocket};
+use tokio::net::UdpSocket;
 use tokio::sync::{Semaphore, watch};
 use tokio_util::task::TaskTracker;
 
 pub use address::{Protocol, ProxyAddress};
 pub use link::Traffic;
 use link::{Link, Toxics};
+use sockets::Listener;
 pub(crate) use toxic::ALL_PPM;
 pub use toxic::{Effect, Stream, Toxic};
 
@@ -78,7 +79,7 @@ impl Proxy {
         let ProxyAddress { protocol, socket } = config.listen;
         let socket = match protocol {
             Protocol::Tcp => {
-                let listener = sockets::listen(socket)?;
+                let listener = Listener::bind(socket)?;
                 let local = listener.local_addr()?;
                 tasks.spawn(accept_loop(listener, link.clone(), tasks.clone()));
                 local
@@ -135,7 +136,7 @@ impl Proxy {
     }
 }
 
-async fn accept_loop(listener: TcpListener, link: Arc<Link>, tasks: TaskTracker) {
+async fn accept_loop(listener: Listener, link: Arc<Link>, tasks: TaskTracker) {
     let limit = Arc::new(Semaphore::new(CONNECTIONS_MAX));
     let mut toxics = link.toxics.clone();
     let mut number = 0;
@@ -148,7 +149,7 @@ async fn accept_loop(listener: TcpListener, link: Arc<Link>, tasks: TaskTracker)
             } => accepted,
         };
         match accepted {
-            (permit, Ok((client, _))) => {
+            (permit, Ok(client)) => {
                 let link = link.clone();
                 tasks.spawn(async move {
                     connection::serve(client, link, number).await;

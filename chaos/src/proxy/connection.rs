@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use socket2::Socket;
 use tokio::net::TcpStream;
 use tokio::sync::watch;
 
@@ -29,7 +30,8 @@ struct Connection {
 
 /// Serves a client until a side or a toxic ends the connection. `number` counts the connections of
 /// the proxy.
-pub(super) async fn serve(mut client: TcpStream, link: Arc<Link>, number: u64) {
+pub(super) async fn serve(client: Socket, link: Arc<Link>, number: u64) {
+    let Ok(mut client) = TcpStream::from_std(client.into()) else { return };
     let is_counted = Arc::new(AtomicBool::new(false));
     let mut connection = Connection {
         toxics: link.toxics.clone(),
@@ -59,7 +61,7 @@ impl Connection {
         if self.discards_all() {
             return self.hold(client).await;
         }
-        let upstream = upstream.insert(self.connect().await?);
+        let upstream = upstream.insert(self.connect(client).await?);
 
         loop {
             {
@@ -84,17 +86,23 @@ impl Connection {
         }
     }
 
-    async fn connect(&mut self) -> Result<TcpStream, Cut> {
-        let connecting = sockets::connect(&self.link.upstream);
-        tokio::select! {
-            connected = tokio::time::timeout(CONNECT_TIMEOUT, connecting) => match connected {
-                Ok(Ok(upstream)) => Ok(upstream),
-                // Without the proxy the client would see a failed connection. A reset comes
-                // closest.
-                Ok(Err(_)) | Err(_) => Err(Cut::Reset),
-            },
-            _ = self.toxics.wait_for(Option::is_none) => Err(Cut::Close),
-        }
+    async fn connect(&mut self, client: &TcpStream) -> Result<TcpStream, Cut> {
+        let first = self.up.read_first(client);
+        // `wait_for` marks a change as seen, so the connection's own receiver would miss it.
+        let stopped = async { self.toxics.clone().wait_for(Option::is_none).await.is_ok() };
+        // Most connections within a host never start this timer.
+        let timed_out = async { tokio::time::sleep(CONNECT_TIMEOUT).await };
+        let connected = tokio::select! {
+            biased;
+            // Without the proxy the client would see a failed connection. A reset comes closest.
+            connected = sockets::connect(&self.link.upstream, first) => {
+                connected.map_err(|_| Cut::Reset)?
+            }
+            () = timed_out => return Err(Cut::Reset),
+            _ = stopped => return Err(Cut::Close),
+        };
+        self.up.mark_sent(connected.sent);
+        Ok(connected.stream)
     }
 
     /// Applies the current toxics. Fails if the proxy has stopped.

@@ -8,6 +8,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use bytes::{Buf, Bytes};
 use tokio::io::AsyncWriteExt;
+use tokio::net::TcpStream;
 use tokio::net::tcp::{ReadHalf, WriteHalf};
 
 use super::buffer::CHUNK_BYTES;
@@ -127,6 +128,19 @@ impl Direction {
     /// When a toxic ends the connection, and how.
     pub(super) fn cut(&self) -> Option<(u64, Cut)> {
         self.chain.cut()
+    }
+
+    /// Reads the data that a new client has sent already, unless toxics must see it.
+    pub(super) fn read_first(&mut self, from: &TcpStream) -> &[u8] {
+        if !self.chain.is_empty() {
+            return &[];
+        }
+        self.relay.read_first(from, self.queue.link.counter(self.stream))
+    }
+
+    /// Notes that the receiver got some bytes of [`Direction::read_first`].
+    pub(super) fn mark_sent(&mut self, bytes: usize) {
+        self.relay.mark_sent(bytes, self.queue.link.counter(self.stream));
     }
 
     /// Moves data until the sender closes its direction. An error says how the connection must end.

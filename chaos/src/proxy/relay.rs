@@ -12,6 +12,7 @@ use std::task::{Context, Poll, ready};
 
 use bytes::{Buf, Bytes, BytesMut};
 use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt};
+use tokio::net::TcpStream;
 use tokio::net::tcp::{ReadHalf, WriteHalf};
 
 use super::buffer::with_buffer;
@@ -21,6 +22,8 @@ use super::pipe::Pipe;
 /// A direction gets a pipe after this many bytes. For less, making the pipe costs more than it
 /// saves.
 const PIPE_AFTER_BYTES: u64 = 256 * 1024;
+/// How much data of a new connection is read before the upstream is connected.
+const FIRST_BYTES_MAX: usize = 4 * 1024;
 
 /// Reads into the shared buffer, and calls `then` with the data.
 pub(super) fn poll_read<T>(
@@ -55,8 +58,7 @@ impl Relay {
         loop {
             while !self.rest.is_empty() {
                 let sent = to.write(&self.rest).await?;
-                self.rest.advance(sent);
-                counter.sent.fetch_add(sent as u64, Ordering::Relaxed);
+                self.mark_sent(sent, counter);
             }
             if self.pipe.is_none() && self.copied >= PIPE_AFTER_BYTES {
                 self.copied = 0;
@@ -75,6 +77,24 @@ impl Relay {
             }
             counter.received.fetch_add(received as u64, Ordering::Relaxed);
         }
+    }
+
+    /// Reads the data that a new connection has already, without waiting for the runtime to report
+    /// it. The data stays here until it is marked as sent.
+    pub(super) fn read_first(&mut self, from: &TcpStream, counter: &Counter) -> &[u8] {
+        with_buffer(|buffer| {
+            let buffer = buffer.initialize_unfilled_to(FIRST_BYTES_MAX);
+            // The next read finds the end of a closed or broken connection again.
+            let received = nix::unistd::read(from, buffer).unwrap_or(0);
+            counter.received.fetch_add(received as u64, Ordering::Relaxed);
+            self.rest.extend_from_slice(&buffer[..received]);
+        });
+        &self.rest
+    }
+
+    pub(super) fn mark_sent(&mut self, bytes: usize, counter: &Counter) {
+        self.rest.advance(bytes);
+        counter.sent.fetch_add(bytes as u64, Ordering::Relaxed);
     }
 
     /// Reads once, and writes what the receiver accepts at once.

@@ -1,7 +1,7 @@
 use super::*;
 use std::net::SocketAddr;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::TcpStream;
+use tokio::net::{TcpListener, TcpSocket, TcpStream};
 
 const MS: u64 = 1_000;
 
@@ -93,6 +93,65 @@ async fn bytes_are_counted_while_the_connection_is_open() {
         let traffic = proxy.traffic(Stream::Upstream);
         assert_eq!(traffic, Traffic { received: 5 * round, sent: 5 * round });
     }
+}
+
+#[tokio::test]
+async fn data_that_is_sent_before_the_proxy_accepts_arrives_once() {
+    let proxy = proxy_to(echo().await).await;
+    let mut all = 0;
+    for length in [4, 4_096, 20_000] {
+        // The proxy runs on this thread, so it accepts only after this write.
+        let mut early = std::net::TcpStream::connect(proxy.local_addr().socket).expect("connects");
+        std::io::Write::write_all(&mut early, &pattern(length)).expect("writes");
+        early.set_nonblocking(true).expect("a socket");
+        let stream = TcpStream::from_std(early).expect("a socket");
+
+        let received = exchange(stream, Vec::new()).await.expect("passes");
+
+        assert!(received == pattern(length), "{} of {length} bytes", received.len());
+        all += length as u64;
+        assert_eq!(proxy.traffic(Stream::Upstream), Traffic { received: all, sent: all });
+    }
+}
+
+#[tokio::test]
+async fn client_is_reset_when_the_upstream_refuses() {
+    let closed = TcpSocket::new_v4().expect("a socket");
+    closed.bind(([127, 0, 0, 1], 0).into()).expect("a port");
+    let proxy = proxy_to(closed.local_addr().expect("bound")).await;
+    for first in ["", "hello"] {
+        let mut early = std::net::TcpStream::connect(proxy.local_addr().socket).expect("connects");
+        std::io::Write::write_all(&mut early, first.as_bytes()).expect("writes");
+        early.set_nonblocking(true).expect("a socket");
+
+        let end = TcpStream::from_std(early).expect("a socket").read(&mut [0; 1]).await;
+
+        assert_eq!(end.map_err(|e| e.kind()), Err(io::ErrorKind::ConnectionReset), "{first:?}");
+    }
+}
+
+#[tokio::test]
+async fn toxic_reaches_a_connection_that_still_waits_for_its_upstream() {
+    // The kernel drops the proxy's SYN while another connection fills the backlog.
+    let socket = TcpSocket::new_v4().expect("a socket");
+    socket.bind(([127, 0, 0, 1], 0).into()).expect("a port");
+    let upstream = socket.listen(0).expect("listens");
+    let address = upstream.local_addr().expect("bound");
+    let _other = TcpStream::connect(address).await.expect("connects");
+    let proxy = proxy_to(address).await;
+    let mut client = connect(&proxy).await;
+    tokio::time::sleep(Duration::from_millis(100)).await;
+
+    let limit = Effect::LimitData { bytes: 3 };
+    proxy.set_toxics(vec![Toxic::always(0, Stream::Downstream, limit)]);
+    upstream.accept().await.expect("the other connection");
+    let (mut server, _) = upstream.accept().await.expect("the proxy's connection");
+    server.write_all(b"hello").await.expect("writes");
+    drop(server);
+
+    let mut received = String::new();
+    client.read_to_string(&mut received).await.expect("closed, not reset");
+    assert_eq!(received, "hel");
 }
 
 #[tokio::test]
