@@ -1,0 +1,139 @@
+//! Short connections: clients that connect, exchange 100 bytes and close, and their echo servers.
+//!
+//! One thread runs all clients and servers. With a thread for each, waking the threads takes more
+//! processor time than a proxy does, and the benchmark measures itself.
+
+use std::io::{self, ErrorKind, Read, Write};
+use std::net::SocketAddr;
+use std::os::fd::AsRawFd;
+use std::time::{Duration, Instant};
+
+use mio::net::{TcpListener, TcpStream};
+use mio::{Events, Interest, Poll, Token};
+
+/// Clients that have a connection at the same time.
+const CLIENTS: usize = 64;
+const MESSAGE: [u8; 100] = [7; 100];
+/// The benchmark fails if no socket is ready for this long.
+const SILENCE_MAX: Duration = Duration::from_secs(10);
+
+enum Socket {
+    Listener(TcpListener),
+    Server(TcpStream),
+    /// A client that has not sent its message yet.
+    Connecting(TcpStream),
+    /// A client that waits for this many bytes of the answer.
+    Waiting(TcpStream, usize),
+}
+
+/// The echo servers, and the clients while they run.
+pub(super) struct Exchanges {
+    poll: Poll,
+    /// The index of a socket is its file descriptor, and so is its token.
+    sockets: Vec<Option<Socket>>,
+    pub(super) servers: Vec<SocketAddr>,
+    /// Connections that clients have opened, and those that got their whole answer.
+    opened: usize,
+    answered: usize,
+}
+
+impl Exchanges {
+    /// Starts some echo servers. They only answer during [`Exchanges::run`].
+    pub(super) fn new(servers: usize) -> io::Result<Exchanges> {
+        let poll = Poll::new()?;
+        let mut exchanges =
+            Exchanges { poll, sockets: Vec::new(), servers: Vec::new(), opened: 0, answered: 0 };
+        for _ in 0..servers {
+            let listener = TcpListener::bind(([127, 0, 0, 1], 0).into())?;
+            exchanges.servers.push(listener.local_addr()?);
+            exchanges.add(listener, Interest::READABLE, Socket::Listener)?;
+        }
+        Ok(exchanges)
+    }
+
+    /// Connects to the addresses in turn. Returns the number of connections that got their answer.
+    pub(super) fn run(&mut self, addresses: &[SocketAddr], time: Duration) -> io::Result<u64> {
+        let (end, answered_before) = (Instant::now() + time, self.answered);
+        let mut events = Events::with_capacity(4 * CLIENTS);
+        loop {
+            if Instant::now() < end {
+                while self.opened - self.answered < CLIENTS {
+                    self.connect(addresses[self.opened % addresses.len()])?;
+                }
+            } else if self.opened == self.answered {
+                return Ok((self.answered - answered_before) as u64);
+            }
+            self.poll.poll(&mut events, Some(SILENCE_MAX))?;
+            if events.is_empty() {
+                let waiting = self.opened - self.answered;
+                return Err(io::Error::other(format!("{waiting} connections got no answer")));
+            }
+            for event in &events {
+                let Token(index) = event.token();
+                if let Some(socket) = self.sockets[index].take() {
+                    self.sockets[index] = self.serve(socket, event.is_read_closed())?;
+                }
+            }
+        }
+    }
+
+    fn connect(&mut self, address: SocketAddr) -> io::Result<()> {
+        self.opened += 1;
+        let interest = Interest::READABLE | Interest::WRITABLE;
+        self.add(TcpStream::connect(address)?, interest, Socket::Connecting)
+    }
+
+    fn add<S: mio::event::Source + AsRawFd>(
+        &mut self,
+        mut socket: S,
+        interest: Interest,
+        wrap: fn(S) -> Socket,
+    ) -> io::Result<()> {
+        let index = socket.as_raw_fd() as usize;
+        self.poll.registry().register(&mut socket, Token(index), interest)?;
+        if self.sockets.len() <= index {
+            self.sockets.resize_with(index + 1, || None);
+        }
+        self.sockets[index] = Some(wrap(socket));
+        Ok(())
+    }
+
+    /// Continues the work of a socket that is ready. Returns the socket unless it has ended.
+    fn serve(&mut self, socket: Socket, is_closed: bool) -> io::Result<Option<Socket>> {
+        let mut buffer = [0; MESSAGE.len()];
+        Ok(match socket {
+            Socket::Listener(listener) => {
+                while let Some((stream, _)) = unless_blocked(listener.accept())? {
+                    self.add(stream, Interest::READABLE, Socket::Server)?;
+                }
+                Some(Socket::Listener(listener))
+            }
+            Socket::Server(_) if is_closed => None,
+            Socket::Server(mut stream) => {
+                if let Some(bytes) = unless_blocked(stream.read(&mut buffer))? {
+                    stream.write_all(&buffer[..bytes])?;
+                }
+                Some(Socket::Server(stream))
+            }
+            Socket::Connecting(mut stream) => {
+                stream.write_all(&MESSAGE)?;
+                Some(Socket::Waiting(stream, MESSAGE.len()))
+            }
+            Socket::Waiting(mut stream, rest) => match unless_blocked(stream.read(&mut buffer))? {
+                Some(0) => return Err(ErrorKind::UnexpectedEof.into()),
+                Some(bytes) if bytes == rest => {
+                    self.answered += 1;
+                    None
+                }
+                bytes => Some(Socket::Waiting(stream, rest - bytes.unwrap_or(0))),
+            },
+        })
+    }
+}
+
+fn unless_blocked<T>(result: io::Result<T>) -> io::Result<Option<T>> {
+    match result {
+        Err(error) if error.kind() == ErrorKind::WouldBlock => Ok(None),
+        other => other.map(Some),
+    }
+}
