@@ -133,6 +133,22 @@ fn only_named_users_may_ask() {
 }
 
 #[test]
+fn full_injector_names_its_limit_and_recovers() {
+    on_own_host(|| {
+        let injector = RunningInjector::start("allow: [network.partition]");
+        let ask = || probity_host_faults::ask_offer(&injector.socket());
+        let connect = |_| UnixStream::connect(injector.socket()).expect("connects");
+        let silent: Vec<UnixStream> = (0..100).map(connect).collect();
+
+        let error = ask().err().unwrap_or_default();
+
+        assert!(error.contains("already serves 64 clients"), "{error}");
+        drop(silent);
+        assert!(wait_until(|| ask().is_ok()), "the injector serves again");
+    });
+}
+
+#[test]
 fn injector_that_stops_undoes_its_faults() {
     on_own_host(|| {
         let server = echo_server("127.0.0.1:0");

@@ -38,7 +38,7 @@ use crate::worker::{LEASE, Order, Report, us};
 const LOOK: Duration = Duration::from_millis(100);
 /// A client writes its question at once.
 const QUESTION_TIMEOUT: Duration = Duration::from_secs(5);
-/// Clients that ask or hold faults. More are closed.
+/// Clients that ask or hold faults. More are refused.
 const CLIENTS_MAX: usize = 64;
 /// Faults end much faster, except for units that start slowly.
 const STOP_TIMEOUT: Duration = Duration::from_secs(30);
@@ -81,6 +81,11 @@ fn listen(socket: &Path) -> io::Result<UnixListener> {
     fs::set_permissions(socket, fs::Permissions::from_mode(0o666))?;
     listener.set_nonblocking(true)?;
     Ok(listener)
+}
+
+/// Tells a new client why it is not served. One line fits into a new socket, so this never waits.
+fn refuse(client: &mut UnixStream, message: String) {
+    let _ = write_line(client, &Answer::Refused(vec![Problem::new("", message)]));
 }
 
 impl Injector {
@@ -131,7 +136,11 @@ impl Service {
         if self.clients.fetch_add(1, Ordering::Relaxed) >= CLIENTS_MAX {
             tracing::warn!("rejected a client: {CLIENTS_MAX} are connected");
             self.clients.fetch_sub(1, Ordering::Relaxed);
-            return;
+            let message = format!(
+                "the injector already serves {CLIENTS_MAX} clients, which is its limit: try again \
+                 later, or find them with `ss -xp`"
+            );
+            return refuse(&mut client, message);
         }
         let service = Arc::clone(self);
         std::thread::spawn(move || {
@@ -144,16 +153,14 @@ impl Service {
         });
     }
 
-    /// Returns the user of a client, or refuses it. One line fits into a new socket, so this never
-    /// waits.
+    /// Returns the user of a client, or refuses it.
     fn check_user(&self, client: &mut UnixStream) -> Option<u32> {
         let uid = getsockopt(client, PeerCredentials).ok()?.uid();
         if self.injector.config.admits(uid) {
             return Some(uid);
         }
         tracing::warn!(uid, "refused a user");
-        let message = format!("user {uid} may not ask the injector: add it to `users`");
-        let _ = write_line(client, &Answer::Refused(vec![Problem::new("", message)]));
+        refuse(client, format!("user {uid} may not ask the injector: add it to `users`"));
         None
     }
 
