@@ -30,12 +30,17 @@ pub struct Name(String);
 impl Name {
     /// Checks a name. The error is for people.
     pub fn parse(text: &str) -> Result<Name, String> {
+        Name::check(text).map(|()| Name(text.to_owned()))
+    }
+
+    /// Checks a name without copying it.
+    pub fn check(text: &str) -> Result<(), String> {
         let fine = (1..=NAME_BYTES_MAX).contains(&text.len())
             && text.bytes().all(|b| b.is_ascii_lowercase() || b.is_ascii_digit() || b == b'-')
             && !text.starts_with('-')
             && !text.ends_with('-');
         if fine {
-            Ok(Name(text.to_owned()))
+            Ok(())
         } else {
             Err(format!(
                 "{} is not a name (expected 1 to {NAME_BYTES_MAX} of a-z, 0-9 and -, no - at the \

@@ -23,6 +23,7 @@ mod read;
 mod receivers;
 mod scenario;
 mod slo;
+mod stored_document;
 pub mod template;
 mod tree;
 
@@ -36,21 +37,18 @@ pub use probe::{
 };
 pub use problem::Problem;
 
-use probity_proto::names;
 use probity_proto::v1::{Resource, resource::Spec};
+use probity_proto::{key, names};
 
 use mistakes::Mistakes;
 use read::{At, Fields, name};
+use stored_document::{SERVER_KEYS, SERVER_METADATA};
 use tree::Node;
 
 /// The API version of Probity's own kinds.
 pub const API_VERSION: &str = "probity/v1";
 /// The API version of OpenSLO documents.
 pub const OPENSLO_VERSION: &str = "openslo/v1";
-/// Keys of a resource, and of its `metadata`, that only the server sets. A resource that
-/// `get -o yaml` printed can be applied again, so these keys are accepted and ignored.
-const SERVER_KEYS: &[&str] = &["status", "asOf"];
-const SERVER_METADATA: &[&str] = &["generation", "createdAt", "updatedAt", "createdBy"];
 /// Limit for the documents of one apply.
 const DOCUMENTS_MAX: usize = 10_000;
 
@@ -119,17 +117,17 @@ pub fn parse(files: &[SourceFile], default_namespace: &str) -> Parsed {
 
 /// Reads the documents of one apply, which share their limits.
 #[derive(Default)]
-struct Reader {
+struct Reader<'f> {
     room: tree::Remaining,
     documents: usize,
-    /// The position of each resource, by kind, namespace and name.
-    places: BTreeMap<(String, String, String), String>,
+    /// The file and line of each resource, by kind, namespace and name.
+    places: BTreeMap<String, (&'f str, u32)>,
     resources: Vec<ParsedResource>,
     mistakes: Mistakes,
 }
 
-impl Reader {
-    fn document(&mut self, file: &SourceFile, tree: Node, default_namespace: &str) {
+impl<'f> Reader<'f> {
+    fn document(&mut self, file: &'f SourceFile, tree: Node, default_namespace: &str) {
         let mistakes = &mut self.mistakes;
         mistakes.begin(&file.name);
         self.documents += 1;
@@ -138,14 +136,13 @@ impl Reader {
             return mistakes.add("", (tree.line, tree.column), message, "apply fewer at a time");
         }
         let Some(resource) = read(&tree, default_namespace, mistakes) else { return };
-        let key = (resource.kind.clone(), resource.namespace.clone(), resource.name.clone());
-        let place = format!("{}:{}", file.name, tree.line);
-        if let Some(first) = self.places.insert(key, place) {
+        let key = key::joined(&[&resource.kind, &resource.namespace, &resource.name]);
+        if let Some((first_file, first_line)) = self.places.insert(key, (&file.name, tree.line)) {
             mistakes.add(
                 "metadata.name",
                 tree.place_of("metadata.name"),
                 format!("{} {:?} is given twice", resource.kind, resource.name),
-                format!("first at {first}"),
+                format!("first at {first_file}:{first_line}"),
             );
         }
         if mistakes.is_empty() {
@@ -195,28 +192,10 @@ fn read(tree: &Node, default_namespace: &str, mistakes: &mut Mistakes) -> Option
         namespace,
         name,
         labels,
-        document_json: stored_document(tree).to_string(),
+        document_json: stored_document::json(tree),
         spec,
         ..Resource::default()
     })
-}
-
-/// The document without the keys that the server sets, and without the namespace. The resource
-/// itself has the namespace, which can also come from the command line.
-fn stored_document(tree: &Node) -> serde_json::Value {
-    let mut document = tree.json();
-    if let Some(fields) = document.as_object_mut() {
-        fields.retain(|key, _| !SERVER_KEYS.contains(&key.as_str()));
-    }
-    if let Some(metadata) = document["metadata"].as_object_mut() {
-        // The read API shows empty labels, also where the author wrote none.
-        let is_empty = |value: &serde_json::Value| value.as_object().is_some_and(|o| o.is_empty());
-        metadata.retain(|key, value| {
-            let is_own = key != "namespace" && !SERVER_METADATA.contains(&key.as_str());
-            is_own && !(key == "labels" && is_empty(value))
-        });
-    }
-    document
 }
 
 fn spec(kind: &str, fields: Fields<'_>, mistakes: &mut Mistakes) -> Option<Spec> {
@@ -271,7 +250,7 @@ fn metadata(
             Some(annotated) => (annotated.as_str(), "from the annotation probity/namespace"),
             None => (default_namespace, "from the option -n"),
         };
-        if let Err(message) = name(text) {
+        if let Err(message) = names::Name::check(text) {
             mistakes.add("metadata.namespace", place, message, hint);
         }
         text.to_owned()

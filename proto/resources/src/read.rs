@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 
 use probity_proto::names::{LABELS_MAX, Name};
 use probity_proto::units;
+use smallvec::SmallVec;
 
 use super::mistakes::Mistakes;
 use super::tree::{Node, Value};
@@ -24,7 +25,7 @@ pub(super) struct Fields<'t> {
     place: (u32, u32),
     node: &'t Node,
     entries: &'t [(String, (u32, u32), Node)],
-    known: Vec<&'static str>,
+    known: SmallVec<[&'static str; 12]>,
     /// Keys that are neither read nor reported.
     ignored: &'static [&'static str],
 }
@@ -69,18 +70,16 @@ impl<'t> At<'t> {
     }
 
     pub(super) fn text(&self, mistakes: &mut Mistakes) -> Option<String> {
-        match &*self.node.value {
-            Value::Scalar(text, _) => Some(text.clone()),
-            _ => {
-                mistakes.add(
-                    &self.path,
-                    self.place(),
-                    format!("is {}, expected text", self.node.what()),
-                    "",
-                );
-                None
-            }
+        self.required_scalar(mistakes).map(str::to_owned)
+    }
+
+    fn required_scalar(&self, mistakes: &mut Mistakes) -> Option<&'t str> {
+        let text = self.scalar();
+        if text.is_none() {
+            let message = format!("is {}, expected text", self.node.what());
+            mistakes.add(&self.path, self.place(), message, "");
         }
+        text
     }
 
     pub(super) fn fields(&self, mistakes: &mut Mistakes) -> Option<Fields<'t>> {
@@ -90,7 +89,7 @@ impl<'t> At<'t> {
                 place: self.place(),
                 node: self.node,
                 entries,
-                known: Vec::new(),
+                known: SmallVec::new(),
                 ignored: &[],
             }),
             _ => {
@@ -184,14 +183,8 @@ impl<'t> At<'t> {
         mistakes: &mut Mistakes,
         parse: impl Fn(&str) -> Result<T, String>,
     ) -> Option<T> {
-        let text = self.text(mistakes)?;
-        match parse(&text) {
-            Ok(value) => Some(value),
-            Err(message) => {
-                mistakes.add(&self.path, self.place(), message, "");
-                None
-            }
-        }
+        let parsed = parse(self.required_scalar(mistakes)?);
+        parsed.map_err(|message| mistakes.add(&self.path, self.place(), message, "")).ok()
     }
 }
 
@@ -207,7 +200,7 @@ impl<'t> Fields<'t> {
 
     /// The path of a key of this mapping.
     pub(super) fn path_of(&self, key: &str) -> String {
-        if self.path.is_empty() { key.to_owned() } else { format!("{}.{key}", self.path) }
+        if self.path.is_empty() { key.to_owned() } else { [&self.path, ".", key].concat() }
     }
 
     /// Returns an optional value. Null counts as absent.

@@ -121,9 +121,10 @@ fn email(mut f: Fields<'_>, mistakes: &mut Mistakes) -> Receiver {
 fn webhook(mut f: Fields<'_>, mistakes: &mut Mistakes) -> Receiver {
     let mut webhook = WebhookReceiver::default();
     if let Some(at) = f.required("url", mistakes) {
-        match at.node.json() {
-            serde_json::Value::Object(_) => webhook.url_secret_ref = nested_secret(&at, mistakes),
-            _ => webhook.url = at.parsed(mistakes, http_url).unwrap_or_default(),
+        if at.is_mapping() {
+            webhook.url_secret_ref = nested_secret(&at, mistakes);
+        } else {
+            webhook.url = at.parsed(mistakes, http_url).unwrap_or_default();
         }
     }
     webhook.token_secret_ref = secret_field(&mut f, "token", mistakes);

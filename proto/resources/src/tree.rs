@@ -12,6 +12,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use granit_parser::{Event, Parser, ScalarStyle, ScanError, Span};
+use serde::{Serialize, Serializer};
+use smallvec::SmallVec;
 
 /// Limit for the values of one file, including those that aliases repeat.
 const FILE_VALUES_MAX: usize = 200_000;
@@ -264,7 +266,7 @@ impl<'i, I: Iterator<Item = Result<(Event<'i>, Span), ScanError>>> Builder<'_, I
 /// Finds the first repeated key. It sorts the keys, because a search for each one would take
 /// quadratic time.
 fn repeated_key(entries: &[(String, (u32, u32), Node)]) -> Option<(&str, (u32, u32))> {
-    let mut keys: Vec<(&str, usize)> =
+    let mut keys: SmallVec<[(&str, usize); 8]> =
         entries.iter().enumerate().map(|(i, (key, ..))| (key.as_str(), i)).collect();
     keys.sort_unstable();
     let again =
@@ -287,34 +289,19 @@ impl Node {
         matches!(text.as_str(), "" | "~" | "null")
     }
 
-    /// Converts the node to JSON. Plain scalars follow YAML's core schema.
+    /// Converts the node to JSON.
     pub(super) fn json(&self) -> serde_json::Value {
-        match &*self.value {
-            Value::Scalar(text, true) => text.clone().into(),
-            Value::Scalar(text, false) => match text.as_str() {
-                "" | "~" | "null" => serde_json::Value::Null,
-                "true" => true.into(),
-                "false" => false.into(),
-                _ => match (text.parse::<i64>(), text.parse::<f64>()) {
-                    (Ok(int), _) => int.into(),
-                    (_, Ok(float))
-                        if float.is_finite()
-                            && text.starts_with(|c: char| {
-                                c.is_ascii_digit() || c == '-' || c == '.'
-                            }) =>
-                    {
-                        float.into()
-                    }
-                    _ => text.clone().into(),
-                },
-            },
-            Value::Sequence(items) => items.iter().map(Node::json).collect(),
-            Value::Mapping(entries) => entries
-                .iter()
-                .map(|(k, _, v)| (k.clone(), v.json()))
-                .collect::<serde_json::Map<_, _>>()
-                .into(),
-        }
+        // All keys are text, so the conversion cannot fail.
+        serde_json::to_value(self).unwrap_or_default()
+    }
+
+    /// The keys and values of a mapping, sorted by key. Other nodes have none.
+    pub(super) fn sorted_entries(&self) -> SmallVec<[(&str, &Node); 8]> {
+        let Value::Mapping(entries) = &*self.value else { return SmallVec::new() };
+        let mut sorted: SmallVec<[_; 8]> =
+            entries.iter().map(|(key, _, node)| (key.as_str(), node)).collect();
+        sorted.sort_unstable_by_key(|(key, _)| *key);
+        sorted
     }
 
     /// The position of a path such as `spec.steps[0].with.delay`. If the path does not exist, the
@@ -340,5 +327,34 @@ impl Node {
             }
         }
         here
+    }
+}
+
+/// Plain scalars follow YAML's core schema. Keys are sorted, so their order in a file is not a
+/// change.
+impl Serialize for Node {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let text = match &*self.value {
+            Value::Scalar(text, true) => return serializer.serialize_str(text),
+            Value::Scalar(text, false) => text,
+            Value::Sequence(items) => return serializer.collect_seq(items),
+            Value::Mapping(_) => return serializer.collect_map(self.sorted_entries()),
+        };
+        let begins_like_number =
+            text.starts_with(|c: char| c.is_ascii_digit() || c == '-' || c == '.');
+        if self.is_null() {
+            serializer.serialize_unit()
+        } else if let Ok(flag) = text.parse::<bool>() {
+            serializer.serialize_bool(flag)
+        } else if let Ok(int) = text.parse::<i64>() {
+            serializer.serialize_i64(int)
+        } else if begins_like_number
+            && let Ok(float) = text.parse::<f64>()
+            && float.is_finite()
+        {
+            serializer.serialize_f64(float)
+        } else {
+            serializer.serialize_str(text)
+        }
     }
 }
