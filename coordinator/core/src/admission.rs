@@ -23,9 +23,16 @@ pub fn problems(
 ) -> Vec<AdmissionProblem> {
     let change = Change::new(puts, deletes.to_vec());
     let mut found: Vec<_> = capacity::problem(state, &change).into_iter().collect();
-    found.extend(change.puts.iter().flat_map(|r| put_problems(state, &change, r)));
+    found.extend(reference_problems(state, &change));
+    found
+}
+
+/// Finds the problems of a change with other resources. It does not check the limits.
+pub(crate) fn reference_problems(state: &State, change: &Change<'_>) -> Vec<AdmissionProblem> {
+    let mut found: Vec<_> =
+        change.puts.iter().flat_map(|r| put_problems(state, change, r)).collect();
     if change.concerns_others() {
-        found.extend(state.resources.iter().flat_map(|r| stay_problems(state, &change, r)));
+        found.extend(state.resources.iter().flat_map(|r| stay_problems(state, change, r)));
     }
     found
 }
@@ -114,9 +121,9 @@ struct Found {
 }
 
 fn check(after: &After<'_>, resource: &Resource, found: &mut Vec<Found>) {
-    let key = resource_key_of(resource);
     let mut add = |path: &str, message: String, hint: String, missing: Option<Key>| {
-        let problem = AdmissionProblem { key: key.clone(), path: path.to_owned(), message, hint };
+        let key = resource_key_of(resource);
+        let problem = AdmissionProblem { key, path: path.to_owned(), message, hint };
         found.push(Found { problem, missing });
     };
     let namespace = &resource.namespace;

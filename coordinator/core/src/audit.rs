@@ -8,8 +8,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use probity_proto::v1::{AuditRecord, Command};
 
 use crate::bounds::shortened;
-use crate::number_key;
 use crate::state::State;
+use crate::table::{Key, number_key};
 
 /// Maximum number of records.
 pub const AUDIT_KEPT: usize = 2_000;
@@ -45,33 +45,38 @@ pub(crate) fn record_in(
     let meta = state.meta_mut();
     let sequence = meta.next_audit;
     meta.next_audit += 1;
-    let record = AuditRecord {
-        sequence,
-        at_us,
-        actor: command.actor.clone(),
-        origin: command.origin.clone(),
-        action: action.to_owned(),
-        subject: subject.to_owned(),
-        before_json: shortened(before, TEXT_BYTES_KEPT),
-        after_json: shortened(after, TEXT_BYTES_KEPT),
-        namespace: namespace.to_owned(),
-        credential: command.credential.clone(),
-    };
+    let mut record = AuditRecord { sequence, at_us, ..state.audit.blank() };
+    record.actor.push_str(&command.actor);
+    record.origin.push_str(&command.origin);
+    record.credential.push_str(&command.credential);
+    record.namespace.push_str(namespace);
+    record.action.push_str(action);
+    record.subject.push_str(subject);
+    push_kept(&mut record.before_json, before);
+    push_kept(&mut record.after_json, after);
     state.index.audit.add(&record);
     state.audit.put(record);
     if state.audit.len() > AUDIT_KEPT
         && let Some(old) = state.index.audit.take_oldest_of_largest()
     {
-        state.audit.remove(&number_key(old));
+        state.audit.recycle(&number_key(old));
+    }
+}
+
+fn push_kept(field: &mut String, text: &str) {
+    if text.len() <= TEXT_BYTES_KEPT {
+        field.push_str(text);
+    } else {
+        *field = shortened(text, TEXT_BYTES_KEPT);
     }
 }
 
 /// The numbers of all records, by share.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Shares {
-    records: BTreeMap<String, BTreeSet<u64>>,
+    records: BTreeMap<Key, BTreeSet<u64>>,
     /// The shares by their number of records.
-    sizes: BTreeSet<(usize, String)>,
+    sizes: BTreeSet<(usize, Key)>,
 }
 
 impl Shares {
@@ -85,14 +90,14 @@ impl Shares {
         self.change(&largest, BTreeSet::pop_first)
     }
 
-    fn change<T>(&mut self, share: &str, change: impl FnOnce(&mut BTreeSet<u64>) -> T) -> T {
-        let records = self.records.entry(share.to_owned()).or_default();
-        self.sizes.remove(&(records.len(), share.to_owned()));
+    fn change<T>(&mut self, share: &Key, change: impl FnOnce(&mut BTreeSet<u64>) -> T) -> T {
+        let records = self.records.entry(share.clone()).or_default();
+        self.sizes.remove(&(records.len(), share.clone()));
         let changed = change(records);
         if records.is_empty() {
             self.records.remove(share);
         } else {
-            self.sizes.insert((records.len(), share.to_owned()));
+            self.sizes.insert((records.len(), share.clone()));
         }
         changed
     }
@@ -101,9 +106,9 @@ impl Shares {
 /// The share that a record belongs to: its namespace, or the cluster. Halts and renewals have
 /// shares of their own, because users with a role in one namespace can cause them, too. No
 /// namespace has a name with a slash.
-fn share(record: &AuditRecord) -> String {
+fn share(record: &AuditRecord) -> Key {
     match record.action.as_str() {
-        own @ ("halt" | "renew") if record.namespace.is_empty() => format!("/{own}"),
-        _ => record.namespace.clone(),
+        own @ ("halt" | "renew") if record.namespace.is_empty() => Key::from("/") + own,
+        _ => record.namespace.as_str().into(),
     }
 }

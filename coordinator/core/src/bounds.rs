@@ -107,9 +107,9 @@ impl FieldChecks {
     }
 
     fn new_resource(&mut self, resource: &Resource) {
-        let namespace = Name::parse(&resource.namespace);
+        let namespace = Name::check(&resource.namespace);
         self.valid(namespace.map_err(|message| format!("namespace: {message}")))
-            .valid(Name::parse(&resource.name));
+            .valid(Name::check(&resource.name));
         if let Some(Spec::Maintenance(maintenance)) = &resource.spec {
             self.at_most("the selector", maintenance.names.len(), SELECTED_NAMES_MAX, "names");
         }
@@ -187,7 +187,7 @@ impl FieldChecks {
 
     fn start_game_day(&mut self, op: &StartGameDay) {
         if let Some(plan) = &op.plan {
-            self.valid(Name::parse(&plan.namespace)).valid(Name::parse(&plan.scenario));
+            self.valid(Name::check(&plan.namespace)).valid(Name::check(&plan.scenario));
         }
         let plan = op.plan.as_ref().map_or(0, Message::encoded_len);
         self.id("the trace id", &op.trace_id).at_most(
@@ -228,14 +228,14 @@ impl FieldChecks {
             ("the rollback", &op.rollback),
             ("the author", &op.author),
         ];
-        self.valid(Name::parse(&op.namespace));
+        self.valid(Name::check(&op.namespace));
         for (what, text) in texts {
             self.at_most(what, text.len(), ANNOTATION_BYTES_MAX, "bytes");
         }
     }
 
     fn publish_news(&mut self, op: &PublishNews) {
-        self.valid(Name::parse(&op.namespace)).name("the headline", &op.headline);
+        self.valid(Name::check(&op.namespace)).name("the headline", &op.headline);
         self.at_most("the text", op.text.len(), ANNOTATION_BYTES_MAX, "bytes");
     }
 
@@ -257,7 +257,7 @@ impl FieldChecks {
     }
 
     fn silence(&mut self, op: &AddSilence) {
-        self.valid(Name::parse(&op.namespace).map_err(|message| format!("namespace: {message}")))
+        self.valid(Name::check(&op.namespace).map_err(|message| format!("namespace: {message}")))
             .actor("the alert", &op.alert)
             .labels("the silence", &op.r#match);
     }

@@ -11,6 +11,7 @@ use prost::Message;
 
 use crate::resource_change::{AdmissionProblem, Change, resource_key_of};
 use crate::state::State;
+use crate::table::Key;
 
 /// Resources of one namespace. One apply has at most 10,000.
 pub const NAMESPACE_RESOURCES_MAX: usize = 20_000;
@@ -43,23 +44,23 @@ impl Size {
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Sizes {
     cluster: Size,
-    namespaces: BTreeMap<String, Size>,
+    namespaces: BTreeMap<Key, Size>,
 }
 
 impl Sizes {
     pub(crate) fn add(&mut self, resource: &Resource) {
         let bytes = bytes(resource);
         self.cluster.add(bytes);
-        self.namespaces.entry(resource.namespace.clone()).or_default().add(bytes);
+        self.namespaces.entry(resource.namespace.as_str().into()).or_default().add(bytes);
     }
 
     pub(crate) fn remove(&mut self, resource: &Resource) {
         let bytes = bytes(resource);
         self.cluster.remove(bytes);
-        if let Some(size) = self.namespaces.get_mut(&resource.namespace) {
+        if let Some(size) = self.namespaces.get_mut(resource.namespace.as_str()) {
             size.remove(bytes);
             if size.resources == 0 {
-                self.namespaces.remove(&resource.namespace);
+                self.namespaces.remove(resource.namespace.as_str());
             }
         }
     }
@@ -106,8 +107,8 @@ pub fn problem(state: &State, change: &Change<'_>) -> Option<AdmissionProblem> {
     let mut after = Sizes { cluster: before.cluster, namespaces: BTreeMap::new() };
     let puts = change.puts.iter().map(|r| &r.namespace);
     for namespace in puts.chain(change.deletes.iter().map(|key| &key.namespace)) {
-        if !after.namespaces.contains_key(namespace) {
-            after.namespaces.insert(namespace.clone(), before.of(namespace));
+        if !after.namespaces.contains_key(namespace.as_str()) {
+            after.namespaces.insert(namespace.into(), before.of(namespace));
         }
     }
     let (deleted, put) = (change.deleted.keys(), change.put_at.keys());

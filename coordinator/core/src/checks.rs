@@ -30,10 +30,9 @@ pub fn records_of_probe<'a>(
 
 /// Returns the namespace and the probe of a check. This also works for the check of a removed
 /// target, because probers still report its older slots.
-pub(crate) fn probe_of(state: &State, check: &str) -> Option<(String, String)> {
-    let present = state.checks.get(check).map(|c| (c.namespace.clone(), c.probe.clone()));
-    present
-        .or_else(|| state.retired_checks.get(check).map(|r| (r.namespace.clone(), r.probe.clone())))
+pub(crate) fn probe_of<'s>(state: &'s State, check: &str) -> Option<(&'s str, &'s str)> {
+    let present = state.checks.get(check).map(|c| (&*c.namespace, &*c.probe));
+    present.or_else(|| state.retired_checks.get(check).map(|r| (&*r.namespace, &*r.probe)))
 }
 
 /// Returns the checks that a probe should have.

@@ -5,7 +5,8 @@
 //! compared as bytes. That is linear in the text, and gives the same bytes on every member.
 
 use std::borrow::Cow;
-use std::collections::BTreeMap;
+
+use smallvec::SmallVec;
 
 /// Objects inside objects are compared up to this depth; a deeper one is a value like any other.
 /// It bounds how often a byte is looked at.
@@ -20,13 +21,17 @@ const BYTES_MAX: usize = 4 * 1024;
 /// value.
 const FIELD_BYTES: usize = 32;
 
-/// The values of an object, by name.
-type Fields<'t> = BTreeMap<&'t str, &'t str>;
+/// Each side begins with this much memory, which is enough for most changes.
+const SIDE_BYTES: usize = 384;
+
+/// The names and values of an object, sorted by name. Most objects need no allocation.
+type Fields<'t> = SmallVec<[(&'t str, &'t str); 8]>;
 
 /// Returns the fields that differ, as the old side and the new side. A missing document is an empty
 /// text, and so is its side. Texts that are not compact JSON objects are compared as one value.
 pub(crate) fn difference(old: &str, new: &str) -> (String, String) {
-    let mut found = Difference { room: BYTES_MAX, ..Difference::default() };
+    let side = || String::with_capacity(SIDE_BYTES);
+    let mut found = Difference { before: side(), after: side(), room: BYTES_MAX, left_out: 0 };
     found.compare(or_empty(old), or_empty(new), 0);
     let Difference { mut before, mut after, left_out, .. } = found;
     if left_out > 0 {
@@ -47,7 +52,6 @@ fn or_empty(document: &str) -> &str {
 }
 
 /// Both sides, while they are written.
-#[derive(Default)]
 struct Difference {
     before: String,
     after: String,
@@ -71,13 +75,12 @@ impl Difference {
     }
 
     fn compare_objects(&mut self, old: &Fields<'_>, new: &Fields<'_>, depth: usize) {
-        let mut keys: Vec<&str> = old.keys().chain(new.keys()).copied().collect();
-        keys.sort_unstable();
-        keys.dedup();
+        let (mut old, mut new) = (old.iter().peekable(), new.iter().peekable());
         self.before.push('{');
         self.after.push('{');
-        for key in keys {
-            let (was, is) = (old.get(key).copied(), new.get(key).copied());
+        while let Some(&&(key, _)) = old.peek().into_iter().chain(new.peek()).min_by_key(|f| f.0) {
+            let was = old.next_if(|(name, _)| *name == key).map(|(_, value)| *value);
+            let is = new.next_if(|(name, _)| *name == key).map(|(_, value)| *value);
             if was != is {
                 self.compare_field(key, was, is, depth);
             }
@@ -153,7 +156,7 @@ fn shorten<'v>(value: &'v str, room: &mut usize) -> Cow<'v, str> {
 /// Returns `None` if the text is not an object.
 fn fields(object: &str) -> Option<Fields<'_>> {
     let inner = object.strip_prefix('{')?.strip_suffix('}')?;
-    let mut fields = BTreeMap::new();
+    let mut fields = Fields::new();
     let mut at = 0;
     while at < inner.len() {
         let name_end = end_of_text(inner, at)?;
@@ -163,8 +166,15 @@ fn fields(object: &str) -> Option<Fields<'_>> {
             return None;
         }
         let end = end_of_value(inner, value)?;
-        fields.insert(name, inner.get(value..end)?);
+        fields.push((name, inner.get(value..end)?));
         at = end + 1;
+    }
+    // Documents are sorted already, unless their names have escapes.
+    if !fields.is_sorted_by(|a, b| a.0 < b.0) {
+        // Of two fields with one name, the last one counts.
+        fields.reverse();
+        fields.sort_by_key(|(name, _)| *name);
+        fields.dedup_by_key(|(name, _)| *name);
     }
     Some(fields)
 }
@@ -238,6 +248,7 @@ mod tests {
             ("", r#"{"spec":{"a":1}}"#, "", r#"{"spec":{"a":1}}"#),
             (r#"{"spec":{"a":1}}"#, "", r#"{"spec":{"a":1}}"#, ""),
             (r#"{"a":{}}"#, r#"{"a":[]}"#, r#"{"a":{}}"#, r#"{"a":[]}"#),
+            (r#"{"b":1,"a":1,"b":2}"#, r#"{"a":2,"b":2}"#, r#"{"a":1}"#, r#"{"a":2}"#),
             ("no json", r#"{"a":1}"#, "no json", r#"{"a":1}"#),
         ] {
             let kept = difference(old, new);
@@ -259,7 +270,7 @@ mod tests {
         let (before, after) = difference(&many("old"), &many("new"));
         for side in [&before, &after] {
             assert!(side.len() < 2 * BYTES_MAX, "{} bytes", side.len());
-            assert!(fields(side).is_some_and(|f| f.contains_key("...")), "{side}");
+            assert!(fields(side).is_some_and(|f| f.iter().any(|f| f.0 == "...")), "{side}");
         }
     }
 

@@ -14,15 +14,13 @@ pub fn record(state: &mut State, kind: &str, namespace: &str, subject: &str, mes
     let meta = state.meta_mut();
     let sequence = meta.next_event;
     meta.next_event += 1;
-    state.events.put(EventRecord {
-        sequence,
-        at_us,
-        kind: kind.to_owned(),
-        subject: subject.to_owned(),
-        namespace: namespace.to_owned(),
-        message,
-    });
+    let mut event = EventRecord { sequence, at_us, ..state.events.blank() };
+    event.kind.push_str(kind);
+    event.subject.push_str(subject);
+    event.namespace.push_str(namespace);
+    event.message.push_str(&message);
+    state.events.put(event);
     if let Some(old) = sequence.checked_sub(EVENTS_KEPT as u64) {
-        state.events.remove(&number_key(old));
+        state.events.recycle(&number_key(old));
     }
 }

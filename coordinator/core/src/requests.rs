@@ -42,11 +42,10 @@ pub(crate) fn remember(state: &mut State, command: &Command, result: &CommandRes
         return;
     }
     let now = state.now();
-    let request = RequestRecord {
-        id: key_of(&command.actor, id).into(),
-        at_us: now,
-        result: result.encode_to_vec(),
-    };
+    let mut request = RequestRecord { at_us: now, ..state.requests.blank() };
+    request.id.push_str(&key_of(&command.actor, id));
+    // A `Vec` has no size limit, so the encoding cannot fail.
+    let _ = result.encode(&mut request.result);
     state.index.add_request(&request);
     // An older request with the same time has the same entry in the index.
     if let Some(old) = state.requests.put(request).filter(|old| old.at_us != now) {
@@ -66,6 +65,6 @@ pub(crate) fn prune(state: &mut State) {
     while due(state)
         && let Some((_, id)) = state.index.requests.pop_first()
     {
-        state.requests.remove(&id);
+        state.requests.recycle(&id);
     }
 }

@@ -41,7 +41,8 @@ impl<'a> Change<'a> {
     /// If a key is put twice, the last one counts, as in apply.
     pub fn new(puts: impl Into<Cow<'a, [Resource]>>, deletes: Vec<ResourceKey>) -> Change<'a> {
         let puts = puts.into();
-        let put_at = puts.iter().enumerate().map(|(i, r)| (key_of(r), i)).collect();
+        let mut put_at = BTreeMap::new();
+        put_at.extend(puts.iter().enumerate().map(|(i, r)| (key_of(r), i)));
         let mut change = Change { puts, deletes: Vec::new(), put_at, deleted: BTreeMap::new() };
         deletes.into_iter().for_each(|key| change.delete(key));
         change

@@ -24,16 +24,15 @@ pub(crate) fn apply(
 ) -> Result<Vec<ResourceChange>, Refused> {
     // Other changes may have been committed since the review, so the limits are always checked
     // here.
-    if let Some(problem) =
-        capacity::problem(state, &Change::new(op.put.as_slice(), op.delete.clone()))
-    {
+    let change = Change::new(op.put.as_slice(), op.delete.clone());
+    if let Some(problem) = capacity::problem(state, &change) {
         let message = format!("{} ({})", problem.message, problem.hint);
         return Err(refused(RefusalCode::Invalid, message));
     }
     // The change was reviewed at `base_revision`. At another revision it is checked again. If that
     // fails, a new review tells its author the problems.
     let judged = op.base_revision == state.meta().resource_revision;
-    if !judged && !admission::problems(state, &op.put, &op.delete).is_empty() {
+    if !judged && !admission::reference_problems(state, &change).is_empty() {
         return Err(refused(RefusalCode::Conflict, "the resources changed meanwhile; try again"));
     }
     let mut changes = Vec::new();

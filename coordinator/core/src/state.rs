@@ -236,12 +236,12 @@ impl State {
 
     /// Identity, log time and counters.
     pub fn meta(&self) -> &MetaRecord {
-        self.meta.get("").expect("State::new and every stored state hold the meta row")
+        self.meta.only().expect("State::new and every stored state hold the meta row")
     }
 
     /// Mutable access to identity, log time and counters.
     pub fn meta_mut(&mut self) -> &mut MetaRecord {
-        self.meta.get_mut("").expect("State::new and every stored state hold the meta row")
+        self.meta.only_mut().expect("State::new and every stored state hold the meta row")
     }
 
     /// Log time in microseconds since the Unix epoch; never goes back.

@@ -10,14 +10,17 @@
 //! The pieces are needed because writing a table of 200,000 checks at once took longer than an
 //! election.
 
-use std::collections::btree_map::Entry;
-use std::collections::{BTreeMap, VecDeque};
+mod slot_map;
+
+use std::collections::VecDeque;
 use std::hash::Hasher;
 use std::ops::Bound;
 
 use compact_str::CompactString;
 use probity_proto::key;
 use siphasher::sip::SipHasher13;
+
+use slot_map::{Slot, SlotMap};
 
 /// The key of a row. Up to 24 bytes are stored inline, so that a search in a large table does not
 /// go to the heap for each comparison.
@@ -93,10 +96,24 @@ struct Row<R> {
 /// The remaining work of a round of writing.
 #[derive(Debug, Clone)]
 enum Rest {
-    /// The keys of the changed rows. Some of the rows may be gone, and some keys may occur twice.
-    Changed(std::vec::IntoIter<Key>),
+    /// The slots of the changed rows. Some may be empty or have a newer row, and some occur twice.
+    Changed(std::vec::IntoIter<Slot>),
     /// Every row from this bound on.
     All(Bound<Key>),
+}
+
+impl Rest {
+    /// The slot of the next row to write.
+    fn next<V>(&mut self, rows: &SlotMap<V>) -> Option<Slot> {
+        match self {
+            Rest::Changed(slots) => slots.next(),
+            Rest::All(from) => {
+                let (key, slot) = rows.range(from.as_ref().map(Key::as_str)).next()?;
+                *from = Bound::Excluded(key.clone());
+                Some(slot)
+            }
+        }
+    }
 }
 
 /// A round of writing in progress.
@@ -112,9 +129,9 @@ struct Frozen {
 /// A sorted table of records.
 #[derive(Debug, Clone)]
 pub struct Table<R> {
-    rows: BTreeMap<Key, Row<R>>,
-    /// The keys of changed rows, in the order of the changes.
-    dirty: Vec<Key>,
+    rows: SlotMap<Row<R>>,
+    /// The slots of changed rows, in the order of the changes.
+    dirty: Vec<Slot>,
     /// The keys of removed rows that had been written, with their last hash. Such a row may exist
     /// again at the next freeze.
     removed: Vec<(Key, u64)>,
@@ -124,17 +141,20 @@ pub struct Table<R> {
     frozen: Option<Frozen>,
     /// Grows with each change.
     revision: u64,
+    /// The last record that [`Table::recycle`] removed.
+    spare: Option<R>,
 }
 
 impl<R> Default for Table<R> {
     fn default() -> Self {
         Table {
-            rows: BTreeMap::new(),
+            rows: SlotMap::default(),
             dirty: Vec::new(),
             removed: Vec::new(),
             round: 1,
             frozen: None,
             revision: 0,
+            spare: None,
         }
     }
 }
@@ -154,49 +174,56 @@ impl Frozen {
     }
 }
 
-impl<R: Record> Row<R> {
-    /// Prepares a row for a change in `round`. If the previous round still needs the old value, it
-    /// is encoded first.
-    fn touch(&mut self, key: &str, round: u32, dirty: &mut Vec<Key>, frozen: &mut Option<Frozen>) {
-        if self.changed == round {
-            return;
-        }
-        if let Some(frozen) = frozen {
-            let early = frozen.encode(key, self, round);
-            frozen.early.extend(early);
-        }
-        self.changed = round;
-        dirty.push(key.into());
-    }
-}
-
 impl<R: Record> Table<R> {
     /// The record at `key`.
     pub fn get(&self, key: &str) -> Option<&R> {
-        self.rows.get(key).map(|row| &row.record)
+        self.record_at(self.rows.find(key)?)
+    }
+
+    fn record_at(&self, slot: Slot) -> Option<&R> {
+        self.rows.at(slot).map(|(_, row)| &row.record)
     }
 
     /// Mutable access to the record at `key`. The key must stay the same.
     pub fn get_mut(&mut self, key: &str) -> Option<&mut R> {
-        let row = self.rows.get_mut(key)?;
+        self.touch(self.rows.find(key)?)
+    }
+
+    /// The record of a table that has one row, which is never removed. This needs no search.
+    pub(crate) fn only(&self) -> Option<&R> {
+        self.record_at(Slot::FIRST)
+    }
+
+    /// Mutable access to the record of [`Table::only`].
+    pub(crate) fn only_mut(&mut self) -> Option<&mut R> {
+        self.touch(Slot::FIRST)
+    }
+
+    /// Prepares a row for a change. If the previous round still needs the old value, it is encoded
+    /// first.
+    fn touch(&mut self, slot: Slot) -> Option<&mut R> {
+        let (key, row) = self.rows.at_mut(slot)?;
         self.revision += 1;
-        row.touch(key, self.round, &mut self.dirty, &mut self.frozen);
+        if row.changed != self.round {
+            if let Some(frozen) = &mut self.frozen {
+                let early = frozen.encode(key, row, self.round);
+                frozen.early.extend(early);
+            }
+            row.changed = self.round;
+            self.dirty.push(slot);
+        }
         Some(&mut row.record)
     }
 
     /// Inserts or replaces a record. Returns the replaced one.
     pub fn put(&mut self, record: R) -> Option<R> {
-        self.revision += 1;
-        match self.rows.entry(record.key()) {
-            Entry::Occupied(mut entry) => {
-                let key = entry.key().clone();
-                let row = entry.get_mut();
-                row.touch(&key, self.round, &mut self.dirty, &mut self.frozen);
-                Some(std::mem::replace(&mut row.record, record))
-            }
-            Entry::Vacant(entry) => {
-                self.dirty.push(entry.key().clone());
-                entry.insert(Row { record, hash: 0, changed: self.round, written: self.round - 1 });
+        let key = record.key();
+        let row = Row { record, hash: 0, changed: self.round, written: self.round - 1 };
+        match self.rows.insert_new(key, row) {
+            (slot, Some(row)) => self.touch(slot).map(|old| std::mem::replace(old, row.record)),
+            (slot, None) => {
+                self.revision += 1;
+                self.dirty.push(slot);
                 None
             }
         }
@@ -204,46 +231,58 @@ impl<R: Record> Table<R> {
 
     /// Removes a record and returns it.
     pub fn remove(&mut self, key: &str) -> Option<R> {
-        let mut row = self.rows.remove(key)?;
+        let (key, mut row) = self.rows.remove(key)?;
         self.revision += 1;
         if let Some(frozen) = &mut self.frozen
             && row.changed != self.round
         {
-            let early = frozen.encode(key, &mut row, self.round);
+            let early = frozen.encode(&key, &mut row, self.round);
             frozen.early.extend(early);
         }
         // A row that was added and removed between two rounds was never written. In a flood of
         // changes, this is true for most rows of a short history.
         if row.hash != 0 {
-            self.removed.push((key.into(), row.hash));
+            self.removed.push((key, row.hash));
         }
         Some(row.record)
     }
 
+    /// Removes a record, and keeps its memory for the next [`Table::blank`].
+    ///
+    /// A history removes its oldest record for each new one. If that memory were freed, the
+    /// allocator would use it next, although the processor no longer has it in its cache.
+    pub(crate) fn recycle(&mut self, key: &str) {
+        self.spare = self.remove(key);
+    }
+
+    /// A record with default values, whose texts may have memory already.
+    pub(crate) fn blank(&mut self) -> R {
+        let mut record = self.spare.take().unwrap_or_default();
+        record.clear();
+        record
+    }
+
     /// All records in key order.
     pub fn iter(&self) -> impl DoubleEndedIterator<Item = &R> {
-        self.rows.values().map(|row| &row.record)
+        self.rows.range(Bound::Unbounded).filter_map(|(_, slot)| self.record_at(slot))
     }
 
     /// The records after `key`, in key order.
     pub fn after<'a>(&'a self, key: &str) -> impl Iterator<Item = &'a R> + use<'a, R> {
-        self.rows
-            .range::<str, _>((Bound::Excluded(key), Bound::<&str>::Unbounded))
-            .map(|(_, row)| &row.record)
+        self.rows.range(Bound::Excluded(key)).filter_map(|(_, slot)| self.record_at(slot))
     }
 
     /// The records whose key starts with `prefix`, in key order.
     pub fn prefix<'a>(&'a self, prefix: &str) -> impl Iterator<Item = &'a R> + use<'a, R> {
-        let prefix = Key::from(prefix);
-        self.rows
-            .range(prefix.clone()..)
+        let (later, prefix) = (self.rows.range(Bound::Included(prefix)), Key::from(prefix));
+        later
             .take_while(move |(key, _)| key.starts_with(prefix.as_str()))
-            .map(|(_, row)| &row.record)
+            .filter_map(|(_, slot)| self.record_at(slot))
     }
 
     /// All keys, in order, for loops that change the table.
     pub fn keys(&self) -> Vec<Key> {
-        self.rows.keys().cloned().collect()
+        self.rows.range(Bound::Unbounded).map(|(key, _)| key.clone()).collect()
     }
 
     /// A number that grows whenever a row may have changed. It is not replicated, so it is valid
@@ -259,12 +298,12 @@ impl<R: Record> Table<R> {
 
     /// Whether there is no row.
     pub fn is_empty(&self) -> bool {
-        self.rows.is_empty()
+        self.len() == 0
     }
 
     /// Whether the row exists.
     pub(crate) fn holds(&self, key: &str) -> bool {
-        self.rows.contains_key(key)
+        self.rows.find(key).is_some()
     }
 
     /// Begins a round of writing: the changes since the last round, or every row. The last round
@@ -302,22 +341,9 @@ impl<R: Record> Table<R> {
                 return None;
             }
         }
-        loop {
-            let next = match &mut frozen.rest {
-                Rest::Changed(keys) => keys.next().map(|key| {
-                    self.rows.get_mut(&key).and_then(|row| frozen.encode(&key, row, self.round))
-                }),
-                Rest::All(from) => {
-                    match self.rows.range_mut((from.clone(), Bound::Unbounded)).next() {
-                        Some((key, row)) => {
-                            *from = Bound::Excluded(key.clone());
-                            Some(frozen.encode(key, row, self.round))
-                        }
-                        None => None,
-                    }
-                }
-            };
-            let Some(change) = next else { break };
+        while let Some(slot) = frozen.rest.next(&self.rows) {
+            let row = self.rows.at_mut(slot);
+            let change = row.and_then(|(key, row)| frozen.encode(key, row, self.round));
             if change.is_some_and(|change| !take(change)) {
                 return None;
             }
@@ -330,7 +356,12 @@ impl<R: Record> Table<R> {
         let record = R::decode(value)?;
         let hash = row_hash(R::TABLE, key, value);
         self.revision += 1;
-        self.rows.insert(key.into(), Row { record, hash, changed: 0, written: 0 });
+        let row = Row { record, hash, changed: 0, written: 0 };
+        if let (slot, Some(row)) = self.rows.insert_new(key.into(), row)
+            && let Some((_, old)) = self.rows.at_mut(slot)
+        {
+            *old = row;
+        }
         Ok(hash)
     }
 }

@@ -165,14 +165,23 @@ pub(crate) fn keep_details(state: &mut State, a: &AssignmentRecord, row: &Report
     }
 }
 
+/// The fields of a [`RunDetail`] that decide whether it is kept. Decoding skips its texts.
+#[derive(Message)]
+struct DetailOutline {
+    #[prost(enumeration = "Reason", tag = "4")]
+    reason: i32,
+    #[prost(string, tag = "12")]
+    path: String,
+}
+
 /// Drops the oldest details. The newest bad run and the newest traced path stay, because people
 /// ask for them after the target has recovered.
 fn drop_old_details(voter: &mut VoterRecord) {
     let surplus = voter.details.len().saturating_sub(DETAILS_KEPT);
     // Most checks never failed, so their details need not be decoded.
     let candidates = if voter.last_bad_at_us == 0 { &[][..] } else { &voter.details };
-    let runs: Vec<RunDetail> =
-        candidates.iter().map(|bytes| RunDetail::decode(&bytes[..]).unwrap_or_default()).collect();
+    let outline = |bytes: &[u8]| DetailOutline::decode(bytes).unwrap_or_default();
+    let runs: Vec<DetailOutline> = candidates.iter().map(|bytes| outline(bytes)).collect();
     let spared = [
         runs.iter().rposition(|run| run.reason().class() == Class::Bad),
         runs.iter().rposition(|run| !run.path.is_empty()),
@@ -180,5 +189,27 @@ fn drop_old_details(voter: &mut VoterRecord) {
     let oldest = (0..).filter(|place| !spared.contains(&Some(*place))).take(surplus);
     for (dropped, place) in oldest.enumerate() {
         voter.details.remove(place - dropped);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn newest_bad_run_and_newest_path_outlive_newer_runs() {
+        let run = |n, reason: Reason, path: &str| {
+            let (reason, path) = (reason as i32, path.to_owned());
+            RunDetail { n, reason, path, ..RunDetail::default() }.encode_to_vec().into()
+        };
+        let mut details =
+            vec![run(1, Reason::ConnectTimeout, "10.0.0.1"), run(2, Reason::ConnectTimeout, "")];
+        details.extend((3..=8).map(|n| run(n, Reason::Good, "")));
+        let mut voter = VoterRecord { details, last_bad_at_us: 1, ..VoterRecord::default() };
+
+        drop_old_details(&mut voter);
+
+        let kept = voter.details.iter().map(|bytes| RunDetail::decode(&bytes[..]).map(|run| run.n));
+        assert_eq!(kept.collect::<Result<Vec<_>, _>>(), Ok(vec![1, 2, 7, 8]));
     }
 }

@@ -141,7 +141,7 @@ fn each_series(
     change: impl Fn(&mut BucketSeries, Class, Schedule, Range<u64>),
 ) {
     let Some((namespace, probe)) = checks::probe_of(state, &span.assignment.check) else { return };
-    let slos: Vec<(Key, u64, Vec<Range<u64>>)> = of_probe(state, &namespace, &probe)
+    let slos: Vec<(Key, u64, Vec<Range<u64>>)> = of_probe(state, namespace, probe)
         .map(|(r, s)| {
             let excluded = maintenance::excluded_slots(state, r, span);
             (path_key([&r.namespace, &r.name]), s.max_duration_us, excluded)
@@ -175,6 +175,7 @@ fn hours_kept(window_us: u64) -> u32 {
 /// is removed.
 pub(crate) fn materialize_check(state: &mut State, check: &str) {
     let Some((namespace, probe)) = checks::probe_of(state, check) else { return };
+    let (namespace, probe) = (namespace.to_owned(), probe.to_owned());
     let keys: Vec<Key> = of_probe(state, &namespace, &probe)
         .map(|(r, _)| path_key([&r.namespace, &r.name]))
         .collect();
