@@ -30,6 +30,9 @@ pub(crate) const MESSAGE_BYTES: usize = 1 << 20;
 /// offer may be lost.
 const SNAPSHOT_RETRY_TICKS: u64 = 100;
 
+/// A leader is busy after it has committed this many entries within one tick.
+const BUSY_ENTRIES: u64 = 4;
+
 /// Receives messages that need not wait for the disk.
 struct Early(Box<dyn FnMut(PeerMessage) + Send>);
 
@@ -64,6 +67,8 @@ pub struct Replica {
     /// Distinguishes the proposals of this run from those before a restart.
     pub(crate) incarnation: u64,
     ticks_since_flush: u64,
+    /// The applied index at the last tick.
+    applied_at_tick: u64,
     /// The round of writing in progress.
     round: Option<Round>,
     /// Whether a snapshot is requested, of the state as it is now or later.
@@ -136,6 +141,7 @@ impl Replica {
             beside: Beside::default(),
             incarnation,
             ticks_since_flush: 0,
+            applied_at_tick: 0,
             round: None,
             snapshot_due: false,
             write_due: false,
@@ -256,6 +262,7 @@ impl Replica {
     ) -> Result<(), Fatal> {
         let mut proposals = Vec::new();
         let ticks = self.ticks;
+        self.choose_commit_messages();
         for input in inputs {
             match input {
                 Input::Propose { tag, command } => proposals.push((tag, command)),
@@ -276,6 +283,15 @@ impl Replica {
         }
         self.pull(out);
         Ok(())
+    }
+
+    /// A busy leader sends no separate message for a commit, which halves its messages. Followers
+    /// learn of the commit with the next entries, or with the next heartbeat.
+    fn choose_commit_messages(&mut self) {
+        let is_busy = self.applied >= self.applied_at_tick + BUSY_ENTRIES;
+        if let Some(raft) = &mut self.raft {
+            raft.skip_bcast_commit(is_busy);
+        }
     }
 
     /// Whether this member could win an election before its entries are on the disk, which makes
@@ -322,6 +338,7 @@ impl Replica {
                     self.said_removed.refute();
                 }
                 self.ticks_since_flush += 1;
+                self.applied_at_tick = self.applied;
                 self.ticks += 1;
                 if self.ticks.is_multiple_of(SNAPSHOT_RETRY_TICKS) {
                     retry_snapshots(raft);

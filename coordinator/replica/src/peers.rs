@@ -38,6 +38,11 @@ impl Replica {
         if raft.store().is_member(message.from) {
             self.heard.insert(message.from, self.ticks);
         }
+        // Entries are most of the traffic, so their messages are not copied.
+        if matches!(&message.message, Some(Peer::Raft(m)) if m.snapshot.is_none()) {
+            self.on_raft_message(message, out);
+            return Ok(());
+        }
         match message.message.clone() {
             Some(Peer::Persistence(report)) => self.on_persistence_report(message.from, &report),
             Some(Peer::ClockRequest(ask)) => self.on_clock_request(message.from, &ask, out),
@@ -46,7 +51,6 @@ impl Replica {
             Some(Peer::Raft(RaftMessage { snapshot: Some(manifest), .. })) => {
                 self.on_snapshot_offer(message, manifest, out);
             }
-            Some(Peer::Raft(_)) => self.on_raft_message(message, out),
             Some(Peer::Pull(pull)) => {
                 let chunk = SnapshotSource::answer(raft.mut_store().source.as_mut(), &pull)?;
                 let reply = PeerMessage {
@@ -60,7 +64,7 @@ impl Replica {
             Some(Peer::Chunk(chunk)) => self.on_snapshot_chunk(message.from, chunk, out),
             Some(Peer::SegmentPull(pull)) => self.on_segment_pull(message.from, pull, out),
             Some(Peer::SegmentData(segment)) => self.on_segment_data(segment),
-            None => {}
+            Some(Peer::Raft(_)) | None => {}
         }
         Ok(())
     }
@@ -79,7 +83,7 @@ impl Replica {
         if self.staging.as_ref().is_some_and(|s| s.manifest == manifest) {
             return;
         }
-        if self.convert_raft_message(&message, out).is_some() {
+        if self.convert_raft_message(message.clone(), out).is_some() {
             self.staging = Some(SnapshotDownload::new(message, manifest));
         }
     }
@@ -110,7 +114,7 @@ impl Replica {
     /// Checks a message and passes it to raft. An error from raft means that it ignored the
     /// message.
     fn on_raft_message(&mut self, message: PeerMessage, out: &mut Outputs) {
-        if let (Some(m), Some(raft)) = (self.convert_raft_message(&message, out), &mut self.raft) {
+        if let (Some(m), Some(raft)) = (self.convert_raft_message(message, out), &mut self.raft) {
             drop(raft.step(m));
         }
     }
@@ -118,27 +122,27 @@ impl Replica {
     /// Converts a message for raft, or records why it is invalid.
     fn convert_raft_message(
         &mut self,
-        message: &PeerMessage,
+        message: PeerMessage,
         out: &mut Outputs,
     ) -> Option<eraftpb::Message> {
         let raft = &mut self.raft.as_mut()?.raft;
-        let Some(Peer::Raft(m)) = &message.message else { return None };
+        let Some(Peer::Raft(m)) = message.message else { return None };
         let checked = m
             .snapshot
             .as_ref()
             .map_or(Ok(()), validate_message::check_manifest)
             .and_then(|()| {
-                convert::from_peer(message.from, message.to, m.clone()).map_err(|e| e.to_string())
+                convert::from_peer(message.from, message.to, m).map_err(|e| e.to_string())
             })
             .and_then(|m| validate_message::check(raft, &m).map(|()| m));
         let own = raft.term;
         let m = checked.map_err(|what| out.rejected_messages.push((message.from, what))).ok()?;
-        let far = format!("term {}, far ahead of term {own}", m.term);
         match self.leaps.check_term(own, &m, self.ticks) {
             Term::Near => return Some(m),
             Term::Leap(term) => raft.become_follower(term, raft::INVALID_ID),
             Term::Far => {}
         }
+        let far = format!("term {}, far ahead of term {own}", m.term);
         out.rejected_messages.push((message.from, far));
         None
     }

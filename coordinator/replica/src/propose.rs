@@ -25,12 +25,16 @@ pub struct Draft {
 
 impl Draft {
     /// Encodes a command without its version and time, which [`Draft::stamped`] adds.
-    pub fn of(command: Command) -> Draft {
-        Draft {
-            version: command.version,
-            body: Command { version: 0, time_us: 0, ..command }.encode_to_vec().into(),
-            more: Vec::new(),
-        }
+    pub fn of(mut command: Command) -> Draft {
+        Draft::of_borrowed(&mut command)
+    }
+
+    /// Like [`Draft::of`], for a caller that still needs the operation. The command loses its
+    /// version and time.
+    pub fn of_borrowed(command: &mut Command) -> Draft {
+        let version = std::mem::take(&mut command.version);
+        command.time_us = 0;
+        Draft { version, body: command.encode_to_vec().into(), more: Vec::new() }
     }
 
     /// Adds the fields of `more`. Its operation must be of the same kind, because both are merged.

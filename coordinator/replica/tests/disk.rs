@@ -221,6 +221,8 @@ fn store_with_missing_data_is_refused_at_the_start() {
     for (what, damage) in damages {
         let mut net = Net::on_media(&[1, 2, 3]);
         net.fill(60);
+        // A heartbeat tells the follower that the last entry is committed.
+        net.ticks(2);
         let follower = (1..=3).find(|id| net.leader() != Some(*id)).expect("a follower");
         net.members.get_mut(&follower).expect("it runs").flush().expect("written");
         net.crash(follower);

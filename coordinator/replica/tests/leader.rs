@@ -237,3 +237,19 @@ fn proposals_wait_until_two_wall_clocks_agree() {
     );
     net.write("again");
 }
+
+#[test]
+fn busy_leader_announces_its_last_commit_with_a_heartbeat() {
+    let mut net = Net::formed(&[1, 2, 3]);
+    let leader = net.leader().expect("a leader");
+    let follower = (1..=3).find(|id| *id != leader).expect("a follower");
+    let behind = |net: &Net| net.member(leader).applied() - net.member(follower).applied();
+    net.ticks(2);
+
+    net.write("alone");
+    assert_eq!(behind(&net), 0, "a single commit is announced at once");
+    (0..10).for_each(|_| net.write("one of many"));
+    assert_eq!(behind(&net), 1, "each entry announces the commit before it");
+    net.ticks(2);
+    assert_eq!(behind(&net), 0);
+}
