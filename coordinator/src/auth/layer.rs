@@ -4,6 +4,7 @@
 use std::convert::Infallible;
 use std::future::Future;
 use std::pin::Pin;
+use std::sync::Arc;
 use std::task::{Context, Poll};
 
 use probity_server::listen::Link;
@@ -24,15 +25,15 @@ impl<S> Layer<S> for AuthorizerLayer {
     type Service = AuthorizedService<S>;
 
     fn layer(&self, inner: S) -> AuthorizedService<S> {
-        AuthorizedService { gate: self.0.clone(), forward: self.1.clone(), inner }
+        AuthorizedService { layer: Arc::new(self.clone()), inner }
     }
 }
 
 /// A service whose requests are authorized first.
 #[derive(Debug, Clone)]
 pub(crate) struct AuthorizedService<S> {
-    gate: Authorizer,
-    forward: Forward,
+    /// Each request clones the service twice, so its parts are shared.
+    layer: Arc<AuthorizerLayer>,
     inner: S,
 }
 
@@ -53,12 +54,13 @@ where
     }
 
     fn call(&mut self, mut request: http::Request<Body>) -> Self::Future {
-        let (gate, forward) = (self.gate.clone(), self.forward.clone());
+        let layer = self.layer.clone();
         // `poll_ready` was called on this instance, so it handles the request, and the clone takes
         // its place.
         let waiting = self.inner.clone();
         let mut inner = std::mem::replace(&mut self.inner, waiting);
         Box::pin(async move {
+            let AuthorizerLayer(gate, forward) = &*layer;
             let link = request.extensions().get::<Link>().cloned();
             link.iter().for_each(Link::on_request);
             let authorization = web::authorization(request.headers()).map(str::to_owned);
@@ -82,16 +84,18 @@ where
                         && !admitted.forwarded
                         && let Some(leader) = forward.leader().await
                     {
-                        let answer = forward.forward(&leader, &link, request).await;
+                        let answer = Box::pin(forward.forward(&leader, &link, request)).await;
                         request_trace::end(&work, answer.headers());
                         return Ok(unread::watched(answer, &link, None));
                     }
-                    request.extensions_mut().insert(LastingAccess {
-                        gate,
-                        link: link.clone(),
-                        authorization,
-                    });
-                    request.extensions_mut().insert(link.clone());
+                    if admitted.rule.method == "Operator/Watch" {
+                        let (gate, link) = (gate.clone(), link.clone());
+                        let lasting = LastingAccess { gate, link, authorization };
+                        request.extensions_mut().insert(lasting);
+                    }
+                    if admitted.forwarded {
+                        request.extensions_mut().insert(link.clone());
+                    }
                     let reads = matches!(admitted.rule.method, "Operator/Read" | "Operator/Watch");
                     let reader = reads.then(|| admitted.caller.name.clone());
                     request.extensions_mut().insert(admitted);

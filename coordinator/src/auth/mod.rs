@@ -121,7 +121,7 @@ impl Authorizer {
         let caller = if let Some(token) = token {
             self.list.borrow().bearer(token, now_us, origin)?
         } else if let Some(openid) = self.openid.as_ref().filter(|_| looks_like_jwt(&shown)) {
-            let caller = openid.caller(&shown, wall_s(), origin).await?;
+            let caller = Box::pin(openid.caller(&shown, wall_s(), origin)).await?;
             if openid.offers_login() { caller } else { outside_pages(caller) }
         } else {
             return Err("the credential is not a token of this cluster (`probity ca token --read \
@@ -240,11 +240,12 @@ impl Admitted {
 
     /// The admitted caller of a request. The gate stored it in the request's extensions.
     pub(crate) fn of<T>(request: &tonic::Request<T>) -> Result<Admitted, Status> {
-        request
-            .extensions()
-            .get::<Admitted>()
-            .cloned()
-            .ok_or_else(|| Status::internal("a request that passed no gate"))
+        request.extensions().get::<Admitted>().cloned().ok_or_else(not_admitted)
+    }
+
+    /// Like [`Admitted::of`], but takes the caller out of the request instead of copying it.
+    pub(crate) fn take<T>(request: &mut tonic::Request<T>) -> Result<Admitted, Status> {
+        request.extensions_mut().remove().ok_or_else(not_admitted)
     }
 
     /// This coordinator itself, for requests that `up` makes.
@@ -262,10 +263,14 @@ impl Admitted {
     /// Checks that the namespace in a message is a valid name, because a client may send anything,
     /// and that the caller may use the method there.
     pub(crate) fn in_namespace(&self, namespace: &str) -> Result<(), Status> {
-        Name::parse(namespace)
+        Name::check(namespace)
             .map_err(|message| Status::invalid_argument(format!("namespace: {message}")))?;
         self.caller.admitted_in(self.rule, namespace).map_err(Status::permission_denied)
     }
+}
+
+fn not_admitted() -> Status {
+    Status::internal("a request that passed no gate")
 }
 
 /// A credential that was valid when its request began. Long responses check it again.

@@ -37,7 +37,11 @@ use notifier::Notifier;
 use traces::GameDayTraces;
 
 /// Interval of the checks while the state does not change.
-const LOOK_EVERY: Duration = Duration::from_millis(200);
+const LOOK_EVERY: Duration = Duration::from_millis(190);
+/// The pause after each check. Without it, a busy leader would read its outbox after each commit.
+const REST: Duration = Duration::from_millis(10);
+/// The shortest pause between two passes over the fleet. Commits do not make a prober silent.
+const FLEET_REST: Duration = Duration::from_millis(50);
 /// Probers that fall silent within this time are reported in one command.
 const DEPARTURES_WITHIN: Duration = Duration::from_millis(500);
 /// Maximum number of silent probers per command. Further ones go into the next commands.
@@ -60,6 +64,7 @@ pub(crate) async fn run(
 ) {
     let mut changed = node.changed();
     let mut fleet = FleetDuties::default();
+    let mut fleet_seen_at: Option<Instant> = None;
     loop {
         tokio::select! {
             () = stop.cancelled() => break,
@@ -69,9 +74,13 @@ pub(crate) async fn run(
         if !node.leadership.borrow().leading {
             continue;
         }
-        fleet.report_changes(&node).await;
+        if fleet_seen_at.is_none_or(|at| at.elapsed() >= FLEET_REST) {
+            fleet.report_changes(&node).await;
+            fleet_seen_at = Some(Instant::now());
+        }
         effects.deliver_due(&node).await;
         traces.export_ended(&node).await;
+        tokio::time::sleep(REST).await;
     }
     effects.finish().await;
 }

@@ -233,6 +233,7 @@ impl ReplicaThread {
 
     fn tick(&mut self, events: &mut Vec<Event>) {
         events.push(Event::Tick);
+        self.driver.forget_callers(Caller::still_waits);
         self.check_rules();
         if self.reported_at.elapsed() >= REPORT_EVERY {
             self.reported_at = Instant::now();
@@ -273,7 +274,6 @@ impl ReplicaThread {
 
     /// Runs one step and carries out its actions. Returns whether another step is needed at once.
     fn step(&mut self, events: Vec<Event>) -> Result<bool, Fatal> {
-        self.driver.forget_callers(Caller::still_waits);
         let began = Instant::now();
         let now = self.node.shared.clock.host_time();
         let actions = self.driver.step(now, events, || began.elapsed() < LOOKS)?;

@@ -448,7 +448,7 @@ fn part_of(work: &Span) -> Span {
 }
 
 /// Prepares a command for the log. Rejects a command with a field that is too long.
-pub(crate) fn draft(command: Command) -> Result<Draft, ProposeError> {
+fn draft(command: Command) -> Result<Draft, ProposeError> {
     bounds::fit(command).map(Draft::of).map_err(ProposeError::Refused)
 }
 

@@ -6,8 +6,10 @@
 //! panic, so that the test fails.
 //!
 //! The time is the thread's processor time, because on a busy host the wall clock also includes the
-//! work of other processes.
+//! work of other processes. Reading it is a system call, which takes longer than most closures. So
+//! closures that begin close together share one reading.
 
+use std::cell::Cell;
 use std::collections::BTreeMap;
 use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
@@ -20,6 +22,14 @@ pub(crate) const QUERY_TIME_MAX: Duration =
     Duration::from_millis(if cfg!(debug_assertions) { 100 } else { 5 });
 /// At most one slow closure is logged per interval.
 const LOGGED_EVERY: Duration = Duration::from_secs(10);
+
+/// How long a reading of the processor time is used. A closure's time can be this much too low.
+const READING_AGE_MAX: Duration = Duration::from_micros(500);
+
+thread_local! {
+    /// When this thread last read its processor time, and the value.
+    static READING: Cell<Option<(Instant, Duration)>> = const { Cell::new(None) };
+}
 
 /// Counts the slow runs of each closure, by name.
 #[derive(Debug, Default)]
@@ -34,11 +44,14 @@ struct Slow {
 impl QueryTimes {
     /// Runs a closure, and counts it if it was slow.
     pub(crate) fn time<T>(&self, name: &'static str, look: impl FnOnce() -> T) -> T {
-        let began = thread_time();
+        let began_at = Instant::now();
+        let began = thread_time_at_most(began_at);
         let seen = look();
-        let took = thread_time().saturating_sub(began);
-        if took > QUERY_TIME_MAX {
-            self.slow(name, took);
+        if began_at.elapsed() > QUERY_TIME_MAX {
+            let took = thread_time().saturating_sub(began);
+            if took > QUERY_TIME_MAX {
+                self.slow(name, took);
+            }
         }
         seen
     }
@@ -80,6 +93,18 @@ impl QueryTimes {
 /// The processor time of this thread.
 pub(crate) fn thread_time() -> Duration {
     clock_gettime(ClockId::CLOCK_THREAD_CPUTIME_ID).map_or(Duration::ZERO, Duration::from)
+}
+
+/// An upper limit for the processor time of this thread, from a recent reading.
+fn thread_time_at_most(now: Instant) -> Duration {
+    if let Some((read_at, time)) = READING.get()
+        && now - read_at < READING_AGE_MAX
+    {
+        return time + (now - read_at);
+    }
+    let time = thread_time();
+    READING.set(Some((now, time)));
+    time
 }
 
 /// The name of a closure, derived from its type: the path of the function that contains it.
@@ -131,7 +156,7 @@ mod tests {
         assert!(looks.slow_times().is_empty());
         let work = || {
             let began = thread_time();
-            while thread_time() - began <= QUERY_TIME_MAX {}
+            while thread_time() - began <= QUERY_TIME_MAX + READING_AGE_MAX {}
         };
         let look = std::panic::AssertUnwindSafe(|| looks.time("slow", work));
         assert_eq!(std::panic::catch_unwind(look).is_err(), cfg!(debug_assertions));

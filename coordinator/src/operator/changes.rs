@@ -25,9 +25,9 @@ impl OperatorService {
     /// Handles `apply`.
     pub(super) async fn apply_files(
         &self,
-        request: Request<ApplyRequest>,
+        mut request: Request<ApplyRequest>,
     ) -> Result<ApplyReply, Status> {
-        let admitted = Admitted::of(&request)?;
+        let admitted = Admitted::take(&mut request)?;
         self.must_lead_or_hint().await?;
         let asked = request.into_inner();
         let caller = admitted.caller.name.clone();

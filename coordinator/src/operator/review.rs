@@ -11,7 +11,9 @@ use jiff::Timestamp;
 use probity_core::admission::{self, AdmissionProblem, Change};
 use probity_core::alerting::Unnotified;
 use probity_core::alerting::reach::{self, Answers};
-use probity_core::{Key, Record, State, capacity, checks, placement, requests, resource_key};
+use probity_core::{
+    Key, Record, State, bounds, capacity, checks, placement, requests, resource_key,
+};
 use probity_proto::lower;
 use probity_proto::v1::command::Op;
 use probity_proto::v1::resource::Spec;
@@ -27,7 +29,7 @@ use super::change_report::{
 use crate::api::{self, TimeSlice};
 use crate::auth::Admitted;
 use crate::maintenance;
-use crate::node::{ProposeError, draft};
+use crate::node::ProposeError;
 
 /// The next step of a review.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -62,7 +64,8 @@ pub(crate) struct Review {
     dry_run: bool,
     diff: bool,
     prune: Option<Prune>,
-    parsed: Vec<ParsedResource>,
+    /// The source of each put, for the positions of problems. Its resource is in `change`.
+    sources: Vec<ParsedResource>,
     /// Problems that were found in the files, without the state.
     file_problems: Vec<Problem>,
     change: Change<'static>,
@@ -101,24 +104,29 @@ impl Review {
         admitted: &Admitted,
         request_id: &str,
         purge: bool,
-        puts: Vec<Resource>,
+        put: Vec<Resource>,
         deletes: Vec<ResourceKey>,
     ) -> Result<Review, ProposeError> {
         let bounded = |op: ApplyResources| {
             let command = admitted.command(request_id, Op::ApplyResources(op));
-            draft(command)
+            bounds::fit(command).map_err(ProposeError::Refused)
         };
         // The deletions are added to the draft at the end, so their names are checked here.
-        bounded(ApplyResources { delete: deletes.clone(), ..ApplyResources::default() })?;
-        let draft =
-            bounded(ApplyResources { put: puts.clone(), purge, ..ApplyResources::default() })?;
+        if !deletes.is_empty() {
+            bounded(ApplyResources { delete: deletes.clone(), ..ApplyResources::default() })?;
+        }
+        let mut command = bounded(ApplyResources { put, purge, ..ApplyResources::default() })?;
+        let draft = Draft::of_borrowed(&mut command);
+        let Some(Op::ApplyResources(ApplyResources { put: puts, .. })) = command.op else {
+            unreachable!("fitting a command keeps its operation")
+        };
         Ok(Review {
             actor: admitted.caller.name.clone(),
             request_id: request_id.to_owned(),
             dry_run: false,
             diff: false,
             prune: None,
-            parsed: Vec::new(),
+            sources: Vec::new(),
             file_problems: Vec::new(),
             placements: puts.iter().enumerate().flat_map(placements).collect(),
             deletes: deletes.len(),
@@ -145,7 +153,7 @@ impl Review {
     /// Starts the review of a `probity apply`. This can take long, so do not call it on a thread
     /// that others wait for.
     pub(crate) fn of_apply(
-        parsed: Parsed,
+        mut parsed: Parsed,
         asked: ApplyRequest,
         admitted: &Admitted,
     ) -> Result<Box<Self>, ProposeError> {
@@ -156,20 +164,21 @@ impl Review {
             }
             _ => None,
         };
-        let puts = parsed.resources.iter().map(|p| p.resource.clone()).collect();
+        let windows = parsed.resources.iter().enumerate().filter_map(window).collect();
         let prune = asked.prune.then_some(Prune {
             namespace: asked.default_namespace,
             selector: asked.prune_selector.into_iter().collect(),
         });
         let mut file_problems = parsed.problems;
         parsed.resources.iter().for_each(|p| problems_of_file(p, &mut file_problems));
+        let puts = parsed.resources.iter_mut().map(|p| std::mem::take(&mut p.resource)).collect();
         Ok(Box::new(Review {
             dry_run: asked.dry_run,
             diff: asked.diff,
             prune,
             file_problems,
-            windows: parsed.resources.iter().enumerate().filter_map(window).collect(),
-            parsed: parsed.resources,
+            windows,
+            sources: parsed.resources,
             ..Review::new(admitted, &asked.request_id, false, puts, Vec::new())?
         }))
     }
@@ -186,7 +195,7 @@ impl Review {
     /// Whether [`Review::reply`] has no differences to compute, and little memory to free.
     pub(crate) fn has_quick_reply(&self) -> bool {
         const QUICK_BYTES_MAX: usize = 16 << 10;
-        let bytes: usize = self.parsed.iter().map(|p| p.resource.document_json.len()).sum();
+        let bytes: usize = self.change.puts.iter().map(|r| r.document_json.len()).sum();
         self.applied && bytes <= QUICK_BYTES_MAX
     }
 
@@ -363,7 +372,7 @@ impl Review {
         }
         let mut problems = self.file_problems;
         let places: BTreeMap<Key, &ParsedResource> =
-            self.parsed.iter().map(|p| (p.resource.key(), p)).collect();
+            self.change.puts.iter().map(Record::key).zip(&self.sources).collect();
         problems.extend(self.found.into_iter().map(|found| placed(found, &places)));
         let mut changes = self.changes;
         if !problems.is_empty() {

@@ -5,6 +5,7 @@
 //! message first, and refuses it before it allocates anything.
 
 use std::any::TypeId;
+use std::marker::PhantomData;
 
 use probity_proto::v1::ProberMessage;
 use prost::Message;
@@ -20,13 +21,20 @@ pub const ROWS_MAX: usize = 1_024;
 /// 50,000.
 pub const PARTS_MAX: usize = 200_000;
 
+/// Each call has two buffers. They begin small, as most messages are, and grow if necessary.
+fn buffer_settings() -> BufferSettings {
+    const FIRST_BYTES: usize = 1 << 10;
+    const SEND_AT_BYTES: usize = 32 << 10;
+    BufferSettings::new(FIRST_BYTES, SEND_AT_BYTES)
+}
+
 /// Encodes `T` and decodes `U`.
 #[derive(Debug)]
-pub struct LimitedCodec<T, U>(ProstCodec<T, U>);
+pub struct LimitedCodec<T, U>(PhantomData<(T, U)>);
 
 impl<T, U> Default for LimitedCodec<T, U> {
     fn default() -> Self {
-        LimitedCodec(ProstCodec::new())
+        LimitedCodec(PhantomData)
     }
 }
 
@@ -41,11 +49,11 @@ where
     type Decoder = LimitedDecoder<<ProstCodec<T, U> as Codec>::Decoder>;
 
     fn encoder(&mut self) -> Self::Encoder {
-        self.0.encoder()
+        ProstCodec::<T, U>::raw_encoder(buffer_settings())
     }
 
     fn decoder(&mut self) -> Self::Decoder {
-        LimitedDecoder(self.0.decoder())
+        LimitedDecoder(ProstCodec::<T, U>::raw_decoder(buffer_settings()))
     }
 }
 
