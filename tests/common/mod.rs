@@ -170,6 +170,12 @@ impl Server {
 
 impl Drop for Server {
     fn drop(&mut self) {
+        // The log is deleted with the test's directory, and often has the cause of a failure.
+        if std::thread::panicking()
+            && let Ok(Some(status)) = self.child.try_wait()
+        {
+            eprintln!("a server had ended with {status}:\n{}", self.log());
+        }
         let _ = self.child.kill();
         let _ = self.child.wait();
     }

@@ -6,6 +6,7 @@
 //! with each fault. The client is `probity fault run`, or a prober in a game day.
 
 use std::io::Write;
+use std::panic::catch_unwind;
 use std::time::{Duration, Instant};
 
 use nix::sys::signal::Signal::{self, SIGINT, SIGKILL, SIGSTOP};
@@ -183,7 +184,10 @@ fn check_all(cases: impl Iterator<Item = Case>) {
         let chosen = kinds.iter().cycle().skip(turn).take(if is_full { kinds.len() } else { 1 });
         pairs.extend(chosen.map(|kind| (*kind, case.clone())));
     }
-    pairs.chunks(HOSTS_AT_A_TIME).for_each(|chunk| on_own_hosts(chunk.to_vec(), check));
+    // The full matrix takes a quarter of an hour, so a failure does not hide the later cases.
+    let fails = |chunk: &&[_]| catch_unwind(|| on_own_hosts(chunk.to_vec(), check)).is_err();
+    let failed = pairs.chunks(HOSTS_AT_A_TIME).filter(fails).count();
+    assert_eq!(failed, 0, "groups of {HOSTS_AT_A_TIME} cases with a failure");
 }
 
 #[test]
