@@ -171,6 +171,7 @@ fn check((kind, case): (&Kind, Case)) {
     assert_eq!(sh("conntrack -L | grep 'mark=[1-9]' || true"), "", "{name}: redirects are left");
 }
 
+#[allow(clippy::disallowed_methods, reason = "a test is not a server")]
 fn check_all(cases: impl Iterator<Item = Case>) {
     let is_full = std::env::var("PROBITY_KILL_MATRIX").is_ok_and(|value| value == "full");
     let mut pairs = Vec::new();
