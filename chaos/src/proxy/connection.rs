@@ -87,7 +87,7 @@ impl Connection {
     }
 
     async fn connect(&mut self, client: &TcpStream) -> Result<TcpStream, Cut> {
-        let first = self.up.read_first(client);
+        let first = self.up.read_first(client).map_err(|_| Cut::Reset)?;
         // `wait_for` marks a change as seen, so the connection's own receiver would miss it.
         let stopped = async { self.toxics.clone().wait_for(Option::is_none).await.is_ok() };
         // Most connections within a host never start this timer.

@@ -131,9 +131,9 @@ impl Direction {
     }
 
     /// Reads the data that a new client has sent already, unless toxics must see it.
-    pub(super) fn read_first(&mut self, from: &TcpStream) -> &[u8] {
+    pub(super) fn read_first(&mut self, from: &TcpStream) -> io::Result<&[u8]> {
         if !self.chain.is_empty() {
-            return &[];
+            return Ok(&[]);
         }
         self.relay.read_first(from, self.queue.link.counter(self.stream))
     }

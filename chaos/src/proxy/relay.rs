@@ -11,6 +11,7 @@ use std::sync::atomic::Ordering;
 use std::task::{Context, Poll, ready};
 
 use bytes::{Buf, Bytes, BytesMut};
+use nix::errno::Errno;
 use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::net::tcp::{ReadHalf, WriteHalf};
@@ -81,15 +82,19 @@ impl Relay {
 
     /// Reads the data that a new connection has already, without waiting for the runtime to report
     /// it. The data stays here until it is marked as sent.
-    pub(super) fn read_first(&mut self, from: &TcpStream, counter: &Counter) -> &[u8] {
+    pub(super) fn read_first(&mut self, from: &TcpStream, counter: &Counter) -> io::Result<&[u8]> {
         with_buffer(|buffer| {
             let buffer = buffer.initialize_unfilled_to(FIRST_BYTES_MAX);
-            // The next read finds the end of a closed or broken connection again.
-            let received = nix::unistd::read(from, buffer).unwrap_or(0);
+            // The next read finds a closed connection again, but a reset is reported only once.
+            let received = match nix::unistd::read(from, buffer) {
+                Err(Errno::EAGAIN) => 0,
+                received => received?,
+            };
             counter.received.fetch_add(received as u64, Ordering::Relaxed);
             self.rest.extend_from_slice(&buffer[..received]);
-        });
-        &self.rest
+            io::Result::Ok(())
+        })?;
+        Ok(&self.rest)
     }
 
     pub(super) fn mark_sent(&mut self, bytes: usize, counter: &Counter) {

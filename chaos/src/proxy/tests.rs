@@ -131,6 +131,23 @@ async fn client_is_reset_when_the_upstream_refuses() {
 }
 
 #[tokio::test]
+async fn early_reset_of_a_client_does_not_become_an_orderly_close() {
+    let upstream = TcpListener::bind("127.0.0.1:0").await.expect("a port");
+    let proxy = proxy_to(upstream.local_addr().expect("bound")).await;
+    // The proxy runs on this thread, so it accepts only after the reset.
+    let early = std::net::TcpStream::connect(proxy.local_addr().socket).expect("connects");
+    socket2::SockRef::from(&early).set_linger(Some(Duration::ZERO)).expect("a socket");
+    drop(early);
+    tokio::time::sleep(Duration::from_millis(100)).await;
+    let mut next = connect(&proxy).await;
+    next.write_all(b"x").await.expect("writes");
+
+    let (mut first, _) = upstream.accept().await.expect("a connection");
+
+    assert_ne!(first.read(&mut [0; 1]).await.ok(), Some(0), "the upstream saw an orderly close");
+}
+
+#[tokio::test]
 async fn toxic_reaches_a_connection_that_still_waits_for_its_upstream() {
     // The kernel drops the proxy's SYN while another connection fills the backlog.
     let socket = TcpSocket::new_v4().expect("a socket");
