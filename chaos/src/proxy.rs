@@ -1,9 +1,10 @@
 //! The fault proxy: a proxy in user space, for TCP or UDP. It forwards all traffic until it gets
 //! toxics, which delay, limit, discard or end the traffic of one direction.
 //!
-//! `proxy/connection.rs` serves one connection, and `proxy/direction.rs` one of its directions.
-//! Without toxics, `proxy/relay.rs` moves the data; with toxics, `proxy/chain.rs` decides when each
-//! part of it leaves. `proxy/udp.rs` serves clients of UDP.
+//! `proxy/tcp.rs` serves all clients of TCP, `proxy/connection.rs` one connection, and
+//! `proxy/direction.rs` one of its directions. Without toxics, `proxy/relay.rs` moves the data;
+//! with toxics, `proxy/chain.rs` decides when each part of it leaves. `proxy/udp.rs` serves clients
+//! of UDP.
 
 mod address;
 mod buffer;
@@ -12,10 +13,12 @@ mod connection;
 mod datagrams;
 mod dice;
 mod direction;
+mod endpoint;
 mod link;
 mod pipe;
 mod relay;
 mod sockets;
+mod tcp;
 #[cfg(test)]
 mod tests;
 mod toxic;
@@ -24,10 +27,9 @@ mod udp;
 use std::io;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::time::Duration;
 
 use tokio::net::UdpSocket;
-use tokio::sync::{Semaphore, watch};
+use tokio::sync::watch;
 use tokio_util::task::TaskTracker;
 
 pub use address::{Protocol, ProxyAddress};
@@ -36,12 +38,6 @@ use link::{Link, Toxics};
 use sockets::Listener;
 pub(crate) use toxic::ALL_PPM;
 pub use toxic::{Effect, Stream, Toxic};
-
-/// Connections served at the same time. Further ones wait in the kernel's backlog.
-const CONNECTIONS_MAX: usize = 4_096;
-/// The pause after a failure to accept a connection. The usual cause is that no file descriptors
-/// are left.
-const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(20);
 
 /// Configuration of one fault proxy.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -81,7 +77,7 @@ impl Proxy {
             Protocol::Tcp => {
                 let listener = Listener::bind(socket)?;
                 let local = listener.local_addr()?;
-                tasks.spawn(accept_loop(listener, link.clone(), tasks.clone()));
+                tasks.spawn(tcp::Server::new(listener, link.clone())?.serve());
                 local
             }
             Protocol::Udp => {
@@ -133,31 +129,5 @@ impl Proxy {
         self.toxics.send_replace(None);
         self.tasks.close();
         self.tasks.wait().await;
-    }
-}
-
-async fn accept_loop(listener: Listener, link: Arc<Link>, tasks: TaskTracker) {
-    let limit = Arc::new(Semaphore::new(CONNECTIONS_MAX));
-    let mut toxics = link.toxics.clone();
-    let mut number = 0;
-    loop {
-        let accepted = tokio::select! {
-            _ = toxics.wait_for(Option::is_none) => return,
-            accepted = async {
-                let permit = limit.clone().acquire_owned().await.ok();
-                (permit, listener.accept().await)
-            } => accepted,
-        };
-        match accepted {
-            (permit, Ok(client)) => {
-                let link = link.clone();
-                tasks.spawn(async move {
-                    connection::serve(client, link, number).await;
-                    drop(permit);
-                });
-                number += 1;
-            }
-            (_, Err(_)) => tokio::time::sleep(ACCEPT_RETRY_DELAY).await,
-        }
     }
 }

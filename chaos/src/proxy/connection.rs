@@ -1,116 +1,230 @@
 //! One connection through a fault proxy, from the accepted client to the end.
+//!
+//! No function here waits. The proxy's task calls [`Connection::advance`] when a socket is ready or
+//! a time has come.
 
-use std::future::poll_fn;
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use mio::event::Event;
+use mio::{Registry, Token};
 use socket2::Socket;
-use tokio::net::TcpStream;
-use tokio::sync::watch;
 
 use super::chain::{Cut, NEVER};
 use super::direction::Direction;
-use super::link::{Link, Toxics};
-use super::relay::poll_read;
+use super::endpoint::Endpoint;
+use super::link::Link;
 use super::sockets;
-use super::toxic::Stream;
+use super::toxic::{Stream, Toxic};
 
-/// How long connecting to the upstream may take.
-const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
+/// How long looking up the upstream may take, and how long connecting to it may take.
+pub(super) const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 
-struct Connection {
+/// One of the two sockets of a connection.
+#[derive(Debug, Clone, Copy)]
+pub(super) enum Side {
+    Client,
+    Upstream,
+}
+
+impl Side {
+    fn token(self, connection: u64) -> Token {
+        Token(connection as usize * 2 + self as usize)
+    }
+
+    /// The number of the connection, and its socket.
+    pub(super) fn of_token(Token(token): Token) -> (u64, Side) {
+        let side = if token % 2 == Side::Client as usize { Side::Client } else { Side::Upstream };
+        (token as u64 / 2, side)
+    }
+}
+
+/// Whether a connection has more to do.
+#[derive(Debug)]
+pub(super) enum Progress {
+    Open,
+    /// Both sides have closed their directions, and all data has left.
+    Finished,
+}
+
+enum Phase {
+    /// The connection waits for the addresses of the upstream.
+    Resolving,
+    /// The handshake with the upstream is in progress. If it fails, the other addresses are tried.
+    Connecting {
+        others: std::vec::IntoIter<SocketAddr>,
+        deadline_us: u64,
+    },
+    Forwarding,
+    /// Toxics discard all data, so the upstream is not used. The client does not notice either if
+    /// the upstream closes the connection.
+    Holding,
+}
+
+/// A client, and its connection to the upstream.
+pub(super) struct Connection {
     link: Arc<Link>,
-    toxics: watch::Receiver<Toxics>,
+    /// Counts the connections of the proxy.
+    number: u64,
+    phase: Phase,
+    client: Endpoint,
+    upstream: Option<Endpoint>,
     up: Direction,
     down: Direction,
     /// The current toxics have counted this connection as disturbed.
     is_counted: Arc<AtomicBool>,
-}
-
-/// Serves a client until a side or a toxic ends the connection. `number` counts the connections of
-/// the proxy.
-pub(super) async fn serve(client: Socket, link: Arc<Link>, number: u64) {
-    let Ok(mut client) = TcpStream::from_std(client.into()) else { return };
-    let is_counted = Arc::new(AtomicBool::new(false));
-    let mut connection = Connection {
-        toxics: link.toxics.clone(),
-        up: Direction::new(Stream::Upstream, link.clone(), number, is_counted.clone()),
-        down: Direction::new(Stream::Downstream, link.clone(), number, is_counted.clone()),
-        link,
-        is_counted,
-    };
-    let mut upstream = None;
-    let ended = connection.run(&mut client, &mut upstream).await;
-    if ended == Err(Cut::Reset) {
-        // With a linger time of zero, the kernel closes with RST instead of FIN.
-        for stream in std::iter::once(&client).chain(&upstream) {
-            let _ = stream.set_zero_linger();
-        }
-    }
+    wake_us: u64,
 }
 
 impl Connection {
-    async fn run(
+    pub(super) fn new(client: Socket, link: &Arc<Link>, number: u64) -> Connection {
+        let is_counted = Arc::new(AtomicBool::new(false));
+        Connection {
+            link: link.clone(),
+            number,
+            phase: Phase::Resolving,
+            client: Endpoint::accepted(client),
+            upstream: None,
+            up: Direction::new(Stream::Upstream, link.clone(), number, is_counted.clone()),
+            down: Direction::new(Stream::Downstream, link.clone(), number, is_counted.clone()),
+            is_counted,
+            wake_us: NEVER,
+        }
+    }
+
+    /// Applies the first toxics, and reads what the client has sent already.
+    pub(super) fn start(&mut self, toxics: &[Toxic]) -> Result<(), Cut> {
+        if !toxics.is_empty() {
+            self.change_toxics(toxics)?;
+            self.cut_if_due()?;
+        }
+        self.up.read_first(&mut self.client).map_err(|_| Cut::Reset)
+    }
+
+    /// Whether the connection waits for [`Connection::connect`].
+    pub(super) fn needs_address(&self) -> bool {
+        matches!(self.phase, Phase::Resolving)
+    }
+
+    /// Begins to connect to the upstream, unless toxics discard all data.
+    pub(super) fn connect(&mut self, addresses: Vec<SocketAddr>) -> Result<(), Cut> {
+        if !self.needs_address() {
+            return Ok(());
+        }
+        self.connect_to_next(addresses.into_iter(), None)
+    }
+
+    fn connect_to_next(
         &mut self,
-        client: &mut TcpStream,
-        upstream: &mut Option<TcpStream>,
+        mut addresses: std::vec::IntoIter<SocketAddr>,
+        deadline_us: Option<u64>,
     ) -> Result<(), Cut> {
-        self.change_toxics()?;
-        self.cut_now()?;
-        if self.discards_all() {
-            return self.hold(client).await;
+        let connected = addresses.find_map(|to| sockets::connect(to, self.up.unsent()).ok());
+        // Without the proxy the client would see a failed connection. A reset comes closest.
+        let (socket, sent) = connected.ok_or(Cut::Reset)?;
+        self.up.mark_sent(sent);
+        if sent > 0 {
+            self.upstream = Some(Endpoint::connected(socket));
+            self.phase = Phase::Forwarding;
+        } else {
+            let timeout_us = CONNECT_TIMEOUT.as_micros() as u64;
+            let deadline_us = deadline_us.unwrap_or_else(|| self.link.now_us() + timeout_us);
+            self.upstream = Some(Endpoint::connecting(socket));
+            self.phase = Phase::Connecting { others: addresses, deadline_us };
         }
-        let upstream = upstream.insert(self.connect(client).await?);
-
-        loop {
-            {
-                let (mut client_read, mut client_write) = client.split();
-                let (mut upstream_read, mut upstream_write) = upstream.split();
-                // Each direction ends on its own, so that half-closed connections keep working.
-                let both = async {
-                    tokio::try_join!(
-                        self.up.run(&mut client_read, &mut upstream_write),
-                        self.down.run(&mut upstream_read, &mut client_write)
-                    )
-                };
-                tokio::select! {
-                    ended = both => return ended.map(|_| ()),
-                    changed = self.toxics.changed() => changed.map_err(|_| Cut::Close)?,
-                }
-            }
-            self.change_toxics()?;
-            if self.discards_all() {
-                return self.hold(client).await;
-            }
-        }
+        Ok(())
     }
 
-    async fn connect(&mut self, client: &TcpStream) -> Result<TcpStream, Cut> {
-        let first = self.up.read_first(client).map_err(|_| Cut::Reset)?;
-        // `wait_for` marks a change as seen, so the connection's own receiver would miss it.
-        let stopped = async { self.toxics.clone().wait_for(Option::is_none).await.is_ok() };
-        // Most connections within a host never start this timer.
-        let timed_out = async { tokio::time::sleep(CONNECT_TIMEOUT).await };
-        let connected = tokio::select! {
-            biased;
-            // Without the proxy the client would see a failed connection. A reset comes closest.
-            connected = sockets::connect(&self.link.upstream, first) => {
-                connected.map_err(|_| Cut::Reset)?
-            }
-            () = timed_out => return Err(Cut::Reset),
-            _ = stopped => return Err(Cut::Close),
-        };
-        self.up.mark_sent(connected.sent);
-        Ok(connected.stream)
-    }
-
-    /// Applies the current toxics. Fails if the proxy has stopped.
-    fn change_toxics(&mut self) -> Result<(), Cut> {
-        let toxics = self.toxics.borrow_and_update().clone().ok_or(Cut::Close)?;
+    /// Changes the toxics. An error says how the connection must end.
+    pub(super) fn change_toxics(&mut self, toxics: &[Toxic]) -> Result<(), Cut> {
         self.is_counted.store(false, Ordering::Relaxed);
-        self.up.change_toxics(&toxics)?;
-        self.down.change_toxics(&toxics)
+        self.up.change_toxics(toxics)?;
+        self.down.change_toxics(toxics)?;
+        if self.up.discards_all() && self.down.discards_all() {
+            self.phase = Phase::Holding;
+        } else if matches!(self.phase, Phase::Holding) {
+            return Err(Cut::Close);
+        }
+        Ok(())
+    }
+
+    /// Notes what the kernel reports about a socket.
+    pub(super) fn take_event(&mut self, side: Side, event: &Event) {
+        match (side, &mut self.upstream) {
+            (Side::Client, _) => self.client.take_event(event),
+            (Side::Upstream, Some(upstream)) => upstream.take_event(event),
+            (Side::Upstream, None) => {}
+        }
+    }
+
+    /// When the connection must advance even without an event. 0 means at once.
+    pub(super) fn wake_us(&self) -> u64 {
+        self.wake_us
+    }
+
+    /// Does a limited amount of the work that is possible now. An error says how the connection
+    /// must end.
+    pub(super) fn advance(&mut self, registry: &Registry) -> Result<Progress, Cut> {
+        self.check_handshake()?;
+        let wake_us = match self.phase {
+            Phase::Resolving => Some(NEVER),
+            Phase::Connecting { deadline_us, .. } => Some(deadline_us),
+            Phase::Forwarding => self.forward()?,
+            Phase::Holding => self.discard()?,
+        };
+        let Some(wake_us) = wake_us else { return Ok(Progress::Finished) };
+        self.wake_us = wake_us;
+        let number = self.number;
+        self.client.watch(registry, Side::Client.token(number)).map_err(|_| Cut::Reset)?;
+        if let Some(upstream) = &mut self.upstream {
+            upstream.watch(registry, Side::Upstream.token(number)).map_err(|_| Cut::Reset)?;
+        }
+        Ok(Progress::Open)
+    }
+
+    /// Leaves [`Phase::Connecting`] if the handshake has ended, or tries the next address.
+    fn check_handshake(&mut self) -> Result<(), Cut> {
+        let (Phase::Connecting { others, deadline_us }, Some(upstream)) =
+            (&mut self.phase, &self.upstream)
+        else {
+            return Ok(());
+        };
+        if !upstream.can_write() {
+            return if self.link.has_reached(*deadline_us) { Err(Cut::Reset) } else { Ok(()) };
+        }
+        if upstream.has_failed() {
+            let (others, deadline_us) = (std::mem::take(others), *deadline_us);
+            return self.connect_to_next(others, Some(deadline_us));
+        }
+        self.phase = Phase::Forwarding;
+        Ok(())
+    }
+
+    /// Moves data in both directions. Returns the next time to do so, or `None` at the end.
+    fn forward(&mut self) -> Result<Option<u64>, Cut> {
+        let (client, upstream) = (&mut self.client, self.upstream.as_mut().ok_or(Cut::Reset)?);
+        self.up.advance(client, upstream)?;
+        self.down.advance(upstream, client)?;
+        // Each direction ends on its own, so that half-closed connections keep working.
+        let closed = match (self.up.is_finished(), self.down.is_finished()) {
+            (true, true) => return Ok(None),
+            (true, false) => upstream.close_writing(),
+            (false, true) => client.close_writing(),
+            (false, false) => Ok(()),
+        };
+        closed.map_err(|_| Cut::Reset)?;
+        Ok(Some(self.up.wake_us(client, upstream).min(self.down.wake_us(upstream, client))))
+    }
+
+    /// Discards data of the client. Returns the next time to do so, or `None` at the end.
+    fn discard(&mut self) -> Result<Option<u64>, Cut> {
+        self.cut_if_due()?;
+        if self.client.read(<[u8]>::len).map_err(|_| Cut::Reset)? == Some(0) {
+            return Ok(None);
+        }
+        Ok(Some(if self.client.can_read() { 0 } else { self.cut().0 }))
     }
 
     /// When a toxic ends the connection, and how.
@@ -119,41 +233,17 @@ impl Connection {
         cuts.min_by_key(|(at_us, _)| *at_us).unwrap_or((NEVER, Cut::Close))
     }
 
-    fn cut_now(&self) -> Result<(), Cut> {
+    fn cut_if_due(&self) -> Result<(), Cut> {
         let (at_us, cut) = self.cut();
-        if at_us > self.link.now_us() {
+        if !self.link.has_reached(at_us) {
             return Ok(());
         }
         self.link.count_connection(&self.is_counted);
         Err(cut)
     }
 
-    /// Whether no data passes in either direction.
-    fn discards_all(&self) -> bool {
-        self.up.discards_all() && self.down.discards_all()
-    }
-
-    /// Keeps a client without an upstream, because no data would pass. So the client does not
-    /// notice either if the upstream closes the connection.
-    async fn hold(&mut self, client: &mut TcpStream) -> Result<(), Cut> {
-        let (mut read, _write) = client.split();
-        loop {
-            self.cut_now()?;
-            let (cut_at_us, _) = self.cut();
-            let discard = poll_fn(|cx| poll_read(cx, &mut read, |_, data| data.len()));
-            tokio::select! {
-                received = discard => if received.map_err(|_| Cut::Reset)? == 0 {
-                    return Ok(());
-                },
-                changed = self.toxics.changed() => {
-                    changed.map_err(|_| Cut::Close)?;
-                    self.change_toxics()?;
-                    if !self.discards_all() {
-                        return Err(Cut::Close);
-                    }
-                }
-                () = self.link.sleep_until(cut_at_us) => {}
-            }
-        }
+    /// Makes both sockets close with RST instead of FIN.
+    pub(super) fn reset_on_close(&self) {
+        std::iter::once(&self.client).chain(&self.upstream).for_each(Endpoint::reset_on_close);
     }
 }

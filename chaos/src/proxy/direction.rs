@@ -1,21 +1,18 @@
 //! One direction of a connection. It moves data directly, or when its toxics say so.
 
 use std::collections::VecDeque;
-use std::future::poll_fn;
 use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use bytes::{Buf, Bytes};
-use tokio::io::AsyncWriteExt;
-use tokio::net::TcpStream;
-use tokio::net::tcp::{ReadHalf, WriteHalf};
 
 use super::buffer::CHUNK_BYTES;
 use super::chain::{Chain, Cut, Departure, Event, NEVER};
 use super::dice::Dice;
+use super::endpoint::Endpoint;
 use super::link::Link;
-use super::relay::{Relay, poll_read};
+use super::relay::Relay;
 use super::toxic::{Stream, Toxic};
 
 /// How much data toxics hold back in one direction. The product of rate and delay must fit: 4 MiB
@@ -26,6 +23,8 @@ const HELD_BYTES_MAX: usize = 4 << 20;
 const HELD_BYTES_TOTAL_MAX: usize = 256 << 20;
 /// How many pieces wait in one direction before it reads again.
 const PIECES_MAX: usize = 64 * 1024;
+/// How many pieces a direction writes before other connections have their turn.
+const TURN_WRITES_MAX: usize = 64;
 
 /// Data that toxics hold back, in order of departure.
 #[derive(Debug)]
@@ -75,7 +74,7 @@ pub(super) struct Direction {
     relay: Relay,
     /// The sender has closed its direction.
     has_ended: bool,
-    /// The receiver knows that the sender has closed its direction.
+    /// The sender has closed its direction, and it is time to tell the receiver.
     is_finished: bool,
     /// The connection is counted as disturbed. Both directions share this.
     is_counted: Arc<AtomicBool>,
@@ -130,45 +129,74 @@ impl Direction {
         self.chain.cut()
     }
 
+    pub(super) fn is_finished(&self) -> bool {
+        self.is_finished
+    }
+
+    /// Whether data passes without the queue.
+    fn is_direct(&self) -> bool {
+        self.chain.is_empty() && self.queue.departures.is_empty()
+    }
+
     /// Reads the data that a new client has sent already, unless toxics must see it.
-    pub(super) fn read_first(&mut self, from: &TcpStream) -> io::Result<&[u8]> {
-        if !self.chain.is_empty() {
-            return Ok(&[]);
+    pub(super) fn read_first(&mut self, from: &mut Endpoint) -> io::Result<()> {
+        if !self.is_direct() {
+            return Ok(());
         }
         self.relay.read_first(from, self.queue.link.counter(self.stream))
     }
 
-    /// Notes that the receiver got some bytes of [`Direction::read_first`].
+    /// The data of [`Direction::read_first`], unless toxics hold it back now.
+    pub(super) fn unsent(&self) -> &[u8] {
+        self.relay.unsent()
+    }
+
+    /// Notes that the receiver got some bytes of [`Direction::unsent`].
     pub(super) fn mark_sent(&mut self, bytes: usize) {
         self.relay.mark_sent(bytes, self.queue.link.counter(self.stream));
     }
 
-    /// Moves data until the sender closes its direction. An error says how the connection must end.
-    /// The caller can stop this at any time, and continue later.
-    pub(super) async fn run(
-        &mut self,
-        from: &mut ReadHalf<'_>,
-        to: &mut WriteHalf<'_>,
-    ) -> Result<(), Cut> {
-        while !self.is_finished {
-            let is_direct = self.chain.is_empty() && self.queue.departures.is_empty();
-            let moved = if is_direct {
-                let counter = self.queue.link.counter(self.stream);
-                let relayed = self.relay.run(from, to, counter).await;
-                self.is_finished = relayed.is_ok();
-                relayed
-            } else {
-                self.send_due(to).await?;
-                self.wait(from, to).await
-            };
-            // The other side learns of a broken connection by a reset, as without the proxy.
-            moved.map_err(|_| Cut::Reset)?;
+    /// Moves some data. An error says how the connection must end: the other side learns of a
+    /// broken connection by a reset, as without the proxy.
+    pub(super) fn advance(&mut self, from: &mut Endpoint, to: &mut Endpoint) -> Result<(), Cut> {
+        if self.is_finished {
+            return Ok(());
+        }
+        if self.is_direct() {
+            let counter = self.queue.link.counter(self.stream);
+            self.is_finished = self.relay.advance(from, to, counter).map_err(|_| Cut::Reset)?;
+            return Ok(());
+        }
+        self.send_due(to)?;
+        if !self.is_direct() && self.queue.link.has_reached(self.receives_at_us(from)) {
+            self.receive(from).map_err(|_| Cut::Reset)?;
+            self.send_due(to)?;
         }
         Ok(())
     }
 
+    /// When [`Direction::advance`] has work even without an event of a socket. 0 means at once.
+    pub(super) fn wake_us(&self, from: &Endpoint, to: &Endpoint) -> u64 {
+        if self.is_finished {
+            return NEVER;
+        }
+        if self.is_direct() {
+            return if self.relay.has_work(from, to) { 0 } else { NEVER };
+        }
+        let can_leave = |first: &&Departure| to.can_write() || first.bytes() == 0;
+        let sends_at_us = self.queue.departures.front().filter(can_leave).map(|first| first.due_us);
+        let cut_at_us = self.chain.cut().map(|(at_us, _)| at_us);
+        sends_at_us.into_iter().chain(cut_at_us).fold(self.receives_at_us(from), u64::min)
+    }
+
+    /// When the toxics accept the data that the sender has ready.
+    fn receives_at_us(&self, from: &Endpoint) -> u64 {
+        let can_receive = from.can_read() && !self.has_ended && self.queue.has_room();
+        if can_receive { self.chain.accepts_at_us } else { NEVER }
+    }
+
     /// Sends everything whose time has come, as far as the receiver accepts it.
-    async fn send_due(&mut self, to: &mut WriteHalf<'_>) -> Result<(), Cut> {
+    fn send_due(&mut self, to: &mut Endpoint) -> Result<(), Cut> {
         let now_us = self.queue.link.now_us();
         if let Some((at_us, cut)) = self.chain.cut()
             && at_us <= now_us
@@ -176,29 +204,22 @@ impl Direction {
             self.queue.link.count_connection(&self.is_counted);
             return Err(cut);
         }
-        while let Some(first) = self.queue.departures.front_mut()
-            && first.due_us <= now_us
-        {
+        for _ in 0..TURN_WRITES_MAX {
+            let first = self.queue.departures.front_mut();
+            let Some(first) = first.filter(|first| first.due_us <= now_us) else { break };
             match &mut first.event {
                 Event::Data(data) => {
-                    let sent = match to.as_ref().try_write(data) {
-                        Ok(sent) => sent,
-                        Err(e) if e.kind() == io::ErrorKind::WouldBlock => return Ok(()),
-                        Err(_) => return Err(Cut::Reset),
-                    };
+                    let sent = to.write(data).map_err(|_| Cut::Reset)?;
                     data.advance(sent);
                     let is_sent = data.is_empty();
                     let counter = self.queue.link.counter(self.stream);
                     counter.sent.fetch_add(sent as u64, Ordering::Relaxed);
                     self.queue.remove_bytes(sent);
                     if !is_sent {
-                        continue;
+                        break;
                     }
                 }
-                Event::End => {
-                    self.is_finished = true;
-                    to.shutdown().await.map_err(|_| Cut::Reset)?;
-                }
+                Event::End => self.is_finished = true,
                 Event::Close => return Err(Cut::Close),
             }
             self.queue.departures.pop_front();
@@ -206,39 +227,16 @@ impl Direction {
         Ok(())
     }
 
-    /// Waits until there is something to send or to receive, and receives it.
-    async fn wait(&mut self, from: &mut ReadHalf<'_>, to: &WriteHalf<'_>) -> io::Result<()> {
-        if self.is_finished {
-            return Ok(());
-        }
-        let link = self.queue.link.clone();
-        let now_us = link.now_us();
-        let due_us = self.queue.departures.front().map_or(NEVER, |first| first.due_us);
-        let is_blocked = due_us <= now_us;
-        let can_receive = !self.has_ended && self.queue.has_room();
-        let receives_now = can_receive && self.chain.accepts_at_us <= now_us;
-        let mut wake_us = self.chain.cut().map_or(NEVER, |(at_us, _)| at_us);
-        if !is_blocked {
-            wake_us = wake_us.min(due_us);
-        }
-        if can_receive && !receives_now {
-            wake_us = wake_us.min(self.chain.accepts_at_us);
-        }
-        let read = poll_fn(|cx| poll_read(cx, from, |_, data| Bytes::copy_from_slice(data)));
-        tokio::select! {
-            data = read, if receives_now => {
-                let data = data?;
-                if data.is_empty() {
-                    self.has_ended = true;
-                    self.push(Event::End);
-                } else {
-                    let counter = link.counter(self.stream);
-                    counter.received.fetch_add(data.len() as u64, Ordering::Relaxed);
-                    self.push(Event::Data(data));
-                }
-            }
-            ready = to.writable(), if is_blocked => ready?,
-            () = link.sleep_until(wake_us) => {}
+    /// Reads once, and gives the data or its end to the toxics.
+    fn receive(&mut self, from: &mut Endpoint) -> io::Result<()> {
+        let Some(data) = from.read(Bytes::copy_from_slice)? else { return Ok(()) };
+        if data.is_empty() {
+            self.has_ended = true;
+            self.push(Event::End);
+        } else {
+            let counter = self.queue.link.counter(self.stream);
+            counter.received.fetch_add(data.len() as u64, Ordering::Relaxed);
+            self.push(Event::Data(data));
         }
         Ok(())
     }

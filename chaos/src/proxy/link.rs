@@ -6,6 +6,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use tokio::sync::watch;
 use tokio::time::Instant;
 
+use super::chain::NEVER;
 use super::toxic::{Stream, Toxic};
 
 /// The toxics of a proxy. `None`: the proxy has stopped, and its connections close.
@@ -78,10 +79,19 @@ impl Link {
         u64::try_from(self.start.elapsed().as_micros()).unwrap_or(u64::MAX)
     }
 
-    /// Waits until a time since the start of the proxy. `u64::MAX` is never reached.
+    /// Whether a time since the start of the proxy has come. 0 and [`NEVER`] need no clock.
+    pub(super) fn has_reached(&self, at_us: u64) -> bool {
+        at_us == 0 || (at_us != NEVER && at_us <= self.now_us())
+    }
+
+    /// Waits until a time since the start of the proxy.
     pub(super) async fn sleep_until(&self, at_us: u64) {
+        // The runtime's timers would round a time that has just passed up to the next millisecond.
+        if self.has_reached(at_us) {
+            return;
+        }
         match self.start.checked_add(std::time::Duration::from_micros(at_us)) {
-            Some(at) if at_us < u64::MAX => tokio::time::sleep_until(at).await,
+            Some(at) if at_us != NEVER => tokio::time::sleep_until(at).await,
             _ => std::future::pending().await,
         }
     }

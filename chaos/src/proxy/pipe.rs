@@ -6,8 +6,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use nix::fcntl::{FcntlArg, OFlag, SpliceFFlags, fcntl, splice};
 
-use tokio::io::Interest;
-use tokio::net::TcpStream;
+use super::endpoint::Endpoint;
 
 /// How much a pipe should hold. A larger pipe needs fewer system calls. Without root rights, the
 /// kernel allows this size to about 60 pipes of a user, and the others hold 64 KiB.
@@ -32,19 +31,31 @@ impl Pipe {
         Ok(Pipe { read, write, bytes: 0 })
     }
 
-    /// Moves data from a socket into the empty pipe. Returns 0 at the end of the data.
-    pub(super) async fn fill(&mut self, from: &TcpStream) -> io::Result<usize> {
-        debug_assert_eq!(self.bytes, 0, "a full pipe would look like an empty socket");
-        let move_in = || Ok(splice(from, None, &self.write, None, PIPE_BYTES as usize, flags())?);
-        self.bytes = from.async_io(Interest::READABLE, move_in).await?;
-        Ok(self.bytes)
+    pub(super) fn is_empty(&self) -> bool {
+        self.bytes == 0
     }
 
-    /// Moves the content into a socket.
-    pub(super) async fn drain(&mut self, to: &TcpStream, sent: &AtomicU64) -> io::Result<()> {
-        while self.bytes > 0 {
-            let move_out = || Ok(splice(&self.read, None, to, None, self.bytes, flags())?);
-            let moved = to.async_io(Interest::WRITABLE, move_out).await?;
+    /// Moves data from a socket into the empty pipe. Returns 0 at the end of the data, and `None`
+    /// if there is none now.
+    pub(super) fn fill(
+        &mut self,
+        from: &mut Endpoint,
+        received: &AtomicU64,
+    ) -> io::Result<Option<usize>> {
+        debug_assert!(self.is_empty(), "a full pipe would look like an empty socket");
+        let size = PIPE_BYTES as usize;
+        let moved =
+            from.read_with(|from| Ok(splice(from, None, &self.write, None, size, flags())?))?;
+        self.bytes = moved.unwrap_or(0);
+        received.fetch_add(self.bytes as u64, Ordering::Relaxed);
+        Ok(moved)
+    }
+
+    /// Moves the content into a socket, until that accepts no more.
+    pub(super) fn drain(&mut self, to: &mut Endpoint, sent: &AtomicU64) -> io::Result<()> {
+        while !self.is_empty() && to.can_write() {
+            let moved =
+                to.write_with(|to| Ok(splice(&self.read, None, to, None, self.bytes, flags())?))?;
             self.bytes -= moved;
             sent.fetch_add(moved as u64, Ordering::Relaxed);
         }

@@ -4,39 +4,20 @@
 //! Small messages are copied through a buffer that all connections of a thread share. A direction
 //! that moves much data gets a pipe, through which the kernel moves the data without copying it.
 
-use std::future::poll_fn;
 use std::io;
-use std::pin::Pin;
 use std::sync::atomic::Ordering;
-use std::task::{Context, Poll, ready};
 
 use bytes::{Buf, Bytes, BytesMut};
-use nix::errno::Errno;
-use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt};
-use tokio::net::TcpStream;
-use tokio::net::tcp::{ReadHalf, WriteHalf};
 
-use super::buffer::with_buffer;
+use super::endpoint::Endpoint;
 use super::link::Counter;
 use super::pipe::Pipe;
 
 /// A direction gets a pipe after this many bytes. For less, making the pipe costs more than it
 /// saves.
 const PIPE_AFTER_BYTES: u64 = 256 * 1024;
-/// How much data of a new connection is read before the upstream is connected.
-const FIRST_BYTES_MAX: usize = 4 * 1024;
-
-/// Reads into the shared buffer, and calls `then` with the data.
-pub(super) fn poll_read<T>(
-    cx: &mut Context<'_>,
-    from: &mut ReadHalf<'_>,
-    then: impl FnOnce(&mut Context<'_>, &[u8]) -> T,
-) -> Poll<io::Result<T>> {
-    with_buffer(|buffer| {
-        ready!(Pin::new(from).poll_read(cx, buffer))?;
-        Poll::Ready(Ok(then(cx, buffer.filled())))
-    })
-}
+/// How often a direction reads before other connections have their turn.
+const TURN_READS_MAX: usize = 4;
 
 /// The data that is between the two sockets.
 #[derive(Debug, Default)]
@@ -48,18 +29,17 @@ pub(super) struct Relay {
 }
 
 impl Relay {
-    /// Moves data until the sender closes its direction, and then closes it for the receiver too.
-    /// The caller can stop this at any time, and continue later.
-    pub(super) async fn run(
+    /// Moves some data. Returns whether the sender has closed its direction, and all data has left.
+    pub(super) fn advance(
         &mut self,
-        from: &mut ReadHalf<'_>,
-        to: &mut WriteHalf<'_>,
+        from: &mut Endpoint,
+        to: &mut Endpoint,
         counter: &Counter,
-    ) -> io::Result<()> {
-        loop {
-            while !self.rest.is_empty() {
-                let sent = to.write(&self.rest).await?;
-                self.mark_sent(sent, counter);
+    ) -> io::Result<bool> {
+        for _ in 0..TURN_READS_MAX {
+            self.flush(to, counter)?;
+            if !self.is_empty() || !from.can_read() {
+                return Ok(false);
             }
             if self.pipe.is_none() && self.copied >= PIPE_AFTER_BYTES {
                 self.copied = 0;
@@ -67,66 +47,75 @@ impl Relay {
                 self.pipe = Pipe::new().ok();
             }
             let received = match &mut self.pipe {
-                Some(pipe) => {
-                    pipe.drain(to.as_ref(), &counter.sent).await?;
-                    pipe.fill(from.as_ref()).await?
-                }
-                None => self.copy(from, to, counter).await?,
+                Some(pipe) => pipe.fill(from, &counter.received)?,
+                None => self.copy(from, to, counter)?,
             };
-            if received == 0 {
-                return to.shutdown().await;
+            if received == Some(0) {
+                return Ok(true);
             }
-            counter.received.fetch_add(received as u64, Ordering::Relaxed);
         }
+        self.flush(to, counter).map(|()| false)
     }
 
-    /// Reads the data that a new connection has already, without waiting for the runtime to report
-    /// it. The data stays here until it is marked as sent.
-    pub(super) fn read_first(&mut self, from: &TcpStream, counter: &Counter) -> io::Result<&[u8]> {
-        with_buffer(|buffer| {
-            let buffer = buffer.initialize_unfilled_to(FIRST_BYTES_MAX);
-            // The next read finds a closed connection again, but a reset is reported only once.
-            let received = match nix::unistd::read(from, buffer) {
-                Err(Errno::EAGAIN) => 0,
-                received => received?,
-            };
-            counter.received.fetch_add(received as u64, Ordering::Relaxed);
-            self.rest.extend_from_slice(&buffer[..received]);
-            io::Result::Ok(())
-        })?;
-        Ok(&self.rest)
+    /// Whether [`Relay::advance`] has work now.
+    pub(super) fn has_work(&self, from: &Endpoint, to: &Endpoint) -> bool {
+        if self.is_empty() { from.can_read() } else { to.can_write() }
+    }
+
+    fn is_empty(&self) -> bool {
+        self.rest.is_empty() && self.pipe.as_ref().is_none_or(Pipe::is_empty)
+    }
+
+    /// Writes the data that waits, until the receiver accepts no more.
+    fn flush(&mut self, to: &mut Endpoint, counter: &Counter) -> io::Result<()> {
+        while !self.rest.is_empty() && to.can_write() {
+            let sent = to.write(&self.rest)?;
+            self.mark_sent(sent, counter);
+        }
+        self.pipe.as_mut().map_or(Ok(()), |pipe| pipe.drain(to, &counter.sent))
+    }
+
+    /// Reads the data that a new connection has already. It stays here until it is marked as sent.
+    pub(super) fn read_first(&mut self, from: &mut Endpoint, counter: &Counter) -> io::Result<()> {
+        // The next read finds a closed connection again, but a reset is reported only once.
+        from.read(|data| self.rest.extend_from_slice(data))?;
+        counter.received.fetch_add(self.rest.len() as u64, Ordering::Relaxed);
+        Ok(())
+    }
+
+    /// The copied data that has not reached the receiver.
+    pub(super) fn unsent(&self) -> &[u8] {
+        &self.rest
     }
 
     pub(super) fn mark_sent(&mut self, bytes: usize, counter: &Counter) {
         self.rest.advance(bytes);
+        if self.rest.is_empty() {
+            // An idle connection keeps no buffer.
+            self.rest = BytesMut::new();
+        }
         counter.sent.fetch_add(bytes as u64, Ordering::Relaxed);
     }
 
     /// Reads once, and writes what the receiver accepts at once.
-    async fn copy(
+    fn copy(
         &mut self,
-        from: &mut ReadHalf<'_>,
-        to: &mut WriteHalf<'_>,
+        from: &mut Endpoint,
+        to: &mut Endpoint,
         counter: &Counter,
-    ) -> io::Result<usize> {
-        let rest = &mut self.rest;
-        let received = poll_fn(|cx| {
-            poll_read(cx, from, |cx, data| {
-                if data.is_empty() {
-                    return Ok(0);
-                }
-                let sent = match Pin::new(&mut *to).poll_write(cx, data) {
-                    Poll::Ready(sent) => sent?,
-                    Poll::Pending => 0,
-                };
-                counter.sent.fetch_add(sent as u64, Ordering::Relaxed);
-                rest.extend_from_slice(&data[sent..]);
-                io::Result::Ok(data.len())
-            })
-        })
-        .await??;
-        self.copied += received as u64;
-        Ok(received)
+    ) -> io::Result<Option<usize>> {
+        let copy = |data: &[u8]| {
+            if data.is_empty() {
+                return Ok(0);
+            }
+            counter.received.fetch_add(data.len() as u64, Ordering::Relaxed);
+            let sent = to.write(data)?;
+            counter.sent.fetch_add(sent as u64, Ordering::Relaxed);
+            self.rest.extend_from_slice(&data[sent..]);
+            self.copied += data.len() as u64;
+            Ok(data.len())
+        };
+        from.read(copy)?.transpose()
     }
 
     /// Takes out the data that has not reached the receiver.

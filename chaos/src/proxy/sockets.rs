@@ -2,79 +2,60 @@
 
 use std::io;
 use std::net::SocketAddr;
-use std::os::fd::AsFd;
+use std::os::fd::{AsFd, AsRawFd};
 
+use mio::unix::SourceFd;
+use mio::{Interest, Registry, Token};
 use nix::errno::Errno;
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 use nix::sys::socket::{MsgFlags, SockFlag};
 use socket2::{Domain, Socket, Type};
-use tokio::io::Interest;
-use tokio::io::unix::AsyncFd;
-use tokio::net::{TcpStream, lookup_host};
 
 /// How many connections the kernel keeps until the proxy accepts them.
 const BACKLOG: i32 = 1_024;
 
 /// The socket on which a proxy accepts its clients.
 #[derive(Debug)]
-pub(super) struct Listener(AsyncFd<Socket>);
+pub(super) struct Listener(Socket);
 
 impl Listener {
     /// Listens on an address. Accepted connections inherit the options.
-    #[expect(
-        deprecated,
-        reason = "the safe constructor is unsound for types that change or close their descriptor, \
-            which Socket cannot"
-    )]
     pub(super) fn bind(address: SocketAddr) -> io::Result<Listener> {
         let socket = open(address)?;
         socket.set_reuse_address(true)?;
         socket.bind(&address.into())?;
         socket.listen(BACKLOG)?;
-        AsyncFd::with_interest(socket, Interest::READABLE).map(Listener)
+        Ok(Listener(socket))
     }
 
     pub(super) fn local_addr(&self) -> io::Result<SocketAddr> {
-        let address = self.0.get_ref().local_addr()?;
-        address.as_socket().ok_or(io::ErrorKind::AddrNotAvailable.into())
+        self.0.local_addr()?.as_socket().ok_or(io::ErrorKind::AddrNotAvailable.into())
     }
 
-    /// Waits for the next client.
-    pub(super) async fn accept(&self) -> io::Result<Socket> {
-        let accept = |listener: &Socket| {
-            // `accept` allocates a socket before it looks at its queue, so `poll` is the cheaper
-            // way to find the queue empty.
-            let mut waiting = [PollFd::new(listener.as_fd(), PollFlags::POLLIN)];
-            if poll(&mut waiting, PollTimeout::ZERO) == Ok(0) {
-                return Err(io::ErrorKind::WouldBlock.into());
-            }
-            listener.accept4((SockFlag::SOCK_NONBLOCK | SockFlag::SOCK_CLOEXEC).bits())
-        };
-        let (client, _) = self.0.async_io(Interest::READABLE, accept).await?;
-        Ok(client)
+    /// Asks epoll to report new clients.
+    pub(super) fn watch(&self, registry: &Registry, token: Token) -> io::Result<()> {
+        registry.register(&mut SourceFd(&self.0.as_raw_fd()), token, Interest::READABLE)
     }
-}
 
-/// A connection to the upstream, and how much of the client's first data it has sent.
-pub(super) struct Connected {
-    pub(super) stream: TcpStream,
-    pub(super) sent: usize,
-}
-
-/// Connects to the first address of HOST:PORT that accepts. `first` is data that the client has
-/// sent already.
-pub(super) async fn connect(upstream: &str, first: &[u8]) -> io::Result<Connected> {
-    let mut error = io::ErrorKind::AddrNotAvailable.into();
-    for address in lookup_host(upstream).await? {
-        match connect_to(address, first).await {
-            Ok(connected) => return Ok(connected),
-            Err(newest) => error = newest,
+    /// The next client, if one waits.
+    pub(super) fn accept(&self) -> io::Result<Option<Socket>> {
+        // `accept` allocates a socket before it looks at its queue, so `poll` is the cheaper way to
+        // find the queue empty.
+        let mut waiting = [PollFd::new(self.0.as_fd(), PollFlags::POLLIN)];
+        if poll(&mut waiting, PollTimeout::ZERO) == Ok(0) {
+            return Ok(None);
+        }
+        match self.0.accept4((SockFlag::SOCK_NONBLOCK | SockFlag::SOCK_CLOEXEC).bits()) {
+            Ok((client, _)) => Ok(Some(client)),
+            Err(error) if error.kind() == io::ErrorKind::WouldBlock => Ok(None),
+            Err(error) => Err(error),
         }
     }
-    Err(error)
 }
 
-async fn connect_to(address: SocketAddr, first: &[u8]) -> io::Result<Connected> {
+/// Begins to connect to the upstream. `first` is data that the client has sent already. Returns the
+/// socket, and how much of the data it has sent. If that is nothing, the handshake may still fail.
+pub(super) fn connect(address: SocketAddr, first: &[u8]) -> io::Result<(Socket, usize)> {
     let socket = open(address)?;
     if !first.is_empty() {
         // The last packet of the handshake then waits for the data, and carries it. Without data,
@@ -93,12 +74,7 @@ async fn connect_to(address: SocketAddr, first: &[u8]) -> io::Result<Connected> 
             sent => sent?,
         },
     };
-    let stream = TcpStream::from_std(socket.into())?;
-    if sent == 0 {
-        stream.writable().await?;
-        stream.take_error()?.map_or(Ok(()), Err)?;
-    }
-    Ok(Connected { stream, sent })
+    Ok((socket, sent))
 }
 
 fn open(address: SocketAddr) -> io::Result<Socket> {

@@ -1,5 +1,6 @@
 use super::*;
 use std::net::SocketAddr;
+use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpSocket, TcpStream};
 
@@ -112,6 +113,102 @@ async fn data_that_is_sent_before_the_proxy_accepts_arrives_once() {
         all += length as u64;
         assert_eq!(proxy.traffic(Stream::Upstream), Traffic { received: all, sent: all });
     }
+}
+
+async fn proxy_to_name(upstream: String) -> Proxy {
+    let listen = "127.0.0.1:0".parse().expect("an address");
+    Proxy::start(ProxyConfig { name: "p".to_owned(), listen, upstream }, 1).await.expect("starts")
+}
+
+#[tokio::test]
+async fn upstream_can_be_a_host_name() {
+    let proxy = proxy_to_name(format!("localhost:{}", echo().await.port())).await;
+
+    let received = exchange(connect(&proxy).await, pattern(400)).await;
+
+    assert_eq!(received.expect("passes"), pattern(400));
+}
+
+#[tokio::test]
+async fn client_is_reset_when_the_upstream_has_no_address() {
+    let proxy = proxy_to_name("no port".to_owned()).await;
+
+    let end = connect(&proxy).await.read(&mut [0; 1]).await;
+
+    assert_eq!(end.map_err(|e| e.kind()), Err(io::ErrorKind::ConnectionReset));
+}
+
+#[tokio::test]
+async fn server_can_speak_first_and_listen_after_it_has_closed_its_direction() {
+    let upstream = TcpListener::bind("127.0.0.1:0").await.expect("a port");
+    let proxy = proxy_to(upstream.local_addr().expect("bound")).await;
+    let mut client = connect(&proxy).await;
+    let (mut server, _) = upstream.accept().await.expect("a connection");
+    let (mut greeting, mut answer) = (String::new(), String::new());
+
+    server.write_all(b"hello").await.expect("writes");
+    server.shutdown().await.expect("closes");
+    client.read_to_string(&mut greeting).await.expect("reads");
+    client.write_all(b"bye").await.expect("writes");
+    drop(client);
+    server.read_to_string(&mut answer).await.expect("reads");
+
+    assert_eq!((greeting.as_str(), answer.as_str()), ("hello", "bye"));
+}
+
+#[tokio::test]
+async fn more_clients_than_one_turn_takes_are_served() {
+    let proxy = proxy_to(echo().await).await;
+    // The proxy runs on this thread, so it finds all clients at once, and later all their data.
+    let connect = |_| std::net::TcpStream::connect(proxy.local_addr().socket).expect("connects");
+    let mut clients: Vec<_> = (0..100).map(connect).collect();
+    tokio::time::sleep(Duration::from_millis(100)).await;
+    for client in &mut clients {
+        std::io::Write::write_all(client, b"hello").expect("writes");
+        client.set_nonblocking(true).expect("a socket");
+    }
+
+    for client in clients.into_iter().rev() {
+        let stream = TcpStream::from_std(client).expect("a socket");
+        assert_eq!(exchange(stream, Vec::new()).await.expect("passes"), b"hello");
+    }
+}
+
+#[tokio::test]
+async fn client_that_does_not_read_stops_only_its_own_data() {
+    let proxy = proxy_to(echo().await).await;
+    let (mut read, mut write) = connect(&proxy).await.into_split();
+    let data = pattern(96 << 20);
+    let mut unsent = &data[..];
+    while let Ok(written) =
+        tokio::time::timeout(Duration::from_millis(200), write.write_buf(&mut unsent)).await
+    {
+        assert!(written.expect("writes") > 0, "the proxy took all data");
+    }
+    drop(write);
+
+    let other = exchange(connect(&proxy).await, pattern(400)).await;
+    let mut received = Vec::new();
+    read.read_to_end(&mut received).await.expect("reads");
+
+    assert_eq!(other.expect("passes"), pattern(400));
+    let sent = data.len() - unsent.len();
+    assert!(received == data[..sent], "{} of {sent} bytes", received.len());
+}
+
+#[tokio::test]
+async fn connection_that_lost_all_data_closes_when_the_toxics_end() {
+    let proxy = proxy_to(echo().await).await;
+    let mut stream = connect(&proxy).await;
+    let black_hole = |stream| Toxic::always(0, stream, Effect::Timeout { after_us: None });
+    proxy.set_toxics([Stream::Upstream, Stream::Downstream].map(black_hole).to_vec());
+    stream.write_all(b"hello").await.expect("writes");
+    let early = tokio::time::timeout(Duration::from_millis(200), stream.read(&mut [0; 5])).await;
+
+    proxy.set_toxics(Vec::new());
+
+    assert!(early.is_err(), "{early:?}");
+    assert_eq!(stream.read(&mut [0; 5]).await.expect("closed, not reset"), 0);
 }
 
 #[tokio::test]

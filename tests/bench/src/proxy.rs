@@ -21,6 +21,7 @@ use crate::ports::free_ports;
 use crate::stats::{cpu_seconds, median, print_table};
 use crate::target;
 use connections::Exchanges;
+use streams::Streams;
 
 type Error = Box<dyn std::error::Error>;
 
@@ -44,23 +45,21 @@ struct Measured {
 
 /// The clients and their servers.
 enum Load {
-    /// One stream for each of these servers.
-    Streams(Vec<SocketAddr>),
+    Streams(Streams),
     Connections(Exchanges),
 }
 
 impl Load {
     fn name(&self) -> String {
         match self {
-            Load::Streams(sinks) if sinks.len() == 1 => "1 stream".to_owned(),
-            Load::Streams(sinks) => format!("{} streams", sinks.len()),
-            Load::Connections(_) => "connections".to_owned(),
+            Load::Streams(streams) => streams.name(),
+            Load::Connections(exchanges) => format!("connections, {} clients", exchanges.clients),
         }
     }
 
     fn servers(&self) -> &[SocketAddr] {
         match self {
-            Load::Streams(sinks) => sinks,
+            Load::Streams(streams) => &streams.servers,
             Load::Connections(exchanges) => &exchanges.servers,
         }
     }
@@ -68,7 +67,7 @@ impl Load {
     /// Runs the clients for a time. Returns the number of bytes or connections.
     fn run(&mut self, addresses: &[SocketAddr], time: Duration) -> std::io::Result<u64> {
         match self {
-            Load::Streams(_) => streams::run(addresses, time),
+            Load::Streams(streams) => streams.run(addresses, time),
             Load::Connections(exchanges) => exchanges.run(addresses, time),
         }
     }
@@ -117,9 +116,11 @@ pub(crate) async fn run(
         // Threads and processes inherit the cores of the thread that starts them.
         sched_setaffinity(THIS_THREAD, &layout.load)?;
         let loads = [
-            Load::Streams(streams::start_sinks(1)?),
-            Load::Streams(streams::start_sinks(8)?),
-            Load::Connections(Exchanges::new(PROXIES)?),
+            Load::Streams(Streams::new(1, None)?),
+            Load::Streams(Streams::new(1, Some("reno"))?),
+            Load::Streams(Streams::new(8, None)?),
+            Load::Connections(Exchanges::new(PROXIES, 64)?),
+            Load::Connections(Exchanges::new(PROXIES, 256)?),
         ];
         for mut load in loads {
             sched_setaffinity(THIS_THREAD, &layout.proxy)?;
@@ -136,7 +137,7 @@ pub(crate) async fn run(
         }
     }
     print_table(&rows);
-    let mut direct = Exchanges::new(PROXIES)?;
+    let mut direct = Exchanges::new(PROXIES, 64)?;
     let made = direct.run(&direct.servers.clone(), time)?;
     println!("Without a proxy, the load makes {} connections per second.", made / seconds);
     Ok(())

@@ -11,8 +11,6 @@ use std::time::{Duration, Instant};
 use mio::net::{TcpListener, TcpStream};
 use mio::{Events, Interest, Poll, Token};
 
-/// Clients that have a connection at the same time.
-const CLIENTS: usize = 64;
 const MESSAGE: [u8; 100] = [7; 100];
 /// The benchmark fails if no socket is ready for this long.
 const SILENCE_MAX: Duration = Duration::from_secs(10);
@@ -32,6 +30,8 @@ pub(super) struct Exchanges {
     /// The index of a socket is its file descriptor, and so is its token.
     sockets: Vec<Option<Socket>>,
     pub(super) servers: Vec<SocketAddr>,
+    /// Clients that have a connection at the same time.
+    pub(super) clients: usize,
     /// Connections that clients have opened, and those that got their whole answer.
     opened: usize,
     answered: usize,
@@ -39,10 +39,16 @@ pub(super) struct Exchanges {
 
 impl Exchanges {
     /// Starts some echo servers. They only answer during [`Exchanges::run`].
-    pub(super) fn new(servers: usize) -> io::Result<Exchanges> {
+    pub(super) fn new(servers: usize, clients: usize) -> io::Result<Exchanges> {
         let poll = Poll::new()?;
-        let mut exchanges =
-            Exchanges { poll, sockets: Vec::new(), servers: Vec::new(), opened: 0, answered: 0 };
+        let mut exchanges = Exchanges {
+            poll,
+            sockets: Vec::new(),
+            servers: Vec::new(),
+            clients,
+            opened: 0,
+            answered: 0,
+        };
         for _ in 0..servers {
             let listener = TcpListener::bind(([127, 0, 0, 1], 0).into())?;
             exchanges.servers.push(listener.local_addr()?);
@@ -54,10 +60,10 @@ impl Exchanges {
     /// Connects to the addresses in turn. Returns the number of connections that got their answer.
     pub(super) fn run(&mut self, addresses: &[SocketAddr], time: Duration) -> io::Result<u64> {
         let (end, answered_before) = (Instant::now() + time, self.answered);
-        let mut events = Events::with_capacity(4 * CLIENTS);
+        let mut events = Events::with_capacity(4 * self.clients);
         loop {
             if Instant::now() < end {
-                while self.opened - self.answered < CLIENTS {
+                while self.opened - self.answered < self.clients {
                     self.connect(addresses[self.opened % addresses.len()])?;
                 }
             } else if self.opened == self.answered {

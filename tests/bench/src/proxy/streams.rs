@@ -5,15 +5,57 @@ use std::net::{Shutdown, SocketAddr, TcpListener, TcpStream};
 use std::thread;
 use std::time::{Duration, Instant};
 
-/// Starts some servers, each for one stream at a time. Returns their addresses.
-pub(super) fn start_sinks(count: usize) -> io::Result<Vec<SocketAddr>> {
-    let mut addresses = Vec::new();
-    for _ in 0..count {
-        let listener = TcpListener::bind("127.0.0.1:0")?;
-        addresses.push(listener.local_addr()?);
-        thread::spawn(move || listener.incoming().map_while(Result::ok).for_each(discard));
+use socket2::{Domain, Socket, Type};
+
+/// The servers, each for one stream at a time.
+pub(super) struct Streams {
+    pub(super) servers: Vec<SocketAddr>,
+    /// The congestion control of clients and servers, instead of the host's default. BBR sends
+    /// small portions at even intervals, so a proxy wakes up more often.
+    congestion: Option<&'static str>,
+}
+
+impl Streams {
+    /// Starts some servers.
+    pub(super) fn new(count: usize, congestion: Option<&'static str>) -> io::Result<Streams> {
+        let mut servers = Vec::new();
+        for _ in 0..count {
+            let socket = open(congestion)?;
+            socket.bind(&SocketAddr::from(([127, 0, 0, 1], 0)).into())?;
+            socket.listen(16)?;
+            let listener = TcpListener::from(socket);
+            servers.push(listener.local_addr()?);
+            thread::spawn(move || listener.incoming().map_while(Result::ok).for_each(discard));
+        }
+        Ok(Streams { servers, congestion })
     }
-    Ok(addresses)
+
+    pub(super) fn name(&self) -> String {
+        let count = self.servers.len();
+        let plural = if count == 1 { "" } else { "s" };
+        let congestion = self.congestion.map(|name| format!(", {name}")).unwrap_or_default();
+        format!("{count} stream{plural}{congestion}")
+    }
+
+    /// Sends one stream to each address. Returns the number of bytes.
+    pub(super) fn run(&self, addresses: &[SocketAddr], time: Duration) -> io::Result<u64> {
+        let (end, congestion) = (Instant::now() + time, self.congestion);
+        let start = |&address| thread::spawn(move || send_until(open(congestion)?, address, end));
+        let clients: Vec<_> = addresses.iter().map(start).collect();
+        let mut sent = 0;
+        for client in clients {
+            sent += client.join().map_err(|_| io::Error::other("a client panicked"))??;
+        }
+        Ok(sent)
+    }
+}
+
+fn open(congestion: Option<&str>) -> io::Result<Socket> {
+    let socket = Socket::new(Domain::IPV4, Type::STREAM, None)?;
+    if let Some(name) = congestion {
+        socket.set_tcp_congestion(name.as_bytes())?;
+    }
+    Ok(socket)
 }
 
 fn discard(mut stream: TcpStream) {
@@ -21,20 +63,9 @@ fn discard(mut stream: TcpStream) {
     while stream.read(&mut buffer).is_ok_and(|n| n > 0) {}
 }
 
-/// Sends one stream to each address. Returns the number of bytes.
-pub(super) fn run(addresses: &[SocketAddr], time: Duration) -> io::Result<u64> {
-    let end = Instant::now() + time;
-    let start = |&address| thread::spawn(move || send_until(address, end));
-    let clients: Vec<_> = addresses.iter().map(start).collect();
-    let mut sent = 0;
-    for client in clients {
-        sent += client.join().map_err(|_| io::Error::other("a client panicked"))??;
-    }
-    Ok(sent)
-}
-
-fn send_until(address: SocketAddr, end: Instant) -> io::Result<u64> {
-    let mut stream = TcpStream::connect(address)?;
+fn send_until(socket: Socket, address: SocketAddr, end: Instant) -> io::Result<u64> {
+    socket.connect(&address.into())?;
+    let mut stream = TcpStream::from(socket);
     let data = vec![0; 128 * 1024];
     let mut sent = 0;
     while Instant::now() < end {

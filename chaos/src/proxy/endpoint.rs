@@ -1,0 +1,170 @@
+//! One socket of a connection, and what the proxy knows about its readiness.
+//!
+//! epoll reports only changes (it is edge-triggered). So a socket counts as ready from its event
+//! until a system call shows that it is not.
+
+use std::io::{self, Read};
+use std::net::Shutdown;
+use std::os::fd::AsRawFd;
+use std::time::Duration;
+
+use mio::event::Event;
+use mio::unix::SourceFd;
+use mio::{Interest, Registry, Token};
+use nix::sys::socket::MsgFlags;
+use socket2::Socket;
+
+use super::buffer::with_buffer;
+
+/// What a read may find.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Input {
+    Nothing,
+    Data,
+    /// Data, and then the end of the data or an error. No further event will report these.
+    End,
+}
+
+/// Whether a write may succeed.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Output {
+    Open,
+    /// The handshake is in progress, or the kernel's buffer is full.
+    Blocked,
+    /// The proxy has closed its direction.
+    Closed,
+}
+
+/// A non-blocking socket.
+#[derive(Debug)]
+pub(super) struct Endpoint {
+    socket: Socket,
+    input: Input,
+    output: Output,
+    /// The events that epoll reports. Closing the socket removes it from epoll.
+    watched: Option<Interest>,
+}
+
+impl Endpoint {
+    /// A client, which may have sent data already.
+    pub(super) fn accepted(socket: Socket) -> Endpoint {
+        Endpoint { input: Input::Data, ..Endpoint::connected(socket) }
+    }
+
+    /// An upstream that has completed the handshake.
+    pub(super) fn connected(socket: Socket) -> Endpoint {
+        Endpoint { socket, input: Input::Nothing, output: Output::Open, watched: None }
+    }
+
+    /// An upstream that becomes writable when the handshake succeeds or fails.
+    pub(super) fn connecting(socket: Socket) -> Endpoint {
+        Endpoint { output: Output::Blocked, ..Endpoint::connected(socket) }
+    }
+
+    /// Asks epoll for the events that the socket waits for. Most sockets never wait to write.
+    pub(super) fn watch(&mut self, registry: &Registry, token: Token) -> io::Result<()> {
+        let wanted = match self.output {
+            Output::Blocked => Interest::READABLE | Interest::WRITABLE,
+            Output::Open | Output::Closed => self.watched.unwrap_or(Interest::READABLE),
+        };
+        let source = &mut SourceFd(&self.socket.as_raw_fd());
+        match self.watched.replace(wanted) {
+            None => registry.register(source, token, wanted),
+            Some(watched) if watched != wanted => registry.reregister(source, token, wanted),
+            Some(_) => Ok(()),
+        }
+    }
+
+    pub(super) fn take_event(&mut self, event: &Event) {
+        if event.is_read_closed() || event.is_error() {
+            self.input = Input::End;
+        } else if event.is_readable() && self.input == Input::Nothing {
+            self.input = Input::Data;
+        }
+        if self.output == Output::Blocked && (event.is_writable() || event.is_write_closed()) {
+            self.output = Output::Open;
+        }
+    }
+
+    pub(super) fn can_read(&self) -> bool {
+        self.input != Input::Nothing
+    }
+
+    pub(super) fn can_write(&self) -> bool {
+        self.output != Output::Blocked
+    }
+
+    /// Whether the handshake has failed. The kernel reports this only once.
+    pub(super) fn has_failed(&self) -> bool {
+        !matches!(self.socket.take_error(), Ok(None))
+    }
+
+    /// Reads into the shared buffer, and calls `then` with the data, which is empty at the end.
+    /// Returns `None` if there is nothing to read now.
+    pub(super) fn read<T>(&mut self, then: impl FnOnce(&[u8]) -> T) -> io::Result<Option<T>> {
+        with_buffer(|buffer| {
+            let buffer = buffer.initialize_unfilled();
+            let Some(bytes) = self.read_with(|mut socket| socket.read(buffer))? else {
+                return Ok(None);
+            };
+            if bytes == 0 {
+                self.input = Input::End;
+            } else if bytes < buffer.len() && self.input == Input::Data {
+                self.input = Input::Nothing;
+            }
+            Ok(Some(then(&buffer[..bytes])))
+        })
+    }
+
+    /// Makes a system call that takes data out of the socket, unless it would find nothing.
+    pub(super) fn read_with(
+        &mut self,
+        call: impl FnOnce(&Socket) -> io::Result<usize>,
+    ) -> io::Result<Option<usize>> {
+        if !self.can_read() {
+            return Ok(None);
+        }
+        match call(&self.socket) {
+            Err(error) if error.kind() == io::ErrorKind::WouldBlock => {
+                self.input = Input::Nothing;
+                Ok(None)
+            }
+            read => read.map(Some),
+        }
+    }
+
+    /// Writes as much as the kernel accepts now. Returns the number of bytes.
+    pub(super) fn write(&mut self, data: &[u8]) -> io::Result<usize> {
+        self.write_with(|socket| socket.send_with_flags(data, MsgFlags::MSG_NOSIGNAL.bits()))
+    }
+
+    /// Makes a system call that puts data into the socket, unless the socket is blocked.
+    pub(super) fn write_with(
+        &mut self,
+        call: impl FnOnce(&Socket) -> io::Result<usize>,
+    ) -> io::Result<usize> {
+        if !self.can_write() {
+            return Ok(0);
+        }
+        match call(&self.socket) {
+            Err(error) if error.kind() == io::ErrorKind::WouldBlock => {
+                self.output = Output::Blocked;
+                Ok(0)
+            }
+            written => written,
+        }
+    }
+
+    /// Tells the other side that no more data follows, unless it knows already.
+    pub(super) fn close_writing(&mut self) -> io::Result<()> {
+        if std::mem::replace(&mut self.output, Output::Closed) == Output::Closed {
+            return Ok(());
+        }
+        self.socket.shutdown(Shutdown::Write)
+    }
+
+    /// With a linger time of zero, the kernel closes with RST instead of FIN.
+    pub(super) fn reset_on_close(&self) {
+        let _ = self.socket.set_linger(Some(Duration::ZERO));
+    }
+}
