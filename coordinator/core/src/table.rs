@@ -10,7 +10,7 @@
 //! The pieces are needed because writing a table of 200,000 checks at once took longer than an
 //! election.
 
-mod slot_map;
+mod row_map;
 
 use std::collections::VecDeque;
 use std::hash::Hasher;
@@ -20,7 +20,7 @@ use compact_str::CompactString;
 use probity_proto::key;
 use siphasher::sip::SipHasher13;
 
-use slot_map::{Slot, SlotMap};
+use row_map::{RowId, RowMap};
 
 /// The key of a row. Up to 24 bytes are stored inline, so that a search in a large table does not
 /// go to the heap for each comparison.
@@ -96,21 +96,21 @@ struct Row<R> {
 /// The remaining work of a round of writing.
 #[derive(Debug, Clone)]
 enum Rest {
-    /// The slots of the changed rows. Some may be empty or have a newer row, and some occur twice.
-    Changed(std::vec::IntoIter<Slot>),
+    /// The ids of the changed rows. Some may be unused or have a newer row, and some occur twice.
+    Changed(std::vec::IntoIter<RowId>),
     /// Every row from this bound on.
     All(Bound<Key>),
 }
 
 impl Rest {
-    /// The slot of the next row to write.
-    fn next<V>(&mut self, rows: &SlotMap<V>) -> Option<Slot> {
+    /// The id of the next row to write.
+    fn next<V>(&mut self, rows: &RowMap<V>) -> Option<RowId> {
         match self {
-            Rest::Changed(slots) => slots.next(),
+            Rest::Changed(ids) => ids.next(),
             Rest::All(from) => {
-                let (key, slot) = rows.range(from.as_ref().map(Key::as_str)).next()?;
+                let (key, id) = rows.range(from.as_ref().map(Key::as_str)).next()?;
                 *from = Bound::Excluded(key.clone());
-                Some(slot)
+                Some(id)
             }
         }
     }
@@ -129,9 +129,9 @@ struct Frozen {
 /// A sorted table of records.
 #[derive(Debug, Clone)]
 pub struct Table<R> {
-    rows: SlotMap<Row<R>>,
-    /// The slots of changed rows, in the order of the changes.
-    dirty: Vec<Slot>,
+    rows: RowMap<Row<R>>,
+    /// The ids of changed rows, in the order of the changes.
+    dirty: Vec<RowId>,
     /// The keys of removed rows that had been written, with their last hash. Such a row may exist
     /// again at the next freeze.
     removed: Vec<(Key, u64)>,
@@ -148,7 +148,7 @@ pub struct Table<R> {
 impl<R> Default for Table<R> {
     fn default() -> Self {
         Table {
-            rows: SlotMap::default(),
+            rows: RowMap::default(),
             dirty: Vec::new(),
             removed: Vec::new(),
             round: 1,
@@ -180,8 +180,8 @@ impl<R: Record> Table<R> {
         self.record_at(self.rows.find(key)?)
     }
 
-    fn record_at(&self, slot: Slot) -> Option<&R> {
-        self.rows.at(slot).map(|(_, row)| &row.record)
+    fn record_at(&self, id: RowId) -> Option<&R> {
+        self.rows.at(id).map(|(_, row)| &row.record)
     }
 
     /// Mutable access to the record at `key`. The key must stay the same.
@@ -191,18 +191,18 @@ impl<R: Record> Table<R> {
 
     /// The record of a table that has one row, which is never removed. This needs no search.
     pub(crate) fn only(&self) -> Option<&R> {
-        self.record_at(Slot::FIRST)
+        self.record_at(RowId::FIRST)
     }
 
     /// Mutable access to the record of [`Table::only`].
     pub(crate) fn only_mut(&mut self) -> Option<&mut R> {
-        self.touch(Slot::FIRST)
+        self.touch(RowId::FIRST)
     }
 
     /// Prepares a row for a change. If the previous round still needs the old value, it is encoded
     /// first.
-    fn touch(&mut self, slot: Slot) -> Option<&mut R> {
-        let (key, row) = self.rows.at_mut(slot)?;
+    fn touch(&mut self, id: RowId) -> Option<&mut R> {
+        let (key, row) = self.rows.at_mut(id)?;
         self.revision += 1;
         if row.changed != self.round {
             if let Some(frozen) = &mut self.frozen {
@@ -210,7 +210,7 @@ impl<R: Record> Table<R> {
                 frozen.early.extend(early);
             }
             row.changed = self.round;
-            self.dirty.push(slot);
+            self.dirty.push(id);
         }
         Some(&mut row.record)
     }
@@ -220,10 +220,10 @@ impl<R: Record> Table<R> {
         let key = record.key();
         let row = Row { record, hash: 0, changed: self.round, written: self.round - 1 };
         match self.rows.insert_new(key, row) {
-            (slot, Some(row)) => self.touch(slot).map(|old| std::mem::replace(old, row.record)),
-            (slot, None) => {
+            (id, Some(row)) => self.touch(id).map(|old| std::mem::replace(old, row.record)),
+            (id, None) => {
                 self.revision += 1;
-                self.dirty.push(slot);
+                self.dirty.push(id);
                 None
             }
         }
@@ -264,12 +264,12 @@ impl<R: Record> Table<R> {
 
     /// All records in key order.
     pub fn iter(&self) -> impl DoubleEndedIterator<Item = &R> {
-        self.rows.range(Bound::Unbounded).filter_map(|(_, slot)| self.record_at(slot))
+        self.rows.range(Bound::Unbounded).filter_map(|(_, id)| self.record_at(id))
     }
 
     /// The records after `key`, in key order.
     pub fn after<'a>(&'a self, key: &str) -> impl Iterator<Item = &'a R> + use<'a, R> {
-        self.rows.range(Bound::Excluded(key)).filter_map(|(_, slot)| self.record_at(slot))
+        self.rows.range(Bound::Excluded(key)).filter_map(|(_, id)| self.record_at(id))
     }
 
     /// The records whose key starts with `prefix`, in key order.
@@ -277,7 +277,7 @@ impl<R: Record> Table<R> {
         let (later, prefix) = (self.rows.range(Bound::Included(prefix)), Key::from(prefix));
         later
             .take_while(move |(key, _)| key.starts_with(prefix.as_str()))
-            .filter_map(|(_, slot)| self.record_at(slot))
+            .filter_map(|(_, id)| self.record_at(id))
     }
 
     /// All keys, in order, for loops that change the table.
@@ -341,8 +341,8 @@ impl<R: Record> Table<R> {
                 return None;
             }
         }
-        while let Some(slot) = frozen.rest.next(&self.rows) {
-            let row = self.rows.at_mut(slot);
+        while let Some(id) = frozen.rest.next(&self.rows) {
+            let row = self.rows.at_mut(id);
             let change = row.and_then(|(key, row)| frozen.encode(key, row, self.round));
             if change.is_some_and(|change| !take(change)) {
                 return None;
@@ -357,8 +357,8 @@ impl<R: Record> Table<R> {
         let hash = row_hash(R::TABLE, key, value);
         self.revision += 1;
         let row = Row { record, hash, changed: 0, written: 0 };
-        if let (slot, Some(row)) = self.rows.insert_new(key.into(), row)
-            && let Some((_, old)) = self.rows.at_mut(slot)
+        if let (id, Some(row)) = self.rows.insert_new(key.into(), row)
+            && let Some((_, old)) = self.rows.at_mut(id)
         {
             *old = row;
         }

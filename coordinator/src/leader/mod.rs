@@ -36,7 +36,8 @@ use crate::node::{Live, Node};
 use notifier::Notifier;
 use traces::GameDayTraces;
 
-/// Interval of the checks while the state does not change.
+/// How long the leader waits for a change of the state before it checks anyway. With [`REST`], an
+/// idle leader checks five times per second.
 const LOOK_EVERY: Duration = Duration::from_millis(190);
 /// The pause after each check. Without it, a busy leader would read its outbox after each commit.
 const REST: Duration = Duration::from_millis(10);

@@ -1,8 +1,8 @@
-//! A sorted map in which each value keeps its place, its *slot*, until it is removed.
+//! A sorted map in which each value keeps its id until it is removed.
 //!
 //! A search in a tree of 200,000 keys waits for memory on several levels, and each report of a
-//! prober needs about ten searches. This map avoids most of them. A caller can remember a slot
-//! instead of a key. A large map also has *hints*: it stores the slot of a key at that key's hash.
+//! prober needs about ten searches. This map avoids most of them. A caller can remember an id
+//! instead of a key. A large map also has *hints*: it stores the id of a key at that key's hash.
 //!
 //! A hint is only a guess. If two keys need the same place, the older one is searched in the tree.
 //! So keys that an attacker chooses to collide are as fast as without hints.
@@ -14,132 +14,132 @@ use std::ops::Bound;
 use compact_str::CompactString as Key;
 use siphasher::sip::SipHasher13;
 
-/// Slots are allocated in blocks of this many, so that a growing map copies no values.
-const BLOCK_SLOTS: usize = 64;
+/// Values are stored in blocks of this many, so that a growing map copies no values.
+const BLOCK_ROWS: usize = 64;
 /// A smaller map has no hints, because its tree is in the processor's cache.
 const HINTED_KEYS_MIN: usize = 256;
 /// There are at least this many places for hints per key. Then four of five keys have their hint.
 const PLACES_PER_KEY: usize = 2;
 
-/// The place of a value. After the value is removed, another one can get it.
+/// Where a value is stored. After the value is removed, another one can get it.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub(super) struct Slot(u32);
+pub(super) struct RowId(u32);
 
 #[derive(Debug, Clone, Copy, Default)]
 struct Hint {
-    /// Other bits of the hash, which rule out most wrong slots without reading them.
+    /// Other bits of the hash, which rule out most wrong ids without reading them.
     check: u32,
-    slot: Slot,
+    id: RowId,
 }
 
 #[derive(Debug, Clone)]
-pub(super) struct SlotMap<V> {
-    order: BTreeMap<Key, Slot>,
+pub(super) struct RowMap<V> {
+    order: BTreeMap<Key, RowId>,
     blocks: Vec<Vec<Option<(Key, V)>>>,
-    free: Vec<Slot>,
+    free: Vec<RowId>,
     /// Its length is 0 or a power of two.
     hints: Vec<Hint>,
 }
 
-impl<V> Default for SlotMap<V> {
+impl<V> Default for RowMap<V> {
     fn default() -> Self {
-        SlotMap { order: BTreeMap::new(), blocks: Vec::new(), free: Vec::new(), hints: Vec::new() }
+        RowMap { order: BTreeMap::new(), blocks: Vec::new(), free: Vec::new(), hints: Vec::new() }
     }
 }
 
-impl Slot {
-    /// The slot of the first value that a map gets.
-    pub(super) const FIRST: Slot = Slot(0);
+impl RowId {
+    /// The id of the first value that a map gets.
+    pub(super) const FIRST: RowId = RowId(0);
 
     /// The block, and the position in it.
     fn split(self) -> (usize, usize) {
-        (self.0 as usize / BLOCK_SLOTS, self.0 as usize % BLOCK_SLOTS)
+        (self.0 as usize / BLOCK_ROWS, self.0 as usize % BLOCK_ROWS)
     }
 }
 
-impl<V> SlotMap<V> {
+impl<V> RowMap<V> {
     pub(super) fn len(&self) -> usize {
         self.order.len()
     }
 
-    /// The slot of a key.
-    pub(super) fn find(&self, key: &str) -> Option<Slot> {
+    /// The id of a key.
+    pub(super) fn find(&self, key: &str) -> Option<RowId> {
         self.find_by_hint(key).or_else(|| self.order.get(key).copied())
     }
 
-    fn find_by_hint(&self, key: &str) -> Option<Slot> {
+    fn find_by_hint(&self, key: &str) -> Option<RowId> {
         let (place, check) = place_of_hint(&self.hints, key)?;
         let hint = Some(self.hints[place]).filter(|hint| hint.check == check)?;
-        let (found, _) = self.at(hint.slot)?;
-        (found == key).then_some(hint.slot)
+        let (found, _) = self.at(hint.id)?;
+        (found == key).then_some(hint.id)
     }
 
-    /// The key and the value that are in a slot now.
-    pub(super) fn at(&self, slot: Slot) -> Option<(&Key, &V)> {
-        let (block, position) = slot.split();
+    /// The key and the value that have an id now.
+    pub(super) fn at(&self, id: RowId) -> Option<(&Key, &V)> {
+        let (block, position) = id.split();
         let (key, value) = self.blocks.get(block)?.get(position)?.as_ref()?;
         Some((key, value))
     }
 
-    pub(super) fn at_mut(&mut self, slot: Slot) -> Option<(&Key, &mut V)> {
-        let (block, position) = slot.split();
+    pub(super) fn at_mut(&mut self, id: RowId) -> Option<(&Key, &mut V)> {
+        let (block, position) = id.split();
         let (key, value) = self.blocks.get_mut(block)?.get_mut(position)?.as_mut()?;
         Some((key, value))
     }
 
-    /// Inserts a value, unless its key exists. Returns the slot of the key, and the value if it was
+    /// Inserts a value, unless its key exists. Returns the id of the key, and the value if it was
     /// not inserted.
-    pub(super) fn insert_new(&mut self, key: Key, value: V) -> (Slot, Option<V>) {
-        if let Some(slot) = self.find_by_hint(&key) {
-            return (slot, Some(value));
+    pub(super) fn insert_new(&mut self, key: Key, value: V) -> (RowId, Option<V>) {
+        if let Some(id) = self.find_by_hint(&key) {
+            return (id, Some(value));
         }
         let entry = match self.order.entry(key) {
             Entry::Occupied(entry) => return (*entry.get(), Some(value)),
             Entry::Vacant(entry) => entry,
         };
-        let slot = self.free.pop().unwrap_or_else(|| add_slot(&mut self.blocks));
-        let (block, position) = slot.split();
-        set_hint(&mut self.hints, entry.key(), slot);
+        let id = self.free.pop().unwrap_or_else(|| add_row(&mut self.blocks));
+        let (block, position) = id.split();
+        set_hint(&mut self.hints, entry.key(), id);
         self.blocks[block][position] = Some((entry.key().clone(), value));
-        entry.insert(slot);
+        entry.insert(id);
         if self.len() >= HINTED_KEYS_MIN && self.hints.len() < self.len() * PLACES_PER_KEY {
             self.grow_hints();
         }
-        (slot, None)
+        (id, None)
     }
 
     fn grow_hints(&mut self) {
         self.hints = vec![Hint::default(); (self.len() * PLACES_PER_KEY).next_power_of_two()];
-        for (key, slot) in &self.order {
-            set_hint(&mut self.hints, key, *slot);
+        for (key, id) in &self.order {
+            set_hint(&mut self.hints, key, *id);
         }
     }
 
-    /// Removes a key. Its slot stays allocated for the next one.
+    /// Removes a key. Its id and its memory stay for the next one.
     pub(super) fn remove(&mut self, key: &str) -> Option<(Key, V)> {
-        let slot = self.order.remove(key)?;
-        let (block, position) = slot.split();
-        self.free.push(slot);
+        let id = self.order.remove(key)?;
+        let (block, position) = id.split();
+        self.free.push(id);
         self.blocks[block][position].take()
     }
 
-    /// The keys from a bound on, in order, and their slots.
+    /// The keys from a bound on, in order, and their ids.
     pub(super) fn range<'m>(
         &'m self,
         from: Bound<&str>,
-    ) -> impl DoubleEndedIterator<Item = (&'m Key, Slot)> + use<'m, V> {
-        self.order.range::<str, _>((from, Bound::Unbounded)).map(|(key, slot)| (key, *slot))
+    ) -> impl DoubleEndedIterator<Item = (&'m Key, RowId)> + use<'m, V> {
+        self.order.range::<str, _>((from, Bound::Unbounded)).map(|(key, id)| (key, *id))
     }
 }
 
-fn add_slot<T>(blocks: &mut Vec<Vec<Option<T>>>) -> Slot {
-    if blocks.last().is_none_or(|block| block.len() == BLOCK_SLOTS) {
+fn add_row<T>(blocks: &mut Vec<Vec<Option<T>>>) -> RowId {
+    if blocks.last().is_none_or(|block| block.len() == BLOCK_ROWS) {
         // The first block grows slowly, because most tables have few rows.
-        blocks.push(Vec::with_capacity(if blocks.is_empty() { 1 } else { BLOCK_SLOTS }));
+        blocks.push(Vec::with_capacity(if blocks.is_empty() { 1 } else { BLOCK_ROWS }));
     }
     let last = blocks.len() - 1;
     blocks[last].push(None);
-    Slot((last * BLOCK_SLOTS + blocks[last].len() - 1) as u32)
+    RowId((last * BLOCK_ROWS + blocks[last].len() - 1) as u32)
 }
 
 /// Where the hint of a key belongs, and its check. `None` if there are no hints.
@@ -149,9 +149,9 @@ fn place_of_hint(hints: &[Hint], key: &str) -> Option<(usize, u32)> {
     Some((hash as usize & mask, (hash >> 32) as u32))
 }
 
-fn set_hint(hints: &mut [Hint], key: &str, slot: Slot) {
+fn set_hint(hints: &mut [Hint], key: &str, id: RowId) {
     if let Some((place, check)) = place_of_hint(hints, key) {
-        hints[place] = Hint { check, slot };
+        hints[place] = Hint { check, id };
     }
 }
 
@@ -161,7 +161,7 @@ mod tests {
 
     use super::*;
 
-    fn value_of(map: &SlotMap<usize>, key: &str) -> Option<usize> {
+    fn value_of(map: &RowMap<usize>, key: &str) -> Option<usize> {
         map.at(map.find(key)?).map(|(_, value)| *value)
     }
 
@@ -172,7 +172,7 @@ mod tests {
         fn map_behaves_like_a_tree(
             steps in prop::collection::vec((0..1_000_u32, prop::bool::weighted(0.7)), 2_000..4_000)
         ) {
-            let (mut map, mut tree) = (SlotMap::default(), BTreeMap::new());
+            let (mut map, mut tree) = (RowMap::default(), BTreeMap::new());
             for (value, (number, is_insert)) in steps.into_iter().enumerate() {
                 let key = Key::from(number.to_string());
                 if is_insert {
@@ -188,14 +188,14 @@ mod tests {
             for key in (0..1_000).map(|number| number.to_string()) {
                 prop_assert_eq!(value_of(&map, &key), tree.get(key.as_str()).copied());
             }
-            let sorted = map.range(Bound::Unbounded).filter_map(|(_, slot)| map.at(slot));
+            let sorted = map.range(Bound::Unbounded).filter_map(|(_, id)| map.at(id));
             prop_assert!(sorted.eq(tree.iter()));
         }
     }
 
     #[test]
     fn history_of_a_fixed_length_stops_growing() {
-        let mut map = SlotMap::default();
+        let mut map = RowMap::default();
 
         for number in 0..10_000_usize {
             map.insert_new(number.to_string().into(), number);
