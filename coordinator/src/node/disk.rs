@@ -19,8 +19,8 @@ const WINDOW: Duration = Duration::from_secs(10);
 /// The most syncs that are kept; the oldest are dropped first.
 const SAMPLES_MAX: usize = 4_096;
 /// How much of the file redb caches. The state is in memory anyway, so only writes read these
-/// pages. redb's default is 1 GiB.
-const CACHE_BYTES: usize = 64 << 20;
+/// pages. A larger cache fills with rows of the log that are never read. redb's default is 1 GiB.
+const CACHE_BYTES: usize = 8 << 20;
 /// With fewer syncs there is no percentile.
 const SAMPLES_MIN: usize = 5;
 
