@@ -1,62 +1,11 @@
-//! The `probity` command: parses the arguments, runs a subcommand, and prints the result. The other
-//! crates contain the logic.
-
-// All output goes through `output`, which escapes it.
-#![deny(clippy::print_stdout, clippy::print_stderr)]
-
-mod api;
-mod args;
-mod cmd;
-mod outcome;
-mod output;
-mod renewal;
-mod screen;
-mod settings;
-mod trace;
-
-use std::process::ExitCode;
-
-use clap::Parser;
-
-pub(crate) use outcome::{Fail, Outcome, exit};
+//! The `probity` program. Its code is in `lib.rs`, because Cargo compiles a library while the
+//! crates that it uses are still being optimised. A program would wait for them.
 
 // A coordinator constantly allocates and frees small blocks on several threads. With glibc's
 // malloc, this took a third of its CPU time.
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
-fn start_runtime(command: &args::Command) -> std::io::Result<tokio::runtime::Runtime> {
-    let mut builder = tokio::runtime::Builder::new_multi_thread();
-    if let args::Command::Proxy(_) = command {
-        // The programs under test need the other cores. More threads mostly wake each other.
-        let cores = std::thread::available_parallelism().map_or(1, usize::from);
-        builder.worker_threads(cores.div_ceil(2));
-    }
-    builder.enable_all().build()
-}
-
-fn main() -> ExitCode {
-    let cli = args::Cli::parse();
-    let runtime = match start_runtime(&cli.command) {
-        Ok(runtime) => runtime,
-        Err(error) => {
-            output::print_err!("error: cannot start the async runtime: {error}");
-            return ExitCode::FAILURE;
-        }
-    };
-    let outcome = runtime.block_on(cmd::run(cli));
-    // All tasks were told to stop and have ended. A blocking task that is stuck must not keep the
-    // process running.
-    runtime.shutdown_timeout(std::time::Duration::from_secs(3));
-    match outcome {
-        Ok(code) => code,
-        Err(fail) => {
-            // Each problem of a file has its own line.
-            let message = probity_rpc::redact::for_log(&fail.message);
-            let mut lines = message.split('\n');
-            output::print_err!("error: {}", lines.next().unwrap_or_default());
-            lines.for_each(output::print_error);
-            ExitCode::from(fail.code)
-        }
-    }
+fn main() -> std::process::ExitCode {
+    probity::run()
 }

@@ -71,8 +71,7 @@ impl Api {
         stop: CancellationToken,
     ) -> Pin<Box<dyn Future<Output = ()> + Send>> {
         let router = Router::new().fallback(answer).with_state(self);
-        // With the box, the server is compiled once, and not in the crate of each caller.
-        Box::pin(web::serve(incoming(listener, None, connections, stop.clone()), router, stop))
+        web::serve(incoming(listener, None, connections, stop.clone()), router, stop)
     }
 }
 

@@ -24,7 +24,7 @@ use tokio_util::task::TaskTracker;
 use crate::auth::forward::Forward;
 use crate::auth::issuer::cannot_issue;
 use crate::auth::openid::OpenId;
-use crate::auth::{Admitted, Authorizer, AuthorizerLayer};
+use crate::auth::{Admitted, Authorizer};
 use crate::config::CoordinatorConfig;
 use crate::egress::Policy;
 use crate::leader::discovery::{self, Sources};
@@ -401,8 +401,7 @@ impl Member {
         };
         let Listeners { http, http_tls, grpc, grpc_tls, .. } = listeners;
         let incoming = listen::incoming(grpc, grpc_tls, connections.clone(), stop.clone());
-        let layer = AuthorizerLayer(gate.clone(), forward);
-        self.spawn_grpc_server(config, operator.clone(), layer, incoming);
+        self.spawn_grpc_server(config, operator.clone(), gate.clone(), forward, incoming);
         let incoming = listen::incoming(http, http_tls, connections.clone(), stop.clone());
         // Links in notifications must work without another setting.
         let names: Vec<String> =

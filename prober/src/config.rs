@@ -250,6 +250,7 @@ config_object! {
 impl ProberConfig {
     /// Reads a configuration file. The error has one line per problem, with its place if known.
     /// Plain text needs `insecure` (`--insecure`).
+    #[inline]
     pub fn load(path: &Path, insecure: bool) -> Result<ProberConfig, String> {
         let text = std::fs::read_to_string(path)
             .map_err(|e| format!("cannot read {}: {e}", path.display()))?;
@@ -264,6 +265,9 @@ impl ProberConfig {
     }
 
     /// Parses a configuration, without checking its values or reading the files that it names.
+    // The parser is large. With `inline` here and at `load`, a release build compiles it in the
+    // caller's crate, which is optimised for size.
+    #[inline]
     pub fn parse(text: &str) -> Result<ProberConfig, String> {
         probity_rpc::yaml::parse(text).map(File::into_config).map_err(|e| e.to_string())
     }

@@ -31,7 +31,7 @@ use tonic::Status;
 
 use crate::node::Node;
 use access_list::{AccessList, LOOK_EVERY, bearer_grants, wall_s};
-pub(crate) use layer::AuthorizerLayer;
+pub(crate) use layer::AuthorizedServices;
 use openid::{OpenId, looks_like_jwt};
 
 /// The methods behind the buttons of the pages. A person who can log in at the identity provider

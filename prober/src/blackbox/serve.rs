@@ -48,8 +48,7 @@ pub fn serve(
     stop: CancellationToken,
 ) -> BoxFuture<'static, ()> {
     let router = router(exporter).layer(middleware::from_fn(keep_used));
-    // With the box, the server is compiled in this crate, which is optimised for speed.
-    Box::pin(web::serve(incoming(listener, None, connections, stop.clone()), router, stop))
+    web::serve(incoming(listener, None, connections, stop.clone()), router, stop)
 }
 
 /// Marks a connection as used when it sends a request. There is no authentication here, so at the

@@ -212,18 +212,14 @@ fn json_schema(_: &Patterns, _: &str, _: &Value) -> Result<(), Failure> {
 
 #[cfg(feature = "json-schema")]
 fn json_schema(patterns: &Patterns, schema: &str, value: &Value) -> Result<(), Failure> {
-    let schema = patterns.schema(schema)?;
-    let validator = match schema.validator_of(value) {
-        Ok(validator) => validator,
-        Err(message) => return body_mismatch(message),
-    };
-    match validator.iter_errors(value).next() {
-        Some(error) => body_mismatch(format!(
+    match patterns.schema(schema)?.find_mismatch(value) {
+        Ok(None) => Ok(()),
+        Ok(Some(mismatch)) => body_mismatch(format!(
             "the body does not match the schema at {:?}: {}",
-            error.instance_path().to_string(),
-            excerpt(&error.to_string())
+            mismatch.path,
+            excerpt(&mismatch.message)
         )),
-        None => Ok(()),
+        Err(message) => body_mismatch(message),
     }
 }
 

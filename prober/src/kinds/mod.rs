@@ -16,8 +16,6 @@ mod grpc;
 mod host_drops;
 mod http;
 pub(crate) mod icmp;
-#[cfg(feature = "json-schema")]
-mod json_schema;
 mod large_body;
 mod line_dialogue;
 mod net;

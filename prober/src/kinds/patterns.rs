@@ -3,6 +3,8 @@
 use std::borrow::Cow;
 use std::sync::Arc;
 
+#[cfg(feature = "json-schema")]
+use probity_json_schema::Schema;
 use probity_proto::v1::Reason;
 use probity_resources::json::path::Effort;
 use regex::bytes::{Regex, RegexBuilder};
@@ -10,8 +12,6 @@ use serde_json::Value;
 use serde_json_path::JsonPath;
 
 use super::Failure;
-#[cfg(feature = "json-schema")]
-use super::json_schema::Schema;
 use crate::cache::Cache;
 
 /// Maximum number of cached patterns of each kind. Probes from one template share theirs.

@@ -7,6 +7,7 @@ mod coalescing_stream;
 mod connection_table;
 pub mod connections;
 pub mod descriptors;
+pub mod grpc;
 mod handshakes;
 pub mod listen;
 pub mod panics;

@@ -5,6 +5,7 @@
 //! own name resolve to this server and read from it. It also adds the security headers. The routes
 //! of each server decide who can read.
 
+use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -47,7 +48,17 @@ const SECURITY_HEADERS: [(&str, &str); 7] = [
 ];
 
 /// Serves connections until `stop`. Each request carries its [`crate::listen::Link`].
-pub async fn serve(mut conns: mpsc::Receiver<Conn>, router: Router, stop: CancellationToken) {
+///
+/// With the box, the server is compiled once, and not in the crate of each caller.
+pub fn serve(
+    conns: mpsc::Receiver<Conn>,
+    router: Router,
+    stop: CancellationToken,
+) -> Pin<Box<dyn Future<Output = ()> + Send>> {
+    Box::pin(serve_until(conns, router, stop))
+}
+
+async fn serve_until(mut conns: mpsc::Receiver<Conn>, router: Router, stop: CancellationToken) {
     let tasks = TaskTracker::new();
     let mut builder = hyper::server::conn::http1::Builder::new();
     builder

@@ -1,5 +1,8 @@
 //! Checks documents against a JSON Schema. A target chooses the document, so the time of a check is
 //! limited.
+//!
+//! Most of `jsonschema` is generic. This crate is optimised for size like that one, so it reuses
+//! the compiled code. Inside the prober, a release build would compile that code a second time.
 
 use jsonschema::{PatternOptions, Validator};
 use probity_resources::json::path::Size;
@@ -12,15 +15,24 @@ const EVALUATIONS_MAX: u64 = 100_000_000;
 
 /// A JSON Schema. It rejects documents for which it would take too long.
 #[derive(Debug)]
-pub(crate) struct Schema {
+pub struct Schema {
     validator: Validator,
     /// The maximum number of evaluations for each value of a document.
     evaluations: u64,
 }
 
+/// The first place at which a document does not match a schema.
+#[derive(Debug)]
+pub struct Mismatch {
+    /// A JSON pointer into the document.
+    pub path: String,
+    /// What is wrong there. It can quote any amount of the document.
+    pub message: String,
+}
+
 impl Schema {
     /// Compiles the JSON text of a schema. The error is a message for people.
-    pub(crate) fn compile(text: &str, regex_bytes_max: usize) -> Result<Schema, String> {
+    pub fn compile(text: &str, regex_bytes_max: usize) -> Result<Schema, String> {
         let value: Value = serde_json::from_str(text).map_err(|e| e.to_string())?;
         let evaluations = evaluations(&value)?;
         // This engine takes linear time, the default one may take exponential time.
@@ -32,11 +44,14 @@ impl Schema {
         Ok(Schema { validator, evaluations })
     }
 
-    /// The validator for a document. The error is a message for people.
-    pub(crate) fn validator_of(&self, document: &Value) -> Result<&Validator, String> {
+    /// Checks a document. The error says that the document is too large, in a message for people.
+    pub fn find_mismatch(&self, document: &Value) -> Result<Option<Mismatch>, String> {
         let values = Size::of(document).values;
         if values.saturating_mul(self.evaluations) <= EVALUATIONS_MAX {
-            return Ok(&self.validator);
+            return Ok(self.validator.iter_errors(document).next().map(|error| Mismatch {
+                path: error.instance_path().to_string(),
+                message: error.to_string(),
+            }));
         }
         Err(format!(
             "the schema may take too long on a body of {values} values (want a simpler schema, \
