@@ -49,18 +49,39 @@ pub(super) enum Progress {
     Finished,
 }
 
-enum Phase {
+/// The state of the connection to the upstream.
+enum Upstream {
     /// The connection waits for the addresses of the upstream.
     Resolving,
-    /// The handshake with the upstream is in progress. If it fails, the other addresses are tried.
+    /// The handshake is in progress. If it fails, the other addresses are tried.
     Connecting {
+        socket: Endpoint,
         others: std::vec::IntoIter<SocketAddr>,
         deadline_us: u64,
     },
-    Forwarding,
-    /// Toxics discard all data, so the upstream is not used. The client does not notice either if
-    /// the upstream closes the connection.
-    Holding,
+    Connected(Endpoint),
+    /// Toxics discard all data. A socket that was open stays open, but is not read. So the client
+    /// does not notice if the upstream closes the connection.
+    Unused(Option<Endpoint>),
+}
+
+impl Upstream {
+    fn socket(&mut self) -> Option<&mut Endpoint> {
+        match self {
+            Upstream::Resolving => None,
+            Upstream::Connecting { socket, .. } | Upstream::Connected(socket) => Some(socket),
+            Upstream::Unused(socket) => socket.as_mut(),
+        }
+    }
+
+    /// Takes the socket out, for the next state.
+    fn take_socket(&mut self) -> Option<Endpoint> {
+        match std::mem::replace(self, Upstream::Unused(None)) {
+            Upstream::Resolving => None,
+            Upstream::Connecting { socket, .. } | Upstream::Connected(socket) => Some(socket),
+            Upstream::Unused(socket) => socket,
+        }
+    }
 }
 
 /// A client, and its connection to the upstream.
@@ -68,9 +89,8 @@ pub(super) struct Connection {
     link: Arc<Link>,
     /// Counts the connections of the proxy.
     number: u64,
-    phase: Phase,
     client: Endpoint,
-    upstream: Option<Endpoint>,
+    upstream: Upstream,
     up: Direction,
     down: Direction,
     /// The current toxics have counted this connection as disturbed.
@@ -84,9 +104,8 @@ impl Connection {
         Connection {
             link: link.clone(),
             number,
-            phase: Phase::Resolving,
             client: Endpoint::accepted(client),
-            upstream: None,
+            upstream: Upstream::Resolving,
             up: Direction::new(Stream::Upstream, link.clone(), number, is_counted.clone()),
             down: Direction::new(Stream::Downstream, link.clone(), number, is_counted.clone()),
             is_counted,
@@ -105,7 +124,7 @@ impl Connection {
 
     /// Whether the connection waits for [`Connection::connect`].
     pub(super) fn needs_address(&self) -> bool {
-        matches!(self.phase, Phase::Resolving)
+        matches!(self.upstream, Upstream::Resolving)
     }
 
     /// Begins to connect to the upstream, unless toxics discard all data.
@@ -126,13 +145,12 @@ impl Connection {
         let (socket, sent) = connected.ok_or(Cut::Reset)?;
         self.up.mark_sent(sent);
         if sent > 0 {
-            self.upstream = Some(Endpoint::connected(socket));
-            self.phase = Phase::Forwarding;
+            self.upstream = Upstream::Connected(Endpoint::connected(socket));
         } else {
             let timeout_us = CONNECT_TIMEOUT.as_micros() as u64;
             let deadline_us = deadline_us.unwrap_or_else(|| self.link.now_us() + timeout_us);
-            self.upstream = Some(Endpoint::connecting(socket));
-            self.phase = Phase::Connecting { others: addresses, deadline_us };
+            let socket = Endpoint::connecting(socket);
+            self.upstream = Upstream::Connecting { socket, others: addresses, deadline_us };
         }
         Ok(())
     }
@@ -143,8 +161,8 @@ impl Connection {
         self.up.change_toxics(toxics)?;
         self.down.change_toxics(toxics)?;
         if self.up.discards_all() && self.down.discards_all() {
-            self.phase = Phase::Holding;
-        } else if matches!(self.phase, Phase::Holding) {
+            self.upstream = Upstream::Unused(self.upstream.take_socket());
+        } else if matches!(self.upstream, Upstream::Unused(_)) {
             return Err(Cut::Close);
         }
         Ok(())
@@ -152,7 +170,7 @@ impl Connection {
 
     /// Notes what the kernel reports about a socket.
     pub(super) fn take_event(&mut self, side: Side, event: &Event) {
-        match (side, &mut self.upstream) {
+        match (side, self.upstream.socket()) {
             (Side::Client, _) => self.client.take_event(event),
             (Side::Upstream, Some(upstream)) => upstream.take_event(event),
             (Side::Upstream, None) => {}
@@ -168,43 +186,41 @@ impl Connection {
     /// must end.
     pub(super) fn advance(&mut self, registry: &Registry) -> Result<Progress, Cut> {
         self.check_handshake()?;
-        let wake_us = match self.phase {
-            Phase::Resolving => Some(NEVER),
-            Phase::Connecting { deadline_us, .. } => Some(deadline_us),
-            Phase::Forwarding => self.forward()?,
-            Phase::Holding => self.discard()?,
+        let wake_us = match self.upstream {
+            Upstream::Resolving => Some(NEVER),
+            Upstream::Connecting { deadline_us, .. } => Some(deadline_us),
+            Upstream::Connected(_) => self.forward()?,
+            Upstream::Unused(_) => self.discard()?,
         };
         let Some(wake_us) = wake_us else { return Ok(Progress::Finished) };
         self.wake_us = wake_us;
         let number = self.number;
         self.client.watch(registry, Side::Client.token(number)).map_err(|_| Cut::Reset)?;
-        if let Some(upstream) = &mut self.upstream {
+        if let Some(upstream) = self.upstream.socket() {
             upstream.watch(registry, Side::Upstream.token(number)).map_err(|_| Cut::Reset)?;
         }
         Ok(Progress::Open)
     }
 
-    /// Leaves [`Phase::Connecting`] if the handshake has ended, or tries the next address.
+    /// Leaves [`Upstream::Connecting`] if the handshake has ended, or tries the next address.
     fn check_handshake(&mut self) -> Result<(), Cut> {
-        let (Phase::Connecting { others, deadline_us }, Some(upstream)) =
-            (&mut self.phase, &self.upstream)
-        else {
+        let Upstream::Connecting { socket, others, deadline_us } = &mut self.upstream else {
             return Ok(());
         };
-        if !upstream.can_write() {
+        if !socket.can_write() {
             return if self.link.has_reached(*deadline_us) { Err(Cut::Reset) } else { Ok(()) };
         }
-        if upstream.has_failed() {
+        if socket.has_failed() {
             let (others, deadline_us) = (std::mem::take(others), *deadline_us);
             return self.connect_to_next(others, Some(deadline_us));
         }
-        self.phase = Phase::Forwarding;
+        self.upstream = Upstream::Connected(self.upstream.take_socket().ok_or(Cut::Reset)?);
         Ok(())
     }
 
     /// Moves data in both directions. Returns the next time to do so, or `None` at the end.
     fn forward(&mut self) -> Result<Option<u64>, Cut> {
-        let (client, upstream) = (&mut self.client, self.upstream.as_mut().ok_or(Cut::Reset)?);
+        let (client, upstream) = (&mut self.client, self.upstream.socket().ok_or(Cut::Reset)?);
         self.up.advance(client, upstream)?;
         self.down.advance(upstream, client)?;
         // Each direction ends on its own, so that half-closed connections keep working.
@@ -243,7 +259,88 @@ impl Connection {
     }
 
     /// Makes both sockets close with RST instead of FIN.
-    pub(super) fn reset_on_close(&self) {
-        std::iter::once(&self.client).chain(&self.upstream).for_each(Endpoint::reset_on_close);
+    pub(super) fn reset_on_close(&mut self) {
+        self.client.reset_on_close();
+        if let Some(upstream) = self.upstream.socket() {
+            upstream.reset_on_close();
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::io::{Read, Write};
+    use std::net::{TcpListener, TcpStream};
+
+    use mio::{Events, Poll};
+    use socket2::{Domain, Type};
+
+    use super::*;
+
+    /// A new connection whose client has sent some data, and the client's end.
+    fn accept(sent: &[u8]) -> (Connection, TcpStream) {
+        let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
+        let address = listener.local_addr().expect("bound");
+        let mut client = TcpStream::connect(address).expect("connects");
+        client.write_all(sent).expect("writes");
+        let (accepted, _) = listener.accept().expect("the client");
+        accepted.set_nonblocking(true).expect("a socket");
+        let link = Link::new(String::new(), 1, tokio::sync::watch::channel(None).1);
+        let mut connection = Connection::new(accepted.into(), &Arc::new(link), 0);
+        connection.start(&[]).expect("starts");
+        (connection, client)
+    }
+
+    /// A socket with a port, which refuses connections until it listens.
+    fn bind() -> (Socket, SocketAddr) {
+        let socket = Socket::new(Domain::IPV4, Type::STREAM, None).expect("a socket");
+        socket.bind(&SocketAddr::from(([127, 0, 0, 1], 0)).into()).expect("a port");
+        let address = socket.local_addr().ok().and_then(|address| address.as_socket());
+        (socket, address.expect("bound"))
+    }
+
+    /// Advances a connection as the proxy's task does, until its handshake has ended.
+    fn finish_handshake(connection: &mut Connection) -> Result<(), Cut> {
+        let (mut epoll, mut events) = (Poll::new().expect("epoll"), Events::with_capacity(4));
+        connection.advance(epoll.registry())?;
+        while let Upstream::Connecting { .. } = connection.upstream {
+            epoll.poll(&mut events, Some(Duration::from_millis(10))).expect("polls");
+            for event in &events {
+                connection.take_event(Side::of_token(event.token()).1, event);
+            }
+            connection.advance(epoll.registry())?;
+        }
+        Ok(())
+    }
+
+    #[test]
+    fn next_address_is_tried_when_one_refuses() {
+        for sent in ["", "hello"] {
+            let ((_closed, refusing), (server, listening)) = (bind(), bind());
+            server.listen(1).expect("listens");
+            let (mut connection, _client) = accept(sent.as_bytes());
+
+            connection.connect(vec![refusing, listening]).expect("begins to connect");
+            finish_handshake(&mut connection).expect("connects");
+
+            drop(connection);
+            let mut received = String::new();
+            server.accept().expect("the proxy").0.read_to_string(&mut received).expect("reads");
+            assert_eq!(received, sent);
+        }
+    }
+
+    #[test]
+    fn client_is_reset_when_the_handshake_takes_too_long() {
+        // The kernel drops the proxy's SYN while another connection fills the backlog.
+        let (server, address) = bind();
+        server.listen(0).expect("listens");
+        let _other = TcpStream::connect(address).expect("connects");
+        let (mut connection, _client) = accept(b"");
+        let deadline_us = connection.link.now_us() + 50_000;
+
+        connection.connect_to_next(vec![address].into_iter(), Some(deadline_us)).expect("begins");
+
+        assert_eq!(finish_handshake(&mut connection), Err(Cut::Reset));
     }
 }

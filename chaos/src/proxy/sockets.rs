@@ -3,6 +3,7 @@
 use std::io;
 use std::net::SocketAddr;
 use std::os::fd::{AsFd, AsRawFd};
+use std::sync::Once;
 
 use mio::unix::SourceFd;
 use mio::{Interest, Registry, Token};
@@ -48,7 +49,7 @@ impl Listener {
         match self.0.accept4((SockFlag::SOCK_NONBLOCK | SockFlag::SOCK_CLOEXEC).bits()) {
             Ok((client, _)) => Ok(Some(client)),
             Err(error) if error.kind() == io::ErrorKind::WouldBlock => Ok(None),
-            Err(error) => Err(error),
+            Err(error) => Err(error).inspect_err(warn_if_out_of_files),
         }
     }
 }
@@ -56,7 +57,7 @@ impl Listener {
 /// Begins to connect to the upstream. `first` is data that the client has sent already. Returns the
 /// socket, and how much of the data it has sent. If that is nothing, the handshake may still fail.
 pub(super) fn connect(address: SocketAddr, first: &[u8]) -> io::Result<(Socket, usize)> {
-    let socket = open(address)?;
+    let socket = open(address).inspect_err(warn_if_out_of_files)?;
     if !first.is_empty() {
         // The last packet of the handshake then waits for the data, and carries it. Without data,
         // this would delay a server that speaks first by 200 ms.
@@ -75,6 +76,20 @@ pub(super) fn connect(address: SocketAddr, first: &[u8]) -> io::Result<(Socket, 
         },
     };
     Ok((socket, sent))
+}
+
+/// Logs once that clients suffer from the limit of open files, which they could take for a toxic.
+fn warn_if_out_of_files(error: &io::Error) {
+    static WARNING: Once = Once::new();
+    if matches!(error.raw_os_error().map(Errno::from_raw), Some(Errno::EMFILE | Errno::ENFILE)) {
+        WARNING.call_once(|| {
+            tracing::warn!(
+                %error,
+                "a fault proxy cannot open a socket, so new clients wait or are reset: raise the \
+                 limit of open files (LimitNOFILE= in systemd, ulimit -Hn in a shell)"
+            );
+        });
+    }
 }
 
 fn open(address: SocketAddr) -> io::Result<Socket> {
