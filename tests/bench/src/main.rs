@@ -148,11 +148,8 @@ enum Benchmark {
         /// The program of Toxiproxy
         #[arg(long, default_value = "toxiproxy-server", value_name = "FILE")]
         toxiproxy: PathBuf,
-        /// Seconds per measurement
-        #[arg(long, default_value_t = 3)]
-        seconds: u64,
         /// Number of rounds; the median is printed
-        #[arg(long, default_value_t = 3)]
+        #[arg(long, default_value_t = 21)]
         rounds: usize,
     },
     /// A loop that makes one kind of exchange and nothing else; `prober` compares with it
@@ -256,8 +253,8 @@ async fn bench(cli: Cli) -> ExitCode {
             };
             prober::run(&probity, &options).await
         }
-        Benchmark::Proxy { toxiproxy, seconds, rounds } => {
-            proxy::run(&probity, &toxiproxy, seconds.max(1), rounds.max(1)).await
+        Benchmark::Proxy { toxiproxy, rounds } => {
+            proxy::run(&probity, &toxiproxy, rounds.max(1)).await
         }
         Benchmark::Bare { kind, seconds, rate, addresses } => {
             bare::run(kind, addresses, seconds, rate)

@@ -4,6 +4,9 @@
 //! Clients and servers run in this process. Each load runs twice: on the same cores as the proxy,
 //! and with one core for the proxy alone. On shared cores, a faster proxy leaves less time for the
 //! load, so the numbers per second differ less than the proxies do.
+//!
+//! The speed of a virtual machine changes within seconds. So the programs take short turns, and a
+//! ratio is the median of the ratios of all rounds.
 
 mod connections;
 mod streams;
@@ -28,7 +31,9 @@ type Error = Box<dyn std::error::Error>;
 /// For short connections, each program runs this many proxies, each with its own upstream. A single
 /// address has only enough ports for 14,000 connections per second.
 const PROXIES: usize = 16;
-const WARM_UP: Duration = Duration::from_millis(300);
+const WARM_UP: Duration = Duration::from_millis(50);
+/// How long one program is measured in one round.
+const TURN: Duration = Duration::from_millis(250);
 const THIS_THREAD: Pid = Pid::from_raw(0);
 
 struct Program {
@@ -101,15 +106,10 @@ fn layouts() -> nix::Result<Vec<Layout>> {
     Ok(layouts)
 }
 
-pub(crate) async fn run(
-    probity: &Path,
-    toxiproxy: &Path,
-    seconds: u64,
-    rounds: usize,
-) -> Result<(), Error> {
-    let (dir, time) = (tempfile::tempdir()?, Duration::from_secs(seconds));
+pub(crate) async fn run(probity: &Path, toxiproxy: &Path, rounds: usize) -> Result<(), Error> {
+    let dir = tempfile::tempdir()?;
     let load = std::fs::read_to_string("/proc/loadavg").unwrap_or_default();
-    println!("load average {}; medians of {rounds} rounds of {seconds} s", load.trim());
+    println!("load average {}; medians of {rounds} rounds of {TURN:?}", load.trim());
     let header = ["CORES", "LOAD", "PROXY", "PER CPU SECOND", "RATIO", "PER SECOND", "RATIO"];
     let mut rows = vec![header.map(str::to_owned).to_vec()];
     for layout in layouts()? {
@@ -130,16 +130,16 @@ pub(crate) async fn run(
             for _ in 0..rounds {
                 // The programs take turns, so that other load on the machine affects both.
                 for (program, measured) in programs.iter().zip(&mut measured) {
-                    round(program, &mut load, time, measured)?;
+                    round(program, &mut load, measured)?;
                 }
             }
-            rows.extend(rows_of(&layout, &load, &programs, &mut measured));
+            rows.extend(rows_of(&layout, &load, &programs, &measured));
         }
     }
     print_table(&rows);
     let mut direct = Exchanges::new(PROXIES, 64)?;
-    let made = direct.run(&direct.servers.clone(), time)?;
-    println!("Without a proxy, the load makes {} connections per second.", made / seconds);
+    let made = direct.run(&direct.servers.clone(), Duration::from_secs(1))?;
+    println!("Without a proxy, the load makes {made} connections per second.");
     Ok(())
 }
 
@@ -187,18 +187,13 @@ async fn start(
     Ok(programs)
 }
 
-fn round(
-    program: &Program,
-    load: &mut Load,
-    time: Duration,
-    into: &mut Measured,
-) -> Result<(), Error> {
+fn round(program: &Program, load: &mut Load, into: &mut Measured) -> Result<(), Error> {
     load.run(&program.proxies, WARM_UP)?;
     let pid = program.process.0.id();
     let (cpu, start) = (cpu_seconds(pid), Instant::now());
-    let moved = load.run(&program.proxies, time)? as f64;
+    let moved = load.run(&program.proxies, TURN)? as f64;
     let seconds = start.elapsed().as_secs_f64();
-    into.per_cpu_s.push(moved / (cpu_seconds(pid) - cpu).max(0.01));
+    into.per_cpu_s.push(moved / (cpu_seconds(pid) - cpu));
     into.per_s.push(moved / seconds);
     Ok(())
 }
@@ -208,21 +203,17 @@ fn rows_of(
     layout: &Layout,
     load: &Load,
     programs: &[Program],
-    measured: &mut [Measured],
+    measured: &[Measured],
 ) -> Vec<Vec<String>> {
-    let medians = |of: &mut Measured| (median(&mut of.per_cpu_s), median(&mut of.per_s));
-    let ours = medians(&mut measured[0]);
-    let row = |(program, measured): (&Program, &mut Measured)| {
-        let (per_cpu_s, per_s) = medians(measured);
-        vec![
-            layout.name.to_owned(),
-            load.name(),
-            program.name.to_owned(),
-            load.format(per_cpu_s),
-            format!("{:.1}", ours.0 / per_cpu_s),
-            load.format(per_s),
-            format!("{:.1}", ours.1 / per_s),
-        ]
+    let row = |(program, theirs): (&Program, &Measured)| {
+        let mut row = vec![layout.name.to_owned(), load.name(), program.name.to_owned()];
+        let ours = &measured[0];
+        for (ours, theirs) in [(&ours.per_cpu_s, &theirs.per_cpu_s), (&ours.per_s, &theirs.per_s)] {
+            let mut ratios: Vec<f64> = ours.iter().zip(theirs).map(|(a, b)| a / b).collect();
+            row.push(load.format(median(&mut theirs.clone())));
+            row.push(format!("{:.2}", median(&mut ratios)));
+        }
+        row
     };
     programs.iter().zip(measured).map(row).collect()
 }

@@ -1,5 +1,10 @@
 //! Medians, percentiles, and the resources that a process used.
 
+use std::time::Duration;
+
+use nix::time::{ClockId, clock_getcpuclockid};
+use nix::unistd::Pid;
+
 /// The value below which `percent` per cent of the sorted values lie.
 pub(crate) fn percentile(sorted: &[f64], percent: f64) -> f64 {
     if sorted.is_empty() {
@@ -15,14 +20,10 @@ pub(crate) fn median(values: &mut [f64]) -> f64 {
     percentile(values, 50.0)
 }
 
-/// The processor time of a process in seconds (proc(5), stat fields 14 and 15; Linux counts 100
-/// ticks per second).
+/// The processor time of a process in seconds, or 0 if the process has ended.
 pub(crate) fn cpu_seconds(pid: u32) -> f64 {
-    let text = std::fs::read_to_string(format!("/proc/{pid}/stat")).unwrap_or_default();
-    let Some((_, rest)) = text.rsplit_once(')') else { return 0.0 };
-    let fields: Vec<&str> = rest.split_whitespace().collect();
-    let ticks = |i: usize| fields.get(i).and_then(|t| t.parse::<f64>().ok()).unwrap_or(0.0);
-    (ticks(11) + ticks(12)) / 100.0
+    let time = clock_getcpuclockid(Pid::from_raw(pid as i32)).and_then(ClockId::now);
+    time.map_or(0.0, |time| Duration::from(time).as_secs_f64())
 }
 
 /// The resident memory of a process in MiB (proc(5), status VmRSS).
