@@ -25,7 +25,13 @@ pub fn records_of_probe<'a>(
     probe: &str,
 ) -> impl Iterator<Item = &'a CheckRecord> + use<'a> {
     let single = state.checks.get(&path_key([namespace, probe]));
-    single.into_iter().chain(state.checks.prefix(&key::prefix(&[namespace, probe])))
+    // Only a probe without a list of targets has a check with its own name. The search for others
+    // would take most of the time.
+    let listed = match single {
+        Some(_) => None,
+        None => Some(state.checks.prefix(&key::prefix(&[namespace, probe]))),
+    };
+    single.into_iter().chain(listed.into_iter().flatten())
 }
 
 /// Returns the namespace and the probe of a check. This also works for the check of a removed
