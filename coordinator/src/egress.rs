@@ -3,7 +3,7 @@
 //! The address policy is checked when a connection is made, for every address of a name and on each
 //! redirect. So a name cannot pass the check with one address and then connect to another.
 
-use std::collections::BTreeMap;
+use std::collections::HashMap;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
@@ -71,7 +71,7 @@ const CLIENTS_MAX: usize = 64;
 /// and with a client for each request a few sources delayed the leader's heartbeats. So a client is
 /// built once, also if many requests need it at the same time.
 #[derive(Default)]
-pub(crate) struct Clients(Mutex<BTreeMap<String, Arc<OnceCell<reqwest::Client>>>>);
+pub(crate) struct Clients(Mutex<HashMap<String, Arc<OnceCell<reqwest::Client>>>>);
 
 /// Debug output must not show private keys.
 impl std::fmt::Debug for Clients {

@@ -1,7 +1,8 @@
 //! A non-blocking limiter: a total limit, and a limit per key. It limits connections per address
 //! and watches per caller.
 
-use std::collections::BTreeMap;
+use std::collections::HashMap;
+use std::hash::Hash;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 /// A limit for all keys together, and one for each key.
@@ -16,12 +17,12 @@ pub(crate) struct KeyedLimit<K> {
 struct Taken<K> {
     total: usize,
     /// Keys without a permit are removed, so the map cannot grow beyond the total limit.
-    per_key: BTreeMap<K, usize>,
+    per_key: HashMap<K, usize>,
 }
 
 /// A permit. Dropping it returns it.
 #[derive(Debug)]
-pub(crate) struct Permit<K: Ord> {
+pub(crate) struct Permit<K: Eq + Hash> {
     room: Arc<KeyedLimit<K>>,
     key: K,
 }
@@ -35,12 +36,12 @@ pub(crate) enum LimitReached {
     All(usize),
 }
 
-impl<K: Ord + Clone> KeyedLimit<K> {
+impl<K: Eq + Hash + Clone> KeyedLimit<K> {
     pub(crate) fn new(total_max: usize, per_key_max: usize) -> Arc<KeyedLimit<K>> {
         Arc::new(KeyedLimit {
             total_max,
             per_key_max,
-            taken: Mutex::new(Taken { total: 0, per_key: BTreeMap::new() }),
+            taken: Mutex::new(Taken { total: 0, per_key: HashMap::new() }),
         })
     }
 
@@ -66,7 +67,7 @@ impl<K> KeyedLimit<K> {
     }
 }
 
-impl<K: Ord> Drop for Permit<K> {
+impl<K: Eq + Hash> Drop for Permit<K> {
     fn drop(&mut self) {
         let mut taken = self.room.taken();
         taken.total -= 1;

@@ -8,7 +8,7 @@
 //! Handing a short text to a thread takes longer than parsing it. So one turn parses as many of the
 //! caller's waiting texts as fit into a few milliseconds.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{HashMap, VecDeque};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::{Duration, Instant};
 
@@ -66,7 +66,7 @@ struct Turns {
     waiting: Arc<KeyedLimit<String>>,
     all: Arc<Semaphore>,
     /// The queue of each caller that has a turn or waits for one.
-    each: Mutex<BTreeMap<String, Weak<Queue>>>,
+    each: Mutex<HashMap<String, Weak<Queue>>>,
 }
 
 impl Default for Parsing {

@@ -4,18 +4,13 @@
 //! Answers are never cached, so that a probe sees the current addresses. Connections of DNS over
 //! TLS and HTTPS are kept between runs.
 
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::sync::Arc;
 use std::time::Duration;
 
-use hickory_resolver::TokioResolver;
-use hickory_resolver::config::{
-    ConnectionConfig, NameServerConfig, ProtocolConfig, ResolverConfig,
-};
-use hickory_resolver::net::runtime::TokioRuntimeProvider;
 use hickory_resolver::net::{DnsError, NetError};
 use hickory_resolver::proto::op::ResponseCode;
-use hickory_resolver::proto::rr::{RData, RecordType};
+use probity_dns::{Options, RData, RecordType, Resolver};
 use probity_proto::reason::Class;
 use probity_proto::v1::{NetOptions, Reason, ResolverServer, ResolverTransport};
 
@@ -24,6 +19,8 @@ use crate::cache::Cache;
 /// Maximum number of resolvers that are kept for probes with their own DNS servers. Beyond that,
 /// they are created again for each run.
 const RESOLVERS_MAX: usize = 256;
+/// How often a failed query is repeated within a run.
+const RETRIES: usize = 1;
 /// How long the answer for one address family waits for that of the other one (RFC 8305, section
 /// 3).
 const RESOLUTION_DELAY: Duration = Duration::from_millis(50);
@@ -41,20 +38,14 @@ type Servers = (Vec<ResolverServer>, String);
 /// The resolver of this host, and those of probes with their own DNS servers.
 #[derive(Debug)]
 pub(crate) struct Resolvers {
-    system: Result<TokioResolver, String>,
-    named: Cache<Servers, Arc<TokioResolver>>,
+    system: Result<Resolver, String>,
+    named: Cache<Servers, Arc<Resolver>>,
 }
 
 impl Resolvers {
     /// Creates the resolver from the configuration of the host.
     pub(crate) fn system() -> Resolvers {
-        let system = TokioResolver::builder_tokio()
-            .and_then(|mut builder| {
-                builder.options_mut().cache_size = 0;
-                builder.options_mut().attempts = 1;
-                builder.build()
-            })
-            .map_err(|e| e.to_string());
+        let system = Resolver::of_host(Options { retries: Some(RETRIES), ..Options::default() });
         Resolvers { system, named: Cache::new(RESOLVERS_MAX) }
     }
 
@@ -103,17 +94,9 @@ impl Resolvers {
 fn named(
     (servers, ca_pem): &Servers,
     roots: &rustls::RootCertStore,
-) -> Result<Arc<TokioResolver>, String> {
-    let configs = servers.iter().map(name_server).collect::<Result<Vec<_>, _>>()?;
-    let mut builder = TokioResolver::builder_with_config(
-        ResolverConfig::from_name_servers(configs),
-        TokioRuntimeProvider::default(),
-    );
-    let options = builder.options_mut();
-    options.cache_size = 0;
-    options.attempts = 1;
-    // Ask for names in the hosts file too, because the probe wants the answers of its servers.
-    options.use_hosts_file = hickory_resolver::config::ResolveHosts::Never;
+) -> Result<Arc<Resolver>, String> {
+    // The probe wants the answers of its servers, even for names in the hosts file.
+    let mut options = Options { retries: Some(RETRIES), ignores_hosts_file: true, tls: None };
     let secure = |s: &ResolverServer| {
         matches!(s.transport(), ResolverTransport::Tls | ResolverTransport::Https)
     };
@@ -127,45 +110,15 @@ fn named(
         .map_err(|e| e.to_string())?
         .with_root_certificates(roots)
         .with_no_client_auth();
-        builder = builder.with_tls_config(tls);
+        options.tls = Some(tls);
     }
-    builder.build().map(Arc::new).map_err(|e| e.to_string())
-}
-
-fn name_server(server: &ResolverServer) -> Result<NameServerConfig, String> {
-    let address: SocketAddr = server
-        .address
-        .parse()
-        .map_err(|_| format!("invalid resolver address {:?} (want ip:port)", server.address))?;
-    let name: Arc<str> = if server.server_name.is_empty() {
-        address.ip().to_string()
-    } else {
-        server.server_name.clone()
-    }
-    .into();
-    let connection = |protocol| {
-        let mut config = ConnectionConfig::new(protocol);
-        config.port = address.port();
-        config
-    };
-    let connections = match server.transport() {
-        ResolverTransport::Udp => {
-            vec![connection(ProtocolConfig::Udp), connection(ProtocolConfig::Tcp)]
-        }
-        ResolverTransport::Tcp => vec![connection(ProtocolConfig::Tcp)],
-        ResolverTransport::Tls => vec![connection(ProtocolConfig::Tls { server_name: name })],
-        ResolverTransport::Https => vec![connection(ProtocolConfig::Https {
-            server_name: name,
-            path: server.path.as_str().into(),
-        })],
-    };
-    Ok(NameServerConfig::new(address.ip(), true, connections))
+    Resolver::of_servers(servers, options).map(Arc::new)
 }
 
 /// Queries IPv4 and IPv6 addresses at the same time. After the first successful answer, it waits at
 /// most [`RESOLUTION_DELAY`] for the other.
 async fn query(
-    resolver: &TokioResolver,
+    resolver: &Resolver,
     host: &str,
     wanted: Wanted,
 ) -> Result<Vec<IpAddr>, (Reason, String)> {
@@ -210,11 +163,11 @@ async fn query(
 }
 
 async fn lookup_type(
-    resolver: &TokioResolver,
+    resolver: &Resolver,
     host: &str,
     record_type: RecordType,
 ) -> Result<Vec<IpAddr>, NetError> {
-    let found = resolver.lookup(host, record_type).await?;
+    let found = resolver.query(host, record_type).await?;
     let ip = |data: &RData| match data {
         RData::A(a) => Some(IpAddr::V4(a.0)),
         RData::AAAA(aaaa) => Some(IpAddr::V6(aaaa.0)),

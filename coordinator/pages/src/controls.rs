@@ -12,7 +12,7 @@ use crate::view::{Episode, GameDay, Object};
 use crate::words::text;
 
 /// The namespaces in which a viewer has a role. `None` means all. The default is empty.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct Namespaces(pub Option<BTreeSet<String>>);
 
 impl Default for Namespaces {
@@ -33,7 +33,7 @@ impl Namespaces {
 }
 
 /// What a viewer may change.
-#[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Hash)]
 pub struct Permissions {
     /// Where the viewer may publish news and silence alerts.
     pub publish: Namespaces,

@@ -1,6 +1,6 @@
 //! Finds routes that ask for a label that no alert has, such as `service: serch`.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, HashSet};
 
 use probity_core::alerting::reach::RuleReach;
 use probity_proto::v1::Resource;
@@ -13,7 +13,7 @@ const LABELS: [&str; 3] = ["service", "slo", "probe"];
 #[derive(Debug, Default)]
 pub(super) struct AlertLabels {
     /// Namespace, label and value.
-    known: BTreeSet<(String, String, String)>,
+    known: HashSet<(String, String, String)>,
     routes: Vec<(String, String, BTreeMap<String, String>)>,
 }
 

@@ -18,7 +18,7 @@ pub(crate) struct Scope {
 }
 
 /// The rights of a reader. Readers with equal rights see the same.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub(crate) struct Rights {
     /// `None` means all namespaces, and also objects without a namespace.
     namespaces: Option<BTreeSet<String>>,

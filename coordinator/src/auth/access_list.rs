@@ -2,7 +2,7 @@
 //! have to read the state. A revocation that is applied here takes effect with the next request,
 //! and closes the connections of the revoked certificates.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -29,10 +29,10 @@ const COALESCE: Duration = Duration::from_millis(20);
 pub(super) struct AccessList {
     revision: u64,
     /// Revoked names, each with the second of its revocation.
-    names: BTreeMap<String, i64>,
-    serials: BTreeSet<String>,
+    names: HashMap<String, i64>,
+    serials: HashSet<String>,
     /// The tokens that are shown with each request.
-    bearers: BTreeMap<String, TokenRecord>,
+    bearers: HashMap<String, TokenRecord>,
 }
 
 impl AccessList {

@@ -12,7 +12,7 @@
 //! change is valid. With a stolen coordinator certificate, the header can be forged. But such a
 //! thief can also issue certificates, so the certificate must be revoked in any case.
 
-use std::collections::BTreeMap;
+use std::collections::HashMap;
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -114,7 +114,7 @@ type Dialled = (Option<Stamp>, Channel);
 pub(crate) struct Forward {
     node: Node,
     tls: Option<TlsFiles>,
-    channels: Arc<Mutex<BTreeMap<String, Dialled>>>,
+    channels: Arc<Mutex<HashMap<String, Dialled>>>,
     enrolments: Arc<Semaphore>,
 }
 

@@ -8,11 +8,11 @@
 mod access_list;
 pub(crate) mod forward;
 pub(crate) mod issuer;
-mod layer;
 pub(crate) mod openid;
 pub(crate) mod replaced_body;
 mod request_message;
 mod request_trace;
+mod services;
 mod unread;
 
 use std::sync::Arc;
@@ -31,8 +31,8 @@ use tonic::Status;
 
 use crate::node::Node;
 use access_list::{AccessList, LOOK_EVERY, bearer_grants, wall_s};
-pub(crate) use layer::AuthorizedServices;
 use openid::{OpenId, looks_like_jwt};
+pub(crate) use services::AuthorizedServices;
 
 /// The methods behind the buttons of the pages. A person who can log in at the identity provider
 /// has all its roles for these, and can otherwise only read and annotate.

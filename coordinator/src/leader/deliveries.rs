@@ -1,6 +1,6 @@
 //! The deliveries in progress, with the limits for them, and the pauses that receivers need.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{HashMap, HashSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
@@ -15,7 +15,7 @@ const NAMESPACE_MAX: usize = 16;
 
 /// Identifies a delivery in progress. A receiver gets one delivery per episode at a time; otherwise
 /// a resolve could overtake the alert that it resolves.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
 struct DeliveryKey {
     namespace: String,
     receiver: String,
@@ -27,9 +27,9 @@ type ReceiverName = (String, String);
 
 #[derive(Debug, Default)]
 struct Deliveries {
-    in_progress: BTreeSet<DeliveryKey>,
+    in_progress: HashSet<DeliveryKey>,
     /// Receivers that get no message before this time.
-    pauses: BTreeMap<ReceiverName, Instant>,
+    pauses: HashMap<ReceiverName, Instant>,
 }
 
 /// The deliveries in progress.

@@ -1,7 +1,7 @@
 //! Connects to the receivers from time to time, so that a wrong address or a broken TLS setting is
 //! noticed before the first alert.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{HashMap, HashSet};
 use std::time::{Duration, Instant};
 
 use probity_proto::v1::receiver_spec::Receiver;
@@ -34,14 +34,14 @@ pub(crate) async fn watch_receivers(
     unreachable: watch::Sender<Unreachable>,
     stop: CancellationToken,
 ) {
-    let mut checked: BTreeMap<ReceiverName, Checked> = BTreeMap::new();
+    let mut checked: HashMap<ReceiverName, Checked> = HashMap::new();
     loop {
         tokio::select! {
             () = stop.cancelled() => return,
             () = tokio::time::sleep(ROUND_INTERVAL) => {}
         }
         let Ok(receivers) = receivers(&node).await else { continue };
-        let names: BTreeSet<&ReceiverName> = receivers.iter().map(|(name, _)| name).collect();
+        let names: HashSet<&ReceiverName> = receivers.iter().map(|(name, _)| name).collect();
         checked.retain(|name, _| names.contains(name));
         let due = due(receivers, &checked, Instant::now());
         let mut checks = JoinSet::new();
@@ -64,7 +64,7 @@ pub(crate) async fn watch_receivers(
 /// Chooses the receivers of a round: new and changed ones, then those that have waited longest.
 fn due(
     mut receivers: Vec<(ReceiverName, Receiver)>,
-    checked: &BTreeMap<ReceiverName, Checked>,
+    checked: &HashMap<ReceiverName, Checked>,
     now: Instant,
 ) -> Vec<(ReceiverName, Receiver)> {
     let checked_at = |(name, receiver): &(ReceiverName, Receiver)| {
@@ -85,7 +85,7 @@ mod tests {
         let receiver =
             |n: usize| (("shop".to_owned(), n.to_string()), Receiver::Slack(Default::default()));
         let receivers: Vec<_> = (0..30 * PER_ROUND_MAX).map(receiver).collect();
-        let (mut checked, start) = (BTreeMap::new(), Instant::now());
+        let (mut checked, start) = (HashMap::new(), Instant::now());
 
         for round in 0..30 {
             let at = start + ROUND_INTERVAL * round;

@@ -2,7 +2,7 @@
 //! the game day has ended.
 
 use std::borrow::Cow;
-use std::collections::BTreeSet;
+use std::collections::HashSet;
 
 use opentelemetry::KeyValue;
 use probity_core::{Key, Record, State};
@@ -17,7 +17,7 @@ use crate::node::{Live, Node};
 pub(crate) struct GameDayTraces {
     otel: Otel,
     /// `None` before the first look. Game days that ended before it belonged to an earlier leader.
-    done: Option<BTreeSet<Key>>,
+    done: Option<HashSet<Key>>,
 }
 
 impl GameDayTraces {

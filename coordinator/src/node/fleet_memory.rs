@@ -1,7 +1,7 @@
 //! What the leader keeps in memory about the probers: their last heartbeats, and the streams to
 //! wake when a desired set changes.
 
-use std::collections::BTreeMap;
+use std::collections::HashMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
 
@@ -29,11 +29,11 @@ pub struct LastHeartbeat {
 /// What the leader keeps in memory about the probers.
 #[derive(Debug, Default)]
 pub(crate) struct FleetMemory {
-    heard: Mutex<BTreeMap<String, LastHeartbeat>>,
+    heard: Mutex<HashMap<String, LastHeartbeat>>,
     grace_from: Mutex<Option<Instant>>,
     /// Notifiers of each prober's streams, for changes of its desired set. There is one per stream,
     /// so the number of streams limits them.
-    listeners: Mutex<BTreeMap<String, Vec<Arc<Notify>>>>,
+    listeners: Mutex<HashMap<String, Vec<Arc<Notify>>>>,
 }
 
 /// Woken when the desired set of its prober may have changed.
@@ -130,7 +130,7 @@ impl FleetMemory {
 
     /// The last heartbeats of all probers. While the caller holds this lock, it must not call any
     /// other method of this memory.
-    pub(crate) fn lock(&self) -> MutexGuard<'_, BTreeMap<String, LastHeartbeat>> {
+    pub(crate) fn lock(&self) -> MutexGuard<'_, HashMap<String, LastHeartbeat>> {
         self.heard.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

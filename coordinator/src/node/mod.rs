@@ -20,7 +20,7 @@ pub(crate) mod peers;
 mod propose_error;
 pub(crate) mod query_times;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashMap};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
@@ -76,7 +76,7 @@ pub struct Live<'a> {
     /// Per member id: why that member cannot take part. Only the leader knows this.
     pub conditions: &'a BTreeMap<u64, String>,
     /// The last message from each prober. Only the leader knows this.
-    pub fleet: &'a BTreeMap<String, fleet_memory::LastHeartbeat>,
+    pub fleet: &'a HashMap<String, fleet_memory::LastHeartbeat>,
     /// Number of broken design rules that the last full check of the state found.
     pub violations: usize,
 }

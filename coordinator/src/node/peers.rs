@@ -2,7 +2,7 @@
 //!
 //! Messages that cannot be delivered are dropped, and raft sends them again.
 
-use std::collections::BTreeMap;
+use std::collections::HashMap;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -32,7 +32,7 @@ type Queue = (mpsc::Sender<PeerMessage>, watch::Sender<String>);
 /// The queues to the other members.
 #[derive(Debug, Clone)]
 pub(crate) struct Peers {
-    queues: Arc<Mutex<BTreeMap<u64, Queue>>>,
+    queues: Arc<Mutex<HashMap<u64, Queue>>>,
     tls: Option<TlsFiles>,
     messages: mpsc::Sender<Event>,
     tasks: TaskTracker,

@@ -4,7 +4,7 @@
 //! The state is read only after a change in a table that the path shows. The number of watches is
 //! limited in total, and per caller over all its connections. So are the bytes of their results.
 
-use std::collections::BTreeMap;
+use std::collections::HashMap;
 use std::hash::{BuildHasher, RandomState};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
@@ -45,7 +45,7 @@ pub(crate) struct WatchResult {
 
 /// The newest result for a path, or the error that ended the read. `None` before the first result.
 pub(crate) type Latest = Option<Result<WatchResult, Status>>;
-type Readings = BTreeMap<(String, Rights), Arc<watch::Sender<Latest>>>;
+type Readings = HashMap<(String, Rights), Arc<watch::Sender<Latest>>>;
 
 /// Converts an answer to the reply for reads and watches.
 pub(crate) fn read_reply(answer: &Answer) -> ReadReply {

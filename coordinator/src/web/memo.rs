@@ -4,7 +4,8 @@
 //! the caller gets its result. So 200 viewers of one page cost one drawing, and none of them sees
 //! older data than it asked for.
 
-use std::collections::BTreeMap;
+use std::collections::HashMap;
+use std::hash::Hash;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
@@ -20,7 +21,7 @@ type Slot<V> = Arc<tokio::sync::Mutex<Option<(Instant, V)>>>;
 
 /// The newest result for each key, and when it was last wanted.
 #[derive(Debug)]
-pub(super) struct Memo<K, V>(Mutex<BTreeMap<K, (Instant, Slot<V>)>>);
+pub(super) struct Memo<K, V>(Mutex<HashMap<K, (Instant, Slot<V>)>>);
 
 impl<K, V> Default for Memo<K, V> {
     fn default() -> Self {
@@ -28,7 +29,7 @@ impl<K, V> Default for Memo<K, V> {
     }
 }
 
-impl<K: Ord + Clone, V: Clone> Memo<K, V> {
+impl<K: Eq + Hash + Clone, V: Clone> Memo<K, V> {
     /// Returns the result of work that began at `since` or later. Runs `work` if there is none.
     pub(super) async fn get(&self, key: &K, since: Instant, work: impl Future<Output = V>) -> V {
         let slot = self.slot(key);

@@ -3,7 +3,8 @@
 //! A page never waits for it. So its remarks about routes and its account of runs are some seconds
 //! old, and the first page after a pause gets them with its first update.
 
-use std::collections::BTreeMap;
+use std::collections::HashMap;
+use std::hash::Hash;
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
@@ -19,7 +20,7 @@ const KEYS_MAX: usize = 512;
 
 /// For each key: when the newest work began, and the newest result.
 #[derive(Debug)]
-pub(super) struct Surveys<K, V>(Mutex<BTreeMap<K, (Instant, watch::Receiver<V>)>>);
+pub(super) struct Surveys<K, V>(Mutex<HashMap<K, (Instant, watch::Receiver<V>)>>);
 
 impl<K, V> Default for Surveys<K, V> {
     fn default() -> Self {
@@ -27,7 +28,7 @@ impl<K, V> Default for Surveys<K, V> {
     }
 }
 
-impl<K: Ord, V: Clone + Default + Send + Sync + 'static> Surveys<K, V> {
+impl<K: Eq + Hash, V: Clone + Default + Send + Sync + 'static> Surveys<K, V> {
     /// Returns the newest result, or the default if there is none. Starts `work` if it is due.
     /// If the work fails, the result before it stays.
     pub(super) fn newest(

@@ -1,15 +1,8 @@
 //! Discovers targets from SRV records (RFC 2782). A target is the name and the port of a record.
 //! Priority and weight are ignored, because every target is checked.
 
-use std::net::SocketAddr;
-
-use hickory_resolver::TokioResolver;
-use hickory_resolver::config::{
-    ConnectionConfig, NameServerConfig, ProtocolConfig, ResolverConfig,
-};
-use hickory_resolver::net::runtime::TokioRuntimeProvider;
-use hickory_resolver::proto::rr::{RData, RecordType};
-use probity_proto::v1::{DnsSrvDiscovery, ResolverServer, ResolverTransport};
+use probity_dns::{Options, RData, RecordType, Resolver};
+use probity_proto::v1::{DnsSrvDiscovery, ResolverServer};
 use probity_resources::discovery::{ADDRESS, Found, Inventory};
 
 use crate::egress::Policy;
@@ -23,7 +16,7 @@ pub(super) async fn query(policy: Policy, srv: &DnsSrvDiscovery) -> Result<Inven
         // The final dot keeps the resolver from trying search domains.
         let query = format!("{}.", name.trim_end_matches('.'));
         let answer =
-            resolver.lookup(query, RecordType::SRV).await.map_err(|e| format!("{name}: {e}"))?;
+            resolver.query(&query, RecordType::SRV).await.map_err(|e| format!("{name}: {e}"))?;
         for record in answer.answers() {
             let RData::SRV(srv) = &record.data else { continue };
             let target = srv.target.to_string();
@@ -44,37 +37,13 @@ pub(super) async fn query(policy: Policy, srv: &DnsSrvDiscovery) -> Result<Inven
     Ok(found)
 }
 
-fn resolver(policy: Policy, servers: &[ResolverServer]) -> Result<TokioResolver, String> {
-    let mut builder = if servers.is_empty() {
-        TokioResolver::builder_tokio().map_err(|e| format!("no resolver on this host: {e}"))?
-    } else {
-        let servers =
-            servers.iter().map(|s| name_server(policy, s)).collect::<Result<Vec<_>, _>>()?;
-        TokioResolver::builder_with_config(
-            ResolverConfig::from_name_servers(servers),
-            TokioRuntimeProvider::default(),
-        )
-    };
-    builder.options_mut().cache_size = 0;
-    builder.build().map_err(|e| e.to_string())
-}
-
-fn name_server(policy: Policy, server: &ResolverServer) -> Result<NameServerConfig, String> {
-    let address: SocketAddr = server
-        .address
-        .parse()
-        .map_err(|_| format!("{:?} is not an address (want IP:port)", server.address))?;
-    policy.check(address.ip())?;
-    let connection = |protocol| {
-        let mut config = ConnectionConfig::new(protocol);
-        config.port = address.port();
-        config
-    };
-    let connections = match server.transport() {
-        ResolverTransport::Udp => {
-            vec![connection(ProtocolConfig::Udp), connection(ProtocolConfig::Tcp)]
-        }
-        _ => vec![connection(ProtocolConfig::Tcp)],
-    };
-    Ok(NameServerConfig::new(address.ip(), true, connections))
+fn resolver(policy: Policy, servers: &[ResolverServer]) -> Result<Resolver, String> {
+    if servers.is_empty() {
+        return Resolver::of_host(Options::default())
+            .map_err(|e| format!("no resolver on this host: {e}"));
+    }
+    for server in servers {
+        policy.check(probity_dns::address_of(server)?.ip())?;
+    }
+    Resolver::of_servers(servers, Options::default())
 }
