@@ -171,8 +171,8 @@ impl Api {
     }
 }
 
-/// Appends a page to the earlier ones. Its first item may be the rest of their last item, if the
-/// checks of that item continue on this page.
+/// Appends the page `more` to the earlier pages in `value`. If the checks of one item span two
+/// pages, both parts are merged into one item.
 fn append(value: &mut Value, mut more: Value) {
     if let Some(next) = more.as_object_mut().and_then(|o| o.remove("continue")) {
         value["continue"] = next;

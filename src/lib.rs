@@ -23,14 +23,15 @@ pub(crate) use outcome::{Fail, Outcome, exit};
 fn start_runtime(command: &args::Command) -> std::io::Result<tokio::runtime::Runtime> {
     let mut builder = tokio::runtime::Builder::new_multi_thread();
     if let args::Command::Proxy(_) = command {
-        // The programs under test need the other cores. More threads mostly wake each other.
+        // The proxy uses half of the cores, because the programs under test need the rest.
+        // Additional threads would mostly just wake each other.
         let cores = std::thread::available_parallelism().map_or(1, usize::from);
         builder.worker_threads(cores.div_ceil(2));
     }
     builder.enable_all().build()
 }
 
-/// Runs the command of this process's arguments, and returns its exit code.
+/// Runs the command given on the command line, and returns its exit code.
 pub fn run() -> ExitCode {
     let cli = args::Cli::parse();
     let runtime = match start_runtime(&cli.command) {

@@ -1,5 +1,5 @@
-//! The `probity` program. Its code is in `lib.rs`, because Cargo compiles a library while the
-//! crates that it uses are still being optimised. A program would wait for them.
+//! The `probity` program. Its code is in `lib.rs`, because Cargo can compile a library while its
+//! dependencies are still being optimised. A binary has to wait for them.
 
 // A coordinator constantly allocates and frees small blocks on several threads. With glibc's
 // malloc, this took a third of its CPU time.

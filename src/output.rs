@@ -176,8 +176,8 @@ impl Table {
     }
 }
 
-/// Is cancelled when the program that reads the output has closed the pipe, as `| head` does.
-/// Commands that run until they are stopped end then.
+/// Cancelled when the program that reads the output closes the pipe, as `| head` does. Commands
+/// that run until they are stopped then exit.
 pub(crate) static OUTPUT_CLOSED: LazyLock<CancellationToken> =
     LazyLock::new(CancellationToken::new);
 
@@ -348,7 +348,7 @@ pub(crate) fn ago(value: &Value, path: &str) -> String {
     time_ago(then, jiff::Timestamp::now())
 }
 
-/// How long it takes until the time at a path.
+/// The time that remains until the time at a path.
 pub(crate) fn remaining(value: &Value, path: &str) -> String {
     let Some(text) = at(value, path).as_str() else { return "-".to_owned() };
     let Ok(then) = text.parse::<jiff::Timestamp>() else { return text.to_owned() };
@@ -356,7 +356,7 @@ pub(crate) fn remaining(value: &Value, path: &str) -> String {
     seconds(left.ceil().max(0.0))
 }
 
-/// From this age on, a date says more than a number of days.
+/// A time at least this old is shown as a date, and not as a number of days.
 const DATE_AGE_S: i64 = 30 * 86_400;
 
 fn time_ago(then: jiff::Timestamp, now: jiff::Timestamp) -> String {

@@ -33,7 +33,7 @@ fn lock(files: &TlsFiles) -> Result<Option<File>, String> {
         .open(&path)
         .map_err(|e| format!("{}: {e}", path.display()))?;
     let own = file.metadata().map_err(|e| format!("{}: {e}", path.display()))?.uid();
-    // If root wrote the key, the owner of the files could not read it.
+    // If root wrote the new key, the owner of the files could not read it.
     if own != owner {
         return Err(format!("{} belongs to another user", key.display()));
     }

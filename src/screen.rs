@@ -16,7 +16,7 @@ const ESCAPE: char = '\u{1b}';
 const HOME: &str = "\u{1b}[H";
 const CLEAR_LINE: &str = "\u{1b}[2K";
 const CLEAR_BELOW: &str = "\u{1b}[J";
-/// Characters of double width can make a line wider than it was counted.
+/// Turns off line wrapping. Characters of double width can make a line wider than expected.
 const WRAP_OFF: &str = "\u{1b}[?7l";
 const WRAP_ON: &str = "\u{1b}[?7h";
 
@@ -25,10 +25,10 @@ const WRAP_ON: &str = "\u{1b}[?7h";
 pub(crate) struct Screen {
     /// Whether the drawing begins at the top, and not below the prompt.
     is_whole: bool,
-    /// The columns and rows of the terminal at the last drawing, and how many lines that had.
+    /// The terminal's columns and rows at the last drawing, and the number of lines drawn.
     drawn: Option<((usize, usize), usize)>,
     lines: Vec<Line>,
-    /// When the lines were true.
+    /// When the lines were last known to be up to date.
     shown_at: Timestamp,
 }
 
@@ -39,7 +39,7 @@ impl Screen {
         (std::io::stdout().is_terminal() && !is_dumb).then(Screen::default)
     }
 
-    /// The same for the whole terminal.
+    /// Like `below_prompt`, but uses the whole terminal.
     pub(crate) fn whole() -> Option<Screen> {
         Some(Screen { is_whole: true, ..Screen::below_prompt()? })
     }
@@ -50,12 +50,12 @@ impl Screen {
         self.confirm();
     }
 
-    /// Notes that the lines were true until now.
+    /// Records that the lines are still up to date.
     pub(crate) fn confirm(&mut self) {
         self.shown_at = Timestamp::now();
     }
 
-    /// Shows the last lines again, below a line that says since when they are old.
+    /// Shows the last lines again, below a note that says since when they are stale.
     pub(crate) fn show_stale(&mut self, why: &str) {
         let note = format!("NOT LIVE since {}: {why}", self.shown_at.strftime("%T UTC"));
         self.draw(&[&[Line::from(note).coloured("7")], &self.lines[..]].concat());

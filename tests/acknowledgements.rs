@@ -1,5 +1,5 @@
-//! What people do with an alert, in Probity and in PagerDuty: a server in the place of PagerDuty
-//! takes the events of a real cluster, and reports back by signed webhooks.
+//! Tests how people handle an alert, in Probity and in PagerDuty. A fake PagerDuty server receives
+//! the events of a real cluster, and the test reports back with signed webhooks.
 
 mod common;
 
@@ -29,7 +29,7 @@ impl PagerDuty {
         let kept = events.clone();
         std::thread::spawn(move || {
             for stream in listener.incoming().flatten() {
-                // A request that breaks off is the client's matter.
+                // The server ignores a request that the client aborts.
                 let _ = kept.answer(stream);
             }
         });
@@ -205,7 +205,7 @@ fn people_acknowledge_a_page_here_or_in_pagerduty_while_its_ticket_waits() {
     assert!(status.contains("2 firing (1 held back), "), "{status}");
     assert!(status.contains("held back door/ticket by page"), "{status}");
 
-    // An acknowledgement in Probity goes on to PagerDuty.
+    // An acknowledgement in Probity is forwarded to PagerDuty.
     let said = client.run(&["alert", "ack", "door/page", "--reason", "on it"]);
     assert_eq!(said.code, 0, "{said:?}");
     assert_eq!(incidents.wait_for("acknowledge", 1), episode);
@@ -238,7 +238,7 @@ fn people_acknowledge_a_page_here_or_in_pagerduty_while_its_ticket_waits() {
     let audit = client.run(&["audit", "--for", "Alert/door/page"]).out;
     assert!(audit.contains("Anna Example") && audit.contains("on it"), "{audit}");
 
-    // A copy of the request changes nothing, nor does news about an unknown incident.
+    // Neither a repeated request nor an event about an unknown incident changes anything.
     assert_eq!(client.run(&["alert", "ack", "door/page", "--undo"]).code, 0);
     assert_eq!(cluster.post(follower, hook, &sign(WEBHOOK_SECRET, &event), &event), "200");
     let other = incident_event("incident.acknowledged", "2026-12-17T13:01:00Z", "of another tool");

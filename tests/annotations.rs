@@ -48,7 +48,7 @@ fn ci_announces_changes_with_a_token_or_a_certificate_and_can_do_nothing_else() 
     let deploy = json!({"text": "checkout v2 was deployed", "for": "service/checkout"});
     let with_token = ["--cacert", &ca, "-H", &bearer];
 
-    // Followers forward it to the leader.
+    // Each member accepts the annotation: followers forward it to the leader.
     for i in 0..3 {
         let (status, body) = post(&url(i), &with_token, &deploy);
         assert_eq!(status, "201", "{body}");

@@ -11,8 +11,8 @@ use common::{Server, answers_text, assert_account, free_ports, wait_for};
 use nix::sys::signal::Signal;
 
 const CHECKS: usize = 100;
-/// How many rounds of one second the coordinator is slow. This is long enough to merge the reports
-/// of three flushes.
+/// For how many rounds of one second the coordinator is slow. This is long enough to merge the
+/// reports of three flushes.
 const ROUNDS: usize = 30;
 /// How much more memory the coordinator may use while it is slow: for four messages of rows per
 /// prober, and for the log of accepted rows.

@@ -121,7 +121,7 @@ fn oversized_files_do_not_harm_a_coordinator() {
         std::fs::write(&path, text).expect("a file");
         path.display().to_string()
     };
-    // A text of 1 MB that is named 150,000 times. Expanded, it would have 150 GB.
+    // A text of 1 MB with 150,000 aliases that refer to it. Expanded, it would take 150 GB.
     let text = format!("a: &a {}\nb: [{}*a]\n", "x".repeat(1 << 20), "*a,".repeat(150_000));
     let aliases = file("aliases.yaml", text);
     let head = "apiVersion: probity/v1\nkind: Probe\nmetadata: {name: a}\nspec:\n".to_owned();

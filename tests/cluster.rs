@@ -276,7 +276,7 @@ fn fault_ends_when_its_prober_dies() {
     assert_eq!(client.run(&["gameday", "run", "outage", "--yes", "--detach"]).code, 0);
     wait_for("the fault", || (!answers(cluster.proxy)).then_some(()));
     cluster.probers[0].kill9();
-    // Stays off for two intervals. A faster start might miss no slot.
+    // The prober stays off for two intervals. After a faster restart, it might miss no slot.
     std::thread::sleep(std::time::Duration::from_secs(2));
     let config = text(&dir.path().join("e1.yaml"));
     cluster.probers[0] =

@@ -157,7 +157,7 @@ fn idle_connections_do_not_stop_an_exporter() {
     assert!(!server.log().contains("Too many open files"), "{}", server.log());
 }
 
-/// Reads until the server closes the connection, and passes on what it sends.
+/// Reads until the server closes the connection, and passes the received bytes to `each`.
 fn read_to_end(stream: &mut impl Read, mut each: impl FnMut(&[u8])) {
     let mut buffer = [0; 4_096];
     loop {
@@ -207,7 +207,7 @@ fn answer_pings(held: &mut IdleConnection) {
 /// A name for the way to stall, and a function that returns when the server closes the connection.
 type Way = (&'static str, Box<dyn FnOnce() + Send>);
 
-/// Tries each way to hold a connection without a credential, all at the same time. Each returns
+/// Tries all ways to hold a connection without a credential at the same time. Each client returns
 /// only when the server closes its connection.
 #[test]
 fn clients_that_stall_are_closed() {
@@ -231,7 +231,7 @@ fn clients_that_stall_are_closed() {
         move || {
             let mut stream = TcpStream::connect(to).expect("a connection");
             stream.set_read_timeout(Some(common::PATIENCE)).expect("set");
-            // Announce a handshake record of 512 bytes, and send eight of them.
+            // Announce a handshake record of 512 bytes, and send only three of them.
             stream.write_all(&[22, 3, 1, 2, 0, 1, 0, 1]).expect("it is taken");
             read_to_end(&mut stream, |_| {});
         }

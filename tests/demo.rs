@@ -132,15 +132,15 @@ fn demo_runs_a_game_day_and_remembers_it() {
     assert!(!server.log().contains("panicked"), "{}", server.log());
 }
 
-/// The parts of the demo stop one after another. A run must not find the shop or its fault proxy
-/// gone.
+/// The parts of the demo stop one after another. No run may fail because the shop or its fault
+/// proxy has already stopped.
 #[test]
 fn stopping_the_demo_fails_no_run() {
     let dir = tempfile::tempdir().expect("a directory");
     let (mut server, client) = up(dir.path());
     let probe = client.json(&["get", "probe", "shop-http"]).expect("the probe");
     let shop = probe["status"]["target"].as_str().expect("its target").trim_end_matches('/');
-    // So many checks that runs are under way at every moment.
+    // Use enough checks that some runs are in progress at every moment.
     let targets: Vec<String> = (0..60).map(|i| format!("{{address: '{shop}/{i}'}}")).collect();
     client.apply(
         dir.path(),

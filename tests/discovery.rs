@@ -292,7 +292,7 @@ impl System {
         }
     }
 
-    /// An operator accepts the smaller set. Returns the number of good runs before.
+    /// An operator accepts the smaller set. Returns the number of good runs before this step.
     fn accept_held_set(&self) -> u64 {
         let before = good(&self.client.json(&["get", "probe", "tills"]).expect("a probe"));
         let accepted = self.client.run(&["targets", "accept", "tills", "--yes"]);

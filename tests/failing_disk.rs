@@ -1,7 +1,7 @@
 //! Tests real disks that fail or are slow. `strace --inject` makes syncs fail or delays them.
 //!
-//! The tests are skipped without strace, or where a process may not trace another one. They never
-//! skip that way for root with strace installed.
+//! The tests are skipped without strace, or where a process may not trace another one. For root
+//! with strace installed, they are never skipped.
 
 mod common;
 
@@ -14,7 +14,7 @@ use common::{Server, wait_for};
 struct SyncFault(Child);
 
 impl SyncFault {
-    /// Attaches strace to `server`. `what` is the effect on each sync, in the syntax of strace.
+    /// Attaches strace to `server`. `effect` is applied to each sync, in the syntax of strace.
     fn with(server: &Server, effect: &str) -> Option<SyncFault> {
         let pid = server.id().to_string();
         let inject = format!("inject=fdatasync,fsync:{effect}");

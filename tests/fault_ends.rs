@@ -20,7 +20,7 @@ struct System {
 }
 
 impl System {
-    /// Starts a system with one coordinator, whose fault lasts longer than a test.
+    /// Starts a system with one coordinator. The scenario's fault lasts longer than a test.
     fn start(dir: &Path) -> System {
         System::start_with(dir, 1, "5m")
     }
@@ -172,7 +172,7 @@ fn fault_of_a_killed_prober_was_in_force_until_it_was_killed() {
 fn command_follows_a_game_day_while_most_coordinators_hang() {
     let dir = tempfile::tempdir().expect("a directory");
     let mut system = System::start_with(dir.path(), 3, "20s");
-    // The command tries the coordinators in their order, so the healthy one is the last.
+    // The command tries the coordinators in order. c1 and c2 will hang, so it tries c3 last.
     wait_for("c1 to lead", || {
         system.client().run(&["cluster", "transfer", "c1"]);
         (system.group.leader() == 0).then_some(())

@@ -11,11 +11,11 @@ use common::{Client, PATIENCE, wait_for};
 use probity_rpc::v1::IdentifyRequest;
 use probity_rpc::v1::peer_client::PeerClient;
 
-/// The first bytes of an HTTP/2 client.
+/// The length of the preface that an HTTP/2 client sends first.
 const PREFACE_BYTES: usize = 24;
 /// The type of HTTP/2 frames with the messages of a call.
 const DATA: u8 = 0;
-/// A question for the identity is shorter, and a request to form a cluster is longer.
+/// The size limit of an identity request. A request to form a cluster is longer.
 const QUESTION_BYTES_MAX: usize = 100;
 
 /// Forwards connections to a coordinator, but never the request to form a cluster. Reports each
@@ -27,7 +27,7 @@ fn forward_all_but_formations(to: String) -> (SocketAddr, Receiver<()>) {
     std::thread::spawn(move || {
         for client in listener.incoming().flatten() {
             let (to, held) = (to.clone(), held.clone());
-            // A connection that ends early is the client's matter.
+            // The error of a connection that ends early is ignored.
             std::thread::spawn(move || drop(forward(client, &to, &held)));
         }
     });

@@ -125,7 +125,7 @@ fn start(dir: &Path) -> Group {
     group
 }
 
-/// Only a coordinator may state for whom it forwards a request.
+/// Only a coordinator may name the user on whose behalf it forwards a request.
 #[test]
 fn forged_user_of_a_forwarded_request_is_rejected() {
     let dir = tempfile::tempdir().expect("a directory");
@@ -246,8 +246,8 @@ fn outcome_is_unknown_if_the_leader_dies_during_a_change() {
     group.server(leader).signal(Signal::SIGSTOP);
     let result = std::thread::scope(|scope| {
         let result = scope.spawn(|| Direct::new(&group, at, "").apply(probe("shop", "late")));
-        // The leader has received the change by then. If it were not forwarded yet, the follower
-        // would find no leader.
+        // Give the follower time to forward the change. If the leader died before that, the
+        // follower would find no leader.
         std::thread::sleep(Duration::from_millis(300));
         group.servers[leader].as_ref().expect("it was started").signal(Signal::SIGKILL);
         result.join().expect("no panic")

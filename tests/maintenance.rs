@@ -1,5 +1,5 @@
-//! A maintenance as its users see it: the service breaks during planned work, and its receiver
-//! hears of that only if the service is still broken afterwards.
+//! A maintenance as its users see it: the service breaks during planned work, and its receiver is
+//! notified only if the service is still broken afterwards.
 
 mod common;
 

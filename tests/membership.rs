@@ -66,7 +66,7 @@ fn member_without_its_disk_is_refused_until_it_is_replaced() {
     group.run(lost);
     let replace_command = format!("probity cluster replace {name} {}", group.address(lost));
     wait_for("its refusal", || group.server(lost).log().contains(&replace_command).then_some(()));
-    // The member names the command to every client, and takes no part in the group.
+    // The member's error gives every client the replace command. It takes no part in the group.
     let alone = Client { server: group.address(lost), tls_dir: None };
     let asked = alone.run(&["status"]);
     assert!(asked.code == 1 && asked.err.contains(&replace_command), "{asked:?}");
@@ -92,8 +92,8 @@ fn member_without_its_disk_is_refused_until_it_is_replaced() {
     group.server(other).kill9();
     group.leader();
     group.write("with two of three");
-    // The last member is alone. Its clients learn that, although two of the three addresses do not
-    // answer.
+    // The last member is alone. Its clients learn that the quorum is missing, although two of the
+    // three addresses do not answer.
     let last = group.leader();
     group.server(last).kill9();
     let alone = wait_for("the last member to notice the missing quorum", || {
@@ -111,7 +111,7 @@ fn member_without_its_disk_is_refused_until_it_is_replaced() {
 fn members_can_form_a_new_cluster_when_the_old_one_is_gone() {
     let dir = tempfile::tempdir().expect("a directory");
     let mut group = Group::start(dir.path(), 3, 3);
-    // The survivor can only refuse names that it has applied already.
+    // The survivor rejects c1 and c2 only if it has applied their member records, so wait for that.
     let survivor = Client { server: group.address(2), tls_dir: None };
     survivor.wait_json("all names", &["cluster", "status", "--stale"], |members| {
         let items = members["items"].as_array().into_iter().flatten();

@@ -108,7 +108,7 @@ fn people_read_the_pages_and_acknowledge_what_they_may() {
 
     let json = "application/json";
     for (person, content_type, alert, status, why) in [
-        // Pages of others can send only such types.
+        // A page of another site can send only simple content types, such as this one.
         ("olga", "text/plain", "door/down", "415", "invalid content type"),
         ("otto", json, "door/down", "403", "operator"),
         ("olga", json, "door/none", "404", "door/none"),

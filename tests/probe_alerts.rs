@@ -54,7 +54,7 @@ impl Shop {
     }
 }
 
-/// A server with a new certificate.
+/// The TLS configuration of a server with a new certificate.
 fn certified(expires_in_days: i64) -> Arc<ServerConfig> {
     let _ = rustls::crypto::ring::default_provider().install_default();
     let mut params = CertificateParams::new(vec!["shop.test".to_owned()]).expect("a name");

@@ -95,7 +95,7 @@ fn alert_that_reaches_nobody_is_named_until_a_receiver_accepts_it() {
         ports[2]
     );
 
-    // Without a route, three commands say so.
+    // Without a route, three commands warn that the alerts cannot notify anybody.
     let applied = apply(client, dir.path(), &(probe + &quick_slo("default", "door", "door")));
     let silent = "alerts page, no-data of SLO door cannot notify anybody: namespace default has no \
                   Route";

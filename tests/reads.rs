@@ -23,7 +23,7 @@ const WATCHES: usize = 12;
 const RECEIVERS: usize = 1_500;
 /// Number of changes of a large probe while others read.
 const CHANGES: usize = 40;
-/// How long a call waits for a leader, and a watch for the last change.
+/// How long a call waits for a leader (`PATIENCE`), and a watch for the last change (`WAIT`).
 const PATIENCE: Duration = Duration::from_secs(30);
 const WAIT: Duration = Duration::from_secs(120);
 /// Size limit for an answer. A page has about 1 MiB, and ends with a complete item.
@@ -109,7 +109,7 @@ fn no_reader_keeps_a_coordinator_from_its_work() {
         .expect("a runtime");
     runtime.block_on(async {
         let mut me = client(&group, "me");
-        // Thousands of resources in one change are reviewed in pieces too.
+        // The leader also reviews a change with over a thousand resources in short pieces.
         apply(&mut me, "receivers", receivers(RECEIVERS)).await;
         let watches = (0..READERS * WATCHES).map(|n| {
             let client = client(&group, &format!("v{}", n % READERS));

@@ -1,5 +1,5 @@
-//! Receivers as their users see them: real processes notify servers that enforce what the services
-//! behind receivers document.
+//! Receivers as their users see them: real processes notify servers that enforce the documented
+//! rules of services such as PagerDuty and Slack.
 
 mod common;
 
@@ -144,7 +144,8 @@ fn receiver_test_shows_the_answer_of_the_receiver() {
     assert_eq!(status["degraded"].as_array().map(Vec::len), Some(4), "{problems}");
 }
 
-/// An operator can apply a receiver for any host that the coordinators reach (docs/security.md).
+/// An operator can point a receiver at any host that the coordinators reach (docs/security.md). So
+/// an error must not reveal the whole answer of that host.
 #[test]
 fn only_the_beginning_of_an_error_page_is_repeated() {
     let dir = tempfile::tempdir().expect("a directory");

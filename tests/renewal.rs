@@ -9,7 +9,7 @@ use common::group::Group;
 use common::{Server, assert_account, run, wait_for};
 use probity_rpc::tls::{Certified, TlsFiles};
 
-/// The lifetime of the certificates. A busy machine can elect a leader within its last third.
+/// The lifetime of the certificates. Its last third fits an election, even on a busy machine.
 const LIFETIME: &str = "36s";
 
 fn text(path: &Path) -> String {

@@ -177,7 +177,7 @@ fn resources(target: SocketAddr) -> String {
     .concat()
 }
 
-/// Waits until each probe has failed, and looks at what users see of it.
+/// Waits until each probe has failed, and checks that the output about it contains no secret.
 fn check_probes(client: &Client) {
     for name in ["header", "body", "chat", "call"] {
         let told =

@@ -1,7 +1,7 @@
 //! Checks the style of the sources: width of lines, length of functions and files, phrases that
 //! make a sentence hard to read, and files that use each other in a circle.
 //!
-//! tests/tidy.txt lists how often each file may break a rule. The numbers may only shrink.
+//! tests/tidy.txt lists how many times each file may break a rule. The numbers may only shrink.
 //! `PROBITY_WRITE=1 cargo test --test tidy` lowers them after an improvement.
 
 #[path = "tidy/imports.rs"]
@@ -23,7 +23,7 @@ const PHRASES: [&str; 2] = [concat!("is ", "no "), concat!("who", "ever")];
 const MAY_HAVE_CIRCLES: &str = "tests/";
 const ALLOWED: &str = "tests/tidy.txt";
 
-/// A file breaks a rule at these lines.
+/// For each rule and file: the lines at which the file breaks the rule.
 type Findings = BTreeMap<(&'static str, String), Vec<usize>>;
 
 fn root() -> &'static Path {
@@ -49,8 +49,8 @@ fn sources() -> Vec<String> {
     found
 }
 
-/// The lines at which functions begin that are too long. It relies on rustfmt, which puts the last
-/// brace of a function below the function's first column.
+/// The first lines of the functions that are too long. This relies on rustfmt, which indents the
+/// closing brace of a function like its first line.
 fn long_functions(lines: &[&str]) -> Vec<usize> {
     let mut found = Vec::new();
     for (at, line) in lines.iter().enumerate() {

@@ -1,5 +1,5 @@
 //! Limits of watches at a real coordinator. One identity cannot exceed its share by using more
-//! connections, and a closed watch is available again.
+//! connections, and closing a watch allows a new one.
 
 mod common;
 

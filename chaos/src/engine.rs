@@ -89,7 +89,7 @@ async fn verify_leftover(
 
 impl Engine {
     /// Starts the proxies and the task. For each fault that an earlier process left open in the
-    /// journal, the engine looks whether it has ended, and reports the result.
+    /// journal, the engine checks whether it has ended, and reports the result.
     pub async fn open(
         config: EngineConfig,
     ) -> Result<(Engine, mpsc::Receiver<FaultEvent>), EngineError> {

@@ -85,7 +85,7 @@ impl Journal {
         Ok((Journal { file, boot }, open.into_values().collect(), ago))
     }
 
-    /// Looks whether the process that injected a fault still runs, and so could still hold it.
+    /// Returns the process that injected a fault if it still runs, and so could still hold it.
     pub(crate) fn holder(&self, entry: &Entry) -> Option<Process> {
         let is_other = |process: &Process| process.pid != std::process::id() as i32;
         let is_alive = |process: &Process| find_process(process.pid) == Some(*process);

@@ -1,7 +1,7 @@
 //! The HTTP API of Toxiproxy, so that its clients can control the fault proxies of Probity.
 //!
-//! One task owns all proxies, and answers one request after the other. Clients do not renew what
-//! they disturb, so every toxic has a maximum age (rule R5).
+//! One task owns all proxies, and answers one request after the other. Clients have no lease to
+//! renew, so every toxic has a maximum age (rule R5).
 
 mod kinds;
 mod managed_proxy;
@@ -57,7 +57,7 @@ impl Question {
 pub struct Api(mpsc::Sender<Question>);
 
 impl Api {
-    /// Returns the questions that the owner of the proxies must answer.
+    /// Creates the API, and the queue of requests that the task with the proxies must answer.
     pub(crate) fn new() -> (Api, mpsc::Receiver<Question>) {
         let (questions, inbox) = mpsc::channel(REQUESTS_MAX);
         (Api(questions), inbox)
@@ -136,7 +136,7 @@ pub(crate) async fn reached(at: Option<Instant>) {
     }
 }
 
-/// Refuses browsers, so that no web page can control the proxies of its reader.
+/// Refuses browsers, so that a web page cannot control the proxies on its visitor's machine.
 fn refuse_browsers(headers: &HeaderMap) -> Result<(), ApiError> {
     let agent = headers.get(header::USER_AGENT).map_or(&b""[..], |agent| agent.as_bytes());
     if agent.starts_with(b"Mozilla/") || headers.contains_key(header::ORIGIN) {

@@ -229,9 +229,9 @@ mod tests {
     use probity_proto::v1::{BackupEnd, StateRow, StateRows};
 
     fn small() -> Vec<BackupPart> {
-        // A new state has the one row that every state has.
+        // Even a new state has one row.
         let mut state = probity_core::State::new();
-        // The hash covers the rows that were taken.
+        // The hash includes a changed row only after `take_changes`.
         state.take_changes();
         let row = |(table, key, value): (u32, probity_core::Key, Vec<u8>)| StateRow {
             table,

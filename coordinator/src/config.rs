@@ -47,7 +47,7 @@ pub struct CoordinatorConfig {
     pub tls: Option<TlsFiles>,
     /// The directory with the secrets.
     pub secrets_dir: Option<PathBuf>,
-    /// Whether a secret without a file `NAME.allow` beside it is forbidden to all resources.
+    /// Whether a secret without a file `NAME.allow` next to it is forbidden to all resources.
     pub secrets_need_allow: bool,
     /// The directory with the files in which probes may discover targets.
     pub targets_dir: Option<PathBuf>,
@@ -83,7 +83,7 @@ pub struct LinkConfig {
 }
 
 impl LinkConfig {
-    /// The host and port of `external_url`, which requests of browsers name.
+    /// The host and port of `external_url`, as browsers send them in the `Host` header.
     pub(crate) fn host(&self) -> Option<String> {
         let (_, rest) = self.external_url.split_once("://")?;
         rest.split('/').next().map(str::to_owned)
@@ -91,21 +91,21 @@ impl LinkConfig {
 }
 
 /// A dead man's switch: a URL that the coordinator calls regularly, as long as the receivers that
-/// it stands for can be notified.
+/// the switch covers can be notified.
 #[derive(Debug, Clone, Default)]
 pub struct HeartbeatConfig {
     /// The name of the secret that holds the URL.
     pub url_secret_ref: String,
     /// The time between two calls.
     pub every: Duration,
-    /// The namespace whose receivers it stands for. Empty: those of the whole cluster.
+    /// The namespace whose receivers the switch covers. Empty: those of the whole cluster.
     pub namespace: String,
-    /// The one receiver of `namespace` that it stands for. Empty: all of them.
+    /// The one receiver of `namespace` that the switch covers. Empty: all of them.
     pub receiver: String,
 }
 
 impl HeartbeatConfig {
-    /// Describes the receivers that it stands for, for a log line.
+    /// Describes the receivers that the switch covers, for a log line.
     pub(crate) fn stands_for(&self) -> String {
         match (self.namespace.as_str(), self.receiver.as_str()) {
             ("", _) => "cluster".to_owned(),
@@ -115,7 +115,7 @@ impl HeartbeatConfig {
     }
 }
 
-/// An example that starts.
+/// An example `coordinator.yaml` with which a coordinator can start.
 pub const EXAMPLE: &str = include_str!("../coordinator.yaml");
 
 /// The documentation of all keys of `coordinator.yaml`.

@@ -67,9 +67,9 @@ const CLIENTS_MAX: usize = 64;
 
 /// The clients, by their TLS settings.
 ///
-/// Building a client reads all certificates of the host. That takes some 10 ms of processor time,
-/// and with a client for each request a few sources delayed the leader's heartbeats. So a client is
-/// built once, also if many requests need it at the same time.
+/// Building a client reads all certificates of the host. That takes about 10 ms of processor time.
+/// With a new client for each request, a few discovery sources delayed the leader's heartbeats. So
+/// a client is built once, even if many requests need it at the same time.
 #[derive(Default)]
 pub(crate) struct Clients(Mutex<HashMap<String, Arc<OnceCell<reqwest::Client>>>>);
 

@@ -307,7 +307,7 @@ impl FleetService {
                         return Ok(());
                     }
                     // The prober was silent for too long, and is now heard again on its old stream.
-                    // Only a new hello brings it back.
+                    // Only a new hello marks it as alive again.
                     if given_up {
                         return Err(Status::unavailable(
                             "given up while it was silent: say hello again",
@@ -336,7 +336,7 @@ impl FleetService {
     }
 
     /// Waits for `waited_for`, which delays the prober's stream. The prober's heartbeats are not
-    /// read meanwhile, so it counts as heard.
+    /// read meanwhile, so this function keeps marking it as alive.
     async fn present<T>(&self, prober: &str, waited_for: impl Future<Output = T>) -> T {
         let mut waited_for = std::pin::pin!(waited_for);
         loop {

@@ -1,9 +1,9 @@
 //! Converts the schedule of a maintenance to times since the Unix epoch, and describes its windows
 //! to people.
 //!
-//! Apply knows neither time zones nor cron. So this happens before a command is proposed: once for
-//! a single window, and again and again for recurring ones (`leader/maintenance.rs`). `probity
-//! validate` uses the same functions without a cluster.
+//! The apply step knows neither time zones nor cron. So the conversion happens before a command is
+//! proposed: once for a single window, and again and again for recurring ones
+//! (`leader/maintenance.rs`). `probity validate` uses the same functions without a cluster.
 //!
 //! When the clocks change, a time that does not exist becomes the moment of the change, and a time
 //! that occurs twice means its first occurrence.
@@ -20,17 +20,17 @@ use probity_proto::v1::resource::Spec;
 use probity_proto::v1::{MaintenanceSpec, TimeWindow};
 use probity_resources::Parsed;
 
-/// How many times of a cron pattern are examined. If that many windows follow each other without a
-/// pause, the maintenance would never end.
+/// How many occurrences of a cron pattern are examined. If that many windows follow each other
+/// without a pause, the maintenance would never end.
 const OCCURRENCES_MAX: usize = 400;
-/// How far ahead the next time of a cron pattern may be. The 29th of February occurs every eight
-/// years at least.
+/// How far ahead the next occurrence of a cron pattern may be. The 29th of February occurs at least
+/// once in eight years.
 const SEARCHED_YEARS: i32 = 10;
 /// After this many problems, further schedules are not examined.
 const PROBLEMS_MAX: usize = 100;
 /// The most windows that may begin within a day.
 const WINDOWS_PER_DAY_MAX: usize = 24;
-/// Limit for the length of a single window, as for a duration.
+/// Limit for the length of a single window. A `duration` has the same limit.
 const WINDOW_MAX: SignedDuration = SignedDuration::from_hours(31 * 24);
 
 /// A mistake in a schedule, with the path of its field.
@@ -116,7 +116,7 @@ fn time(text: &str, zone: Option<&TimeZone>, path: &'static str) -> Result<Times
     };
     let found = zone.to_ambiguous_timestamp(local);
     let time = match found.offset() {
-        // With the new offset, the time is before the change.
+        // The clocks skip this time. `earlier` is before the change, so take the next change.
         AmbiguousOffset::Gap { .. } => found.earlier().ok().and_then(|before| {
             let change = zone.following(before).next()?;
             Some(change.timestamp())
@@ -126,8 +126,8 @@ fn time(text: &str, zone: Option<&TimeZone>, path: &'static str) -> Result<Times
     time.ok_or_else(|| mistake(path, format!("the time {text:?} is out of range"), ""))
 }
 
-/// A local time that limits the search for the next time of a cron pattern. Croner itself would
-/// search until the year 5000, which takes seconds.
+/// A local time that limits the search for the next occurrence of a cron pattern. The croner crate
+/// would search until the year 5000, which takes seconds.
 #[derive(Debug, Clone)]
 struct SearchTime {
     time: Zoned,

@@ -17,17 +17,18 @@ use tonic::Status;
 
 use crate::keyed_limit::{KeyedLimit, LimitReached, Permit};
 
-/// How many texts are parsed at the same time. Each may need some hundred megabytes of memory.
+/// How many texts are parsed at the same time. Each may need several hundred megabytes of memory.
 const PARSES_MAX: usize = 3;
-/// How many of them belong to one caller, so that it does not delay the others.
+/// The same limit for one caller, so that it does not delay the others.
 const PARSES_PER_CALLER_MAX: usize = 1;
-/// How many large texts of one caller are parsed or wait. Each has up to 16 MiB.
+/// Limit for one caller's large texts that are waiting or being parsed. Each has up to 16 MiB.
 const LARGE_TEXTS_PER_CALLER_MAX: usize = 8;
 /// The same limit for all callers together.
 const LARGE_TEXTS_MAX: usize = 32;
-/// Smaller texts are not counted, because they use little memory while they wait.
+/// A text of this size is large. Smaller texts are not counted, because they use little memory
+/// while they wait.
 const LARGE_BYTES: usize = 64 << 10;
-/// After this time, a turn does not begin with another text.
+/// Once a turn has lasted this long, it does not start another text.
 const TURN: Duration = Duration::from_millis(2);
 
 /// The parse of one text. It is empty once a thread has taken it.
@@ -105,8 +106,8 @@ impl Parsing {
         place.map(Some)
     }
 
-    /// Runs `parse` on a separate thread when it is the caller's turn. The turn ends with the
-    /// parse, even if the caller has gone.
+    /// Runs `parse` on a separate thread when it is the caller's turn. The turn lasts until the
+    /// parse ends, even if the caller has gone.
     pub(crate) async fn run<T: Send + 'static>(
         &self,
         caller: &str,

@@ -1,7 +1,7 @@
 //! Reads the secrets of this host from the files in `secretsDir`, at the moment of use (rule R11).
 //! Messages never contain their values.
 //!
-//! The file `NAME.allow` beside a secret says which resources may use it (see
+//! The file `NAME.allow` next to a secret says which resources may use it (see
 //! [`probity_rpc::secrets`]). Resources never get the secrets that the coordinator's own
 //! configuration names.
 

@@ -254,7 +254,7 @@ async fn bind(address: SocketAddr) -> Result<(TcpListener, SocketAddr), StartErr
     Ok((listener, bound))
 }
 
-/// What several tasks and services use.
+/// The parts that several tasks and services share.
 struct Common {
     /// The addresses to which the coordinator may connect.
     policy: Policy,
@@ -412,7 +412,7 @@ impl Member {
     }
 }
 
-/// What other members know of this one.
+/// This member's record, as the other members see it.
 fn own_record(config: &CoordinatorConfig, listeners: &Listeners, id: u64) -> MemberRecord {
     let address = if config.advertise.is_empty() {
         listeners.grpc_addr.to_string()

@@ -22,10 +22,10 @@ use crate::policy::AddressPolicy;
 use crate::scrape_token::ScrapeToken;
 use crate::selfcheck::SelfCheckConfig;
 
-/// Coordinators do not wait longer for a run.
+/// Upper limit for `spool.maxAge`. Coordinators do not wait longer for a run.
 pub const SPOOL_AGE_MAX: Duration = Duration::from_secs(24 * 3_600);
 
-/// One body of the default `maxBodyBytes` must fit.
+/// Lower limit for `bodies.maxBytes`. One body of the default `maxBodyBytes` must fit.
 const BODIES_BYTES_LEAST: u64 = 1 << 20;
 
 /// The configuration of a prober.
@@ -85,7 +85,7 @@ pub struct ToxiproxyConfig {
     pub age_max: Duration,
 }
 
-/// An example that starts.
+/// An example configuration with which a prober starts.
 pub const EXAMPLE: &str = include_str!("../prober.yaml");
 
 /// The documentation of all keys of `prober.yaml`.
@@ -307,7 +307,7 @@ impl ProberConfig {
         token.read().err().map(|error| format!("httpToken: {error}"))
     }
 
-    /// Problems that the format of the file does not show.
+    /// Finds problems in the values that parsing the file does not detect.
     fn problems(&self, insecure: bool) -> Vec<String> {
         let mut found = Vec::new();
         found.extend(names::check_party(&self.name).err().map(|m| format!("name: {m}")));

@@ -46,10 +46,10 @@ const HEARTBEAT: Duration = Duration::from_secs(1);
 /// The longest sleep without active runs. Messages, such as a new desired set, wake the driver
 /// earlier.
 const SLEEP_MAX: Duration = Duration::from_millis(500);
-/// The longest sleep with active runs, and so the longest wait of an outcome. Rows are sent after
-/// 200 ms at the earliest.
+/// The longest sleep with active runs, and so the longest time until an outcome is collected. Rows
+/// are sent after 200 ms at the earliest.
 const OUTCOME_WAIT_MAX: Duration = Duration::from_millis(20);
-/// Minimum sleep between two wake-ups by time. Otherwise, ten thousand slots per second would cause
+/// Minimum sleep between two timer wake-ups. Otherwise, ten thousand slots per second would cause
 /// as many wake-ups.
 const WAKE_INTERVAL_MIN: Duration = Duration::from_millis(10);
 /// How long before its due time a slot is handed to the runs. This is twice the minimum sleep, so
@@ -156,7 +156,7 @@ async fn drive(
         health,
         doubt,
     };
-    // Take up the faults of an earlier process before a coordinator asks for them.
+    // Learn about the faults of an earlier process before a coordinator asks for them.
     driver.take_fault_events(&mut inbox);
     loop {
         driver.process_due().await;

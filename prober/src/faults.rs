@@ -15,7 +15,7 @@ use tracing::{Span, info_span};
 struct OrderTrace {
     /// From the arrival of the order until the fault is active or refused.
     start: Span,
-    /// The part of the fault engine.
+    /// The part of that time that the fault engine takes.
     engine: Span,
 }
 
@@ -27,7 +27,7 @@ pub(crate) struct FaultOrders {
 }
 
 impl FaultOrders {
-    /// Takes the faults of a desired set, which repeats all faults that have not ended.
+    /// Handles the faults of a desired set, which repeats all faults that have not ended.
     pub(crate) fn on_desired(&mut self, faults: &[FaultWish]) {
         let mut before = std::mem::take(&mut self.traces);
         for fault in faults.iter().filter(|fault| fault.wanted) {
@@ -47,8 +47,8 @@ impl FaultOrders {
         }
     }
 
-    /// Executes the session's decisions. The session has already stored the ids of ended faults on
-    /// disk.
+    /// Executes the session's decisions. The session has already stored the ids of the faults to
+    /// start on disk.
     pub(crate) async fn execute(&mut self, engine: &Engine, actions: Vec<FaultAction>) {
         for action in actions {
             match action {

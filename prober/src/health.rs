@@ -18,8 +18,8 @@ const BUCKETS_US: [u64; 13] = [
     1_000, 2_500, 5_000, 10_000, 25_000, 50_000, 100_000, 250_000, 500_000, 1_000_000, 2_500_000,
     5_000_000, 10_000_000,
 ];
-/// Upper bounds of the buckets for the lag of slots, in microseconds. They are fine around 0.2 ms
-/// and 2 ms, the lag of a prober that is not overloaded.
+/// Upper bounds of the buckets for the lag of slots, in microseconds. They are closely spaced
+/// around 0.2 ms and 2 ms, the lag of a prober that is not overloaded.
 const LAG_BUCKETS_US: [u64; 12] =
     [50, 100, 200, 500, 1_000, 2_000, 5_000, 10_000, 50_000, 100_000, 500_000, 1_000_000];
 /// Maximum number of probes with their own series. Later probes share the series `probe="other"`.

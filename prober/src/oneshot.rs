@@ -113,8 +113,8 @@ fn check_flags(
     Ok(())
 }
 
-/// The flags that only HTTP targets support, and whether they are used. Headers are missing here,
-/// because gRPC and WebSocket targets support them too.
+/// The flags that only HTTP targets support, and whether they are used. The flag for request
+/// headers is not listed, because gRPC and WebSocket targets support it too.
 fn http_flags(options: &ProbeOptions) -> [(&'static str, bool); 6] {
     let http = &options.http;
     [

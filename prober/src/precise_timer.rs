@@ -1,5 +1,5 @@
-//! A timer with microsecond precision. tokio's timers count whole milliseconds, which is more than
-//! a slot may be late.
+//! A timer with microsecond precision. tokio's timers count whole milliseconds, which is too coarse
+//! to start runs on time.
 //!
 //! The timer is a timerfd(2), which tokio awaits like any other file descriptor.
 
@@ -40,7 +40,7 @@ impl Alarm {
         Ok(Alarm { timer, ready, failure_logged: AtomicBool::new(false) })
     }
 
-    /// Sleeps until `end`. The next sleep replaces one that was dropped before its end. If the
+    /// Sleeps until `end`. If an earlier sleep was cancelled, this call resets its timer. If the
     /// timer fails, tokio's less precise timer is used.
     pub(crate) async fn sleep_until(&self, end: Instant) {
         if let Err(error) = self.sleep(end).await {

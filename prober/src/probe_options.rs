@@ -24,7 +24,7 @@ pub struct ProbeOptions {
     pub exchange: (String, String),
     /// Timeout of the run.
     pub timeout_us: u64,
-    /// How often a failed run is repeated.
+    /// How many times a failed run is retried.
     pub retries: u32,
     /// Whether the probe succeeds if the target cannot be reached.
     pub invert: bool,

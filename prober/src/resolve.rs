@@ -16,13 +16,13 @@ use probity_proto::v1::{NetOptions, Reason, ResolverServer, ResolverTransport};
 
 use crate::cache::Cache;
 
-/// Maximum number of resolvers that are kept for probes with their own DNS servers. Beyond that,
-/// they are created again for each run.
+/// Size of each of the two generations of the cache of resolvers, for probes with their own DNS
+/// servers. An evicted resolver is created again when a run needs it.
 const RESOLVERS_MAX: usize = 256;
-/// How often a failed query is repeated within a run.
+/// How many times a failed query is retried within a run.
 const RETRIES: usize = 1;
-/// How long the answer for one address family waits for that of the other one (RFC 8305, section
-/// 3).
+/// After one address family has an answer, how long a lookup waits for the other family (RFC 8305,
+/// section 3).
 const RESOLUTION_DELAY: Duration = Duration::from_millis(50);
 
 /// The wanted address family.
@@ -49,8 +49,8 @@ impl Resolvers {
         Resolvers { system, named: Cache::new(RESOLVERS_MAX) }
     }
 
-    /// Returns the addresses of a host. An IP address stands for itself. Then `hosts` in the
-    /// options of the probe is consulted, then DNS.
+    /// Returns the addresses of a host. An IP address is returned as it is. A name is looked up in
+    /// the probe's `hosts` option first, then in DNS.
     pub(crate) async fn lookup(
         &self,
         host: &str,

@@ -15,14 +15,15 @@ use tokio::sync::mpsc;
 
 use crate::precise_timer::Alarm;
 
-/// Batches that can wait for a lane. The scheduler sends one per turn, so this is more than a
-/// second of them.
+/// How many batches can wait for a lane. The scheduler sends at most one per iteration of its loop,
+/// so the queue lasts for more than a second.
 const BATCHES_MAX: usize = 256;
-/// Slots that are due within the same slice of time go to the same lane, while the other lanes
-/// sleep. Their runs then share one wakeup and warm processor caches. If a slice has more work than
-/// one processor can do, the lane continues while the next slices go to other lanes.
+/// The length of a time slice. Slots that are due in the same slice go to the same lane, while the
+/// other lanes sleep. Their runs then share one wakeup and warm processor caches. If a slice has
+/// more work than one processor can do, the lane continues while the next slices go to other lanes.
 const SLICE_US: i64 = 20_000;
-/// Minimum time between two starts of a lane. Slots that become due in between start together.
+/// Minimum time between two wakeups in which a lane starts runs. Slots that become due in between
+/// start together.
 const START_GAP: Duration = Duration::from_micros(200);
 /// Interval of a timer that keeps running while slots start. tokio needs a system call whenever a
 /// new timer is earlier than all others of the runtime. Without this timer, the timeout of nearly

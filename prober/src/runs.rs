@@ -19,8 +19,8 @@ use crate::health::Health;
 use crate::kinds::{self, ProbeContext, RunInfo, RunResult};
 use crate::run_threads::{Lanes, RunThreads};
 
-/// Maximum number of concurrent runs. A slot above it is missed(overloaded), so that no run starts
-/// late.
+/// Maximum number of concurrent runs. Further slots count as missed(overloaded), so that no run
+/// starts late.
 const RUNS_MAX: usize = 4_096;
 /// A slot that starts later than this is missed(overloaded), so that a busy lane does not start old
 /// slots in a burst.
@@ -28,9 +28,9 @@ const LATENESS_MAX_US: u64 = 1_000_000;
 
 /// Checks with at most this interval are kept decoded between runs.
 const KEPT_INTERVAL_MAX_US: u64 = 2_000_000;
-/// Maximum number of decoded checks in each of the two generations of the cache, some 2 KiB each. A
-/// prober could not run more checks than these so often, and checks that run in turn must not push
-/// each other out.
+/// Maximum number of decoded checks, about 2 KiB each, in each of the cache's two generations. A
+/// prober cannot run more checks than this at such short intervals. With a smaller cache, the
+/// checks would evict each other before their next run.
 const KEPT_MAX: usize = 16_384;
 
 /// A decoded check, ready to run.
@@ -57,8 +57,8 @@ struct Shared {
     context: Arc<ProbeContext>,
     health: Health,
     prober: String,
-    /// Outcomes that the driver has not collected. There are not more than active runs when it last
-    /// collected.
+    /// Outcomes that the driver has not collected. Until it does, each of them still counts as an
+    /// active run.
     outcomes: Mutex<Vec<Done>>,
     /// Decoded checks by assignment.
     prepared: Cache<u64, Arc<Prepared>>,
@@ -176,7 +176,7 @@ impl Runs {
 #[derive(Debug)]
 struct Start {
     slot: SlotStart,
-    /// When it was handed out.
+    /// When the scheduler handed out the slot.
     now: Moment,
     report: Report,
     _tracked: TaskTrackerToken,
@@ -194,7 +194,7 @@ impl Start {
         self.report.send(RunDone { reason, message, ..RunDone::default() });
     }
 
-    /// The current cluster time, and how late that is for the slot.
+    /// The current cluster time, and the lag: how long ago the slot was due.
     fn times(&self) -> (i64, u64) {
         let now_us = self.now.cluster_us + self.now.at.elapsed().as_micros() as i64;
         (now_us, now_us.saturating_sub(self.slot.due_us).max(0) as u64)

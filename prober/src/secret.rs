@@ -51,9 +51,9 @@ impl Secrets {
         Secrets { own, ..self }
     }
 
-    /// Stores a value for a while and returns the name to read it by. Callers with secrets in a
-    /// configuration of their own need that. The same value always gets the same name, and the name
-    /// does not reveal it.
+    /// Stores a value for a while and returns the name to read it by. Blackbox modules need this,
+    /// because their configuration contains the secrets. The same value always gets the same name,
+    /// and the name does not reveal the value.
     pub(crate) fn store_temporarily(&self, value: &str) -> String {
         let digest = ring::digest::digest(&ring::digest::SHA256, value.as_bytes());
         let name = format!(

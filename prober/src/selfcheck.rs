@@ -29,7 +29,7 @@ const ATTEMPTS_MAX: u32 = 3;
 const CHECK_GAP: Duration = Duration::from_millis(200);
 /// Number of name servers that are queried. The C library uses the same limit (resolv.conf(5)).
 const SERVERS_MAX: usize = 3;
-/// Results that can wait for the driver.
+/// How many results can be queued for the driver.
 pub(crate) const RESULTS_MAX: usize = 4;
 
 /// Configuration of the self-check.
@@ -124,8 +124,8 @@ async fn check(config: &SelfCheckConfig, worked_before: &mut WorkedBefore) -> Op
         let began = Instant::now();
         failed = check_once(config, worked_before).await;
         failed.as_ref()?;
-        // An attempt that fails at once waits as long as one that times out, so that short outages
-        // can end.
+        // After an attempt that fails early, wait for the rest of the time-out. This gives a short
+        // outage time to end.
         tokio::time::sleep(config.timeout.saturating_sub(began.elapsed())).await;
     }
     failed
@@ -154,7 +154,8 @@ async fn check_once(config: &SelfCheckConfig, worked_before: &mut WorkedBefore) 
         answers.then_some(*server)
     }))
     .await;
-    // A name server on this host can answer from its cache.
+    // A name server on this host can answer from its cache, so only a remote one proves that the
+    // network works.
     let works_beyond = answered_by.is_some_and(|server| !server.is_loopback());
     if let Some(gateway) = worked_before.gateway.silent(ping, works_beyond).await {
         return Some(format!("the gateway {gateway} does not answer pings"));

@@ -49,13 +49,14 @@ pub(crate) fn open(dir: &Path, config: &Config, now_us: i64) -> Result<Session, 
     }
 }
 
-/// Replaces a file that turned out to be damaged while in use by an empty one.
+/// Replaces the store's file with an empty one, after damage was found while it was in use.
 pub(crate) fn replace(dir: &Path, damage: &StoreError) -> Result<Database, Error> {
     set_aside(dir, &crate::kinds::error_with_causes(damage))?;
     open_file(dir)
 }
 
-/// Logs that the file is an older copy. The session has already begun a new spool.
+/// Logs that the store, or the coordinators' state, was restored from an older copy. The session
+/// has already begun a new spool.
 pub(crate) fn log_old_copy(old: &OldCopy) {
     tracing::error!(
         spool = old.spool_id,
@@ -112,8 +113,8 @@ fn open_file(dir: &Path) -> Result<Database, Error> {
     })
 }
 
-/// Creates a new store under another name first. Otherwise, a store whose creation was interrupted
-/// would look damaged.
+/// Creates the store if it does not exist: under a temporary name first, then renamed. Otherwise, a
+/// store whose creation was interrupted would look damaged.
 fn make_whole(path: &PathBuf) -> Result<(), DatabaseError> {
     if path.exists() {
         return Ok(());
@@ -123,7 +124,8 @@ fn make_whole(path: &PathBuf) -> Result<(), DatabaseError> {
         Err(e) if e.kind() != io::ErrorKind::NotFound => return Err(e.into()),
         _ => {}
     }
-    // redb accepts an empty file. It would create one that every user of the host can read.
+    // Create the file here, because redb would make it readable for every user of the host. redb
+    // accepts an empty file.
     OpenOptions::new().write(true).create_new(true).mode(0o600).open(&unfinished)?;
     drop(Database::create(&unfinished)?);
     std::fs::rename(&unfinished, path)?;

@@ -14,7 +14,7 @@ use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tokio_util::sync::CancellationToken;
 
-/// Messages that can wait to be sent. The driver keeps the ones that do not fit.
+/// How many messages can be queued for sending. The driver keeps the ones that do not fit.
 const OUTGOING_MAX: usize = 64;
 
 /// How often the TLS files are checked for changes.
@@ -120,8 +120,8 @@ pub(crate) async fn run(
                 }
             }
         }
-        // A short pause even after a hint, because during an election members may point at each
-        // other.
+        // Pause briefly even if the member named a leader, because during an election members may
+        // point at each other.
         let pause_max = Duration::from_millis(100) * 2u32.pow(failures.min(4));
         let pause = pause_max.mul_f64(rand::rng().random_range(0.5..1.0));
         tokio::select! {
@@ -152,8 +152,8 @@ async fn run_once(
         .max_decoding_message_size(MESSAGE_BYTES_MAX)
         .max_encoding_message_size(MESSAGE_BYTES_MAX);
     let (tx, rx) = mpsc::channel(OUTGOING_MAX);
-    // The driver must put its hello into the stream first, because the coordinator answers only
-    // after it.
+    // The driver must queue its hello before the call below, because the coordinator answers only
+    // after it has received the hello.
     if events.send(StreamEvent::Connected(tx)).await.is_err() {
         return End::Gone("the prober is shutting down".to_owned(), false);
     }

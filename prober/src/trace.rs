@@ -195,7 +195,7 @@ fn export_phases(otel: &Otel, info: &RunInfo<'_>, attempt: &RunResult, parent: S
     }
 }
 
-/// The name of the root span. It is the method where the semantic conventions want that.
+/// The name of the root span: the method for HTTP and gRPC, as the semantic conventions require.
 fn span_name(kind: &CheckKind) -> Cow<'static, str> {
     match &kind.kind {
         // The first of several requests represents the probe.
@@ -242,7 +242,7 @@ fn kind_attributes(kind: &CheckKind) -> Vec<KeyValue> {
     }
 }
 
-/// The host and the port of a `host:port`. There are none if the text is empty.
+/// The attributes for the host and the port of a `host:port`. An empty text has none.
 fn server(address: &str) -> Vec<KeyValue> {
     let (host, port) = match address.rsplit_once(':') {
         Some((host, port)) => (host, port.parse::<i64>().ok()),

@@ -18,7 +18,7 @@ pub enum Bug {
     LeaseByWallClock,
     /// Apply iterates over a hash map, whose order differs between processes.
     HashMapOrder,
-    /// A prober forgets in a restart which faults it has started.
+    /// After a restart, a prober has forgotten which faults it has started.
     EndedIdForgotten,
     /// A leader applies commands when it proposes them, not when they are committed.
     ApplyBeforeCommit,

@@ -16,7 +16,8 @@ const ESCAPES: [(char, char); 7] = [
 ];
 
 /// Returns the document with `change` applied to each string that contains `part`, except for keys.
-/// The document must be compact, without spaces between its parts, as lowered documents are.
+/// The document must be compact, without spaces between its tokens, like the documents in a parsed
+/// probe.
 pub(crate) fn change_strings(
     document: &str,
     part: &str,
@@ -60,7 +61,7 @@ fn unescaped(string: &str) -> String {
             continue;
         }
         match chars.next() {
-            // Lowered documents have this form only for control characters.
+            // The documents in a parsed probe use this form only for control characters.
             Some('u') => {
                 let digits: String = chars.by_ref().take(4).collect();
                 text.extend(u32::from_str_radix(&digits, 16).ok().and_then(char::from_u32));

@@ -1,4 +1,4 @@
-//! Combines a probe and one of its targets to a check: replaces every `$(target.*)` reference.
+//! Combines a probe and one of its targets into a check: replaces every `$(target.*)` reference.
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -109,8 +109,8 @@ fn resolved_kind(probe: &ProbeSpec, lookup: Lookup<'_>) -> Result<CheckKind, Str
     Ok(kind)
 }
 
-/// Replaces the references in the strings of a JSON document. The values are escaped as JSON needs
-/// it.
+/// Replaces the references in the strings of a JSON document. The values are escaped as JSON
+/// requires.
 fn resolve_json(text: &mut String, lookup: Lookup<'_>) -> Result<(), String> {
     *text = json_text::change_strings(text, "$(", |string| substitute(string, lookup))?;
     Ok(())

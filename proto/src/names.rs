@@ -14,7 +14,7 @@ use std::ops::Deref;
 pub const NAME_BYTES_MAX: usize = 63;
 /// Limit for the bytes of a target's key, which is often a URL.
 pub const TARGET_KEY_BYTES_MAX: usize = 1_024;
-/// The most labels of a resource, a prober or a target.
+/// Limit for the number of labels of a resource, a prober or a target.
 pub const LABELS_MAX: usize = 200;
 /// The longest value of a label, in bytes.
 pub const LABEL_BYTES_MAX: usize = 1_024;

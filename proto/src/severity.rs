@@ -11,7 +11,7 @@ pub const TICKET: &str = "ticket";
 /// Limit for the length of a severity. Each alert and notification has a copy.
 const BYTES_MAX: usize = 64;
 
-/// Usual severities that need no person at once.
+/// Common severities that do not need immediate attention.
 const CAN_WAIT: [&str; 12] = [
     TICKET,
     "warning",

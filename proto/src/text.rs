@@ -41,7 +41,7 @@ pub fn printable(text: &str) -> Cow<'_, str> {
     Cow::Owned(out)
 }
 
-/// The same for text with several lines. Line ends are kept.
+/// Like `printable`, for text with several lines. Line ends are kept.
 pub fn printable_lines(text: &str) -> String {
     text.split('\n').map(printable).collect::<Vec<_>>().join("\n")
 }
@@ -52,7 +52,7 @@ pub fn printable_lines(text: &str) -> String {
 /// It counts UTF-16 units, because many receivers do: an emoji has two.
 pub fn shorten(text: &str, max: usize) -> String {
     let mut length = 0;
-    // The text before the first character that does not fit beside the ellipsis.
+    // Where the text is cut: at the first character that leaves no room for the ellipsis.
     let mut end = None;
     for (at, c) in text.char_indices() {
         length += c.len_utf16();
@@ -83,8 +83,8 @@ fn is_joined(c: char) -> bool {
     )
 }
 
-/// Removes the last word of `kept` if `text` continues it. A very long word is cut instead, but not
-/// between two characters that are displayed as one.
+/// Removes the last word of `kept`, a prefix of `text`, if that word is incomplete. A very long
+/// word is cut instead, but not between two characters that are displayed as one.
 fn whole_words<'t>(kept: &'t str, text: &str) -> &'t str {
     let rest = &text[kept.len()..];
     if rest.starts_with(char::is_whitespace) {

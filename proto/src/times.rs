@@ -2,7 +2,7 @@
 
 const SECOND_US: u64 = 1_000_000;
 const DAY_US: u64 = 86_400 * SECOND_US;
-/// A time of day is clear without a date for this long.
+/// A time that is at least this far from now is shown with its date.
 const DATE_AFTER_US: u64 = 2 * DAY_US;
 const MONTHS: [&str; 12] =
     ["Jan", "Feb", "Mar", "Apr", "May", "Jun", "Jul", "Aug", "Sep", "Oct", "Nov", "Dec"];
@@ -39,7 +39,8 @@ fn month_and_day(mut days: u64) -> (usize, u64) {
     (month, days + 1)
 }
 
-/// A duration for people: its largest unit, and the next one while the first number is small.
+/// A duration for people: its largest unit, and the next smaller one if the first number is below
+/// 10.
 pub fn duration(us: u64) -> String {
     if us < SECOND_US {
         return format!("{} ms", us / 1_000);

@@ -57,7 +57,7 @@ pub(crate) enum AlertCommand {
     },
 }
 
-/// The namespaces of a list.
+/// Selects the namespaces that a list covers.
 #[derive(Debug, Args)]
 pub(crate) struct NamespacesArgs {
     /// All namespaces

@@ -72,7 +72,7 @@ pub(crate) struct RecordsDir {
     pub(crate) directory: PathBuf,
 }
 
-/// Files of this host. The injector has its own in its configuration.
+/// Paths of files on this host. The injector takes these paths from its configuration instead.
 #[derive(Debug, Args)]
 pub(crate) struct HostFileArgs {
     /// Socket of the container runtime (CRI) [default: that of containerd, k3s or CRI-O]

@@ -51,7 +51,7 @@ pub(super) async fn explain(api: &mut Api, name: &str, format: Format) -> Outcom
     Ok(if reaches { ExitCode::SUCCESS } else { ExitCode::from(exit::NO) })
 }
 
-/// Finds an alert rule of an SLO, or of a probe with this name.
+/// Finds the alert rule `rule` of the SLO or probe named `of`.
 async fn find(api: &mut Api, of: &str, rule: &str, only_probes: bool) -> Result<Value, Fail> {
     let (mut rules, mut missing) = (Vec::new(), None);
     let kinds = if only_probes { &[PROBES][..] } else { &[SLOS, PROBES] };
@@ -65,7 +65,7 @@ async fn find(api: &mut Api, of: &str, rule: &str, only_probes: bool) -> Result<
                     rules.push(cell(alert, "rule"));
                 }
             }
-            // Either kind is enough. If there is neither, the first error says so.
+            // Only one of the kinds has to exist. The first error is reported if no rule is found.
             Err(error) => missing = missing.or(Some(error)),
         }
     }

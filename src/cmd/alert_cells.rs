@@ -1,5 +1,5 @@
-//! Cells of the tables about alerts: what each receiver answered, who takes care of an alert, and
-//! what holds back its notifications.
+//! Cells of the tables about alerts: the answer of each receiver, the acknowledgement of an alert,
+//! and the holds on its notifications.
 
 use serde_json::Value;
 
@@ -29,14 +29,14 @@ pub(super) fn deliveries(item: &Value) -> String {
         })
         .collect();
     match (all.is_empty(), at(item, "status.state") == "pending") {
-        // Nobody is notified before the alert fires.
+        // A pending alert has not notified any receiver yet.
         (true, true) => "-".to_owned(),
         (true, false) => "none".to_owned(),
         (false, _) => all.join(", "),
     }
 }
 
-/// Who takes care of an alert, and since when.
+/// The person who acknowledged an alert, and how long ago.
 pub(super) fn acknowledged(item: &Value) -> String {
     let acknowledged = at(item, "status.acknowledged");
     if acknowledged.is_null() {
@@ -45,7 +45,7 @@ pub(super) fn acknowledged(item: &Value) -> String {
     format!("{}, {}", cell(acknowledged, "by"), ago(acknowledged, "at"))
 }
 
-/// What holds back the notifications of an alert, and how long.
+/// The holds on the notifications of an alert, and when each one ends.
 pub(super) fn held_by(alert: &Value) -> String {
     let hold = |hold: &Value| match hold["until"].is_null() {
         true => cell(hold, "what"),

@@ -13,8 +13,8 @@ use crate::output::print_result;
 pub(super) async fn annotate(api: &mut Api, args: AnnotateArgs, format: Format) -> Outcome {
     let request = AnnotateRequest {
         request_id: request_id(),
-        // Without a choice, the coordinator takes the only namespace in which the caller may
-        // annotate.
+        // If no namespace was given, the coordinator uses the only namespace in which the caller
+        // may annotate.
         namespace: if api.namespace_given { api.namespace.clone() } else { String::new() },
         subject: args.subject.unwrap_or_default(),
         text: args.text,

@@ -253,8 +253,7 @@ fn report(reply: &ApplyReply, format: Format, dry_run: bool) -> Outcome {
     Ok(ExitCode::SUCCESS)
 }
 
-/// Prints what a person should know about a change that was accepted, such as an alert that cannot
-/// notify anybody.
+/// Prints the notes on an accepted change, for example that an alert cannot notify any receiver.
 pub(super) fn print_notes(reply: &ApplyReply) {
     for note in &reply.notes {
         print_out!("  {note}");

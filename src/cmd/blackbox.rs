@@ -17,7 +17,7 @@ use crate::args::{BlackboxArgs, Level};
 use crate::output::print_out;
 use crate::{Fail, Outcome};
 
-/// Limit for `--history.limit`. Each entry takes some kilobytes, so a higher value is a mistake.
+/// Limit for `--history.limit`. Each entry takes a few kilobytes, so a higher value is a mistake.
 const HISTORY_MAX: usize = 100_000;
 
 pub(super) async fn run(args: BlackboxArgs) -> Outcome {

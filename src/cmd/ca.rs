@@ -127,7 +127,8 @@ fn make(
             domains,
             lifetime.saturating_mul(5),
         )?;
-        // With the request, the root key can sign the same key again when issuer.crt ends.
+        // issuer.csr is kept so that the root key can sign the same key again when issuer.crt
+        // expires.
         files.extend([
             ("issuer.crt", issuer.chain_pem, 0o644),
             ("issuer.csr", keys.csr_pem, 0o644),
@@ -323,8 +324,8 @@ fn how_to_use_token(token_use: TokenUse, part: &Part) -> &'static str {
     }
 }
 
-/// Reads a token from a file or standard input. On the command line, every user of the host could
-/// see it.
+/// Reads a token from a file or standard input. A token on the command line would be visible to
+/// every user of the host.
 pub(super) fn read_token(path: &Path) -> Result<String, Fail> {
     let cannot = |e: std::io::Error| {
         Fail::misuse(format!("cannot read the token from {}: {e}", path.display()))

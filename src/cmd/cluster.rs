@@ -19,7 +19,7 @@ use crate::{Fail, Outcome, exit};
 
 /// How long the command waits for a new member to catch up.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(300);
-/// A member that lacks more log entries than this is lagging.
+/// A member that is at least this many log entries behind is lagging.
 const LAGGING_ENTRIES_MIN: u64 = 1_000;
 
 /// The columns of `cluster status`.
@@ -249,7 +249,7 @@ async fn status(api: &mut Api, format: Format) -> Outcome {
     Ok(if list(&members, "items").all(well) { ExitCode::SUCCESS } else { ExitCode::from(exit::NO) })
 }
 
-/// What is special about a member. Empty for an ordinary one.
+/// A note on the state of a member, for example that it is leaving. Empty for an ordinary member.
 fn note(member: &Value) -> String {
     if let Some(condition) = member["condition"].as_str() {
         return condition.to_owned();

@@ -52,8 +52,8 @@ fn lock(_port: u16) -> std::io::Result<PortLock> {
 }
 
 impl Ports {
-    /// Returns the first port from `wanted` on that is free for TCP and UDP. Prints a message if it
-    /// is not `wanted`.
+    /// Returns the first port, starting at `wanted`, that is free for TCP and UDP. Prints a message
+    /// if that port is not `wanted`.
     pub(super) fn free(&mut self, what: &str, wanted: u16) -> Result<SocketAddr, Fail> {
         let at = |port: u16| SocketAddr::from((Ipv4Addr::LOCALHOST, port));
         let last = wanted.saturating_add(99);

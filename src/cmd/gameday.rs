@@ -145,7 +145,7 @@ async fn follow(api: &mut Api, name: &str, quiet: bool) -> Result<Value, Fail> {
     let path = super::kinds::GAME_DAYS.item_path(&api.namespace, name);
     let mut printed = 0;
     let mut aborted = false;
-    // One receiver for all of the loop: it keeps a Ctrl-C that comes while nothing waits for one.
+    // One signal stream for the whole loop, so that a Ctrl-C between two waits is not lost.
     let mut interrupts = signal(SignalKind::interrupt())
         .map_err(|e| Fail::no(format!("cannot wait for Ctrl-C: {e}")))?;
     let mut stream = watch(api, &path, name).await?;
@@ -271,7 +271,8 @@ fn time_limit(measurement: &Value) -> String {
     }
 }
 
-/// The measured time with its error, if it has a notable one, or the measured state.
+/// The measured time, with its uncertainty if that is at least 0.05 s. Without a time, the measured
+/// state.
 fn measured(measurement: &Value) -> String {
     let Some(time) = measurement["measuredSeconds"].as_f64().map(seconds) else {
         return cell(measurement, "text");

@@ -15,7 +15,7 @@ use crate::output::{
     Column, age, ago, at, cell, date_time, duration, list, pairs, percent, remaining, texts,
 };
 
-/// A kind of objects.
+/// A kind of object.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Kind {
     /// The plural, which is also the name in the read API.

@@ -1,5 +1,5 @@
 //! The command `maintenance`: starts, ends and lists planned work. A maintenance that this command
-//! starts is an ordinary resource, which `get`, `describe` and `delete` know, too.
+//! starts is an ordinary resource, so `get`, `describe` and `delete` work on it too.
 
 use std::process::ExitCode;
 
@@ -15,7 +15,7 @@ use crate::args::{Format, MaintenanceCommand, MaintenanceStartArgs};
 use crate::output::{Line, Table, at, cell, list, print_out, print_result, time_at};
 use crate::{Fail, Outcome, exit};
 
-/// The longest name that is made from labels.
+/// Limit for the characters of a selector that are used in the name of a maintenance.
 const NAME_CHARS_MAX: usize = 40;
 /// How many maintenances of the same selector can exist at a time.
 const SAME_NAME_MAX: usize = 100;
@@ -56,7 +56,7 @@ async fn start(api: &mut Api, args: MaintenanceStartArgs) -> Outcome {
     must_select(api, &args.selector).await?;
     let name = free_name(&read_all(api).await?, &args.selector)?;
     let mut schedule = json!({"duration": args.duration});
-    // The times in the answer are then those of the user's clock.
+    // Sends the user's time zone, so that the answer shows local times.
     let zone = TimeZone::try_system().ok();
     let zone = zone.as_ref().and_then(TimeZone::iana_name);
     if let Some(zone) = zone.filter(|name| !name.starts_with("Etc/")) {
@@ -88,8 +88,8 @@ async fn start(api: &mut Api, args: MaintenanceStartArgs) -> Outcome {
     Ok(ExitCode::SUCCESS)
 }
 
-/// Fails if a selector matches neither a probe nor an SLO. A person in a hurry would otherwise
-/// notice a misspelled name by the first page.
+/// Fails if a selector matches neither a probe nor an SLO. Otherwise a user in a hurry would only
+/// notice a misspelled name when an alert pages them.
 async fn must_select(api: &mut Api, selector: &str) -> Result<(), Fail> {
     let mut found = selector == "*";
     for kind in [PROBES, SLOS] {

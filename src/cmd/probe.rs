@@ -15,7 +15,7 @@ use crate::args::ProbeArgs;
 use crate::exit;
 use crate::output::{Line, bar, date, paint, print_err, print_json, print_lines, seconds};
 
-/// The columns of the longest bar.
+/// The width of the longest bar, in terminal columns.
 const BAR: u64 = 40;
 /// Limit for the columns of a line of facts.
 const WIDTH: usize = 100;
@@ -124,7 +124,7 @@ fn fact_text(name: &str, value: &str) -> String {
     time.map_or_else(|| value.to_owned(), date)
 }
 
-/// Joins facts to lines of at most [`WIDTH`] columns.
+/// Joins facts into lines of at most [`WIDTH`] columns.
 fn wrapped(facts: impl Iterator<Item = String>) -> Vec<String> {
     let mut lines: Vec<String> = Vec::new();
     for fact in facts {

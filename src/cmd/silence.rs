@@ -1,4 +1,4 @@
-//! The commands `alert silence`, `alert unsilence` and `alert ack`: what people do with alerts.
+//! The commands `alert silence`, `alert unsilence` and `alert ack`.
 
 use std::process::ExitCode;
 

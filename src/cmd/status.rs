@@ -98,7 +98,7 @@ fn summary(value: &Value) -> Vec<Line> {
     lines
 }
 
-/// The numbers of alerts. Acknowledged alerts and those that are held back also fire.
+/// The alert counts. Acknowledged and held-back alerts also count as firing.
 fn alerts(value: &Value) -> String {
     let of_firing: Vec<String> = [("acknowledged", "acknowledged"), ("held", "held back")]
         .into_iter()

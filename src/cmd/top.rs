@@ -17,7 +17,7 @@ use crate::{Fail, Outcome, exit};
 const PERIOD: Duration = Duration::from_secs(2);
 /// After this time without an answer, the screen says that it is not live.
 const SILENCE_MAX: Duration = Duration::from_secs(5);
-/// A probe with more targets is read without their runs.
+/// A probe with more targets than this is read without the details of its checks.
 const TARGETS_IN_DETAIL: u64 = 50;
 
 /// Redraws the overview until the user ends it. Without a terminal, it prints the overview once.

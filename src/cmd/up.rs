@@ -42,7 +42,7 @@ const PROBER_PORT: u16 = 7602;
 pub(super) async fn run(args: UpArgs) -> Outcome {
     let started = Instant::now();
     let name = cluster_name(&args);
-    // All parts share one process, and so the spans of their own work share one service.
+    // All parts run in one process, so their internal spans share one service name.
     let otel = server::otel("probity-coordinator", &format!("{name}-1"))?;
     server::begin("warn", &otel);
     let _ = rustls::crypto::ring::default_provider().install_default();
@@ -225,7 +225,7 @@ impl System {
             token: None,
         })?;
         self.run_until_stopped(async {
-            // Otherwise apply would warn for each probe that no prober runs it.
+            // Without this wait, apply would warn about each probe, because no prober could run it.
             wait_for_probers(&mut api).await;
             if !files.is_empty() {
                 apply_files(&mut api, std::mem::take(files)).await?;

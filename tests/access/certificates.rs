@@ -9,7 +9,7 @@ fn issuing_certificate_of_ca_init_can_be_renewed() {
     let (root, own) = (cluster.path("tls"), cluster.path("tls/c1"));
     let (csr, out) = (own.join("issuer.csr"), own.join("issuer.crt"));
     let old = std::fs::read_to_string(&out).expect("the first one");
-    // The command that `probity status` shows when the certificate ends soon.
+    // `probity status` suggests this command when the certificate is about to expire.
     let signed = run(&[
         "ca",
         "sign",
@@ -141,7 +141,7 @@ fn issuing_certificate_can_be_replaced() {
     assert_eq!(cluster.enrol(&token, "eve").code, 0);
     let eve = Client { server: cluster.grpc.clone(), tls_dir: Some(cluster.path("eve")) };
     assert_eq!(eve.run(&["status"]).code, 0, "the cluster trusts certificates of the new issuer");
-    // Without an issuing certificate, creating a token fails, not using it.
+    // Without an issuing certificate, the error comes when a token is created, not when it is used.
     std::fs::remove_file(tls.join("issuer.key")).expect("gone");
     let said = cluster.admin.run(&["ca", "token", "--prober", "e7"]);
     assert!(error_line(&said).contains("coordinator c1 has no issuing certificate"), "{said:?}");

@@ -93,7 +93,7 @@ fn http_port_only_reads_and_refuses_foreign_hosts() {
         200
     );
     // Requests that are too large. The server may answer and reset the connection before it has
-    // read everything, and then the answer is lost. So this is tried twice.
+    // read everything, and then the answer is lost. So each request is retried until it gets 431.
     let huge = format!("x-big: {}", "a".repeat(60_000));
     let too_large = |args: &[&str]| {
         wait_for("431", || (cluster.http("/api/v1/status", args).0 == 431).then_some(()))

@@ -45,7 +45,7 @@ fn roles_limit_users_and_the_audit_records_their_changes() {
 /// Anna and Otto have roles in `shop`. Each namespace has one probe.
 fn check_reads_and_commands(cluster: &Cluster) {
     let (admin, anna, otto) = (&cluster.admin, cluster.client("anna"), cluster.client("otto"));
-    // Each user sees the namespaces of his roles only.
+    // Users see only the namespaces in which they have a role.
     let names = |client: &Client| {
         client.json(&["get", "probes", "-A"]).expect("a list")["items"]
             .as_array()

@@ -124,8 +124,8 @@ impl Collector {
         self.bytes.lock().expect("not poisoned").clone()
     }
 
-    /// The paths of all spans in the traces with a span of this name, each from its first span on:
-    /// `PROCESS:SPAN/PROCESS:SPAN`.
+    /// Finds the traces with a span of this name. Returns the path from the root to each of their
+    /// spans: `PROCESS:SPAN/PROCESS:SPAN`.
     fn paths(&self, name: &str) -> BTreeSet<String> {
         let spans = self.spans();
         let traces: BTreeSet<&[u8]> =

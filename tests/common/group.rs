@@ -22,7 +22,7 @@ pub struct Group {
 }
 
 impl Group {
-    /// Prepares `room` coordinators. The first `first` of them form the cluster.
+    /// Prepares `room` coordinators, and starts the first `first` of them as a cluster.
     pub fn start(dir: &Path, room: usize, first: usize) -> Group {
         Group::start_with(dir, room, first, None, Vec::new())
     }
@@ -32,8 +32,8 @@ impl Group {
         Group::start_with(dir, members, members, None, environment)
     }
 
-    /// Does the same under mutual TLS. Each of the `room` coordinators has a certificate, and so
-    /// has each name in `who`, which has the form that `probity ca init` expects. The group's
+    /// Like `start`, under mutual TLS. Each of the `room` coordinators has a certificate. `who`
+    /// holds further arguments of `probity ca init`, which create more certificates. The group's
     /// client is the admin "me".
     pub fn start_secure(dir: &Path, room: usize, first: usize, who: &[&str]) -> Group {
         let tls = dir.join("tls");

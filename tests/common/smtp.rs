@@ -217,7 +217,7 @@ pub fn mail_server(tls: &Path) -> (SocketAddr, Mailbox) {
                     from: None,
                     to: Vec::new(),
                 };
-                // A session that breaks off has stored no mail.
+                // An aborted session has stored no mail.
                 let _ = session.serve(&tls, socket, &mailbox);
             });
         }

@@ -1,5 +1,5 @@
-//! A server that enforces what the services behind receivers document: required fields, lengths,
-//! credentials, and rates.
+//! A server that enforces the documented rules of services such as PagerDuty and Slack: required
+//! fields, lengths, credentials, and rates.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{BufRead, BufReader, Read, Write};
@@ -207,7 +207,7 @@ fn is_throttled(memory: &mut Memory, path: &str) -> bool {
         return false;
     }
     *left -= 1;
-    // The sender measures from the answer, which is a little later.
+    // The sender's pause starts when it gets the answer, so it ends a little later than this.
     *not_before = Some(now + Duration::from_secs(2));
     true
 }
@@ -282,7 +282,7 @@ pub fn strict_server(credential: &str, tls: Option<&Path>) -> (SocketAddr, Inbox
     let (kept, tls) = (inbox.clone(), tls.map(|tls| server_config(tls, true)));
     std::thread::spawn(move || {
         for stream in listener.incoming().flatten() {
-            // A request that breaks off is the client's matter.
+            // The server ignores a request that the client aborts.
             let _ = match &tls {
                 None => answer(stream, &credential, &kept),
                 Some(config) => {

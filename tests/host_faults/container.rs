@@ -13,7 +13,7 @@ use crate::host::{RunningFault, connect, echo_server, in_network_of, on_own_host
 const SHORT: Duration = Duration::from_millis(700);
 const ID: &str = "c0ffee0123456789c0ffee0123456789c0ffee0123456789c0ffee0123456789";
 
-/// A process with a network and a cgroup as a container runtime makes them.
+/// A process with its own network and cgroup, like those that a container runtime creates.
 struct Container {
     process: Child,
     cgroup: PathBuf,

@@ -1,4 +1,4 @@
-//! A fault that chooses all peers leaves the prober its coordinator, name server and collector.
+//! Even with a fault on all peers, the prober reaches its coordinator, name server and collector.
 
 use std::io::{Read, Write};
 use std::net::{TcpListener, UdpSocket};

@@ -1,4 +1,4 @@
-//! Each kind of fault disturbs a real connection, says so, and is undone.
+//! Each kind of fault disturbs a real connection, reports its effect, and is undone.
 
 use std::io::{ErrorKind, Read, Write};
 use std::net::UdpSocket;
@@ -8,13 +8,13 @@ use nix::sys::signal::Signal;
 
 use crate::host::{RunningFault, connect, echo_server, on_own_host, packet_filter};
 
-/// A connection on loopback takes far less, and one that never comes takes longer than this.
+/// The time-out for connections and answers. On loopback, they take far less unless they are cut.
 const SHORT: Duration = Duration::from_millis(700);
 
 /// The addresses of the server: IPv4 and IPv6.
 const SERVERS: [&str; 2] = ["127.0.0.1:0", "[::1]:0"];
 
-/// Stops a fault with Ctrl-C, and checks what it says and that nothing is left.
+/// Stops a fault with Ctrl-C. Checks that the output has `effect`, and that nothing is left.
 pub(crate) fn undo(fault: RunningFault, effect: &str) {
     fault.signal(Signal::SIGINT);
     let finished = fault.finish();

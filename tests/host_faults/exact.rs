@@ -1,4 +1,4 @@
-//! Faults do what was asked for, and not more. Prints what was asked beside what was measured.
+//! Faults have the requested strength, and not more. Prints the requested and the measured values.
 
 use std::io::{Read, Write};
 use std::net::{TcpListener, TcpStream, UdpSocket};
@@ -10,7 +10,8 @@ use crate::common::Server;
 use crate::host::{RunningFault, on_own_host, on_own_hosts};
 
 const PACKETS: u32 = 10_000;
-/// A correct fault fails this test once in 30,000 runs.
+/// By how many standard deviations the measured loss may differ from the requested one. A correct
+/// fault fails the test about once in 20,000 runs.
 const DEVIATIONS: f64 = 4.3;
 
 /// Sends all packets, and returns how many arrive.
@@ -51,7 +52,7 @@ fn loss_is_within_the_bounds_of_chance() {
     });
 }
 
-/// The moment at which a datagram was sent travels in it.
+/// The payload of a datagram: the time at which it is sent, in nanoseconds since `begin`.
 fn sent_at(begin: Instant) -> [u8; 8] {
     (begin.elapsed().as_nanos() as u64).to_ne_bytes()
 }
@@ -83,7 +84,7 @@ fn no_packet_is_early_and_the_delay_is_printed() {
             .collect();
         send.join().expect("no panic");
         delays_us.sort_unstable();
-        // A busy computer delays more, so only the other direction is an error.
+        // A busy computer adds delay, so only a delay that is too short is an error.
         println!("asked 50 ms, measured p50 {} us, p99 {} us", delays_us[1_000], delays_us[1_980]);
         assert!(delays_us[0] >= 50_000, "a packet was early: {} us", delays_us[0]);
         fault.signal(Signal::SIGINT);
@@ -125,7 +126,7 @@ fn ticks(process: u32) -> u64 {
 
 #[test]
 fn throttled_process_never_gets_more_than_its_part() {
-    // Beside other tests, the process could get less than its part anyway.
+    // Run alone: with other tests running, the process could stay below its limit without a fault.
     on_own_hosts([()], |()| {
         let records = tempfile::tempdir().expect("a directory");
         let mut shell = std::process::Command::new("sh");

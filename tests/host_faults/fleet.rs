@@ -18,7 +18,7 @@ const COORDINATOR: &str = "10.0.0.1:7601";
 pub(crate) struct FleetHost {
     pub(crate) prober: Server,
     pub(crate) injector: RunningInjector,
-    /// A process that keeps the network of the host.
+    /// A process that keeps the host's network namespace alive.
     network: Server,
 }
 
@@ -37,7 +37,7 @@ fn start_server(directory: &Path, role: &str, name: &str) -> Server {
     Server::spawn(command, &directory.join(format!("{name}.log")))
 }
 
-/// Waits for the output of a command. It asks rarely, because several fleets share the processors.
+/// Waits for the output of a command. It polls slowly, because several fleets share the processors.
 fn wait_json(
     client: &Client,
     what: &str,
@@ -86,7 +86,7 @@ impl FleetHost {
     }
 }
 
-/// Starts the shop. Faults never kill a process of Probity, so it is another program.
+/// Starts the shop. It is a Perl script, because faults never kill a process of Probity.
 fn start_shop(host: &mut FleetHost, directory: &Path) -> Server {
     let script = "$s = IO::Socket::INET->new(LocalPort => 8080, Listen => 64, ReuseAddr => 1); \
                   close $c while $c = $s->accept";

@@ -50,7 +50,7 @@ fn the_six_examples_pass() {
     on_own_hosts(on_network.into_iter().chain(others), check_example);
 }
 
-/// A step with the examples of the parameters of a kind.
+/// A step with a fault of this kind. Its required parameters have their example values.
 fn example_step(kind: &Kind) -> String {
     let needed = kind.parameters().into_iter().filter(|parameter| parameter.default.is_none());
     let with: Vec<String> = needed

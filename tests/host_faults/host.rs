@@ -13,7 +13,7 @@ use nix::unistd::Pid;
 
 use crate::common::{PATIENCE, probity};
 
-/// A test with many hosts needs all processors, so no other test runs beside it.
+/// A lock on the processors. A test with many hosts needs all of them, so it runs alone.
 static PROCESSORS: RwLock<()> = RwLock::new(());
 
 /// Runs a test on a host of its own. Commands that the test starts run there too.
@@ -64,7 +64,7 @@ pub(crate) fn in_network_of<T: Send>(process: u32, work: impl FnOnce() -> T + Se
     std::thread::scope(|scope| scope.spawn(enter_and_work).join().expect("no panic"))
 }
 
-/// The rules of the packet filter, without the counters of other rules. Empty if `nft` is missing.
+/// The rules of the packet filter, as `nft list ruleset` prints them. Empty if `nft` is missing.
 pub(crate) fn packet_filter() -> String {
     let output = Command::new("nft").args(["list", "ruleset"]).output();
     output.map(|o| String::from_utf8_lossy(&o.stdout).into_owned()).unwrap_or_default()

@@ -1,4 +1,4 @@
-//! The injector serves others within the limits of its configuration.
+//! The injector injects faults for its clients, within the limits of its configuration.
 
 use std::os::unix::fs::PermissionsExt;
 use std::os::unix::net::UnixStream;
@@ -126,7 +126,7 @@ fn only_named_users_may_ask() {
             command.args(["--for", "1s", "--injector"]).arg(injector.socket()).uid(NOBODY);
             let output = command.output().expect("probity runs");
             let error = String::from_utf8_lossy(&output.stderr);
-            // Without traffic, an injected fault ends with 1, and a refused one with 2.
+            // Without traffic, the exit code is 1 for an injected fault, and 2 for a refused one.
             assert_eq!(output.status.code(), expected, "users: {users}: {error}");
         }
     });

@@ -55,7 +55,7 @@ const OTHERS: [&str; 7] = [
     "disk.fill --size 1MiB --path DIR",
 ];
 
-/// What a fault disturbs.
+/// The server and the process that a fault disturbs.
 pub(crate) struct Victim {
     pub(crate) server: SocketAddr,
     pub(crate) process: Child,
@@ -98,7 +98,7 @@ fn check(records: &Path, fault: &str, case: &str, signals: &[(Process, Signal)])
     let victim = Victim::new();
     let running =
         RunningFault::start(records, &format!("{} --for 5m", victim.arguments(fault, records)));
-    // The others disturb neither connections nor the process.
+    // Other kinds of faults disturb neither connections nor the process.
     if fault.starts_with("network") || fault.starts_with("process") {
         assert!(wait_until(|| !victim.is_well()), "{fault}: it has no effect");
     }
@@ -107,7 +107,7 @@ fn check(records: &Path, fault: &str, case: &str, signals: &[(Process, Signal)])
         kill(if *process == Process::Owner { owner } else { worker }, *signal).expect("it runs");
     }
     let begin = Instant::now();
-    // With the worker, everything that it holds is gone.
+    // When the worker ends, all its changes to the host must be gone too.
     let is_undone = || !is_alive(worker) && packet_filter().is_empty() && victim.is_well();
     assert!(wait_until(is_undone), "{fault}, {case}: {}", packet_filter());
     println!("{fault}, {case}: undone after {:.1} s", begin.elapsed().as_secs_f64());

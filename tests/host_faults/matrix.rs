@@ -1,6 +1,6 @@
-//! The kill matrix of the injector: each `automatic` fault meets SIGKILL and SIGSTOP of the client,
-//! the injector and the worker, in every order, and between any two steps. Afterwards the host must
-//! be as before.
+//! The kill matrix of the injector. During each `automatic` fault, the client, the injector and the
+//! worker get SIGKILL and SIGSTOP, in every order and between any two steps. Afterwards the host
+//! must be as before.
 //!
 //! The faults take turns, so each case runs once. With `PROBITY_KILL_MATRIX=full`, each case runs
 //! with each fault. The client is `probity fault run`, or a prober in a game day.
@@ -62,7 +62,7 @@ enum Case {
     At(&'static str, Signal),
 }
 
-/// Adds all sequences that begin with these signals, and in which no process gets two.
+/// Adds all sequences of signals that begin with `first`, and in which no process gets two signals.
 fn add_orders(first: &[(Process, Signal)], orders: &mut Vec<Vec<(Process, Signal)>>) {
     for process in [Process::Client, Process::Injector, Process::Worker] {
         if first.iter().any(|(earlier, _)| *earlier == process) {
@@ -185,7 +185,7 @@ fn check_all(cases: impl Iterator<Item = Case>) {
         let chosen = kinds.iter().cycle().skip(turn).take(if is_full { kinds.len() } else { 1 });
         pairs.extend(chosen.map(|kind| (*kind, case.clone())));
     }
-    // The full matrix takes a quarter of an hour, so a failure does not hide the later cases.
+    // Continue after a failure, because the full matrix takes a quarter of an hour to run again.
     let fails = |chunk: &&[_]| catch_unwind(|| on_own_hosts(chunk.to_vec(), check)).is_err();
     let failed = pairs.chunks(HOSTS_AT_A_TIME).filter(fails).count();
     assert_eq!(failed, 0, "groups of {HOSTS_AT_A_TIME} cases with a failure");

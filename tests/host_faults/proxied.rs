@@ -1,4 +1,4 @@
-//! Faults on HTTP and TLS disturb programs that know nothing of a proxy.
+//! Faults on HTTP and TLS disturb programs that are not configured to use a proxy.
 
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::{SocketAddr, TcpListener, TcpStream};

@@ -1,5 +1,5 @@
-//! Clients that write and read. They record what they know, and every answer must fit into one
-//! linear history.
+//! Clients that write and read. They record their writes and the answers, and every answer must fit
+//! into one linear history.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;

@@ -111,7 +111,7 @@ impl Nemesis {
         }
     }
 
-    /// Starts processes again that ended by themselves, as a service manager does.
+    /// Restarts processes that ended by themselves, as a service manager does.
     pub(crate) fn keep_up(&mut self, system: &mut System) {
         for host in 0..HOSTS {
             let killed = self.active.iter().any(|a| a.host == host && a.harm == Harm::Kill);
@@ -192,8 +192,8 @@ fn start_harm(
             system.disks[host].as_ref()?.fill();
             Some(Undo::Disk)
         }
-        // A process needs more than its present resources while it starts, and would never be
-        // ready.
+        // A process that is still starting needs more resources than it has now. With this limit it
+        // would never become ready.
         Harm::FewDescriptors | Harm::LittleMemory if !system.is_up(host) => None,
         Harm::FewDescriptors => limits::descriptors(system.process(host).id()).map(Undo::Limit),
         Harm::LittleMemory => limits::memory(system.process(host).id()).map(Undo::Limit),

@@ -5,7 +5,7 @@
 //! twice, no run is invented, every slot is accounted for, and no watch has missed anything.
 //!
 //! `PROBITY_NEMESIS_SECONDS=14400 cargo test --test nemesis -- --nocapture` runs for hours.
-//! `PROBITY_NEMESIS_SEED=7` repeats a course, as far as the timing of the machine allows.
+//! `PROBITY_NEMESIS_SEED=7` repeats the same disturbances, as far as the machine's timing allows.
 //! `PROBITY_NEMESIS_ONLY=few-descriptors,readers` uses only these disturbances.
 
 #[path = "../common/mod.rs"]
@@ -159,8 +159,8 @@ fn check_runs(client: &Client, came: &AtomicU64) -> Value {
     runs
 }
 
-/// Checks that a new desired set reaches the probers: every prober that may have checks runs a new
-/// probe. A prober that was silent must be back for a while before it may have checks.
+/// Checks that a new desired set reaches the probers: every eligible prober runs a new probe. A
+/// prober that was silent becomes eligible for checks only after it has been back for a while.
 fn check_desired_sets(client: &Client, dir: &Path, target: SocketAddr) {
     client.apply(dir, &probe("last", target));
     let deleted = client.run(&["delete", "probe", "target"]);

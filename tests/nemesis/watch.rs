@@ -12,8 +12,8 @@ use serde_json::Value;
 use super::common::{Client, Server, wait_for};
 use super::load::{Burst, Crowd, Task, run};
 
-/// The watch of the audit restarts after this many records, with a newer `after`, because each
-/// reading contains all records since then.
+/// The watch of the audit restarts after this many records, with a newer `after`. This is because
+/// each reading (a message of the watch) contains all records since `after`.
 const AUDIT_READING: usize = 100;
 
 /// What the watch of the audit has received.
@@ -23,14 +23,14 @@ pub(crate) struct Audit {
     index: u64,
     pub(crate) readings: u64,
     pub(crate) streams: u64,
-    /// How often each value was written to each key.
+    /// How many times each value was written to each key.
     pub(crate) recorded: BTreeMap<(String, u64), u64>,
     wrong: Option<String>,
 }
 
 impl Audit {
-    /// Checks a reading: the records are in order, none is missing, none is new twice, and the
-    /// index never goes back.
+    /// Checks a reading: the new records follow the known ones without a gap, and the index never
+    /// goes back. Records that were seen before are skipped.
     fn take(&mut self, index: u64, reading: &Value) {
         if index < self.index {
             self.wrong = Some(format!("index {index} after {}", self.index));

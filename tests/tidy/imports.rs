@@ -1,9 +1,9 @@
 //! Finds circles of files: `a.rs` uses `b.rs`, which uses `a.rs`, perhaps by way of others. Such
 //! files can only be understood together.
 //!
-//! A path counts from the file that names it to the file that defines the item. `mod`, `use` of a
-//! whole module, and re-exports do not count. Code that is only compiled for tests does not count
-//! either. The reader knows just as much Rust as rustfmt writes.
+//! A file uses another one if it has a path to an item that the other file defines. `mod`, `use` of
+//! a whole module, and re-exports do not count. Code that is only compiled for tests does not count
+//! either. The parser only understands Rust as rustfmt formats it.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -114,12 +114,12 @@ fn defining_file<'a>(
     }
     let module = &modules[&at];
     let [name, more @ ..] = rest else { return None };
-    // A re-export leads on. The limit is for names that lead to themselves.
+    // Follow an import or re-export. The depth limit stops names that refer to themselves.
     if let Some(path) = module.names.get(name).filter(|_| depth < 8) {
         let path = [path.as_slice(), more].concat();
         return defining_file(modules, &at, &path, depth + 1);
     }
-    // The first name of a path that is neither a module nor imported is local, or a crate.
+    // If a path starts with neither a module nor an import, it names a local item or another crate.
     (rest.len() < item.len() || depth > 0 && at != within).then_some(module.file.as_str())
 }
 

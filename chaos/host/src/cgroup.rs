@@ -1,5 +1,5 @@
 //! Finds the cgroups of processes, and lets the worker join those of a container. Probity creates
-//! no cgroup, and changes the limits of none (rule R7).
+//! no cgroup, and changes no cgroup's limits (rule R7).
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -10,7 +10,7 @@ use std::path::PathBuf;
 use probity_scenario::Process;
 use probity_scenario::host::{Cgroup, Target};
 
-/// The hierarchy of version 2 has no controller in its name.
+/// The controller name that stands for cgroup v2: `/proc/PID/cgroup` lists no controller for it.
 const VERSION_2: &str = "";
 
 /// The text of `/proc/PID/cgroup`. Empty if the process has ended.
@@ -39,7 +39,7 @@ fn directory_of(path: &str, controller: &str) -> Option<PathBuf> {
     })
 }
 
-/// The cgroup of version 2 that contains all these processes, and that one of them is in.
+/// The v2 cgroup that contains all these processes. One of them must be directly in it.
 pub(crate) fn common_cgroup(targets: &[Target]) -> Result<Cgroup, String> {
     let paths: BTreeSet<String> =
         targets.iter().filter_map(|t| path_of(t.process, VERSION_2)).collect();
@@ -57,7 +57,7 @@ pub(crate) fn common_cgroup(targets: &[Target]) -> Result<Cgroup, String> {
     Ok(Cgroup { path, id })
 }
 
-/// Moves this process into the cgroups of another one, so that its limits apply to both.
+/// Moves this process into the cgroups of another process, so that their limits apply to both.
 pub(crate) fn join_cgroups_of(process: Process) -> io::Result<()> {
     let find = |controller| directory_of(&path_of(process, controller)?, controller);
     let directories: Vec<PathBuf> =

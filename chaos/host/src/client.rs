@@ -1,4 +1,4 @@
-//! Asks the injector of this host. So a prober, or a person without the rights of root, can inject
+//! The client of this host's injector. With it, a prober or a person without root rights can inject
 //! the faults that the owner of the host allows.
 
 use std::io::{self, BufReader};
@@ -20,11 +20,12 @@ use crate::worker::Order;
 /// The usual socket of the injector.
 pub const SOCKET: &str = "/run/probity/injector.sock";
 
-/// A plan resolves names and tries the fault. An injection waits for a unit to stop.
+/// How long to wait for a plan or an injection. Planning resolves names and tries the fault, and an
+/// injection can wait for a systemd unit to stop.
 const PLAN_TIMEOUT: Duration = Duration::from_secs(15);
-/// Other answers wait at most for the container runtime.
+/// How long to wait for other answers. For these, the injector at most asks the container runtime.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(3);
-/// The injector starts a stopped unit again before it answers.
+/// How long to wait for an undo. The injector starts a stopped unit again before it answers.
 const END_TIMEOUT: Duration = Duration::from_secs(25);
 
 fn ask(
@@ -54,7 +55,7 @@ fn ask(
     })
 }
 
-/// The reasons in an answer that is not the wanted one.
+/// The problems to report when the injector refuses, or sends an unexpected answer.
 fn problems_in(answer: Answer) -> Vec<Problem> {
     match answer {
         Answer::Refused(problems) => problems,
@@ -78,7 +79,7 @@ pub fn ask_offer(socket: &Path) -> Result<Offer, String> {
     }
 }
 
-/// Lets the injector look at the host. Succeeds if nothing is left of the fault with this label.
+/// Asks the injector to check the host. Succeeds if nothing is left of the fault with this label.
 pub fn verify_undone(socket: &Path, label: &str) -> Result<(), String> {
     match ask(socket, &Question::IsLeft(label.to_owned()), ANSWER_TIMEOUT)?.0 {
         Answer::IsLeft(false) => Ok(()),
@@ -96,7 +97,7 @@ pub struct RemoteFault {
 }
 
 impl RemoteFault {
-    /// Lets the injector make a plan, or returns all reasons why it refuses.
+    /// Asks the injector for a plan. If it refuses, returns all its reasons.
     pub fn plan(socket: &Path, wish: &Wish) -> Result<RemoteFault, Vec<Problem>> {
         let problem = |message: String| vec![Problem::new("", message)];
         let question = Question::Plan(Box::new(wish.clone()));
@@ -107,7 +108,7 @@ impl RemoteFault {
         Ok(RemoteFault { plan: *plan, injector, stream })
     }
 
-    /// Lets the injector inject the fault. The plan is valid for the time of a lease.
+    /// Asks the injector to inject the fault. A plan expires after the duration of one lease.
     pub fn inject(&mut self) -> io::Result<()> {
         self.injector.send(&Order::Renew);
         self.injector.wait_for_injection(PLAN_TIMEOUT)
@@ -133,7 +134,7 @@ impl Running for RemoteFault {
 }
 
 impl Drop for RemoteFault {
-    /// Ends the thread that reads the reports. It would keep the connection open.
+    /// Ends the thread that reads the reports. Otherwise it would keep the connection open.
     fn drop(&mut self) {
         let _ = self.stream.shutdown(Shutdown::Both);
     }

@@ -1,5 +1,6 @@
 //! Finds the processes of containers and pods, and enters their networks. All runtimes put the id
-//! of a container into the names of its cgroups, so only the labels of pods need the runtime.
+//! of a container into the names of its cgroups, so the runtime is only asked for pods and their
+//! labels.
 
 use std::fs::{self, File};
 use std::io::{self, Error};
@@ -116,8 +117,8 @@ pub(crate) fn find_pod(socket: Option<&Path>, selector: &PodSelector) -> Result<
     }
 }
 
-/// Does some work in the network of a container, or of this host if there is none. Sockets and
-/// threads that the work creates stay in that network.
+/// Runs `work` in the network namespace of a container, or of this host if `container` is `None`.
+/// Sockets and threads that `work` creates stay in that namespace.
 pub fn in_network_of<T: Send>(
     container: Option<&Container>,
     work: impl FnOnce() -> io::Result<T> + Send,
@@ -125,7 +126,7 @@ pub fn in_network_of<T: Send>(
     let enter_and_work = || {
         if let Some(container) = container {
             let namespace = File::open(format!("/proc/{}/ns/net", container.sandbox.pid));
-            // Otherwise, another process can have its id by now.
+            // If the sandbox has ended, its pid may now belong to another process.
             if !is_alive(container.sandbox) {
                 return Err(Error::other(format!("{} has ended", container.name)));
             }

@@ -2,7 +2,7 @@
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
-/// What the proxy has met so far.
+/// How many requests or connections the proxy has seen, and how many it has disturbed.
 #[derive(Debug, Default)]
 pub(crate) struct Counts {
     matched: AtomicU64,
@@ -15,7 +15,7 @@ impl Counts {
         self.disturbed.fetch_add(u64::from(is_disturbed), Ordering::Relaxed);
     }
 
-    /// A request or connection that was counted as disturbed has not noticed it.
+    /// Takes back one count of `disturbed`, because the fault had no effect on that client.
     pub(crate) fn was_without_effect(&self) {
         self.disturbed.fetch_sub(1, Ordering::Relaxed);
     }

@@ -9,7 +9,7 @@ pub(crate) fn crash_point(name: &str) {
         && let Ok(wanted) = std::env::var("PROBITY_TEST_CRASH")
         && let Some((point, signal)) = wanted.split_once(':')
         && point == name
-        // The injector also passes points of the worker, when it tries a fault.
+        // The injector also reaches the worker's crash points when it tries a fault.
         && name.starts_with("worker-") == std::env::args().any(|argument| argument == "worker")
         && let Ok(signal) = signal.parse()
     {

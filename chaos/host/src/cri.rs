@@ -20,7 +20,7 @@ const SOCKETS: [&str; 4] = [
     "/run/containerd/containerd.sock",
     "/run/cri-dockerd.sock",
 ];
-/// A worker asks between two renewals of its lease, so the answer must come soon.
+/// How long to wait for the runtime. It is short, because a worker asks between two lease renewals.
 const TIMEOUT: Duration = Duration::from_secs(2);
 const LIST_SANDBOXES: &str = "/runtime.v1.RuntimeService/ListPodSandbox";
 const LIST_CONTAINERS: &str = "/runtime.v1.RuntimeService/ListContainers";

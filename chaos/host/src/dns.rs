@@ -1,5 +1,5 @@
-//! Changes answers of name servers, as packets: finds the name that an answer is about, and
-//! replaces the answer. The packets of all other names are not touched.
+//! Rewrites DNS answers at the packet level: finds the name that an answer is about, and replaces
+//! the answer. Packets about other names are not touched.
 
 use std::net::IpAddr;
 
@@ -14,13 +14,13 @@ const ANY: u16 = 255;
 const NO_ERROR: u8 = 0;
 const SERVER_FAILURE: u8 = 2;
 const NO_SUCH_NAME: u8 = 3;
-/// A name has at most 255 bytes.
+/// Limit for the labels of a DNS name, which has at most 255 bytes.
 const LABELS_MAX: usize = 128;
 
 /// What to do with a packet.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Change {
-    /// It is not about one of the names.
+    /// The packet is not an answer that the fault disturbs.
     Keep,
     Drop,
     Delay(u64),
@@ -49,10 +49,10 @@ fn question(dns: &[u8]) -> Option<(String, u16, usize)> {
     Some((labels.join("."), number(dns, at + 1)?, at + 5))
 }
 
-/// The answer to the question, with this code and perhaps an address.
+/// Builds an answer to the question, with this response code and an optional address.
 fn answer(dns: &[u8], question_end: usize, code: u8, address: Option<IpAddr>) -> Vec<u8> {
     let mut message = dns[..question_end].to_vec();
-    // Not truncated: the client must not ask again over TCP.
+    // Clears the "truncated" flag, so that the client does not ask again over TCP.
     message[2] &= !2;
     message[3] = message[3] & 0xf0 | code;
     message[6..HEADER].fill(0);
@@ -112,7 +112,7 @@ fn replace(packet: &[u8], layout: &Layout, message: &[u8]) -> Vec<u8> {
     new
 }
 
-/// Decides about a packet from a name server.
+/// Decides what to do with a packet from a name server.
 pub(crate) fn change(packet: &[u8], names: &Names, effect: &DnsEffect) -> Change {
     let Some(layout) = layout(packet).filter(|layout| layout.protocol == UDP) else {
         return Change::Keep;

@@ -1,5 +1,5 @@
-//! Uses up memory or disk space. Both belong to this process, so the kernel frees them when it
-//! ends: the file on the disk has no name.
+//! Uses up memory or disk space. The kernel frees both when this process ends, because the memory
+//! belongs to the process and the file on the disk has no name.
 
 use std::fs::File;
 use std::io;
@@ -14,7 +14,7 @@ use nix::sys::stat::Mode;
 use nix::sys::statvfs::fstatvfs;
 use probity_scenario::host::Space;
 
-/// The kernel ends the process with the highest number first when memory runs out.
+/// The highest `oom_score_adj`. When memory runs out, the kernel kills this process first.
 const END_ME_FIRST: &str = "1000";
 
 /// The unit in which the kernel reports the size of a file on its disk.
@@ -45,7 +45,7 @@ pub(crate) fn available_bytes(space: &Space) -> io::Result<u64> {
     }
 }
 
-/// Fills the space with so many bytes.
+/// Uses up `bytes` of the space.
 pub(crate) fn fill(space: &Space, bytes: u64) -> io::Result<Filled> {
     match space {
         Space::Memory => fill_memory(bytes),
@@ -53,7 +53,7 @@ pub(crate) fn fill(space: &Space, bytes: u64) -> io::Result<Filled> {
     }
 }
 
-/// Fills memory in a thread, because many gigabytes take longer than a lease.
+/// Fills memory in a thread, because filling many gigabytes takes longer than a lease.
 fn fill_memory(bytes: u64) -> io::Result<Filled> {
     std::fs::write("/proc/self/oom_score_adj", END_ME_FIRST)?;
     let memory = Arc::new(Mutex::new(Vec::new()));

@@ -13,16 +13,16 @@ use crate::host::{Host, is_alive};
 use crate::observation::Observation;
 use crate::plan::Plan;
 
-/// A fault, and the place where it is in force at present.
+/// A fault, and the host, container or pod in which it is currently in force.
 #[derive(Debug)]
 pub(crate) struct Placed {
     plan: Plan,
-    /// `None` between a pod and its successor.
+    /// `None` after a pod has ended, until its successor is found.
     held: Option<Held>,
-    /// What the fault has met in earlier pods.
+    /// The effect that the fault had in earlier pods.
     earlier: Option<Observation>,
-    /// A name that can exist only once in the network of the successor. So the faults of two
-    /// replaced pods do not both move to the same new one.
+    /// A socket whose name can be bound only once in the successor's network namespace. It keeps
+    /// the faults of two replaced pods from both moving to the same new pod.
     reservation: Option<UnixDatagram>,
 }
 
@@ -32,13 +32,13 @@ impl Placed {
         Ok(Placed { plan, held, earlier: None, reservation: None })
     }
 
-    /// Renews the lease. Returns a reason if the fault must end because its place is gone.
+    /// Renews the lease. Returns a reason if the fault must end because its container is gone.
     pub(crate) fn renew(&mut self, lease_ms: u64) -> io::Result<Option<String>> {
         if let Some(held) = &mut self.held {
             held.renew(lease_ms)?;
         }
         let ended = self.plan.container.clone().filter(|container| !is_alive(container.sandbox));
-        // The end of the container is the purpose of a kill.
+        // A kill is meant to end the container, so this is not an early end of the fault.
         let Some(ended) = ended.filter(|_| !matches!(self.plan.fault, Fault::Kill { .. })) else {
             return Ok(None);
         };
@@ -73,7 +73,7 @@ impl Placed {
         Ok(())
     }
 
-    /// What the fault has met in all its places.
+    /// The effect of the fault so far, including that in earlier pods.
     pub(crate) fn observe(&mut self) -> io::Result<Option<Observation>> {
         let Some(held) = &mut self.held else { return Ok(self.earlier) };
         let mut observation = held.observe()?;
@@ -83,7 +83,7 @@ impl Placed {
         Ok(Some(observation))
     }
 
-    /// Undoes the fault in its present place, and keeps what it has met there.
+    /// Undoes the fault where it is currently in force, and keeps the observation of its effect.
     pub(crate) fn undo(&mut self) -> io::Result<()> {
         let observation = self.observe();
         self.reservation = None;

@@ -24,7 +24,7 @@ use crate::unit;
 pub(crate) enum Held {
     Network(NetworkFault),
     Paused(Paused),
-    /// So many processes were killed.
+    /// The number of killed processes.
     Killed(usize),
     Throttle(Throttle),
     SlowDisk(SlowDisk),
@@ -69,8 +69,8 @@ impl Held {
         }
     }
 
-    /// Makes the fault last this long from now. Faults without a lease of their own end with this
-    /// process, which has one.
+    /// Extends the fault to `lease_ms` from now. Only network faults have a lease in the kernel.
+    /// The others end with this process, which has a lease itself.
     pub(crate) fn renew(&mut self, lease_ms: u64) -> io::Result<()> {
         match self {
             Held::Network(fault) => fault.renew(lease_ms),
@@ -106,7 +106,7 @@ impl Held {
         })
     }
 
-    /// Undoes the fault, and looks whether anything is left.
+    /// Undoes the fault, and checks whether anything is left.
     pub(crate) fn undo(self) -> io::Result<()> {
         match self {
             Held::Network(fault) => fault.undo(),

@@ -45,8 +45,8 @@ impl Host {
                 let v4 = address.as_sockaddr_in().map(|a| IpAddr::V4(a.ip()));
                 v4.or_else(|| address.as_sockaddr_in6().map(|a| IpAddr::V6(a.ip())))
             });
-            // Each port of a bridge has a link-local address, and the bridge itself sees its
-            // packets.
+            // Link-local addresses do not count: each port of a bridge has one, and the bridge
+            // itself already sees the port's packets.
             let is_routed = address.is_some_and(|ip| !is_link_local(ip));
             let is_used = is_routed && found.flags.contains(InterfaceFlags::IFF_UP);
             *interfaces.entry(found.interface_name).or_insert(false) |= is_used;
@@ -67,7 +67,7 @@ fn is_link_local(address: IpAddr) -> bool {
     }
 }
 
-/// Port 22, and all local ports of ssh servers. They can listen on other ports.
+/// Port 22, and any other ports on which this host's ssh servers listen.
 fn ssh_ports() -> Vec<u16> {
     let is_ssh = |pid: &i32| {
         let name = fs::read_to_string(format!("/proc/{pid}/comm")).unwrap_or_default();
@@ -141,7 +141,7 @@ pub(crate) fn send_signal(process: Process, signal: Signal) {
     }
 }
 
-/// Identifies this start of the host.
+/// Identifies the current boot of the host.
 pub(crate) fn boot_id() -> String {
     fs::read_to_string("/proc/sys/kernel/random/boot_id").unwrap_or_default().trim().to_owned()
 }

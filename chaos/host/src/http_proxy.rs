@@ -23,7 +23,8 @@ use tokio::sync::Mutex;
 use crate::counts::Counts;
 use crate::marked::connect;
 
-/// A client that has not sent anything by then waits for the server, so it does not speak HTTP.
+/// How long to wait for a client's first bytes. A client that stays silent expects the server to
+/// speak first, so it does not speak HTTP.
 const FIRST_BYTES_TIMEOUT: Duration = Duration::from_secs(1);
 
 type Body = BoxBody<Bytes, hyper::Error>;
@@ -97,7 +98,7 @@ async fn answer(
         }
         HttpEffect::Body(body) => {
             let (parts, mut old) = forward(request, server).await?.into_parts();
-            // The connection to the server can only be used again when the old body was read.
+            // The connection to the server can be reused only after the old body has been read.
             tokio::spawn(async move { while let Some(Ok(_)) = old.frame().await {} });
             let mut response = Response::from_parts(parts, full(body));
             for name in
@@ -109,7 +110,7 @@ async fn answer(
         }
         HttpEffect::Header(name, value) => {
             let mut response = forward(request, server).await?;
-            // The parser of the parameters has checked both.
+            // The parameter parser has already validated the name and the value.
             if let (Ok(name), Ok(value)) =
                 (name.parse::<HeaderName>(), value.parse::<HeaderValue>())
             {

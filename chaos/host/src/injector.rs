@@ -1,9 +1,9 @@
 //! The injector: a service with the rights of root that injects faults for other processes. It
-//! checks who asks, and what the owner of the host allows.
+//! checks the user of each client, and whether the owner of the host allows the fault.
 //!
 //! Each client has a connection, a thread and at most one fault. The fault ends when the client
 //! says so, closes the connection, or does not renew the lease. When the injector starts, it undoes
-//! what an earlier one has left.
+//! the leftovers of an earlier injector.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -34,13 +34,14 @@ use crate::support::try_kind;
 use crate::wait::wait_until;
 use crate::worker::{LEASE, Order, Report, us};
 
-/// How often a connection looks whether its fault must end.
+/// How often the thread of a connection checks whether its fault must end.
 const LOOK: Duration = Duration::from_millis(100);
-/// A client writes its question at once.
+/// How long to wait for a client's question, or for a write to it. Clients ask at once.
 const QUESTION_TIMEOUT: Duration = Duration::from_secs(5);
-/// Clients that ask or hold faults. More are refused.
+/// Limit for connected clients, whether they only ask or hold a fault. More are refused.
 const CLIENTS_MAX: usize = 64;
-/// Faults end much faster, except for units that start slowly.
+/// How long a stopping injector waits for its faults to end. Most end much sooner, but a systemd
+/// unit can be slow to start again.
 const STOP_TIMEOUT: Duration = Duration::from_secs(30);
 const STOPS: &str = "the injector stops";
 
@@ -64,7 +65,7 @@ struct Service {
     mechanisms: BTreeMap<String, Result<String, String>>,
 }
 
-/// Takes the socket. That of an injector that has died is replaced.
+/// Binds the socket. A socket file that a dead injector has left is replaced.
 fn listen(socket: &Path) -> io::Result<UnixListener> {
     if let Some(directory) = socket.parent() {
         fs::create_dir_all(directory)?;
@@ -77,7 +78,7 @@ fn listen(socket: &Path) -> io::Result<UnixListener> {
         _ => {}
     }
     let listener = UnixListener::bind(socket)?;
-    // Everybody may connect, and the injector checks the user of each connection.
+    // Any user may connect, and the injector checks the user of each connection.
     fs::set_permissions(socket, fs::Permissions::from_mode(0o666))?;
     listener.set_nonblocking(true)?;
     Ok(listener)
@@ -129,9 +130,9 @@ impl Service {
         self.injector.stop.load(Ordering::Relaxed)
     }
 
-    /// Serves a client in a thread, which also keeps its worker alive.
+    /// Serves a client in a new thread. The worker of its fault dies when this thread ends.
     fn admit(self: &Arc<Self>, mut client: UnixStream) {
-        // A user without rights must not take the places of the others.
+        // The user is checked first, so that rejected users do not count towards `CLIENTS_MAX`.
         let Some(uid) = self.check_user(&mut client) else { return };
         if self.clients.fetch_add(1, Ordering::Relaxed) >= CLIENTS_MAX {
             tracing::warn!("rejected a client: {CLIENTS_MAX} are connected");
@@ -153,7 +154,7 @@ impl Service {
         });
     }
 
-    /// Returns the user of a client, or refuses it.
+    /// Returns the uid of a client. Refuses the client if this user is not allowed.
     fn check_user(&self, client: &mut UnixStream) -> Option<u32> {
         let uid = getsockopt(client, PeerCredentials).ok()?.uid();
         if self.injector.config.admits(uid) {
@@ -213,7 +214,7 @@ impl Service {
     fn plan(&self, mut wish: Wish) -> Result<Plan, Vec<Problem>> {
         let config = &self.injector.config;
         if !wish.label.is_empty() {
-            // A game day asks for more than it has planned, because its orders can be late.
+            // A game day asks for extra time in case its orders are late. Cap it, do not refuse.
             wish.length_us = wish.length_us.min(self.duration_max_us());
         }
         let mut problems = config.problems(&wish);
@@ -278,7 +279,7 @@ fn relay(
 ) -> Result<(), String> {
     let lost = |error: io::Error| format!("the client is gone: {error}");
     write_line(client, &Report::Injected).map_err(lost)?;
-    // The client's first renewal has asked for the fault.
+    // The client's first renewal, which asked for the injection, still needs an answer.
     let mut order = Ok(Order::Renew);
     loop {
         match order {

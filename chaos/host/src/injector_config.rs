@@ -18,7 +18,7 @@ use crate::plan::{Plan, Wish};
 use crate::select::{names_with_units, processes_in, short_names};
 use crate::unit::names_of;
 
-/// An example that starts.
+/// An example configuration with which the injector can start.
 pub const EXAMPLE: &str = include_str!("../injector.yaml");
 
 /// The documentation of all keys of `injector.yaml`.
@@ -74,7 +74,7 @@ impl InjectorConfig {
         InjectorConfig { allow, socket, ..defaults }
     }
 
-    /// Refuses a file that another user than root can change: this user could allow any fault.
+    /// Refuses a file that a user other than root can change. That user could allow any fault.
     pub fn check_owner(path: &Path) -> Result<(), String> {
         const WRITABLE_BY_OTHERS: u32 = 0o022;
         let name = path.display();
@@ -108,7 +108,7 @@ impl InjectorConfig {
         uid == 0 || self.users.iter().any(|name| id_of(name) == Some(uid))
     }
 
-    /// What the owner of the host does not allow about a wish.
+    /// Checks the kind and the duration of a requested fault against this configuration.
     pub(crate) fn problems(&self, wish: &Wish) -> Vec<Problem> {
         let mut problems = Vec::new();
         if let Err(message) = self.check_kind(&wish.kind) {

@@ -1,11 +1,11 @@
-//! Faults on a real host: planned, tried where they disturb nothing, injected, counted, and certain
-//! to end.
+//! Faults on a real host. This crate plans a fault, tries it in isolation, injects it, measures its
+//! effect, and guarantees that it ends.
 //!
 //! [`Plan::make`] checks a fault against the host, and [`Plan::check_support`] tries it in a
 //! network namespace of its own. [`Supervisor`] starts a worker process that holds the fault. The
-//! fault ends with this worker, and it ends when its lease is not renewed. [`Record`] lists faults,
-//! and undoes them after their processes have died. [`Injector`] injects faults for processes
-//! without the rights of root, as far as the owner of the host allows.
+//! fault ends when this worker ends, or when its lease is not renewed. [`Record`] lists faults, and
+//! undoes them after their processes have died. [`Injector`] injects faults for processes without
+//! the rights of root, as far as the owner of the host allows.
 
 mod cgroup;
 mod client;

@@ -6,9 +6,9 @@ use std::sync::mpsc::{Receiver, sync_channel};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-/// Plans and observations are far shorter.
+/// Limit for the length of one message. Plans and observations are far shorter.
 const LINE_BYTES_MAX: u64 = 1 << 20;
-/// Messages that wait for their reader. Then the writer waits.
+/// Capacity of the queue of received messages. When it is full, the sender has to wait.
 const MESSAGES_MAX: usize = 64;
 
 /// Writes one message.

@@ -10,7 +10,7 @@ use nix::time::{ClockId, clock_gettime};
 
 /// Each thread computes and rests once in this time.
 const PERIOD: Duration = Duration::from_millis(10);
-/// A thread that other programs have kept waiting makes up for this many periods.
+/// A thread that other programs have kept waiting catches up by at most this many periods.
 const DEBT_PERIODS: u32 = 5;
 
 /// A load on the processors. It ends when this is dropped.
@@ -23,7 +23,7 @@ pub(crate) struct Load {
     part: f64,
 }
 
-/// The time that this thread has computed.
+/// The processor time that this thread has used.
 fn thread_time() -> Duration {
     clock_gettime(ClockId::CLOCK_THREAD_CPUTIME_ID).map(Duration::from).unwrap_or_default()
 }
@@ -46,7 +46,7 @@ fn compute(part: f64, is_over: &AtomicBool, used_us: &AtomicU64) {
 }
 
 impl Load {
-    /// Begins to use this part of each processor, between 0 and 1.
+    /// Starts the load. `part` is the fraction of each processor to use, between 0 and 1.
     pub(crate) fn begin(part: f64) -> io::Result<Load> {
         let processors = std::thread::available_parallelism()?.get();
         let (is_over, used_us) = (Arc::new(AtomicBool::new(false)), Arc::new(AtomicU64::new(0)));
@@ -57,7 +57,7 @@ impl Load {
         Ok(Load { is_over, used_us, begin: Instant::now(), processors, part })
     }
 
-    /// The asked part and the used part of all processors, in percent.
+    /// The requested and the measured load, in percent of all processors.
     pub(crate) fn measure(&self) -> (f64, f64) {
         let used_s = self.used_us.load(Ordering::Relaxed) as f64 / 1e6;
         let available_s = self.begin.elapsed().as_secs_f64() * self.processors as f64;

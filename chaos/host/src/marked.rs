@@ -10,10 +10,11 @@ use tokio::net::{TcpSocket, TcpStream};
 
 use crate::packet::destination;
 
-/// The mark of the worker's own packets: "prob".
+/// The mark of the worker's own packets: "prob" in ASCII.
 pub(crate) const MARK: u32 = 0x7072_6f62;
 
-/// The mark of the connections that are led to the proxy of this fault. Its id has 24 bits.
+/// The mark of the connections that are redirected to this fault's proxy. Its lower 24 bits are the
+/// id of the fault.
 pub(crate) fn connection_mark(fault_id: &str) -> u32 {
     MARK & 0xff00_0000 | u32::from_str_radix(fault_id, 16).unwrap_or(0)
 }
@@ -42,7 +43,7 @@ impl CopySender {
     }
 }
 
-/// Where a client wanted to connect to.
+/// The address that a client connected to, before the packet filter redirected it.
 pub(crate) fn original_destination(client: &TcpStream) -> io::Result<SocketAddr> {
     if client.local_addr()?.is_ipv4() {
         let address = getsockopt(client, sockopt::OriginalDst)?;
@@ -54,7 +55,7 @@ pub(crate) fn original_destination(client: &TcpStream) -> io::Result<SocketAddr>
     Ok(SocketAddr::new(IpAddr::V6(ip), u16::from_be(address.sin6_port)))
 }
 
-/// Connects to a server around the packet filter's rule.
+/// Connects to a server. The socket is marked, so that the packet filter does not redirect it.
 pub(crate) async fn connect(server: SocketAddr) -> io::Result<TcpStream> {
     let socket = if server.is_ipv4() { TcpSocket::new_v4()? } else { TcpSocket::new_v6()? };
     setsockopt(&socket, sockopt::Mark, &MARK)?;

@@ -1,8 +1,8 @@
 //! Netlink messages to the kernel's packet filter: writes and reads attributes, sends batches that
-//! the kernel applies whole or not at all, and reads lists.
+//! the kernel applies atomically, and reads lists.
 //!
-//! The `nft` program cannot be used, because its tables would not belong to a process that stays
-//! alive: the kernel removes a table together with the socket that created it.
+//! The `nft` program cannot be used, because it exits at once. A fault's table must belong to a
+//! process that stays alive, and the kernel removes it together with the socket that created it.
 
 use std::io::{self, Error, ErrorKind};
 use std::os::fd::{AsRawFd, OwnedFd};
@@ -26,7 +26,7 @@ const DONE: u16 = 3;
 const BATCH_BEGIN: u16 = 0x10;
 const BATCH_END: u16 = 0x11;
 
-/// Flags of a request.
+/// The request flag that creates an object.
 pub(crate) const CREATE: u16 = 0x400;
 /// With [`CREATE`]: add to the end of a chain.
 pub(crate) const APPEND: u16 = 0x800;
@@ -37,7 +37,7 @@ const DUMP: u16 = 0x300;
 const HEADER: usize = 20;
 const NESTED: u16 = 0x8000;
 const KIND_MASK: u16 = 0x3fff;
-/// The kernel answers at once. A longer wait means that the answer was lost.
+/// How long to wait for the kernel. It answers at once, so a longer wait means a lost answer.
 const ANSWER_TIMEOUT_S: i64 = 2;
 const MESSAGE_BYTES_MAX: usize = 1 << 17;
 
@@ -126,7 +126,7 @@ pub(crate) struct Received<'b> {
 }
 
 impl<'b> Received<'b> {
-    /// The number of the message within its subsystem, if it belongs to this one.
+    /// The number of the message within its subsystem, if it belongs to `subsystem`.
     pub(crate) fn message_of(&self, subsystem: u16) -> Option<u16> {
         (self.kind >> 8 == subsystem).then_some(self.kind & 0xff)
     }

@@ -81,7 +81,7 @@ impl NetworkFault {
         self.netfilter.change(&requests)
     }
 
-    /// What the fault has met so far.
+    /// The effect of the fault so far.
     pub(crate) fn observe(&mut self) -> io::Result<Observation> {
         if let Some(redirect) = &self.redirect {
             let (matched, disturbed) = redirect.counts.read();
@@ -97,18 +97,18 @@ impl NetworkFault {
             io::Result::Ok(packets)
         };
         let mut disturbed = sum(EFFECT_CHAINS)?;
-        // All packets of the peers enter the queue, and some pass as they are.
+        // The chains count every queued packet, but some pass unchanged. So use the queues' counts.
         if !self.queues.is_empty() {
             disturbed = self.queues.iter().map(Queue::disturbed).sum();
         }
-        // Packets keep arriving. In this order, each disturbed one is also counted as matched.
+        // Packets keep arriving, so `matched` is read last. Then it includes all disturbed ones.
         let matched = sum(PEER_CHAINS)?;
         Ok(Observation::Packets { matched, disturbed, deed: self.deed })
     }
 
-    /// Undoes the fault, and looks whether its tables are gone.
+    /// Undoes the fault, and verifies that its tables are gone.
     pub(crate) fn undo(mut self) -> io::Result<()> {
-        // The kernel drops the packets in a queue when a table is removed. So they pass first.
+        // Removing a table makes the kernel drop the queued packets, so they are released first.
         self.change(Table::end_lease)?;
         crash_point("worker-ended-lease");
         self.queues.iter().for_each(Queue::release);

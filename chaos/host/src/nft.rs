@@ -1,8 +1,8 @@
 //! Tables of nftables: their chains, rules and lease, as values and as requests to the kernel.
 //!
 //! Each table has a set named `alive`, and each rule that starts a fault looks into it. The
-//! elements of the set have a time-out. So the kernel itself ends the fault when nobody renews the
-//! elements, and it removes the whole table when the process that created it dies.
+//! elements of the set have a time-out. So the kernel itself ends the fault if they are not
+//! renewed. The kernel also removes the whole table when the process that created it dies.
 
 use std::io;
 
@@ -55,7 +55,7 @@ pub(crate) struct Hook {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Chain {
     pub(crate) name: &'static str,
-    /// Other chains jump to a chain without a hook.
+    /// `None` for a chain that is only reached by a jump from another chain.
     pub(crate) hook: Option<Hook>,
     pub(crate) rules: Vec<Vec<Expression>>,
 }
@@ -108,11 +108,11 @@ pub(crate) enum Expression {
     LoadConnectionMark(u32),
     /// Gives the connection the loaded mark, so that [`forget_connections`] finds it.
     MarkConnection,
-    /// Leads the connection to the loaded port of this host.
+    /// Redirects the connection to the loaded port of this host.
     Redirect,
     /// Loads a random number below this limit.
     LoadRandom(u32),
-    /// Makes a loaded number comparable.
+    /// Converts the loaded number to big-endian, because comparisons work byte by byte.
     ToBigEndian,
     /// Keeps only these bits of the loaded value.
     Mask(Vec<u8>),
@@ -135,15 +135,15 @@ pub(crate) enum Expression {
     Queue(QueueTarget),
 }
 
-/// A queue to user space, and how this kernel can fill it. If no process reads the queue, packets
-/// pass.
+/// A queue to user space, and how this kernel sends packets to it. If no process reads the queue,
+/// packets pass.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub(crate) struct QueueTarget {
     pub(crate) number: u16,
     pub(crate) form: QueueForm,
 }
 
-/// The two ways in which kernels fill queues.
+/// The two ways in which a rule can send packets to a queue. Not every kernel supports both.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub(crate) enum QueueForm {
     /// The statement `queue` of nftables.
@@ -252,7 +252,7 @@ impl QueueTarget {
                 let number = self.number.to_be_bytes();
                 ("queue", empty().bytes(1, &number).bytes(2, &[0, 1]).bytes(3, &[0, 1]))
             }
-            // Revision 3 of the target has the numbers: queue, number of queues, flags, padding.
+            // Revision 3 of the target has these fields: queue, number of queues, flags, padding.
             QueueForm::Iptables => {
                 let info: Vec<u8> =
                     [self.number, 1, 1, 0].iter().flat_map(|n| n.to_ne_bytes()).collect();
@@ -328,8 +328,8 @@ impl Table {
         self.request(message, if timeout_ms.is_some() { CREATE } else { 0 }, attributes)
     }
 
-    /// The requests that make the lease last this long from now. Older kernels ignore a new
-    /// time-out of an existing element, so it is replaced.
+    /// The requests that extend the lease to `lease_ms` from now. Older kernels ignore a new
+    /// time-out for an existing element, so the elements are deleted and added again.
     pub(crate) fn renew(&self, lease_ms: u64) -> Vec<Request> {
         vec![
             self.elements(NEW_ELEMENT, Some(lease_ms)),
@@ -338,7 +338,8 @@ impl Table {
         ]
     }
 
-    /// The requests that end the lease. Adding first avoids an error if it has expired.
+    /// The requests that end the lease. They first add the elements, because deleting an expired
+    /// element is an error.
     pub(crate) fn end_lease(&self) -> Vec<Request> {
         vec![self.elements(NEW_ELEMENT, Some(1_000)), self.elements(DELETE_ELEMENT, None)]
     }
@@ -360,7 +361,8 @@ impl Table {
     }
 }
 
-/// Older kernels ignore the names in a request for rules, and return the rules of all tables.
+/// Whether a rule is in this table and chain. Older kernels ignore these names in a request for
+/// rules, and return the rules of all tables.
 fn is_in(rule: &[u8], table: &str, chain: &str) -> bool {
     text_of(rule, 1).as_deref() == Some(table) && text_of(rule, 2).as_deref() == Some(chain)
 }
@@ -378,7 +380,7 @@ fn packets(rule: &[u8]) -> u64 {
     counts.map(|count| u64::from_be_bytes(*count)).sum()
 }
 
-/// Makes the kernel forget the connections with this mark. Otherwise, it could lead a later
+/// Makes the kernel forget the connections with this mark. Otherwise, it could redirect a later
 /// connection with the same ports to the same place.
 pub(crate) fn forget_connections(netfilter: &mut Netfilter, mark: u32) -> io::Result<()> {
     netfilter.request(&Request {

@@ -1,5 +1,5 @@
-//! What a fault has met: the answer to "did it have an effect?". A fault that met nothing has
-//! tested nothing.
+//! The measured effect of a fault, such as the number of delayed packets. A fault that disturbed
+//! nothing has tested nothing.
 
 use std::fmt;
 
@@ -48,7 +48,7 @@ pub enum Observation {
         asked: f64,
         /// The part that the processes have used.
         measured: f64,
-        /// How often they were paused because they had used their share.
+        /// How many times they were paused because they had used their share.
         pauses: u64,
     },
     /// A limit on the disk traffic of processes.
@@ -57,7 +57,7 @@ pub enum Observation {
         asked: u64,
         /// The bytes per second that the processes have read and written.
         measured: u64,
-        /// How often a thread was paused because it exceeded the rate.
+        /// How many times a thread was paused because it exceeded the rate.
         pauses: u64,
     },
     /// A load on the processors.
@@ -129,7 +129,7 @@ impl EffectSeen {
 }
 
 impl Observation {
-    /// Adds the packets or requests that the same fault has met in an earlier pod.
+    /// Adds the packets or requests that the same fault has counted in an earlier pod.
     pub(crate) fn add(&mut self, earlier: Observation) {
         use Observation::{Packets, Requests};
         let (Packets { matched, disturbed, .. } | Requests { matched, disturbed }) = earlier else {

@@ -1,10 +1,10 @@
 //! Decides when a waiting packet may pass. Packets keep their order.
 //!
-//! Times are microseconds of one monotonic clock, and random numbers come from the caller, so that
-//! tests need neither.
+//! Times are microseconds of one monotonic clock. The caller supplies times and random numbers, so
+//! tests need no real clock and no random generator.
 
-/// A packet may wait this long for the rate to allow it. It is dropped if it had to wait longer, as
-/// a router with a full buffer does.
+/// A packet may wait this long for the rate to allow it. If it would have to wait longer, it is
+/// dropped, as in a router with a full buffer.
 const BACKLOG_US: u64 = 300_000;
 
 /// The rule by which packets wait.
@@ -19,7 +19,7 @@ pub(crate) enum Pace {
 pub(crate) struct Delay {
     delay_us: u64,
     jitter_us: u64,
-    /// The delay of the present packets, and when it was chosen.
+    /// The current delay, and when it was chosen.
     present_us: u64,
     chosen_at_us: Option<u64>,
     last_pass_us: u64,
@@ -30,11 +30,11 @@ impl Delay {
         Delay { delay_us, jitter_us, present_us: delay_us, chosen_at_us: None, last_pass_us: 0 }
     }
 
-    /// `random` is between 0 and 1.
+    /// Returns when a packet that arrives now may pass. `random` is between 0 and 1.
     ///
     /// The delay changes at most once in `2 * jitter_us`. If each packet had a delay of its own,
-    /// those behind a slow one would wait for it, and the average of dense traffic would be too
-    /// high.
+    /// those behind a slow one would wait for it, and the average delay of dense traffic would be
+    /// too high.
     fn pass_at(&mut self, now_us: u64, random: f64) -> u64 {
         let is_old = |chosen_at_us| now_us - chosen_at_us >= 2 * self.jitter_us;
         if self.chosen_at_us.is_none_or(is_old) {
@@ -51,7 +51,7 @@ impl Delay {
 #[derive(Debug, Clone)]
 pub(crate) struct Rate {
     bytes_per_s: u64,
-    /// When the packets so far have passed.
+    /// The time at which all packets accepted so far will have passed.
     free_at_us: u64,
 }
 

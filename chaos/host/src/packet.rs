@@ -2,7 +2,7 @@
 
 use std::net::IpAddr;
 
-/// UDP in the header of IP.
+/// The protocol number of UDP in the IP header.
 pub(crate) const UDP: u8 = 17;
 const TCP: u8 = 6;
 const UDP_HEADER: usize = 8;
@@ -13,7 +13,7 @@ pub(crate) struct Layout {
     pub(crate) protocol: u8,
     /// The header of TCP or UDP.
     pub(crate) transport: usize,
-    /// The data of the program.
+    /// The application data.
     pub(crate) payload: usize,
 }
 
@@ -42,8 +42,8 @@ pub(crate) fn destination(packet: &[u8]) -> Option<IpAddr> {
     }
 }
 
-/// Lets two neighbouring words of 16 bits in the data change places. The checksum is a sum, so it
-/// stays right, and the program gets wrong data. `None` if all words are equal.
+/// Swaps two adjacent 16-bit words of the payload. The checksum is a sum, so it stays valid, and
+/// the application gets wrong data. `None` if no pair has two different words.
 pub(crate) fn corrupt(packet: &[u8], random: f64) -> Option<Vec<u8>> {
     let layout = layout(packet)?;
     let pairs = (packet.len() - layout.payload) / 4;

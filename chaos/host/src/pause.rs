@@ -1,5 +1,5 @@
 //! Pauses processes as a debugger does. The kernel lets them continue when the thread that paused
-//! them ends, so this undo needs nobody.
+//! them ends, so no other process has to undo the pause.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -14,8 +14,8 @@ use probity_scenario::host::Target;
 
 use crate::host::is_alive;
 
-/// A process can create threads while others are paused, so its threads are listed again. Each
-/// round pauses all that existed when it began.
+/// Limit for the rounds of pausing one process. Each round pauses all threads that existed when it
+/// began. Threads that still run can create new ones, which need another round.
 const ROUNDS_MAX: usize = 100;
 
 /// Processes that are paused. Their threads continue when this is dropped or its thread ends.
@@ -96,7 +96,7 @@ fn pause_thread(id: Pid) -> nix::Result<Option<Signal>> {
 impl Drop for Paused {
     fn drop(&mut self) {
         for (id, signal) in &self.threads {
-            // It fails if the process was killed, which needs no undo.
+            // Detaching fails if the process was killed. Then nothing is left to undo.
             let _ = ptrace::detach(Pid::from_raw(*id), *signal);
         }
     }

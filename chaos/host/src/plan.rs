@@ -21,7 +21,7 @@ use crate::resolve::addresses_of;
 use crate::rules::{DHCP_PORTS, Surroundings};
 use crate::treatment::Treatment;
 
-/// The longest fault. A person who is still there can start another one.
+/// The maximum duration of a fault. A person who needs more time can start another fault.
 pub(crate) const LENGTH_MAX_US: u64 = 3_600_000_000;
 const DNS_PORT: u16 = 53;
 
@@ -123,7 +123,7 @@ impl Plan {
             if let Effect::Dns { names, .. } = effect {
                 let peers = wish.coordinators.iter().chain(&wish.protected_peers);
                 names.exempt = peers.map(|name| host_of(name)).collect();
-                // The self-check of a prober asks about the root.
+                // A prober's self-check queries the DNS root, whose name is empty.
                 names.exempt.push(String::new());
             } else if container.is_none() && !wish.coordinators.is_empty() {
                 surroundings.name_servers = host.name_servers.iter().map(name_server).collect();
@@ -147,7 +147,7 @@ impl Plan {
         })
     }
 
-    /// A plan for an attempt that disturbs nothing.
+    /// A plan that only tests whether this host supports a kind of fault. It disturbs nothing.
     pub(crate) fn for_attempt(kind: &str, fault: Fault) -> Plan {
         Plan {
             id: new_id(),
@@ -194,7 +194,7 @@ impl Plan {
     }
 }
 
-/// Faults of different processes have different ids, with a chance of 16 million to one.
+/// A random id of 24 bits. Two faults get the same id with a chance of 1 in 16 million.
 fn new_id() -> String {
     format!("{:06x}", rand::random::<u32>() >> 8)
 }
@@ -220,7 +220,7 @@ fn explain_unknown_kind(name: &str) -> String {
     format!("unknown fault {name:?}: expected one of {}", similar_kinds(name))
 }
 
-/// The peers that no fault may disturb.
+/// Resolves the names of the peers that no fault may disturb.
 fn resolve_exempt(names: &[String], problems: &mut Vec<Problem>) -> Vec<Peer> {
     let mut peers = Vec::new();
     for name in names {
@@ -245,8 +245,9 @@ fn interface_problem(traffic: &Traffic, host: &Host) -> Option<Problem> {
     Some(Problem::new("interface", message))
 }
 
-/// A fault must not cut the connections by which people and coordinators reach this host. Larger
-/// networks may contain them, because the rules exempt them there.
+/// A fault must not cut the connections by which people and coordinators reach this host. A fault
+/// may still name a whole host or network that includes them, because the packet filter's rules
+/// exempt these connections.
 fn control_path_problems(traffic: &Traffic, surroundings: &Surroundings) -> Vec<Problem> {
     let mut problems = Vec::new();
     for peer in &traffic.peers {

@@ -1,5 +1,6 @@
 //! Lets packets wait in a queue of the kernel. The kernel keeps the packets, and two threads decide
-//! when they pass: one receives a note about each packet, the other lets packets pass on time.
+//! when they pass: one receives the kernel's message about each packet, the other lets packets pass
+//! on time.
 //!
 //! When this process dies, the kernel drops the packets in the queue and lets later ones pass.
 
@@ -30,19 +31,20 @@ const PASS_WHEN_FULL: u32 = 1;
 /// Large packets are not split before they enter the queue.
 const KEEP_LARGE: u32 = 4;
 
-/// More packets than this do not wait. At 64 kB each, they could take 1.3 GB of the kernel's
-/// memory; TCP's windows keep it far below.
+/// Capacity of a queue. Further packets pass without waiting. At 64 kB each, a full queue could
+/// take 1.3 GB of kernel memory, but TCP's windows keep the real use far below that.
 const PACKETS_MAX: u32 = 20_000;
-/// Notes that the kernel stores until the first thread reads them.
+/// Size of the socket buffer, which holds the kernel's messages until the receiving thread reads.
 const BUFFER_BYTES: usize = 16 << 20;
 
-/// The threads of a queue run before all normal programs, so that delays are exact on a busy host.
+/// The nice value of a queue's threads. They run before all normal programs, so that delays are
+/// exact on a busy host.
 const PRIORITY: i32 = -20;
 
-/// A whole packet, and what the kernel says about it.
+/// Limit for one message of the kernel: a whole packet and its metadata.
 const NOTE_BYTES_MAX: usize = 1 << 17;
 
-/// Where to look for an unused queue. Other programs usually take the lowest numbers.
+/// The queue numbers to try. Other programs usually take the lowest numbers.
 const NUMBERS: std::ops::Range<u16> = 24_000..24_512;
 
 /// A queue that this process reads.
@@ -83,7 +85,7 @@ fn bind(netfilter: &mut Netfilter, number: u16, treatment: &Treatment) -> io::Re
 }
 
 impl Queue {
-    /// Takes `count` unused queues with consecutive numbers, and treats their packets.
+    /// Takes `count` unused queues with consecutive numbers, and applies `treatment` to them.
     pub(crate) fn take(count: u16, treatment: &Treatment) -> io::Result<Vec<Queue>> {
         let mut last_error = Error::new(ErrorKind::AddrInUse, "all packet queues are in use");
         for first in NUMBERS.step_by(usize::from(count)) {
@@ -95,7 +97,7 @@ impl Queue {
                     queues.iter().for_each(|queue| queue.start(treatment.clone()));
                     return Ok(queues);
                 }
-                // Another process has it.
+                // Another process uses one of these queues.
                 Err(error)
                     if [ErrorKind::ResourceBusy, ErrorKind::PermissionDenied]
                         .contains(&error.kind()) =>
@@ -178,7 +180,7 @@ fn packet_of(attributes: &[u8]) -> Option<Packet<'_>> {
     Some(Packet { id, bytes, length: length.unwrap_or(bytes.len() as u64) })
 }
 
-/// Receives notes about packets, and decides about each.
+/// Receives the kernel's message about each packet, and decides what to do with the packet.
 struct PacketReceiver {
     netfilter: Arc<Netfilter>,
     number: u16,
@@ -195,10 +197,10 @@ impl PacketReceiver {
         run_first();
         let mut buffer = vec![0; NOTE_BYTES_MAX];
         let netfilter = Arc::clone(&self.netfilter);
-        // Both threads end after the `Queue` is dropped. They would keep its network namespace.
+        // Both threads must end with the `Queue`, or they would keep its network namespace alive.
         while Arc::strong_count(&self.last_id) > 1 {
-            // An error is a time-out because no packet has arrived, or a full buffer. Then the
-            // kernel has let packets pass.
+            // An error means that no packet arrived in time, or that the buffer was full. If it was
+            // full, the kernel has let the excess packets pass.
             let length = netfilter.receive(&mut buffer).unwrap_or(0);
             for message in messages(&buffer[..length]) {
                 if message.message_of(QUEUE) == Some(PACKET)

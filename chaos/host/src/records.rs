@@ -2,7 +2,7 @@
 //! and what it changes. With them, any later process can look for leftovers and undo them.
 //!
 //! The records are on the disk, because a stopped unit can stay stopped after a restart of the
-//! host. Everything else ends with the kernel, so a record of an earlier start has no processes.
+//! host. Everything else ends with the kernel, so a record from an earlier boot has no processes.
 
 use std::fs;
 use std::io::{self, Write};
@@ -27,9 +27,9 @@ use crate::wait::wait_until;
 /// The usual directory of the records.
 pub const RECORDS: &str = "/var/lib/probity/faults";
 
-/// A process that was asked to undo its fault has this long, before it is killed.
+/// How long a process gets to undo its fault after SIGTERM. Then it is killed.
 const UNDO_TIMEOUT: Duration = Duration::from_secs(3);
-/// A draft that is older than this belongs to a process that was killed while it wrote.
+/// A draft file older than this was left by a process that was killed while it wrote a record.
 const DRAFT_AGE_MAX: Duration = Duration::from_secs(60);
 
 /// Which process asked for a fault.
@@ -59,7 +59,7 @@ pub struct Record {
     pub worker: Option<Process>,
     /// The network namespace that it disturbs.
     pub namespace: String,
-    /// The start of the host during which its processes run.
+    /// The id of the boot in which its processes were started.
     boot: String,
     /// A unit of systemd that stays stopped when the processes have died.
     stopped_unit: Option<String>,
@@ -70,10 +70,10 @@ pub struct Record {
     container: Option<Container>,
 }
 
-/// What a look at the host has found.
+/// The state of a recorded fault, as found on the host.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum State {
-    /// Its processes run.
+    /// The process that asked for the fault still runs.
     Active,
     /// The process that asked for it has died, but something of it is still there.
     LeftOver,
@@ -143,7 +143,7 @@ impl Record {
         Record::read_each(directory)?.into_iter().collect()
     }
 
-    /// Reads the records in the order of their ends. Damaged ones come last.
+    /// Reads the records in the order in which their faults end. Damaged ones come last.
     fn read_each(directory: &Path) -> io::Result<Vec<io::Result<Record>>> {
         let entries = match fs::read_dir(directory) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
@@ -202,7 +202,7 @@ impl Record {
         Duration::from_millis(self.ends_at_ms.saturating_sub(now_ms()))
     }
 
-    /// Whether one of its processes runs. After a restart of the host, others have their ids.
+    /// Whether one of its processes runs. After a reboot, their ids belong to other processes.
     fn runs(&self, process: Process) -> bool {
         self.boot == boot_id() && is_alive(process)
     }
@@ -211,7 +211,7 @@ impl Record {
         self.worker.is_some_and(|worker| self.runs(worker))
     }
 
-    /// Looks at the host.
+    /// Checks on the host whether the fault is active, left over or gone.
     pub fn state(&self) -> io::Result<State> {
         if self.runs(self.owner) {
             // An owner without a worker is about to start or to end the fault.
@@ -236,7 +236,7 @@ impl Record {
         Ok(tables)
     }
 
-    /// Ends the fault, whatever state its processes are in, and looks whether anything is left.
+    /// Ends the fault, whatever state its processes are in, and checks whether anything is left.
     pub fn undo(&self, directory: &Path) -> io::Result<()> {
         // The injector notices that its worker has ended, and goes on with other faults.
         let owner = (self.owner_is == Owner::Command).then_some(self.owner);
@@ -246,7 +246,7 @@ impl Record {
             send_signal(*first, Signal::SIGTERM);
         }
         wait_until(UNDO_TIMEOUT, is_undone);
-        // A process that hangs cannot undo anything, but its death does.
+        // A process that hangs cannot undo anything, but killing it ends the fault.
         for process in processes.iter().rev().filter(|process| self.runs(**process)) {
             send_signal(*process, Signal::SIGKILL);
         }
@@ -257,7 +257,7 @@ impl Record {
         self.remove(directory)
     }
 
-    /// Removes what a dead worker has left, and looks again.
+    /// Removes the leftovers of a dead worker, and verifies that they are gone.
     pub(crate) fn undo_rest(&self) -> io::Result<()> {
         let tables = self.tables()?;
         if !tables.is_empty() {
@@ -275,7 +275,7 @@ impl Record {
         self.forget_redirects()
     }
 
-    /// Makes the kernel forget the connections that it has led to the proxy of a dead worker.
+    /// Makes the kernel forget the connections that it redirected to the proxy of a dead worker.
     fn forget_redirects(&self) -> io::Result<()> {
         let has_proxy = self.claims.iter().any(|claim| matches!(claim, Claim::Connections { .. }));
         let container = self.container.as_ref();
@@ -288,7 +288,7 @@ impl Record {
     }
 }
 
-/// Removes what processes have left that were killed while they wrote a record.
+/// Removes the draft files of processes that were killed while they wrote a record.
 fn remove_old_drafts(directory: &Path) {
     for path in fs::read_dir(directory).into_iter().flatten().flatten().map(|entry| entry.path()) {
         let modified = fs::metadata(&path).and_then(|found| found.modified());

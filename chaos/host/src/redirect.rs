@@ -1,4 +1,4 @@
-//! The proxy to which the packet filter leads connections with the peers of a fault. It ends with
+//! The proxy to which the packet filter redirects connections to the peers of a fault. It ends with
 //! this process, like the rules of the packet filter.
 
 use std::io;
@@ -16,11 +16,12 @@ use crate::counts::Counts;
 use crate::marked::original_destination;
 use crate::{http_proxy, tls_proxy};
 
-/// A port is taken for IPv4 first. Another program can have the same port for IPv6.
+/// How many ports to try. The proxy binds a free IPv4 port first, but another program can already
+/// use the same port for IPv6.
 const ATTEMPTS: usize = 20;
 /// Connections that one listener serves at a time. Others wait in the backlog of the kernel.
 const CONNECTIONS_MAX: usize = 4_096;
-/// The usual reason why a client cannot be accepted is that no file descriptor is left.
+/// The pause after a failure to accept a client. The usual cause is a lack of file descriptors.
 const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(20);
 
 /// A running proxy. It ends when this is dropped.
@@ -78,8 +79,8 @@ impl Redirect {
         Ok(Redirect { port, counts, ends_when_dropped: sender, thread })
     }
 
-    /// Closes all connections through the proxy. Call it while the packet filter still leads their
-    /// packets, so that the clients notice.
+    /// Closes all connections through the proxy. Call it while the packet filter still redirects
+    /// their packets, so that the clients notice.
     pub(crate) fn end(self) {
         drop(self.ends_when_dropped);
         let _ = self.thread.join();
@@ -98,7 +99,7 @@ async fn accept(listener: TcpListener, shared: Arc<Shared>) -> io::Result<()> {
         };
         let served = serve(client, Arc::clone(&shared));
         tokio::spawn(async move {
-            // An error belongs to one client, which has gone.
+            // An error concerns only this client, whose connection is already gone.
             let _ = served.await;
             drop(permit);
         });
@@ -107,7 +108,7 @@ async fn accept(listener: TcpListener, shared: Arc<Shared>) -> io::Result<()> {
 
 async fn serve(client: TcpStream, shared: Arc<Shared>) -> io::Result<()> {
     let server = original_destination(&client)?;
-    // Somebody has connected to the proxy itself.
+    // The client was not redirected: it connected directly to the proxy's port.
     if server == client.local_addr()? {
         return Ok(());
     }

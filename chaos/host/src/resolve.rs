@@ -1,4 +1,4 @@
-//! Finds the addresses of a name, in the way of the host's programs.
+//! Resolves names with the system's resolver, as other programs on the host do.
 
 use std::io;
 use std::net::{IpAddr, ToSocketAddrs};

@@ -1,8 +1,9 @@
 //! The packet filter's rules for a fault on the network.
 //!
-//! In each direction, a packet passes these chains: the hook asks for the lease, `peers_in` or
-//! `peers_out` finds the packets of the peers, and `effect_in` or `effect_out` disturbs them. Both
-//! steps count, so the fault can tell "no traffic matched" from "matched without effect".
+//! In each direction, a packet passes three chains: the hook's chain checks the lease, `peers_in`
+//! or `peers_out` finds the packets of the peers, and `effect_in` or `effect_out` disturbs them.
+//! The last two count packets, so the fault can tell "no traffic matched" from "matched without
+//! effect".
 //!
 //! Traffic that keeps the host reachable is exempt: ssh, the discovery of IPv6 neighbours, DHCP,
 //! and the coordinators, name servers and OTLP collectors of the host's probers.
@@ -19,7 +20,7 @@ const ICMP: u8 = 1;
 const TCP: u8 = 6;
 const UDP: u8 = 17;
 const ICMP_V6: u8 = 58;
-/// Router and neighbour discovery.
+/// The first and the last ICMPv6 type of router and neighbour discovery.
 const DISCOVERY: [u8; 2] = [133, 137];
 const TCP_FLAGS_AT: u32 = 13;
 const TCP_RESET: u8 = 4;
@@ -30,9 +31,9 @@ const INPUT: u32 = 1;
 const FORWARD: u32 = 2;
 const OUTPUT: u32 = 3;
 const POSTROUTING: u32 = 4;
-/// Of the family `netdev`.
+/// The hook for outgoing packets in the family `netdev`.
 const EGRESS: u32 = 1;
-/// After fragments were put together, and before connection tracking.
+/// A hook priority: after fragments are reassembled, and before connection tracking.
 const BEFORE_TRACKING: i32 = -350;
 const FILTER: i32 = 0;
 const LAST: i32 = 300;
@@ -81,7 +82,7 @@ pub(crate) enum Handler {
     },
 }
 
-/// The chains that find packets, and the ones that disturb them.
+/// The chains that disturb packets. Those in `PEER_CHAINS` find the packets first.
 pub(crate) const EFFECT_CHAINS: [&str; 2] = ["effect_in", "effect_out"];
 pub(crate) const PEER_CHAINS: [&str; 2] = ["peers_in", "peers_out"];
 
@@ -109,7 +110,7 @@ fn address_matches(peer: &Peer, way: Way, family: Family) -> Vec<Expression> {
         (false, Family::Inet) => (vec![10], 8, 24, 16),
         (false, Family::Netdev) => (vec![0x86, 0xdd], 8, 24, 16),
     };
-    // `nft` prints addresses as such only behind the check that is usual in the family.
+    // `nft` prints addresses readably only after the family's usual check of the IP version.
     let load_version = match family {
         Family::Inet => Expression::LoadFamily,
         Family::Netdev => Expression::LoadEtherType,
@@ -206,7 +207,7 @@ fn own_answers() -> Vec<Vec<Expression>> {
     rules
 }
 
-/// The rules that disturb packets, after those of the peers were found.
+/// The rules that disturb a packet after it has matched a peer.
 fn effect_rules(effect: &Effect, handler: Option<Handler>, way: Way) -> Vec<Vec<Expression>> {
     match effect {
         Effect::Latency { .. }
@@ -271,7 +272,7 @@ fn hooks(
             (Family::Inet, "forward_out", FORWARD, FILTER),
         ],
         (_, Way::In) => &[(Family::Inet, "prerouting", PREROUTING, BEFORE_TRACKING)],
-        // An earlier drop would tell a program that sends UDP: "operation not permitted".
+        // A drop in an earlier hook would give a UDP sender the error "operation not permitted".
         (Effect::Loss { .. } | Effect::Partition, Way::Out) => {
             &[(Family::Netdev, "egress", EGRESS, FILTER)]
         }
@@ -280,7 +281,7 @@ fn hooks(
     }
 }
 
-/// The rule of a hook: it asks for the lease, and perhaps for the interface and the cgroup.
+/// The rule of a hook's chain: it checks the lease and, if given, the interface and the cgroup.
 fn entrance(traffic: &Traffic, family: Family, way: Way) -> Vec<Expression> {
     let mut rule = vec![Expression::LoadEtherType, Expression::Alive];
     if let (Family::Inet, Some(interface)) = (family, &traffic.interface) {
@@ -319,7 +320,7 @@ pub(crate) fn tables(
         let table = tables.iter_mut().find(|table| table.family == family).expect("just added");
         let mut found: Vec<Vec<Expression>> = exempt(effect, traffic, surroundings, way, family);
         if matches!(effect, Effect::Proxy(_) | Effect::Duplicate { .. }) {
-            // The worker's own packets would come back to it.
+            // Without this exemption, the worker's own packets would come back to it.
             found.push(vec![Expression::LoadMark, is(&MARK.to_ne_bytes())]);
         }
         found.iter_mut().for_each(|rule| rule.push(Expression::Return));

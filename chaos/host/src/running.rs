@@ -9,14 +9,14 @@ use crate::lines::{read_lines, write_line};
 use crate::observation::Observation;
 use crate::worker::{Order, Report};
 
-/// A holder that does not answer a renewal for this long hangs.
+/// A holder that does not answer a renewal within this time is considered hung.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// A fault that is in force. It ends at the latest when this process ends.
 pub trait Running {
     /// The id of the fault on this host.
     fn id(&self) -> &str;
-    /// What the fault has met, as of the last renewal.
+    /// The effect of the fault, as of the last renewal.
     fn observation(&self) -> Option<Observation>;
     /// Renews the lease. Call it at least once a second.
     fn renew(&mut self) -> Status;
@@ -37,7 +37,7 @@ pub enum Status {
 
 /// The connection to the process that holds a fault.
 pub(crate) struct Holder {
-    /// `its worker` or `the injector`.
+    /// The holder's name in error messages: `its worker` or `the injector`.
     name: &'static str,
     orders: Box<dyn Write + Send>,
     reports: Receiver<Report>,
@@ -92,7 +92,7 @@ impl Holder {
         })
     }
 
-    /// Reads reports until the fault is over, or until none has arrived for this long.
+    /// Reads reports until the fault is over, or until none has arrived for `timeout`.
     fn read_status(&mut self, timeout: Duration) -> Status {
         let mut reports = std::iter::from_fn(|| self.read_report(timeout));
         reports.find(|status| *status != Status::Active).unwrap_or(Status::Active)

@@ -1,5 +1,5 @@
-//! Chooses the processes that a fault disturbs, by name, id, port or cgroup. Never more than the
-//! asked number, and never one that keeps the host reachable.
+//! Chooses the processes that a fault disturbs, by name, id, port or cgroup. It refuses to choose
+//! more than the given maximum, and never chooses a process that keeps the host reachable.
 
 use std::fs;
 use std::os::unix::process::parent_id;
@@ -11,13 +11,13 @@ use crate::container::{has_id, in_network_of};
 use crate::host::{find_process, process_ids, sockets_of, tcp_sockets};
 use crate::small_file::read_small_file;
 
-/// Without these, people or Probity could not end the fault.
-/// So are programs whose names go on with a dash, such as `sshd-session`.
+/// Programs that no fault may disturb, because people or Probity need them to end the fault. Names
+/// that continue with a dash, such as `sshd-session`, are protected too.
 const PROTECTED: [&str; 5] = ["init", "systemd", "sshd", "dbus-daemon", "probity"];
-/// PostgreSQL writes some more lines after the id.
+/// Limit for the size of a pid file. PostgreSQL writes several more lines after the pid.
 const PID_FILE_BYTES_MAX: u64 = 1_024;
 
-/// The name of a process: that of its program, or the one that the process gave itself.
+/// The two names of a process: that of its program, and the one that the process gave itself.
 fn names(pid: i32) -> Option<[String; 2]> {
     let own = fs::read_to_string(format!("/proc/{pid}/comm")).ok()?.trim_end().to_owned();
     // A thread of the kernel has no program.
@@ -26,7 +26,7 @@ fn names(pid: i32) -> Option<[String; 2]> {
     Some([program.trim_end_matches(" (deleted)").to_owned(), own])
 }
 
-/// This process and all processes above it, such as the shell and its terminal.
+/// This process and all its ancestors, such as the shell and its terminal.
 fn own_line() -> Vec<i32> {
     let mut line = vec![std::process::id() as i32];
     let mut next = parent_id() as i32;
@@ -46,9 +46,9 @@ fn is_protected(names: &[String; 2]) -> bool {
     names.iter().any(|name| PROTECTED.iter().any(|protected| matches(name, protected)))
 }
 
-/// The processes that a person means.
+/// The processes that the `process` parameter of a fault selects.
 enum Wanted<'w> {
-    /// Those of which the program or the process itself has this name.
+    /// Processes whose program name or own name is this one.
     Name(&'w str),
     Id(i32),
     /// Those with one of these sockets.
@@ -72,7 +72,7 @@ pub(crate) fn processes_in(cgroup: &str) -> Vec<i32> {
     process_ids().filter(|pid| is_in_cgroup(&cgroups_of(*pid), cgroup)).collect()
 }
 
-/// The name of a process, if people or Probity need it to end a fault.
+/// The name of a process if it is protected, because people or Probity need it to end a fault.
 pub(crate) fn protected_name(pid: i32) -> Option<String> {
     names(pid).filter(is_protected).map(|[program, _]| program)
 }
@@ -130,7 +130,7 @@ pub(crate) fn select(
     container: Option<&Container>,
 ) -> Result<Vec<Target>, String> {
     let own_line = own_line();
-    // A port belongs to the network of the container.
+    // A port must be looked up in the network namespace of the container.
     let meant =
         in_network_of(container, || Ok(Wanted::parse(wanted))).map_err(|e| e.to_string())?;
     let is_inside =
@@ -177,7 +177,7 @@ mod tests {
 
     #[test]
     fn processes_are_found_by_name_and_never_too_many() {
-        // A name of its own, because other tests also start `sleep`.
+        // The program gets a unique name, because other tests also start `sleep`.
         let directory = tempfile::tempdir().expect("a directory");
         let program = directory.path().join("nap-for-a-test");
         std::fs::copy("/bin/sleep", &program).expect("sleep exists");

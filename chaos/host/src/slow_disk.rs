@@ -2,7 +2,7 @@
 //!
 //! The kernel counts these bytes for each thread. A thread that uses the disk beyond the rate is
 //! paused until the rate has caught up, and the other threads continue. A limit in a cgroup would
-//! outlive a killed worker, and version 1 does not limit writes through the page cache.
+//! outlive a killed worker, and cgroup v1 does not limit writes through the page cache.
 
 use std::collections::BTreeMap;
 use std::io::{self, Error};
@@ -17,9 +17,9 @@ use crate::observation::Observation;
 use crate::pause::{Paused, threads_of};
 use crate::queue::run_first;
 
-/// How often the counters are read. The page cache accepts some megabytes in this time.
+/// How often the counters are read. The page cache can accept a few megabytes in this time.
 const LOOK: Duration = Duration::from_millis(1);
-/// Idle processes save the bytes of at most this many seconds for later.
+/// The largest burst: idle processes can save up at most this many seconds of the rate.
 const BURST_S: f64 = 0.05;
 
 #[derive(Debug, Default)]
@@ -59,7 +59,7 @@ fn limit_rate(targets: &[Target], bytes_per_s: f64, counts: &Counts) {
     // A process can have thousands of threads. They are read only if the sum has changed.
     let sum = || targets.iter().filter_map(|t| disk_bytes(&t.process.pid.to_string())).sum::<u64>();
     let (mut last_sum, mut threads) = (sum(), bytes_by_thread(targets));
-    // The seconds since `begin` at which the rate has allowed all bytes so far.
+    // `free_at_s` is when the rate will have covered all bytes so far, in seconds since `begin`.
     let (begin, mut free_at_s) = (Instant::now(), 0.0_f64);
     let mut paused = Paused::default();
     while !counts.is_over.load(Ordering::Relaxed) {
@@ -98,7 +98,7 @@ impl SlowDisk {
         Ok(SlowDisk { counts, bytes_per_s, begin: Instant::now() })
     }
 
-    /// The asked and the measured rate.
+    /// The requested and the measured rate.
     pub(crate) fn observe(&self) -> Observation {
         let bytes = self.counts.bytes.load(Ordering::Relaxed) as f64;
         Observation::Disk {

@@ -11,7 +11,7 @@ use nix::fcntl::OFlag;
 
 /// Returns the text of a regular file that has between 1 and `bytes_max` bytes.
 pub fn read_small_file(path: &Path, bytes_max: u64) -> Option<String> {
-    // With this flag, the kernel only finds the file. Opening a device can wait, or change it.
+    // `O_PATH` finds the file without opening it. Opening a device can block or have side effects.
     let found = OpenOptions::new().read(true).custom_flags(OFlag::O_PATH.bits()).open(path).ok()?;
     found.metadata().ok().filter(|file| file.is_file() && (1..=bytes_max).contains(&file.len()))?;
     let same_file = File::open(format!("/proc/self/fd/{}", found.as_raw_fd())).ok()?;

@@ -1,8 +1,8 @@
 //! Drives the rules of the fault engine for `probity fault run` and for the injector: writes the
 //! record of a fault, starts its worker, renews it, and undoes what the worker leaves.
 //!
-//! Each fault has a thread of its own, because the kernel kills a worker when the thread ends that
-//! has started it. The threads share the rules, and never do I/O while they hold them.
+//! Each fault has a thread of its own, because the kernel kills a worker when the thread that
+//! started it ends. The threads share the rules, and never do I/O while they hold their lock.
 
 use std::io::{self, Error};
 use std::os::unix::process::CommandExt;
@@ -21,11 +21,12 @@ use crate::records::{Owner, Record};
 use crate::running::{Holder, Running, Status};
 use crate::worker::{LEASE, Start, us};
 
-/// Injecting a fault takes some milliseconds; a unit of systemd takes seconds to stop.
+/// How long to wait for a worker to inject its fault. Most faults take a few milliseconds, but a
+/// systemd unit takes seconds to stop.
 const START_TIMEOUT: Duration = Duration::from_secs(5);
-/// A worker that has not undone its fault by then is killed, which undoes it too.
+/// How long to wait for a worker to undo its fault. Then it is killed, which also undoes the fault.
 const END_TIMEOUT: Duration = Duration::from_secs(2);
-/// How often an undo asks whether it is its turn.
+/// How often an ending fault checks whether its undo may start. Newer faults are undone first.
 const TURN_POLL: Duration = Duration::from_millis(5);
 
 /// Starts and ends the workers of this process.
@@ -67,7 +68,7 @@ impl Supervisor {
     /// Injects a fault. Call it from a thread that lives as long as the fault.
     pub fn inject(&self, plan: &Plan) -> io::Result<Supervised> {
         let record = Record::new(plan, self.owner)?;
-        // The worker counts its lease and the length of the fault from its own start.
+        // The worker's lease and duration begin only when it has started, so allow for that time.
         let (lease_us, length_us) = (us(LEASE + START_TIMEOUT), plan.length_us + us(START_TIMEOUT));
         self.decide(|rules, now_us| {
             rules.admit(&plan.id, plan.claims(), Lease::new(now_us, lease_us, length_us))
@@ -110,7 +111,7 @@ impl Supervised {
     fn run_step(&mut self, step: Step) -> io::Result<()> {
         let records = &self.supervisor.records;
         match step {
-            // In this order, two processes cannot both miss the record of the other.
+            // Write first, then check: so two processes cannot both miss each other's record.
             Step::Record => {
                 self.record.write(records)?;
                 Record::check_conflicts(&self.plan, records)
@@ -118,7 +119,7 @@ impl Supervised {
             Step::Apply => self.start_worker(),
             Step::Undo => {
                 let Some((process, holder)) = &mut self.worker else { return Ok(()) };
-                // The look at the host below decides, whatever the worker says.
+                // The worker's answer is ignored: `undo_rest` below checks the host itself.
                 let _ = holder.end(END_TIMEOUT);
                 process.kill()?;
                 process.wait()?;

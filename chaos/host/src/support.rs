@@ -16,7 +16,7 @@ use crate::nft::QueueForm;
 use crate::plan::Plan;
 use crate::unit::find_systemd;
 
-/// The lease of an attempt, which ends at once.
+/// The lease of a trial injection. The trial is undone at once.
 const ATTEMPT_MS: u64 = 1_000;
 
 /// Whether this host supports a kind of fault.
@@ -28,7 +28,7 @@ pub struct Support {
     pub mechanism: Result<&'static str, String>,
 }
 
-/// Runs this in a network namespace of its own.
+/// Runs `work` in a network namespace of its own.
 fn in_own_namespace<T: Send + 'static>(
     work: impl FnOnce() -> io::Result<T> + Send + 'static,
 ) -> io::Result<T> {
@@ -81,7 +81,7 @@ fn remedy(fault: &Fault, error: &Error) -> &'static str {
     }
 }
 
-/// A process that exists only for an attempt.
+/// A process that is started only as the target of a trial injection.
 struct Victim {
     child: Child,
     target: Target,

@@ -1,7 +1,7 @@
 //! Limits the processor time of processes. They are paused whenever they have used their share of a
 //! period, as the kernel does with cgroups.
 //!
-//! A cgroup would need somebody to undo it. A pause ends with the thread that holds it.
+//! A cgroup limit would outlive a killed worker. A pause ends with the thread that holds it.
 
 use std::io::{self, Error};
 use std::sync::Arc;
@@ -50,7 +50,7 @@ impl Counts {
         self.is_over.load(Ordering::Relaxed)
     }
 
-    /// Waits until the processes have used so much more than before, or until the period ends.
+    /// Waits until the processes have used `left_s` seconds more than `before`, or the period ends.
     fn wait(&self, targets: &[Target], before: Duration, left_s: f64, ends_at: Instant) {
         let used_s = || used_time(targets).saturating_sub(before).as_secs_f64();
         while used_s() < left_s && Instant::now() < ends_at && !self.is_over() {
@@ -60,12 +60,12 @@ impl Counts {
 
     fn hold(&self, targets: &[Target], part: f64) {
         let share_s = PERIOD.as_secs_f64() * part;
-        // What the processes may still use. It is negative after they have used too much.
+        // The processor time that is left to use. It is negative if the processes used too much.
         let (mut left_s, mut counted) = (share_s, used_time(targets));
         while !self.is_over() {
             let ends_at = Instant::now() + PERIOD;
             self.wait(targets, counted, left_s, ends_at);
-            // It fails if another process holds a thread. The next period makes up for that.
+            // Pausing fails if another process holds a thread. The next period makes up for that.
             let is_early = Instant::now() < ends_at;
             let paused = is_early.then(|| Paused::pause(targets)).and_then(Result::ok);
             let now = used_time(targets);
@@ -96,7 +96,7 @@ impl Throttle {
         Ok(Throttle { counts, thread: Some(thread), part, begin: Instant::now() })
     }
 
-    /// The asked and the used part of one processor in percent, and the number of pauses.
+    /// The requested and the measured percentage of one processor, and the number of pauses.
     pub(crate) fn measure(&self) -> (f64, f64, u64) {
         let used_s = self.counts.used_us.load(Ordering::Relaxed) as f64 / 1e6;
         let measured = used_s / self.begin.elapsed().as_secs_f64().max(f64::MIN_POSITIVE);

@@ -1,7 +1,7 @@
 //! Answers instead of a TLS server: with a bad certificate, or never.
 //!
-//! A client names the first problem that it finds. So an expired certificate, and one for another
-//! name, come from an authority that the client trusts. The owner of the host provides it.
+//! A client reports only the first problem that it finds. So expired certificates and those with a
+//! wrong name are signed by an authority that the client trusts. The owner of the host provides it.
 
 use std::io::{self, Error};
 use std::path::Path;
@@ -19,7 +19,7 @@ use tokio_rustls::LazyConfigAcceptor;
 
 use crate::counts::Counts;
 
-/// A client that needs longer for its first message does not speak TLS.
+/// How long to wait for a client's first message. A slower client does not speak TLS.
 const HELLO_TIMEOUT: Duration = Duration::from_secs(10);
 
 const DAY: Duration = Duration::from_secs(24 * 3_600);
@@ -76,8 +76,8 @@ fn bad_server(
         .map_err(Error::other)
 }
 
-/// Serves one client. A client that accepts the certificate does not check it; the report says
-/// "without effect", and the connection ends.
+/// Serves one client. If the client accepts the bad certificate, it does not check certificates.
+/// Then the report says "without effect", and the connection ends.
 pub(crate) async fn serve(
     mut client: TcpStream,
     server: &str,

@@ -1,5 +1,5 @@
-//! Decides about each packet in a queue: by time for faults on the network, and by content for
-//! faults on names.
+//! Decides what to do with each packet in a queue: by time or chance for network faults, and by
+//! content for DNS faults.
 
 use probity_scenario::host::{DnsEffect, Effect, Names};
 
@@ -10,12 +10,12 @@ use crate::packet::corrupt;
 /// What to do with a packet.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Decision {
-    /// It is not the fault's business.
+    /// The packet passes unchanged.
     Pass,
     /// It waits until this time.
     PassAt(u64),
     Drop,
-    /// This packet passes instead.
+    /// These bytes pass instead of the packet.
     Replace(Vec<u8>),
     /// The packet passes twice.
     Duplicate,
@@ -73,7 +73,7 @@ impl Treatment {
         }
     }
 
-    /// Decides about a packet of `length` bytes that arrives now. `random` is between 0 and 1.
+    /// Decides what to do with a new packet of `length` bytes. `random` is between 0 and 1.
     pub(crate) fn decide(
         &mut self,
         now_us: u64,

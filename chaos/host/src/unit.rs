@@ -7,12 +7,13 @@ use std::time::Duration;
 use crate::select::{processes_in, protected_name};
 use crate::wait::wait_until;
 
-/// A unit that needs longer to stop is started again, and the fault is refused. The lease of the
-/// fault would expire first.
+/// How long to wait for a unit to stop. It must be less than the fault's lease. A slower unit is
+/// started again, and the fault is refused.
 const STOP_TIMEOUT: Duration = Duration::from_secs(4);
 const START_TIMEOUT: Duration = Duration::from_secs(20);
 
-/// Without these, people or Probity could not end the fault. So are all units of systemd itself.
+/// Units that no fault may stop, because people or Probity need them to end the fault. All units of
+/// systemd itself are protected too.
 const PROTECTED: [&str; 7] =
     ["ssh", "sshd", "dbus", "probity", "networking", "NetworkManager", "init"];
 
@@ -25,7 +26,7 @@ fn systemctl(arguments: &[&str]) -> io::Result<String> {
     Err(Error::other(reason.lines().next().unwrap_or("systemctl has failed").to_owned()))
 }
 
-/// Looks whether systemd runs on this host.
+/// Checks whether systemd runs on this host.
 pub(crate) fn find_systemd() -> io::Result<()> {
     systemctl(&["show", "--property=Version"]).map(drop)
 }
@@ -36,7 +37,7 @@ pub(crate) fn is_running(unit: &str) -> io::Result<bool> {
     Ok(["active", "activating", "reloading"].contains(&state.as_str()))
 }
 
-/// Returns the unit names that some properties of a unit list, for example `"RequiredBy,BoundBy"`.
+/// Returns the unit names in the given properties of a unit, for example `"RequiredBy,BoundBy"`.
 fn read_properties(unit: &str, properties: &str) -> io::Result<Vec<String>> {
     let names = systemctl(&["show", "--property", properties, "--value", "--", unit])?;
     Ok(names.split_whitespace().map(str::to_owned).collect())

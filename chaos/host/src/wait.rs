@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 const POLL: Duration = Duration::from_millis(10);
 
-/// Waits until something is true, but not longer than this. Returns whether it is.
+/// Waits at most `limit` for `is_true` to return true. Returns false after a time-out.
 pub(crate) fn wait_until(limit: Duration, is_true: impl Fn() -> bool) -> bool {
     let begin = Instant::now();
     while !is_true() {

@@ -1,9 +1,9 @@
 //! The process that holds one fault. It is a child of the process that asked for the fault, and
 //! runs the same program.
 //!
-//! Its death is the undo: the kernel removes the tables that belong to it. It also ends the fault
-//! when its parent says so, dies, or does not renew the lease in time. If it hangs itself, the
-//! kernel's lease ends the fault.
+//! If the worker dies, the kernel removes its tables, which undoes the fault. The worker also ends
+//! the fault when its parent says so, dies, or does not renew the lease in time. If the worker
+//! itself hangs, the lease in the kernel ends the fault.
 
 use std::io;
 use std::process::ExitCode;
@@ -25,7 +25,7 @@ use crate::plan::Plan;
 /// A fault ends after this time unless the parent renews its lease.
 pub const LEASE: Duration = Duration::from_secs(5);
 
-/// A process that ends by itself needs less time than this after its lease.
+/// How long the worker gets to exit by itself after its lease has ended. Then the kernel kills it.
 const GRACE: Duration = Duration::from_millis(500);
 
 /// The first line that the parent writes.
@@ -49,7 +49,7 @@ pub(crate) enum Report {
     Injected,
     /// The answer to a renewal.
     Observed(Option<Observation>),
-    /// The fault is undone, and the process has looked whether anything is left.
+    /// The fault is undone, and the process has checked whether anything is left.
     Undone {
         observation: Option<Observation>,
         /// Why it ended too early, if it did.
@@ -89,8 +89,8 @@ pub(crate) fn us(duration: Duration) -> u64 {
     duration.as_micros() as u64
 }
 
-/// A timer of the kernel that kills this process if nobody renews it, even if the process is
-/// stopped. With the process, the fault ends.
+/// A kernel timer that kills this process unless it is set again in time. It works even if the
+/// process is stopped. The fault ends with the process.
 struct Deadline(Timer);
 
 impl Deadline {

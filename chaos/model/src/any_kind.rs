@@ -49,7 +49,7 @@ impl AnyKind {
         format!("fault/{}", self.name())
     }
 
-    /// The refusal of a prober whose owner does not allow this kind.
+    /// The reason that is shown when a prober's configuration does not allow this kind.
     pub fn not_allowed(self) -> String {
         let name = self.name();
         format!("not allowed on this host (faults.allow: [{name}] in its configuration allows it)")

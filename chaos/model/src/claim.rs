@@ -13,11 +13,11 @@ use crate::process::Process;
 pub enum Claim {
     /// The fault proxy with this name.
     Proxy(String),
-    /// A process, which only one other process can pause.
+    /// A process. Only one tracer at a time can pause it.
     Process(Target),
     /// The unit of systemd with this name.
     Unit(String),
-    /// The connections to a peer, which the kernel leads to only one proxy.
+    /// The connections to a peer, which the kernel can redirect to only one proxy.
     Connections {
         /// The process that holds the network of a container. `None`: the network of the host.
         sandbox: Option<Process>,

@@ -131,7 +131,7 @@ pub(crate) const KINDS: &[FaultKind] = &[
     },
 ];
 
-/// Faults of a proxy live in sockets of its process.
+/// The undo class of proxy faults. They exist only in the proxy's sockets, so they end with it.
 const PROXY_UNDO: UndoClass = UndoClass::Automatic;
 
 /// Finds a kind of fault by its name.

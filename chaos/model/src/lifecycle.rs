@@ -50,7 +50,7 @@ struct Entry {
 }
 
 impl Entry {
-    /// Begins the end of the fault. The first reason stays.
+    /// Marks the fault as ending. If it is already ending, the first reason is kept.
     fn end(&mut self, reason: &str, now_us: u64) {
         self.ending.get_or_insert_with(|| Ending { reason: reason.to_owned(), since_us: now_us });
     }
@@ -65,7 +65,7 @@ pub struct Lifecycle {
 }
 
 impl Lifecycle {
-    /// Creates the rules for at most so many faults at a time.
+    /// Creates the rules for at most `faults_max` faults at a time.
     pub fn new(faults_max: usize) -> Lifecycle {
         Lifecycle { entries: Vec::new(), faults_max }
     }

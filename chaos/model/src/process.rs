@@ -1,19 +1,19 @@
-//! The identity of a process, so that a journal can say who holds a fault.
+//! The identity of a process, so that a journal can record which process holds a fault.
 
 use serde::{Deserialize, Serialize};
 
-/// A process. The kernel reuses ids, so its start time belongs to it.
+/// A process. The kernel reuses ids, so the start time is part of its identity.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Process {
     /// The id.
     pub pid: i32,
-    /// When it started, in ticks since the start of the host.
+    /// When it started, in clock ticks since the host booted.
     pub started: u64,
 }
 
 impl Process {
-    /// Reads a process from the text of `/proc/PID/stat`. `None` if the process has ended, and only
-    /// waits until its parent takes note.
+    /// Reads a process from the text of `/proc/PID/stat`. `None` if the process is a zombie: it has
+    /// ended, but its parent has not reaped it yet.
     pub fn from_stat(stat: &str) -> Option<Process> {
         let (pid, _) = stat.split_once(' ')?;
         // The name can contain blanks and brackets. The state follows it.

@@ -1,7 +1,7 @@
 //! Chooses the hosts or pods that get the fault of a step.
 //!
 //! Probers announce what their hosts support and allow, and which pods run there. So a plan knows
-//! beforehand which targets would refuse. `percent` and `max` apply to the others.
+//! beforehand which targets would refuse. `percent` and `max` apply to the remaining targets.
 
 use std::collections::BTreeMap;
 use std::hash::Hasher;

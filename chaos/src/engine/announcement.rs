@@ -18,8 +18,8 @@ const PODS: &str = "target/pods";
 /// What a host supports and allows.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct Announcement {
-    /// The kinds of faults. Those on the host are listed only if the prober allows them, because
-    /// the coordinators store the list with every report of the prober.
+    /// The kinds of faults. Host faults are listed only if the prober allows them, because the
+    /// coordinators store the list with every report of the prober.
     pub capabilities: Vec<Capability>,
     /// The pods that run on the host.
     pub pods: Vec<Pod>,
@@ -68,7 +68,7 @@ async fn ask_injector(config: &EngineConfig) -> Announcement {
     announce(config, offer.ok())
 }
 
-/// Makes the first announcement, and keeps it true as long as it has a receiver.
+/// Makes the first announcement, and keeps it up to date as long as it has a receiver.
 pub(super) async fn start(config: EngineConfig) -> watch::Receiver<Announcement> {
     if !allows_host_faults(&config.allow) {
         return watch::channel(announce(&config, None)).1;

@@ -14,11 +14,14 @@ use tokio::sync::mpsc;
 
 /// How often the injector's lease of 5 s is renewed.
 const RENEWAL: Duration = Duration::from_secs(1);
-/// Each renewal returns the effect so far. Until there is one, renewals are more frequent.
+/// The renewal interval until the fault has had an effect. It is shorter, because each renewal also
+/// returns the effect so far.
 const EARLY_RENEWAL: Duration = Duration::from_millis(200);
-/// The engine permits a fault every 20 ms. After this long without that, the fault is not injected.
+/// How long the thread waits for the engine's permission to inject. The engine sends one every
+/// 20 ms. Without it, the fault is not injected.
 const PERMIT_TIMEOUT: Duration = Duration::from_secs(2);
-/// How long the thread waits for a new injector that can verify an undo. systemd needs 1 s.
+/// How long the thread waits for a new injector that can verify an undo. systemd restarts the
+/// injector after 1 s.
 const RESTART_WAIT: Duration = Duration::from_secs(10);
 
 /// What the thread reports to the engine.
@@ -37,7 +40,7 @@ pub(super) enum News {
 pub(super) struct HostFault(SyncSender<()>);
 
 impl HostFault {
-    /// Starts the thread. Its news carry the label of the wish.
+    /// Starts the thread. It tags each of its reports with `wish.label`.
     pub(super) fn apply(
         socket: PathBuf,
         wish: Wish,
@@ -85,7 +88,7 @@ impl Thread {
             Ok(fault) => self.hold(fault),
             Err(reason) => self.report(News::Applied(Err(reason.clone()))),
         }
-        // The engine decides when it is the turn of this undo.
+        // The engine drops its handle when this undo may start.
         while self.permits.recv().is_ok() {}
         self.report(News::Undone(fault.map_or(Ok(()), |fault| self.undo(fault))));
     }

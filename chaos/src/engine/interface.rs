@@ -18,7 +18,7 @@ pub struct EngineConfig {
     /// The kinds of fault that the owner of the host allows, such as `proxy.reset` or `proxy.*`. An
     /// empty list allows none.
     pub allow: Vec<String>,
-    /// A toxic of a client of Toxiproxy's API ends after this time, unless the client changes it.
+    /// A toxic that was added through Toxiproxy's API ends after this time, unless it is changed.
     pub toxic_age_max: Duration,
     /// The socket of the injector, which holds the faults on the host.
     pub injector: PathBuf,
@@ -50,8 +50,8 @@ pub struct FaultEvent {
     pub detail: String,
     /// How reliably the fault is undone.
     pub undo: UndoClass,
-    /// The earliest time of the change, as time before now. The end of a fault is reported only
-    /// after its verification, and sometimes only by the next process.
+    /// How long ago the change happened, at most. The end of a fault is reported only after its
+    /// verification, and sometimes only by the next process.
     pub ago: Duration,
 }
 

@@ -36,7 +36,7 @@ impl ProxyFault {
         Ok(ProxyFault { proxy: name.to_owned(), bytes_before })
     }
 
-    /// Whether the fault had an effect, and what it has met.
+    /// Whether the fault had an effect, and a text that says how much traffic it disturbed.
     pub(super) fn observe(&self, proxies: &Registry) -> Option<(EffectSeen, String)> {
         let proxy = proxies.get(&self.proxy).and_then(ManagedProxy::running)?;
         let disturbed = proxy.disturbed();

@@ -20,9 +20,9 @@ use crate::toxiproxy::{Question, Registry, reached};
 /// lease.
 const CHECK_INTERVAL: Duration = Duration::from_millis(20);
 /// How often the journal records that faults are still active. If this process dies, the next one
-/// reads from it until when they were.
+/// learns from the journal when they were last active.
 const JOURNAL_INTERVAL: Duration = Duration::from_secs(1);
-/// Faults at the same time, and the capacity of the queue of their news.
+/// Limit for concurrent faults. It is also the capacity of the queue for their threads' reports.
 const FAULTS_MAX: usize = 256;
 /// How long an engine that stops waits for the injector. The next process verifies the rest.
 const STOP_TIMEOUT: Duration = Duration::from_secs(3);
@@ -44,13 +44,14 @@ struct Active {
     effect: Option<String>,
     /// When the fault was last known to be in force.
     confirmed_at: Instant,
-    /// When the fault ended at the earliest. The verification of its undo can come much later.
+    /// The earliest time at which the fault can have ended. The verification of its undo can come
+    /// much later.
     undo_at: Option<Instant>,
 }
 
 impl Active {
-    /// Notes that the fault is in force now. After a gap of a whole lease, this process has hung,
-    /// and the injector has ended the fault meanwhile.
+    /// Records that the fault is in force now. If a host fault was last confirmed more than a lease
+    /// ago, this process was hanging, and the injector has ended the fault in the meantime.
     fn confirm(&mut self) {
         if self.on_proxy.is_none() && self.confirmed_at.elapsed() > LEASE {
             self.undo_at.get_or_insert(self.confirmed_at);
@@ -170,7 +171,7 @@ impl Task {
         }
     }
 
-    /// Returns the parsed fault if it is one of a proxy. The injector checks the others.
+    /// Admits a fault. Returns it parsed if it is a proxy fault. The injector checks host faults.
     fn admit(&mut self, order: &FaultOrder) -> Result<Option<Fault>, String> {
         let on_proxy = match AnyKind::find(&order.spec.kind) {
             Some(AnyKind::Host(_)) => None,

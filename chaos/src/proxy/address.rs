@@ -13,7 +13,7 @@ pub enum Protocol {
     Udp,
 }
 
-/// Stands before the address of a proxy for UDP. Toxiproxy knows only TCP.
+/// The prefix of a UDP proxy's address. Toxiproxy itself supports only TCP.
 const UDP: &str = "udp://";
 
 impl Protocol {

@@ -17,8 +17,8 @@ use super::toxic::{Effect, Stream, Toxic};
 
 /// A time that is never reached.
 pub(super) const NEVER: u64 = u64::MAX;
-/// A slow link accepts data for this long in advance. Then the sender has to wait, as it does when
-/// a router's buffer is full.
+/// A slow link buffers as much data as it can send in this time. Then the sender has to wait, as it
+/// does when a router's buffer is full.
 const BACKLOG_US: u64 = 100_000;
 
 /// Data or a close signal that travels in one direction of a connection.
@@ -60,7 +60,7 @@ pub(super) enum Cut {
 struct Stage {
     toxic: Toxic,
     rng: ChaCha8Rng,
-    /// When the toxic met the connection.
+    /// When the toxic was first applied to the connection.
     since_us: u64,
     /// When the first data or the end of the connection arrived.
     first_us: Option<u64>,
@@ -76,7 +76,7 @@ struct Stage {
 #[derive(Debug, Default)]
 pub(super) struct Chain {
     stages: Vec<Stage>,
-    /// Nothing leaves before what arrived earlier.
+    /// When the last queued event is due. Later events never leave before it, so order is kept.
     last_due_us: u64,
     /// The direction accepts no more data before this time.
     pub(super) accepts_at_us: u64,
@@ -136,7 +136,7 @@ impl Chain {
             let Some(rng) = dice.roll(toxic) else { continue };
             let known = before.iter().position(|stage| stage.toxic.id == toxic.id);
             self.stages.push(match known.map(|at| before.remove(at)) {
-                // What waits passes once more.
+                // Queued data passes the toxic again below, so it must not count twice.
                 Some(old) => {
                     let passed = old.passed.saturating_sub(waiting);
                     Stage { toxic: *toxic, passed, free_us: now_us, backlog_us: 0, ..old }
@@ -162,7 +162,7 @@ impl Chain {
     }
 }
 
-/// Passes a departure through the stages. What leaves the last one goes to `leave`.
+/// Passes a departure through the stages. The output of the last stage goes to `leave`.
 fn pass(stages: &mut [Stage], departure: Departure, leave: &mut dyn FnMut(Departure)) {
     match stages.split_first_mut() {
         Some((stage, rest)) => stage.take(departure, &mut |later| pass(rest, later, leave)),

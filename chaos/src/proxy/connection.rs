@@ -1,7 +1,7 @@
 //! One connection through a fault proxy, from the accepted client to the end.
 //!
 //! No function here waits. The proxy's task calls [`Connection::advance`] when a socket is ready or
-//! a time has come.
+//! a timer expires.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -87,7 +87,7 @@ impl Upstream {
 /// A client, and its connection to the upstream.
 pub(super) struct Connection {
     link: Arc<Link>,
-    /// Counts the connections of the proxy.
+    /// The sequence number of this connection in its proxy.
     number: u64,
     client: Endpoint,
     upstream: Upstream,
@@ -141,7 +141,7 @@ impl Connection {
         deadline_us: Option<u64>,
     ) -> Result<(), Cut> {
         let connected = addresses.find_map(|to| sockets::connect(to, self.up.unsent()).ok());
-        // Without the proxy the client would see a failed connection. A reset comes closest.
+        // Without the proxy, the client could not connect. A reset is the closest equivalent.
         let (socket, sent) = connected.ok_or(Cut::Reset)?;
         self.up.mark_sent(sent);
         if sent > 0 {

@@ -52,7 +52,7 @@ impl DatagramToxics {
     }
 }
 
-/// Each toxic can double the number of copies.
+/// Limit for the copies of one datagram. Each toxic can double their number.
 const COPIES_MAX: usize = 16;
 
 fn happens(rng: &mut ChaCha8Rng, ppm: u32) -> bool {

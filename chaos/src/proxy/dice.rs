@@ -1,4 +1,5 @@
-//! Random numbers that a seed repeats: each toxic of each connection has its own.
+//! Reproducible random numbers. Each toxic of each connection has its own generator, which is
+//! derived from the proxy's seed.
 
 use rand::{Rng, SeedableRng};
 use rand_chacha::ChaCha8Rng;
@@ -14,8 +15,8 @@ pub(super) struct Dice {
 }
 
 impl Dice {
-    /// Decides by its toxicity whether a toxic applies to this connection. Returns its further
-    /// random numbers if it does.
+    /// Decides whether a toxic applies to this connection, with its toxicity as the probability. If
+    /// it does, returns the generator for the toxic's other random decisions.
     pub(super) fn roll(self, toxic: &Toxic) -> Option<ChaCha8Rng> {
         let mut key = [0; 32];
         let parts = [self.seed, self.connection, toxic.id, toxic.stream as u64];

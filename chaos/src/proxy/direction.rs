@@ -1,4 +1,5 @@
-//! One direction of a connection. It moves data directly, or when its toxics say so.
+//! One direction of a connection. Without toxics, it forwards data at once. With toxics, the data
+//! waits in a queue until it is due.
 
 use std::collections::VecDeque;
 use std::io;
@@ -18,10 +19,10 @@ use super::toxic::{Stream, Toxic};
 /// How much data toxics hold back in one direction. The product of rate and delay must fit: 4 MiB
 /// are 40 MB/s with a delay of 100 ms.
 const HELD_BYTES_MAX: usize = 4 << 20;
-/// How much data toxics hold back in all connections of a proxy. Beyond it, each direction can only
-/// hold one piece.
+/// How much data toxics hold back in all connections of a proxy. Beyond it, a direction reads only
+/// while it holds less than [`CHUNK_BYTES`].
 const HELD_BYTES_TOTAL_MAX: usize = 256 << 20;
-/// How many pieces wait in one direction before it reads again.
+/// A direction stops reading while this many pieces wait in its queue.
 const PIECES_MAX: usize = 64 * 1024;
 /// How many pieces a direction writes before other connections have their turn.
 const TURN_WRITES_MAX: usize = 64;
@@ -51,7 +52,7 @@ impl Queue {
         self.link.held_bytes.fetch_sub(bytes, Ordering::Relaxed);
     }
 
-    /// Counts the departures from a place on.
+    /// Adds the bytes of the departures from index `first` onwards to the held bytes.
     fn count_from(&mut self, first: usize) {
         let added = self.departures.range(first..).map(Departure::bytes).sum();
         self.add_bytes(added);

@@ -21,7 +21,7 @@ use super::buffer::with_buffer;
 enum Input {
     Nothing,
     Data,
-    /// Data, and then the end of the data or an error. No further event will report these.
+    /// Any remaining data, then the end of the stream or an error. epoll will not report it again.
     End,
 }
 
@@ -56,7 +56,8 @@ impl Endpoint {
         Endpoint { socket, input: Input::Nothing, output: Output::Open, watched: None }
     }
 
-    /// An upstream that becomes writable when the handshake succeeds or fails.
+    /// An upstream that is still connecting. It becomes writable when the handshake succeeds or
+    /// fails.
     pub(super) fn connecting(socket: Socket) -> Endpoint {
         Endpoint { output: Output::Blocked, ..Endpoint::connected(socket) }
     }
@@ -99,8 +100,8 @@ impl Endpoint {
         !matches!(self.socket.take_error(), Ok(None))
     }
 
-    /// Reads into the shared buffer, and calls `then` with the data, which is empty at the end.
-    /// Returns `None` if there is nothing to read now.
+    /// Reads into the shared buffer, and calls `then` with the data. An empty slice means the end
+    /// of the stream. Returns `None` if there is nothing to read now.
     pub(super) fn read<T>(&mut self, then: impl FnOnce(&[u8]) -> T) -> io::Result<Option<T>> {
         with_buffer(|buffer| {
             let buffer = buffer.initialize_unfilled();

@@ -8,8 +8,8 @@ use nix::fcntl::{FcntlArg, OFlag, SpliceFFlags, fcntl, splice};
 
 use super::endpoint::Endpoint;
 
-/// How much a pipe should hold. A larger pipe needs fewer system calls. Without root rights, the
-/// kernel allows this size to about 60 pipes of a user, and the others hold 64 KiB.
+/// How much a pipe should hold. A larger pipe needs fewer system calls. By default, Linux lets an
+/// unprivileged user have about 60 pipes of this size. Further pipes hold as little as 8 KiB.
 const PIPE_BYTES: i32 = 1 << 20;
 
 #[derive(Debug)]
@@ -51,7 +51,7 @@ impl Pipe {
         Ok(moved)
     }
 
-    /// Moves the content into a socket, until that accepts no more.
+    /// Moves the content into a socket, until the pipe is empty or the socket is full.
     pub(super) fn drain(&mut self, to: &mut Endpoint, sent: &AtomicU64) -> io::Result<()> {
         while !self.is_empty() && to.can_write() {
             let moved =

@@ -16,7 +16,7 @@ use super::pipe::Pipe;
 /// A direction gets a pipe after this many bytes. For less, making the pipe costs more than it
 /// saves.
 const PIPE_AFTER_BYTES: u64 = 256 * 1024;
-/// How often a direction reads before other connections have their turn.
+/// How many times a direction reads before other connections have their turn.
 const TURN_READS_MAX: usize = 4;
 
 /// The data that is between the two sockets.
@@ -75,9 +75,10 @@ impl Relay {
         self.pipe.as_mut().map_or(Ok(()), |pipe| pipe.drain(to, &counter.sent))
     }
 
-    /// Reads the data that a new connection has already. It stays here until it is marked as sent.
+    /// Reads the data that a new client has already sent, and keeps it until [`Relay::mark_sent`].
     pub(super) fn read_first(&mut self, from: &mut Endpoint, counter: &Counter) -> io::Result<()> {
-        // The next read finds a closed connection again, but a reset is reported only once.
+        // The end of the stream can be ignored, because the next read reports it again. An error
+        // must be returned now, because the kernel reports a reset only once.
         from.read(|data| self.rest.extend_from_slice(data))?;
         counter.received.fetch_add(self.rest.len() as u64, Ordering::Relaxed);
         Ok(())

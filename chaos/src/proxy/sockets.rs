@@ -55,7 +55,7 @@ impl Listener {
 }
 
 /// Begins to connect to the upstream. `first` is data that the client has sent already. Returns the
-/// socket, and how much of the data it has sent. If that is nothing, the handshake may still fail.
+/// socket and the number of bytes sent. If no bytes were sent, the handshake may still fail.
 pub(super) fn connect(address: SocketAddr, first: &[u8]) -> io::Result<(Socket, usize)> {
     let socket = open(address).inspect_err(warn_if_out_of_files)?;
     if !first.is_empty() {
@@ -67,7 +67,7 @@ pub(super) fn connect(address: SocketAddr, first: &[u8]) -> io::Result<(Socket, 
         Err(error) if error.raw_os_error() != Some(Errno::EINPROGRESS as i32) => return Err(error),
         _ => {}
     }
-    // Within a host, the handshake has ended by now.
+    // If the upstream is on this host, the handshake has usually ended by now.
     let sent = match first {
         [] => 0,
         _ => match socket.send_with_flags(first, MsgFlags::MSG_NOSIGNAL.bits()) {
@@ -78,7 +78,8 @@ pub(super) fn connect(address: SocketAddr, first: &[u8]) -> io::Result<(Socket, 
     Ok((socket, sent))
 }
 
-/// Logs once that clients suffer from the limit of open files, which they could take for a toxic.
+/// Warns once that the limit of open files is reached. Clients then wait or are reset, which a user
+/// could mistake for the effect of a toxic.
 fn warn_if_out_of_files(error: &io::Error) {
     static WARNING: Once = Once::new();
     if matches!(error.raw_os_error().map(Errno::from_raw), Some(Errno::EMFILE | Errno::ENFILE)) {

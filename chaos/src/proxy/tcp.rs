@@ -26,11 +26,12 @@ const CONNECTIONS_MAX: usize = 4_096;
 /// The pause after a failure to accept a connection. The usual cause is that no file descriptors
 /// are left.
 const ACCEPT_RETRY_US: u64 = 20_000;
-/// How many events and how many new clients one turn takes. Then other tasks can run.
+/// One turn of the task's loop handles at most this many events, and accepts at most this many
+/// clients. Then other tasks can run.
 const TURN_EVENTS_MAX: usize = 64;
 const LISTENER: Token = Token(usize::MAX);
 
-/// The number of a connection, and the addresses of its upstream. There are none after a failure.
+/// A connection's number, and the addresses of its upstream. The list is empty if the lookup fails.
 type Lookup = (u64, Vec<SocketAddr>);
 
 /// The state of the task.
@@ -49,7 +50,7 @@ pub(super) struct Server {
     /// The open connections by their numbers.
     connections: BTreeMap<u64, Box<Connection>>,
     next_number: u64,
-    /// The connections that must advance at a time, without an event: (time, number).
+    /// When connections must advance even without an event: (time, connection number).
     timers: BTreeSet<(u64, u64)>,
 }
 

@@ -36,7 +36,7 @@ async fn connect(proxy: &Proxy) -> TcpStream {
     TcpStream::connect(proxy.local_addr().socket).await.expect("connects")
 }
 
-/// Bytes in which a missing, doubled or moved piece shows.
+/// Test data in which any missing, duplicated or moved piece can be detected.
 fn pattern(length: usize) -> Vec<u8> {
     (0..length as u32 / 4).flat_map(|i| i.wrapping_mul(2_654_435_761).to_le_bytes()).collect()
 }

@@ -71,15 +71,15 @@ pub enum Effect {
     /// Discards all data, and closes the connection after a time. Its removal also closes the
     /// connection.
     Timeout {
-        /// Counted from when the toxic met the connection. `None`: never.
+        /// Counted from when the toxic was first applied to the connection. `None`: never.
         after_us: Option<u64>,
     },
     /// Resets the connection (RST).
     Reset {
-        /// The time until then.
+        /// The time until the reset.
         after_us: u64,
-        /// Whether the time starts with the first data. Otherwise it starts when the toxic meets
-        /// the connection.
+        /// Whether the time starts with the first data. Otherwise it starts when the toxic is first
+        /// applied to the connection.
         waits_for_data: bool,
     },
     /// Cuts data into pieces, which are sent one by one.

@@ -85,8 +85,8 @@ pub(super) fn kind(name: &str) -> Option<&'static ToxicKind> {
 }
 
 impl ToxicKind {
-    /// Takes over the given attributes, and returns what the toxic does then. Like Toxiproxy, it
-    /// ignores attributes of other types.
+    /// Copies the given values into `attributes`, and returns the resulting effect. Like Toxiproxy,
+    /// it ignores attributes of other types.
     pub(super) fn set(
         &self,
         attributes: &mut Attributes,

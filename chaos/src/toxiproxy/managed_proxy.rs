@@ -13,12 +13,13 @@ use tokio::time::Instant;
 use super::messages::{ApiError, NamedToxic, ProxyOutput, ToxicInput};
 use crate::proxy::{Protocol, Proxy, ProxyAddress, ProxyConfig, Stream, Toxic, Traffic};
 
-/// Toxics of one proxy. More are a mistake, such as a test that never removes its own.
+/// Limit for the toxics of one proxy. More are a mistake, such as a test that never removes any.
 const TOXICS_MAX: usize = 100;
-/// How long to wait for the address of a name to listen on. The task that owns the proxies waits,
-/// and it must end other disturbances in time.
+/// Time-out for resolving the host name of a listen address. It is short, because the lookup blocks
+/// the task that owns the proxies, and this task must end other disturbances in time.
 const LOOKUP_TIMEOUT: Duration = Duration::from_millis(500);
-/// When to try again to enable a proxy whose time is over. Another program may use its port.
+/// The pause before another attempt to re-enable a disabled proxy. An attempt fails if another
+/// program uses the proxy's port.
 const ENABLE_RETRY_DELAY: Duration = Duration::from_secs(1);
 
 /// What all proxies of a server have in common.
@@ -51,13 +52,13 @@ pub(crate) struct ManagedProxy {
     toxics: Vec<HeldToxic>,
     /// How many toxics it has had.
     toxics_ever: u64,
-    /// How often it has started.
+    /// How many times it has started.
     starts: u64,
-    /// What it moved until it was last stopped.
+    /// The bytes that it had moved when it was last stopped, for each direction.
     earlier: [Traffic; 2],
     /// It belongs to the configuration of a prober, so clients cannot move or delete it.
     is_configured: bool,
-    /// A game day disturbs it, so clients cannot.
+    /// A game day's fault is active on the proxy, so clients cannot change it.
     has_fault: bool,
 }
 
@@ -144,7 +145,7 @@ impl ManagedProxy {
         Ok(())
     }
 
-    /// Stops to listen, and closes all connections. The proxy is enabled again after the maximum
+    /// Stops listening, and closes all connections. The proxy is enabled again after the maximum
     /// age of a disturbance.
     pub(super) async fn disable(&mut self) {
         let Some(proxy) = self.running.take() else { return };
@@ -158,8 +159,8 @@ impl ManagedProxy {
         tracing::info!(proxy = self.name, listen = self.listen, "proxy stopped");
     }
 
-    /// Changes addresses, which closes all connections and keeps the toxics, and then enables or
-    /// disables the proxy.
+    /// Changes the addresses, and then enables or disables the proxy. A new address closes all
+    /// connections, but keeps the toxics.
     pub(super) async fn change(
         &mut self,
         listen: Option<String>,

@@ -37,7 +37,7 @@ pub(super) fn read<'b, T: Deserialize<'b>>(body: &'b [u8]) -> Result<T, ApiError
     serde_json::from_slice(body).map_err(ApiError::bad_body)
 }
 
-/// A new proxy, or a change of one. What is missing stays as it is.
+/// A new proxy, or a change of one. In a change, missing fields keep their values.
 #[derive(Debug, Default, Deserialize)]
 #[serde(default)]
 pub(super) struct ProxyInput {
@@ -45,8 +45,8 @@ pub(super) struct ProxyInput {
     pub(super) listen: Option<String>,
     pub(super) upstream: Option<String>,
     pub(super) enabled: Option<bool>,
-    /// Toxics of a new proxy. Toxiproxy needs a request for each. Changes of a proxy ignore them,
-    /// because clients send back what they have read.
+    /// The toxics of a new proxy. Toxiproxy itself needs a separate request for each. A change
+    /// ignores this field, because clients send back the whole proxy as they have read it.
     pub(super) toxics: Option<Vec<ToxicInput>>,
 }
 

@@ -13,7 +13,7 @@ use super::managed_proxy::{ManagedProxy, Settings};
 use super::messages::{ApiError, NamedToxic, ProxyInput, read};
 use crate::proxy::{Proxy, Stream};
 
-/// Proxies of one server. More are a mistake, such as a test that never removes its own.
+/// Limit for the proxies of one server. More are a mistake, such as a test that never removes any.
 const PROXIES_MAX: usize = 1_000;
 /// The version of Toxiproxy whose API this is. Some clients compare it.
 const VERSION: &str = concat!("2.11.0+probity-", env!("CARGO_PKG_VERSION"));
@@ -33,7 +33,7 @@ pub(super) struct Request {
 #[derive(Debug, PartialEq)]
 pub(super) enum Answer {
     Json(StatusCode, Value),
-    /// A text and its content type.
+    /// A content type and a text.
     Text(&'static str, String),
     Empty,
 }
@@ -67,7 +67,7 @@ struct NewProxy {
 }
 
 impl NewProxy {
-    /// `place` says which proxy of a list it is.
+    /// Validates the input. `place` is added to errors, to say which proxy of a list is meant.
     fn check(input: ProxyInput, place: &str) -> Result<NewProxy, ApiError> {
         let required = |value: Option<String>, field: &str| {
             let value = value.filter(|value| !value.is_empty());
@@ -122,7 +122,7 @@ impl Registry {
             ("POST", ["reset"]) => {
                 let mut done = Ok(Answer::Empty);
                 for proxy in self.proxies.values_mut() {
-                    // One port that is in use must not keep the other proxies disturbed.
+                    // Reset the others even if one proxy fails because its port is in use.
                     done = proxy.reset().await.and(done);
                 }
                 done

@@ -8,7 +8,8 @@ use crate::audit;
 use crate::refusal::refused;
 use crate::state::State;
 
-/// The most tokens that are kept: one for each host that is being added, and those of readers.
+/// The most tokens that are kept: one for each host that is being added, plus those for reading and
+/// annotating.
 pub const TOKENS_KEPT: usize = 10_000;
 /// The most revocations that are kept. A revocation is never dropped.
 pub const REVOCATIONS_KEPT: usize = 10_000;
@@ -155,7 +156,7 @@ pub(crate) fn use_token(
 ) -> Result<TokenRecord, Refused> {
     let now = state.now();
     let token = check_use(state, op, now)?;
-    // A retry does not change the time of first use. Otherwise retries could extend it for ever.
+    // A retry does not change the time of first use. Otherwise retries could go on for ever.
     let used_at_us = if token.used_at_us == 0 { now } else { token.used_at_us };
     let used = TokenRecord {
         used_at_us,
@@ -171,8 +172,8 @@ pub(crate) fn use_token(
     Ok(used)
 }
 
-/// Whether `what` looks like a serial number: few names are hexadecimal and that long. For such a
-/// name the operator sets `Revoke.kind`.
+/// Whether `what` looks like a serial number: at least 16 hexadecimal digits. Few names look like
+/// this; to revoke one, the operator sets `Revoke.kind`.
 fn is_serial(what: &str) -> bool {
     what.len() >= 16 && what.bytes().all(|b| b.is_ascii_digit() || (b'a'..=b'f').contains(&b))
 }
@@ -244,7 +245,7 @@ pub(crate) fn name_revoked_us(state: &State, name: &str) -> i64 {
     state.revocations.get(&format!("name/{name}")).map_or(0, |r| r.at_us)
 }
 
-/// Records the renewal of a certificate. The coordinator checked the shown certificate before it
+/// Records the renewal of a certificate. The coordinator checked the client's certificate before it
 /// proposed this command, but a revocation may have been committed in between.
 pub(crate) fn record_issue(
     state: &mut State,

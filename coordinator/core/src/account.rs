@@ -113,7 +113,7 @@ pub fn of_probe(state: &State, namespace: &str, probe: &str, t: i64) -> AccountV
     view.finish()
 }
 
-/// Adds the checks of a probe whose target is gone.
+/// Adds those checks of a probe whose targets no longer exist.
 pub fn add_retired(state: &State, namespace: &str, probe: &str, t: i64, view: &mut AccountView) {
     for retired in checks::retired_of(state, namespace, probe) {
         retired.closed.iter().for_each(|closed| view.add_closed(closed));
@@ -131,8 +131,8 @@ pub fn add_check(state: &State, check: &str, t: i64, view: &mut AccountView) {
     }
 }
 
-/// Folds assignments that are complete. Slots that can no longer be reported become
-/// missed(prober_lost).
+/// Handles the assignments whose deadline has passed. Slots that can no longer be reported become
+/// missed(prober_lost), and the sums of complete assignments move to their check's account.
 pub(crate) fn apply_deadlines(state: &mut State) {
     let now = state.now();
     let due: Vec<u64> =
@@ -155,7 +155,7 @@ pub(crate) fn give_up_slots(state: &mut State, id: u64) {
     fold_if_done(state, id);
 }
 
-/// The earliest such time over all assignments.
+/// The earliest time at which `apply_deadlines` has work for any assignment.
 pub(crate) fn next_deadline(state: &State) -> Option<i64> {
     state.index.attention.first().map(|(at, _)| *at)
 }

@@ -27,7 +27,8 @@ pub fn problems(
     found
 }
 
-/// Finds the problems of a change with other resources. It does not check the limits.
+/// Finds conflicts between a change and other resources, such as missing references. It does not
+/// check the limits.
 pub(crate) fn reference_problems(state: &State, change: &Change<'_>) -> Vec<AdmissionProblem> {
     let mut found: Vec<_> =
         change.puts.iter().flat_map(|r| put_problems(state, change, r)).collect();
@@ -81,7 +82,7 @@ pub fn stay_problems(
     change: &Change<'_>,
     resource: &Resource,
 ) -> Vec<AdmissionProblem> {
-    // These refer to nothing. A maintenance selects what is there.
+    // These kinds refer to no other resource. A maintenance only selects those that exist.
     let refers = !matches!(
         resource.spec,
         Some(Spec::Probe(_) | Spec::BurnRatePolicy(_) | Spec::Maintenance(_))
@@ -181,8 +182,8 @@ fn check(after: &After<'_>, resource: &Resource, found: &mut Vec<Found>) {
     }
 }
 
-/// The references in a scenario's conditions and expectations: (path, kind, name). The kind of an
-/// alert's name is "alert".
+/// The references in a scenario's conditions and expectations: (path, kind, name). A reference to
+/// an alert has the kind "alert".
 fn scenario_references(scenario: &ScenarioSpec) -> Vec<(String, &'static str, String)> {
     let mut found = Vec::new();
     let mut add = |path: String, kind, name: &str| {

@@ -41,7 +41,7 @@ pub fn apply(state: &mut State, index: u64, command: &Command) -> CommandResult 
     if command.time_us > before {
         state.meta_mut().time_us = command.time_us;
     }
-    // Windows begin and end before the command is applied, because its rows can be about them.
+    // Maintenance windows begin and end first, because the command's rows may fall into them.
     maintenance::advance(state);
     if let Some(answered) = requests::find(state, &command.actor, &command.request_id) {
         follow_up(state, before);

@@ -67,8 +67,8 @@ pub(crate) fn next_action_at(a: &AssignmentRecord) -> i64 {
     }
 }
 
-/// When the first detailed run in the slots [from, to) ended, by the prober's clock. Without
-/// details: when slot `from` was due.
+/// When the first run with details in the slots `from..to` ended, by the prober's clock. If the row
+/// has no such run, returns when slot `from` was due.
 pub(crate) fn ended_at(a: &AssignmentRecord, row: Option<&ReportRow>, from: u64, to: u64) -> i64 {
     let detail = row.and_then(|r| r.details.iter().find(|d| d.n >= from && d.n < to));
     detail.map_or_else(

@@ -14,9 +14,8 @@ use crate::table::{Key, number_key};
 /// Maximum number of records.
 pub const AUDIT_KEPT: usize = 2_000;
 
-/// Limit in bytes for the text before or after a change. It cuts reasons and names that people
-/// wrote. Of documents, only the fields that differ are kept (`difference.rs`), and these are
-/// shorter.
+/// Limit in bytes for the text before or after a change. Longer reasons and names are cut.
+/// Documents stay below the limit, because only their changed fields are kept (`difference.rs`).
 pub const TEXT_BYTES_KEPT: usize = 8 * 1024;
 
 /// Records a change of the whole cluster that `command` asked for.
@@ -71,7 +70,8 @@ fn push_kept(field: &mut String, text: &str) {
     }
 }
 
-/// The numbers of all records, by share.
+/// The sequence numbers of all records, grouped into shares: one per namespace, and one each for
+/// cluster-wide records, halts and renewals.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Shares {
     records: BTreeMap<Key, BTreeSet<u64>>,

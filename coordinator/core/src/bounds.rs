@@ -8,7 +8,7 @@
 //!
 //! The leader calls [`fit`] before it proposes a command, which keeps large commands out of the
 //! log. Apply calls `fit_borrowed` with the same limits: the leader may run another build. Names
-//! that a command only looks up have a size limit, but need not be valid: they are found or not.
+//! that a command only looks up have a size limit, but need not be valid: the lookup just fails.
 //! Documents of resources have their limits in the parser (probity-resources), and report rows have
 //! more of them in `rows.rs`.
 
@@ -47,7 +47,7 @@ pub const UNUSABLE_RECEIVERS_MAX: usize = 100;
 pub const GRANTS_MAX: usize = 64;
 /// The most targets that a probe may have, even if its `max` is higher.
 pub const TARGETS_MAX: usize = 10_000;
-/// Maintenances of one namespace. Each row of a report is compared with those that run.
+/// Maintenances of one namespace. Each reported row is compared with the running ones.
 pub const NAMESPACE_MAINTENANCES_MAX: usize = 500;
 /// Future windows of one maintenance.
 pub const PLANNED_MAX: usize = 16;
@@ -369,8 +369,8 @@ fn check(command: &Command) -> Result<(), Refused> {
     checks.done()
 }
 
-/// Refuses a hello that is too large. The caller checks each hello before it joins probers, because
-/// many hellos share one command and only one of them may be wrong.
+/// Refuses a hello that is too large. The caller checks each hello before it proposes the join:
+/// many hellos share one command, and one bad hello must not fail them all.
 pub fn check_hello(hello: &ProberHello) -> Result<(), Refused> {
     let mut checks = FieldChecks::default();
     checks.hello(hello);

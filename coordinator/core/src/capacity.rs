@@ -70,7 +70,7 @@ impl Sizes {
     }
 }
 
-/// The document, and the options that each check of a probe copies.
+/// The size of a resource: its document, plus for a probe one copy of its options per target.
 fn bytes(resource: &Resource) -> usize {
     let options = match &resource.spec {
         Some(Spec::Probe(probe)) => {

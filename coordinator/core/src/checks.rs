@@ -25,8 +25,8 @@ pub fn records_of_probe<'a>(
     probe: &str,
 ) -> impl Iterator<Item = &'a CheckRecord> + use<'a> {
     let single = state.checks.get(&path_key([namespace, probe]));
-    // Only a probe without a list of targets has a check with its own name. The search for others
-    // would take most of the time.
+    // Only a probe without a list of targets has a check named like the probe. It has no other
+    // checks, so the slow prefix search is skipped.
     let listed = match single {
         Some(_) => None,
         None => Some(state.checks.prefix(&key::prefix(&[namespace, probe]))),
@@ -74,7 +74,7 @@ pub(crate) fn of_targets(
     targets
         .iter()
         .filter_map(|target| {
-            // The proposer has lowered this spec successfully before.
+            // These conversions succeeded before, when the command was proposed.
             let check_spec = lower::check_spec(spec, target).ok()?;
             let placement = placement_of(spec, &check_spec, target).ok()?;
             let check = CheckName { namespace, probe, target: &target.key }.to_string();

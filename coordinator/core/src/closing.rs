@@ -8,7 +8,7 @@ use probity_proto::v1::*;
 use crate::state::State;
 use crate::{assign, desired_log, number_key, slo};
 
-/// Ends an assignment now, or where its reports already reach if that is later. Slots that were due
+/// Ends an assignment now, or after its last reported slot if that is later. Slots that were due
 /// before the end must still be reported.
 pub(crate) fn end(state: &mut State, id: u64) {
     let now = state.now();

@@ -4,7 +4,7 @@
 //! it means the same on every member. A prober can therefore continue at another member from the
 //! revision that it has.
 //!
-//! The changes since a revision come from a log beside the state (`desired_log.rs`).
+//! The changes since a revision come from a log that is not replicated (`desired_log.rs`).
 
 use std::collections::BTreeSet;
 

@@ -1,7 +1,7 @@
 //! The recent changes of the desired sets ([`crate::desired`]).
 //!
-//! The log is beside the state: derived, bounded and never stored. If it does not reach back far
-//! enough, the prober gets the whole set.
+//! The log is not part of the replicated state: it is derived, bounded and never stored. If it does
+//! not reach back far enough, the prober gets the whole set.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 

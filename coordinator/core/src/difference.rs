@@ -1,6 +1,6 @@
 //! The difference of two documents for the audit: the fields that differ, as two small documents.
 //!
-//! A document is the compact JSON that was lowered before the command was proposed. No value is
+//! A document is compact JSON, which was produced before the command was proposed. No value is
 //! decoded here (rule R3): the text is cut at the borders of its fields, and the pieces are
 //! compared as bytes. That is linear in the text, and gives the same bytes on every member.
 
@@ -9,9 +9,9 @@ use std::borrow::Cow;
 use smallvec::SmallVec;
 
 /// Objects inside objects are compared up to this depth; a deeper one is a value like any other.
-/// It bounds how often a byte is looked at.
+/// The limit bounds how many times each byte is read.
 const DEPTH_MAX: usize = 8;
-/// A longer value is shown by its beginning and its length.
+/// The longest value that is shown in full. A longer one is shown by its beginning and its length.
 const VALUE_BYTES_MAX: usize = 512;
 /// Length of the part that is shown of a longer value, enough to recognise the value.
 const VALUE_BYTES_SHOWN: usize = 120;
@@ -51,7 +51,7 @@ fn or_empty(document: &str) -> &str {
     if document.is_empty() { "{}" } else { document }
 }
 
-/// Both sides, while they are written.
+/// The old and the new side of a difference that is being built.
 struct Difference {
     before: String,
     after: String,

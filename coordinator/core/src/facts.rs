@@ -51,7 +51,7 @@ pub(crate) enum Fact {
     LateSlots(Box<LateSlots>),
 }
 
-/// Slots that were due before the newest game day began or ended, with their outcome.
+/// Slots whose outcome arrived late: they were due before the latest start or end of a game day.
 #[derive(Debug, Clone)]
 pub(crate) struct LateSlots {
     assignment: AssignmentRecord,

@@ -3,7 +3,7 @@
 //!
 //! When a prober falls silent, the same command moves its checks to other suitable probers. Without
 //! a suitable prober the assignment stays open: the silent prober may still run probes (rule R9),
-//! or reports on its return that it was off. Either way each slot is explained (rule R1).
+//! or report on its return that it was not running. Either way each slot is explained (rule R1).
 //! A prober that returns must stay alive for a while before it gets checks again, longer after each
 //! flap. It gets them at once if no other prober is eligible.
 //! After a restart of the whole fleet no prober waits, and probers that return soon after the first
@@ -32,8 +32,8 @@ const RETURN_US: i64 = 30 * 1_000_000;
 const RETURN_MAX_US: i64 = 600 * 1_000_000;
 /// A prober that stayed alive this long starts again with zero flaps.
 const FLAPS_RESET_US: i64 = 600 * 1_000_000;
-/// For how many forgotten probers the state keeps the number of their last accepted row. A prober
-/// that returns may have missed the acknowledgement of that row, and would send it again.
+/// How many forgotten probers the state keeps a small record of, with their last accepted row. A
+/// prober that returns may have missed the acknowledgement of that row, and would send it again.
 pub const DEPARTED_KEPT: usize = 1_000;
 /// How long to wait before trying again to drop a prober that still has open slots.
 const FORGET_RETRY_US: i64 = 24 * 3_600 * 1_000_000;
@@ -86,8 +86,8 @@ fn open_silent_ticket(state: &mut State, prober: &str) {
     tickets::open(state, Ticket::ProberSilent { prober }, &message);
 }
 
-/// Drops the record of a prober that was silent for long. If some of its slots are not accounted
-/// for yet, the next attempt follows after [`FORGET_RETRY_US`].
+/// Drops the record of a prober that was silent for a long time. If some of its slots are not
+/// accounted for yet, the next attempt follows after [`FORGET_RETRY_US`].
 fn forget(state: &mut State, prober: ProberRecord) {
     if assign::of_prober(state, &prober.name).next().is_some() {
         let forget_at_us = state.now().saturating_add(FORGET_RETRY_US);

@@ -1,7 +1,7 @@
 //! Indexes over the tables, so that the cost of a command does not grow with the state. They are
 //! derived from the tables: never stored, and not part of the state hash.
 //!
-//! A record that stands in an index is changed only by the function that also updates the index:
+//! An indexed record is changed only by the function that also updates the index:
 //! [`crate::assign::update`], [`crate::presence::put`], [`crate::requests::remember`],
 //! [`crate::slo::ledger::update`], [`crate::resources`], [`crate::audit`], [`crate::probe_alerts`],
 //! [`crate::closing`], [`crate::gameday`], [`crate::maintenance`].
@@ -36,10 +36,10 @@ pub(crate) struct Index {
     pub(crate) check_alerts_due: BTreeSet<(i64, Key)>,
     /// Number and size of the resources.
     pub(crate) sizes: Sizes,
-    /// Audit records by the share that they belong to.
+    /// Audit records by namespace. Cluster-wide records, halts and renewals have their own groups.
     pub(crate) audit: Shares,
-    /// Slots that are due at this time or later are not before the start of a running game day, and
-    /// not before the end of an ended one.
+    /// The latest start or end of any game day. Only the outcome of a slot that was due before this
+    /// time can require a correction of a game day's numbers.
     pub(crate) game_days_until_us: i64,
     /// The windows of maintenances.
     pub(crate) windows: WindowIndex,
@@ -66,7 +66,7 @@ impl Index {
         self.attention.remove(&(assign::next_action_at(a), a.id));
     }
 
-    /// Whether an assignment stands in each index under its present keys.
+    /// Whether an assignment is in each index under its present keys.
     pub(crate) fn holds(&self, a: &AssignmentRecord) -> bool {
         let contains = |map: &BTreeMap<String, BTreeSet<u64>>, key: &str| {
             map.get(key).is_some_and(|ids| ids.contains(&a.id))

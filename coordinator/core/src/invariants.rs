@@ -1,9 +1,9 @@
 //! Checks that a state fulfils the rules of the design (R1 to R14). Tests and the simulation run
 //! them, and production counts the violations.
 //!
-//! Only rules that one state can show are checked here. That replicas agree (R3), that acknowledged
-//! changes stay (R2) and that a host is as before (R5, R6) need several observations. The
-//! simulation and the tests on real hosts check these.
+//! Only rules that one state can show are checked here. Other rules need several observations:
+//! replicas agree (R3), acknowledged changes stay (R2), and a host is restored after a fault (R5,
+//! R6). The simulation and the tests on real hosts check these.
 //!
 //! Production checks 200 rows per tick. A check of a large state at once would take as long as an
 //! election.
@@ -248,8 +248,8 @@ fn check_has_probe(state: &State, c: &CheckRecord, found: &mut Found) {
     found.unless(probe.is_some(), "R1", || format!("check {:?} has no probe", c.check));
 }
 
-/// R1: each target of a probe has a check. A missing check would watch nothing, and no account
-/// would show that.
+/// R1: each target of a probe has a check. A target without a check would not be probed, and no
+/// account would show that.
 fn probe_has_checks(
     state: &State,
     probe: &Resource,
@@ -276,7 +276,7 @@ fn spools(state: &State, found: &mut Found) {
 }
 
 /// R4 and R5: a fault that ended is not wanted. No fault is wanted after its game day, during a
-/// halt, or without a fence and an end.
+/// halt, without an end time, or with a fence above the cluster's.
 fn faults(state: &State, found: &mut Found) {
     for fault in state.faults.iter().filter(|f| f.wanted) {
         let id = &fault.id;

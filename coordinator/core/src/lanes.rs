@@ -13,9 +13,9 @@ use crate::slo;
 use crate::state::State;
 use crate::table::{Key, Record, path_key};
 
-/// How many probes, and how many alerts, of a game day have a lane.
+/// The most probes, and the most alerts, of one game day that get a lane.
 const LANES_MAX: usize = 8;
-/// How many changes of the outcome, or samples of the burn rate, a lane has.
+/// The most entries of a lane: changes of the outcome, or samples of the burn rate.
 const ENTRIES_MAX: usize = 200;
 const SAMPLE_PAUSE_US: i64 = 500_000;
 

@@ -1,7 +1,7 @@
 //! News: what people tell their users about an incident, on the public status page.
 //!
-//! News outlive their incident, so each record names its probe. The status page shows only the news
-//! of the probes that its configuration lists.
+//! A news item outlives its incident, so each record names its probe. The status page shows only
+//! the news of the probes that its configuration lists.
 
 use probity_proto::key;
 use probity_proto::v1::*;
@@ -12,7 +12,8 @@ use crate::state::State;
 use crate::table::Record;
 use crate::{audit, slo};
 
-/// How many news are kept. Beyond that, the publisher loses its own oldest one, if it has one.
+/// How many news items are kept. Beyond that, the publishing namespace loses its oldest item. If it
+/// has none, the oldest item of the cluster is removed.
 pub const NEWS_KEPT: usize = 1_000;
 /// How many of them one namespace can have.
 pub const NAMESPACE_NEWS_KEPT: usize = 200;

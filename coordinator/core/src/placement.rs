@@ -128,13 +128,13 @@ pub(crate) fn place(state: &mut State, fleet: &Fleet, check: &str) {
     verdict::update(state, check, state.now(), 0);
 }
 
-/// The probers that should run a check. Their scores come with them if the check got as many
-/// probers as it asks for.
+/// The probers that should run a check. Also returns their scores if the check got as many probers
+/// as it asks for.
 ///
 /// The candidates are the eligible probers, and absent ones that still keep their checks. If none
 /// is suitable, returned probers that still have to wait are used. If those are missing too, the
 /// check stays with its absent probers: they may still be running it (rule R9), or will report that
-/// they were off.
+/// they were not running.
 fn choose_probers(
     state: &State,
     fleet: &Fleet,

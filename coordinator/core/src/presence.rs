@@ -1,4 +1,4 @@
-//! The records of probers: whether a prober is there, and when that changes without a command.
+//! The records of probers: whether a prober is alive, and when that changes without a command.
 //! [`crate::fleet`] acts on these changes.
 
 use probity_proto::v1::ProberRecord;

@@ -2,8 +2,8 @@
 //! targets.
 //!
 //! A prober is sick while its own self-check fails. It is also sick while most of its checks fail
-//! only there, which a check shows if at least three probers run it. One failing check is a
-//! broken path, not a sickness. If all probers of a zone fail alike, the path of the zone is
+//! on this prober alone. Only checks with at least three probers are compared. One failing check is
+//! a broken path, not a sickness. If all probers of a zone fail alike, the path of the zone is
 //! broken. Users in that zone notice it too, so these runs count.
 //! From the onset of the sickness, runs become missed(prober_sick) (rule R10). This includes runs
 //! that were counted before the sickness was noticed, as far back as the newest outcomes are kept.
@@ -71,8 +71,8 @@ impl Compared {
         4 * self.down_alone <= self.comparable
     }
 
-    /// When the sickness began: the first failure within one interval before the time by which most
-    /// checks were failing.
+    /// When the sickness began. Finds the time by which most checks were failing, and returns the
+    /// first failure that began at most one interval before that time.
     fn onset(&self) -> i64 {
         let mut since = self.failing_since.clone();
         since.sort_unstable();

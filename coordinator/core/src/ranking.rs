@@ -268,7 +268,7 @@ mod tests {
 
     const ZONES: [&str; 4] = ["a", "b", "c", "d"];
 
-    /// One prober for each number of a zone.
+    /// Creates one prober for each element of `zones`, which is an index into `ZONES`.
     fn fleet_in(zones: &[usize]) -> Vec<Candidate> {
         zones.iter().enumerate().map(|(i, z)| prober(&format!("p{i}"), ZONES[*z])).collect()
     }

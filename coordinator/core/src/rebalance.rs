@@ -71,7 +71,7 @@ fn extend_pass(state: &mut State, add_work: impl FnOnce(&mut PlacementPassRecord
     state.passes.put(pass);
 }
 
-/// Does the next piece of the pass, unless this command is not meant to continue it.
+/// Does the next piece of the pass, if this command is a tick or has added work to the pass.
 pub(crate) fn continue_rebalance(state: &mut State) {
     let Some(mut pass) = state.passes.get("").filter(|_| state.current.pass_goes_on).cloned()
     else {

@@ -30,8 +30,8 @@ pub fn find(state: &State, actor: &str, id: &str) -> Option<CommandResult> {
     CommandResult::decode(known.result.as_slice()).ok()
 }
 
-/// Remembers the result of a command. A conflict with a change of somebody else is not remembered:
-/// the client evaluates the new state and retries with the same id.
+/// Remembers the result of a command. A conflict with a concurrent change is not remembered: the
+/// client evaluates the new state and retries with the same id.
 pub(crate) fn remember(state: &mut State, command: &Command, result: &CommandResult) {
     let id = &command.request_id;
     let conflict = matches!(

@@ -54,7 +54,7 @@ impl<'a> Change<'a> {
         self.deletes.push(key);
     }
 
-    /// Keeps only the first deletions, as many as `first`.
+    /// Keeps the first `first` deletions, and drops the others.
     pub fn deletes_only(&mut self, first: usize) {
         self.deletes.truncate(first);
         self.deleted.retain(|_, i| *i < first);
@@ -66,8 +66,8 @@ impl<'a> Change<'a> {
         !self.deletes.is_empty() || self.puts.iter().any(|r| r.kind == "BurnRatePolicy")
     }
 
-    /// Whether the change can keep alerts of the remaining SLOs from reaching anybody.
-    /// A receiver that is put takes nothing away, so it needs no look at all other resources.
+    /// Whether the change can keep alerts of the remaining SLOs from reaching a receiver. Creating
+    /// or replacing a receiver cannot, so it needs no scan of all other resources.
     pub fn reroutes(&self) -> bool {
         self.deletes.iter().any(|key| matches!(key.kind.as_str(), "Route" | "Receiver"))
             || self.puts.iter().any(|r| r.kind == "Route")

@@ -1,6 +1,6 @@
-//! Applies changes of resources. The resources were validated and lowered before, so they are taken
-//! as they are. A change is rejected only if it conflicts with a concurrent one, or exceeds a
-//! limit.
+//! Applies changes of resources. The resources were validated and converted to specs before, so
+//! they are taken as they are. A change is rejected only if it conflicts with a concurrent one, or
+//! exceeds a limit.
 
 use std::collections::BTreeSet;
 
@@ -22,15 +22,15 @@ pub(crate) fn apply(
     command: &Command,
     op: &ApplyResources,
 ) -> Result<Vec<ResourceChange>, Refused> {
-    // Other changes may have been committed since the review, so the limits are always checked
+    // Other changes may have been committed since the validation, so the limits are always checked
     // here.
     let change = Change::new(op.put.as_slice(), op.delete.clone());
     if let Some(problem) = capacity::problem(state, &change) {
         let message = format!("{} ({})", problem.message, problem.hint);
         return Err(refused(RefusalCode::Invalid, message));
     }
-    // The change was reviewed at `base_revision`. At another revision it is checked again. If that
-    // fails, a new review tells its author the problems.
+    // The change was validated at `base_revision`. At another revision its references are checked
+    // again. If that fails, the retry validates it anew and reports the problems to its author.
     let judged = op.base_revision == state.meta().resource_revision;
     if !judged && !admission::reference_problems(state, &change).is_empty() {
         return Err(refused(RefusalCode::Conflict, "the resources changed meanwhile; try again"));

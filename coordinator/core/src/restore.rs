@@ -5,7 +5,8 @@
 //! the new cluster starts halted.
 //! Probers see a new cluster id. They drop the assignments, rows and fences of the old cluster and
 //! start a new spool. Runs that were reported after the backup become missed(prober_lost).
-//! Numbers that receivers know jump ahead, so that no number is used twice.
+//! Numbers that receivers may have seen, such as episode numbers, jump ahead, so that no number is
+//! used twice.
 
 use probity_proto::v1::*;
 
@@ -16,7 +17,7 @@ use crate::{audit, events, gameday};
 /// How far log indexes, and so fences and revisions, jump ahead of the backup. It must exceed all
 /// numbers that the old cluster used after the backup.
 pub const INDEX_JUMP: u64 = 1_000_000_000;
-/// The same for the numbers of alert episodes.
+/// How far the numbers of alert episodes jump ahead of the backup, for the same reason.
 const EPISODE_JUMP: u64 = 1_000_000;
 
 /// Turns the state of a backup, taken at log index `index`, into the first state of cluster

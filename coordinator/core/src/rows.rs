@@ -60,10 +60,10 @@ fn slots(row: &ReportRow) -> u64 {
 }
 
 /// Answers a prober's hello with the last row that was accepted from its spool. If the prober's
-/// store cannot continue after that row, it is an older copy.
+/// store cannot continue after that row, the store is an outdated copy, such as a restored backup.
 ///
-/// A spool that another one has replaced gets `u64::MAX`: its rows are never accepted again, so the
-/// prober must begin a new one.
+/// A spool that was replaced by a newer one gets `u64::MAX`: its rows are never accepted again, so
+/// the prober must begin a new one.
 pub fn position(state: &State, prober: &str, spool_id: &str) -> RowsAck {
     let sequence = match state.probers.get(prober) {
         Some(known) if known.spool_id == spool_id => known.last_sequence,
@@ -234,7 +234,7 @@ fn count_slots(state: &mut State, a: &AssignmentRecord, slots: Range<u64>, outco
         }
         Some(_) | None => slots.end..slots.end,
     };
-    // With the known bug, each part begins at the first slot, so slots count more than once.
+    // A bug for the simulator to find: each part begins at the first slot, so slots count again.
     let counted_again = outcome.row.is_some() && bugs::is_active(Bug::DuplicateRowApplied);
     let start_of = |part: u64| if counted_again { slots.start } else { part };
     count_as(state, a, slots.start..sick.start, outcome.reason, outcome);

@@ -43,8 +43,8 @@ pub(crate) struct CurrentCommand {
 }
 
 impl CurrentCommand {
-    /// Asks again what holds back the firing alerts of a namespace (`[namespace]`), or of one SLO
-    /// or another source (`[namespace, source]`).
+    /// Schedules a new check of the holds on the firing alerts of a namespace (`[namespace]`), or
+    /// of one SLO or another source (`[namespace, source]`).
     pub(crate) fn recheck_holds(&mut self, alerts: &[&str]) {
         self.held_alerts.insert(probity_proto::key::prefix(alerts));
     }
@@ -167,16 +167,16 @@ state! {
     ledgers: LedgerRecord = 8, key |r| path_key([&r.namespace, &r.slo]);
     /// One per SLO and rule.
     alerts: AlertRecord = 9, key |r| path_key([&r.namespace, &r.slo, &r.rule]);
-    /// Firings, newest kept.
+    /// Firings of alerts. Only the newest are kept.
     episodes: EpisodeRecord = 10, key |r| Key::from(&r.id);
     /// The desired state of each episode at each receiver.
     outbox: OutboxRecord = 11, key |r| pair_key(&r.episode, &r.receiver);
-    /// Runs of scenarios, newest kept.
+    /// Runs of scenarios. Only the newest are kept.
     game_days: GameDayRecord = 12,
         key |r| r.plan.as_ref().map(|p| path_key([&p.namespace, &p.name])).unwrap_or_default();
-    /// Disturbances wanted, active or ended.
+    /// Faults that are requested, active or ended.
     faults: FaultRecord = 13, key |r| Key::from(&r.id);
-    /// What happened, newest kept.
+    /// Events. Only the newest are kept.
     events: EventRecord = 14, key |r| number_key(r.sequence);
     /// The newest audit records.
     audit: AuditRecord = 15, key |r| number_key(r.sequence);
@@ -190,11 +190,11 @@ state! {
     discoveries: DiscoveryRecord = 70, key |r| path_key([&r.namespace, &r.probe]);
     /// Accounts of targets that are gone from their probes.
     retired_checks: RetiredCheckRecord = 71, key |r| Key::from(&r.check);
-    /// Probers that are gone, newest kept.
+    /// Probers that are gone. Only the newest are kept.
     departed: DepartedProberRecord = 73, key |r| Key::from(&r.name);
-    /// Changes that people announced, newest kept.
+    /// Changes that people announced. Only the newest are kept.
     annotations: AnnotationRecord = 98, key |r| number_key(r.sequence);
-    /// What users read on the status page, newest kept.
+    /// News items for the status page. Only the newest are kept.
     news: NewsRecord = 99, key |r| path_key([r.namespace.as_str(), &number_key(r.number)]);
     /// The windows of maintenances, and for some time those that are over.
     maintenance_windows: MaintenanceWindowRecord = 95, key |r| crate::maintenance::index::key_of(r);
@@ -213,7 +213,7 @@ state! {
         key |r| path_key([r.tier().as_str_name(), &number_key(r.number)]);
     /// One per tier of the history.
     history_sweeps: HistorySweepRecord = 122, key |r| Key::from(r.tier().as_str_name());
-    /// Windows of maintenances that are over, newest kept.
+    /// Maintenance windows that have ended. Only the newest are kept.
     past_maintenance: PastMaintenanceRecord = 123,
         key |r| path_key([&number_key(r.end_us.max(0) as u64), &r.namespace, &r.maintenance]);
     /// The runs and burn rates during game days.

@@ -89,7 +89,8 @@ struct Row<R> {
     hash: u64,
     /// The round of its last change; 0 if it has not changed since it was loaded.
     changed: u32,
-    /// The last round for which it was encoded, or for which it came too late.
+    /// The last round for which it was encoded. A new row starts with the previous round, so that a
+    /// round in progress skips it.
     written: u32,
 }
 
@@ -240,7 +241,7 @@ impl<R: Record> Table<R> {
             frozen.early.extend(early);
         }
         // A row that was added and removed between two rounds was never written. In a flood of
-        // changes, this is true for most rows of a short history.
+        // changes, this is true for most rows of a table that keeps only its newest records.
         if row.hash != 0 {
             self.removed.push((key, row.hash));
         }
@@ -249,13 +250,14 @@ impl<R: Record> Table<R> {
 
     /// Removes a record, and keeps its memory for the next [`Table::blank`].
     ///
-    /// A history removes its oldest record for each new one. If that memory were freed, the
-    /// allocator would use it next, although the processor no longer has it in its cache.
+    /// A full log, such as the audit, removes its oldest record for each new one. If that memory
+    /// were freed, the allocator would use it next, although the processor no longer has it in its
+    /// cache.
     pub(crate) fn recycle(&mut self, key: &str) {
         self.spare = self.remove(key);
     }
 
-    /// A record with default values, whose texts may have memory already.
+    /// A record with default values, whose strings may have allocated capacity already.
     pub(crate) fn blank(&mut self) -> R {
         let mut record = self.spare.take().unwrap_or_default();
         record.clear();

@@ -11,7 +11,7 @@ use crate::assign::SlotSpan;
 use crate::state::State;
 use crate::{assign, pair_key, pair_prefix, verdict};
 
-/// Older outcomes correct the error budget but never change a verdict.
+/// Outcomes older than this still count for the error budget, but never change a verdict.
 const LATE_US: i64 = 120 * 1_000_000;
 /// After this many missed runs in a row a prober abstains.
 const MISSED_ABSTAINS: u32 = 3;

@@ -43,7 +43,7 @@ pub fn is_long(state: &State, command: &Command, rows_max: usize) -> bool {
             let held = found.map_or(0, |discovery| discovery.held.len());
             held + checks_of(&op.namespace, &op.probe) > rows_max
         }
-        // These commands move up to 1,000 checks to other probers (`rebalance.rs`).
+        // Most of these commands can move up to 1,000 checks to other probers (`rebalance.rs`).
         Some(
             Op::FleetChange(_)
             | Op::RemoveProber(_)

@@ -135,7 +135,7 @@ fn revocation_covers_a_name_or_a_serial_number() {
     assert!(error.starts_with("expected a name, a serial number or the id of a token"), "{error}");
     assert_eq!(world.state.meta().access_revision, before + 2);
     // Other certificate authorities may issue short serial numbers, and a name may look like a long
-    // one. The kind decides then.
+    // one. The stated kind decides in such cases.
     assert_eq!(revoke_as(&mut world, "01", "serial"), "serial");
     assert_eq!(revoke_as(&mut world, "deadbeefdeadbeef", "name"), "name");
     let subjects: Vec<&str> = world.state.revocations.iter().map(|r| r.subject.as_str()).collect();
@@ -270,7 +270,7 @@ fn audit_of_a_namespace_survives_many_changes_in_another() {
     };
     change("search", "old", 100);
     let first = change("shop", "old", 1);
-    // World checks that the index is the same as after a restart.
+    // `World` checks that the index is the same as after a restart.
     let kept = change("shop", "new", 3 * AUDIT_KEPT);
     assert_eq!((&kept[""], &kept["search"]), (&first[""], &first["search"]));
     assert_eq!(kept.values().map(Vec::len).sum::<usize>(), AUDIT_KEPT);

@@ -1,4 +1,4 @@
-//! Acknowledgements: by people in Probity, and as news of a receiver.
+//! Acknowledgements: made by people in Probity, or reported by a receiver.
 
 mod common;
 
@@ -51,7 +51,7 @@ fn firing() -> World {
     world
 }
 
-/// Delivers what is due, and returns it: "pagerduty: Acknowledged".
+/// Delivers the due notifications, and returns them as texts: "pagerduty: Acknowledged".
 fn deliver(world: &mut World) -> Vec<String> {
     world.pass(S);
     let now = world.time_us;
@@ -134,7 +134,7 @@ fn news_of_a_receiver_counts_once_and_in_order() {
     let mut world = firing();
     deliver(&mut world);
     let episode = world.state.episodes.iter().next().expect("an episode").clone();
-    // A receiver with short keys gets the second one.
+    // A receiver with a short limit for keys knows the episode by this short form of its id.
     let short = format!("default/page#{}", episode.number);
     let episode = episode.id;
     let (anna, nobody) = (Some("Anna"), None);
@@ -145,7 +145,7 @@ fn news_of_a_receiver_counts_once_and_in_order() {
         (Acknowledged, 20, nobody),
         (Closed, 30, anna),
         (Unacknowledged, 25, anna),
-        // A wrong clock does not hide later news for long.
+        // An event with a time far in the future must not block later events for long.
         (Unacknowledged, i64::MAX, nobody),
     ] {
         let event = ReceiverEvent {

@@ -1,4 +1,4 @@
-//! What speaks against a change of resources.
+//! Reasons to reject a change of resources.
 
 use probity_core::admission::problems;
 use probity_core::capacity::{CLUSTER_RESOURCES_MAX, NAMESPACE_BYTES_MAX, NAMESPACE_RESOURCES_MAX};
@@ -52,7 +52,7 @@ fn policy_must_be_able_to_fire_for_slos_that_stay_and_for_new_ones() {
     assert_eq!(found.len(), 1, "{found:?}");
     assert_eq!(found[0].0, "spec.rules[0].burnRate");
     assert!(found[0].1.starts_with("SLO \"loose\": can never fire"), "{found:?}");
-    // An SLO of the same change is judged as it will be.
+    // An SLO in the same change is validated with its new spec.
     assert_eq!(of_policy(&[policy(20_000), slo("loose", 990_000)]), []);
     assert_eq!(of_policy(&[policy(20_000), slo("new", 900_000)]).len(), 2);
 }
@@ -132,7 +132,7 @@ fn namespace_and_cluster_have_a_limit_of_resources() {
     assert_eq!(found.iter().map(|p| p.message.as_str()).collect::<Vec<_>>(), [wanted]);
     let refused = change(&mut state, vec![new.clone()], vec![]).expect("a refusal");
     assert!(refused.starts_with(wanted), "{refused}");
-    // What makes nothing larger is allowed: a new document, and a replacement.
+    // Changes that add no resource are allowed: updating one, or replacing one with another.
     let longer = Resource { document_json: "{}".to_owned(), ..old.clone() };
     assert_eq!(change(&mut state, vec![longer], vec![]), None);
     let delete = ResourceKey { kind: old.kind, namespace: old.namespace, name: old.name };

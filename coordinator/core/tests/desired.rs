@@ -40,7 +40,7 @@ impl Follower {
 
     fn assert_complete(&self, state: &State, prober: &str) {
         let (wanted, _) = desired_set(state, prober, 0);
-        // The prober knows best how far an assignment is, so `next_n` is not compared.
+        // The prober tracks the progress of an assignment itself, so `next_n` is not compared.
         let plain = |a: &AssignmentSpec| AssignmentSpec { next_n: 0, ..a.clone() };
         assert_eq!(
             self.assignments.values().map(plain).collect::<Vec<_>>(),

@@ -21,7 +21,7 @@ fn world_with_active_fault() -> World {
     world
 }
 
-/// The same game day, but no traffic has met its fault.
+/// The same game day, but its fault has not affected any traffic yet.
 fn world_with_unseen_fault() -> World {
     let mut world = World::new();
     world.join("p0", "a");

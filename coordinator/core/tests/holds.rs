@@ -11,10 +11,10 @@ use probity_proto::v1::command_result::Result as Answer;
 use probity_proto::v1::resource::Spec;
 use probity_proto::v1::*;
 
-/// An SLO whose page fires and resolves some seconds before its ticket, and receivers.
+/// An SLO and its receivers. The SLO's page fires and resolves a few seconds before its ticket.
 struct Alerting {
     world: World,
-    /// Whether each receiver answers.
+    /// The receivers that do not accept notifications.
     down: Vec<&'static str>,
     /// What the receivers accepted: "pager: page fires".
     heard: Vec<String>,

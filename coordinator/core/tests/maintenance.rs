@@ -353,7 +353,7 @@ fn ended_maintenance_stays_visible_for_a_week() {
     let again = end(&mut world, "patch");
     assert!(matches!(again, command_result::Result::Refused(_)), "{again:?}");
 
-    // Another reason does not start it again.
+    // Changing the `reason` does not restart the maintenance.
     let reason = MaintenanceSpec { reason: "CHG-1".to_owned(), ..pausing() };
     world.put(vec![lasting("patch", HOUR, reason)]);
     assert_eq!(world.runners(WEB), ["p0"]);

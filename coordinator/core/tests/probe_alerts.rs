@@ -49,7 +49,7 @@ fn report_for(world: &mut World, check: &str, (step, total): (i64, i64), reason:
     }
 }
 
-/// The labels `target` of the firing alerts, or the name of their source.
+/// The `target` label of each firing alert, or its source if it has no such label.
 fn firing(world: &World) -> Vec<String> {
     let is_open = |e: &&EpisodeRecord| e.resolved_at_us == 0 && e.slo.starts_with("probe:");
     let open = world.state.episodes.iter().filter(is_open);
@@ -172,7 +172,7 @@ fn certificate_alert_ends_when_all_probers_saw_a_new_one() {
     let first = START + 20 * DAY;
     see_certificate(&mut world, first);
     assert_eq!(firing(&world), [""; 0]);
-    // No run is needed for the alert: time passes.
+    // The alert fires as time passes, without a new run.
     world.pass(6 * DAY);
     assert_eq!(firing(&world), ["probe:web"]);
     let episode = world.state.episodes.iter().next().expect("an episode").clone();
@@ -184,7 +184,7 @@ fn certificate_alert_ends_when_all_probers_saw_a_new_one() {
         episode.annotations
     );
 
-    // One of several servers still has the old certificate.
+    // All probers see a renewed certificate, so the alert resolves.
     let old = world.state.check_alerts.get("default/web").expect("data").certificates.clone();
     see_certificate(&mut world, START + 90 * DAY);
     assert_eq!(firing(&world), [""; 0], "renewed, before: {old:?}");

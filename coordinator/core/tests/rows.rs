@@ -90,8 +90,8 @@ fn late_rows_change_the_account_but_no_verdict() {
     }
     assert_eq!(account::of_check(&world.state, WEB, world.time_us).bad, 300);
     assert_eq!(world.verdict(WEB), Verdict::Up);
-    // The same outage up to now changes the verdict. It counts from the oldest run that was not
-    // late.
+    // The same outage, reported up to now, changes the verdict. The change is dated from the oldest
+    // run that was not late.
     for prober in ALL {
         world.report(WEB, prober, Reason::ConnectRefused);
     }

@@ -118,7 +118,7 @@ struct Host {
     disk: Disk,
     copy: Vec<u8>,
     session: Option<Session>,
-    /// How many processes ran on the host. Each brings an id for a new spool.
+    /// How many processes ran on the host. Each gets its own id, in case it starts a new spool.
     starts: u32,
     connected: bool,
     cut_at: i64,

@@ -1,5 +1,5 @@
-//! Which alerts need a person, and the sentences about them. All pages follow the same rule: a head
-//! is red only while an urgent alert fires and nobody takes care of it.
+//! Decides which alerts need a person, and writes the sentences about them. All pages follow the
+//! same rule: the head of a page is red only while an unhandled urgent alert fires.
 
 use std::collections::BTreeSet;
 
@@ -29,7 +29,7 @@ pub(crate) fn subject(source: AlertSource<'_>) -> String {
     }
 }
 
-/// Who takes care of a firing alert, and who knows of it.
+/// How a firing alert is being handled: its acknowledgement, its holds and its deliveries.
 pub(crate) struct Handling<'a> {
     state: &'a str,
     severity: &'a str,
@@ -63,7 +63,8 @@ impl<'a> Handling<'a> {
         self.receivers.iter().any(|receiver| receiver.delivered)
     }
 
-    /// How much attention the alert needs. A person who silences it knows of it.
+    /// How much attention the alert needs. A silenced alert counts as handled, unless a receiver
+    /// has already accepted it.
     pub(crate) fn tone(&self) -> Tone {
         let is_held = !self.held_by.is_empty() && !self.is_accepted();
         match (self.state == "firing", is_urgent(self.severity)) {
@@ -74,7 +75,7 @@ impl<'a> Handling<'a> {
         }
     }
 
-    /// Says who takes care of it.
+    /// Says which person acknowledged the alert, or else how far its notification got.
     pub(crate) fn sentence(&self, now: Now<'_>) -> Markup {
         if let Some(taken) = self.acknowledged {
             return html! { (text(&taken.by)) " acknowledged it at " (moment(taken.at, now)) "." };
@@ -87,7 +88,8 @@ impl<'a> Handling<'a> {
         }
     }
 
-    /// What each receiver knows: `PagerDuty accepted it at 03:04.`
+    /// For each receiver, whether it accepted the alert, and a sentence such as
+    /// `PagerDuty accepted it at 03:04.`
     pub(crate) fn receivers(&self, now: Now<'_>) -> Vec<(bool, Markup)> {
         let knows = |delivery: &Delivery| {
             let known = html! {
@@ -109,7 +111,8 @@ impl<'a> Handling<'a> {
     }
 }
 
-/// A button that acknowledges an alert. The script shows it, because it needs the script.
+/// A button that acknowledges an alert. It only works with the page's script, so it is hidden until
+/// the script shows it.
 pub(crate) fn acknowledge_button(
     namespace: &str,
     source: AlertSource<'_>,
@@ -134,7 +137,7 @@ pub(crate) fn pause(probe: &Probe) -> Option<&RunningMaintenance> {
 pub(crate) fn outage(probe: &Object<Probe>, now: Now<'_>) -> String {
     let Object { metadata, status } = probe;
     let name = text(&metadata.name);
-    // After two minutes, seconds would only make the head flicker.
+    // After two minutes, omit the seconds: they would only make the head flicker.
     let since = match now.at.as_second() - status.since.as_second() {
         ..120 => between(status.since, now),
         seconds => duration((seconds / 60 * 60) as f64),
@@ -195,7 +198,7 @@ mod tests {
         let held_by = vec![Hold { what: "silence s-1 of anna".to_owned() }];
         let silenced = Alert { held_by, ..alert("firing", "page") };
         assert_eq!(tone(&silenced), Tone::Taken);
-        // One receiver was notified before the silence began, and waits for an answer.
+        // One receiver was notified before the silence began, and waits for an acknowledgement.
         let receivers = vec![Delivery { delivered: true, ..Delivery::default() }];
         assert_eq!(tone(&Alert { receivers, ..silenced }), Tone::Alarm);
     }

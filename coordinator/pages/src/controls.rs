@@ -39,7 +39,7 @@ pub struct Permissions {
     pub publish: Namespaces,
     /// Where the viewer may write notes.
     pub annotate: Namespaces,
-    /// Where the viewer may abort a game day. One namespace is enough for a halt.
+    /// Where the viewer may abort a game day. This role in any one namespace allows a halt.
     pub end_faults: Namespaces,
 }
 
@@ -68,8 +68,8 @@ pub(crate) fn end_faults_buttons(may: &Permissions, day: &Object<GameDay>) -> Ma
     }
 }
 
-/// The form that silences the alert of an incident. It also helps after the incident, if the alert
-/// comes and goes.
+/// The form that silences the alert of an incident. It is also useful after the incident, if the
+/// alert is flapping.
 pub(crate) fn silence_form(may: &Permissions, incident: &Object<Episode>) -> Markup {
     let Object { metadata, status } = incident;
     let source = AlertSource::parse(&status.slo);

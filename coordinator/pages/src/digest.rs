@@ -1,4 +1,5 @@
-//! The overview as plain text, for `probity top`: the same sentence, and the same order of trouble.
+//! The overview as plain text, for `probity top`. It has the same headline as the web page, and
+//! lists problems in the same order.
 
 use crate::attention::Handling;
 use crate::findings::{Findings, Firing, Overview};
@@ -16,7 +17,7 @@ type Rows = Vec<Vec<String>>;
 pub struct Digest {
     /// How much attention it needs.
     pub tone: Tone,
-    /// The answer.
+    /// The headline: the overall state in one sentence.
     pub sentence: String,
     /// The time, and the counts of probes and probers.
     pub facts: String,
@@ -24,7 +25,7 @@ pub struct Digest {
     pub tables: Vec<(&'static [&'static str], Rows)>,
 }
 
-/// Words the overview for a terminal.
+/// Builds the text of the overview for a terminal.
 pub fn digest(site: &Site, view: &Overview) -> Digest {
     let (now, found) = (site.now(), Findings::of(view));
     let (head, probers) = (head(now, view, &found), &site.status.probers);

@@ -1,4 +1,5 @@
-//! Sorts what the first page has to say: what needs a person at once, and what can wait.
+//! Sorts the problems on the overview page into those that need a person at once, and those that
+//! can wait.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -17,7 +18,7 @@ use crate::words::{capitalized, text};
 /// What the first page shows.
 #[derive(Debug, Clone, Default)]
 pub struct Overview {
-    /// What the person looks for.
+    /// The viewer's search.
     pub search: Search,
     /// How many probes match the search.
     pub total: usize,
@@ -29,7 +30,7 @@ pub struct Overview {
     pub troubled_more: usize,
     /// The probes that are up, by the name of their group.
     pub groups: BTreeMap<String, Group>,
-    /// The last day of the troubled probes, and of those that are up if they are few.
+    /// The last 24 hours of the troubled probes, and also of the healthy ones if there are few.
     pub trends: Vec<Trend>,
     /// The running and past windows of maintenances.
     pub windows: Vec<Event>,
@@ -54,8 +55,7 @@ impl Overview {
     }
 }
 
-/// A firing alert, with the SLO and the probe that it is about. The probe is there if it is in
-/// trouble.
+/// A firing alert, with its SLO and its probe. The probe is set only if it is in trouble.
 pub(crate) struct Firing<'a> {
     pub(crate) alert: &'a Object<Alert>,
     pub(crate) slo: Option<&'a Object<Slo>>,
@@ -122,10 +122,10 @@ impl<'a> Firing<'a> {
     }
 }
 
-/// What the page has to say, sorted by how urgent it is.
+/// The problems that the overview shows, sorted by urgency.
 pub(crate) struct Findings<'a> {
-    /// The alerts that need a person at once, one for each probe. Those that nobody has come
-    /// first, then those whose probe is down, then the oldest.
+    /// The alerts that need a person at once, one for each probe. Unhandled alerts come first, then
+    /// those whose probe is down, then the oldest.
     pub(crate) urgent: Vec<Firing<'a>>,
     /// The other alerts.
     pub(crate) tickets: Vec<Firing<'a>>,
@@ -157,8 +157,8 @@ impl<'a> Findings<'a> {
         Findings { urgent, tickets, elsewhere, probes }
     }
 
-    /// The urgent alerts that the head leaves to its second line, because only the first one is
-    /// about a probe that is down.
+    /// The other urgent alerts, if only the first one is about a probe that is down. The head
+    /// mentions them in its second line.
     pub(crate) fn beside_the_outage(&self) -> &[Firing<'a>] {
         match &self.urgent[..] {
             [first, rest @ ..] if first.is_down() && !rest.iter().any(Firing::is_down) => rest,
@@ -166,7 +166,7 @@ impl<'a> Findings<'a> {
         }
     }
 
-    /// The alerts that can wait, and whose probe has no other place on the page.
+    /// The alerts that can wait, except those whose probe the page already shows as troubled.
     pub(crate) fn other_tickets(&self) -> impl Iterator<Item = &Firing<'a>> {
         let is_shown = |firing: &&Firing<'_>| firing.probe.is_some();
         self.tickets.iter().filter(move |firing| !is_shown(firing))

@@ -14,9 +14,10 @@ use crate::times::{Now, ago};
 use crate::view::{List, Object};
 use crate::words::{between, count, names, text, thousands};
 
-/// The zones of a larger fleet are folded.
+/// With more probers than this, the zones are collapsed at first.
 const UNFOLDED_MAX: usize = 20;
-/// The zones of a larger fleet are links to their probers, which keeps the page small.
+/// With more probers than this, each zone links to its probers instead of listing them, which keeps
+/// the page small. Also the most zones that are shown.
 const LISTED_MAX: usize = 200;
 const PROBERS: Columns =
     Columns("of-probers", &["Prober", "Health", "Version", "Checks", "Lag", "May inject"]);
@@ -26,11 +27,11 @@ const MEMBERS: Columns =
 /// What the page of the fleet shows.
 #[derive(Debug, Clone, Default)]
 pub struct Fleet {
-    /// The words that a prober must contain.
+    /// The words of the filter. A prober is shown if it matches all of them.
     pub words: String,
     /// All probers.
     pub probers: List<Prober>,
-    /// The newest run that each prober has reported.
+    /// For each prober, the planned time of the newest run that it has reported.
     pub newest_runs: BTreeMap<String, Timestamp>,
     /// All coordinators.
     pub members: List<Coordinator>,

@@ -14,7 +14,7 @@ use crate::times::{Now, Zone, moment};
 use crate::view::{GameDay, Happening, List, Measured, Object};
 use crate::words::{capitalized, count, duration, names, text, thousands};
 
-/// When an event with this name happened, counted from the beginning.
+/// When the first event of this kind happened, in seconds since the game day began.
 fn at(day: &GameDay, what: &str) -> Option<f64> {
     day.first(what).map(|event| event.offset_seconds)
 }
@@ -60,7 +60,8 @@ pub fn gameday(site: &Site, day: &Object<GameDay>, all: &List<GameDay>) -> Strin
     document(site, &head, &main)
 }
 
-/// A page only ends faults. The command that starts them shows its plan first.
+/// Shows the command that runs the scenario again. Pages can only end faults, not start them,
+/// because the command shows its plan first.
 fn again(day: &Object<GameDay>) -> Markup {
     let (scenario, namespace) = (text(&day.status.scenario), text(&day.metadata.namespace));
     html! {
@@ -112,7 +113,7 @@ fn head(day: &Object<GameDay>, now: Now<'_>) -> Head {
     head
 }
 
-/// What the page and the report share.
+/// The content that the page and the report share.
 fn body(day: &GameDay, trend: &Markup, now: Now<'_>) -> Markup {
     let hosts: BTreeSet<&str> = day.faults.iter().map(|fault| fault.prober.as_str()).collect();
     html! {
@@ -165,7 +166,8 @@ fn trend(day: &GameDay, all: &List<GameDay>, now: Now<'_>) -> Markup {
     }
 }
 
-/// All events, in the order in which they happened. They are noticed in another order.
+/// All events, in the order in which they happened. This can differ from the order in which they
+/// were noticed.
 fn timeline(events: &[Happening], zero_s: f64) -> Markup {
     let mut events: Vec<&Happening> = events.iter().collect();
     events.sort_by(|a, b| a.offset_seconds.total_cmp(&b.offset_seconds));
@@ -191,7 +193,7 @@ fn timeline(events: &[Happening], zero_s: f64) -> Markup {
     }
 }
 
-/// Where the time until the notification went, as a bar.
+/// A bar that splits the time from the fault to the notification into its stages.
 fn went(day: &GameDay) -> Markup {
     let steps = [
         ("injected", "first_bad", "until the next run"),
@@ -263,7 +265,7 @@ fn how_to_page_sooner(day: &GameDay) -> Markup {
 }
 
 fn expected(day: &GameDay) -> Markup {
-    // What was cut short is not judged.
+    // Only a game day that passed or failed has its expectations judged.
     let is_judged = matches!(day.result.as_str(), "passed" | "failed");
     let limit = |m: &Measured| m.within_seconds.map_or_else(|| text(&m.limit), duration);
     let value = |m: &Measured| m.measured_seconds.map_or_else(|| text(&m.text), duration);

@@ -1,4 +1,4 @@
-//! The probes that are up, in groups that can be opened. Of many probes, each is only a dot.
+//! The probes that are up, in groups that can be expanded. If there are many, each is only a dot.
 
 use std::collections::BTreeMap;
 
@@ -10,11 +10,12 @@ use crate::shell::probe_path;
 use crate::trends::{Trend, folded};
 use crate::words::{count, text, thousands};
 
-/// Up to this number, each probe that is up shows its last day.
+/// If at most this many probes are up, the overview shows the last 24 hours of each.
 pub const TRENDS_MAX: usize = 100;
 /// How many names all groups show together, so that the page stays small.
 const NAMES_MAX: usize = 400;
-/// A field has this many columns of 8 dots. In a larger one, a dot stands for several probes.
+/// A group is drawn as at most this many columns of 8 dots. If the largest group does not fit, each
+/// dot stands for several probes.
 const COLUMNS_MAX: usize = 110;
 
 /// Probes that belong together.

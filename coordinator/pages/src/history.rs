@@ -15,7 +15,7 @@ pub struct History {
     pub from: Timestamp,
     /// How long each step is.
     pub step_seconds: i64,
-    /// The counts of all zones, and in each step the percentiles of the slowest one.
+    /// The counts summed over all zones. Each step has the percentiles of its slowest zone.
     pub total: Series,
     /// Each zone by itself.
     pub zones: Vec<Series>,

@@ -1,5 +1,6 @@
-//! The page of an incident, to which the notifications link: what to do, for whom, why, and who
-//! knows. It has to help a person on a phone at 3 am.
+//! The page of an incident, to which the notifications link. It shows what to do, which zones are
+//! affected, the cause, and which receivers were notified. The page has to help a person who reads
+//! it on a phone at 3 am.
 
 mod advice;
 
@@ -27,7 +28,7 @@ use crate::words::{between, capitalized, duration, names, percent, text, thousan
 pub struct Incident {
     /// The incident.
     pub episode: Object<Episode>,
-    /// What keeps receivers from hearing of it.
+    /// The holds that delay its notifications.
     pub held_by: Vec<Hold>,
     /// The probe that it is about, if it still exists.
     pub probe: Option<Object<Probe>>,
@@ -41,22 +42,22 @@ pub struct Incident {
     pub steps: Vec<String>,
     /// The notes of the people who work on it.
     pub notes: Vec<Object<Annotation>>,
-    /// Where to read on.
+    /// Links to further information.
     pub links: Vec<Link>,
 }
 
 /// A link, such as the runbook.
 #[derive(Debug, Clone)]
 pub struct Link {
-    /// What it leads to.
+    /// The text of the link.
     pub name: String,
     /// The address, `http` or `https`.
     pub url: String,
 }
 
 impl Incident {
-    /// When the failure began. The probers know it exactly while it lasts, and the alert to a
-    /// bucket.
+    /// When the failure began. While it lasts, the probers' runs give the exact time. Otherwise the
+    /// alert gives it, with the precision of one bucket.
     fn first_bad(&self) -> Timestamp {
         let episode = &self.episode.status;
         let exact = self.around.failing_since.filter(|first| *first <= episode.fired_at);
@@ -67,7 +68,8 @@ impl Incident {
         self.episode.status.annotations.get(name).map_or("", String::as_str)
     }
 
-    /// The probe while the incident is open. Later, its newest runs say nothing about it.
+    /// The probe, while the incident is open. Afterwards, the probe's newest runs say nothing about
+    /// the incident.
     fn present(&self) -> Option<&Probe> {
         let is_open = self.episode.status.resolved_at.is_none();
         self.probe.as_ref().filter(|_| is_open).map(|probe| &probe.status)
@@ -91,7 +93,7 @@ pub fn incident(site: &Site, view: &Incident) -> String {
     let main = html! {
         div.inc {
             div {
-                // Updates compare by place. The forms keep theirs, and so their typed text.
+                // Updates match by position: the empty section keeps forms and typed text in place.
                 @if episode.resolved_at.is_none() { (advice.draw()) } @else { section hidden {} }
                 (why(view, now))
                 (timeline(view, &note_form(&site.may, &view.episode), now))
@@ -224,7 +226,7 @@ fn why(view: &Incident, now: Now<'_>) -> Markup {
     let mut ended = view.around.failures().filter_map(|event| Some((event, event.to?)));
     let lines = view.annotation("description").lines();
     let suspect = view.around.change_before(first_bad);
-    // The page has newer answers to these than the notification had.
+    // The page has newer values for these facts than the notification had.
     let is_outdated =
         |name: &str| bad.is_some() && ["Since", "How bad", "Seen from", "Why"].contains(&name);
     html! {

@@ -1,7 +1,8 @@
 //! The web pages: pure functions from answers of the read API to HTML.
 //!
-//! The head of each page is the answer to a question, in one sentence. Good data is a thin flat
-//! line, and trouble is loud. Colour never speaks alone: a shape or a word says the same.
+//! Each page begins with its head: one sentence that answers the page's main question. Good data is
+//! a thin flat line, and problems stand out. Colour is never the only signal: a shape or a word
+//! says the same.
 //!
 //! All texts come from people, probers and targets, so templates escape them. The pages need no
 //! `style` attribute and no script in the document, so their policy allows neither
@@ -59,7 +60,7 @@ pub use trends::{FEW_PROBES, Trend};
 /// The style sheet of all pages.
 pub const STYLE: &str =
     concat!(include_str!("style.css"), include_str!("charts.css"), include_str!("site.css"));
-/// The script of all pages. It adds live updates, keys and changes.
+/// The script of all pages. It adds live updates, keyboard shortcuts, and the sending of forms.
 pub const SCRIPT: &str = concat!(include_str!("live.js"), include_str!("charts.js"));
 /// Allows only [`STYLE`] and [`SCRIPT`], from the server itself.
 pub const CONTENT_POLICY: &str = "default-src 'none'; style-src 'self'; script-src 'self'; \

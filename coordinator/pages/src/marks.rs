@@ -36,7 +36,7 @@ pub(crate) enum Mark {
     Made,
 }
 
-/// The mark of a state, and its word for those who do not see the mark.
+/// The mark of a state, with a hidden text for screen readers.
 pub(crate) fn mark(mark: Mark) -> Markup {
     let (class, word) = match mark {
         Mark::Up => ("s up", "up"),
@@ -90,7 +90,8 @@ fn bad_runs(runs: &[&str]) -> String {
     format!("{bad} of {} bad", runs.len())
 }
 
-/// What a reason says about the target. An unknown one is from a newer prober, and counts as bad.
+/// The class of a reason, such as good or bad. An unknown reason comes from a newer prober, and
+/// counts as bad.
 pub(crate) fn class(label: &str) -> Class {
     reason(label).map_or(Class::Bad, |reason| reason.class())
 }
@@ -98,7 +99,7 @@ pub(crate) fn class(label: &str) -> Class {
 /// The newest runs of a target, a row for each prober.
 pub(crate) fn runs_by_prober(voters: &[Voter]) -> Markup {
     const ROWS: usize = 8;
-    // The zone says more than the prober, unless several probers are there.
+    // A zone is a better label than a prober's name, unless several probers share the zone.
     let has_own_zone = |voter: &Voter| {
         !voter.zone.is_empty() && voters.iter().filter(|v| v.zone == voter.zone).count() == 1
     };
@@ -130,10 +131,10 @@ pub(crate) struct Bar {
 }
 
 const HOUR_S: i64 = 3_600;
-/// How far back the horizon goes.
+/// How far back the timeline of recent events goes.
 pub(crate) const HORIZON_S: i64 = 12 * HOUR_S;
 
-/// How high the row of a bar is.
+/// The height of a bar's row, in pixels.
 const ROW: usize = 17;
 /// How many characters of a name are beside its bar.
 const NAME_MAX: usize = 32;
@@ -147,7 +148,7 @@ pub(crate) fn horizon(now: Now<'_>, bars: &[Bar], changes: &[Timestamp]) -> Mark
     let height = ROW * bars.len();
     let offset_s = i64::from(now.local(now.at).offset().seconds());
     let first_hour = ((start + offset_s) / (2 * HOUR_S) + 1) * 2 * HOUR_S - offset_s;
-    // The last one would collide with "now".
+    // A label for every second hour, except one that would collide with "now".
     let hours = (0..6).map(|i| first_hour + i * 2 * HOUR_S);
     let hours = hours.filter(|at| *at < now.at.as_second() - HOUR_S * 3 / 2);
     let names: Vec<&str> = bars.iter().map(|bar| bar.name.as_str()).collect();
@@ -179,7 +180,8 @@ pub(crate) fn horizon(now: Now<'_>, bars: &[Bar], changes: &[Timestamp]) -> Mark
     }
 }
 
-/// A bar between two per cents of the width, with its name on the side that has more room.
+/// Draws a bar from `from` to `to`, in percent of the width. Its name is on the side with more
+/// room.
 fn draw(bar: &Bar, from: f64, to: f64, y: usize) -> Markup {
     const WIDTH_MIN: f64 = 0.4;
     let width = (to - from).max(WIDTH_MIN);

@@ -1,4 +1,4 @@
-//! The first page: does anything need me?
+//! The overview, which is the first page. It shows whether anything needs a person.
 
 use maud::{Markup, html};
 
@@ -67,7 +67,7 @@ fn subjects(alerts: &[Firing<'_>]) -> String {
     names(subjects.iter().map(String::as_str))
 }
 
-/// The answer while nobody is needed at once.
+/// The tone, title and sentence of the head while there are no urgent alerts.
 fn calm(now: Now<'_>, view: &Overview, found: &Findings<'_>) -> (Tone, String, String) {
     let words = text(&view.search.words);
     let named = |verdict: &str| -> Vec<&str> {
@@ -99,7 +99,7 @@ fn calm(now: Now<'_>, view: &Overview, found: &Findings<'_>) -> (Tone, String, S
             say(Tone::Finding, &title, format!("{title} can wait until tomorrow."))
         }
         (_, _, [_, ..]) => {
-            // Those that are down come first, so the probes without a name are unknown, too.
+            // Down probes are listed first, so the probes that were left out are unknown, too.
             let count = unknown.len() + view.troubled_more;
             let who = names_of(&unknown, count);
             let verb = if count == 1 { "is" } else { "are" };

@@ -34,13 +34,14 @@ pub struct ProbePage {
     pub alerts: List<Alert>,
     /// Its events.
     pub around: Surroundings,
-    /// The browser keeps the parts that it has drawn from the next three fields, which are empty.
+    /// Set for a live update in which the browser keeps the history that it already shows. The next
+    /// three fields are empty then.
     pub keeps_history: bool,
     /// The last 90 days, in steps of an hour.
     pub hours: History,
     /// The range that the viewer has chosen.
     pub chosen: History,
-    /// The word of this range in [`RANGES`]. Empty if the viewer has selected it in a chart.
+    /// The key of this range in [`RANGES`]. Empty if the viewer has selected the range in a chart.
     pub range: &'static str,
 }
 

@@ -1,4 +1,4 @@
-//! Bad runs: how far they got, and where their time went.
+//! Draws bad runs: the step in which they failed, and how long each phase took.
 
 use maud::{Markup, html};
 use probity_proto::reason::Class;
@@ -29,7 +29,7 @@ pub(crate) fn failure(kind: &str, run: &Run) -> (&'static str, String) {
     let found = STEPS.iter().find_map(|(prefix, step)| Some((*step, reason.strip_prefix(prefix)?)));
     let answer = if kind.starts_with("http") { "HTTP" } else { "answer" };
     let (step, rest) = found.unwrap_or_else(|| {
-        // A connection can break in any step: in the one after the last that ended.
+        // A connection can break in any step. Blame the step after the last complete one.
         let has = |phase: &str| run.phases.iter().any(|p| p.name == phase);
         match reason.starts_with("connection_") && !has("request") && !has("first_byte") {
             true => ("TCP", reason),
@@ -69,7 +69,7 @@ pub(crate) fn reach(kind: &str, run: &Run) -> Markup {
     }
 }
 
-/// The same with times, across the page.
+/// How far a run got, with the duration of each step, across the whole page.
 pub(crate) fn ladder(kind: &str, run: &Run) -> Markup {
     let (failed, what) = failure(kind, run);
     html! {

@@ -1,8 +1,8 @@
-//! What a person looks for on the first page. It is in the address, so it can be sent to others.
+//! The viewer's search on the overview. It is part of the URL, so it can be sent to others.
 
 use std::fmt::Write;
 
-/// By what the healthy probes are grouped.
+/// How the healthy probes are grouped.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum Grouping {
     /// The namespace.
@@ -20,7 +20,7 @@ impl Grouping {
     pub(crate) const ALL: [Grouping; 4] =
         [Grouping::Namespace, Grouping::Service, Grouping::Team, Grouping::Zone];
 
-    /// Reads the word of an address. An unknown word is the default.
+    /// Parses the value of `by` in a URL. An unknown value gives the default.
     pub fn parse(word: &str) -> Grouping {
         let found = Grouping::ALL.into_iter().find(|by| by.word() == word);
         found.unwrap_or_default()
@@ -40,7 +40,7 @@ impl Grouping {
     }
 }
 
-/// What a person looks for on the first page.
+/// The viewer's search on the overview.
 #[derive(Debug, Clone, Default)]
 pub struct Search {
     /// The words, as the person wrote them.

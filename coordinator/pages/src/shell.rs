@@ -1,4 +1,4 @@
-//! The frame of each page: navigation, head, and what the data is worth.
+//! The frame of each page: navigation, head, and a footer that shows how reliable the data is.
 
 use maud::{DOCTYPE, Markup, html};
 use probity_proto::text::printable_lines;
@@ -39,9 +39,9 @@ pub enum Tone {
     Fine,
     /// Something to look at, without hurry.
     Finding,
-    /// Somebody takes care of it.
+    /// An urgent alert that a person is handling.
     Taken,
-    /// Somebody is needed.
+    /// A person is needed at once.
     Alarm,
 }
 
@@ -104,11 +104,11 @@ pub(crate) fn incident_path(episode: &str) -> Option<String> {
     Some(format!("/incidents/{namespace}/{number}"))
 }
 
-/// The answer at the top of a page.
+/// The top of a page: one sentence that answers the page's main question, and its details.
 pub(crate) struct Head {
     pub(crate) section: Section,
     pub(crate) tone: Tone,
-    /// The name of the tab.
+    /// The title of the browser tab.
     pub(crate) title: String,
     pub(crate) sentence: String,
     pub(crate) more: Markup,
@@ -151,7 +151,7 @@ pub(crate) fn document(site: &Site, head: &Head, main: &Markup) -> String {
     skeleton(&format!("{} – Probity", head.title), head.tone, &links, &body)
 }
 
-/// What all documents share, also those without navigation. `links` go into the element `head`.
+/// The HTML that all documents share, even those without navigation. `links` go into `<head>`.
 pub(crate) fn skeleton(title: &str, tone: Tone, links: &Markup, body: &Markup) -> String {
     let (colour, mark) = tone.icon();
     let icon = format!(
@@ -173,7 +173,7 @@ pub(crate) fn skeleton(title: &str, tone: Tone, links: &Markup, body: &Markup) -
             (body)
         }
     };
-    // Texts are printable already. This also covers what is in addresses and fields.
+    // Texts are free of control characters already. This also cleans URLs and form fields.
     printable_lines(&page.into_string())
 }
 
@@ -218,7 +218,7 @@ fn header(site: &Site, head: &Head) -> Markup {
     }
 }
 
-/// What the data is worth: how old it is, and whether all parts agree.
+/// Shows how reliable the data is: its age, and the health of coordinators and probers.
 fn footer(status: &Status) -> Markup {
     let reached = status.members.iter().filter(|m: &&Member| m.reachable != Some(false)).count();
     let probers = &status.probers;
@@ -241,7 +241,7 @@ fn footer(status: &Status) -> Markup {
     }
 }
 
-/// Fillings that the drawings share.
+/// The SVG fill patterns that the drawings share.
 fn patterns() -> Markup {
     html! {
         svg.defs width="0" height="0" aria-hidden="true" {
@@ -266,7 +266,7 @@ fn keys() -> Markup {
     }
 }
 
-/// A page that says why there is nothing else to show.
+/// A page that shows only an error message.
 pub fn message(site: &Site, problem: &str) -> String {
     let sentence = format!("{}.", capitalized(&text(problem)));
     let mut head = Head::new(Section::Overview, Tone::Fine, problem, sentence);

@@ -1,4 +1,4 @@
-//! What surrounds a probe: the events that its charts show as bands, and what helps in an incident.
+//! The context of a probe: the events that its charts show as bands, and facts for incidents.
 
 use jiff::Timestamp;
 
@@ -9,7 +9,7 @@ pub struct Surroundings {
     pub events: Vec<Event>,
     /// The time between two runs of one prober.
     pub interval_seconds: f64,
-    /// The first of the bad runs that still continue.
+    /// When the current series of bad runs began.
     pub failing_since: Option<Timestamp>,
     /// Other probes of its namespace that are up at the same address.
     pub fine_neighbours: Vec<String>,
@@ -75,7 +75,7 @@ impl Surroundings {
         self.events.iter().filter(|event| event.kind.is_failure())
     }
 
-    /// The last change within a day before a time. A deploy of the service itself comes first.
+    /// The last change in the 24 hours before `at`. A deploy of the service itself is preferred.
     pub(crate) fn change_before(&self, at: Timestamp) -> Option<&Event> {
         let is_before = |e: &&Event| e.from <= at && at.as_second() - e.from.as_second() < 86_400;
         let last = |kind| self.events.iter().filter(is_before).find(|event| event.kind == kind);
@@ -86,13 +86,13 @@ impl Surroundings {
 /// When the budget of an SLO was spent.
 #[derive(Debug, Clone, Default)]
 pub struct Spending {
-    /// Since when the SLO counts.
+    /// When the SLO began to count runs.
     pub since: Timestamp,
     /// The share of the budget that one bad run spends.
     pub share_of_run: f64,
-    /// The hours with bad runs in the last two windows: hours since 1970, and runs.
+    /// The hours with bad runs in the last two windows, as (hours since 1970, bad runs).
     pub hours: Vec<(i64, u64)>,
-    /// The hours of one window.
+    /// The length of the window in hours.
     pub window_hours: i64,
     /// Whether a slow run counts as bad.
     pub limits_duration: bool,
@@ -105,13 +105,13 @@ impl Spending {
         self.hours.iter().filter(move |(hour, _)| (0..self.window_hours).contains(&(newest - hour)))
     }
 
-    /// The share of the budget that is left at a time. For the future, no further run fails.
+    /// The share of the budget that is left at a time. A forecast assumes that no more runs fail.
     pub(crate) fn left_at(&self, at_s: f64) -> f64 {
         1.0 - self.window_at(at_s).map(|(_, bad)| *bad).sum::<u64>() as f64 * self.share_of_run
     }
 
-    /// The bad runs that each failure has in the present window. Failures in the same hour share
-    /// its runs by their durations.
+    /// The number of bad runs that each failure caused in the current window. Failures in the same
+    /// hour split that hour's bad runs in proportion to their durations.
     pub(crate) fn costs<'a>(
         &self,
         around: &'a Surroundings,

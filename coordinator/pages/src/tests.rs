@@ -1,4 +1,4 @@
-//! Tests of whole pages: what the head says in each state, and that texts of others do nothing.
+//! Tests of whole pages: what the head says in each state, and that untrusted text is harmless.
 
 mod charts;
 mod samples;
@@ -32,7 +32,7 @@ fn check(probes: &[(usize, &str)], alerts: &[&Value], expected: [&str; 3]) {
     let page = overview(&site(), &view(probes, alerts));
     let [class, title, sentence, more] = head(&page);
     assert_eq!([class, title, format!("{sentence} {more}").trim().to_owned()], expected);
-    // Only an alert that nobody has can be acknowledged.
+    // Only an alert that is not yet handled can be acknowledged.
     assert_eq!(page.contains("class=\"btn one ack\""), expected[0] == "bad", "{page}");
 }
 

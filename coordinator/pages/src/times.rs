@@ -48,7 +48,7 @@ impl From<Now<'_>> for Timestamp {
 }
 
 impl Now<'_> {
-    /// A time on the clock of the viewer.
+    /// Converts a time to the viewer's time zone.
     pub(crate) fn local(self, at: Timestamp) -> Zoned {
         at.to_zoned(self.zone.0.clone())
     }
@@ -64,7 +64,7 @@ impl Now<'_> {
     }
 }
 
-/// A time with its words.
+/// A time with its formatted text.
 #[derive(Debug, Clone)]
 pub(crate) struct Time {
     at: Timestamp,

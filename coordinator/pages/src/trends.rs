@@ -37,7 +37,7 @@ pub struct Trend {
     pub groups: Vec<(String, Series)>,
 }
 
-/// The last day of some probes: in each step, the worst of them.
+/// Draws the last 24 hours of several probes as one strip. Each step shows the worst probe.
 pub(crate) fn day_strip<'a>(days: impl Iterator<Item = &'a Series>) -> Markup {
     let worse = |a: Vec<Option<f64>>, b: Vec<Option<f64>>| {
         a.into_iter().zip(b).map(|(a, b)| if a > b { a } else { b }).collect()
@@ -45,7 +45,8 @@ pub(crate) fn day_strip<'a>(days: impl Iterator<Item = &'a Series>) -> Markup {
     strip(&days.map(Series::bad_shares).reduce(worse).unwrap_or_default(), 0.1, 20, "Last 24 h")
 }
 
-/// The strip, the newest 95th percentile, and the budget of the worst of some probes.
+/// The strip, the newest 95th percentile, the uptime and the remaining budget of several probes.
+/// Each value is that of the worst probe.
 fn numbers(probes: &[(&Trend, &Series)]) -> Markup {
     let days = || probes.iter().map(|(_, day)| *day);
     let newest = days().filter_map(|day| day.p95_seconds.iter().rev().find_map(|p95| *p95));

@@ -79,7 +79,7 @@ fn in_detail(now: Now<'_>, firing: &Firing<'_>) -> Markup {
     }
 }
 
-/// The probers of the first target that is down, or of the first one.
+/// The probers of the first target that is down, or of the first target if none is down.
 pub(crate) fn failing_check(checks: &[Check]) -> &[crate::view::Voter] {
     let down = checks.iter().find(|check| check.verdict == "down");
     down.or(checks.first()).map_or(&[], |check| &check.probers)
@@ -220,7 +220,8 @@ pub(crate) fn what(probe: &Probe, now: Now<'_>) -> String {
     }
 }
 
-/// Who was notified of a probe in trouble, or how to change that.
+/// The receivers that were notified of a probe in trouble. If no alert covers the probe, a hint on
+/// how to add one.
 fn notified(site: &Site, found: &Findings<'_>, probe: &Object<Probe>) -> Markup {
     let tickets = found.tickets.iter().filter(|firing| firing.is_about(probe));
     let receivers = tickets.flat_map(|firing| &firing.alert.status.receivers);

@@ -23,7 +23,7 @@ impl<S> Default for List<S> {
 /// An object with its status.
 #[derive(Debug, Clone, Default, Deserialize)]
 pub struct Object<S> {
-    /// Its names.
+    /// Its name and namespace.
     #[serde(default)]
     pub metadata: Metadata,
     /// Its state.
@@ -46,7 +46,7 @@ mod game_days;
 pub use game_days::*;
 
 views! {
-    /// The names of an object.
+    /// The name and namespace of an object.
     Metadata {
         /// The name within the namespace.
         name: String,
@@ -54,7 +54,7 @@ views! {
         namespace: String,
     }
 
-    /// When an answer was true.
+    /// The moment that an answer describes.
     AsOf {
         /// The time of the cluster.
         time: Timestamp,
@@ -112,7 +112,7 @@ views! {
 
     /// A halt of all faults.
     Halt {
-        /// What the person said.
+        /// The reason that the person gave.
         reason: String,
     }
 
@@ -192,7 +192,7 @@ views! {
     Outcomes {
         /// How many.
         count: u32,
-        /// `good`, or why not.
+        /// `good`, or the reason why the runs were not good.
         reason: String,
     }
 
@@ -202,7 +202,7 @@ views! {
         at: Timestamp,
         /// How long it took.
         duration_seconds: f64,
-        /// `good`, or why not.
+        /// `good`, or the reason why the run was not good.
         reason: String,
         /// The error, in words.
         message: String,
@@ -214,7 +214,7 @@ views! {
         certificate_expires_at: Option<Timestamp>,
         /// The hops to the target, if it traced them.
         path: String,
-        /// Where its time went.
+        /// Its phases, with their durations.
         phases: Vec<Phase>,
     }
 
@@ -252,11 +252,11 @@ views! {
         episode: String,
         /// The texts of its notifications.
         annotations: BTreeMap<String, String>,
-        /// Who takes care of it.
+        /// The acknowledgement, if a person is handling the alert.
         acknowledged: Option<Acknowledged>,
-        /// What keeps receivers from hearing of it.
+        /// The holds that delay its notifications.
         held_by: Vec<Hold>,
-        /// Who was notified.
+        /// The receivers that were notified.
         receivers: Vec<Delivery>,
         /// Labels, such as `service`.
         labels: BTreeMap<String, String>,
@@ -276,7 +276,7 @@ views! {
         rule: String,
         /// When the failure began, if that is known.
         began_at: Option<Timestamp>,
-        /// Since when it is better.
+        /// When the alert began to cool down, if it is cooling down.
         cooling_since: Option<Timestamp>,
         /// When it fired.
         fired_at: Timestamp,
@@ -284,13 +284,13 @@ views! {
         resolved_at: Option<Timestamp>,
         /// The texts of its notifications.
         annotations: BTreeMap<String, String>,
-        /// Who takes care of it.
+        /// The acknowledgement, if a person is handling the alert.
         acknowledged: Option<Acknowledged>,
-        /// Who was notified.
+        /// The receivers that were notified.
         receivers: Vec<Delivery>,
     }
 
-    /// A person who takes care of an alert.
+    /// A person's acknowledgement of an alert.
     Acknowledged {
         /// The person.
         by: String,
@@ -304,9 +304,9 @@ views! {
         what: String,
     }
 
-    /// What one receiver knows of an alert.
+    /// The delivery of an alert to one receiver.
     Delivery {
-        /// Its name.
+        /// The name of the receiver.
         receiver: String,
         /// Whether it accepted the newest state.
         delivered: bool,
@@ -324,13 +324,13 @@ views! {
         probe: String,
         /// The share of good runs that it asks for.
         target_ppm: u64,
-        /// Over which time.
+        /// The length of its window.
         window_seconds: f64,
-        /// What is left.
+        /// The remaining error budget.
         budget: Budget,
         /// The runs in the window.
         window: Window,
-        /// When it alerts.
+        /// Its burn-rate rules.
         rules: Vec<Rule>,
         /// Whether too much data is missing to judge.
         no_data: bool,
@@ -340,9 +340,9 @@ views! {
     Budget {
         /// The share that is left. Negative if more than all is spent.
         left_ppm: i64,
-        /// The same as time of a full outage.
+        /// The remaining budget, as the duration of a full outage.
         left_seconds: f64,
-        /// The whole budget as time of a full outage.
+        /// The whole budget, as the duration of a full outage.
         total_seconds: f64,
     }
 
@@ -368,7 +368,7 @@ views! {
         state: String,
         /// Since when.
         since: Timestamp,
-        /// The limit.
+        /// The burn rate at which the rule fires.
         burn_rate: f64,
         /// The burn rate in the long window.
         long_burn: f64,
@@ -386,11 +386,11 @@ views! {
     Annotation {
         /// When it happened.
         at: Timestamp,
-        /// What.
+        /// The description of the change.
         text: String,
-        /// Who announced it.
+        /// The sender of the announcement.
         actor: String,
-        /// Who did it.
+        /// The person who made the change, according to the sender.
         author: String,
     }
 
@@ -414,7 +414,7 @@ impl Probe {
 }
 
 impl Slo {
-    /// When the budget is gone at the rate of the shortest window, while an alert fires.
+    /// While an alert fires: when the budget will run out at the burn rate of the shortest window.
     pub(crate) fn gone_at(&self, now: Timestamp) -> Option<Timestamp> {
         self.rules.iter().find(|rule| rule.state == "firing")?;
         let fastest = self.rules.iter().min_by_key(|rule| rule.short_seconds as u64)?;

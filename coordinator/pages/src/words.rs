@@ -10,8 +10,8 @@ const NO_BREAK: &str = "\u{a0}";
 const SECOND_US: i64 = 1_000_000;
 const UNITS: [&str; 9] = ["ms", "s", "min", "h", "d", "%", "µs", "probers", "zones"];
 
-/// A text from elsewhere, for people: without control characters, with its numbers beside their
-/// units, and with `connect refused` instead of `connect_refused`.
+/// Prepares an external text for display. It has no control characters afterwards, a number stays
+/// on the line of its unit, and `connect_refused` becomes `connect refused`.
 pub(crate) fn text(text: &str) -> String {
     let mut out = String::with_capacity(text.len());
     for (i, word) in printable(text).split(' ').enumerate() {
@@ -85,7 +85,7 @@ pub(crate) fn thousands(number: u64) -> String {
     out
 }
 
-/// A share: `97 %`, `99.19 %`. Only the whole is 100 %.
+/// Formats a share: `97 %`, `99.19 %`. A share below 1 is never shown as 100 %.
 pub(crate) fn percent(share: f64) -> String {
     let percent = share * 100.0;
     let digits = match percent {
@@ -93,7 +93,7 @@ pub(crate) fn percent(share: f64) -> String {
         p if p >= 99.0 => 2,
         _ => 1,
     };
-    // Rounding must not turn nearly all into all.
+    // Rounding must not turn 99.999 % into 100 %.
     let shown = if percent < 100.0 { percent.min(99.99) } else { percent };
     let number = format!("{shown:.digits$}");
     let number =
@@ -101,7 +101,7 @@ pub(crate) fn percent(share: f64) -> String {
     format!("{number}{NO_BREAK}%")
 }
 
-/// Begins a sentence with a name.
+/// Makes the first letter upper case, so that a name can begin a sentence.
 pub(crate) fn capitalized(text: &str) -> String {
     let mut chars = text.chars();
     chars.next().map_or_else(String::new, |first| first.to_uppercase().chain(chars).collect())

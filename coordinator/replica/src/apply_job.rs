@@ -1,4 +1,4 @@
-//! Long commands, which are applied beside the member, so that ticks and messages do not wait.
+//! Long commands, which are applied on another thread, so that ticks and messages do not wait.
 //!
 //! An `apply` of 10,000 resources can take longer than an election. The member moves its state into
 //! an [`ApplyJob`], which the driver runs on another thread, and gets both back as
@@ -45,7 +45,7 @@ impl ApplyJob {
     }
 }
 
-/// Runs the jobs of a member, and remembers the one that has its state.
+/// Starts the jobs of a member, and remembers which job holds the member's state.
 #[derive(Default)]
 pub(crate) struct Beside {
     pub(crate) run: Option<Box<dyn FnMut(ApplyJob) + Send>>,

@@ -98,7 +98,7 @@ impl Backup {
 /// Why a backup cannot be used.
 #[derive(Debug, thiserror::Error)]
 pub enum BackupError {
-    /// A part is missing, out of order, or one too many.
+    /// A part is missing, out of order, or surplus.
     #[error("the backup is not whole: {0}")]
     Parts(&'static str),
     /// A row is invalid, or a newer version wrote it.

@@ -1,7 +1,7 @@
 //! Checks that bytes are a command, without building it in memory.
 //!
 //! A follower checks each entry on the replica's thread, and answers no heartbeat meanwhile. A
-//! large `apply` has 10,000 resources. As one list they take tens of megabytes, and getting that
+//! large `apply` has 10,000 resources. As one list they take tens of megabytes, and allocating that
 //! memory took several times as long as decoding. So resources are decoded one by one, and dropped.
 
 use probity_proto::v1::{ApplyResources, Command, Resource};

@@ -22,7 +22,7 @@ impl ClusterClock {
         *self = ClusterClock { base_us: log_time_us.max(wall_us), base_mono_us: mono_us };
     }
 
-    /// Takes over the log time that a follower just applied.
+    /// Adopts the log time that a follower just applied.
     pub fn follow(&mut self, log_time_us: i64, mono_us: u64) {
         if log_time_us > 0 {
             *self = ClusterClock { base_us: log_time_us, base_mono_us: mono_us };

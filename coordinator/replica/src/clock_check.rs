@@ -53,8 +53,8 @@ pub(crate) struct ClockQuorum {
 }
 
 impl Replica {
-    /// Whether this leader may propose, because the wall clocks of a quorum agree with its own. A
-    /// member that never received the time does not check.
+    /// Whether this leader may propose, because the wall clocks of a quorum agree with its own. The
+    /// check is skipped if the host has never passed its clocks to this member.
     pub fn clocks_agree(&self) -> bool {
         let Some(raft) = &self.raft else { return true };
         let settled = self.council.agreed.is_some() && self.council.term == raft.raft.term;

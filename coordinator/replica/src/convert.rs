@@ -115,8 +115,8 @@ pub(crate) fn to_peer(cluster_id: &str, mut m: eraftpb::Message) -> Option<PeerM
     })
 }
 
-/// Checks that an entry can be applied. An entry that cannot be applied would end every member that
-/// applies it, now and after each restart. So it must not enter a log.
+/// Checks that an entry can be applied. An entry that cannot be applied would stop every member
+/// that applies it, now and after each restart. So it must not enter a log.
 fn check_command(entry: &eraftpb::Entry) -> Result<(), BadMessage> {
     let command = match entry.entry_type {
         eraftpb::EntryType::EntryConfChangeV2 => {

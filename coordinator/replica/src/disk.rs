@@ -3,13 +3,13 @@
 //! A full disk is the only store error that a member survives. After any error redb refuses to use
 //! its open file again. The member therefore does in place what a crash and a restart would do: it
 //! drops everything but the data for reads, transfers leadership, and opens its file again once
-//! there is space. All promises of the member are on disk, and unwritten changes have no effect. A
-//! failed sync always ends the member, whatever its error code: earlier writes may be lost although
-//! they can still be read.
+//! there is space. Everything that the member has acknowledged is on disk, and unwritten changes
+//! have no effect. A failed sync always stops the member, whatever its error code: earlier writes
+//! may be lost although they can still be read.
 //!
 //! redb returns space only by a compaction, which blocks the member. So the file is compacted
-//! before the member takes part, and later by one follower at a time, each in its own minute of log
-//! time.
+//! before the member takes part in the group, and later by one follower at a time, each in its own
+//! minute of log time.
 
 use crate::Fatal;
 use crate::interface::{Input, Outputs, Reply, Role, Status};
@@ -27,12 +27,12 @@ pub trait StoreFile: Send {
 
 /// How many ticks to wait before checking a full disk again.
 const RETRY_TICKS: u64 = 20;
-/// The disk counts as free again when this much can be written. That lasts for some seconds, so the
-/// member does not switch back and forth.
+/// The disk counts as free again when this much can be written. This is enough for several seconds,
+/// so the member does not switch back and forth.
 const FREE_BYTES_MIN: usize = 1 << 20;
 /// A file is compacted when the used part is smaller than its size divided by this.
 const COMPACT_RATIO: u64 = 2;
-/// How long the turn of one follower lasts, in log time.
+/// Followers take turns to compact their files. This is the length of one turn, in log time.
 const TURN_US: i64 = 60_000_000;
 /// How often a follower checks whether it is its turn.
 const CHECK_TURN_TICKS: u64 = 100;
@@ -181,7 +181,8 @@ impl Replica {
         Ok(())
     }
 
-    /// Whether a pause of this member delays no request, and no other member may pause now.
+    /// Whether this member may pause to compact its file: a pause delays no request, and it is this
+    /// member's turn, so no other member pauses.
     fn may_pause(&self) -> bool {
         let status = self.status();
         let followed =
@@ -194,7 +195,7 @@ impl Replica {
         status.voters.iter().position(|id| *id == status.identity.id) == Some(turn as usize)
     }
 
-    /// How often the file was compacted since the start.
+    /// How many times the file was compacted since the start.
     pub fn compactions(&self) -> u64 {
         self.compactions
     }
@@ -211,7 +212,7 @@ fn compact_if_wasteful(db: &mut redb::Database, bytes: u64) -> Result<bool, redb
     }
     match db.compact() {
         Ok(done) => Ok(done),
-        // A backup or snapshot is being read. A later turn tries again.
+        // Any other error means that a backup or snapshot is being read. A later turn retries.
         Err(redb::CompactionError::Storage(e)) => Err(e.into()),
         Err(_) => Ok(false),
     }

@@ -1,5 +1,5 @@
-//! Drives a [`Replica`]: it batches proposals, assigns replies to callers, and makes this member a
-//! leader that may act.
+//! Drives a [`Replica`]: it batches proposals, routes replies to callers, and takes an elected
+//! member through the steps before it may act as the leader.
 //!
 //! The driver has no clock, thread or socket. Its host collects [`DriverEvent`]s while a step runs,
 //! passes them to the next step together with the time, and carries out the [`Actions`]. A
@@ -26,11 +26,11 @@ use crate::node::Replica;
 use crate::proposal_batcher::ProposalBatcher;
 use crate::propose::Draft;
 
-/// A host should not pass more events to one step. More can gather while the previous step is
-/// written to the disk.
+/// The most events that a host should pass to one step. More than this can queue up while the
+/// previous step is written to the disk.
 pub const EVENTS_MAX: usize = 512;
-/// The driver reports an elected member whose wall clock does not agree with a quorum's after this
-/// time.
+/// How long an elected member waits for its wall clock to agree with a quorum's. After this time,
+/// the driver reports that the clocks disagree.
 const CLOCKS_PATIENCE_US: u64 = 5_000_000;
 
 /// An event for a member. `C` is the type of a caller, which gets the reply to its request.
@@ -164,9 +164,9 @@ enum Phase {
 /// The `Tick` command of a leader, which applies the deadlines in the state.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum TickCommand {
-    /// The next tick looks for a deadline that has passed.
+    /// At the next tick, the driver checks whether a deadline has passed.
     Idle,
-    /// The next step looks for one, because the last command has left work to do.
+    /// The driver checks at the next step, because the last command has left work to do.
     Due,
     /// A command is in progress.
     Proposed,
@@ -228,8 +228,8 @@ impl<C> Driver<C> {
         &mut self.replica
     }
 
-    /// Forgets callers that do not wait any more. raft may drop reads without a reply, so this is
-    /// the only end of some requests.
+    /// Forgets callers that do not wait any more. raft may drop reads without a reply, so some
+    /// requests are removed only here.
     pub fn forget_callers(&mut self, still_waits: impl Fn(&C) -> bool) {
         self.waiting.retain(|_, waiter| match waiter {
             Waiter::Change(caller) | Waiter::Read(caller) => still_waits(caller),
@@ -431,7 +431,7 @@ impl<C> Driver<C> {
         waiters.filter(|(_, waiter)| matches!(waiter, Waiter::Change(_))).count()
     }
 
-    /// Notices a new term or leader.
+    /// Updates the phase if the term or the leader has changed.
     fn follow_leader(&mut self, now: HostTime) {
         let (term, leader) = (self.replica.term(), self.replica.leader());
         if (self.term, self.leader) == (term, leader) {
@@ -442,8 +442,8 @@ impl<C> Driver<C> {
             Role::Leader => Phase::Elected { since_us: now.mono_us, reported: false },
             Role::Unformed | Role::Follower | Role::Candidate => Phase::Following,
         };
-        // The own proposals of an earlier leadership may never be answered, and do not concern this
-        // one.
+        // The driver's own proposals from an earlier leadership may never be answered, and no
+        // longer matter.
         self.waiting.retain(|_, waiter| matches!(waiter, Waiter::Change(_) | Waiter::Read(_)));
         self.first_tag_of_term = self.next_tag;
     }
@@ -473,7 +473,7 @@ impl<C> Driver<C> {
             }
             Some(Waiter::Tick) => {
                 let applied = matches!(reply, Reply::Applied { .. });
-                // If the command has left checks to move, the next one follows at once.
+                // If the command has left checks to move, the next `Tick` follows at once.
                 let unfinished = applied && !self.replica.state().passes.is_empty();
                 let tick = if unfinished { TickCommand::Due } else { TickCommand::Idle };
                 self.phase = Phase::Leading(tick);

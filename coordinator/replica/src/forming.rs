@@ -5,7 +5,7 @@
 //! the next one continues the formation. But a member that lost its data has a new id, and the old
 //! formation may have no quorum without it. So [`next_attempt`] then replaces the formation.
 //!
-//! Two rules prevent a second cluster beside one that has data:
+//! Two rules prevent a second cluster from forming while one with data exists:
 //! - A member with `InitCluster` in its log stays, because a majority may have committed it. The
 //!   command is proposed only when all first members have joined, and the next attempt needs all of
 //!   them, too. So one of the two never completes.
@@ -36,8 +36,9 @@ pub struct Founder {
     pub formation: Option<Formation>,
 }
 
-/// Returns the number of the attempt that these members complete: that of the newest formation if
-/// it has the same members, or the next one. Returns all reasons why they cannot form a group.
+/// Returns the number of the attempt that these members should complete. It is the number of the
+/// newest formation if that has the same members, otherwise the next number. The error lists all
+/// reasons why they cannot form a group.
 pub fn next_attempt(founders: &[Founder]) -> Result<u32, Vec<String>> {
     let names: BTreeSet<&str> = founders.iter().map(|f| f.record.name.as_str()).collect();
     let mut problems = Vec::new();
@@ -108,8 +109,8 @@ impl Replica {
         Ok(())
     }
 
-    /// Stops raft, and forgets everything that this member knows from its group. The disk changes
-    /// with the next group.
+    /// Stops raft, and forgets everything that this member knows from its group. The data on disk
+    /// is replaced only when the next group is formed.
     fn forget_group(&mut self) {
         let Some(raft) = self.raft.take() else { return };
         self.unformed = Some(raft.raft.r.raft_log.store);

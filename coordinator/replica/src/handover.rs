@@ -95,7 +95,7 @@ impl Replica {
         })
     }
 
-    /// Whether the problem of this leader is solved when the voter leads.
+    /// Whether handing over to the voter `id` solves this leader's problem.
     fn solves(&self, reason: HandoverReason, id: u64) -> bool {
         match reason {
             HandoverReason::Operator | HandoverReason::Removed | HandoverReason::FullDisk => true,

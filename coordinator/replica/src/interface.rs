@@ -25,10 +25,10 @@ pub struct Config {
     /// The most bytes of committed entries that one step applies. Ticks must not wait for a long
     /// backlog.
     pub apply_bytes: u64,
-    /// A command that changes more than about this many rows is applied beside the member (see
+    /// A command that changes more than about this many rows is applied on another thread (see
     /// [`Replica::apply_beside`](crate::Replica::apply_beside)).
     pub apply_rows_max: usize,
-    /// A command with more bytes than this is applied beside the member, too.
+    /// A command with more bytes than this is applied on another thread, too.
     pub apply_in_place_bytes_max: usize,
     /// About how many bytes of the state are written with each tick. Other inputs wait for this
     /// write.
@@ -41,14 +41,14 @@ pub struct Config {
     /// The same limit in bytes. Reports of large fleets make large entries, and the log is kept in
     /// memory too.
     pub log_bytes_max: u64,
-    /// A smaller file is not compacted.
+    /// A store file smaller than this is not compacted.
     pub compact_bytes_min: u64,
     /// A disk is slow if the 99th percentile of its commits takes at least this many
     /// microseconds.
     pub slow_persist_us: u64,
     /// A leader hands over if its disk was slow for this many ticks.
     pub slow_ticks: u64,
-    /// The newest command version that this build understands. Tests set another one to play a
+    /// The newest command version that this build understands. Tests set another one to simulate a
     /// newer or an older build.
     pub command_version: u32,
 }
@@ -128,7 +128,7 @@ pub enum Input {
     },
     /// The member with this id cannot be reached now.
     Unreachable(u64),
-    /// A long command was applied beside the member.
+    /// A long command was applied on another thread.
     Applied(Box<AppliedJob>),
 }
 
@@ -228,8 +228,8 @@ pub struct Outputs {
     pub messages: Vec<PeerMessage>,
     /// Replies to callers, as (tag, reply).
     pub replies: Vec<(u64, Reply)>,
-    /// Whether a command was applied or the state was replaced. While a long command is applied
-    /// beside the member, this is false; its end reports the earlier commands, too.
+    /// Whether a command was applied or the state was replaced. This is false while a long command
+    /// is applied on another thread. The step that completes it reports the earlier commands, too.
     pub applied: bool,
     /// Whether another step is needed at once, even without new inputs.
     pub more: bool,
@@ -263,8 +263,8 @@ pub struct Status {
     pub commit: u64,
     /// The index of the newest applied entry.
     pub applied: u64,
-    /// The state hash belongs to the state after this entry. It follows `applied` each time the
-    /// state has been written.
+    /// The index of the entry that `state_hash` belongs to. It catches up with `applied` each time
+    /// the state has been written.
     pub hashed: u64,
     /// The state hash after that entry. All members have the same hash at the same index.
     /// `State::hash` may be newer than the disk.

@@ -108,8 +108,9 @@ impl Log {
         Some(self.entries.range(offset(low)?..offset(high)?).cloned().collect())
     }
 
-    /// The changes of rows that append `entries` after the entry before them. Later rows are
-    /// removed. A row that `entries` cut into is written again, together with them.
+    /// Plans the row changes that write `entries` and replace all entries from their first index
+    /// on. If that index is in the middle of a row, the row's earlier entries are written again
+    /// with them.
     pub(crate) fn plan_write(&self, entries: &[Entry]) -> RowChanges {
         let Some(first) = entries.first().map(|e| e.index) else { return RowChanges::default() };
         let first_removed = self.rows.partition_point(|row| *row < first);

@@ -26,7 +26,7 @@ use crate::validate_message::{Claim, NUMBER_MAX};
 /// more member could leave them without a quorum for ever.
 const LINGER_TICKS: u64 = 200;
 /// A member believes that it was removed if others say so for this many election time-outs. A
-/// member without a leader asks for votes once in one or two time-outs.
+/// member without a leader asks for votes every one to two time-outs.
 const REMOVED_ELECTIONS: u64 = 5;
 /// A claim of another member about this one is forgotten if it is not repeated within this many
 /// election time-outs.
@@ -34,8 +34,8 @@ const FORGOTTEN_ELECTIONS: u64 = 4;
 
 impl Replica {
     /// Prepares this member to join an existing group. It knows nothing until the leader sends a
-    /// snapshot, and until then it neither votes nor counts. A repeated call for the same group
-    /// does nothing.
+    /// snapshot, and until then it neither votes nor counts towards a quorum. A repeated call for
+    /// the same group does nothing.
     pub fn join(&mut self, cluster_id: &str) -> Result<(), FormError> {
         let identity = self.identity();
         if identity.cluster_id == cluster_id {
@@ -103,7 +103,7 @@ impl Replica {
 
     /// Compares the commit index in a leader's heartbeat with this member's log. If the leader
     /// counts on entries that are missing here, the heartbeat must not reach raft. If the leader
-    /// repeats this claim, this disk has lost acknowledged entries, and the member ends.
+    /// repeats this claim, this disk has lost acknowledged entries, and the member stops.
     fn check_claimed_commit(
         &mut self,
         leader: u64,
@@ -131,8 +131,8 @@ impl Replica {
     }
 
     /// Handles the reply that this member does not belong to the sender's group. Only a sender that
-    /// has applied at least as much can have seen the removal. The member believes it if the reply
-    /// is repeated over some elections while it hears no leader.
+    /// has applied at least as many entries can have seen the removal. The member accepts its
+    /// removal if the reply repeats for several election time-outs while it has no leader.
     pub(crate) fn on_not_member(&mut self, told: &NotMember) -> Result<(), Fatal> {
         let led = self.raft.as_ref().is_some_and(|r| r.raft.leader_id != raft::INVALID_ID);
         if self.joining() || led || told.applied < self.applied || told.applied > NUMBER_MAX {
@@ -284,8 +284,8 @@ impl Replica {
         }
     }
 
-    /// Whether a member was heard within two election time-outs. raft has a flag for this, but
-    /// clears it at every check of the quorum, so for a moment every member looks silent.
+    /// Whether this member has heard from `id` within two election time-outs. raft has a flag for
+    /// this, but clears it at every check of the quorum, so for a moment every member looks silent.
     pub(crate) fn answers(&self, id: u64) -> bool {
         let lately = 2 * self.config.election_ticks as u64;
         self.heard.get(&id).is_some_and(|at| self.ticks.saturating_sub(*at) <= lately)
@@ -346,7 +346,7 @@ impl Replica {
         Ok(())
     }
 
-    /// Ends this member when enough time has passed since its removal.
+    /// Stops this member when enough time has passed since its removal.
     pub(crate) fn end_after_removal(&self) -> Result<(), Fatal> {
         match self.removed_at {
             Some((index, at)) if self.ticks - at >= LINGER_TICKS => Err(Fatal::Removed { index }),

@@ -83,18 +83,18 @@ pub struct Replica {
     snapshots_made: u64,
     /// The files of the history.
     segments: Option<Segments>,
-    /// Opens the file again after the disk was full. Without it, a full disk ends the member like
+    /// Opens the file again after the disk was full. Without it, a full disk stops the member like
     /// any other error.
     pub(crate) medium: Option<Box<dyn StoreFile>>,
     /// Set while the disk is full. Raft does not run then.
     pub(crate) full: Option<Full>,
     pub(crate) compactions: u64,
-    /// The last turn in which the size of the file was checked.
+    /// The last compaction turn in which the size of the file was checked.
     pub(crate) looked_in_turn: i64,
     pub(crate) disks: Disks,
     /// When this member last heard from each other member, in ticks.
     pub(crate) heard: BTreeMap<u64, u64>,
-    /// The entry at which this member applied its own removal, and the tick.
+    /// The index of the entry that removed this member, and the tick at which it was applied.
     pub(crate) removed_at: Option<(u64, u64)>,
     pub(crate) leaps: TermLimiter,
     /// The claim of other members that this member was removed.
@@ -104,8 +104,8 @@ pub struct Replica {
     /// The last known times of this host's clocks.
     pub(crate) host: Option<HostTime>,
     pub(crate) council: ClockQuorum,
-    /// Up to this index, a bug that the simulator put back has applied entries that may never be
-    /// committed.
+    /// Only for a bug that the simulator reintroduces: entries up to this index were applied,
+    /// although they may never be committed.
     #[cfg(feature = "sim-bugs")]
     pub(crate) rash: u64,
 }

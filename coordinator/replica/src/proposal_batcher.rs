@@ -1,8 +1,8 @@
 //! A queue that batches proposals.
 //!
 //! A step that proposes costs each member a disk write and a message or two, however many proposals
-//! it contains, so many callers should share one. While proposals are in progress, new ones wait
-//! until they are as many as those, or until those are answered. A single caller never waits, and
+//! it contains, so callers should share steps. New proposals wait until their number reaches the
+//! number of proposals in progress, or until those are answered. A single caller never waits, and
 //! no caller waits longer than a tick.
 
 /// A batch of this size is sent without further waiting.

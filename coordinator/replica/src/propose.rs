@@ -19,7 +19,7 @@ use crate::node::{MESSAGE_BYTES, Replica};
 pub struct Draft {
     version: u32,
     body: Bytes,
-    /// Fields that were added later. The fields of a message may be in any order.
+    /// Encoded fields that `and` has added. The fields of a message may be in any order.
     more: Vec<u8>,
 }
 

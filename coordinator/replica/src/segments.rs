@@ -1,9 +1,9 @@
 //! Keeps the files of the history equal to the list of segments in the state.
 //!
 //! A member writes each segment that apply makes. A snapshot contains only the list, because the
-//! files can have a gigabyte: the member takes part at once, and fetches the files from the others,
-//! newest first. The same heals a file that was lost or damaged. The hash in the list proves each
-//! file. No error of these files ends a member.
+//! files can add up to a gigabyte. The member takes part in the group at once, and fetches the
+//! files from the others, newest first. It replaces a lost or damaged file in the same way. Each
+//! file is verified against its hash in the list. An error with these files never stops a member.
 
 use std::collections::{BTreeSet, VecDeque};
 
@@ -29,7 +29,7 @@ pub trait SegmentFiles: Send {
     fn list(&self) -> BTreeSet<u64>;
 }
 
-/// The files of one member, and the work on them.
+/// The segment files of one member, and the pending writes, fetches and removals.
 pub(crate) struct Segments {
     files: Box<dyn SegmentFiles>,
     unwritten: VecDeque<SegmentData>,
@@ -61,7 +61,7 @@ impl Segments {
     }
 
     pub(crate) fn store(&mut self, segment: SegmentData) {
-        // After a restart, the log makes segments again that the stored state did not list yet.
+        // After a restart, replaying the log recreates segments that the stored state did not list.
         self.obsolete.remove(&segment.hash);
         if !self.files.write(segment.hash, &segment.data) && self.unwritten.len() < UNWRITTEN_MAX {
             self.unwritten.push_back(segment);
@@ -73,7 +73,8 @@ impl Segments {
         self.ticks_to_compare = 0;
     }
 
-    /// Does a little work. Returns a request, and the member to send it to.
+    /// Does one tick's work: compares, removes or fetches files. Returns the member to ask for a
+    /// segment, and the request.
     pub(crate) fn tick(&mut self, state: &State, own_id: u64) -> Option<(u64, SegmentPull)> {
         if self.ticks_to_compare == 0 {
             self.compare(state);
@@ -106,7 +107,7 @@ impl Segments {
         let stored = self.files.list();
         let listed = state.history_segments.iter().map(|segment| segment.hash).collect();
         self.obsolete = stored.difference(&listed).copied().collect();
-        // A pass goes to its end, so segments that no member has do not block the older ones.
+        // Finish the old list first, so segments that no member has do not block the older ones.
         if self.missing.is_empty() {
             let mut missing: Vec<&HistorySegmentRecord> =
                 state.history_segments.iter().filter(|s| !stored.contains(&s.hash)).collect();

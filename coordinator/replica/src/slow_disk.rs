@@ -21,7 +21,7 @@ pub(crate) struct Disks {
     others: BTreeMap<u64, (u64, u64)>,
 }
 
-/// Older reports are ignored.
+/// A report is ignored if it is older than this many ticks.
 const FRESH_TICKS: u64 = 100;
 
 impl Disks {
@@ -76,8 +76,8 @@ impl Replica {
         }
     }
 
-    /// Whether another member's disk is fast by itself, and at least twice as fast as this
-    /// leader's. Otherwise leadership would move back and forth.
+    /// Whether another member's disk is below the threshold for slow disks, and at least twice as
+    /// fast as this leader's. Otherwise leadership would move back and forth.
     pub(crate) fn has_much_faster_disk(&self, id: u64) -> bool {
         self.disks.commit_us(id, self.ticks).is_some_and(|p99_us| {
             p99_us < self.config.slow_persist_us && p99_us.saturating_mul(2) < self.disks.own_us

@@ -20,7 +20,7 @@ const PULLS: usize = 4;
 /// A chunk is requested again if it has not arrived after this many ticks.
 const PULL_TICKS: u32 = 20;
 /// A source is dropped if no follower has pulled from it for this many ticks. While it exists, the
-/// file has to keep all pages of its index.
+/// file has to keep all pages that its view reads.
 const IDLE_TICKS: u32 = 1_200;
 
 /// The snapshot on the leader that followers pull.
@@ -89,7 +89,7 @@ pub(crate) struct SnapshotDownload {
     now: u32,
 }
 
-/// The result of a chunk.
+/// The state of a download after a chunk has arrived.
 pub(crate) enum Staged {
     /// More chunks are needed.
     Waiting,

@@ -17,8 +17,8 @@ use prost::Message;
 /// The approximate size of a piece. It is sent to followers in one message.
 pub(crate) const PIECE_BYTES: usize = 512 << 10;
 
-/// All rows are written again if the changes since the last time have this many times their
-/// bytes...
+/// All rows are written again if the changes since the last full write are this many times as large
+/// as that write...
 const CHANGES_RATIO: u64 = 2;
 /// ...or if the changes were written in this many rounds. Removed rows use space until then.
 const ROUNDS_MAX: u64 = 256;
@@ -29,7 +29,7 @@ pub(crate) struct Pieces {
     /// The numbers of the valid pieces. Older ones are obsolete, and newer ones belong to a round
     /// that is not complete.
     pub(crate) live: Range<u64>,
-    /// Bytes in the first pieces, which hold every row of their time.
+    /// Bytes in the first pieces, which hold the last full write of all rows.
     whole_bytes: u64,
     /// Bytes in the later pieces, which hold changes.
     changes_bytes: u64,

@@ -120,8 +120,8 @@ impl Store {
     /// Runs a write transaction.
     ///
     /// With quick repair, a start after a crash does not have to scan the whole file, but each
-    /// commit needs a second sync. Callers wait for commits of the log, so these do without it.
-    /// redb is crash-safe either way.
+    /// commit needs a second sync. Callers wait for commits of the log, so those commits do not use
+    /// quick repair. redb is crash-safe either way.
     fn transaction(
         &self,
         quick_repair: bool,

@@ -1,6 +1,6 @@
 //! Decides which messages of other members reach raft.
 //!
-//! raft-rs takes an invalid message for a bug of its own, and panics. A member whose memory or disk
+//! raft-rs treats an invalid message as a bug of its own, and panics. A member whose memory or disk
 //! is damaged may send such messages, so [`check`] looks at every field of every message type
 //! before raft does. The rules follow the code of raft-rs 0.7, so compare them again when the crate
 //! changes. [`conf_problem`] does the same for the voters in a snapshot. [`TermLimiter`] does it
@@ -83,7 +83,7 @@ pub(crate) fn check(raft: &Raft<impl Storage>, m: &Message) -> Result<(), String
 
 /// Checks that raft can calculate with the terms and indexes.
 fn check_numbers(m: &Message) -> Result<(), String> {
-    // raft forwards reads without a term. It takes any other message without a term for a local
+    // raft forwards reads without a term. It treats any other message without a term as a local
     // one, and skips its checks.
     let forwarded = m.msg_type == MessageType::MsgReadIndex;
     if forwarded != (m.term == 0) || m.term > NUMBER_MAX {
@@ -217,7 +217,7 @@ pub(crate) struct TermLimiter {
 /// What to do about the term of a message.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum Term {
-    /// The term is close to ours, and raft handles the message.
+    /// raft handles the message: its term is close to ours, or within the limits for a leap.
     Near,
     /// Drop the message, but adopt this term. The sender repeats the message, and after some
     /// repetitions both members have the same term.
@@ -246,8 +246,8 @@ impl TermLimiter {
     }
 }
 
-/// A claim of another member that would end this one. One message is not enough: the claim has to
-/// be repeated in other ticks, and nothing may refute it in between.
+/// A claim of another member that would make this member stop. One message is not enough: the claim
+/// has to be repeated in later ticks, and nothing may refute it in between.
 #[derive(Debug, Default)]
 pub(crate) struct Claim {
     /// The first and the last tick in which the claim was heard.
@@ -255,7 +255,7 @@ pub(crate) struct Claim {
     times: u32,
 }
 
-/// The member believes a claim after it was heard in this many ticks...
+/// The member believes a claim only after it was heard in this many different ticks.
 const CLAIM_TIMES: u32 = 3;
 
 impl Claim {
@@ -298,7 +298,7 @@ mod tests {
         }
     }
 
-    /// Asks raft itself: it panics over a snapshot whose configuration it cannot restore.
+    /// Asks raft itself: it panics on a snapshot whose configuration it cannot restore.
     #[allow(clippy::disallowed_methods, reason = "a test is not a server")]
     fn raft_restores(conf: &ConfStateRecord) -> bool {
         let storage = raft::storage::MemStorage::new();

@@ -164,7 +164,7 @@ fn file_that_cannot_be_compacted_on_a_full_disk_is_still_used() {
 fn restarted_member_knows_its_commit_index() {
     let mut net = Net::on_media(&[1, 2, 3]);
     let follower = (1..=3).find(|id| net.leader() != Some(*id)).expect("a follower");
-    // So few ticks are not enough to write any of the state.
+    // These writes take too few ticks for any of the state to be written.
     for i in 0..10 {
         net.write(&format!("{i}"));
     }

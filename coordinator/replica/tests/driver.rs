@@ -1,4 +1,4 @@
-//! The driver: who may act as the leader, and which proposals share a step.
+//! Tests the driver: which member may act as the leader, and which proposals share a step.
 
 mod common;
 

@@ -18,7 +18,7 @@ struct Hosts {
 /// One run of `cluster init`, which can stop after each step.
 struct Init {
     formation: Option<Formation>,
-    /// The answers of the members so far, and those of the first time.
+    /// The members' answers in the current round of questions, and those of the first round.
     seen: Vec<Founder>,
     seen_first: Option<Vec<Founder>>,
     formed: usize,

@@ -1,4 +1,4 @@
-//! The files of the history: all members have the same, also new and damaged ones.
+//! Tests that all members get the same history files, even after joining or after damage.
 
 mod common;
 

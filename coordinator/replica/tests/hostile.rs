@@ -266,7 +266,7 @@ fn is_plausible_lie(message: &PeerMessage, status: &Status) -> bool {
             && claims_commit
 }
 
-/// Sends some hundred messages to a member, several in one step, while time passes.
+/// Sends a few hundred messages to a member, several in one step, while time passes.
 fn attack(net: &mut Net, victim: u64, dice: &mut Dice, lies: bool) {
     for _ in 0..100 {
         let Some(member) = net.members.get(&victim) else { return };

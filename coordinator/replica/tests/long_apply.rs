@@ -1,5 +1,5 @@
-//! Tests that a long command does not keep a member from its ticks and messages. The driver applies
-//! such a command beside the member; here, the test decides when.
+//! Tests that a long command does not delay a member's ticks and messages. The driver applies such
+//! a command on another thread; here, the test decides when it runs.
 
 mod common;
 
@@ -50,7 +50,7 @@ impl Jobs {
         }
     }
 
-    /// Loses the jobs of a member that crashed.
+    /// Drops the jobs of a member that crashed.
     fn lose(&self, member: u64) {
         self.0.lock().expect("not poisoned").retain(|(id, _)| *id != member);
     }

@@ -6,7 +6,7 @@ use probity_core::alerting::reach::RuleReach;
 use probity_proto::v1::Resource;
 use probity_proto::v1::resource::Spec;
 
-/// The labels that are examined. All alerts of an SLO or a probe have the same.
+/// The labels that are examined. Their values are the same for all alerts of one SLO or probe.
 const LABELS: [&str; 3] = ["service", "slo", "probe"];
 
 /// The labels of all alerts, and the routes. They show which routes match no alert.
@@ -32,7 +32,7 @@ impl AlertLabels {
             }
         }
         if resource.kind == "Probe" {
-            // Probity's own alerts about held targets name any probe.
+            // Any probe can get Probity's built-in alert about held targets.
             add("probe", &resource.name);
         }
         if let Some(Spec::Route(route)) = &resource.spec

@@ -15,8 +15,8 @@ use super::survey::Survey;
 use super::{history, listing, lists, overview_json, totals};
 use crate::node::ProposeError;
 
-/// Maximum number of concurrent long reads, for all callers together. Further reads wait for the
-/// turn of their caller.
+/// Maximum number of concurrent long reads, for all callers together. Further reads wait, and their
+/// callers take turns.
 const READINGS: usize = 4;
 
 static SLOTS: ReadSlots = ReadSlots::new(READINGS);

@@ -28,7 +28,7 @@ pub(super) struct ProbeSum {
     checks: usize,
     /// Number of probers that run the checks, summed over all checks.
     probers: usize,
-    /// The worst verdict, and since when the first check with it has had it.
+    /// The worst verdict, and when the first check with this verdict got it.
     worst: Option<(Verdict, i64)>,
     account: AccountView,
     /// The newest run of all probers.

@@ -17,7 +17,7 @@ use crate::node::{Live, ProposeError};
 pub(crate) struct FixedState {
     pub(crate) state: State,
     pub(crate) status: Status,
-    /// The name and the processor time of each look.
+    /// The name and the CPU time of each read of the state.
     pub(crate) looks: std::sync::Mutex<Vec<(&'static str, Duration)>>,
     /// Fails a test if one of its reads takes too long.
     guard: QueryTimes,

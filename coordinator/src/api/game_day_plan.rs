@@ -26,7 +26,7 @@ fn target(candidate: &Candidate) -> Value {
 fn step(step: &PlannedStep, candidates: &[Candidate]) -> Value {
     let mut spec = step.faults.first().and_then(|f| f.spec.clone()).unwrap_or_default();
     if candidates.iter().any(|candidate| candidate.pod.is_some()) {
-        // Each fault of the step has another pod.
+        // Each fault of the step has a different pod.
         spec.params.remove("pod");
     }
     let mut listed: Vec<&Candidate> = candidates.iter().collect();
@@ -46,7 +46,7 @@ fn step(step: &PlannedStep, candidates: &[Candidate]) -> Value {
     })
 }
 
-/// `candidates` has a list for each step. It is empty for a stored plan.
+/// Converts a plan to JSON. `candidates` has a list for each step, and is empty for a stored plan.
 pub(crate) fn plan(cluster: &str, plan: &GameDayPlan, candidates: &[Vec<Candidate>]) -> Value {
     let explain =
         |(number, planned)| step(planned, candidates.get(number).map_or(&[], Vec::as_slice));

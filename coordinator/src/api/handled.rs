@@ -1,4 +1,4 @@
-//! What keeps receivers from hearing of an alert, and who takes care of it, as JSON.
+//! Converts the holds, silences and acknowledgements of alerts to JSON.
 
 use std::collections::BTreeMap;
 
@@ -10,12 +10,12 @@ use serde_json::{Value, json};
 
 use super::json::{text, time};
 
-/// What holds back notifications of an episode now, or null.
+/// The holds that delay the notifications of an episode now, or null.
 pub(super) fn held_by(state: &State, episode: &EpisodeRecord) -> Value {
     to_json(&holds::in_effect(state, episode))
 }
 
-/// What would hold back the notifications of an alert with these labels if it fired now, or null.
+/// The holds that would delay an alert with these labels if it fired now, or null.
 pub(super) fn would_be_held_by(
     state: &State,
     resource: &Resource,
@@ -37,11 +37,11 @@ pub(super) fn would_be_held_by(
     to_json(&holds::of_episode(state, &episode))
 }
 
-/// How many alerts whose notifications are held back are listed. Others are only counted.
+/// The most held alerts that the status lists. Further ones are only counted.
 const HELD_ALERTS_MAX: usize = 20;
 
-/// The alerts of the status: how many fire or are pending. Of those that fire, how many a person
-/// takes care of, and how many some receiver does not hear of.
+/// The alert counts in the cluster's status: firing, pending and cooling down. Of the firing
+/// alerts, it also counts the acknowledged ones and those with held notifications.
 #[derive(Debug, Default)]
 pub(super) struct AlertCounts {
     firing: usize,
@@ -105,7 +105,7 @@ fn to_json(holds: &[Hold]) -> Value {
     if holds.is_empty() { Value::Null } else { holds.iter().map(hold).collect() }
 }
 
-/// Who takes care of an episode, or null.
+/// The acknowledgement of an episode, or null.
 pub(super) fn acknowledged(episode: &EpisodeRecord) -> Value {
     let Some(a) = &episode.acknowledgement else { return Value::Null };
     json!({

@@ -14,11 +14,11 @@ use crate::node::{Live, Node, ProposeError};
 /// How many notes the timeline shows.
 const NOTES_MAX: usize = 100;
 
-/// An episode, and what its receivers know.
+/// An episode, and the state of its notifications.
 #[derive(Debug, Clone)]
 pub(crate) struct Incident {
     pub(crate) episode: EpisodeRecord,
-    /// The same as in the read API, with what each receiver knows.
+    /// The episode as the read API shows it, with the delivery state for each receiver.
     pub(crate) item: Value,
     /// Why some receivers are not notified, or null.
     pub(crate) held_by: Value,

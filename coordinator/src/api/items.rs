@@ -296,7 +296,7 @@ pub(super) fn silence(s: &SilenceRecord) -> Value {
     item("Silence", &s.namespace, &s.id, handled::silence(s))
 }
 
-/// A notification that its receiver did not accept so far.
+/// A notification that its receiver has not accepted yet.
 pub(super) fn undelivered(r: &OutboxRecord) -> Value {
     let (alert, _) = r.episode.rsplit_once('#').unwrap_or((&r.episode, ""));
     let alert = alert.split_once('/').map_or(alert, |(_, alert)| alert);
@@ -317,7 +317,7 @@ pub(super) fn undelivered(r: &OutboxRecord) -> Value {
     item("Undelivered", &r.namespace, &format!("{}/{}", r.episode, r.receiver), status)
 }
 
-/// A prober that runs this number of checks.
+/// The item for a prober. `checks` is the number of checks that it runs.
 pub(super) fn prober(live: &Live<'_>, p: &ProberRecord, checks: usize) -> Value {
     let heard = live.fleet.get(&p.name);
     let capabilities: Vec<Value> = p

@@ -9,7 +9,7 @@ pub(crate) fn rfc3339(us: i64) -> String {
     jiff::Timestamp::from_microsecond(us).map(|t| format!("{t:.6}")).unwrap_or_default()
 }
 
-/// A time as JSON, or null if it is 0, which means that it has not come yet.
+/// A time as JSON, or null for 0, which means that the event has not happened yet.
 pub(super) fn time(us: i64) -> Value {
     if us == 0 { Value::Null } else { rfc3339(us).into() }
 }

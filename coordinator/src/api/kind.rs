@@ -16,7 +16,7 @@ pub(super) enum Kind {
     Alerts,
     Episodes,
     Silences,
-    /// Notifications that receivers did not accept so far.
+    /// Notifications that receivers have not accepted yet.
     Undelivered,
     GameDays,
     Faults,

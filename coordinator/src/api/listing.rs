@@ -1,5 +1,5 @@
 //! Lists of probes and probers. Both need more than one row of a table. A probe is summed up over
-//! its checks, which may not fit on one page. For a prober, its checks are counted.
+//! its checks, which may not fit on one page. A prober's item needs the number of its checks.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -69,7 +69,7 @@ impl IncrementalRead for Probers {
                 self.ready.push_back((name.clone(), items::prober(live, prober, running)));
             }
             self.after = name;
-            // One prober more than fits shows that there is another page.
+            // Read one prober more than fits on the page, to learn whether there is a next page.
             if self.page.is_full_with(self.ready.len().saturating_sub(1)) || !turn.has_time() {
                 return false;
             }
@@ -278,8 +278,8 @@ impl Current {
         for check in single.into_iter().chain(rest) {
             if let Some((_, more)) = &mut self.cut {
                 *more = true;
-                // The next page shows the remaining checks. Only the summary still has to read them
-                // here.
+                // The next page shows the remaining checks. Read them now only if this page has the
+                // probe's summary.
                 if self.goes_on {
                     return true;
                 }

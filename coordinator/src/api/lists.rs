@@ -165,7 +165,7 @@ impl List {
     }
 
     fn pick_annotations(&mut self, state: &State, query: &Query, turn: &mut TimeSlice) -> bool {
-        // Notes are listed only for their incident, so that they do not hide the changes.
+        // Notes are listed only for their incident, so that they do not crowd out the changes.
         let is_seen = |a: &&AnnotationRecord| {
             query.includes(&a.namespace)
                 && query.concerns(&a.subject)
@@ -205,7 +205,7 @@ impl List {
         true
     }
 
-    /// Picks rows by their keys, with the highest order first.
+    /// Picks rows, newest first. `all` returns the time or sequence number, and the key, of each.
     fn newest(
         &mut self,
         all: impl FnOnce() -> Vec<(i64, Key)>,

@@ -19,7 +19,7 @@ pub(super) fn status(state: &State, resource: &Resource) -> Value {
     {
         (Some(running), _) => ("running", Some(running)),
         (None, Some(next)) => ("planned", Some(next)),
-        // The leader plans new recurring windows in a moment.
+        // The leader is about to plan the next recurring windows.
         (None, None) if is_recurring(resource) => ("planned", None),
         (None, None) => ("over", windows.last()),
     };
@@ -39,7 +39,7 @@ fn is_recurring(resource: &Resource) -> bool {
     matches!(&resource.spec, Some(Spec::Maintenance(spec)) if !spec.cron.is_empty())
 }
 
-/// The maintenances that run for a probe or an SLO. Null if there are none.
+/// The maintenances in progress that cover a probe or an SLO. Null if there are none.
 pub(super) fn running_for(state: &State, object: &Resource) -> Value {
     let running = maintenance::running_for(state, object).map(|window| {
         let spec = window.spec.clone().unwrap_or_default();

@@ -15,13 +15,13 @@ use super::surroundings::windows;
 use super::totals::doubted_checks;
 use crate::node::{Live, ProposeError};
 
-/// How many probes that are not up are named.
+/// Maximum number of troubled probes that are listed by name.
 const TROUBLED_MAX: usize = 20;
-/// How many names a group has.
+/// Maximum number of healthy probes that a group lists by name.
 const NAMES_MAX: usize = 24;
-/// For how many targets of a probe the votes are read.
+/// Votes are read for at most this many targets of a probe.
 const VOTED_MAX: usize = 50;
-/// How many groups there are. Further probes are in the group without a name.
+/// Maximum number of named groups. Further groups are merged into one without a name.
 const GROUPS_MAX: usize = 200;
 
 /// The probes that match a search.
@@ -29,7 +29,7 @@ const GROUPS_MAX: usize = 200;
 pub(crate) struct Wall {
     pub(crate) total: usize,
     pub(crate) down: usize,
-    /// The probes that are not up: first those that are down, the newest outage first.
+    /// The troubled probes. Those that are down come first, sorted by newest outage.
     pub(crate) troubled: Vec<Troubled>,
     pub(crate) troubled_more: usize,
     pub(crate) groups: BTreeMap<String, Group>,
@@ -39,7 +39,8 @@ pub(crate) struct Wall {
     pub(crate) windows: Vec<Event>,
 }
 
-/// A probe that is not up. The order of the fields is the order of the probes.
+/// A probe that is not up, or that some probers cannot reach. The order of the fields defines the
+/// sort order.
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Troubled {
     is_down: Reverse<bool>,
@@ -50,7 +51,7 @@ pub(crate) struct Troubled {
     pub(crate) checks: usize,
 }
 
-/// What is read, and what was found so far.
+/// A search in progress: its parameters, and its results so far.
 struct Reading {
     scope: Scope,
     words: Vec<String>,

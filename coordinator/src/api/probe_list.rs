@@ -1,4 +1,4 @@
-//! Reads the list of probes for its web page, and the newest run of each prober for the fleet's.
+//! Reads the list of probes for its web page, and each prober's newest run for the fleet page.
 
 use std::collections::BTreeMap;
 
@@ -115,7 +115,8 @@ fn time(us: i64) -> Option<Timestamp> {
     Timestamp::from_microsecond(us).ok().filter(|_| us != 0)
 }
 
-/// Reads when the newest run of each prober was planned. Unlike heartbeats, every member knows it.
+/// Reads when the newest run of each prober was planned. Every member knows these times, but only
+/// the leader knows the heartbeats.
 pub(crate) async fn newest_runs(node: &Node) -> Result<BTreeMap<String, Timestamp>, ProposeError> {
     let see = |all: &mut BTreeMap<String, i64>, _: &State, _: &Live<'_>, voter: &VoterRecord| {
         if all.get(&voter.prober).is_none_or(|newest| *newest < voter.last_at_us) {

@@ -4,7 +4,7 @@
 /// check would have a line.
 pub(super) const TOLD: usize = 20;
 
-/// The first different lines of one kind of problem, and how many more there are.
+/// The first distinct lines of one kind of problem, and how many more there are.
 #[derive(Debug, Default)]
 pub(super) struct FirstLines {
     lines: Vec<String>,

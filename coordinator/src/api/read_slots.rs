@@ -2,7 +2,7 @@
 //!
 //! Each long read takes time on the replica's thread, so only a few run at once. A free slot goes
 //! to the next caller in turn, not to the next read. So a caller that sends many reads delays
-//! another one by one read at most.
+//! another caller by at most one read.
 
 use std::collections::VecDeque;
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -44,7 +44,7 @@ impl ReadSlots {
             }
             turns.enqueue(caller)?
         };
-        // The sender is dropped only with its slot, so this cannot fail.
+        // The sender is never dropped without sending a slot, so this cannot fail.
         turn.await.ok()
     }
 
@@ -63,7 +63,7 @@ impl ReadSlots {
             let Some(next) = next else { return };
             match next.send(Slot(Some(self))) {
                 Ok(()) => return,
-                // This read was cancelled while it waited. Its slot must not come back here again.
+                // This read was cancelled. Empty the slot, or its drop would give it back again.
                 Err(mut slot) => slot.0 = None,
             }
         }

@@ -1,4 +1,4 @@
-//! What a reader may see: the namespaces where its roles hold, and whether it may see tokens.
+//! What a reader may see: the namespaces where its roles apply, and whether it may see tokens.
 
 use std::collections::BTreeSet;
 
@@ -17,7 +17,7 @@ pub(crate) struct Scope {
     pub(super) queue: String,
 }
 
-/// The rights of a reader. Readers with equal rights see the same.
+/// The rights of a reader. Readers with equal rights see the same data.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub(crate) struct Rights {
     /// `None` means all namespaces, and also objects without a namespace.
@@ -36,8 +36,8 @@ impl Scope {
         Scope { rights, who: caller.described(), queue: caller.name.clone() }
     }
 
-    /// The same scope for the reads of watches. They have turns of their own, because callers share
-    /// them.
+    /// The same scope for the reads of watches. These reads wait in a separate queue, because
+    /// several callers share them.
     pub(crate) fn for_watches(&self) -> Scope {
         Scope { queue: format!("{} (watches)", self.queue), ..self.clone() }
     }

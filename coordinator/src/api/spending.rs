@@ -1,8 +1,8 @@
 //! Reads when the budget of an SLO was spent.
 //!
-//! The present window comes from the SLO's ledger, so the chart ends at the budget that all other
-//! places show. The budget of a past day also depends on the window before it, which only the
-//! history of the probe still has.
+//! The current window comes from the SLO's ledger, so the chart ends at the same budget that is
+//! shown everywhere else. The budget of a past day also depends on the window before it, which only
+//! the history of the probe still has.
 
 use probity_core::{State, path_key, slo};
 use probity_pages::history::History;

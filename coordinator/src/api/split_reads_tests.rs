@@ -1,4 +1,4 @@
-//! Tests that answers that are read in pieces equal those that are read at once.
+//! Tests that a read in pieces gives the same answer as a read in one piece.
 
 mod fleet;
 

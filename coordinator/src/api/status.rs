@@ -135,7 +135,7 @@ impl Overview {
         }
     }
 
-    /// Finds the receivers whose newest answer is a failed test. The outbox must be read before.
+    /// Finds the receivers whose newest answer is a failed test. The outbox must be read first.
     pub(super) fn add_failed_tests(&mut self, state: &State) {
         state.receiver_tests.iter().for_each(|test| self.answers.add_test(test));
         for test in state.receiver_tests.iter().filter(|t| self.scope.may_read(&t.namespace)) {
@@ -262,7 +262,7 @@ fn to_mute(mute: &Mute) -> Value {
     })
 }
 
-/// Describes the receivers that coordinators cannot notify, and which coordinators that are.
+/// Describes each receiver that cannot be notified, and names the coordinators that are affected.
 fn unusable_receivers(state: &State, scope: &Scope) -> Vec<String> {
     let mut found: BTreeMap<_, Vec<&str>> = BTreeMap::new();
     for member in state.members.iter() {
@@ -281,8 +281,8 @@ fn unusable_receivers(state: &State, scope: &Scope) -> Vec<String> {
     found.into_iter().map(line).collect()
 }
 
-/// Builds the whole status. The account of all runs covers the whole cluster, because it names no
-/// object.
+/// Builds the whole status. Every reader sees the account of all runs in the cluster, because the
+/// account names no object.
 pub(super) fn to_json(head: Head, overview: Overview, seen: Seen, survey: Survey) -> Value {
     let Head { mut value, members: mut found, halt } = head;
     let (o, total) = (overview, &survey.runs);

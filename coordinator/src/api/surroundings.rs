@@ -1,5 +1,6 @@
-//! Reads what surrounds a probe, for its charts and its incidents: alerts, game days, maintenance,
-//! deploys, and the steps that its owners wrote. Everything comes from the probe's own namespace.
+//! Reads the context of a probe, for its charts and its incidents: alerts, game days, maintenance,
+//! deploys, and its owners' steps for handling an alert. Everything comes from the probe's own
+//! namespace.
 
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
@@ -16,7 +17,8 @@ use prost::Message;
 const EVENTS_MAX: usize = 100;
 /// How many checks are searched, so that the read stays short.
 const CHECKS_MAX: usize = 200;
-/// An alert dates its failure by a bucket, which can begin this long before the fault.
+/// An alert takes the start of a failure from a time bucket, which can begin this many seconds
+/// before the real failure.
 const EARLY_S: i64 = 30;
 
 pub(crate) fn timestamp(us: i64) -> Timestamp {
@@ -39,7 +41,7 @@ pub(crate) fn of_probe(state: &State, namespace: &str, name: &str) -> Surroundin
     let checks = || checks::records_of_probe(state, namespace, name).take(CHECKS_MAX);
     let down = checks().find(|check| check.verdict() == Verdict::Down);
     let failing_since = down.and_then(|check| failing_since_us(state, check)).map(timestamp);
-    // While a failure lasts, the probers know its beginning better than the buckets of its alert.
+    // For an ongoing failure, the probers' runs give a more exact start than the alert's buckets.
     for open in events.iter_mut().filter(|e| e.kind == EventKind::Incident && e.to.is_none()) {
         let is_same =
             |at: &Timestamp| (0..=EARLY_S).contains(&at.duration_since(open.from).as_secs());
@@ -55,8 +57,8 @@ pub(crate) fn of_probe(state: &State, namespace: &str, name: &str) -> Surroundin
     }
 }
 
-/// The first bad run of the probers that began to fail when the check went down. A path that was
-/// broken long before does not count.
+/// The time of the first bad run in the check's current outage. A prober that began to fail long
+/// before the check went down does not count.
 fn failing_since_us(state: &State, check: &CheckRecord) -> Option<i64> {
     let runs_us = |runs: u32| i64::from(runs).saturating_mul(check.interval_us as i64);
     let down_after = check.rule.unwrap_or_default().down_after.max(2);
@@ -135,7 +137,7 @@ fn incident(episode: &EpisodeRecord) -> Event {
     let of_policy = episode.annotations.get("summary").filter(|_| episode.summary.is_empty());
     let to = optional(episode.cooling_since_us).or(optional(episode.resolved_at_us));
     let summary = of_policy.unwrap_or(&episode.summary);
-    // The numbers between the problem and its reason were true only when the alert fired.
+    // Drop the numbers between the problem and its reason: they were true only at the firing.
     let name = match (summary.split_once(": "), summary.rsplit_once(" (")) {
         (Some((problem, _)), Some((_, reason))) => format!("{problem} ({reason}"),
         _ => summary.clone(),
@@ -152,7 +154,7 @@ fn incident(episode: &EpisodeRecord) -> Event {
     }
 }
 
-/// The running and past windows of maintenance for whose namespace and selection `wanted` holds.
+/// The running and past maintenance windows whose namespace and specification `wanted` accepts.
 pub(crate) fn windows(
     state: &State,
     wanted: impl Fn(&str, &MaintenanceSpec) -> bool,

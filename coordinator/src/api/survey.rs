@@ -1,5 +1,5 @@
 //! The slow part of the status: whether each alert rule can reach a receiver, and the account of
-//! all runs. Both need a look at every probe, so the pages of a large cluster do not wait for them.
+//! all runs. Both must read every probe, so in a large cluster the web pages do not wait for them.
 
 use probity_core::State;
 use probity_core::account::AccountView;
@@ -13,7 +13,7 @@ use super::problems::{FirstLines, Found};
 use super::scope::Scope;
 use crate::node::{Live, ProposeError};
 
-/// The result of a look at all probes.
+/// The result of reading all probes.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Survey {
     /// Describes the routes that match no alert, and the alerts that reach no receiver.

@@ -145,8 +145,8 @@ pub(crate) async fn total(node: &impl StateReader, t: i64) -> Result<AccountView
     Ok(run(node, Total::at(t)).await?.view.finish())
 }
 
-/// Maximum number of times that everything is counted. The account of deleted probes may grow
-/// during a count, by checks that were already counted. Then the count starts again.
+/// Maximum number of attempts to count all runs. If a probe is deleted during a count, checks that
+/// were already counted may move to the account of deleted probes. Then the count starts again.
 const WALKS: usize = 4;
 
 /// Counts all runs by walking the names of both existing and retired checks. So a check whose

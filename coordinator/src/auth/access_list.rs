@@ -20,8 +20,8 @@ use crate::node::{Live, Node, ProposeError};
 
 /// Interval at which connections and long responses are checked for expired credentials.
 pub(super) const LOOK_EVERY: Duration = Duration::from_secs(1);
-/// After a change of the state without news about access, the gate waits this long, so that a burst
-/// of commands causes one check.
+/// The pause after a state change that does not affect access, so that a burst of commands causes
+/// only one check.
 const COALESCE: Duration = Duration::from_millis(20);
 
 /// A copy of the revocations and bearer tokens in the state.
@@ -31,7 +31,7 @@ pub(super) struct AccessList {
     /// Revoked names, each with the second of its revocation.
     names: HashMap<String, i64>,
     serials: HashSet<String>,
-    /// The tokens that are shown with each request.
+    /// The bearer tokens, which clients send with each request.
     bearers: HashMap<String, TokenRecord>,
 }
 
@@ -131,7 +131,7 @@ impl AccessList {
 }
 
 /// The grants of a bearer token: it can only read and annotate, in the namespaces where its roles
-/// hold.
+/// apply.
 pub(super) fn bearer_grants(grants: impl IntoIterator<Item = Grant>) -> Vec<Grant> {
     let held = grants.into_iter().filter_map(|grant| match grant.role {
         Role::Annotator => Some(grant),

@@ -1,9 +1,9 @@
 //! Forwards requests that only the leader can answer.
 //!
-//! A follower sends the request itself, unread, and a header that describes the client. It checks
-//! only whether the client may call the method. The leader checks the resources against its own
-//! state. The request id is forwarded too, so a client can retry here or elsewhere without a second
-//! effect.
+//! A follower passes the request on without parsing it, and adds a header that describes the
+//! client. It checks only whether the client may call the method. The leader checks the resources
+//! against its own state. The request id is forwarded too, so a client can retry here or elsewhere
+//! without a second effect.
 //!
 //! A forwarded request is not forwarded again. The leader accepts the header from coordinators
 //! only, and checks itself whether the client's certificate was revoked (see `access_list`).
@@ -46,13 +46,14 @@ pub(crate) const ON_BEHALF_OF: &str = "probity-on-behalf-of-bin";
 /// How long to wait for the leader's answer. The leader may have to parse large files, wait for
 /// other applies, and commit. A leader that does not react is noticed earlier, by its connection.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(60);
-/// The same for the news of a receiver. PagerDuty waits for 5 s, and then tries again.
+/// The same limit for an event from a receiver's webhook. PagerDuty waits for 5 s, and then tries
+/// again.
 const WEBHOOK_TIMEOUT: Duration = Duration::from_secs(4);
 /// How many channels to recent leaders are kept.
 const CHANNELS_MAX: usize = 8;
 
-/// The most requests in progress of clients without a certificate, which are enrolling. If they
-/// keep requests open, clients with a certificate are not affected.
+/// Maximum number of concurrent requests from enrolling clients, which have no certificate yet. If
+/// they keep requests open, clients with a certificate are not affected.
 const ENROLMENTS_MAX: usize = 32;
 
 /// The original sender of a forwarded request.
@@ -233,7 +234,7 @@ impl Forward {
         reply_of(leader, client.halt(request)).await
     }
 
-    /// Forwards what a person did with an alert at its receiver.
+    /// Forwards a person's action on an alert at a receiver, such as an acknowledgement.
     pub(crate) async fn receiver_event(
         &self,
         leader: &str,
@@ -246,7 +247,7 @@ impl Forward {
         }
     }
 
-    /// Forwards a change that arrived over HTTP, by a `method` of the leader.
+    /// Forwards a change that arrived over HTTP, by calling `method` on the leader.
     pub(crate) async fn call<T, R, F: Future<Output = Result<tonic::Response<R>, Status>>>(
         &self,
         leader: &str,

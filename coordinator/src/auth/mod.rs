@@ -1,7 +1,7 @@
 //! Identifies the caller of every request and stream, after the TLS handshake, and decides whether
 //! the caller may send it (rule R13).
 //!
-//! If only the leader can do what a request asks for, and this member does not lead, the gate
+//! If only the leader can do what a request asks for, and this member does not lead, the authorizer
 //! forwards the request to the leader (see `forward`). A request that another member forwarded is
 //! checked as if its sender had connected directly.
 
@@ -34,8 +34,8 @@ use access_list::{AccessList, LOOK_EVERY, bearer_grants, wall_s};
 use openid::{OpenId, looks_like_jwt};
 pub(crate) use services::AuthorizedServices;
 
-/// The methods behind the buttons of the pages. A person who can log in at the identity provider
-/// has all its roles for these, and can otherwise only read and annotate.
+/// The methods behind the buttons of the pages. For these, a user who logs in at the identity
+/// provider has all configured roles. With other methods, the user can only read and annotate.
 const PAGE_METHODS: [&str; 5] = [
     "Operator/AcknowledgeAlert",
     "Operator/SilenceAlerts",
@@ -44,7 +44,7 @@ const PAGE_METHODS: [&str; 5] = [
     "Operator/PublishNews",
 ];
 
-/// Reduces the roles that a caller has on the pages to those for all other requests.
+/// Limits a user of the identity provider to reading and annotating. Other callers are unchanged.
 pub(crate) fn outside_pages(caller: Caller) -> Caller {
     if !caller.credential.starts_with("openid ") {
         return caller;
@@ -63,8 +63,8 @@ pub(crate) struct Authorizer {
 }
 
 impl Authorizer {
-    /// Returns a gate that follows the state until `stop`, and closes connections whose certificate
-    /// is rejected.
+    /// Returns an authorizer that follows the state until `stop`, and closes connections whose
+    /// certificate is rejected.
     pub(crate) async fn follow(
         node: Node,
         open: bool,
@@ -238,7 +238,7 @@ impl Admitted {
         }
     }
 
-    /// The admitted caller of a request. The gate stored it in the request's extensions.
+    /// The admitted caller of a request. The authorizer stored it in the request's extensions.
     pub(crate) fn of<T>(request: &tonic::Request<T>) -> Result<Admitted, Status> {
         request.extensions().get::<Admitted>().cloned().ok_or_else(not_admitted)
     }
@@ -282,7 +282,7 @@ pub(crate) struct LastingAccess {
 }
 
 impl LastingAccess {
-    /// Waits until the credential is revoked or expires. Returns the reason, for its bearer.
+    /// Waits until the credential is revoked or expires. Returns the reason, for the client.
     pub(crate) async fn wait_until_lost(mut self) -> String {
         let mut look = tokio::time::interval(LOOK_EVERY);
         loop {
@@ -303,7 +303,7 @@ impl LastingAccess {
     }
 }
 
-/// Reads an `Authorization` header as a request's is read. tests/fuzz calls it with random text.
+/// Parses an `Authorization` header as for a real request. tests/fuzz calls it with random text.
 #[cfg(feature = "fuzz")]
 pub(crate) fn fuzz_authorization(text: &str) {
     let _ = web::bearer(text);

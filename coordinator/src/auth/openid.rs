@@ -31,9 +31,9 @@ pub(crate) use token::fuzz;
 pub(crate) use token::looks_like_jwt;
 use token::{Key, check_claims, split_token};
 
-/// The largest document of a provider, in bytes.
+/// Size limit for a document from the provider, in bytes.
 const DOCUMENT_BYTES_MAX: usize = 256 * 1024;
-/// The most keys that are kept for a provider. It rotates a few.
+/// Maximum number of keys that are kept. A provider usually rotates only a few.
 const KEYS_MAX: usize = 64;
 /// How long keys are used before they are fetched again.
 const KEYS_KEPT: Duration = Duration::from_secs(3_600);
@@ -42,7 +42,7 @@ const KEYS_KEPT: Duration = Duration::from_secs(3_600);
 const FETCH_INTERVAL_MIN: Duration = Duration::from_secs(30);
 /// The time-out of a request to the provider.
 const TIMEOUT: Duration = Duration::from_secs(5);
-/// How many codes are exchanged at the same time. Anyone can send invented ones.
+/// Maximum number of login codes that are exchanged at the same time. Anyone can send fake codes.
 const EXCHANGES_MAX: usize = 16;
 
 #[derive(Debug, Default)]
@@ -108,7 +108,7 @@ impl OpenId {
         Ok(attempt.authorization_url(endpoint, &self.config.audience, &scope))
     }
 
-    /// Exchanges the code of a login for an ID token, and verifies that.
+    /// Exchanges the code of a login for an ID token, and verifies the token.
     pub(crate) async fn redeem(
         self: &Arc<Self>,
         attempt: &Attempt,
@@ -196,7 +196,7 @@ impl OpenId {
         };
         let openid = self.clone();
         // The fetch goes on if its caller disconnects. Otherwise, a client without a credential
-        // could cause one request after the other to the provider.
+        // could cause an endless series of requests to the provider.
         let refresh = tokio::spawn(async move {
             openid.refresh().await;
             drop(fetching);

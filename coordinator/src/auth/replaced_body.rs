@@ -8,7 +8,7 @@ use hyper::body::Body as HttpBody;
 use tonic::body::Body;
 use tonic::{Response, Status};
 
-/// A body that replaces the one of tonic.
+/// A body that replaces tonic's own.
 #[derive(Clone)]
 struct OwnBody(Arc<Mutex<Option<Body>>>);
 

@@ -20,7 +20,7 @@ use tonic::body::Body;
 
 use crate::keyed_limit::{KeyedLimit, Permit};
 
-/// The limit for known clients: enough for 16 MiB over a slow line.
+/// The time limit for known clients: enough for 16 MiB over a slow line.
 const MESSAGE_TIMEOUT: Duration = Duration::from_secs(120);
 /// The time limit for clients without a credential. They enrol, and send only a key and a token.
 const ENROLMENT_TIMEOUT: Duration = Duration::from_secs(5);
@@ -36,8 +36,8 @@ static LARGE: LazyLock<Arc<KeyedLimit<String>>> =
 /// Before each message, gRPC sends a flag and its length.
 const PREFIX_BYTES: usize = 5;
 
-/// The largest message of a call. Files need more, and so do other members, which report up to a
-/// hundred receivers with their errors.
+/// The size limit for the message of a call. `Apply` needs a high limit for its files. So do calls
+/// from other members, which report up to a hundred receivers with their errors.
 fn bytes_max(method: &str) -> usize {
     match method {
         "Operator/Apply" => MESSAGE_BYTES_MAX,

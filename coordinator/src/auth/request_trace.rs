@@ -18,7 +18,7 @@ pub(super) fn begin(admitted: &Admitted, headers: &mut HeaderMap) -> Span {
         headers.remove(TRACEPARENT);
         return Span::none();
     }
-    // Each member accepts a halt itself.
+    // A halt is a change too, but has no `handed_on` flag, because each member accepts it itself.
     if !rule.handed_on && rule.method != "Operator/Halt" {
         return Span::none();
     }
@@ -39,8 +39,8 @@ pub(super) fn begin(admitted: &Admitted, headers: &mut HeaderMap) -> Span {
     span
 }
 
-/// Marks the span as failed if the answer is an error. The error's message may repeat texts of
-/// others, so only its code is exported.
+/// Marks the span as failed if the answer is an error. The error's message may quote text from
+/// outside, so only its code is exported.
 pub(super) fn end(span: &Span, answer: &HeaderMap) {
     let status = answer.get("grpc-status").and_then(|code| code.to_str().ok());
     if let Some(code) = status.filter(|code| *code != "0") {

@@ -3,8 +3,8 @@
 //! In HTTP/2 the client decides how much it receives of each call. A client that requests much and
 //! reads nothing leaves the answers in this process, up to 16 MiB for each of its calls. The
 //! transport frees the memory of a part when the client has read it, and this module measures the
-//! time until then. Readers have a limit for all of them together, too: the one that holds most
-//! loses its oldest connection.
+//! time until then. There is also a limit for the unread bytes of all readers together. Above it,
+//! the reader with the most bytes loses the connection that has its oldest part.
 
 use std::collections::BTreeMap;
 use std::pin::Pin;
@@ -35,7 +35,7 @@ struct WatchedBody {
     body: Body,
     /// Closes the connection.
     close: CancellationToken,
-    /// The caller, if it reads the state.
+    /// The caller's name, if the call is a read or a watch.
     reader: Option<String>,
 }
 
@@ -59,7 +59,7 @@ struct Parts {
     next_id: u64,
     /// The parts by id, oldest first.
     waiting: BTreeMap<u64, WaitingPart>,
-    /// The number of parts at each address. Watches of the same list share their bytes.
+    /// The number of parts at each memory address. Watches of the same list share their bytes.
     holders: BTreeMap<usize, usize>,
     /// The memory of all parts. Shared bytes count once.
     bytes: usize,
@@ -86,7 +86,7 @@ impl UnreadParts {
         self.parts.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Counts a part. If there are too many bytes, closes connections of those that hold most.
+    /// Counts a part. Above the limit, closes connections of the readers with the most bytes.
     fn count(&'static self, reader: &str, part: &Bytes, close: &CancellationToken) -> CountedPart {
         let (address, bytes) = (part.as_ptr() as usize, part.len());
         let waiting =

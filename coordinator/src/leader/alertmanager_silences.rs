@@ -1,9 +1,9 @@
-//! Takes a silence in Alertmanager as an acknowledgement.
+//! Treats a silence in Alertmanager as an acknowledgement.
 //!
-//! Alertmanager does not announce silences, so the leader asks it about each alert that it has
-//! accepted. Alertmanager itself decides which silences match. The acknowledgement ends when
-//! Alertmanager has the alert without a silence. While Alertmanager does not answer or has lost the
-//! alert, nothing changes.
+//! Alertmanager does not announce silences, so the leader polls it for each delivered alert.
+//! Alertmanager itself decides which silences match. The acknowledgement ends when Alertmanager has
+//! the alert without a silence. While Alertmanager does not answer or has lost the alert, nothing
+//! changes.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -129,8 +129,8 @@ impl Accepted {
     }
 }
 
-/// Asks for the alerts with these labels. It leaves out labels that need escapes, because versions
-/// of Alertmanager read those differently.
+/// Builds the query for the alerts with these labels. It leaves out labels that need escapes,
+/// because versions of Alertmanager read those differently.
 fn query(labels: &BTreeMap<String, String>) -> String {
     let is_plain = |text: &str, others: &str| {
         text.chars().all(|c| c.is_ascii_alphanumeric() || others.contains(c))

@@ -32,9 +32,9 @@ use crate::secrets::Secrets;
 const PAGERDUTY: &str = "https://events.pagerduty.com/v2/enqueue";
 /// Opsgenie's API, for the US region.
 const OPSGENIE: &str = "https://api.opsgenie.com";
-/// The most unusable receivers that are reported for one namespace, so that another one is seen.
+/// Limit for the reported unusable receivers of one namespace, to leave room for other namespaces.
 const UNUSABLE_PER_NAMESPACE: usize = 5;
-/// How long a receiver can take to answer a question about an alert.
+/// Time limit for a request that reads the state of an alert from a receiver.
 const READ_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// One place to which a receiver's notifications go.
@@ -76,7 +76,7 @@ impl Reader<'_> {
         Ok(secret)
     }
 
-    /// Does the same, but returns an empty text without a name.
+    /// Like `secret`, but returns an empty string if `name` is empty.
     async fn optional(&self, name: &str, url: &str) -> Result<String, String> {
         if name.is_empty() { Ok(String::new()) } else { self.secret(name, Some(url)).await }
     }
@@ -271,7 +271,7 @@ impl Endpoints {
         self.clients.get(&format!("{}\n{}", tls.ca, tls.identity), build).await
     }
 
-    /// Sends a message. If only some recipients of an e-mail are accepted, the text says why.
+    /// Sends a message. If only some recipients of an e-mail are accepted, the result says why.
     pub(super) async fn send(
         &self,
         endpoint: &Endpoint,
@@ -326,7 +326,7 @@ impl Endpoints {
     /// Connects to a receiver without sending anything. One of several replicas is enough.
     pub(super) async fn connect(&self, namespace: &str, receiver: &Receiver) -> Result<(), String> {
         let hidden = Redactor::default();
-        // What this host lacks is reported by `check`.
+        // `check` reports problems on this host, such as a missing secret.
         let Ok(endpoints) = self.resolve(namespace, receiver, &hidden).await else { return Ok(()) };
         let mut result = Ok(());
         for endpoint in &endpoints {

@@ -135,8 +135,8 @@ fn exists(state: &State, namespace: &str, receiver: &str) -> bool {
     state.resources.get(&resource_key("Receiver", namespace, receiver)).is_some()
 }
 
-/// The receiver of a delivery that is stuck, or of an alert that it refused. Deliveries to a
-/// deleted receiver do not count.
+/// Returns the row's receiver if the delivery is stuck, or if a firing alert was refused for good.
+/// Deliveries to a deleted receiver do not count.
 fn stuck_receiver(state: &State, row: &OutboxRecord) -> Option<ReceiverName> {
     ((row.attempts >= STUCK_ATTEMPTS || (row.given_up && !row.resolved))
         && exists(state, &row.namespace, &row.receiver))

@@ -1,5 +1,5 @@
 //! What the receivers of notifications accept: the lengths of their texts, their rates, and which
-//! errors another attempt cannot heal. Each number is from the documentation of the receiver.
+//! errors a retry cannot fix. Each number is from the documentation of the receiver.
 //!
 //! Lengths are in characters unless the name says bytes.
 
@@ -49,8 +49,9 @@ pub(super) fn pause_between_messages(receiver: &Receiver) -> Duration {
     }
 }
 
-/// Whether a status code means that the receiver will never accept this message. Other errors can
-/// end without a new message: a service recovers, or a person corrects a key or a URL.
+/// Whether a status code means that the receiver will never accept this message. After other
+/// errors, the same message can still succeed: a service recovers, or a person corrects a key or a
+/// URL.
 pub(super) fn is_final(receiver: &Receiver, status: u16) -> bool {
     match receiver {
         Receiver::Pagerduty(_) | Receiver::Slack(_) | Receiver::Teams(_) => {
@@ -59,7 +60,7 @@ pub(super) fn is_final(receiver: &Receiver, status: u16) -> bool {
         Receiver::Opsgenie(_) => matches!(status, 400 | 413 | 422),
         // A refused login (530 to 538) ends when a person corrects the password.
         Receiver::Email(_) => matches!(status, 500..=529 | 539..=599),
-        // An Alertmanager answers 400 while clocks differ. The errors of a webhook mean anything.
+        // An Alertmanager answers 400 while clocks differ. A webhook's codes can mean anything.
         Receiver::Alertmanager(_) | Receiver::Webhook(_) => false,
     }
 }

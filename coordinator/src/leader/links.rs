@@ -18,7 +18,7 @@ pub(crate) struct Links {
 }
 
 impl Links {
-    /// Returns the links for an episode. When it is over, only that to the incident is left.
+    /// Returns the links for an episode. A resolved episode has only the link to its incident.
     pub(crate) fn of(config: &LinkConfig, episode: &EpisodeRecord) -> Links {
         let incident = match (config.external_url.as_str(), episode.number) {
             ("", _) => String::new(),

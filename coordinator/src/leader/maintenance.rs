@@ -16,16 +16,16 @@ use tokio_util::sync::CancellationToken;
 use crate::maintenance::windows;
 use crate::node::{Node, ProposeError};
 
-/// Interval at which changed resources are noticed.
+/// How often the leader checks whether resources have changed.
 const LOOK_EVERY: Duration = Duration::from_millis(500);
-/// Interval at which the planned windows are counted, even if no resource has changed.
+/// How often the leader checks whether more windows must be planned, even without a change.
 const PLAN_EVERY: Duration = Duration::from_secs(30);
 /// The most maintenances that one command plans.
 const PLANS_MAX: usize = 100;
 
 /// Plans windows while this member leads.
 pub(crate) async fn run(node: Node, stop: CancellationToken) {
-    // The resource revision for which all windows are planned, and until when this is enough.
+    // The resource revision for which all windows are planned, and when to check again.
     let mut planned: Option<(u64, Instant)> = None;
     loop {
         tokio::select! {
@@ -48,7 +48,7 @@ pub(crate) async fn run(node: Node, stop: CancellationToken) {
     }
 }
 
-/// Plans the windows of some maintenances. Returns whether these were all that needed a plan.
+/// Plans the windows of one batch of maintenances. Returns whether it was the last batch.
 async fn plan_next(node: &Node) -> Result<bool, ProposeError> {
     let found = node.query(|state, _| (unplanned(state, PLANS_MAX), state.now())).await?;
     let (unplanned, now_us) = found;

@@ -36,12 +36,14 @@ use crate::node::{Live, Node};
 use notifier::Notifier;
 use traces::GameDayTraces;
 
-/// How long the leader waits for a change of the state before it checks anyway. With [`REST`], an
-/// idle leader checks five times per second.
+/// How long the leader waits for a change of the state before it runs its loop anyway. With
+/// [`REST`], the loop of an idle leader runs five times per second.
 const LOOK_EVERY: Duration = Duration::from_millis(190);
-/// The pause after each check. Without it, a busy leader would read its outbox after each commit.
+/// The pause after each iteration of the loop. Without it, a busy leader would read its outbox
+/// after each commit.
 const REST: Duration = Duration::from_millis(10);
-/// The shortest pause between two passes over the fleet. Commits do not make a prober silent.
+/// The shortest pause between two passes over the fleet. A commit cannot make a prober silent, so a
+/// pass after each one is not needed.
 const FLEET_REST: Duration = Duration::from_millis(50);
 /// Probers that fall silent within this time are reported in one command.
 const DEPARTURES_WITHIN: Duration = Duration::from_millis(500);
@@ -53,10 +55,10 @@ const LATE: Duration = Duration::from_millis(500);
 /// A slow leader waits at most this long before it reports silent probers. Otherwise probers that
 /// are really gone would keep their checks for as long as the leader is slow.
 const LATE_MAX: Duration = Duration::from_secs(30);
-/// Length limit for the reason of a sickness, which is written for people and stored in the log.
+/// Length limit for the text that says why a prober is sick. The text is stored in the log.
 const SICK_REASON_CHARS_MAX: usize = 256;
 
-/// Does this work while this member leads.
+/// Runs the leader's regular work while this member leads.
 pub(crate) async fn run(
     node: Node,
     effects: Notifier,
@@ -96,7 +98,7 @@ struct Seen {
 /// Turns the leader's observations of the fleet into commands.
 #[derive(Debug, Default)]
 struct FleetDuties {
-    /// When the first of the probers that are silent now was noticed.
+    /// When the leader noticed the first of the currently silent probers.
     silent_since: Option<Instant>,
     /// Since when the leader's own reads have been slow.
     late_since: Option<Instant>,

@@ -2,7 +2,7 @@
 //!
 //! The attempts of one notification may come from several leaders. So the ids of its trace are a
 //! hash of what identifies the notification, and each leader adds its attempts to the same trace.
-//! The first span is exported after the delivery.
+//! The root span is exported after the delivery.
 
 use opentelemetry::KeyValue;
 use probity_otel::work::{WORK, exported_ids, fail, join};
@@ -15,12 +15,12 @@ use tracing::info_span;
 #[derive(Debug)]
 pub(super) struct Attempt {
     pub(super) span: tracing::Span,
-    /// The first span of the notification. `None` if it was delivered before: a firing alert is
-    /// sent again regularly, and each repetition has its own trace.
+    /// The root span of the notification. `None` if it was delivered before: a firing alert is sent
+    /// again regularly, and each repetition has its own trace.
     notification: Option<SpanIds>,
 }
 
-/// The ids of a notification's first span. Other clusters can have an episode with the same id, but
+/// The ids of a notification's root span. Other clusters can have an episode with the same id, but
 /// it fired at another time.
 fn ids_of(row: &OutboxRecord, fired_at_us: i64) -> SpanIds {
     let name = format!("{}\n{fired_at_us}\n{}\n{}", row.episode, row.receiver, row.revision);
@@ -48,7 +48,7 @@ impl Attempt {
         Attempt { span, notification }
     }
 
-    /// Ends the attempt. If it delivered the notification, also exports the first span.
+    /// Ends the attempt. If it delivered the notification, also exports the root span.
     pub(super) fn end(
         self,
         otel: &Otel,
@@ -57,7 +57,7 @@ impl Attempt {
         done: &EffectDone,
     ) {
         if !done.error.is_empty() {
-            // The error has passed the redactor.
+            // Secrets have already been removed from the error.
             fail(&self.span, &done.error);
         }
         let is_exported = exported_ids(&self.span).is_some();

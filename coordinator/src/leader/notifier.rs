@@ -37,7 +37,7 @@ const SECOND_US: i64 = 1_000_000;
 /// within its resolve_timeout (5 min by default).
 const RESEND_US: i64 = 60 * SECOND_US;
 /// A resolved alert is sent to Alertmanager again for this long, because one replica may have been
-/// away.
+/// unreachable.
 const RESEND_RESOLVED_FOR_US: i64 = 300 * SECOND_US;
 /// If only some Alertmanager replicas accepted an alert, it is sent again after this long.
 const RETRY_REPLICA_US: i64 = 15 * SECOND_US;
@@ -188,7 +188,7 @@ impl Notifier {
         done
     }
 
-    /// Decides when to send a notification again, unless that cannot help.
+    /// Decides when to retry a notification, or gives it up if a retry cannot help.
     fn plan_next_attempt(&self, delivery: &Delivery, failure: &Failure, done: &mut EffectDone) {
         let asked = failure.retry_after.unwrap_or_default().min(RETRY_AFTER_MAX);
         self.in_progress.pause(&delivery.row, asked);
@@ -289,7 +289,7 @@ impl Notifier {
     }
 }
 
-/// Builds a notification that is marked as a test. It takes the way of a page.
+/// Builds a notification that is marked as a test. It has the severity `page`.
 fn test_delivery(
     state: &State,
     row: OutboxRecord,
@@ -364,7 +364,7 @@ fn receiver<'a>(
     }
 }
 
-/// Whether the end of an alert is so long ago that its receiver need not be told any more.
+/// Whether an alert ended so long ago that its receiver no longer needs to be notified.
 fn is_too_old(delivery: &Delivery, now: i64) -> bool {
     let since = delivery.episode.resolved_at_us.max(delivery.row.undelivered_since_us);
     delivery.row.resolved && since != 0 && now - since > RESOLVE_FOR_US

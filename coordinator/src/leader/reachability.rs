@@ -1,4 +1,4 @@
-//! Connects to a receiver without sending anything: a request could start something.
+//! Connects to a receiver without sending a request, because a request could have side effects.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -72,9 +72,9 @@ pub(super) async fn secure(
     secured.map_err(|e| format!("the TLS handshake with {host}:{port} fails: {e}"))
 }
 
-/// Trusts the authorities of this host and those of the receiver, like its notifications.
+/// Trusts the same authorities as a real delivery: those of this host and those of the receiver.
 async fn client_config(tls: &TlsTexts) -> Result<ClientConfig, String> {
-    /// Reading them takes some 10 ms of processor time.
+    /// The host's authorities. Reading them takes about 10 ms of processor time.
     static HOST: OnceCell<RootCertStore> = OnceCell::const_new();
     let load = || {
         let mut roots = RootCertStore::empty();

@@ -1,5 +1,5 @@
-//! Commits what people did with alerts at their receivers. A coordinator that got the news has
-//! checked them.
+//! Commits people's actions on alerts at a receiver, such as an acknowledgement in PagerDuty. The
+//! coordinator that received the webhook has already verified it.
 
 use probity_proto::v1::Command;
 use probity_proto::v1::command::Op;

@@ -12,12 +12,12 @@ use ring::hmac;
 /// The lengths of keys that Standard Webhooks allows.
 const KEY_BYTES: std::ops::RangeInclusive<usize> = 24..=64;
 
-/// The keys that sign a request. During a change of the key, there are two.
+/// The keys that sign a request. During a key rotation, there are two.
 #[derive(Debug, Clone, Default)]
 pub(super) struct SigningKeys(Vec<hmac::Key>);
 
 impl SigningKeys {
-    /// Reads a secret, which has one key on each line. The error does not contain it.
+    /// Reads a secret, which has one key on each line. The error does not contain the secret.
     pub(super) fn parse(secret: &str) -> Result<SigningKeys, String> {
         let key = |line: &str| {
             let bytes = STANDARD.decode(line.trim().trim_start_matches("whsec_")).ok()?;
@@ -34,7 +34,7 @@ impl SigningKeys {
         }
     }
 
-    /// Does the same, but returns no keys for an empty text.
+    /// Like `parse`, but returns no keys for an empty string.
     pub(super) fn parse_optional(secret: &str) -> Result<SigningKeys, String> {
         if secret.is_empty() { Ok(SigningKeys::default()) } else { SigningKeys::parse(secret) }
     }

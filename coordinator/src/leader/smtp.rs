@@ -48,7 +48,7 @@ struct Recipients {
 
 impl MailServer {
     /// Sends a message, and returns the status. It is enough if the server accepts one of the
-    /// recipients. Then the text names those that it refused.
+    /// recipients. In that case, the result also names those that it refused.
     pub(super) async fn send(
         &self,
         policy: Policy,
@@ -57,7 +57,7 @@ impl MailServer {
         within(TIMEOUT, self.exchange(policy, mail)).await
     }
 
-    /// Greets the server, and says goodbye.
+    /// Connects to the server and quits, without sending a message.
     pub(super) async fn try_connect(&self, policy: Policy) -> Result<(), String> {
         let check = async {
             let _ = self.connect(policy).await?.quit().await;
@@ -94,7 +94,7 @@ impl MailServer {
         let refused = texts.collect::<Vec<_>>().join("; ");
         if recipients.accepted == 0 {
             connection.abort().await;
-            // Another attempt helps if the server refused one of them only for now.
+            // A retry can help if the server refused one of them only temporarily.
             let for_now = recipients.refused.iter().find(|refused| refused.status < 500);
             let first = for_now.or(recipients.refused.first()).cloned().unwrap_or_default();
             return Err(Failure { text: refused, ..first });

@@ -16,7 +16,7 @@ use crate::node::{Live, Node};
 #[derive(Debug)]
 pub(crate) struct GameDayTraces {
     otel: Otel,
-    /// `None` before the first look. Game days that ended before it belonged to an earlier leader.
+    /// `None` before the first read. Game days that had ended by then belong to an earlier leader.
     done: Option<HashSet<Key>>,
 }
 

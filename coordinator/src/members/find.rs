@@ -39,7 +39,7 @@ pub(crate) async fn find_members(
             if !unformed && found.contains(address) {
                 continue;
             }
-            // A member that does not answer keeps its last answer.
+            // If a member does not answer, its previous answer still counts.
             let Ok(reply) = identify(address, tls.as_ref(), Some(&own)).await else { continue };
             peers.set_address(reply.id, address);
             found.insert(address);

@@ -1,6 +1,5 @@
-//! Messages between coordinators. Each other member has a bounded queue and a stream.
-//!
-//! Messages that cannot be delivered are dropped, and raft sends them again.
+//! The gRPC service that other coordinators call. It receives their raft messages, and their
+//! requests to form or join a cluster. `node/peers.rs` is the sending side.
 
 use probity_core::State;
 use probity_proto::v1::{MemberRecord, PeerMessage};

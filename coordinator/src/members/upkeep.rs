@@ -20,8 +20,8 @@ use crate::node::{Node, ProposeError};
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The leader's regular work for its members. It invites learners until they answer, and asks
-/// silent members for the reason. It raises the cluster's command version when every member
-/// understands the next one.
+/// silent members why they do not take part. It raises the cluster's command version when every
+/// member understands the next one.
 pub(crate) async fn look_after(node: Node, tls: Option<TlsFiles>, stop: CancellationToken) {
     loop {
         tokio::select! {

@@ -60,7 +60,7 @@ impl ApplyTimes {
         times
     }
 
-    /// Ends the span of a proposal that was answered. Its part for the apply includes the rest of
+    /// Ends the span of a proposal that was answered. The child span `apply` includes the rest of
     /// the step in which the replica applied the command.
     pub(crate) fn end(
         &self,

@@ -150,7 +150,7 @@ pub(crate) fn create_store(path: &Path) -> Result<(), DatabaseError> {
     }
     drop(DataFile::new(&unfinished).open()?);
     std::fs::rename(&unfinished, path)?;
-    // The new name must be on disk before the member makes any promise.
+    // The new name must be on disk before the member votes or acknowledges an entry.
     path.parent().map_or(Ok(()), |dir| std::fs::File::open(dir)?.sync_all())?;
     Ok(())
 }

@@ -4,7 +4,7 @@
 //! requests while a step runs, and carries out the actions after it. It also answers queries, makes
 //! backups, and checks the state against the design rules, because only this thread has the state.
 //!
-//! A command that takes long is applied on a second thread, which has the state meanwhile.
+//! A slow command is applied on a second thread, which owns the state during that time.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::{Duration, Instant};
@@ -32,14 +32,14 @@ const REPORT_EVERY: Duration = Duration::from_secs(1);
 /// A step that takes longer than this is logged. The other members wait for this one meanwhile, and
 /// elect a new leader after twice as long.
 const SLOW_STEP: Duration = Duration::from_millis(250);
-/// Warnings that could be endless are logged at most once per interval.
+/// Warnings that could repeat endlessly are logged at most once per interval.
 const WARN_EVERY: Duration = Duration::from_secs(10);
 
 /// Time limit for closures that read the state between two steps, however many callers wait. It
 /// applies to proposals and to queries separately. The rest waits for the next step.
 const LOOKS: Duration = Duration::from_millis(10);
 
-/// Number of rows that the patrol checks against the design rules in each tick.
+/// Number of rows that the patrol, a background check of the design rules, reads in each tick.
 pub(crate) const PATROL_ROWS: usize = 200;
 /// Pause between the end of one patrol of the whole state and the start of the next.
 const PATROL_REST: Duration = Duration::from_secs(15);
@@ -191,8 +191,8 @@ impl ReplicaThread {
         self.driver.replica_mut().flush()
     }
 
-    /// Waits for an event, and takes all others that have gathered. Returns `None` when this member
-    /// has to stop.
+    /// Waits for an event, and also takes those that are already queued. Returns `None` when this
+    /// member has to stop.
     async fn gather(
         &mut self,
         stop: &CancellationToken,

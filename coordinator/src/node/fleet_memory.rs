@@ -10,8 +10,8 @@ use probity_proto::v1::{Heartbeat, Pod};
 use prost::Message;
 use tokio::sync::Notify;
 
-/// The pods of one host. Kubernetes runs at most 110 on a node by default, with about 300 bytes of
-/// labels each.
+/// Limits for the pods that one prober announces. Kubernetes runs at most 110 on a node by default,
+/// with about 300 bytes of labels each.
 const PODS_MAX: usize = 512;
 const PODS_BYTES_MAX: usize = 256 << 10;
 
@@ -22,7 +22,7 @@ pub struct LastHeartbeat {
     pub at: Instant,
     /// The numbers that the prober reported about itself.
     pub heartbeat: Heartbeat,
-    /// The pods that the prober has announced last.
+    /// The pods that the prober announced most recently.
     pub pods: Arc<[Pod]>,
 }
 
@@ -84,8 +84,8 @@ impl FleetMemory {
         heard.insert(prober.to_owned(), LastHeartbeat { at: Instant::now(), heartbeat, pods });
     }
 
-    /// Counts the prober as heard now. Used while the coordinator, not the prober, delays its
-    /// heartbeats.
+    /// Acts as if a heartbeat of the prober had just arrived. Used while the coordinator, not the
+    /// prober, delays its heartbeats.
     pub(crate) fn mark_alive(&self, prober: &str) {
         if let Some(heard) = self.lock().get_mut(prober) {
             heard.at = Instant::now();

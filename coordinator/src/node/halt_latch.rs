@@ -23,8 +23,8 @@ impl HaltLatch {
         self.waiting.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Accepts a halt. Returns its number, and whether it is new. It is not new if a coordinator
-    /// that forwarded it retries until it is committed.
+    /// Accepts a halt. Returns its number, and whether it is new. It is not new if a halt with the
+    /// same request id is waiting: a coordinator that forwards a halt retries until the commit.
     pub(crate) fn take(&self, request_id: &str) -> (u64, bool) {
         let mut waiting = self.lock();
         let known =

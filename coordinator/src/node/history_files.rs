@@ -1,6 +1,7 @@
 //! The directory with the segments of the history. The name of a file is the hash of its content.
 //!
-//! A reader removes a file whose content has another hash. The replica then fetches it again.
+//! A reader removes a file whose content does not match the name. The replica then fetches it
+//! again.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -61,7 +62,7 @@ impl SegmentFiles for HistoryFiles {
     }
 
     fn remove(&mut self, hash: u64) {
-        // The next comparison finds a file that could not be removed.
+        // If this fails, the replica finds the file again when it next lists the directory.
         let _ = fs::remove_file(self.path(hash));
     }
 

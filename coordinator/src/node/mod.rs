@@ -133,7 +133,7 @@ pub(crate) struct Shared {
     pub(crate) halt_latch: HaltLatch,
     /// Permits for [`REPORTED_BYTES`], one per byte.
     pub(crate) reported: Semaphore,
-    /// Why this member does not belong to the cluster that it was started for, if so.
+    /// Set if this member does not belong to the cluster that it was started for: the reason.
     pub(crate) stranger: Mutex<Option<String>>,
     /// Per member id: why that member cannot take part, as the leader found out.
     pub(crate) conditions: Mutex<BTreeMap<u64, String>>,
@@ -383,13 +383,13 @@ impl Node {
         self.shared.clock.now_us()
     }
 
-    /// Whether a halt is latched on this member: all faults must end, although its command is not
-    /// settled yet.
+    /// Whether a halt is latched on this member: all faults must end, although the halt is not
+    /// committed or refused yet.
     pub(crate) fn halt_latched(&self) -> bool {
         self.shared.halt_latch.is_on()
     }
 
-    /// Latches a halt until its command is settled or all halts are lifted.
+    /// Latches a halt until its command is committed or refused, or all halts are lifted.
     pub(crate) fn take_halt(&self, request_id: &str) -> (u64, bool) {
         let taken = self.shared.halt_latch.take(request_id);
         self.shared.fleet.wake(&Touched::Everybody);
@@ -426,7 +426,7 @@ impl Node {
         self.call(Request::Backup).await
     }
 
-    /// Why this member does not belong to its cluster, if so.
+    /// If this member does not belong to its cluster, returns the reason.
     pub(crate) fn membership_error(&self) -> Option<String> {
         self.shared.stranger.lock().ok().and_then(|text| text.clone())
     }

@@ -10,8 +10,8 @@ use tokio::sync::watch;
 
 use super::ProposeError;
 
-/// Waits for the outcome of a proposal. After `timeout` the outcome is unknown. The time starts
-/// again when this member begins or ends to apply a large change, and stands still meanwhile.
+/// Waits for the outcome of a proposal. After `timeout` the outcome is unknown. The timer does not
+/// run while this member applies a large change, and restarts from zero afterwards.
 pub(super) async fn outcome_in_time<T>(
     mut applying: watch::Receiver<bool>,
     timeout: Duration,

@@ -1,4 +1,4 @@
-//! A thread of its own for the traffic between members.
+//! A dedicated thread for the traffic between members.
 //!
 //! Thousands of requests of clients can occupy all workers of the main runtime. Raft's heartbeats
 //! would be late, and the members would elect a new leader, again and again. With a separate

@@ -18,9 +18,9 @@ use tokio_util::task::TaskTracker;
 
 use super::{Event, peer_runtime};
 
-/// How many messages wait for the stream of one member.
+/// Capacity of the queue for one member, in messages.
 const QUEUE: usize = 4_096;
-/// How many messages are inside the stream of one member.
+/// Capacity of the buffer between that queue and the member's gRPC stream, in messages.
 const IN_STREAM: usize = 256;
 
 /// How often to check whether the TLS files changed.

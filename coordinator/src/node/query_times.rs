@@ -83,7 +83,7 @@ impl QueryTimes {
         }
     }
 
-    /// The names of slow closures, and how often each was slow.
+    /// The names of slow closures, and how many times each was slow.
     pub(crate) fn slow_times(&self) -> Vec<(String, u64)> {
         let slow = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         slow.times.iter().map(|(name, times)| (short(name), *times)).collect()

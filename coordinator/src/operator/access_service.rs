@@ -1,11 +1,11 @@
 //! The Access service: it creates join tokens, issues and renews certificates, and revokes them.
 //!
-//! Each coordinator signs with its own issuing certificate (`issuer.crt` and `issuer.key` beside
+//! Each coordinator signs with its own issuing certificate (`issuer.crt` and `issuer.key` next to
 //! its TLS files). Every certificate is recorded in the log before it is issued: a token is used up
 //! before its certificate exists.
 //!
-//! A certificate is valid from the time of its record at the latest. So a later revocation of the
-//! name always covers it.
+//! A certificate's validity starts no later than the time of its record. So a later revocation of
+//! the name always covers it.
 
 use std::time::Duration;
 
@@ -27,7 +27,7 @@ use super::service::OperatorService;
 use crate::auth::Admitted;
 use crate::node::ProposeError;
 
-/// The longest validity of a join token, which lies in a file until it is used.
+/// The longest validity of a join token, which is stored in a file until it is used.
 const ENROL_VALID_MAX: Duration = Duration::from_secs(7 * 86_400);
 /// The longest validity of a token for reading or annotating: a bit more than a year.
 const BEARER_VALID_MAX: Duration = Duration::from_secs(400 * 86_400);
@@ -98,7 +98,7 @@ fn check_token_request(asked: &CreateTokenRequest) -> Result<Vec<Grant>, Status>
     }
 }
 
-/// Whether a token is shown with each request, and not exchanged for a certificate.
+/// Whether a token is sent with each request, and not exchanged for a certificate.
 fn is_bearer(token_use: TokenUse) -> bool {
     matches!(token_use, TokenUse::Read | TokenUse::Annotate)
 }

@@ -72,7 +72,7 @@ fn checked(asked: AnnotateRequest, admitted: &Admitted) -> Result<Annotate, Stat
     Ok(Annotate { namespace, subject, text, url: asked.url, rollback, author })
 }
 
-/// The namespace of a sender that may annotate in one only.
+/// The sender's namespace, if the sender may annotate in exactly one.
 fn only_namespace(admitted: &Admitted) -> Option<String> {
     let mut namespaces = admitted.caller.namespaces(ANNOTATE)?;
     namespaces.pop_first().filter(|_| namespaces.is_empty())

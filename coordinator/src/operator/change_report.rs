@@ -75,7 +75,7 @@ pub(super) fn would_change(state: &State, new: &Resource) -> (AppliedChange, Opt
     (change, (action != "unchanged").then(document))
 }
 
-/// The note that `apply` prints for an SLO: after which time a full outage fires an alert.
+/// The note that `apply` prints for an SLO: how long a full outage takes to fire an alert.
 pub(super) fn slo_note(state: &State, change: &Change<'_>, resource: &Resource) -> Option<String> {
     let Some(Spec::Slo(slo)) = &resource.spec else { return None };
     if slo.no_alerts {

@@ -51,8 +51,8 @@ impl OperatorService {
         let founders = self.identify_founders().await?;
         let attempt = next_attempt(&founders).map_err(cannot_form)?;
         let replaces = |f: &Founder| f.formation.as_ref().is_some_and(|f| f.attempt < attempt);
-        // The answers come from different moments. If they repeat themselves, there was a moment in
-        // between at which all of them were true, so no cluster existed then.
+        // The answers come from different moments. If a second round gives the same answers, all of
+        // them were true at one moment in between, so no cluster existed then.
         if founders.iter().any(replaces) && self.identify_founders().await? != founders {
             return Err(cannot_form(vec!["a member has changed meanwhile: try again".to_owned()]));
         }

@@ -10,7 +10,8 @@ use crate::auth::Admitted;
 use crate::auth::forward::Sender;
 
 impl OperatorService {
-    /// Makes a change that arrived over HTTP: by `here` on the leader, otherwise by `forward`.
+    /// Makes a change that arrived over HTTP: calls `here` if this member leads, otherwise
+    /// `forward`.
     pub(crate) async fn change_over_http<T, R, H, F>(
         &self,
         (admitted, sender): (Admitted, Sender),

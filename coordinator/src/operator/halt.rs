@@ -88,8 +88,8 @@ impl OperatorService {
     }
 
     /// Commits a halt here, or forwards it to the leader. Returns whether it is committed, and how
-    /// many further probers the leader told. If the leader has only accepted the halt, it may fail
-    /// before the commit, so the halt keeps waiting here.
+    /// many further probers the leader told. A leader that has accepted the halt may still fail
+    /// before the commit, so the halt keeps waiting here until it is committed.
     async fn commit_halt(
         &self,
         id: u64,

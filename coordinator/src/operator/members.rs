@@ -1,8 +1,8 @@
 //! Adds and removes members, hands leadership over, and writes backups.
 //!
-//! The first part serves operators (`probity cluster ...`). The second part runs by itself: the
-//! leader invites learners and asks silent members for the reason, and each member keeps its own
-//! record up to date at the leader.
+//! This module serves operators (`probity cluster ...`). The background work is elsewhere:
+//! `members/upkeep.rs` invites learners and queries silent members, and `members/records.rs` keeps
+//! each member's record up to date.
 
 use std::time::Duration;
 
@@ -170,9 +170,9 @@ impl OperatorService {
         Ok(MembershipReply { member: Some(member), voters: left.len() as u32, notes })
     }
 
-    /// Waits until a quorum knows that a change of voters is complete. `as_intended` checks the
-    /// voters. From then on, the removed member may be switched off, and the
-    /// cluster survives the loss of another one.
+    /// Waits until a quorum knows that a change of voters is complete. From then on, the removed
+    /// member may be switched off, and the cluster survives the loss of another one. `as_intended`
+    /// checks whether the voters are the expected ones.
     ///
     /// Members learn the end of a change together with the next entry. So this function proposes an
     /// entry after it, and waits for the commit.

@@ -19,7 +19,7 @@ impl OperatorService {
         self.must_lead_or_hint().await?;
         let asked = request.into_inner();
         admitted.in_namespace(&asked.namespace)?;
-        // The audit comes first, so that no test is missing in it.
+        // Commit the audit record first, so that every test appears in the audit log.
         let (namespace, name) = (asked.namespace, asked.name);
         let begin = TestReceiver { namespace: namespace.clone(), name: name.clone(), answer: None };
         let op = Op::TestReceiver(begin.clone());

@@ -50,7 +50,7 @@ enum Stage {
 /// Limit for the notes about alerts that cannot notify anybody. One route can serve thousands.
 const SILENT_MAX: usize = 100;
 
-/// Selects the resources that are deleted if none of the files contains them.
+/// Selects the resources to prune: each is deleted unless one of the files contains it.
 struct Prune {
     namespace: String,
     selector: BTreeMap<String, String>,
@@ -238,7 +238,7 @@ impl Review {
         (!refused && !self.dry_run && self.missing.is_empty()).then(|| self.command())
     }
 
-    /// Continues the current part. Returns the next part, or `None` if the turn ended first.
+    /// Continues the current stage. Returns the next stage, or `None` if the turn ended first.
     fn read_stage(&mut self, state: &State, turn: &mut TimeSlice) -> Option<Stage> {
         match self.part {
             Stage::Request | Stage::Prune => {
@@ -341,7 +341,7 @@ impl Review {
         self.draft.clone().and(more)
     }
 
-    /// Whether the review has ended: all parts are done, or there is nothing to do.
+    /// Whether the review has ended: all stages are done, or there is nothing to do.
     pub(crate) fn is_over(&self) -> bool {
         self.part == Stage::Over
     }

@@ -13,7 +13,7 @@ use crate::leader::notifier::Notifier;
 use crate::node::Node;
 use crate::parsing::Parsing;
 
-/// Serves operators. Each kind of request has a file of its own beside this one.
+/// Serves operators. Each kind of request has its own file in this directory.
 #[derive(Debug, Clone)]
 pub(crate) struct OperatorService {
     pub(crate) node: Node,

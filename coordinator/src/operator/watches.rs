@@ -2,7 +2,8 @@
 //!
 //! Watches of one path with the same rights share one read, so 300 consoles cost as much as one.
 //! The state is read only after a change in a table that the path shows. The number of watches is
-//! limited in total, and per caller over all its connections. So are the bytes of their results.
+//! limited in total, and per caller over all its connections. The total size of their results is
+//! limited too.
 
 use std::collections::HashMap;
 use std::hash::{BuildHasher, RandomState};
@@ -29,7 +30,8 @@ const WATCH_EVERY: Duration = Duration::from_millis(200);
 /// After a slow read, the next one waits this many times as long as the read took. So watches are
 /// never most of a coordinator's work.
 const WATCH_REST: u32 = 4;
-/// Bytes per second that all watches of one read send together. Large results are sent less often.
+/// Limit for the bytes per second that all watches of one read send together. So large results are
+/// sent less often.
 const SENT_BYTES: f64 = 32e6;
 /// Limit for the newest results of all reads together. A page has about 1 MiB.
 const RESULTS_BYTES_MAX: usize = 128 << 20;
@@ -82,7 +84,7 @@ impl Default for Watches {
 }
 
 impl Watches {
-    /// Opens a watch if the limits allow it. The watch ends when the returned place is dropped.
+    /// Opens a watch if the limits allow it. The watch ends when the returned permit is dropped.
     pub(crate) fn begin(&self, caller: &str) -> Result<Permit<String>, Status> {
         self.room.take(caller.to_owned()).map_err(|full| {
             Status::resource_exhausted(match full {

@@ -54,7 +54,7 @@ async fn interrupted_cluster_init_can_be_repeated() {
             ..MemberRecord::default()
         });
     }
-    // c1 forms the others, and ends before it forms itself.
+    // c1 sends the formation to the others, and is interrupted before it joins the group itself.
     let formation = formation_of(1, members);
     for address in &addresses[1..] {
         let mut peer = PeerClient::new(channel(address, None).expect("valid"));

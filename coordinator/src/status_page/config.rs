@@ -8,7 +8,7 @@ use probity_proto::names::Name;
 use probity_rpc::config::{ListenAddress, WebUrl};
 use probity_rpc::config_object;
 
-/// How many probes all services can have. Each drawing reads 90 days of each.
+/// Limit for the probes of all services together. Drawing the page reads 90 days of each probe.
 const PROBES_MAX: usize = 100;
 
 /// The settings of the status page.

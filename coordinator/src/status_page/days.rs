@@ -1,8 +1,8 @@
-//! Estimates from the history for how long a service did not work on each of the last 90 days.
+//! Uses the history to estimate how long a service was down on each of the last 90 days.
 //!
 //! In each hour, the outage of a probe is its share of bad runs, and the outage of a service is
-//! that of its worst probe. Runs that a game day made fail count like all others. Runs that a
-//! maintenance excuses do not.
+//! that of its worst probe. Runs that failed because of a game day count like all others. Runs that
+//! a maintenance excuses do not.
 
 use jiff::tz::TimeZone;
 use jiff::{Timestamp, ToSpan};
@@ -17,7 +17,7 @@ use crate::node::{Node, ProposeError};
 
 const DAYS: i64 = 90;
 const HOUR_S: i64 = 3_600;
-/// Fewer bad runs in an hour are not an outage: a prober needs two to vote "down".
+/// An hour needs this many bad runs to count as an outage: a prober needs two to vote "down".
 const BAD_RUNS_MIN: u64 = 2;
 
 /// Reads the days of a service, oldest first.

@@ -15,10 +15,11 @@ use super::days;
 use crate::api;
 use crate::node::{Live, Node, ProposeError};
 
-/// How many news and windows of maintenance the page has.
+/// Limits for the news items and the maintenance windows on the page.
 const NEWS_MAX: usize = 50;
 const PLANNED_MAX: usize = 5;
-/// For how many targets of a probe the page looks at single zones, which keeps the read short.
+/// The page examines individual zones for only this many targets of a probe, to keep the read
+/// short.
 const TARGETS_IN_DETAIL: usize = 100;
 const MINUTE_US: i64 = 60_000_000;
 
@@ -57,7 +58,7 @@ pub(crate) async fn read(
 fn service(state: &State, config: &StatusPageConfig, service: &ServiceConfig) -> Service {
     let mut zones = BTreeSet::new();
     let worst = service.probes().map(|probe| probe_state(state, probe, &mut zones)).max();
-    // A list without some of the zones would say that the service works there.
+    // If a broken zone has no public name, name none: users would think an unlisted zone works.
     let regions: Option<BTreeSet<_>> = zones.iter().map(|zone| config.regions.get(zone)).collect();
     Service {
         name: service.name.clone(),
@@ -68,7 +69,7 @@ fn service(state: &State, config: &StatusPageConfig, service: &ServiceConfig) ->
     }
 }
 
-/// Also adds the zones from which the probe cannot be reached to `broken`.
+/// Returns the state of a probe. Adds the zones that cannot reach one of its targets to `broken`.
 fn probe_state(state: &State, probe: (&str, &str), broken: &mut BTreeSet<String>) -> ServiceState {
     let (namespace, name) = probe;
     let (mut up, mut down, mut is_cut_off) = (0, 0, false);
@@ -131,7 +132,8 @@ fn piece(record: &NewsRecord, service: &str, is_current: bool) -> News {
     }
 }
 
-/// All news of open incidents, and the last one of each other incident. The newest comes first.
+/// All news items of open incidents, and the last item of each other incident. The newest comes
+/// first.
 fn all_news(state: &State, config: &StatusPageConfig) -> Vec<News> {
     let open = state.episodes.iter().filter(|episode| episode.resolved_at_us == 0);
     let open: BTreeSet<_> = open.map(|episode| (&episode.namespace, episode.number)).collect();

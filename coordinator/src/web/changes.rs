@@ -37,7 +37,7 @@ const NEWS: &str = "/api/v1/news";
 /// The paths that accept POST.
 pub(super) const PATHS: [&str; 8] =
     [ANNOTATIONS, ACKNOWLEDGEMENTS, SILENCES, ABORTS, HALTS, NEWS, LOGIN, LOGOUT];
-/// Enough for an annotation with its longest texts.
+/// Size limit for a request body. It is enough for an annotation with the longest texts.
 const BODY_BYTES_MAX: usize = 16 * 1_024;
 
 pub(super) fn router() -> Router<Shared> {
@@ -69,7 +69,7 @@ trait Change: DeserializeOwned {
     const METHOD: &str;
     /// Its name, and an example, for error messages.
     const EXAMPLE: (&str, &str);
-    /// What a sender without a credential reads.
+    /// The error message for a sender without a credential.
     const CREDENTIAL: &str = "a client certificate or a login at the identity provider is wanted";
 
     fn make(self, on: &Shared, by: Author) -> impl Future<Output = Result<Value, Status>> + Send;

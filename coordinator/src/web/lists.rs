@@ -20,7 +20,7 @@ pub(super) fn router() -> Router<Shared> {
         .route("/fleet", get(fleet))
 }
 
-/// What the address of a list can contain.
+/// The query parameters in the URL of a list.
 #[derive(Debug, Default, Deserialize)]
 #[serde(default)]
 struct Filter {

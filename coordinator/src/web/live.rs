@@ -2,10 +2,10 @@
 //!
 //! A request with `Accept: text/event-stream` gets the page at the same address every 2 s. Each
 //! event is the whole page, so a client that misses one loses nothing. Viewers with the same
-//! address, roles and time zone share one drawing and its compression.
+//! address, roles and time zone share one drawing (a rendered page) and its compressed form.
 //!
 //! The history of a probe is the largest part of its page, and has steps of 5 minutes. So only one
-//! event in 30 s has it.
+//! event every 30 s includes it.
 
 use std::convert::Infallible;
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
@@ -31,7 +31,7 @@ use super::shared::Shared;
 use super::viewers::{Drawing, STREAMS_MAX, Viewer};
 
 const PERIOD: Duration = Duration::from_secs(2);
-/// One of this many updates has the history.
+/// Only one in this many updates includes the history.
 const HISTORY_PERIODS: u64 = 15;
 const EVENT_STREAM: &str = "text/event-stream";
 /// The largest page. Its lists are limited, so a page is far smaller.
@@ -60,7 +60,7 @@ pub(super) async fn deliver(
     if accepts(&page.request.headers, header::ACCEPT, EVENT_STREAM) {
         return stream(page, link);
     }
-    // Later requests get this drawing too, so its data must be as new as its beginning.
+    // Later requests share this drawing, so it must include all commits up to its own start.
     let drawing = page.share(async { page.draw(Instant::now()).await }).await;
     let body = drawing.html.response(&page.request.headers);
     (drawing.status, drawing.headers.clone(), body).into_response()
@@ -73,7 +73,7 @@ fn stream(mut page: Page, link: Link) -> Response {
     };
     page.viewer.scope = page.viewer.scope.for_watches();
     let is_packed = accepts_gzip(&page.request.headers);
-    // A slow client skips updates: only one waits for it.
+    // A slow client skips updates: its queue holds only one.
     let (client, events) = mpsc::channel(1);
     let stop = page.shared.operator.stop.clone();
     tokio::spawn(async move {
@@ -84,7 +84,7 @@ fn stream(mut page: Page, link: Link) -> Response {
         }
         drop(permit);
     });
-    // The second header keeps nginx from collecting events.
+    // The second header keeps nginx from buffering events.
     let headers = [
         (header::CONTENT_TYPE, EVENT_STREAM),
         (HeaderName::from_static("x-accel-buffering"), "no"),
@@ -142,7 +142,7 @@ impl Page {
                 self.draw(self.viewer.since).await
             };
             let drawing = self.share(draw).await;
-            // After a passing failure, the page keeps what it shows, and then loses its colour.
+            // Send nothing after a temporary failure. The page keeps its content, and turns grey.
             if matches!(drawing.status.as_u16(), 200 | 403 | 404) {
                 let event = drawing.event.get_or_init(|| Packed::new(event(&drawing.html.plain)));
                 let bytes = if is_packed { event.part(&mut sum) } else { event.plain.clone() };

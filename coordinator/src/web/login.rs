@@ -1,8 +1,8 @@
 //! Logs a browser in: with a token, or at the identity provider. A client certificate needs no
 //! login.
 //!
-//! A page that lacks a credential shows the login at its own address. So the link in a notification
-//! still leads to its incident.
+//! A request without a credential gets the login form at the address that it asked for. So the link
+//! in a notification still leads to its incident.
 
 use axum::extract::{Extension, Query, State};
 use axum::http::{HeaderMap, StatusCode, header};
@@ -30,9 +30,9 @@ const BEGIN: &str = "/login/openid";
 const CALLBACK: &str = "/login/callback";
 /// The cookie that binds a login at the provider to the browser that began it.
 const ATTEMPT: &str = "__Host-probity-attempt";
-/// How long a person can take at the provider.
+/// How long a person has to complete the login at the provider.
 const ATTEMPT_S: u32 = 600;
-/// Enough for the longest token.
+/// Size limit for the body of a login request. The longest token fits.
 const BODY_BYTES_MAX: usize = 17 * 1_024;
 /// The longest address to which a login returns. It must fit into a cookie.
 const NEXT_BYTES_MAX: usize = 2_000;
@@ -70,8 +70,8 @@ fn login_page(shared: &Shared, next: &str, problem: &str) -> Response {
     (StatusCode::UNAUTHORIZED, [(header::WWW_AUTHENTICATE, "Bearer")], page).into_response()
 }
 
-/// Refuses a request without a valid credential. A request of the script gets no challenge that
-/// would open the password dialog of the browser.
+/// Refuses a request without a valid credential. A request from a page's script gets no challenge
+/// that would open the password dialog of the browser.
 pub(super) fn refuse(request: &HeaderMap, why: &str) -> Response {
     if !request.contains_key("sec-fetch-site") {
         return unauthenticated(why);
@@ -80,7 +80,8 @@ pub(super) fn refuse(request: &HeaderMap, why: &str) -> Response {
     ([(header::WWW_AUTHENTICATE, "Bearer")], refusal).into_response()
 }
 
-/// Answers a read of `address` without a valid credential. `why` is `None` if it showed none.
+/// Answers a read of `address` without a valid credential. `why` is `None` if the request had no
+/// credential at all.
 pub(super) fn ask(
     shared: &Shared,
     request: &HeaderMap,
@@ -145,7 +146,7 @@ fn callback_url(shared: &Shared, request: &HeaderMap) -> String {
     }
 }
 
-/// The parameters of both steps.
+/// The query parameters of both steps of a login at the provider, `begin` and `finish`.
 #[derive(Default, Deserialize)]
 #[serde(default)]
 struct Step {

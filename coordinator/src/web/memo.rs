@@ -1,8 +1,8 @@
 //! Shares the result of expensive work among the requests that want it at the same time.
 //!
 //! A caller says how new the result must be. If work for the same key began at that time or later,
-//! the caller gets its result. So 200 viewers of one page cost one drawing, and none of them sees
-//! older data than it asked for.
+//! the caller gets its result. So 200 viewers of one page cause one rendering, and none of them
+//! sees older data than it asked for.
 
 use std::collections::HashMap;
 use std::hash::Hash;

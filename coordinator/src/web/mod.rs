@@ -1,6 +1,7 @@
 //! The HTTP side: read API, web pages and metrics. Architecture invariant: it is read-only for
-//! every caller, with two exceptions: annotations and the buttons of the pages ([`changes`]),
-//! and the webhooks of receivers ([`webhooks`]) have their own credentials.
+//! every caller, with two exceptions. The first is annotations and the buttons of the pages
+//! ([`changes`]). The second is the webhooks of receivers ([`webhooks`]), which have their own
+//! credentials.
 //!
 //! If TLS files are configured, it uses the same certificate as the gRPC side and requires a
 //! credential. This is a client certificate, a token, or a token of the OpenID provider (as a
@@ -52,10 +53,10 @@ use shared::{Shared, status_of};
 use viewers::Viewer;
 use webhooks::Webhooks;
 
-/// The limit for requests that only read. They need no body.
+/// The body size limit for requests that only read. They need no body.
 const BODY_BYTES_MAX: usize = 1_024;
 
-/// Builds the router. `names` are the further names of this server.
+/// Builds the router. `names` are additional host names of this server.
 pub(crate) fn router(
     operator: OperatorService,
     gate: Authorizer,

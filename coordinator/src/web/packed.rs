@@ -15,7 +15,7 @@ use flate2::{Compression, Crc};
 /// The header of a gzip stream without a name and a time.
 pub(super) const GZIP_HEADER: &[u8] = &[0x1f, 0x8b, 8, 0, 0, 0, 0, 0, 0, 255];
 
-/// A text, and its compressed form once a client has wanted that.
+/// A text, and its compressed form once a client has requested it.
 #[derive(Debug)]
 pub(super) struct Packed {
     pub(super) plain: Bytes,
@@ -27,7 +27,7 @@ impl Packed {
         Packed { plain: plain.into(), deflated: OnceLock::new() }
     }
 
-    /// The text as the next part of a gzip stream, whose checksum is `sum`.
+    /// Returns the text as the next part of a gzip stream, and updates the stream's checksum `sum`.
     pub(super) fn part(&self, sum: &mut Crc) -> Bytes {
         let (bytes, own) = self.deflated.get_or_init(|| {
             let mut encoder = DeflateEncoder::new(Vec::new(), Compression::new(3));

@@ -33,7 +33,7 @@ fn path_of(kind: &str, namespace: &str, name: &str) -> String {
     format!("{kind}/{}/{}", encode(namespace), encode(name))
 }
 
-/// What the address of the first page can contain.
+/// The query parameters of the overview page.
 #[derive(Debug, Default, Deserialize)]
 #[serde(default)]
 struct SearchQuery {
@@ -41,11 +41,11 @@ struct SearchQuery {
     by: String,
 }
 
-/// A probe with more targets is shown without their runs.
+/// The overview shows the runs of a probe's targets only if it has at most this many targets.
 const TARGETS_IN_DETAIL: usize = 50;
 
 /// Reads the probes of the overview. If the viewer has not chosen a grouping and all probes are in
-/// one namespace, they are folded by service, because one group would be a long list.
+/// one namespace, they are grouped by service, because one group would be a long list.
 async fn read_wall(reader: &Reader, asked: &SearchQuery) -> Result<(Search, api::Wall), Problem> {
     let (node, scope) = (&reader.shared.node, &reader.scope);
     let _slot = api::slot(scope).await?;
@@ -165,7 +165,7 @@ async fn about_probe(reader: &Reader, episode: &EpisodeRecord) -> Result<Inciden
     Ok(view)
 }
 
-/// What the address of a game day can contain.
+/// The query parameters of a game day's page.
 #[derive(Debug, Default, Deserialize)]
 #[serde(default)]
 struct ReportQuery {

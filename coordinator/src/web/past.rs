@@ -23,7 +23,7 @@ pub(super) const HOUR_S: i64 = 3_600;
 /// The shortest range of a chart: six buckets.
 const RANGE_MIN_S: i64 = 1_800;
 
-/// The range of a chart in an address: a word, or two times in seconds since 1970.
+/// The range of a chart as query parameters: a name such as `24h`, or two Unix times in seconds.
 #[derive(Debug, Default, Deserialize)]
 #[serde(default)]
 pub(super) struct RangeQuery {
@@ -33,7 +33,7 @@ pub(super) struct RangeQuery {
 }
 
 impl RangeQuery {
-    /// The word of the range, and its time. The default is a day, and 3 hours for a new probe.
+    /// The name of the range, and its period. The default is a day, and 3 hours for a new probe.
     pub(super) fn period(&self, hours: &History) -> (&'static str, Period) {
         if let (Some(from), Some(to)) = (self.from, self.to) {
             return ("", period_between(from.into(), to.into()));
@@ -90,7 +90,8 @@ impl Reader {
         Ok(found.await?.iter().filter_map(|document| surroundings::steps_in(document)).collect())
     }
 
-    /// Reads the last day of probes that have only their names and the names of their groups.
+    /// Fills in `probes` with their history of the last day. The caller sets only their names and
+    /// the names of their groups.
     pub(super) async fn trends(
         &self,
         mut probes: Vec<Trend>,
@@ -111,7 +112,7 @@ impl Reader {
             (probes, state.checks.len())
         });
         let (mut probes, checks) = described.await?;
-        // In a large cluster each probe is in other files, and hours need a 24th of them.
+        // A large cluster has different files for each probe. Hourly steps read 1/24 as many files.
         let period = Period::newest(24 * HOUR_S, if checks > 64 { HOUR_S } else { HOUR_S / 4 });
         let of = |p: &Trend| HistoryOf {
             namespace: p.namespace.clone(),

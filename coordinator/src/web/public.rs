@@ -1,8 +1,8 @@
 //! Serves the status page, on a port of its own and without a credential.
 //!
-//! No other route exists on this port. All requests share one drawing, so a crowd of users causes
-//! no more reads of the state than a single one. Its connections have their own limit, so a crowd
-//! cannot displace probers or operators.
+//! No other route exists on this port. All requests share one rendering of the page, so a crowd of
+//! users causes no more reads of the state than a single one. Its connections have their own limit,
+//! so a crowd cannot displace probers or operators.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -28,8 +28,9 @@ use super::reader::is_live;
 use crate::node::Node;
 use crate::status_page::{self, StatusPageConfig};
 
-/// How long a drawing is used: `REST_FACTOR` times as long as its read took, within these limits.
-/// So a long history of many probes takes only a small part of the coordinator's time.
+/// How long a rendered page is reused: `REST_FACTOR` times as long as reading its data took, within
+/// these limits. So a long history of many probes takes only a small part of the coordinator's
+/// time.
 const AGE_MIN: Duration = Duration::from_secs(5);
 const AGE_MAX: Duration = Duration::from_secs(30);
 const REST_FACTOR: u32 = 20;
@@ -37,7 +38,7 @@ const REST_FACTOR: u32 = 20;
 const CACHE_CONTROL: &str = "public, max-age=15, stale-if-error=86400";
 const CONTENT_POLICY: &str = "default-src 'none'; style-src 'self'; img-src data:; \
                               form-action 'none'; base-uri 'none'; frame-ancestors 'none'";
-/// The page uses at most this part of the file descriptors, and at most `CONNECTIONS_MAX`.
+/// The page's connections use at most 1/16 of the file descriptors, and at most `CONNECTIONS_MAX`.
 const DESCRIPTORS_PART: u64 = 16;
 const CONNECTIONS_MAX: u64 = 512;
 /// The addresses and their content types.
@@ -54,7 +55,7 @@ struct Public {
     node: Node,
     config: Arc<StatusPageConfig>,
     files: Memo<(), Option<Files>>,
-    /// How long the newest drawing is used.
+    /// How long the newest rendered page is reused.
     age: watch::Sender<Duration>,
 }
 
@@ -79,7 +80,7 @@ pub(crate) async fn serve(
 
 async fn answer(State(public): State<Arc<Public>>, request: HeaderMap, file: usize) -> Response {
     let since = Instant::now().checked_sub(*public.age.borrow()).unwrap_or_else(Instant::now);
-    // The drawing goes on if its client disconnects. Otherwise each client could begin a new one.
+    // Rendering continues if its client disconnects. Otherwise each client could restart it.
     let files = tokio::spawn(async move { public.files.get(&(), since, public.draw()).await });
     let Ok(Some(files)) = files.await else {
         return (StatusCode::SERVICE_UNAVAILABLE, "The status is not known.\n").into_response();

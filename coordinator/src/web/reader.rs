@@ -27,7 +27,8 @@ const FRESH_TIMEOUT: Duration = Duration::from_secs(1);
 /// How many pages of a list of the read API are read. Each has up to 1,000 objects.
 const LIST_PAGES_MAX: usize = 32;
 
-/// With more resources and checks than this, a page does not wait for the survey.
+/// With more resources and checks than this, a page does not wait for the survey, which is the slow
+/// part of the status.
 const SURVEYED_AT_ONCE_MAX: usize = 1_000;
 /// A survey in the background begins after this time, so that it does not delay its own page.
 const SURVEY_DELAY: Duration = Duration::from_millis(500);
@@ -105,7 +106,8 @@ impl Reader {
         parse(path, &self.shared.viewers.lists.get(&key, self.since, read).await?)
     }
 
-    /// The future is large, and many handlers contain it. In a box it is compiled only once.
+    /// Reads an answer as JSON text. The future is large and many handlers contain it, so it is
+    /// boxed to be compiled only once.
     fn read_json(
         &self,
         path: &str,

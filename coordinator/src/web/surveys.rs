@@ -1,7 +1,8 @@
-//! Repeats the slow part of the status in the background, for the pages of a large cluster.
+//! Recomputes the slow part of the status (the survey) in the background, for the pages of a large
+//! cluster.
 //!
-//! A page never waits for it. So its remarks about routes and its account of runs are some seconds
-//! old, and the first page after a pause gets them with its first update.
+//! A page never waits for the survey. So its warnings about routes and its counts of runs are a few
+//! seconds old. The first page after an idle period gets them with its first update.
 
 use std::collections::HashMap;
 use std::hash::Hash;
@@ -13,7 +14,7 @@ use tokio::time::Instant;
 
 /// The work is repeated after this time, if a page wants its result.
 const REPEAT_AFTER: Duration = Duration::from_secs(10);
-/// An older result is not shown.
+/// Maximum age of a result that is still shown.
 const AGE_MAX: Duration = Duration::from_secs(60);
 /// How many results are kept.
 const KEYS_MAX: usize = 512;
@@ -29,8 +30,8 @@ impl<K, V> Default for Surveys<K, V> {
 }
 
 impl<K: Eq + Hash, V: Clone + Default + Send + Sync + 'static> Surveys<K, V> {
-    /// Returns the newest result, or the default if there is none. Starts `work` if it is due.
-    /// If the work fails, the result before it stays.
+    /// Returns the newest result, or the default if there is none. Starts `work` if it is due. If
+    /// the work fails, the previous result stays.
     pub(super) fn newest(
         &self,
         key: K,

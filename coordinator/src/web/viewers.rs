@@ -1,4 +1,4 @@
-//! The people who look at pages, and the drawings that they share.
+//! The people who look at pages, and the rendered pages (drawings) that they share.
 
 use std::sync::{Arc, OnceLock};
 
@@ -70,7 +70,7 @@ pub(super) struct Drawing {
     pub(super) status: StatusCode,
     pub(super) headers: HeaderMap,
     pub(super) html: Packed,
-    /// The same as a server-sent event.
+    /// The same page, encoded as a server-sent event.
     pub(super) event: OnceLock<Packed>,
 }
 
@@ -85,7 +85,7 @@ pub(super) struct Viewers {
     pub(super) lists: Memo<(Rights, String), Result<Arc<str>, Problem>>,
     pub(super) streams: Arc<Semaphore>,
     pub(super) drawings: Semaphore,
-    /// All streams count their periods from this time, so they want their updates together.
+    /// All streams count their periods from this time, so their updates are due together.
     pub(super) began: Instant,
 }
 

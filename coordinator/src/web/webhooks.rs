@@ -2,9 +2,10 @@
 //! reports it here.
 //!
 //! The caller has no credential of the cluster. Instead, each request proves that it knows the
-//! `webhookSecret` of its receiver, and nothing of it is parsed before. It can only change
-//! acknowledgements of alerts that this receiver got. Any coordinator accepts it, and forwards the
-//! news to the leader. A repeated request changes nothing (see `probity_core::alerting`).
+//! `webhookSecret` of its receiver, and its body is parsed only after that check. A request can
+//! only change acknowledgements of alerts that this receiver got. Any coordinator accepts it, and
+//! forwards the event to the leader. A repeated request changes nothing (see
+//! `probity_core::alerting`).
 
 use std::sync::Arc;
 
@@ -35,11 +36,12 @@ use crate::secrets::Secrets;
 
 /// The path below which receivers report, followed by namespace and name of the receiver.
 pub(crate) const PATH: &str = "/webhooks/";
-/// PagerDuty sends up to 256 KB.
+/// Size limit for the body of a request. PagerDuty sends up to 256 KB.
 const BODY_BYTES_MAX: usize = 256 * 1024;
-/// Requests at the same time. Anybody can begin one, and each holds a body.
+/// Limit for concurrent requests. Any client can begin one, and each holds a body in memory.
 const REQUESTS_MAX: usize = 16;
-/// A secret with fewer characters could be guessed. An empty one would admit everybody.
+/// Minimum length of a secret. A shorter one could be guessed, and an empty one would admit
+/// everybody.
 const SECRET_CHARS_MIN: usize = 16;
 /// Length limit for the name of a person.
 const PERSON_CHARS_MAX: usize = 100;
@@ -88,7 +90,7 @@ impl Webhooks {
         Ok(Some((service, secret)))
     }
 
-    /// Commits the news, here or at the leader.
+    /// Commits the event, here or at the leader.
     async fn report(&self, request: ForwardReceiverEventRequest) -> Result<(), Status> {
         match self.forward.leader().await {
             Some(leader) => self.forward.receiver_event(&leader, request).await,
@@ -117,7 +119,7 @@ async fn receive(
         return busy("too many webhooks at once: try again");
     };
     let (service, secret) = match webhooks.service(&namespace, &receiver).await {
-        // An unknown receiver looks like a wrong signature, so that nobody can search for names.
+        // An unknown receiver looks like a wrong signature, so that callers cannot guess names.
         Ok(None) => return unauthenticated(),
         Ok(Some(found)) => found,
         Err(error) => {
@@ -132,7 +134,7 @@ async fn receive(
     let Ok(body) = serde_json::from_slice::<Value>(&body) else {
         return error(StatusCode::BAD_REQUEST, "bad_request", "the body is not JSON".to_owned());
     };
-    // The service sends other news, too. An error would make it stop sending.
+    // The service sends other events, too. An error would make it stop sending.
     let Some(news) = service.parse(&body, webhooks.node.now_us()) else {
         return "ignored: not about the state of an alert\n".into_response();
     };
@@ -183,7 +185,7 @@ impl Service {
         let key = hmac::Key::new(hmac::HMAC_SHA256, secret.as_bytes());
         let header = |name: &str| headers.get(name).and_then(|h| h.to_str().ok());
         match self {
-            // While PagerDuty changes its secret, the header has a signature for each of them.
+            // While PagerDuty rotates its secret, the header has one signature for each secret.
             Service::PagerDuty => {
                 let expected = format!("v1={}", hex(hmac::sign(&key, body).as_ref()));
                 let signatures = header("x-pagerduty-signature").unwrap_or_default();
@@ -204,7 +206,7 @@ impl Service {
             Service::PagerDuty => {
                 let by_person = text("/event/agent/type") == Some("user_reference");
                 let kind = match text("/event/event_type")? {
-                    // Probity's own acknowledgements and resolves come back, too.
+                    // PagerDuty also reports Probity's own actions. Only those of a person count.
                     "incident.acknowledged" if by_person => ReceiverEventKind::Acknowledged,
                     "incident.resolved" if by_person => ReceiverEventKind::Closed,
                     // A time-out of PagerDuty also does this.

@@ -1,15 +1,16 @@
 //! Checks documents against a JSON Schema. A target chooses the document, so the time of a check is
 //! limited.
 //!
-//! Most of `jsonschema` is generic. This crate is optimised for size like that one, so it reuses
-//! the compiled code. Inside the prober, a release build would compile that code a second time.
+//! Most of `jsonschema` is generic. This crate and `jsonschema` are both optimised for size, so
+//! this crate reuses the compiled code. Inside the prober, a release build would compile that code
+//! a second time.
 
 use jsonschema::{PatternOptions, Validator};
 use probity_resources::json::path::Size;
 use probity_resources::json::schema::evaluations;
 use serde_json::Value;
 
-/// Maximum number of evaluations of a JSON Schema on one body. They take some seconds in the worst
+/// Maximum number of evaluations of a JSON Schema on one body. They take a few seconds in the worst
 /// case.
 const EVALUATIONS_MAX: u64 = 100_000_000;
 

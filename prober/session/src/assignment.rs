@@ -13,8 +13,8 @@ use crate::deadlines::Deadline;
 use crate::row::OpenRow;
 use crate::run::{RunDone, SlotStart};
 
-/// A slot that is later than this is missed, not run. So after a pause the prober does not start
-/// more runs at once than were planned in this time.
+/// A slot that is overdue by more than this is missed, not run. So after a pause the prober does
+/// not start more runs at once than were planned in this time.
 const LATENESS_MAX_US: i64 = 1_000_000;
 
 /// Consecutive slots with the same outcome that wait for the outcomes of earlier slots.
@@ -22,8 +22,8 @@ const LATENESS_MAX_US: i64 = 1_000_000;
 pub(crate) struct PendingOutcome {
     count: u64,
     pub(crate) run: RunDone,
-    /// Set while the outcome waits for a self-check: since when it is held back, and until when at
-    /// most.
+    /// Set while the outcome waits for a self-check: the time when it was held back, and the latest
+    /// time at which it is released.
     pub(crate) held_back: Option<(i64, i64)>,
 }
 
@@ -53,8 +53,8 @@ pub(crate) struct Assignment {
     /// Slots that are due at or after this time are not planned.
     until_us: i64,
     thresholds_us: Box<[u64]>,
-    /// The encoded assignment. It is decoded only to run it: of a hundred thousand assignments
-    /// nearly all wait, and a decoded one takes six times the memory.
+    /// The encoded assignment. It is decoded only for a run: nearly all of a hundred thousand
+    /// assignments are waiting at any time, and a decoded one takes six times the memory.
     packed: Packed,
     /// The first slot of the assignment.
     first_n: u64,
@@ -108,8 +108,8 @@ impl Assignment {
         Some(self.stored(new))
     }
 
-    /// An assignment as it is stored. It begins with the open row, which is not on disk yet: after
-    /// a crash, its slots must be reported as missed.
+    /// Encodes an assignment for the store. Its `next_n` is the first slot of the open row, because
+    /// that row is not on disk yet: after a crash, its slots must be reported as missed.
     fn stored(&self, spec: AssignmentSpec) -> Packed {
         pack(&AssignmentSpec { next_n: self.row.first_n().unwrap_or(self.row_n), ..spec })
     }
@@ -172,7 +172,7 @@ impl Assignment {
         n >= self.row_n && n < self.next_n
     }
 
-    /// Takes the outcome of a finished run. Returns whether the outcome is held back.
+    /// Records the outcome of a finished run. Returns whether the outcome is held back.
     pub(crate) fn finish(&mut self, n: u64, piece: PendingOutcome, now_us: i64) -> bool {
         let held_back = piece.held_back.is_some();
         if n == self.row_n && piece.is_ready(now_us) && self.finished.is_empty() {

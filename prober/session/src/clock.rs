@@ -20,7 +20,7 @@ impl Clock {
         Clock { offset_us, error_us: 1_000_000, samples: Vec::new() }
     }
 
-    /// Adds a round trip. `sent_us` and `received_us` are times of the own monotonic clock;
+    /// Adds a round trip. `sent_us` and `received_us` are times on the prober's monotonic clock;
     /// `cluster_us` is the cluster time at which the coordinator answered.
     pub fn on_sample(&mut self, sent_us: u64, received_us: u64, cluster_us: i64) {
         let round_trip = received_us.saturating_sub(sent_us);
@@ -36,7 +36,7 @@ impl Clock {
         }
     }
 
-    /// Converts a time of the own monotonic clock to cluster time.
+    /// Converts a time on the prober's monotonic clock to cluster time.
     pub fn cluster_us(&self, mono_us: u64) -> i64 {
         mono_us as i64 + self.offset_us
     }

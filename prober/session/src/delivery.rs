@@ -13,10 +13,10 @@ use crate::store::Change;
 /// Maximum number of rows in one message.
 const ROWS_PER_MESSAGE: usize = 256;
 
-/// What the coordinators can have of the current spool.
+/// Tracks which rows of the current spool the coordinators may have received.
 #[derive(Debug)]
 pub(crate) struct Delivery {
-    /// The highest sequence number that this process, or an earlier one, can have sent.
+    /// The highest sequence number that this process, or an earlier one, may have sent.
     newest_sent: u64,
     /// Whether the current stream has not had an acknowledgement yet.
     awaits_first_ack: bool,
@@ -32,7 +32,7 @@ impl Delivery {
     }
 }
 
-/// The store is an older copy: the coordinators have other rows of its spool than it knows.
+/// The store is an older copy: its sequence numbers do not match those of the coordinators.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct OldCopy {
     /// The id of the spool that has ended.
@@ -40,7 +40,7 @@ pub struct OldCopy {
     /// The last sequence number that the coordinators have of it, or `u64::MAX` if another spool
     /// has already replaced it.
     pub committed: u64,
-    /// The sequence numbers that the store knows as committed, and as sent.
+    /// The last committed and the last sent sequence number, according to the store.
     pub known: (u64, u64),
 }
 

@@ -1,7 +1,7 @@
 //! Decides which faults may be active on this host, and what the fault engine is told (rules R4 and
-//! R5). A fault starts only if the newest fence wants it, its id was never used here, its
-//! `notAfter` has not passed, and the cluster is not halted. The engine enforces leases and
-//! `notAfter` by itself.
+//! R5). A fault starts only if an order with the newest fence asks for it, its id was never used
+//! here, its `notAfter` has not passed, and the cluster is not halted. The engine enforces leases
+//! and `notAfter` by itself.
 //!
 //! The id of a fault is on the disk before the engine gets the order. So a restarted prober never
 //! starts a fault a second time. Only the start of a fault waits for the disk, and its lease runs
@@ -50,7 +50,7 @@ struct PendingStart {
     lease_us: u64,
     /// When the lease was granted, in cluster time.
     leased_at_us: i64,
-    /// The time of the latest end, in cluster time.
+    /// The time by which the fault must end, in cluster time.
     not_after_us: i64,
 }
 
@@ -201,7 +201,7 @@ impl FaultBook {
         std::mem::take(&mut self.ids_completed)
     }
 
-    /// Treats all faults of the first desired set after such a loss as used. Neither the fence
+    /// Treats all faults of the first desired set after a loss of ids as used. Neither the fence
     /// nor `notAfter` prevents a second start: the cluster repeats a wanted fault with its newest
     /// fence until it knows the end. A fault that is really new is lost too, and its game day gets
     /// the state `Unknown`.
@@ -306,7 +306,7 @@ impl FaultBook {
         }
     }
 
-    /// Takes an event of the fault engine.
+    /// Handles an event of the fault engine.
     pub fn on_event(
         &mut self,
         fault_id: &str,

@@ -12,7 +12,7 @@ use crate::run::{self, RunDone};
 const DETAILS_MAX: usize = 4;
 /// How much of a traced path is reported, so that the details of a run stay below 4 KiB.
 const PATH_BYTES_MAX: usize = 768;
-/// An assignment is unsteady until this many runs in a row were good. Unsteady rows are sent
+/// An assignment is unsteady until this many consecutive runs were good. Its rows are then sent
 /// sooner.
 const STEADY_AFTER: u32 = 5;
 
@@ -20,7 +20,7 @@ const STEADY_AFTER: u32 = 5;
 pub(crate) struct OpenRow {
     /// Boxed to save memory: of a hundred thousand assignments nearly all have no open row.
     open: Option<Box<Open>>,
-    /// Good runs in a row. The count continues across rows.
+    /// The number of consecutive good runs. The count continues across rows.
     good_streak: u32,
 }
 
@@ -28,8 +28,8 @@ pub(crate) struct OpenRow {
 struct Open {
     row: ReportRow,
     opened_at_us: i64,
-    /// One good run is reported in detail: the newest. Which one that is, is known only when the
-    /// row is closed.
+    /// One good run is reported in detail: the newest. A later good run replaces it until the row
+    /// is closed.
     newest_good: Option<(u64, RunDone)>,
 }
 

@@ -57,7 +57,7 @@ pub struct RunDone {
     pub lag_us: u64,
     /// The attempts that failed before the last one.
     pub failed_attempts: Vec<FailedAttempt>,
-    /// When the first certificate of the target's chain expires, in seconds since 1970, or 0.
+    /// The earliest expiry in the target's certificate chain, in seconds since 1970, or 0.
     pub certificate_expires_s: i64,
     /// The hops to the target as text, if the run traced them.
     pub path: String,

@@ -13,8 +13,8 @@ use probity_proto::v1::Reason;
 
 use crate::{PendingOutcome, Session};
 
-/// The longest time for which an outcome is held back. A self-check that gives no result for so
-/// long is not a reason to doubt the outcome.
+/// The longest time for which an outcome is held back. A self-check that gives no result within
+/// this time is not a reason to doubt the outcome.
 const HOLD_BACK_MAX_US: i64 = 6_000_000;
 
 /// The latest result of the self-check.
@@ -22,7 +22,7 @@ const HOLD_BACK_MAX_US: i64 = 6_000_000;
 pub(crate) struct Trust {
     /// Whether this prober runs self-checks.
     checked: bool,
-    /// Since when the self-check fails, and its error.
+    /// When the self-check began to fail, and its error.
     sick: Option<(i64, String)>,
     /// Assignments that may have held-back outcomes.
     doubted: BTreeSet<u64>,
@@ -62,12 +62,13 @@ fn mark_as_prober_sick(piece: &mut PendingOutcome) {
 }
 
 impl Session {
-    /// Announces that self-checks run, and report to [`Session::on_self_check`].
+    /// Tells the session that self-checks run. The caller reports their results to
+    /// [`Session::on_self_check`].
     pub fn enable_self_checks(&mut self) {
         self.trust.checked = true;
     }
 
-    /// Takes the result of a self-check that began at `began_us`: `failed` is its error, if any.
+    /// Handles the result of a self-check that began at `began_us`: `failed` is its error, if any.
     pub fn on_self_check(&mut self, began_us: i64, failed: Option<&str>, now_us: i64) {
         let doubted = std::mem::take(&mut self.trust.doubted);
         let mut since = began_us;
@@ -98,7 +99,7 @@ impl Session {
         }
     }
 
-    /// Since when this prober does not trust its network, and the error of its self-check.
+    /// When this prober stopped trusting its network, and the error of its self-check.
     pub fn self_check_failure(&self) -> Option<(i64, &str)> {
         self.trust.sick.as_ref().map(|(since, error)| (*since, error.as_str()))
     }

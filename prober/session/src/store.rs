@@ -34,7 +34,8 @@ pub enum StoreError {
 }
 
 impl StoreError {
-    /// Whether the file is damaged. A new file helps then, but not against a full disk.
+    /// Whether the file is damaged. A new file fixes damage, but not other errors such as a full
+    /// disk.
     pub fn is_damage(&self) -> bool {
         match self {
             StoreError::Damaged(_) => true,

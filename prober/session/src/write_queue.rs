@@ -24,7 +24,7 @@ pub struct Batch {
 #[derive(Debug, Clone, Copy)]
 pub struct Written {
     number: u64,
-    /// The spool at the end of the batch, and its last sequence number.
+    /// The number of the spool at the end of the batch, and its last sequence number.
     spool: u32,
     sequence: u64,
 }

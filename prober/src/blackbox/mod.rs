@@ -35,7 +35,7 @@ pub use serve::{router, serve};
 /// Maximum number of concurrent probes. Prometheus scrapes each target once per interval, so more
 /// is a flood.
 const PROBES_MAX: usize = 4_096;
-/// Maximum size of the configuration. A real one has some kilobytes.
+/// Maximum size of the configuration. A real one has a few kilobytes.
 const CONFIG_BYTES_MAX: u64 = 16 << 20;
 
 /// Options of the exporter.

@@ -11,9 +11,9 @@ use probity_rpc::redact::Redactor;
 
 use crate::secret::Secrets;
 
-/// The limit of blackbox_exporter, which is that of Go's HTTP client.
+/// The redirect limit of blackbox_exporter, which is that of Go's HTTP client.
 const REDIRECTS_MAX: u32 = 10;
-/// The limit for modules without `body_size_limit`.
+/// The body size limit for modules without `body_size_limit`.
 const BODY_BYTES_MAX: u64 = 64 << 20;
 /// Maximum size of a file with a secret or a body.
 const FILE_BYTES_MAX: u64 = 1 << 20;
@@ -200,7 +200,8 @@ fn header(name: &str, value: &str) -> Header {
     Header { name: name.to_owned(), value: value.to_owned() }
 }
 
-/// The headers of a request. Without a `Host` header in the module, it names the requested host.
+/// The headers of a request. If the module sets no `Host` header, the `hostname` parameter supplies
+/// it.
 async fn http_headers(module: &Http, asked: &ProbeRequest<'_>) -> Result<Vec<Header>, String> {
     let mut headers: Vec<Header> =
         module.headers.iter().map(|(name, value)| header(name, value)).collect();

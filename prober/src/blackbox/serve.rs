@@ -26,7 +26,7 @@ use super::module::ProbeRequest;
 const TIMEOUT_HEADER: &str = "x-prometheus-scrape-timeout-seconds";
 /// The scrape time-out of a request without that header.
 const TIMEOUT_DEFAULT_S: f64 = 120.0;
-/// One day. A longer time-out is a mistake.
+/// The maximum scrape time-out: one day. A longer one is a mistake, and is reduced to this.
 const TIMEOUT_MAX_S: f64 = 86_400.0;
 const METRICS_TYPE: &str = "text/plain; version=0.0.4; charset=utf-8";
 

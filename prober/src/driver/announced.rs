@@ -29,7 +29,7 @@ impl Announced {
         self.newest.borrow().capabilities != self.capabilities
     }
 
-    /// The pods, unless the leader knows them.
+    /// Returns the pods if they have changed since they were last sent on this stream.
     pub(super) fn take_changed_pods(&mut self) -> Option<PodList> {
         let newest = self.newest.borrow();
         if newest.pods == self.pods {

@@ -10,7 +10,7 @@ use super::{Driver, Error, Inbox};
 /// How long a prober takes at most to end its faults and to report how they ended. Service managers
 /// wait for 10 s or more before they kill a process.
 const FAREWELL: Duration = Duration::from_secs(3);
-/// How long it waits for active runs after that.
+/// How long the prober waits for active runs after that.
 const RUNS_WAIT_MAX: Duration = Duration::from_secs(1);
 
 impl Driver {

@@ -259,7 +259,7 @@ fn json_path(
             numbers.is_some_and(|(value, wanted)| is_in_order(&value, &wanted))
         };
         let fits = match comparison {
-            // The other two were checked above.
+            // `Absent` and `Count` were handled above, and `Exists` only needs a value.
             JsonComparison::Exists | JsonComparison::Absent | JsonComparison::Count => true,
             JsonComparison::Equals => equal(value, &wanted),
             JsonComparison::NotEquals => !equal(value, &wanted),

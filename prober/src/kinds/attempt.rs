@@ -26,7 +26,8 @@ pub(super) type Timed = (Duration, Vec<Phase>);
 #[derive(Debug)]
 pub(crate) struct Attempt<'c> {
     pub(crate) context: &'c ProbeContext,
-    /// The namespace of the probe, which decides about secrets. Empty for a run by hand.
+    /// The namespace of the probe, which determines the secrets that it may use. Empty for a manual
+    /// run.
     pub(crate) namespace: &'c str,
     pub(crate) net: &'c NetOptions,
     /// The address family to use. For a probe of both families, each attempt has one of them.
@@ -36,7 +37,7 @@ pub(crate) struct Attempt<'c> {
     pub(crate) peer: String,
     pub(crate) facts: Vec<(&'static str, String)>,
     pub(crate) path: Vec<Hop>,
-    /// The processor time that this attempt needs.
+    /// Counts the processor time that this attempt uses.
     pub(crate) own_work: OwnWork,
     /// Hides the secrets of this attempt in its messages.
     pub(crate) hidden: Redactor,
@@ -58,7 +59,7 @@ impl Attempt<'_> {
         Ok(secret)
     }
 
-    /// Hides the value of a header with credentials, also if the probe has it in plain text.
+    /// Hides the value of a header with credentials, even if the probe has it in plain text.
     pub(crate) fn hide_header(&self, name: &str, value: &str) {
         if SECRET_HEADERS.iter().any(|secret| secret.eq_ignore_ascii_case(name)) {
             // The scheme, such as "Bearer", is not secret.

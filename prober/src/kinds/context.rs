@@ -101,7 +101,7 @@ impl BadChecks {
     /// Maximum number of checks to remember. The paths of further ones are not traced.
     const MAX: usize = 10_000;
 
-    /// Records a run. Returns whether it is the first bad one. A run by hand has no check, so each
+    /// Records a run. Returns whether it is the first bad one. A manual run has no check, so each
     /// bad one counts as the first.
     pub(super) fn turned(&self, check: &str, bad: bool) -> bool {
         let mut known = self.0.lock().unwrap_or_else(PoisonError::into_inner);

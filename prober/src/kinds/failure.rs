@@ -55,8 +55,8 @@ pub(crate) fn io_reason(error: &io::Error, otherwise: Reason) -> Reason {
     }
 }
 
-/// Checks the number of a probe's own headers. Applied probes have fewer, but a probe can come from
-/// an older state, and the header map panics above some 24,000 names.
+/// Checks the number of a probe's own headers. Applying a probe enforces the same limit, but a
+/// probe can come from an older state, and the header map panics above about 24,000 names.
 pub(super) fn check_header_count(count: usize) -> Result<(), Failure> {
     if count <= LABELS_MAX {
         return Ok(());

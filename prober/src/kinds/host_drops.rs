@@ -8,8 +8,8 @@
 use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
-/// One line for each processor, in hexadecimal digits: packets processed, packets dropped, ...
-/// (`net/core/net-procfs.c` in Linux).
+/// The kernel's counters. The file has one line for each processor, in hexadecimal digits: packets
+/// processed, packets dropped, ... (`net/core/net-procfs.c` in Linux).
 const COUNTERS: &str = "/proc/net/softnet_stat";
 /// How long a reading of the counters is used for new runs.
 const FRESH: Duration = Duration::from_secs(1);

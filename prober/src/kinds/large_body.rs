@@ -1,5 +1,6 @@
 //! Processes large answer bodies on other threads, so that they do not delay other runs. The number
-//! of bodies at once is limited. The time that a run waits for its turn is in none of its phases.
+//! of bodies at once is limited. The time that a run waits for its turn does not count in any
+//! phase.
 
 use std::time::Duration;
 
@@ -10,7 +11,8 @@ use tokio::time::{Instant, timeout_at};
 use super::{Attempt, Failure};
 
 /// A run stops waiting this long before its timeout, so that it can still report the prober's
-/// overload as the reason. A shorter wait does not change the reason.
+/// overload as the reason. A wait for a permit that is shorter than this does not turn a timeout
+/// into an overload.
 const TIMEOUT_MARGIN: Duration = Duration::from_millis(5);
 
 impl Attempt<'_> {

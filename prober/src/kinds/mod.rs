@@ -127,7 +127,7 @@ async fn trace_path(
     }
 }
 
-/// Whether a good run of this trace id is among the traced share.
+/// Whether a good run with this trace id is sampled for tracing, at a rate of `ppm` per million.
 fn sampled(trace_id: u128, ppm: u32) -> bool {
     trace_id as u64 % 1_000_000 < u64::from(ppm)
 }
@@ -210,8 +210,8 @@ async fn attempt(
     };
     let timed = attempt.phases.finish();
     let answered = attempt.facts.iter().any(|(name, _)| *name == "dns.response_code");
-    // Before the result is inverted: a time-out that this host caused does not show that the target
-    // is unreachable.
+    // Check for stalls before inverting the result: a time-out that this host caused does not show
+    // that the target is unreachable.
     let outcome = outcome_rules::apply_invert(
         spec.invert,
         &attempt.peer,

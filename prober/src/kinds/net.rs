@@ -190,9 +190,9 @@ pub(crate) struct UdpExchange {
 impl UdpExchange {
     /// The failure if this host may have lost the answer, because its kernel dropped packets.
     ///
-    /// `received` is the number of datagrams that the run has read. If they are more than the
-    /// queue of the socket can hold, the run was reading while the target sent more than any
-    /// prober could read. Then the drops are the target's fault.
+    /// `received` is the number of datagrams that the run has read. If that is more than the queue
+    /// of the socket can hold, the run was reading while the target sent more than any prober could
+    /// read. Then the drops are the target's fault.
     pub(crate) fn overload_failure(
         &self,
         context: &ProbeContext,

@@ -5,7 +5,7 @@
 //! certificate's issuer or by a delegate that the issuer certified for OCSP (section 4.2.2.2). The
 //! prober never queries an OCSP responder: without a stapled response the status is unknown.
 //!
-//! Crates for OCSP only decode responses, and would bring a second decoder for ASN.1. The checks,
+//! Crates for OCSP only decode responses, and would add a second decoder for ASN.1. The checks,
 //! which are most of this module, would remain.
 
 use ring::digest;
@@ -19,9 +19,10 @@ use super::certificate::{Der, issuer_of};
 
 /// Allowed difference between the responder's clock and ours, in seconds.
 const SKEW_S: i64 = 300;
-/// Delegate certificates that are checked at most.
+/// Maximum number of delegate certificates that are checked.
 const DELEGATES_MAX: usize = 4;
-/// Single responses that are read at most. A stapled response normally contains one.
+/// Maximum number of `SingleResponse` entries that are read. A stapled response normally contains
+/// one.
 const SINGLES_MAX: usize = 64;
 const SHA1: &[u8] = &[0x2b, 0x0e, 0x03, 0x02, 0x1a];
 const SHA256: &[u8] = &[0x60, 0x86, 0x48, 0x01, 0x65, 0x03, 0x04, 0x02, 0x01];

@@ -70,8 +70,8 @@ pub(super) fn host(proxy: &HttpProxy) -> &str {
     net::host_port(address).map_or("", |(host, _)| host)
 }
 
-/// Turns a failure on the way to the proxy into a proxy error. Reasons from 100 on are this host's
-/// own, and stay.
+/// Turns a failure on the way to the proxy into a proxy error. Reasons numbered 100 or higher are
+/// failures of this host, and stay unchanged.
 fn as_proxy_error(failure: Failure) -> Failure {
     if failure.reason as i32 >= 100 { failure } else { proxy_error(&failure.message) }
 }

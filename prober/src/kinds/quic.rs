@@ -123,9 +123,9 @@ impl ProbeSocket {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Reports that `bytes` of the received data were useful. As many more may then arrive, plus
-    /// their overhead. So h3 never holds more than [`IDLE_BYTES_MAX`] of incomplete frames, however
-    /// long the connection lives.
+    /// Reports that `bytes` of the received data were useful. The same number of new bytes may then
+    /// arrive, plus their overhead. So h3 never holds more than [`IDLE_BYTES_MAX`] of incomplete
+    /// frames, however long the connection lives.
     pub(super) fn on_useful_bytes(&self, bytes: usize) {
         let bytes = bytes as u64;
         self.state().allowed_bytes += bytes + bytes / 8 + FRAME_BYTES;

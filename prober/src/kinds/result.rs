@@ -13,7 +13,7 @@ use super::icmp::Hop;
 /// Identifies a run for traces, metrics and secrets. All fields are optional.
 #[derive(Debug, Clone, Default)]
 pub struct RunInfo<'r> {
-    /// The name of the check. Empty for a run by hand.
+    /// The name of the check. Empty for a manual run.
     pub check: &'r str,
     /// The name of the prober.
     pub prober: &'r str,
@@ -23,7 +23,7 @@ pub struct RunInfo<'r> {
     pub game_day_trace: &'r str,
     /// The share of good runs that are traced, in parts per million.
     pub trace_ppm: u32,
-    /// The start by the wall clock, for the spans.
+    /// The wall-clock time of the start, for the spans.
     pub started_at_us: i64,
     /// How late the slot started.
     pub lag_us: u64,

@@ -4,9 +4,9 @@
 //! The clock of a time-out continues during that time. If it explains the failure, the run is
 //! missed(overloaded), not bad (rule R10).
 //!
-//! A target must not excuse itself with work that it causes, for example by a flood of data. So the
-//! processor time of the run's own work (see [`super::work`]) is not lost, and a run that computed
-//! for longer than an honest exchange needs did not fail for lack of time.
+//! Work that the target causes, for example by a flood of data, must not excuse its failure. So the
+//! processor time of the run's own work (see [`super::work`]) does not count as lost. And a failure
+//! is not excused if the run computed for longer than a normal exchange needs.
 
 use std::time::Duration;
 
@@ -18,7 +18,7 @@ use tokio::time::{Instant, timeout_at};
 use super::Failure;
 use super::work::{OwnWork, read_thread_time};
 
-/// How often an attempt wakes up within its time-out to measure how late that is. Each one costs
+/// How many times an attempt wakes up within its time-out to measure its delay. Each wake-up costs
 /// processor time for every waiting run.
 const MEASUREMENTS: u32 = 10;
 /// The shortest pause between two measurements.
@@ -30,9 +30,9 @@ const LATE_MIN: Duration = Duration::from_millis(100);
 const LOST_PART: u32 = 4;
 /// A failure is not excused if the run computed for at least 1/50 of the lost time.
 ///
-/// An honest exchange needs about 1 ms, and the shortest loss that counts is 100 ms. A flooded run
-/// computes whenever it can. It stays above this part as long as fewer than 50 other threads and
-/// runs compete for its processor.
+/// A normal exchange needs about 1 ms, and the shortest loss that counts is 100 ms. A flooded run
+/// computes whenever it can. It stays above this fraction as long as fewer than 50 other threads
+/// and runs compete for its processor.
 const WORKED_PART: u32 = 50;
 
 /// How an attempt spent its time.
@@ -144,7 +144,7 @@ fn is_caused_by_delay(reason: Reason, timed_out: bool) -> bool {
         Reason::IcmpJitter,
         Reason::TooSlow,
     ];
-    // A proxy or token server has one reason for false answers and for time-outs.
+    // A proxy or token server has the same reason for wrong answers and for time-outs.
     if matches!(reason, Reason::ProxyError | Reason::AuthError) {
         return timed_out;
     }
@@ -165,9 +165,9 @@ mod tests {
             (Reason::ConnectTimeout, 1_000, 1, false),
             (Reason::ConnectTimeout, 1_600, 1, true),
             (Reason::TooSlow, 5_000, 1, true),
-            // A large body is honest work too.
+            // A large body is legitimate work too.
             (Reason::TransferTimeout, 5_000, 90, true),
-            // A flood: on an idle host, beside 9 others, and beside 40 others.
+            // A flood: on an idle host, with 9 competing threads, and with 40.
             (Reason::ResponseTimeout, 0, 6_000, false),
             (Reason::ResponseTimeout, 5_400, 600, false),
             (Reason::ResponseTimeout, 5_850, 150, false),
@@ -213,7 +213,7 @@ mod tests {
         late.map_or_else(|failure| failure.reason, |()| Reason::Good)
     }
 
-    /// Keeps the thread from 100 ms to 700 ms after the start: without a processor, or computing.
+    /// Blocks the thread from 100 ms to 700 ms after the start, either by sleeping or by computing.
     async fn occupy_thread(computes: bool) {
         tokio::time::sleep(Duration::from_millis(100)).await;
         let until = Instant::now() + Duration::from_millis(600);

@@ -55,7 +55,7 @@ pub(crate) async fn run(attempt: &mut Attempt<'_>, check: &UdpCheck) -> Result<(
             Reason::ExpectMismatch,
             format!("{mismatches} answers, none of which matches {:?}", check.expect),
         )),
-        // Wait for the time-out of the attempt, because its message names the time.
+        // Wait for the time-out of the attempt, because its message states the duration.
         Err(_) => std::future::pending().await,
     }
 }

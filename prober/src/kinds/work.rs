@@ -15,8 +15,8 @@ use std::time::{Duration, Instant};
 use nix::time::{ClockId, clock_gettime};
 use tokio::task::JoinHandle;
 
-/// A shorter poll counts with its whole duration. For a longer one, the processor time is read,
-/// which needs a system call: the thread may have been interrupted.
+/// A poll shorter than this counts with its whole duration. During a longer one the thread may have
+/// been interrupted, so its processor time is read, which needs a system call.
 const LONG_POLL: Duration = Duration::from_millis(1);
 
 thread_local! {
@@ -44,12 +44,12 @@ impl WorkClock {
         Duration::from_nanos(self.0.load(Ordering::Relaxed))
     }
 
-    /// Counts the polls of a future.
+    /// Wraps a future, so that the processor time of its polls is added to this clock.
     pub(super) fn measure<F: Future + Unpin>(&self, future: F) -> Measured<F> {
         Measured { future, clock: self.clone() }
     }
 
-    /// Starts a task whose polls count.
+    /// Starts a task whose processor time is added to this clock.
     pub(crate) fn spawn<F>(&self, future: F) -> JoinHandle<F::Output>
     where
         F: Future<Output: Send + 'static> + Send + 'static,
@@ -69,7 +69,7 @@ impl WorkClock {
     }
 }
 
-/// A future whose polls count.
+/// A future whose processor time is added to a clock.
 #[derive(Debug)]
 pub(super) struct Measured<F> {
     future: F,

@@ -81,7 +81,7 @@ pub(super) struct Gateway {
 }
 
 impl Gateway {
-    /// Pings the gateway, unless that is useless.
+    /// Pings the gateway, unless this process may not ping or the gateway has never answered.
     pub(super) fn ping(&mut self, root: &Path, timeout: Duration) -> Option<Ping> {
         let with_gateway = |route: DefaultRoute| route.gateway.map(|g| (g, route.interface));
         let (gateway, interface) = default_routes(root).into_iter().find_map(with_gateway)?;
@@ -101,8 +101,8 @@ impl Gateway {
     /// Waits for the answer to a ping. Returns the address of a gateway that has answered before,
     /// and does not answer now.
     ///
-    /// If the network beyond the gateway works, silence means nothing: routers limit the rate of
-    /// pings that they answer.
+    /// If the network beyond the gateway works, a missing answer is ignored, because routers limit
+    /// the rate of pings that they answer.
     pub(super) async fn silent(
         &mut self,
         ping: Option<Ping>,
@@ -131,7 +131,7 @@ impl Gateway {
     }
 }
 
-/// Whether the gateway answers a ping. The error says that this process may not ping.
+/// Whether the gateway answers a ping. An error means that this process may not ping.
 async fn answers(gateway: IpAddr, scope: u32, timeout: Duration) -> io::Result<bool> {
     let kind = if gateway.is_ipv4() { ICMP::V4 } else { ICMP::V6 };
     let client = Client::new(&Config::builder().kind(kind).build())?;

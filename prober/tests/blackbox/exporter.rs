@@ -1,4 +1,4 @@
-//! The exporter that the tests ask, and its targets.
+//! The exporter under test, and the servers that it probes.
 
 use std::net::SocketAddr;
 use std::sync::Arc;

@@ -71,7 +71,7 @@ async fn mail_module_of_the_example_configuration_works() {
             && good.contains("probe_tls_version_info{version=\"TLS 1.3\"} 1"),
         "{good}"
     );
-    // Plain text that arrives together with the server's consent to TLS must not count.
+    // Plain text that arrives together with the server's reply to STARTTLS must not count.
     let injected = served.probe("smtp_starttls", &mail("250-AUTH\r\n").await.to_string()).await;
     assert_lines(&injected, &["probe_success 0"]);
 }

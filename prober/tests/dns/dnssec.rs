@@ -137,8 +137,8 @@ async fn answers_are_validated_from_a_configured_trust_anchor() {
     // signature is valid now.
     let (other_key, revoked) = (Arc::new(SignedZone::new()), Arc::new(SignedZone::revoked()));
     let hours_ago = |hours| time::OffsetDateTime::now_utc() - time::Duration::hours(hours);
-    // The second key; the signer of the keys, and how many hours ago it signed; the signer of the
-    // address.
+    // Columns: the second key; the signer of the keys, and how many hours ago it signed; the signer
+    // of the address; the expected reason.
     for (second_key, signer, hours, address_signer, reason) in [
         (&other_key, &zone, 1, &other_key, Reason::Good),
         (&other_key, &other_key, 1, &other_key, Reason::DnssecBogus),
@@ -166,7 +166,7 @@ async fn answers_are_validated_from_a_configured_trust_anchor() {
         .await;
         assert_reason(&probe(&spec(server, &anchor)).await, reason);
     }
-    // The zone is signed with another key than the trust anchor.
+    // The zone's key is not the trust anchor.
     assert_reason(&probe(&spec(server, &SignedZone::new().anchor())).await, Reason::DnssecBogus);
 }
 

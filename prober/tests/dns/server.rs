@@ -153,8 +153,8 @@ pub(crate) fn encode(message: &Message) -> Vec<Vec<u8>> {
     vec![message.to_vec().expect("it encodes")]
 }
 
-/// Starts a server for DNS over HTTPS that supports only HTTP/2. Also returns its number of
-/// queries.
+/// Starts a server for DNS over HTTPS that supports only HTTP/2. Also returns a counter of the
+/// queries that it receives.
 pub(crate) async fn start_https2_server(
     authority: &Authority,
     answer_fn: impl Fn(&Message) -> Message + Send + Sync + 'static,

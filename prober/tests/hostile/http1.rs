@@ -7,7 +7,7 @@ use super::*;
 
 const CHUNKED: &str = "HTTP/1.1 200 OK\r\ntransfer-encoding: chunked\r\n\r\n";
 
-/// Probes a server that sends `head`, and then `repeated` without an end.
+/// Probes a server that sends `head`, and then `repeated` endlessly.
 async fn probe_endless(name: &str, head: &str, repeated: &[u8], reason: Reason, message: &str) {
     let bench = Bench::new().await;
     let server = serve_endless(head, repeated, NO_PAUSE).await;

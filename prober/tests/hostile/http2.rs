@@ -31,8 +31,8 @@ fn goaway(last: u32, code: u32) -> Vec<u8> {
     frame(GOAWAY, 0, 0, &[last.to_be_bytes(), code.to_be_bytes()].concat())
 }
 
-/// Frames that follow after the server's settings and its acknowledgement of ours. Our window size
-/// applies only after that acknowledgement.
+/// Returns the server's settings, its acknowledgement of the prober's settings, and then `frames`.
+/// The prober's window size applies only after that acknowledgement.
 pub(super) fn after_settings(frames: &[Vec<u8>]) -> Vec<u8> {
     [frame(SETTINGS, 0, 0, &[]), frame(SETTINGS, ACK, 0, &[]), frames.concat()].concat()
 }
@@ -41,7 +41,7 @@ fn spec(server: SocketAddr) -> String {
     format!("http: {{url: 'http://{server}/', version: '2', maxBodyBytes: 1MiB}}")
 }
 
-/// Probes servers that send some frames once, and then others without an end.
+/// Probes servers that send some frames once, and then repeat others endlessly.
 async fn probe_floods<'c>(
     cases: impl IntoIterator<Item = (&'c str, Vec<Vec<u8>>, Vec<u8>, Reason, &'c str)>,
 ) {

@@ -47,8 +47,8 @@ async fn open_stream(connection: &Connection, head: &[u8]) -> Option<SendStream>
 async fn endless_answers_end_with_a_reason() {
     let (bench, authority) = (Bench::new().await, Authority::new());
     let frame = leaked([&[0x00, 0x60, 0x00][..], &[b'x'; 8_192]].concat());
-    // Status 103 and a header `x` of 96 bytes. With smaller frames, a busy machine needs longer
-    // than the time-out to read the bytes that a prober accepts.
+    // Status 103 and a header `x` of 96 bytes. With smaller frames, a run on a busy machine would
+    // time out before it reaches the prober's byte limit.
     let interim =
         [&[0x01, 0x40, 0x66, 0x00, 0x00, 0xd8, 0x21, b'x', 0x60][..], &[b'y'; 96]].concat();
     for (name, head, repeated, reason, message) in [

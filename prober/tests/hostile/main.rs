@@ -36,8 +36,8 @@ const RUN_KIB_MAX: u64 = 6 * 1024;
 /// The limit with brotli, whose window has up to 16 MiB (RFC 7932, section 9.1).
 const BROTLI_RUN_KIB_MAX: u64 = RUN_KIB_MAX + 16 * 1024;
 
-/// Memory limit of many runs at the same time: four times their budget, because vectors double as
-/// they grow, and 256 KiB for each connection with both of its sides.
+/// The body budget that `MANY_RUNS` concurrent runs share. Their memory limit is four times the
+/// budget, because vectors double as they grow, plus 256 KiB for both ends of each connection.
 const BUDGET_BYTES: u64 = 4 << 20;
 const MANY_RUNS: u64 = 200;
 const MANY_RUNS_KIB_MAX: u64 = 4 * BUDGET_BYTES / 1024 + MANY_RUNS * 256;
@@ -138,7 +138,7 @@ impl Bench {
     }
 }
 
-/// Resets the peak of memory to the current usage (proc(5)), and returns it in KiB.
+/// Resets the peak memory usage to the current usage (proc(5)), and returns it in KiB.
 fn reset_peak_memory() -> u64 {
     std::fs::write("/proc/self/clear_refs", "5").expect("the kernel takes it");
     status_kib("VmHWM:")
@@ -157,8 +157,8 @@ fn start_thread() -> Runtime {
     builder.worker_threads(1).enable_all().build().expect("a runtime")
 }
 
-/// Threads for runs that end at their time-out. On one thread, a run could not read its flood while
-/// the others read theirs, and would rightly be missed(overloaded).
+/// One thread for each run that ends at its time-out. On a shared thread, a run could not read its
+/// flood while the others read theirs, and would correctly count as missed(overloaded).
 static LANES: LazyLock<Vec<Runtime>> =
     LazyLock::new(|| (0..RUNS_AT_ONCE).map(|_| start_thread()).collect());
 
@@ -173,8 +173,8 @@ fn ends_at_timeout(reason: Reason) -> bool {
     )
 }
 
-/// Starts a server on a thread of its own, as a real target is on another host. On the thread of
-/// the runs, it would delay them, and they would be missed(overloaded).
+/// Starts a server on a separate thread, just as a real target runs on another host. On the runs'
+/// thread, the server would delay them, and they would count as missed(overloaded).
 async fn on_server_thread<T>(start: impl Future<Output = T>) -> T {
     static SERVERS: LazyLock<Runtime> = LazyLock::new(start_thread);
     TokioContext::new(start, SERVERS.handle().clone()).await

@@ -45,14 +45,14 @@ fn replies_that_do_not_match_the_request_are_ignored() {
     });
 }
 
-/// The reply arrives while the prober does not read, after so many others that the queue of the
-/// socket is full.
+/// While the prober is not reading, unrelated replies overflow the queue of its socket. The kernel
+/// may then have dropped the real reply.
 #[test]
 fn reply_that_the_kernel_dropped_is_this_host_s_loss() {
     const ASKED: u32 = 1;
     const BUSY: u32 = 2;
     const FLOODED: u32 = 3;
-    /// Packets of 9,000 bytes, which exceed the queue of 32 MiB.
+    /// The number of packets in the flood. At 9,000 bytes each, they overflow the queue of 32 MiB.
     const FLOOD: usize = 5_000;
     let wait_until = |stage: &AtomicU32, wanted: u32| {
         while stage.load(Ordering::SeqCst) < wanted {
@@ -104,8 +104,8 @@ async fn reply_that_waits_at_the_time_out_is_this_host_s_loss() {
     let context = context();
     // Opens the socket, so that the next run sends at once.
     assert_reason(&probe_in(&context, "target: 127.0.0.1\nicmp: {}").await, Reason::Good);
-    // The reply arrives while this thread sleeps. The run continues after its time-out, before the
-    // reader of the socket. It is late by less than the 100 ms that excuse every kind of probe.
+    // The reply arrives while this thread sleeps. The run wakes up after its time-out, before the
+    // socket's reader does. The delay is below the 100 ms from which any probe can be excused.
     let busy = async { std::thread::sleep(Duration::from_millis(70)) };
     let run = probe_in(&context, "target: 127.0.0.1\nicmp: {}\ntimeout: 60ms");
     let (result, ()) = tokio::join!(run, busy);

@@ -24,7 +24,7 @@ fn context_with_budget(bytes: usize) -> ProbeContext {
 
 #[tokio::test]
 async fn runs_without_budget_are_overloaded() {
-    // Each body takes a quarter of the budget, in addition to the uncounted bytes, and then stops.
+    // Each body uses a quarter of the budget, plus the 64 KiB that are not counted, then stalls.
     let server = serve(|mut stream, _| async move {
         read_request(&mut stream).await;
         let head = format!("HTTP/1.1 200 OK\r\ncontent-length: {}\r\n\r\n", 1_000 * KIB);

@@ -23,8 +23,8 @@ fn wait_until(stage: &AtomicU32, wanted: u32) {
     }
 }
 
-/// A server that answers one request, but sends so many other datagrams first that the queue of the
-/// client is full. It starts when the client does not read.
+/// A server that answers one request, but first sends enough other datagrams to fill the client's
+/// queue. It starts sending once the client is too busy to read.
 fn flood(
     stage: Arc<AtomicU32>,
     other: Vec<u8>,

@@ -20,7 +20,7 @@ use probity_proto::v1::{ResolverServer, ResolverTransport};
 /// How a [`Resolver`] asks its servers.
 #[derive(Debug, Default)]
 pub struct Options {
-    /// How often a failed query is repeated. `None` keeps the default of the host or of hickory.
+    /// How many times a failed query is retried. `None` keeps the host's or hickory's default.
     pub retries: Option<usize>,
     /// Ask the servers also for names that the hosts file has.
     pub ignores_hosts_file: bool,

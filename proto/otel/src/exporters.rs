@@ -38,7 +38,7 @@ pub fn is_configured() -> bool {
     !is_disabled && endpoints.iter().any(|name| value(name).is_some())
 }
 
-/// A kind of data, as the names of the variables spell it.
+/// A kind of telemetry data, as named in the environment variables.
 #[derive(Debug, Clone, Copy)]
 enum Signal {
     Traces,
@@ -90,7 +90,8 @@ impl Signal {
         }))
     }
 
-    /// The HTTP client, if the default one does not trust the collector.
+    /// An HTTP client that trusts the configured certificate authorities. `None` if there are none,
+    /// and the default client is used.
     fn http_client(self) -> Result<Option<reqwest::blocking::Client>, OtelError> {
         let Some(pem) = self.certificate()? else { return Ok(None) };
         let timeout = self.setting("TIMEOUT").and_then(|text| text.parse().ok());

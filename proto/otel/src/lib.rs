@@ -1,8 +1,8 @@
 //! Exports spans and metrics to OpenTelemetry, for coordinators and probers.
 //!
-//! Spans of runs are exported when they are finished, with measured times: only after a run is it
-//! known whether the run is sampled. Other work uses live spans (see [`work`]).
-//! The export is off unless `OTEL_EXPORTER_OTLP_ENDPOINT` (or `..._TRACES_ENDPOINT`) is set.
+//! Spans of runs are exported when they are finished, with measured times, because the outcome of a
+//! run decides whether it is sampled. Other work uses live spans (see [`work`]). The export is off
+//! unless `OTEL_EXPORTER_OTLP_ENDPOINT` (or `..._TRACES_ENDPOINT`) is set.
 //! `OTEL_EXPORTER_OTLP_PROTOCOL` is `grpc` (default) or `http/protobuf`. If the collector is down,
 //! spans are dropped and nothing else is affected, because the queue is bounded.
 
@@ -66,7 +66,7 @@ pub fn new_trace_id() -> String {
     format!("{:032x}", rand::random::<u128>().max(1))
 }
 
-/// The ids of a span that may not be exported. They stay numbers until a text is needed.
+/// The ids of a span that might never be exported. They stay numbers until text is needed.
 #[derive(Debug, Clone, Copy)]
 pub struct SpanIds {
     /// The id of the trace.
@@ -182,9 +182,9 @@ impl Instruments {
 /// The metrics of runs with the same attributes. Looking them up costs more than counting, so
 /// callers keep this value.
 ///
-/// Both instruments are exported as soon as the series exists, even with a count of 0. So it is
-/// only for runs that have a duration. The SDK's bound instruments are experimental, and this type
-/// is the only place that uses them.
+/// Both instruments are exported as soon as the series exists, even with a count of 0. So use a
+/// series only for runs that have a duration. The SDK's bound instruments are experimental, and
+/// this type is the only place that uses them.
 #[derive(Debug)]
 pub struct Series(Option<(BoundCounter<u64>, BoundHistogram<f64>)>);
 
@@ -264,7 +264,8 @@ impl Otel {
         };
         let time = |us: i64| SystemTime::UNIX_EPOCH + Duration::from_micros(us.max(0) as u64);
         let mut links = SpanLinks::default();
-        // A link needs a span id. The first span of a game day has the first half of its trace id.
+        // A link needs a span id. The id of a game day's first span is the first half of its trace
+        // id.
         links.links = span
             .links
             .iter()

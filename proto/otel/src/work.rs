@@ -5,8 +5,8 @@
 //! Without an endpoint no subscriber wants these spans: creating one costs a comparison, and no
 //! allocation or lock. The log ignores them.
 //!
-//! A span must not contain secrets or texts of others (rule R11). Only counts, names of resources
-//! and texts that passed a `Redactor` may be attributes.
+//! A span must not contain secrets or text from other systems (rule R11). Only counts, names of
+//! resources and texts that passed a `Redactor` may be attributes.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -61,7 +61,8 @@ impl Otel {
         L: Layer<Registry> + Send + Sync,
     {
         let off = format!("{WORK}=off").parse().expect("a directive");
-        // An absent layer must be absent from the list too. `Option` would enable all spans.
+        // Without an exporter, the layer is left out of the list. A layer that is `None` would
+        // enable all spans.
         let mut layers = vec![log.with_filter(filter.add_directive(off)).boxed()];
         layers.extend(self.layer());
         registry().with(layers)

@@ -6,7 +6,7 @@ use probity_proto::{severity, units};
 use super::mistakes::Mistakes;
 use super::read::{At, Fields};
 
-/// The shortest short window. It has twelve buckets of 100 ms; narrower buckets have no use.
+/// The minimum for a rule's short window: twelve buckets of 100 ms. Narrower buckets are useless.
 const SHORT_MIN_US: u64 = 1_200_000;
 /// Limit for the buckets that one rule keeps: long / (short / 12).
 const BUCKETS_MAX: u64 = 10_000;

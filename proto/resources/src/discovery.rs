@@ -82,8 +82,8 @@ pub fn targets_of(spec: &ProbeSpec, found: Vec<Found>) -> Result<(Vec<Target>, S
     let discovery = spec.discovery.as_ref().ok_or("the probe discovers nothing")?;
     let mut selected = Selection::default();
     let mut found: Vec<Found> = found;
-    // The result must not depend on the source's order: if two targets have the same key, the first
-    // one in this order is used.
+    // The result must not depend on the source's order. If two targets have the same key, the first
+    // one in sorted order is used.
     found.sort();
     for labels in found {
         match target_of(discovery, &labels) {
@@ -112,7 +112,8 @@ pub fn targets_of(spec: &ProbeSpec, found: Vec<Found>) -> Result<(Vec<Target>, S
     Ok((selected.targets.into_values().collect(), note))
 }
 
-/// Converts what was found to a target with its key and the labels that the probe keeps.
+/// Converts a discovered set of labels to a target, with its key and the labels that the probe
+/// keeps.
 fn target_of(discovery: &Discovery, labels: &Found) -> Result<Target, String> {
     let address = labels.get(ADDRESS).cloned().unwrap_or_default();
     let lookup = |name: &str| match name {

@@ -4,8 +4,8 @@
 //! to messages in which every default is filled in. All problems of all documents are reported at
 //! once, each with its file, line and column, what is wrong, and what is expected.
 //!
-//! Architecture invariant: this crate is pure, and the crates that run apply do not depend on it.
-//! So the compiler ensures that apply never parses these texts.
+//! Architecture invariant: this crate is pure, and the crates that apply log commands do not depend
+//! on it. So the compiler ensures that applying a command never parses these texts.
 
 mod alerting;
 pub mod blackbox;

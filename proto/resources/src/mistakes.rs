@@ -1,7 +1,7 @@
 //! Collects the mistakes in documents that are read together, and tracks the limits that these
 //! documents share.
 //!
-//! A text of some megabytes can contain a hundred thousand mistakes. The first ones are kept; the
+//! A text of a few megabytes can contain a hundred thousand mistakes. The first ones are kept; the
 //! others are only counted.
 
 use probity_proto::lower::ChecksSize;

@@ -18,7 +18,7 @@ const SIZES: [usize; 3] = [8 << 10, 128 << 10, 1 << 20];
 const ALL_BYTES_MAX: usize = 256 << 20;
 /// The estimated size of a character class.
 const CLASS_BYTES: usize = 16 << 10;
-/// The same if case is ignored. Such a class takes 200 us.
+/// The estimated size of a character class if case is ignored. It takes 200 us to compile.
 const FOLDED_CLASS_BYTES: usize = 256 << 10;
 
 /// The expressions that were read so far.
@@ -95,7 +95,7 @@ pub(super) fn compile(pattern: &str, written: &str) -> Result<Compiled, String> 
 fn class_bytes(pattern: &str) -> usize {
     let flags = |group: &str| group.chars().take_while(char::is_ascii_alphabetic).any(|c| c == 'i');
     let folded = pattern.split("(?").skip(1).any(flags);
-    // Other escapes are counted too, because they are rare.
+    // Every backslash counts as a class. Other escapes are rare, so the estimate stays close.
     pattern.matches('\\').count() * if folded { FOLDED_CLASS_BYTES } else { CLASS_BYTES }
 }
 

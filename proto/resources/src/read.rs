@@ -10,8 +10,8 @@ use smallvec::SmallVec;
 use super::mistakes::Mistakes;
 use super::tree::{Node, Value};
 
-/// The most entries of a mapping whose keys are the user's own names: labels, headers, parameters.
-/// Each check has a copy of them, and each copy takes time on the thread that Raft needs.
+/// Limit for the entries of a mapping whose keys the user chooses: labels, headers, parameters.
+/// Each check has a copy of them, and copying takes time on the thread that also runs Raft.
 const ENTRIES_MAX: usize = LABELS_MAX;
 
 /// Parses the name of a resource, a namespace or a secret.

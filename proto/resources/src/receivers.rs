@@ -8,7 +8,7 @@ use super::probe::{basic, bearer, http_url, secret_field, secret_ref};
 use super::read::{At, Fields};
 use super::template;
 
-/// Limit for the recipients of one e-mail receiver. A mailing list has room for more.
+/// Limit for the recipients of one e-mail receiver. For more, use a mailing list.
 const RECIPIENTS_MAX: usize = 50;
 /// Limits of RFC 5321 for an address and for the part before the `@`.
 const ADDRESS_BYTES_MAX: usize = 254;

@@ -1,4 +1,5 @@
-//! Reads the form of `kind: Scenario`. The fault vocabulary checks the faults and their parameters.
+//! Reads `kind: Scenario` and checks its structure. Faults and their parameters are checked later,
+//! against the definitions of the fault kinds.
 
 use std::collections::BTreeMap;
 

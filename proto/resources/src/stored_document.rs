@@ -40,7 +40,8 @@ impl Serialize for Metadata<'_> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         let is_kept = |(key, node): &(&str, &Node)| match *key {
             "namespace" => false,
-            // The read API shows empty labels, also where the author wrote none.
+            // Empty labels are left out, because the read API adds them even if the author wrote
+            // none.
             "labels" => !matches!(&*node.value, Value::Mapping(labels) if labels.is_empty()),
             key => !SERVER_METADATA.contains(&key),
         };

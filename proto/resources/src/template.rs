@@ -18,7 +18,7 @@ use super::read::suggest;
 
 /// Limit for the length of a template.
 const TEMPLATE_BYTES_MAX: usize = 8_192;
-/// Limits for the words and signs in one tag, and for the tags `if`, `elif` and `for`. The library
+/// Limits for the tokens in one tag, and for the number of `if`, `elif` and `for` tags. The library
 /// recurses for each of them, so a long chain such as `a.b.c...` would overflow the stack.
 const TAG_TOKENS_MAX: usize = 48;
 const BRANCHES_MAX: usize = 32;
@@ -59,7 +59,7 @@ pub(crate) struct TemplateProblem {
     pub(crate) hint: String,
 }
 
-/// Returns the mistakes in a template, in the order of their places.
+/// Returns the mistakes in a template, ordered by position.
 pub(crate) fn check(template: &str) -> Vec<TemplateProblem> {
     let mut checker = Checker { template, loop_variables: vec!["loop"], problems: Vec::new() };
     if template.len() > TEMPLATE_BYTES_MAX {
@@ -86,7 +86,7 @@ pub(crate) fn check(template: &str) -> Vec<TemplateProblem> {
 /// Collects the mistakes while it visits all parts of a template.
 struct Checker<'t> {
     template: &'t str,
-    /// The variables of the loops around the present place.
+    /// The variables of the loops that enclose the current position.
     loop_variables: Vec<&'t str>,
     problems: Vec<TemplateProblem>,
 }
@@ -283,8 +283,8 @@ fn reason(error: &Error) -> String {
     error.detail().map_or_else(|| error.kind().to_string(), str::to_owned)
 }
 
-/// The input of a filter for texts. A list is refused: its text is longer than its items, so a
-/// chain of filters could multiply a text.
+/// Converts the input of a text filter to a string. A list is rejected: as a string it is longer
+/// than its items, so a chain of filters could make a text grow exponentially.
 fn text(value: &Value) -> Result<String, Error> {
     if value.as_object().is_some() {
         return Err(Error::new(ErrorKind::InvalidOperation, "this filter needs a text"));
@@ -449,7 +449,7 @@ mod tests {
         ] {
             assert_eq!(check(&template)[0].message, "the template is too complex");
         }
-        // The parser survives the deepest template that it gets.
+        // The deepest template within the limits does not overflow the parser's stack.
         let deepest = ["{% if 1 %}".repeat(BRANCHES_MAX), "[".repeat(TAG_TOKENS_MAX)].join("{{");
         assert!(check(&deepest)[0].message.contains("unexpected end"), "{:?}", check(&deepest));
     }

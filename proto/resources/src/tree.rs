@@ -21,10 +21,10 @@ const FILE_VALUES_MAX: usize = 200_000;
 const VALUES_MAX: usize = 1_000_000;
 /// Limit for the bytes that aliases repeat in all files that are read together.
 const REPEATED_BYTES_MAX: usize = 4 << 20;
-/// Limit for the levels of one file, including those of aliases. serde_json can only read back 128
-/// levels of the stored document.
+/// Limit for the nesting depth of one file, with aliases expanded. serde_json can only read back
+/// 128 levels of the stored document.
 const DEPTH_MAX: usize = 64;
-/// Limit for the bytes of a key. YAML ends a key without `?` after 1,024 characters.
+/// Limit for the bytes of a key. YAML allows 1,024 characters, unless the key is marked with `?`.
 const KEY_BYTES_MAX: usize = 4_096;
 
 /// A node. Cloning it is cheap.

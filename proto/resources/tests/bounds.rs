@@ -1,4 +1,4 @@
-//! Short texts that stand for very long ones. Each is rejected with the limit, the position and a
+//! Short texts that expand to very long ones. Each is rejected with the limit, the position and a
 //! hint.
 
 use std::fmt::Write;

@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 const UNKNOWN: &str = "qqqqqqqqqqqq";
 /// Stands for an item of a list in a path.
 const ITEM: &str = "[]";
-/// Lists whose items have other keys for each of their variants.
+/// Lists whose items have different keys in each variant.
 const WITH_VARIANTS: [&str; 1] = ["spec.expect.[]"];
 /// Keys that the parser knows only to say that they are not supported, or belong elsewhere.
 const UNSUPPORTED: [&str; 2] = ["indicatorRef", "maxDuration"];

@@ -1,9 +1,9 @@
 //! Access control: roles, grants, and one table with the rule of each gRPC method.
 //!
 //! Architecture invariant: a method without a row in [`RULES`] is refused for all callers. A test
-//! compares the table with the schema, and fails if a row is missing. The table decides what the
-//! name of the method can decide. If a message names namespaces (scope [`Scope::Namespace`]), the
-//! handler also calls [`Caller::may`] for each of them.
+//! compares the table with the schema, and fails if a row is missing. The table covers only checks
+//! that need no more than the method's name. If a message names namespaces (scope
+//! [`Scope::Namespace`]), the handler also calls [`Caller::may`] for each of them.
 
 use std::fmt;
 

@@ -1,11 +1,11 @@
 //! Decides which addresses a server of a cluster can connect to. Probers use it for probes,
 //! coordinators for receivers and discovery.
 //!
-//! Everyone who can apply a resource chooses where these hosts connect. Services at near addresses
-//! trust the host: its own services, its link, and the metadata service of its cloud, which returns
-//! credentials. So near addresses are refused unless the owner of the host allows them. Private
-//! networks are allowed, because most targets are there. Callers check an address after name
-//! resolution and before each connection, including redirects.
+//! Any user who can apply a resource chooses where these hosts connect. An address is "near" if it
+//! belongs to the host itself, to its link, or to its cloud's metadata service, which returns
+//! credentials. Services at near addresses trust the host, so these addresses are refused unless
+//! the owner of the host allows them. Private networks are allowed, because most targets are there.
+//! Callers check an address after name resolution and before each connection, including redirects.
 
 use std::collections::BTreeSet;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
@@ -20,7 +20,7 @@ pub enum AddressPolicy {
     Anywhere,
     /// Remote addresses and this host, but not link-local addresses or metadata services.
     LoopbackToo,
-    /// The link and metadata services too, but not this host.
+    /// Remote addresses, link-local addresses and metadata services, but not this host.
     LinkToo,
     /// No near addresses.
     #[default]
@@ -183,8 +183,8 @@ fn embedded(v6: Ipv6Addr) -> Vec<Ipv4Addr> {
     }
 }
 
-/// How long the host's addresses are cached. Interfaces can change, and reading them takes some
-/// microseconds for each.
+/// How long the host's addresses are cached. Interfaces can change, but reading them takes a few
+/// microseconds per interface.
 const HOST_ADDRESSES_TTL: Duration = Duration::from_secs(5);
 /// kube-proxy assigns the addresses of all services to this interface of each node. Connections to
 /// them reach pods, not this host.
@@ -208,8 +208,8 @@ fn is_host_address(address: IpAddr) -> bool {
     if let Some(is) = known(&own) {
         return is;
     }
-    // If the addresses cannot be read, the old ones stay. This happens without free file
-    // descriptors, when the host cannot connect either.
+    // If the addresses cannot be read, keep the old ones. This happens when no file descriptor is
+    // free, and then the host cannot connect either.
     let all = interface_addresses()
         .unwrap_or_else(|_| own.take().map(|(_, all)| all).unwrap_or_default());
     let is = all.contains(&address);
@@ -236,7 +236,7 @@ mod tests {
         text.parse().expect(text)
     }
 
-    /// The addresses of a host with a public and a private one.
+    /// Whether an address belongs to the test's host, which has public and private addresses.
     fn own(address: IpAddr) -> bool {
         ["203.0.113.7", "10.0.0.7", "2001:db8::7"].map(ip).contains(&address)
     }
@@ -270,7 +270,7 @@ mod tests {
             ("fd00:100::100:200", Some(Metadata)),
             ("fd00:42::42", Some(Metadata)),
             ("fd00:a9fe:a9fe::1", Some(Metadata)),
-            // Private networks, the rest of the world, and neighbours of what is near.
+            // Private networks, public addresses, and addresses adjacent to near ones.
             ("10.0.0.1", None),
             ("192.168.1.1", None),
             ("172.16.0.1", None),

@@ -60,8 +60,8 @@ impl Attempts {
         Ok(())
     }
 
-    /// An error that retries do not change. It mentions an earlier attempt that may have been
-    /// applied.
+    /// Builds the error for a failure that a retry cannot fix. The error notes if an earlier
+    /// attempt may have been applied.
     fn permanent_error(&self, status: Status) -> Status {
         if self.unknown {
             with_note(&status, " (an earlier attempt of this call may have been applied)")
@@ -70,7 +70,7 @@ impl Attempts {
         }
     }
 
-    /// Whether all `addresses` belong to no cluster, so that waiting does not help.
+    /// Whether none of the `addresses` belongs to a cluster, so that waiting does not help.
     pub(crate) fn all_outside(&self, addresses: &[String]) -> bool {
         addresses.iter().all(|a| matches!(self.answers.get(a), Some(Answer::Outside(_))))
     }

@@ -245,7 +245,8 @@ impl Operator {
                 deadline = Instant::now() + self.patience;
             }
             attempts.add(&address, status)?;
-            // Coordinators that hang can use up the time before a healthy one is asked.
+            // Ask each coordinator once, even after the deadline: those that hang can use up the
+            // time before a healthy one is asked.
             let late = Instant::now() >= deadline;
             if late && turn >= self.addresses.len() || attempts.all_outside(&self.addresses) {
                 return Err(attempts.final_error());
@@ -262,8 +263,8 @@ impl Operator {
     }
 }
 
-/// Whether a coordinator failed, or lost its leadership, while it worked on a call. If it did not
-/// lead when the call began, it says so at once.
+/// Whether a coordinator failed, or lost its leadership, while it worked on a call. A coordinator
+/// that was not the leader from the start answers at once, so only a late `NotLeader` counts.
 fn failed_at_work(status: &Status, took: Duration) -> bool {
     match Refusal::of(status) {
         Some(Refusal::Unknown) => true,

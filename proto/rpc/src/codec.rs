@@ -1,6 +1,6 @@
 //! The codec of all gRPC services: prost, with a limit for what a prober sends.
 //!
-//! An empty row of a report has 2 bytes on the wire and some hundred bytes in memory. So the size
+//! An empty row of a report has 2 bytes on the wire and a few hundred bytes in memory. So the size
 //! limit alone would let a message of 16 MiB take gigabytes. The decoder counts the parts of such a
 //! message first, and refuses it before it allocates anything.
 
@@ -15,10 +15,10 @@ use tonic::Status;
 use tonic::codec::{BufferSettings, Codec, DecodeBuf, Decoder};
 use tonic_prost::ProstCodec;
 
-/// Rows of one message. A prober sends 256.
+/// Limit for the rows of one message. A prober sends at most 256.
 pub const ROWS_MAX: usize = 1_024;
-/// Outcomes, details, labels and texts of one message. 256 rows of 10 runs per second have about
-/// 50,000.
+/// Limit for the parts of one message: outcomes, details, labels and texts. 256 rows of 10 runs per
+/// second have about 50,000.
 pub const PARTS_MAX: usize = 200_000;
 
 /// Each call has two buffers. They begin small, as most messages are, and grow if necessary.
@@ -93,8 +93,8 @@ enum Part {
 }
 
 impl Part {
-    /// The part in field `tag` of this one, if it has lists too. The numbers are those of the
-    /// schema.
+    /// The nested message in field `tag`, if it contains lists too. The tags are the field numbers
+    /// of the schema.
     fn inner(self, tag: u32) -> Option<Part> {
         match (self, tag) {
             (Part::Message, 1) => Some(Part::Hello),
@@ -113,7 +113,8 @@ struct Counts {
 }
 
 impl Counts {
-    /// Counts until the message ends, breaks off or has too many parts. prost reports broken ones.
+    /// Counts rows and parts until the message ends, is malformed or exceeds a limit. prost reports
+    /// malformed messages later.
     fn add(&mut self, part: Part, mut bytes: &[u8]) -> Option<()> {
         while !bytes.is_empty() && self.rows <= ROWS_MAX && self.parts <= PARTS_MAX {
             let (tag, wire_type) = decode_key(&mut bytes).ok()?;

@@ -1,4 +1,4 @@
-//! Opens one connection to a coordinator: TCP, then TLS with the present files.
+//! Opens one connection to a coordinator: TCP, then TLS with the current certificate files.
 //!
 //! It also translates TLS errors into messages that say what to fix.
 
@@ -60,8 +60,8 @@ async fn dial(address: String, trust: Trust) -> Result<Connection, Failure> {
     let Some(config) = config else { return Ok(TokioIo::new(Box::new(stream))) };
     let mut stream = BufReader::new(start_tls(&address, stream, config, &authority).await?);
     // In TLS 1.3 the server checks our certificate after our side of the handshake has finished.
-    // Its first bytes, which HTTP/2 sends without being asked, show that it accepted us. Waiting
-    // for them here gives a rejection its reason. Later it would only look like a broken stream.
+    // Its first bytes, which HTTP/2 sends without being asked, show that it accepted us. By waiting
+    // for them here, we learn the reason of a rejection. Later it would look like a broken stream.
     match stream.fill_buf().await {
         Ok([]) => Err(format!(
             "{address} closed the connection after the handshake; it may have reached its limit of \

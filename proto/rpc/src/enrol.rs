@@ -28,16 +28,17 @@ const PREFIX: &str = "probity-join-";
 pub const READ_PREFIX: &str = "probity-read-";
 /// The prefix of a token for annotations.
 pub const ANNOTATE_PREFIX: &str = "probity-annotate-";
-/// How often the age of the own certificate is checked. Only tests and very strict sites use
-/// certificates that are so short-lived that this matters.
+/// How often this host checks the age of its certificate. The interval matters only for very
+/// short-lived certificates, as in tests and at very strict sites.
 const CHECK_EVERY: Duration = Duration::from_secs(5);
-/// How many times coordinators are asked, in turn. An election takes less time.
+/// Limit for the attempts of one request. The coordinators are asked in turn, and the attempts
+/// together outlast an election.
 const ATTEMPTS_MAX: usize = 10;
 /// The time limit of one attempt.
 const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(10);
 /// The pause between two attempts.
 const ATTEMPT_PAUSE: Duration = Duration::from_millis(500);
-/// How long to wait when the present files cannot be used.
+/// How long to wait when the current TLS files cannot be used.
 const RETRY_EVERY: Duration = Duration::from_secs(60);
 /// The longest wait after a failed renewal.
 const RENEW_RETRY_MAX: Duration = Duration::from_secs(900);
@@ -120,7 +121,7 @@ pub enum EnrolError {
     /// The key or the certificate request failed.
     #[error(transparent)]
     Pki(#[from] PkiError),
-    /// The present files cannot be used.
+    /// The current TLS files cannot be used.
     #[error(transparent)]
     Tls(#[from] TlsError),
     /// A coordinator's address cannot be used.
@@ -145,8 +146,7 @@ pub async fn enrol(
     files: &TlsFiles,
 ) -> Result<EnrolReply, EnrolError> {
     let request = pki::request("enrols")?;
-    // The key is written first. If it were lost after the reply, the token would be used up in
-    // vain.
+    // The key is written first. If that failed after the reply, the token would be wasted.
     write(&files.path("tls.key.new"), &request.key_pem, 0o600)?;
     let access_request =
         AccessRequest::Enrol(EnrolRequest { token: token.token.clone(), csr_pem: request.csr_pem });
@@ -250,7 +250,7 @@ pub fn complete_renewal(files: &TlsFiles) -> Result<bool, EnrolError> {
     Ok(true)
 }
 
-/// Writes a complete file, which has its mode from the start.
+/// Writes a file atomically. The file has the permissions `mode` from its creation.
 pub fn write(path: &Path, text: &str, mode: u32) -> Result<(), EnrolError> {
     let failed =
         |source: std::io::Error| EnrolError::Write { path: path.display().to_string(), source };
@@ -272,7 +272,7 @@ pub fn write(path: &Path, text: &str, mode: u32) -> Result<(), EnrolError> {
     std::fs::rename(&temporary, path).map_err(failed)
 }
 
-/// Renews the certificate, using the present one to authenticate.
+/// Renews the certificate, using the current one to authenticate.
 pub async fn renew(addresses: &[String], files: &TlsFiles) -> Result<Certified, EnrolError> {
     let own = files.own()?;
     let request = pki::request(&own.name)?;
@@ -287,7 +287,7 @@ pub async fn renew(addresses: &[String], files: &TlsFiles) -> Result<Certified, 
         return Err(EnrolError::Other(reply.name));
     }
     write(&files.path("tls.key.new"), &request.key_pem, 0o600)?;
-    // The present authority stays: a renewal must not introduce another one.
+    // Keep the current authority: a renewal must not introduce another one.
     let reply = EnrolReply {
         ca_pem: std::fs::read_to_string(files.path("ca.crt")).unwrap_or(reply.ca_pem),
         ..reply

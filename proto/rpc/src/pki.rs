@@ -28,11 +28,11 @@ use crate::tls::{LIFETIME_PREFIX, hex};
 pub const LIFETIME: Duration = Duration::from_secs(30 * 86_400);
 /// Limit for the lifetime of certificates. Without a renewal, access ends after this time.
 pub const LIFETIME_MAX: Duration = Duration::from_secs(3_650 * 86_400);
-/// The host name in the certificates of all probers. Clients verify a prober's HTTP side by it
+/// The host name in the certificates of all probers. Clients verify a prober's HTTPS server by it
 /// (`server_name` in Prometheus). These certificates contain no other host names, so that a prober
 /// cannot impersonate a coordinator.
 pub const PROBER_HOST: &str = "probity-prober";
-/// A certificate is valid from this long before its creation, because clocks differ.
+/// How far the start of a certificate's validity is backdated, because clocks differ.
 const BACKDATED: Duration = Duration::from_secs(300);
 /// The latest time that a certificate can contain (RFC 5280, section 4.1.2.5).
 const TIME_MAX_S: i64 = 253_402_300_799;
@@ -89,8 +89,8 @@ pub struct Subject {
     pub hosts: Vec<String>,
     /// The lifetime.
     pub lifetime: Duration,
-    /// The validity begins after this time, in seconds since the epoch. It is the last revocation
-    /// of the name.
+    /// When the name was last revoked, in seconds since the epoch. The validity begins after this
+    /// time.
     pub after_s: i64,
     /// The validity begins at this time at the latest, so that any later revocation applies to this
     /// certificate too.
@@ -217,8 +217,8 @@ impl Authority {
         let mut values: Vec<String> = subject.grants.iter().map(Grant::in_certificate).collect();
         let lifetime_s = subject.lifetime.min(LIFETIME_MAX).as_secs();
         if (params.not_after - params.not_before).whole_seconds().unsigned_abs() != lifetime_s {
-            // The issuer expires before the intended lifetime is over, for example. The renewal
-            // uses the intended lifetime.
+            // The validity differs from the intended lifetime, for example because the issuer
+            // expires earlier. Record the intended lifetime, so that the renewal can use it.
             values.push(format!("{LIFETIME_PREFIX}{lifetime_s}"));
         }
         for value in values {
@@ -300,8 +300,8 @@ fn validity(
 ) -> i64 {
     let now = SystemTime::now();
     let at = |s: i64| SystemTime::UNIX_EPOCH + Duration::from_secs(u64::try_from(s).unwrap_or(0));
-    // A certificate with a short lifetime begins only a little earlier, because its age decides
-    // when it is renewed.
+    // A short-lived certificate is backdated by only a tenth of its lifetime, because its age
+    // decides when it is renewed.
     let begin = (now - BACKDATED.min(lifetime / 10)).max(at(after_s.saturating_add(1)));
     let from = begin.min(at(owed_s.min(TIME_MAX_S))).max(at(after_s.saturating_add(1)));
     let until = (begin + lifetime.min(LIFETIME_MAX)).min(at(at_most_s.min(TIME_MAX_S)));

@@ -10,7 +10,7 @@
 //! long values.
 //!
 //! Crates such as secrecy keep a program from printing a secret by mistake. They do not find
-//! secrets in texts of others.
+//! secrets in text that comes from other systems.
 //!
 //! Each run hides only its own secrets. With one list for all runs, a target could find out whether
 //! a guess is the secret of another namespace.
@@ -35,13 +35,13 @@ const SHORT_BYTES_MAX: usize = 3;
 /// to 16 MiB. The least recently used secrets are removed first.
 const KNOWN_MAX: usize = 1_024;
 const KNOWN_PARTS_MAX: usize = 4 << 20;
-/// Marks at the end of a text that was cut.
+/// The markers at the end of a truncated text.
 const CUTS: [&[u8]; 2] = [b"...", "\u{2026}".as_bytes()];
 
 /// A secret, prepared for the search.
 struct Secret {
-    /// The sorted hashes of all parts of [`PART_BYTES`], and a bit set of their upper 12 bits,
-    /// which rules most texts out quickly.
+    /// The sorted hashes of all parts of length [`PART_BYTES`]. `classes` is a bit set of their
+    /// upper 12 bits, which rules out most texts quickly.
     parts: Vec<u32>,
     classes: [u64; 64],
     /// Encodings that are shorter than [`PART_BYTES`].
@@ -80,8 +80,8 @@ impl Secret {
             && self.parts.binary_search(&hash).is_ok()
     }
 
-    /// Adds the places of this secret in a folded text to `found`. `grams` are the parts of the
-    /// text, and `cuts` the places where it was cut.
+    /// Adds the ranges where this secret occurs to `found`. `text` is normalised by `fold`, `grams`
+    /// are the positions and hashes of its parts, and `cuts` the positions where it was truncated.
     fn mark(
         &self,
         text: &[u8],
@@ -122,8 +122,8 @@ fn cuts(text: &[u8]) -> impl Iterator<Item = usize> {
     })
 }
 
-/// The places of secrets in a folded text. Only those parts of [`PART_BYTES`] are searched for
-/// which `is_new` returns true.
+/// The ranges where secrets occur in a text that `fold` has normalised. A part of length
+/// [`PART_BYTES`] is only looked up if `is_new` returns true for it.
 fn places(
     text: &[u8],
     secrets: &[Arc<Secret>],

@@ -1,5 +1,5 @@
-//! Reads the files of `secretsDir`, and decides which resources may use a secret of this host: the
-//! file `NAME.allow` beside the secret `NAME`.
+//! Reads the files of `secretsDir`, and decides which resources may use a secret of this host. The
+//! rules for the secret `NAME` are in the file `NAME.allow` in the same directory.
 //!
 //! Any user who may apply a resource can name any secret in it. Therefore the host with the secret
 //! limits its use: `namespaces` lists the namespaces whose resources may name it, and `hosts` lists
@@ -17,13 +17,13 @@ use serde::Deserialize;
 /// The extension of an allow file. The names of secrets contain no dot.
 const ALLOW: &str = "allow";
 
-/// Why a file of `secretsDir` could not be read. The message contains nothing of the file.
+/// Why a file of `secretsDir` could not be read. The message never quotes the file's content.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum ReadError {
-    /// It does not exist, or the host refused to open or read it.
+    /// The file does not exist, or the host refused to open or read it.
     #[error("{}", problem(*.0))]
     Io(ErrorKind),
-    /// It is a symbolic link to another place.
+    /// The file is a symbolic link that leads out of `secretsDir`.
     #[error("it is a symbolic link to a file outside secretsDir; put the file itself there")]
     Outside,
 }
@@ -43,7 +43,7 @@ impl From<io::Error> for ReadError {
 
 /// Reads a file of `secretsDir`. A symbolic link may lead to another file in the directory, as in a
 /// mounted secret of Kubernetes, but not out of it. Otherwise a user who can write to the directory
-/// could let a probe send any file that this process can read.
+/// could make a probe send any file that this process can read.
 pub async fn read(dir: &Path, file: &str) -> Result<String, ReadError> {
     let (dir, file) = (dir.to_owned(), file.to_owned());
     let read = tokio::task::spawn_blocking(move || read_now(&dir, &file));
@@ -53,8 +53,8 @@ pub async fn read(dir: &Path, file: &str) -> Result<String, ReadError> {
 fn read_now(dir: &Path, file: &str) -> Result<String, ReadError> {
     let path = dir.join(file);
     let mut opened = File::open(&path)?;
-    // The kernel knows which file was opened. To resolve the path again would leave time to change
-    // the link in between, so only a host without /proc does that.
+    // The kernel knows which file was opened. Resolving the path again would race with a change of
+    // the link, so it is only the fallback for a host without /proc.
     let resolved = std::fs::read_link(format!("/proc/self/fd/{}", opened.as_raw_fd()))
         .or_else(|_| path.canonicalize())?;
     if !resolved.starts_with(dir.canonicalize()?) {

@@ -1,4 +1,4 @@
-//! What the status of a failed call says about the connection.
+//! Inspects the gRPC status of a failed call to find out what went wrong with the connection.
 
 use tonic::{Code, ConnectError, Status};
 

@@ -23,7 +23,8 @@ use x509_parser::extensions::GeneralName;
 
 use crate::access::{Grant, Role};
 
-/// Prefix of the intended lifetime in seconds, for a certificate with another lifetime.
+/// Prefix of the URI that states a certificate's intended lifetime in seconds. A certificate has
+/// this URI only if its actual validity differs.
 pub(crate) const LIFETIME_PREFIX: &str = "probity:lifetime:";
 
 /// Limit for the characters of a common name (RFC 5280, appendix A.1). Not all authorities respect
@@ -351,7 +352,7 @@ pub struct Certified {
     pub serial: String,
     /// The serial numbers of the issuers in the chain.
     pub issuer_serials: Vec<String>,
-    /// Begin of the validity, in seconds since the epoch.
+    /// Start of the validity, in seconds since the epoch.
     pub not_before_s: i64,
     /// End of the validity, in seconds since the epoch.
     pub not_after_s: i64,
@@ -360,9 +361,10 @@ pub struct Certified {
 }
 
 impl Certified {
-    /// Reads a chain that begins with the certificate of its holder. The error is for people. A
-    /// value must be a role as a whole: authorities also use organisational units for their own
-    /// purposes, and `Database admin` must not administer this cluster.
+    /// Reads a chain that begins with the certificate of its holder. The error is for people. An
+    /// organisational unit or URI grants a role only if the whole value matches. Authorities also
+    /// use these units for their own purposes, and `Database admin` must not administer this
+    /// cluster.
     pub fn of_chain(chain: &[CertificateDer<'_>]) -> Result<Certified, String> {
         let (leaf, issuers) = chain.split_first().ok_or("there is no certificate")?;
         let (_, leaf) = x509_parser::parse_x509_certificate(leaf)
@@ -431,8 +433,8 @@ impl Certified {
     }
 
     /// When to renew the certificate: when between five twelfths and a third of its lifetime are
-    /// left. The last digits of the serial number decide, so that certificates that were created
-    /// together are renewed at different times.
+    /// left. The last digits of the serial number choose the exact time, so that certificates that
+    /// were created together are renewed at different times.
     pub fn renew_at_s(&self) -> i64 {
         let life = self.not_after_s - self.not_before_s;
         let digits = self.serial.get(self.serial.len().saturating_sub(2)..).unwrap_or_default();

@@ -23,7 +23,7 @@ pub(crate) struct CoalescingStream<S> {
     buffer: Vec<u8>,
     /// How many bytes of the buffer are already written.
     written: usize,
-    /// Whether the other tasks had their turn since the buffer was empty.
+    /// Whether the other tasks had their turn since the buffer was last empty.
     yielded: bool,
 }
 
@@ -116,7 +116,7 @@ mod tests {
             buf: &[u8],
         ) -> Poll<io::Result<usize>> {
             self.writes += 1;
-            // Every second write finds no space.
+            // Every other write finds no space.
             if self.at_once < usize::MAX && self.writes.is_multiple_of(2) {
                 cx.waker().wake_by_ref();
                 return Poll::Pending;

@@ -22,9 +22,9 @@ use crate::descriptors::ConnectionLimits;
 /// How long a client can take for its first request. For an outsider, this also limits the time
 /// between requests. The longest request of an outsider, enrolling, takes less.
 const IDLE_MAX: Duration = Duration::from_secs(20);
-/// A younger connection may still be in its handshake. It is not closed for another connection from
-/// the same address. Otherwise, no handshake would succeed when a whole fleet reconnects from one
-/// address.
+/// A connection younger than this may still be in its handshake, so a new connection from the same
+/// address does not replace it. Otherwise, no handshake would succeed when a whole fleet reconnects
+/// from one address.
 const HANDSHAKE_AGE_MAX: Duration = Duration::from_secs(5);
 
 /// The address by which connections are counted. For IPv6 it is the /64 network, because a host
@@ -141,9 +141,9 @@ impl Table {
         Some((id, close, full))
     }
 
-    /// The outsider that a new connection replaces. If another address has at least two connections
-    /// more than the new connection's, it loses its oldest one. Otherwise, the oldest of all is
-    /// replaced, unless it may still be in its handshake.
+    /// The outsider that a new connection replaces. If the busiest address has at least two more
+    /// outsiders than `newcomer`, that address loses its oldest one. Otherwise, the oldest of all
+    /// outsiders is replaced, unless it may still be in its handshake.
     fn oldest_for(&self, newcomer: IpAddr, now: Instant) -> Option<u64> {
         let mut per_host: BTreeMap<IpAddr, usize> = BTreeMap::new();
         for outsider in self.outsiders.values() {

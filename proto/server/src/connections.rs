@@ -110,7 +110,7 @@ impl Connections {
         self.closed_idle.fetch_add(closed as u64, Ordering::Relaxed);
     }
 
-    /// Logs a message, unless there was such a message recently.
+    /// Logs a message about too many connections, unless one was logged recently.
     fn log_limited(&self, what: &str) {
         let mut last_logged = self.last_logged.lock().unwrap_or_else(PoisonError::into_inner);
         if last_logged.is_some_and(|at| at.elapsed() < LOG_INTERVAL) {
@@ -154,8 +154,8 @@ impl Usage {
         }
     }
 
-    /// Records a request without a valid credential. After some of them, the connection closes:
-    /// one with hundreds of requests in flight costs its client nothing.
+    /// Records a request without a valid credential. After several of them, the connection closes.
+    /// Otherwise a client could keep hundreds of such requests in flight at no cost.
     pub(crate) fn on_refused(&self) {
         if self.refusals.fetch_add(1, Ordering::Relaxed) >= REFUSALS_MAX {
             self.close.cancel();

@@ -9,8 +9,8 @@ use nix::sys::resource::{Resource, getrlimit, setrlimit};
 
 /// The usual soft limit of POSIX, for a host that does not report its own.
 const UNKNOWN_LIMIT: u64 = 1_024;
-/// Below this limit, a server accepts fewer connections than its own limits allow. It logs a
-/// warning for its owner.
+/// A limit of open files below this value is low: a server then accepts fewer connections than it
+/// otherwise would, and logs a warning.
 const LOW_LIMIT: u64 = 16_384;
 
 /// The part of a low limit that a coordinator keeps for itself, in eighths: 384 of 1,024
@@ -20,15 +20,16 @@ const RESERVED_EIGHTHS: u64 = 3;
 /// The number of descriptors that a coordinator keeps for itself if the limit is high. A delivery
 /// to several replicas uses a connection for each.
 const RESERVED_MAX: u64 = 2_048;
-/// Limit for the connections of a coordinator: 8,192 probers, users, and outsiders.
+/// Limit for the connections of a coordinator. It has room for 8,192 probers, plus 1,024
+/// connections of users, members and outsiders.
 const COORDINATOR_MAX: u64 = 9_216;
-/// A prober keeps 15 of 16 descriptors for its runs, because only one or two scrapers use its HTTP
-/// side.
+/// Connections to a prober's HTTP side get 1/16 of the descriptors, because only one or two
+/// scrapers use it. The rest is for the prober's runs.
 const SCRAPERS_PART: u64 = 16;
 /// Limit for the connections to a prober's HTTP side.
 const SCRAPERS_MAX: u64 = 128;
-/// An exporter keeps three of four descriptors for probes. Each connection asks for one probe,
-/// which uses one or two descriptors.
+/// Connections to an exporter get 1/4 of the descriptors, and the rest is for probes. Each
+/// connection asks for one probe, which uses one or two descriptors.
 const EXPORTER_PART: u64 = 4;
 /// Limit for the connections to an exporter. Prometheus keeps one for each target.
 const EXPORTER_MAX: u64 = 8_192;
@@ -73,8 +74,8 @@ impl ConnectionLimits {
         ConnectionLimits::of_scrapers(connections((limit / EXPORTER_PART).min(EXPORTER_MAX)))
     }
 
-    /// A single Prometheus can use all places for known connections. Coordinators do not connect to
-    /// these servers.
+    /// Divides `all` connections for a server that Prometheus scrapes. A single Prometheus can use
+    /// all places for known connections. Coordinators get none, because they do not connect here.
     fn of_scrapers(all: usize) -> ConnectionLimits {
         let outsiders = (all / 4).min(OUTSIDERS_MAX);
         let known = all - outsiders;

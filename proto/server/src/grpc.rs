@@ -20,7 +20,7 @@ use tower::Service;
 
 use crate::listen::Conn;
 
-/// Concurrent calls per connection. A console that watches everything has some tens.
+/// Concurrent calls per connection. A console that watches everything needs a few dozen.
 const STREAMS_MAX: u32 = 100;
 /// Limit for the headers of a call, which contain a token and little else.
 const HEADER_BYTES_MAX: u32 = 16 * 1024;
@@ -30,7 +30,7 @@ const RESETS_MAX: usize = 32;
 /// How often the server pings a client, and how long it waits for the answer.
 const KEEPALIVE: Duration = Duration::from_secs(5);
 
-/// The future answer to a request. A refusal is an answer, too.
+/// A future that yields the response. It never fails: a rejected request also gets a response.
 pub type Answer = Pin<Box<dyn Future<Output = Result<Response<Body>, Infallible>> + Send>>;
 
 /// Answers the requests of all connections.

@@ -1,6 +1,6 @@
 //! Performs TLS handshakes on threads of their own.
 //!
-//! A handshake takes up to some milliseconds of processor time. If hundreds of clients connect at
+//! A handshake takes up to a few milliseconds of processor time. If hundreds of clients connect at
 //! once, their handshakes would occupy all workers of the runtime. Heartbeats between the members
 //! of a cluster would be late, and the members would elect a new leader. With separate threads, the
 //! operating system divides the processor between handshakes and all other work.

@@ -2,8 +2,8 @@
 //! connection can be closed by a token.
 //!
 //! Clients without a certificate can connect. Each request then decides what they can do.
-//! [`crate::connections`] decides how many connections there can be, and which are closed for
-//! others. This module closes clients that stall: in the handshake, or because they do not read the
+//! [`crate::connections`] decides how many connections there can be, and which are closed to make
+//! room. This module closes clients that stall: in the handshake, or because they do not read the
 //! response.
 
 use std::io;
@@ -31,8 +31,8 @@ use crate::handshakes;
 const FIRST_BYTE_TIMEOUT: Duration = Duration::from_secs(1);
 /// How long a handshake can take.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
-/// How long a client can read nothing while data is waiting. By then, its own buffers and those of
-/// the kernel are full.
+/// How long a write can stay blocked because the client does not read. A write only blocks when the
+/// buffers of the client and of the kernel are full.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(30);
 /// Limit for the accepted connections that wait for the server.
 const READY_MAX: usize = 64;
@@ -59,8 +59,8 @@ impl Link {
         Link { address, certified, usage: None }
     }
 
-    /// Closes the connection when it is cancelled. `None` for a request that another member has
-    /// forwarded.
+    /// A token that closes the connection when cancelled. `None` for a request that another member
+    /// has forwarded.
     pub fn close_token(&self) -> Option<CancellationToken> {
         self.usage.as_ref().map(|usage| usage.close.clone())
     }
@@ -138,7 +138,7 @@ enum Stream {
 #[derive(Debug)]
 struct Socket {
     stream: Stream,
-    /// Runs while no data can be written. The stream fails when it expires.
+    /// A timer that runs while no data can be written. The stream fails when the timer expires.
     stalled: Option<Pin<Box<Sleep>>>,
 }
 
@@ -215,7 +215,7 @@ pub struct Conn {
 }
 
 impl Conn {
-    /// Closes the connection when it is cancelled.
+    /// A token that closes the connection when cancelled.
     pub fn close_token(&self) -> CancellationToken {
         self.place.0.close.clone()
     }
@@ -411,7 +411,7 @@ mod tests {
     #[derive(Debug)]
     struct Blocking {
         begun: mpsc::UnboundedSender<()>,
-        /// Returns whether the test allowed it in time.
+        /// Reports whether the test allowed the handshake to continue in time.
         continued: mpsc::UnboundedSender<bool>,
         allowed: Mutex<blocking::Receiver<()>>,
     }

@@ -1,10 +1,10 @@
 //! A panic anywhere in a server ends its process with [`EXIT_CODE`], so that a supervisor starts it
 //! again.
 //!
-//! tokio keeps a process alive whose task has panicked, and so does std for a thread. A server
-//! without one of its tasks looks well and does half of its work. The panic hook runs before either
-//! of them learns of the panic, in every thread, so it is the one place that ends the process. It
-//! follows that a server cannot rely on catching a panic: [`expected`] is the exception.
+//! By default, a process survives the panic of a tokio task or of a thread. A server that has lost
+//! a task looks healthy, but does only part of its work. The panic hook runs in the panicking
+//! thread before tokio or std catches the panic, so the hook ends the process. As a result, a
+//! server cannot catch a panic, except inside [`expected`].
 
 use std::cell::Cell;
 use std::io::Write;
@@ -22,8 +22,8 @@ thread_local! {
     static EXPECTED: Cell<bool> = const { Cell::new(false) };
 }
 
-/// From now on a panic in any thread writes its message and place to standard error, and ends the
-/// process.
+/// From now on a panic in any thread writes its message and location to standard error, and ends
+/// the process.
 pub fn end_the_process() {
     let print = std::panic::take_hook();
     std::panic::set_hook(Box::new(move |panic| {

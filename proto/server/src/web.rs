@@ -2,8 +2,8 @@
 //! format for errors.
 //!
 //! The check only accepts requests for names of this server. So another web page cannot make its
-//! own name resolve to this server and read from it. It also adds the security headers. The routes
-//! of each server decide who can read.
+//! own name resolve to this server and read from it (DNS rebinding). The check also adds the
+//! security headers. The routes of each server decide who can read.
 
 use std::pin::Pin;
 use std::sync::Arc;
@@ -34,7 +34,7 @@ const HEADER_BYTES_MAX: usize = 32 * 1024;
 /// How long open requests can take when the server stops.
 const STOP_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Pages with a style sheet or a script have a policy of their own.
+/// The default Content-Security-Policy. Pages with a style sheet or a script set their own.
 const CONTENT_POLICY: &str =
     "default-src 'none'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'";
 const SECURITY_HEADERS: [(&str, &str); 7] = [
@@ -49,7 +49,7 @@ const SECURITY_HEADERS: [(&str, &str); 7] = [
 
 /// Serves connections until `stop`. Each request carries its [`crate::listen::Link`].
 ///
-/// With the box, the server is compiled once, and not in the crate of each caller.
+/// The future is boxed so that the server is compiled once, and not in the crate of each caller.
 pub fn serve(
     conns: mpsc::Receiver<Conn>,
     router: Router,
@@ -119,13 +119,13 @@ impl Guard {
     }
 
     /// Accepts POST for these paths. Such a request must have the content type `application/json`.
-    /// Other web pages cannot send this type to this server, so they cannot change anything in the
-    /// name of a browser's user.
+    /// Other web pages cannot send this type to this server, so they cannot change anything on
+    /// behalf of a browser's user.
     pub fn with_writable(self, paths: &'static [&'static str]) -> Guard {
         Guard { writable: paths, ..self }
     }
 
-    /// Why a request is not allowed on a read-only server.
+    /// Returns the error response if a read-only server does not allow the request.
     fn refuse_write(&self, request: &Request) -> Option<Response> {
         let is_exception = self.except.is_some_and(|path| request.uri().path().starts_with(path));
         let reads = matches!(*request.method(), Method::GET | Method::HEAD);

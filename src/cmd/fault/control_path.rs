@@ -7,7 +7,8 @@ use probity_prober::ProberConfig;
 
 const CONFIG_BYTES_MAX: u64 = 1 << 20;
 
-/// These addresses of `--server`, and the coordinators of all probers that run on this host.
+/// Returns `servers` (the addresses from `--server`), and the coordinators of all probers that run
+/// on this host.
 pub(super) fn coordinators(servers: &[String]) -> Vec<String> {
     let mut found = servers.to_vec();
     for entry in std::fs::read_dir("/proc").into_iter().flatten().flatten() {
@@ -24,9 +25,9 @@ fn coordinators_of(process: &Path) -> Option<Vec<String>> {
     let arguments: Vec<&str> =
         arguments.split(|byte| *byte == 0).map_while(|a| std::str::from_utf8(a).ok()).collect();
     let config = config_of_prober(&arguments)?;
-    // A relative path begins in the directory of the process.
+    // A relative path is resolved against the working directory of the process.
     let path = process.join("cwd").join(config);
-    // Any user can start a process with such arguments, and name any file.
+    // The read is limited, because any user can start such a process and name any file.
     let config = ProberConfig::parse(&read_small_file(&path, CONFIG_BYTES_MAX)?).ok()?;
     let environment = std::fs::read(process.join("environ")).unwrap_or_default();
     let environment = String::from_utf8_lossy(&environment);

@@ -45,7 +45,7 @@ pub(crate) fn run(args: InjectorArgs, global: &Global) -> Outcome {
         coordinators: Box::new(move || control_path::coordinators(&servers)),
         stop,
     };
-    // The signals arrive in other threads.
+    // Blocking is fine here, because other threads handle the signals.
     tokio::task::block_in_place(|| injector.run())
         .map_err(|error| Fail::no(format!("the injector has failed: {error}")))?;
     Ok(ExitCode::SUCCESS)
@@ -59,7 +59,8 @@ pub(crate) struct OwnInjector {
 }
 
 impl OwnInjector {
-    /// Starts an injector if `up` runs as root, and allows a fault that needs one.
+    /// Starts an injector if `up` runs as root and `--allow-faults` includes a fault that needs
+    /// one.
     pub(crate) fn start(args: &UpArgs) -> Result<Option<OwnInjector>, Fail> {
         if !allows_host_faults(&args.allow_faults) || !look()?.is_root {
             return Ok(None);

@@ -1,4 +1,4 @@
-//! Plans a fault: reads the arguments, and decides whether this command or the injector holds it.
+//! Plans a fault: reads the arguments, and decides whether this command or the injector runs it.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -21,7 +21,7 @@ use crate::output::{Line, seconds};
 pub(super) enum Place {
     /// A child of this process.
     Worker,
-    /// The injector with this socket, which gets the same wish again.
+    /// The injector at this socket. The `Wish` that was planned is sent to it again for injection.
     Injector(PathBuf, Box<Wish>),
 }
 

@@ -1,8 +1,8 @@
 //! The command `fault run`: injects a fault, renews its lease, shows its effect, and undoes it at
 //! its end or on a signal.
 //!
-//! Everything happens in the main thread, because the kernel ends the fault when the thread ends
-//! that has started its worker. Other threads wait for signals and make connections.
+//! Everything happens in the main thread, because the kernel ends the fault when the thread that
+//! started its worker exits. Other threads wait for signals and make connections.
 
 use std::process::ExitCode;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
@@ -20,9 +20,9 @@ use crate::args::{FaultRunArgs, Format};
 use crate::output::{OUTPUT_CLOSED, print_json, print_lines, print_out, print_yaml, seconds};
 use crate::{Fail, Outcome, exit};
 
-/// How often the lease is renewed and the target of `--watch` is connected.
+/// How often the command renews the lease, and connects to the target of `--watch`.
 const RENEWAL: Duration = Duration::from_secs(1);
-/// How often a line shows the effect.
+/// How often the command prints a line about the fault's effect.
 const LINE: Duration = Duration::from_secs(5);
 
 enum Event {
@@ -34,11 +34,11 @@ enum Event {
 /// Why the fault ended.
 struct Ending {
     word: &'static str,
-    /// A reason that a person must know.
+    /// Why the fault was lost before its planned end, if it was. The user must see this.
     lost: Option<String>,
 }
 
-/// What was seen of a fault.
+/// The results of `--watch` before, during and after a fault.
 #[derive(Default)]
 struct Observed {
     before: Option<Attempt>,
@@ -75,7 +75,7 @@ fn wait_for_signals(events: &Sender<Event>) {
     }
 }
 
-/// Connects once a second, until the receiver is gone.
+/// Connects once a second, until the channel is closed.
 fn watch(target: String, container: Option<Container>, events: Sender<Event>) {
     std::thread::spawn(move || {
         while events.send(Event::Watched(Attempt::make(&target, container.as_ref()))).is_ok() {
@@ -154,7 +154,7 @@ fn hold(
     observed: &mut Observed,
     printer: Printer,
 ) -> Ending {
-    // The time that the injection took is not a part of the length.
+    // The fault's duration does not include the time that the injection took.
     let end = Instant::now() + Duration::from_micros(plan.length_us);
     let (mut renew_at, mut line_at) = (begin, begin + LINE);
     loop {
@@ -163,7 +163,7 @@ fn hold(
             return Ending { word: "end", lost: None };
         }
         if OUTPUT_CLOSED.is_cancelled() {
-            // Nobody would see the effect of the fault any more.
+            // The output is closed, so the user can no longer see the effect of the fault.
             return Ending { word: "closed", lost: None };
         }
         if now >= renew_at {

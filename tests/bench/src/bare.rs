@@ -23,7 +23,7 @@ type Error = Box<dyn std::error::Error + Send + Sync>;
 /// How many exchanges run at the same time.
 const CONCURRENT: usize = 32;
 
-/// The limit at a fixed rate. No new exchange starts while this many are running.
+/// The most concurrent exchanges at a fixed rate. No new one starts while this many run.
 const CONCURRENT_MAX: usize = 512;
 
 /// How long to wait for the answer to a datagram.

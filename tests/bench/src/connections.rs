@@ -3,7 +3,7 @@
 //! The client repeats the first message of a handshake on each connection, which costs it nothing.
 //! The leader has to answer each one with a signature. Meanwhile a follower's certificate is used
 //! to ask the leader for its identity, on a connection that exists already. The answer takes the
-//! same way as the messages of raft.
+//! same path as raft messages.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -24,7 +24,7 @@ use crate::stats::{median, percentile, print_table};
 
 type Error = Box<dyn std::error::Error>;
 
-/// The pause between two questions to the leader.
+/// The pause between two identity requests to the leader.
 const PAUSE: Duration = Duration::from_millis(5);
 /// How long the cluster is idle before each measurement.
 const SETTLE: Duration = Duration::from_secs(2);
@@ -84,7 +84,7 @@ async fn round(cluster: &Cluster, connections: usize) -> Result<Round, Error> {
     let hello = client_hello(&member)?;
     let term = term(cluster).await?;
     let stop = Arc::new(AtomicBool::new(false));
-    // The questions need a thread of their own, or they would wait for this client's own work.
+    // The identity requests need their own thread, or they would wait for this client's other work.
     let (to, stopped) = (address.clone(), stop.clone());
     let questions = std::thread::spawn(move || ask_until(&to, &member, &stopped));
     tokio::time::sleep(Duration::from_millis(200)).await;
@@ -128,7 +128,7 @@ fn ask_until(address: &str, tls: &TlsFiles, stop: &AtomicBool) -> Result<Vec<f64
         let channel = channel(address, Some(tls)).map_err(|e| e.to_string())?;
         let mut client = PeerClient::new(channel);
         let mut times = Vec::new();
-        // The first question opens the connection, so it does not count.
+        // The first request opens the connection, so it does not count.
         client.identify(IdentifyRequest::default()).await.map_err(|e| e.to_string())?;
         while !stop.load(Ordering::Relaxed) {
             let began = Instant::now();

@@ -138,14 +138,14 @@ enum Benchmark {
         /// Runs per second
         #[arg(long, default_value_t = 10_000)]
         rate: u64,
-        /// Runs under load for this many minutes instead, to find what grows
+        /// Runs under load for this many minutes instead, to find leaks
         #[arg(long, default_value_t = 0, value_name = "MINUTES")]
         soak: u64,
     },
     /// Bytes and connections per second of processor time through the fault proxy, compared with
     /// Toxiproxy if it is installed
     Proxy {
-        /// The program of Toxiproxy
+        /// The Toxiproxy binary
         #[arg(long, default_value = "toxiproxy-server", value_name = "FILE")]
         toxiproxy: PathBuf,
         /// Number of rounds; the median is printed

@@ -25,7 +25,7 @@ type Error = Box<dyn std::error::Error>;
 const MINUTE: Duration = Duration::from_secs(60);
 /// How long to wait for the last notifications after each probe has run twice.
 const GRACE: Duration = Duration::from_secs(20);
-/// The time that a failure may take to leave the leader, for 99 % of the alerts.
+/// The goal for the time from a failure to its notification, for 99 % of the alerts.
 const TARGET_S: f64 = 1.5;
 
 /// One probe with its SLO. NAME and PORT are replaced.
@@ -159,7 +159,7 @@ async fn serve(listener: TcpListener, times: Shared, answer: fn(&Shared, &str, &
     while let Ok((stream, _)) = listener.accept().await {
         let times = times.clone();
         tokio::spawn(async move {
-            // A request that breaks off is noticed as a missing notification.
+            // An aborted request shows up as a missing notification.
             let _ = exchange(stream, &times, answer).await;
         });
     }

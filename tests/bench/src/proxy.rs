@@ -166,7 +166,7 @@ async fn start(
             command
         } else {
             let mut command = Command::new(toxiproxy);
-            // Otherwise it logs each connection.
+            // At its default log level, Toxiproxy logs each connection.
             command.env("LOG_LEVEL", "error").args(["-port", &api, "-config"]);
             command
         };

@@ -31,7 +31,7 @@ type Error = Box<dyn std::error::Error>;
 
 /// How many checks each resource has.
 const TARGETS: usize = 1_000;
-/// How many probers share a TCP connection. Coordinators accept only some hundreds of connections
+/// How many probers share a TCP connection. Coordinators accept only a few hundred connections
 /// without a certificate.
 const PER_CONNECTION: usize = 8;
 /// How often rows are sent.

@@ -14,7 +14,7 @@ use crate::Entry;
 /// Code that cargo-fuzz has instrumented is slower, and its sanitizer uses additional memory.
 #[allow(unexpected_cfgs, reason = "cargo-fuzz sets it")]
 const TIME_FACTOR: u32 = if cfg!(fuzzing) { 10 } else { 1 };
-/// An input counts as over its budget only if it is over it in each of these tries.
+/// How many times an input is tried. It exceeds its time budget only if every try is too slow.
 const TRIES: usize = 3;
 
 /// The limits of one entry.

@@ -59,7 +59,7 @@ const SHAPES: &[Shape] = &[
     ("zeros", |n| "\0".repeat(n)),
 ];
 
-/// The documents in which each shape is placed, instead of the word FLOW.
+/// The documents in which each shape is placed. The shape replaces the word FLOW.
 const FRAMES: &[&str] = &[
     "FLOW",
     "FLOW\n---\nFLOW\n",

@@ -21,7 +21,7 @@ use probity_fuzz::{ENTRIES, Entry, shapes};
 const INPUTS: usize = 2_000;
 /// The size of a long input.
 const BYTES: usize = 64 << 10;
-/// An entry that takes longer than this counts as endless.
+/// If one input takes longer than this, the entry counts as hanging.
 const PATIENCE: Duration = Duration::from_secs(120);
 
 fn setting(name: &str, default: usize) -> usize {

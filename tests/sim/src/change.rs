@@ -80,7 +80,7 @@ impl World {
         }
     }
 
-    /// Gives up the disk of a member. A new member on the same host replaces it.
+    /// Discards the disk of a member. A new member on the same host replaces that member.
     pub(crate) fn replace(&mut self, m: usize) {
         if self.change.is_some_and(|c| c != Change::Remove { m })
             && !matches!(self.change, Some(Change::Join { m: joining, .. }) if joining == m)
@@ -195,7 +195,7 @@ impl World {
     }
 
     /// Whether a quorum knows that the change is complete. This is the case when a later entry is
-    /// committed. `cluster join`, `replace` and `remove` wait for the same.
+    /// committed. `cluster join`, `replace` and `remove` wait for the same condition.
     fn is_over(&mut self, leader: usize, status: &Status) -> bool {
         if self.settled_at.is_none() {
             self.settled_at = Some(status.last);

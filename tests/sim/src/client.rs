@@ -20,7 +20,7 @@ use crate::net::Host;
 use crate::plan::Fault;
 use crate::world::{Event, Phase, World};
 
-/// How often a coordinator retries a change of resources after a conflict.
+/// How many times a coordinator retries a change of resources after a conflict.
 const CONFLICT_TRIES: u32 = 5;
 /// After this many attempts, the outcome of a request counts as unknown.
 const ATTEMPTS: u32 = 12;
@@ -63,7 +63,7 @@ pub(crate) struct Call {
 pub(crate) struct Caller {
     client: usize,
     op: u64,
-    /// The coordinator that forwarded the request, and which of its processes it was.
+    /// The coordinator that forwarded the request, and the number of its process (`life`).
     via: Option<(usize, u64)>,
 }
 
@@ -130,7 +130,7 @@ pub(crate) fn holder(key: &str, value: &str) -> Resource {
     }
 }
 
-/// Matches all alerts.
+/// A silence that matches all alerts.
 fn silence() -> AddSilence {
     let namespace = "default".to_owned();
     let labels = [("namespace".to_owned(), namespace.clone())].into();
@@ -360,7 +360,7 @@ impl Ask {
         matches!(self, Ask::Put(_) | Ask::Delete(_))
     }
 
-    /// Whether the run needs this change before all others.
+    /// Whether this change creates the base resources, which a simulation needs before all others.
     fn is_base(&self) -> bool {
         matches!(self, Ask::Put(resources) if resources.iter().any(|r| r.name == "steady"))
     }

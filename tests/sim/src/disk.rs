@@ -12,7 +12,7 @@ use crate::rng::Rng;
 /// The unit that a disk writes completely or not at all.
 const SECTOR: usize = 512;
 
-/// Bit rot spares the data of this many last syncs. A commit needs up to two.
+/// How many of the latest syncs have their data spared by bit rot. A commit needs up to two.
 const SYNCS_SPARED: usize = 4;
 
 /// Whether the host dies before or after the operation takes effect.
@@ -53,7 +53,7 @@ struct Inner {
     trap: Option<Trap>,
     /// The host died during an operation.
     dead: bool,
-    /// Counts the lives of the host. Handles from an earlier life are rejected.
+    /// Counts the host's restarts, or lives. Handles from an earlier life are rejected.
     life: u64,
     writes: u64,
     syncs: u64,
@@ -205,7 +205,7 @@ impl Disk {
         (inner.syncs, inner.writes)
     }
 
-    /// The process was killed. The host keeps its writes in memory and stores them.
+    /// The process was killed. Its unsynced writes stay in the host's memory and reach the disk.
     pub(crate) fn kill(&self) {
         let mut inner = self.inner();
         inner.durable = inner.current.clone();

@@ -1,5 +1,5 @@
-//! The leader's duties outside the log: it detects silent probers and sends notifications. Copies
-//! `coordinator/src/leader/mod.rs` and `notifier.rs`.
+//! The leader's duties outside the log: it detects silent probers and sends notifications. This
+//! mirrors `coordinator/src/leader/mod.rs` and `notifier.rs`.
 
 use probity_core::alerting::outbox;
 use probity_proto::v1::command::Op;

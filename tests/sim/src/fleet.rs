@@ -15,8 +15,8 @@ use crate::member::{ProberInput, Request, Waiter, command};
 use crate::net::Host;
 use crate::world::{Event, World};
 
-/// How many messages with rows of one prober may wait for their commit. The coordinator stops
-/// reading the stream until then.
+/// How many messages with rows of one prober may wait for their commit. When the queue is full, the
+/// coordinator stops reading the stream.
 const ROWS_WAITING: usize = 4;
 /// The time between two heartbeats of a prober.
 pub(crate) const HEARTBEAT_US: u64 = 1_000_000;
@@ -202,7 +202,7 @@ impl World {
         }
     }
 
-    /// Returns the probers whose silence is not their own fault.
+    /// Returns the probers that only seem silent, because the member has not read their messages.
     pub(crate) fn unheard(&self, m: usize) -> Vec<String> {
         let sessions = self.members[m].node.iter().flat_map(|n| n.sessions.values());
         sessions.filter(|s| !s.unread.is_empty()).map(|s| s.prober.clone()).collect()
@@ -242,7 +242,7 @@ impl World {
         );
     }
 
-    /// Proposes the command again after raft accepted none for a moment. If the member no longer
+    /// Proposes the command again after raft was too busy to accept it. If the member no longer
     /// leads, its streams have ended and there is nothing to do.
     pub(crate) fn propose_again(
         &mut self,

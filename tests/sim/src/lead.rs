@@ -12,7 +12,8 @@ use crate::world::{Event, World};
 /// The largest difference between wall clocks that the clock check accepts: the allowed difference,
 /// plus half of the longest round trip.
 const CLOCKS_DIFFER_US: u64 = 1_600_000;
-/// A clock that was changed within this time may have shown another time during the clock check.
+/// The clock check ignores a clock that was set within this time, because it may have shown another
+/// time when the members compared their clocks.
 const CLOCK_SET_LATELY_US: u64 = 10_000_000;
 /// How long to wait before a proposal that raft did not accept is repeated.
 const BUSY_RETRY_US: u64 = 200_000;

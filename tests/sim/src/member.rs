@@ -37,8 +37,7 @@ pub(crate) enum Waiter {
         key: String,
     },
     /// A prober's hello or report. A fault report carries its acknowledgement. The result is
-    /// awaited as long as this member leads, and the command is proposed again if raft accepts none
-    /// for a moment.
+    /// awaited as long as this member leads, and the command is proposed again if raft is busy.
     Prober {
         stream: u64,
         command: Box<Command>,
@@ -128,7 +127,7 @@ pub(crate) struct Member {
     pub(crate) step_us: u64,
     /// Whether it accepts new connections.
     pub(crate) accepts: bool,
-    /// Whether it is neither in the group nor running. Then it may join.
+    /// Whether the host is neither in the group nor running. Only such a host may join.
     pub(crate) gone: bool,
     /// The newest command version that its build understands.
     pub(crate) build: u32,
@@ -277,8 +276,8 @@ impl World {
         }
     }
 
-    /// Decides what happens to a member whose store cannot be opened. Without a failure, it
-    /// panicked.
+    /// Decides what happens to a member whose store cannot be opened. `failure` is `None` if
+    /// opening the store panicked.
     fn member_does_not_start(&mut self, m: usize, failure: Option<OpenFailure>) {
         let member = &mut self.members[m];
         if failure.is_some() && member.disk.is_dead() {

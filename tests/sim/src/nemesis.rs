@@ -280,8 +280,8 @@ impl World {
         }
     }
 
-    /// Splits the hosts into two sides. With `alone`, it cuts one member off from all others, and
-    /// about half of the other hosts stay on its side.
+    /// Splits the hosts into two sides. With `alone`, it cuts one member off from all other
+    /// members, and about half of the probers and clients stay on its side.
     fn partition(&mut self, alone: Option<usize>) {
         let hosts = self.hosts();
         let side: Vec<bool> = hosts

@@ -20,7 +20,7 @@ pub(crate) struct LinkQuality {
     pub(crate) delay_us: (u64, u64),
     pub(crate) loss_ppm: u64,
     pub(crate) duplicate_ppm: u64,
-    /// How many messages take much longer than the others, so that later ones overtake them.
+    /// The share of messages that take much longer than the others, so later ones overtake them.
     pub(crate) late_ppm: u64,
     pub(crate) late_us: u64,
 }

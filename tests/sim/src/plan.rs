@@ -23,7 +23,7 @@ pub(crate) enum Fault {
     CrashInWrite,
     /// The process or the host of a prober ends.
     ProberCrash,
-    /// A prober is cut off for long. Usually it is one that holds a fault.
+    /// A prober is cut off for a long time. Usually it is one that holds a fault.
     ProberAlone,
     /// A member is paused, and does not notice it.
     Pause,
@@ -90,7 +90,7 @@ const LIMITS: &[Fault] = &[Fault::Busy, Fault::NoDescriptors];
 /// The parameters of a run.
 #[derive(Debug, Clone)]
 pub(crate) struct Plan {
-    /// The number of first voters.
+    /// The number of initial voters.
     pub(crate) members: usize,
     /// The number of hosts that may join later.
     pub(crate) spares: usize,

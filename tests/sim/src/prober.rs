@@ -16,7 +16,7 @@ use crate::world::{Event, Phase, World};
 
 /// The longest time between two wake-ups.
 const SLEEP_MAX_US: u64 = 500_000;
-/// How long before its time a slot is handed out.
+/// The session returns a slot this long before it is due.
 const AHEAD_US: i64 = 20_000;
 /// How often the driver checks an active fault.
 const FAULT_CHECK_US: u64 = 50_000;
@@ -293,8 +293,8 @@ impl World {
             Some(FromCoordinator::Heartbeat(reply)) => {
                 let before = process.clock.cluster_us(received);
                 process.clock.on_sample(reply.echo_us, received, reply.cluster_time_us);
-                // This happens after a change of leader. Slots that all become due at once are
-                // skipped.
+                // The cluster time can jump ahead after a change of leader. Slots that all become
+                // due at once are skipped.
                 let step = process.clock.cluster_us(received) - before;
                 if step > CLOCK_STEP_US {
                     let of_each = 1 + step as u64 / INTERVAL_MIN_US;

@@ -1,5 +1,5 @@
-//! The result of a simulation: how often each fault was injected, a hash of all events, and the
-//! broken rule.
+//! The result of a simulation: how many times each fault was injected, a hash of all events, and
+//! the broken rule.
 
 use std::collections::BTreeMap;
 
@@ -27,7 +27,7 @@ impl Counts {
         }
     }
 
-    /// How often an event happened.
+    /// How many times an event happened.
     pub fn get(&self, name: &str) -> u64 {
         self.0.get(name).copied().unwrap_or(0)
     }

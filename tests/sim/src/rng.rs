@@ -1,5 +1,5 @@
-//! Random numbers in separate streams. An additional number in one stream does not change the
-//! others.
+//! Random numbers in separate streams. Drawing one more number from a stream does not change the
+//! other streams.
 
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::{RngCore, SeedableRng};

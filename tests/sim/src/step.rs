@@ -15,7 +15,7 @@ use crate::world::{Event, World};
 
 /// After this time, the outcome of a proposal counts as unknown.
 const PROPOSE_TIMEOUT_US: u64 = 5_000_000;
-/// A member measures the commits of its disk once in this many ticks.
+/// A member reports the commit time of its disk to the driver once in this many ticks.
 const PERSISTENCE_TICKS: u64 = 20;
 
 /// A member before a step.
@@ -86,7 +86,7 @@ impl World {
         if self.members[m].life != life {
             return;
         }
-        // A process that was paused gets one tick for all that it missed.
+        // A process that was paused gets a single tick in place of all the ticks that it missed.
         let (next, p99_us) = (self.members[m].clock.true_us(TICK_US), self.members[m].sync_us);
         let Some(node) = &mut self.members[m].node else { return };
         node.inbox.push_back(DriverEvent::Tick);
@@ -149,7 +149,7 @@ impl World {
         }
     }
 
-    /// Ends the process of a member whose step failed. Without an error, it panicked.
+    /// Ends the process of a member whose step failed. `error` is `None` if the step panicked.
     fn member_fails(
         &mut self,
         m: usize,
@@ -170,8 +170,8 @@ impl World {
                 self.crash_member(m, false);
             }
             Some(Fatal::Removed { .. }) => self.retire(m),
-            // This ends a member only before it takes part in the group. Later it survives a full
-            // disk.
+            // A full disk ends a member only before it takes part in the group. Later the member
+            // survives it.
             Some(_) if member.disk.has_limit() && role == Role::Unformed => {
                 self.counts.add("member did not start on a full disk");
                 self.crash_member(m, false);
@@ -281,7 +281,7 @@ impl World {
         {
             self.counts.add("member lost power right after a vote");
             let wait = self.rng.hosts.below(3_000);
-            // The member returns before the election is over, so that its promise matters.
+            // The member returns before the election is over, so it must remember its vote.
             self.members[m].restart_us = Some(self.rng.hosts.between(5_000, 100_000));
             self.after(wait, Event::CrashMember { m, life, power: true });
         }

@@ -22,8 +22,8 @@ use crate::report::{Counts, Report, Trace, Violation};
 use crate::rng::Rng;
 use probity_session::RunDone;
 
-/// An event at a certain time. `life` is the life of the host that the event is meant for. Events
-/// for an earlier life are ignored.
+/// An event at a certain time. `life` is the number of the host's process that the event is meant
+/// for. Events for an earlier process are ignored.
 #[derive(Debug)]
 pub(crate) enum Event {
     Tick { m: usize, life: u64 },

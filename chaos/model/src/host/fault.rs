@@ -1,4 +1,5 @@
-//! A fault as values: what it does, and to which traffic. Explains itself in one sentence.
+//! The data types that describe a fault: what it does, and to which traffic. `Display` describes a
+//! fault in one sentence.
 
 use std::fmt;
 use std::net::IpAddr;
@@ -23,7 +24,7 @@ pub enum Direction {
 }
 
 impl Direction {
-    /// The single directions in it.
+    /// The one or two directions that this value stands for.
     pub fn parts(self) -> &'static [Way] {
         match self {
             Direction::In => &[Way::In],
@@ -87,9 +88,9 @@ pub enum DnsEffect {
     ServerFailure,
     /// The answer is lost.
     NoAnswer,
-    /// The answer waits.
+    /// The answer is delayed.
     Delay {
-        /// So long.
+        /// The length of the delay.
         delay_us: u64,
     },
     /// The name has this address, and no address of the other family.
@@ -169,7 +170,7 @@ pub enum Fault {
         /// Which packets.
         traffic: Traffic,
     },
-    /// Processes stand still.
+    /// Processes are paused.
     Pause {
         /// These processes.
         processes: Vec<Target>,
@@ -183,7 +184,7 @@ pub enum Fault {
     Throttle {
         /// These processes.
         processes: Vec<Target>,
-        /// All of them together get so much, in millionths.
+        /// Their combined limit, in millionths of one processor.
         ppm: u32,
     },
     /// Processes read and write disks at a limited rate.
@@ -202,10 +203,10 @@ pub enum Fault {
     Fill {
         /// Which space.
         space: Space,
-        /// So many bytes of it.
+        /// How many bytes are used up.
         bytes: u64,
     },
-    /// Programs get less of the processors.
+    /// The processors are kept busy, so other programs get less processor time.
     Load {
         /// The part of all processors that the fault uses, in millionths.
         ppm: u32,

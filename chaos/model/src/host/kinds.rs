@@ -15,7 +15,7 @@ use super::proxied::{HttpEffect, Proxied, TlsFault};
 pub struct Kind {
     /// The name, such as `network.latency`.
     pub name: &'static str,
-    /// Its parameters, without those of its scope.
+    /// Its own parameters, without those that its scope adds, such as `pod`.
     parameters: &'static [Parameter],
     /// What it can disturb, besides the whole host.
     pub scope: Scope,
@@ -37,8 +37,8 @@ pub enum Scope {
     Network,
 }
 
-/// The result of the parser. If some parameters have problems, the fault has the others, so that
-/// they can still be compared with the host.
+/// The result of the parser. If some parameters have problems, the fault still contains the valid
+/// ones, so that they can be checked against the host.
 #[derive(Debug, Clone)]
 pub struct Parsed {
     /// The fault.

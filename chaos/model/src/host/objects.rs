@@ -24,7 +24,7 @@ pub struct Target {
 pub enum Space {
     /// The memory of the host.
     Memory,
-    /// The file system that has a directory.
+    /// The file system that contains a directory.
     Disk {
         /// The path of the directory.
         path: PathBuf,
@@ -49,7 +49,7 @@ pub struct Container {
     pub name: String,
     /// The process that holds its network. In a pod, this process outlives the containers.
     pub sandbox: Process,
-    /// The oldest process of its containers. Loads run in the cgroups of this process.
+    /// The oldest process of its containers. Load and fill faults join this process's cgroups.
     pub main: Process,
     /// The ids of its containers.
     pub ids: Vec<String>,

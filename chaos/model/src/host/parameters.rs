@@ -1,5 +1,5 @@
-//! Reads the parameters of faults, which are texts by name, as in the step of a scenario. All
-//! problems of all parameters are found at once.
+//! Reads the parameters of faults, which are pairs of a name and a text, as in the step of a
+//! scenario. All problems of all parameters are found at once.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -13,14 +13,14 @@ use super::objects::{Cgroup, Container, Lookup, Space, Target};
 use super::peer::{Peer, parse_peer};
 use super::pod::PodSelector;
 
-/// Each peer needs a rule, and the kernel compares each packet with all of them.
+/// Limit for the peers of a fault. Each needs a rule, and the kernel compares each packet with all.
 const PEERS_MAX: usize = 64;
 const DNS_PORT: u16 = 53;
-/// `docker ps` shows so many digits of an id, and `crictl ps` one more.
+/// The shortest container id. `docker ps` shows this many digits, and `crictl ps` one more.
 const ID_DIGITS_MIN: usize = 12;
-/// More processes than this are rather a host, or a mistake.
+/// Limit for the parameter `max`. More processes probably mean a whole host, or a mistake.
 const PROCESSES_MAX: usize = 100;
-/// Longer delays look like a partition: use `network.partition`.
+/// The longest delay. Longer ones look like a partition: use `network.partition`.
 const DELAY_MAX_US: u64 = 60_000_000;
 
 /// A parameter of a kind of fault.

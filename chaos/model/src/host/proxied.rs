@@ -1,5 +1,5 @@
-//! Faults on HTTP and TLS, as values. The connections with the peers are led through a proxy in the
-//! worker, so no program needs another configuration.
+//! The data types that describe faults on HTTP and TLS. Connections to the peers are redirected
+//! through a proxy in the worker, so no program has to be reconfigured.
 
 use std::fmt;
 
@@ -33,7 +33,7 @@ pub enum HttpEffect {
     Abort(u16),
     /// It waits before it reaches the server.
     Latency {
-        /// So long.
+        /// The length of the delay.
         delay_us: u64,
     },
     /// The answer has this body.

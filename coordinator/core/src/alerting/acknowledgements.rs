@@ -1,7 +1,8 @@
 //! Acknowledgements: a person takes care of a firing alert.
 //!
-//! The alert itself does not change, and the acknowledgement ends with it. It goes on to the
-//! receivers that know acknowledgements, and theirs arrive here as events.
+//! The alert itself does not change, and the acknowledgement ends with the alert. Probity forwards
+//! it to the receivers that support acknowledgements. Acknowledgements that people make at a
+//! receiver arrive here as events.
 
 use probity_proto::key;
 use probity_proto::v1::*;
@@ -12,7 +13,8 @@ use crate::state::State;
 use crate::table::pair_key;
 use crate::{audit, events};
 
-/// How far a receiver's clock may be ahead. An event from a later time would hide all others.
+/// How far a receiver's clock may be ahead. Later event times are capped, because an event from the
+/// far future would make all following events look outdated.
 const AHEAD_US: i64 = 600 * 1_000_000;
 
 /// Acknowledges a firing alert for the author of the command, or ends the acknowledgement.
@@ -44,8 +46,8 @@ pub(crate) fn change(
     Ok(())
 }
 
-/// Takes over what a person did with an alert at its receiver. An event can arrive twice, or after
-/// a newer one: then it changes nothing.
+/// Applies an event from a receiver: a person acknowledged, unacknowledged or closed the alert
+/// there. An event that arrives twice, or after a newer one, changes nothing.
 pub(crate) fn on_event(
     state: &mut State,
     command: &Command,
@@ -76,8 +78,8 @@ pub(crate) fn on_event(
     Ok(())
 }
 
-/// Finds the id of the episode that a receiver names. A receiver whose keys are shorter than the id
-/// gets another key, which also ends with the number of the episode.
+/// Finds the id of the episode that a receiver names. If the id is too long for a receiver, the
+/// receiver gets a shorter key, which also ends with the number of the episode.
 fn episode_id(state: &State, op: &ReceiverEvent) -> String {
     let number = || op.episode.rsplit_once('#')?.1.parse::<u64>().ok();
     let prefix = key::prefix(&[&op.namespace]);
@@ -88,7 +90,7 @@ fn episode_id(state: &State, op: &ReceiverEvent) -> String {
     }
 }
 
-/// Stores an acknowledgement with this reason, or its end, and tells the other receivers.
+/// Stores an acknowledgement, or removes it if `reason` is `None`. Notifies the other receivers.
 fn set(state: &mut State, command: &Command, id: &str, reason: Option<&str>, receiver: &str) {
     let now = state.now();
     let Some(episode) = state.episodes.get_mut(id) else { return };

@@ -1,7 +1,7 @@
 //! Finds what else happened around the beginning of a failure, because it often explains the
 //! failure: an announced deploy, the faults of a game day, a maintenance, an earlier alert.
 //!
-//! Only the namespace of the alert is searched. Its readers may not see other namespaces.
+//! Only the namespace of the alert is searched. The alert's readers may lack access to others.
 
 use std::cmp::Reverse;
 
@@ -53,8 +53,8 @@ pub(crate) struct Beginning {
 }
 
 impl Context {
-    /// Finds what happened around the beginning of a failure of `subject`. Another source of
-    /// explanations adds its lines here.
+    /// Finds what happened around the beginning of a failure of `subject`. To add a source of
+    /// explanations, add its lines here.
     pub(crate) fn around(state: &State, subject: Subject<'_>, beginning: Beginning) -> Context {
         let mut context = Context::default();
         context.lines.extend(game_days(state, subject, beginning));
@@ -115,7 +115,7 @@ impl Subject<'_> {
 
 impl Beginning {
     fn relative(&self, at_us: i64) -> String {
-        // "1 s before" could really be 26 s, if the failure began somewhere within 25 s.
+        // The start of the failure is not exact. Within 25 s, "1 s before" could really be 26 s.
         if at_us < self.from_us && self.from_us - at_us < self.to_us - self.from_us {
             "shortly before it began".to_owned()
         } else if at_us < self.from_us {
@@ -128,8 +128,8 @@ impl Beginning {
     }
 }
 
-/// Names the person who made a change, and the sender if that is somebody else. Everybody who may
-/// annotate can claim any author, but not another sender.
+/// Names the author of a change, and also its sender if they differ. Any user who may annotate can
+/// claim any author, but cannot fake the sender.
 fn author(change: &AnnotationRecord) -> String {
     let (author, sender) = (printable(&change.author), printable(&change.actor));
     match author.is_empty() || author == sender {
@@ -164,8 +164,8 @@ fn game_days(state: &State, subject: Subject<'_>, beginning: Beginning) -> Vec<S
     found.into_iter().take(GAME_DAYS_MAX).map(|(_, _, line)| line).collect()
 }
 
-/// Names a maintenance of the SLO or the probe. The sentence stays true if the maintenance holds
-/// the notification back until its end.
+/// Names a maintenance of the SLO or the probe. The sentence uses the past tense, because the
+/// maintenance can hold the notification back until its window ends.
 fn running_maintenance(state: &State, subject: Subject<'_>) -> Option<String> {
     let find = |kind, name| state.resources.get(&resource_key(kind, subject.namespace, name));
     let object = find("SLO", subject.source).or_else(|| find("Probe", subject.probe))?;

@@ -14,7 +14,7 @@ use crate::facts::{self, Fact};
 use crate::state::State;
 use crate::table::path_key;
 
-/// The annotation that says what to do. It ends with the alert.
+/// The annotation that says what to do. It is removed when the alert resolves.
 const NEXT_STEP: &str = "next_step";
 /// How many episodes are kept.
 const EPISODES_KEPT: usize = 500;

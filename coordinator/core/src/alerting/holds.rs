@@ -3,7 +3,7 @@
 //! Each new notification is held back at first. At the end of the command, `update` releases it
 //! unless something holds the alert. When the last hold ends and the alert still fires, the
 //! notification is released, too. A receiver that got a notification is not held back any more: it
-//! goes on to hear of the alert, and of its end (rule R4).
+//! gets all further updates, including the resolve (rule R4).
 //!
 //! To add a source of holds: add a variant to [`Hold`], a line to [`of_episode`], and one to
 //! `next_change_us` if holds begin or end at a certain time. When something else changes the
@@ -34,7 +34,7 @@ pub enum Hold {
     },
     /// A person silenced the alert.
     Silence {
-        /// The id of the silence, which ends it.
+        /// The id of the silence. A person needs it to end the silence early.
         id: String,
         /// The person.
         actor: String,
@@ -43,7 +43,7 @@ pub enum Hold {
         /// When the silence ends by itself.
         until_us: i64,
     },
-    /// A person is already called for the same SLO, by this more urgent rule.
+    /// A more urgent rule of the same SLO has already paged a person.
     Page {
         /// The name of the rule.
         rule: String,
@@ -85,7 +85,7 @@ pub struct Mute {
     pub namespace: String,
     /// What holds them back.
     pub hold: Hold,
-    /// Labels or names of what is muted. Empty: everything in the namespace.
+    /// The labels or names that select the muted alerts. Empty: everything in the namespace.
     pub of: String,
 }
 
@@ -166,7 +166,7 @@ pub(crate) fn update(state: &mut State) {
     let mut changed = std::mem::take(&mut state.current.held_alerts);
     if next_deadline(state).is_some_and(|at| at <= state.now()) {
         silences::drop_ended(state);
-        // Every key begins with the empty text.
+        // The empty prefix matches every key, so all episodes are checked again.
         changed = [String::new()].into();
     }
     if changed.is_empty() {
@@ -177,11 +177,11 @@ pub(crate) fn update(state: &mut State) {
         episodes.map(|e| (!is_urgent(e), Key::from(&e.id))).collect::<Vec<_>>()
     };
     let mut episodes: Vec<(bool, Key)> = changed.iter().flat_map(firing).collect();
-    // Urgent alerts come first, because the others depend on them.
+    // Urgent alerts come first, because they can hold back the others.
     episodes.sort_unstable();
     for (_, id) in episodes {
         let Some(episode) = state.episodes.get(&id) else { continue };
-        // Users are fine again while an alert cools down, so a notification would come too late.
+        // While an alert cools down, its problem seems over, so a notification would come too late.
         let is_held = episode.cooling_since_us != 0 || !of_episode(state, episode).is_empty();
         outbox::hold_or_release(state, &id, is_held);
     }

@@ -1,9 +1,9 @@
 //! Alerting: what follows when an alert starts or stops firing.
 //!
 //! An episode records one firing, and the outbox notifies the receivers of it, unless something
-//! holds the notification back. `text.rs` writes what they read. Tickets are alerts about Probity's
-//! own parts, such as a sick prober. The rules of SLOs are in [`crate::slo`], which opens and
-//! resolves episodes here.
+//! holds the notification back. `text.rs` writes the texts. Tickets are alerts about Probity's own
+//! parts, such as a sick prober. The rules of SLOs are in [`crate::slo`], which opens and resolves
+//! episodes here.
 
 pub(crate) mod acknowledgements;
 pub(crate) mod context;
@@ -54,15 +54,16 @@ pub(crate) fn record_test(
     Ok(())
 }
 
-/// Sends firing alerts along a changed route, and undelivered notifications to a changed receiver.
+/// Sends firing alerts to the new receivers of a changed route. Retries the undelivered
+/// notifications of a changed receiver.
 pub(crate) fn on_resources_changed(state: &mut State, changed: &[&ResourceKey]) {
     for key in changed.iter().filter(|key| key.kind == "Route") {
         outbox::follow_route(state, &key.namespace, &key.name);
     }
-    // A page without a receiver holds nothing back.
+    // An urgent alert holds back others only if it has a receiver, so holds are checked again.
     for key in changed.iter().filter(|key| key.kind == "Receiver") {
         undelivered::retry(state, &key.namespace, &key.name);
-        // A changed receiver can answer differently.
+        // The result of the last test is outdated: a changed receiver can answer differently.
         state.receiver_tests.remove(&path_key([&key.namespace, &key.name]));
         state.current.recheck_holds(&[&key.namespace]);
     }

@@ -162,8 +162,8 @@ pub fn due(row: &OutboxRecord, now: i64) -> bool {
     !row.suppressed && row.next_attempt_at_us != 0 && row.next_attempt_at_us <= now
 }
 
-/// Tells the receivers that know of an episode whether a person takes care of it. The receiver at
-/// which the person said so knows it already, and others may have no such state.
+/// Sends an acknowledgement, or its end, to the receivers that know of an episode. Skips the
+/// receiver `from`, where the person acted, and receivers that do not support the notice.
 pub(super) fn tell_acknowledged(state: &mut State, episode: &str, notice: Notice, from: &str) {
     for key in of_episode(state, episode) {
         let is_told = state.outbox.get(&key).is_some_and(|row| {
@@ -185,7 +185,7 @@ fn send_notice(state: &mut State, key: &str, notice: Notice) {
     }
 }
 
-/// Whether the receiver of a row has a state for this notice.
+/// Whether the receiver of a row supports this notice.
 fn understands(state: &State, row: &OutboxRecord, notice: Notice) -> bool {
     let key = resource_key("Receiver", &row.namespace, &row.receiver);
     let Some(Spec::Receiver(spec)) = state.resources.get(&key).and_then(|r| r.spec.as_ref()) else {
@@ -195,7 +195,7 @@ fn understands(state: &State, row: &OutboxRecord, notice: Notice) -> bool {
         // PagerDuty's Events API cannot end an acknowledgement.
         Some(Receiver::Pagerduty(_)) => notice == Notice::Acknowledged,
         Some(Receiver::Opsgenie(_)) => true,
-        // Alertmanager gets the state with its next repeat, and a message to a person would nag.
+        // Alertmanager gets the state with its next repeat, and people need no extra message.
         Some(
             Receiver::Alertmanager(_)
             | Receiver::Webhook(_)
@@ -228,7 +228,7 @@ pub(crate) fn on_effects_done(state: &mut State, done: &[EffectDone]) {
             row.attempts = 0;
             row.delivered_revision = effect.revision;
             row.delivered_at_us = effect.at_us;
-            // A hold that began during the delivery came too late.
+            // The receiver knows of the alert now, so a hold that began meanwhile has no effect.
             row.suppressed = false;
         } else {
             row.attempts = row.attempts.saturating_add(1);
@@ -252,7 +252,7 @@ pub(crate) fn on_effects_done(state: &mut State, done: &[EffectDone]) {
 /// Follows up when a receiver has learnt that an alert fires, or is resolved.
 fn on_state_known(state: &mut State, row: &OutboxRecord) {
     let Some(episode) = state.episodes.get(&row.episode) else { return };
-    // A person may have taken care of the alert before this receiver knew of it.
+    // A person may have acknowledged the alert before this receiver knew of it.
     let is_acknowledged = !row.resolved
         && episode.acknowledgement.as_ref().is_some_and(|a| a.receiver != row.receiver)
         && understands(state, row, Notice::Acknowledged);

@@ -66,7 +66,7 @@ impl Answers {
         }
     }
 
-    /// Why a receiver did not accept a test, if it was not notified since.
+    /// The error of a failed test notification. `None` if the receiver has a newer answer.
     pub fn failed_test(&self, test: &ReceiverTestRecord) -> Option<&str> {
         let newest = self.get(&test.namespace, &test.receiver)?;
         let is_newest = test.answer.as_ref().is_some_and(|answer| answer.at_us == newest.at_us);
@@ -111,7 +111,8 @@ pub fn is_unusable(state: &State, namespace: &str, receiver: &str) -> bool {
     problem_of(state, namespace, receiver).is_some()
 }
 
-/// Returns why no coordinator can notify a receiver. Each one reports what it cannot do.
+/// Returns why no coordinator can notify a receiver. Each coordinator reports the receivers that it
+/// cannot use.
 fn problem_of(state: &State, namespace: &str, receiver: &str) -> Option<String> {
     let mut errors = state.members.iter().map(|member| {
         let is_it = |u: &&UnusableReceiver| u.receiver == receiver && u.namespace == namespace;
@@ -192,9 +193,11 @@ fn of_probe(
 
 /// Returns why a probe can never fail: each run is missed, for example because a secret is missing.
 fn blind_probe(state: &State, probe: &Resource) -> Option<Obstacle> {
-    /// A probe can have thousands of targets. All need the same secrets and rights.
+    /// How many checks are examined. A probe can have thousands, but all of them need the same
+    /// secrets and rights.
     const CHECKS: usize = 3;
-    /// A prober that has just started may miss a run or two.
+    /// How many runs in a row each prober must have missed. A prober that has just started may miss
+    /// a run or two.
     const MISSED_RUNS: u32 = 3;
     let Resource { namespace, name, .. } = probe;
     let mut votes = checks::records_of_probe(state, namespace, name)
@@ -369,8 +372,8 @@ pub fn dead_route(state: &State, change: &Change<'_>, resource: &Resource) -> Op
     })
 }
 
-/// The severities that alerts of a namespace can have: the defaults, which also Probity's own
-/// tickets have, and those of its policies and probes.
+/// The severities that alerts of a namespace can have: the defaults, which Probity's own tickets
+/// use too, and those of the namespace's policies and probes.
 fn severities<'a>(after: &After<'a>, namespace: &str) -> impl Iterator<Item = &'a str> + use<'a> {
     let policies = after.with_prefix(&key::prefix(&["BurnRatePolicy", namespace]));
     let probes = after.with_prefix(&key::prefix(&["Probe", namespace]));
@@ -388,7 +391,7 @@ fn severities<'a>(after: &After<'a>, namespace: &str) -> impl Iterator<Item = &'
     own.chain(policies.chain(probes).flat_map(of_resource))
 }
 
-/// Returns a text if nobody knows yet whether a receiver accepts notifications.
+/// Returns a warning if the resource is a receiver that has not been notified or tested yet.
 pub fn untested_receiver(resource: &Resource, answers: &Answers) -> Option<String> {
     let (name, namespace) = (&resource.name, &resource.namespace);
     (resource.kind == "Receiver" && answers.get(namespace, name).is_none()).then(|| {
@@ -399,8 +402,8 @@ pub fn untested_receiver(resource: &Resource, answers: &Answers) -> Option<Strin
     })
 }
 
-/// Describes why Probity's own alerts about probers cannot notify anybody. A cluster without any
-/// route notifies nobody on purpose.
+/// Describes why Probity's own alerts about probers cannot notify any receiver. Returns `None` for
+/// a cluster without any route, because its silence is intended.
 pub fn silent_prober_alerts(state: &State, answers: &Answers) -> Option<String> {
     let has_routes = state.resources.prefix(&key::prefix(&["Route"])).next().is_some();
     if state.probers.is_empty() || !has_routes {

@@ -21,7 +21,7 @@ use crate::{audit, events, probe_alerts};
 pub const NAMESPACE_SILENCES_MAX: usize = 100;
 /// The most silences of all namespaces together.
 pub const SILENCES_MAX: usize = 2_000;
-/// The longest silence. An alert that nobody wants for longer should have another route.
+/// The longest silence. To silence an alert for longer, change its route instead.
 pub const SILENCE_US_MAX: u64 = 30 * 86_400 * 1_000_000;
 
 /// Adds a silence, and returns its id.

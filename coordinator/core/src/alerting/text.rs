@@ -88,7 +88,7 @@ impl Evidence {
         }
     }
 
-    /// To go back to what worked comes first: it helps before the cause is understood.
+    /// Suggests a rollback first, if one exists: it helps even before the cause is understood.
     fn next_step(&self) -> String {
         match &self.context.rollback {
             None => self.next_step.clone(),
@@ -100,7 +100,7 @@ impl Evidence {
     }
 }
 
-/// What to do: follow the runbook that the annotations name. Without one, `otherwise`.
+/// Returns the advice to follow the runbook in the annotations, or `otherwise` if they name none.
 pub(crate) fn next_step(annotations: &BTreeMap<String, String>, otherwise: String) -> String {
     annotations.get(RUNBOOK).map_or(otherwise, |url| format!("follow {url}"))
 }

@@ -1,8 +1,8 @@
 //! Notifications that receivers do not accept.
 //!
-//! The leader tries again for as long as that can help. Until the receiver has accepted the newest
-//! state, its row of the outbox stands in a list that people can read. After an outage, people get
-//! the newest state of each alert, and not a message for each time that it fired.
+//! The leader retries as long as a retry can succeed. Until the receiver has accepted the newest
+//! state, its row of the outbox appears in the list of undelivered notifications. After an outage,
+//! people get the newest state of each alert, and not a message for each time that it fired.
 
 use probity_proto::v1::receiver_spec::Receiver;
 use probity_proto::v1::resource::Spec;
@@ -54,7 +54,7 @@ pub(super) fn on_answer(row: &mut OutboxRecord, effect: &EffectDone) {
     }
 }
 
-/// Records that a notification is not sent again by itself. The event stays when the alert ends.
+/// Records an event when the leader stops retrying a notification. The event outlives the alert.
 pub(super) fn record_given_up(state: &mut State, row: &OutboxRecord) {
     let subject = format!("Receiver/{}", row.receiver);
     let word = if row.resolved { "resolved" } else { "firing" };

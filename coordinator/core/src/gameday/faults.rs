@@ -90,8 +90,8 @@ pub(super) fn end_unreported(state: &mut State, faults: &[FaultRecord]) {
     }
 }
 
-/// Until when a prober was certainly running. If it stopped answering, its faults may have ended at
-/// that time.
+/// The last time at which a prober is known to have been running. If it stopped answering, its
+/// faults may have ended at that time.
 fn heard_until_us(state: &State, prober: &str) -> i64 {
     match state.probers.get(prober) {
         Some(prober) if prober.alive => state.now(),

@@ -30,7 +30,7 @@ pub const KEPT: usize = 100;
 /// How many game days may run at once.
 pub const RUNNING_MAX: usize = 16;
 /// How long a leader's order for a fault is valid without renewal. Each fault also has a lease in
-/// the kernel or the fault engine, so it ends at most this time and 5 s after all processes died.
+/// the kernel or the fault engine, so if all processes die, it ends within this time plus 5 s.
 pub const LEASE_US: i64 = 15 * 1_000_000;
 
 /// Returns the key of a game day: `namespace/name`.

@@ -1,5 +1,5 @@
 //! Reads the facts that a command left behind: bad runs, verdicts, alerts and notifications. Each
-//! running game day adds those that its plan is about to its timeline and its expectations.
+//! running game day records the facts that concern its plan in its timeline and its expectations.
 //!
 //! The times in the timeline are those of the origin (the prober or the leader), not those at which
 //! the news arrived.
@@ -160,8 +160,8 @@ impl Observer<'_> {
         progress.for_each(|(_, progress)| mark_fired(progress, now));
     }
 
-    /// An alert that is expected to fire counts when the first receiver accepted it. Until then, it
-    /// has paged nobody.
+    /// An expected alert counts as fired only when the first receiver has accepted it, because no
+    /// person is paged before that.
     fn alert_accepted(&mut self, alert: &str, at: Moment) {
         let progress = self.progress_of_alert(alert).filter(|(e, _)| !e.never);
         progress.for_each(|(_, progress)| mark_fired(progress, at));
@@ -193,7 +193,7 @@ fn mark_fired(progress: &mut ExpectationProgress, at: Moment) {
     }
 }
 
-/// Records the last time at which an expected failure was over.
+/// Records the latest recovery from an expected failure.
 fn mark_recovered(progress: &mut ExpectationProgress, at: Moment) {
     if progress.fired_at_us != 0 {
         progress.recovered_at_us = at.at_us;

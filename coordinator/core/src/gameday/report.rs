@@ -14,8 +14,8 @@ use crate::verdict::verdict_label;
 use crate::{account, probe_alerts, slo};
 
 const SECOND_US: u64 = 1_000_000;
-/// A fault counts as complete if it was in force for at most this much less than planned. The clock
-/// error comes on top, because two clocks are compared.
+/// A fault may end this much earlier than planned and still count as complete. The clock error is
+/// added, because two clocks are compared.
 const EARLY_TOLERANCE_US: u64 = SECOND_US / 2;
 /// The reason names at most this many faults that ended early. It only counts the others.
 const EARLY_NAMED_MAX: usize = 3;
@@ -139,8 +139,9 @@ pub fn tested_ppm<'f>(faults: impl Iterator<Item = &'f FaultRecord>) -> Option<u
     (tested * 1_000_000).checked_div(planned).and_then(|ppm| u32::try_from(ppm).ok())
 }
 
-/// Measures, and derives the result. The game day is inconclusive if an undo was not verified, or
-/// if a fault ended early or had no effect, because it then tested less than planned.
+/// Measures the expectations, and derives the result. The game day is inconclusive if an undo was
+/// not verified, or if a fault ended early or had no effect, because it then tested less than
+/// planned.
 pub(crate) fn result(
     state: &State,
     day: &mut GameDayRecord,
@@ -347,7 +348,7 @@ fn why_not_paged(state: &State, day: &GameDayRecord, plan: &GameDayPlan, alert: 
     format!("{alert} fired, but no receiver accepted it: {why}")
 }
 
-/// "theory 8.6 s": the time after which a full outage makes the rule fire.
+/// Predicts how long a full outage lasts until the rule fires, as text: "theory 8.6 s".
 fn predicted_time(state: &State, plan: &GameDayPlan, alert: &str) -> String {
     let Some((name, rule)) = alert.split_once('/') else { return String::new() };
     let of_slo = || {

@@ -59,8 +59,8 @@ impl Stage {
     }
 }
 
-/// Moves the present step of a game day forward. After the last step, the game day undoes what is
-/// left.
+/// Moves the present step of a game day forward. After the last step, the game day undoes any
+/// remaining faults.
 pub(super) fn advance(state: &mut State, day: &mut GameDayRecord, plan: &GameDayPlan) {
     let now = state.now();
     let Some(step) = plan.steps.get(day.step as usize) else {

@@ -3,8 +3,8 @@
 
 use super::coding::{BitReader, BitWriter};
 
-/// The phases that the history keeps. `first_byte` has all the time in which a run waits for its
-/// target, also `request` and `rtt`.
+/// The phases that the history keeps. `first_byte` covers all the time that a run waits for its
+/// target, including the phases `request` and `rtt`.
 pub const PHASES: [&str; 5] = ["resolve", "connect", "tls", "first_byte", "transfer"];
 /// The largest code of a duration, about 38 hours.
 pub(super) const CODE_MAX: i64 = 16 * 37;
@@ -39,7 +39,7 @@ impl Counts {
 /// A bucket of one check and zone, or a part of it.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Cell {
-    /// Its start, divided by its width.
+    /// The start time of the bucket, divided by the width of a bucket.
     pub index: i64,
     /// Its slots.
     pub counts: Counts,
@@ -77,7 +77,8 @@ impl Cell {
         self.quantiles.iter_mut().chain(&mut self.phases)
     }
 
-    /// All numbers, each with the order of its code. Durations change more often than counts.
+    /// All numbers of the cell, each with the order of its Golomb code (`coding.rs`). Durations get
+    /// a higher order, because they change more often than counts.
     fn numbers(&mut self) -> impl Iterator<Item = (&mut i64, u32)> {
         let steady = std::iter::once(&mut self.index).chain(self.counts.fields());
         let codes = self.quantiles.iter_mut().chain(&mut self.phases);

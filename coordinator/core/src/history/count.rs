@@ -17,12 +17,12 @@ use crate::assign::{self, SlotSpan};
 use crate::state::{State, resource_key};
 use crate::{checks, maintenance};
 
-/// A check has this many zones. Further ones count in the zone without a name.
+/// The most zones of a check. Runs from further zones count in the zone without a name.
 const ZONES_MAX: usize = 16;
 /// How many checks that no longer exist can have open buckets. The daily sweep removes them.
 const GONE_CHECKS_MAX: usize = 100_000;
 
-/// Slots, and what each of them adds.
+/// A range of slots, and the counts that each of these slots adds to its bucket.
 type Part = (Range<u64>, Counts);
 
 /// Counts slots with the same outcome. `row` has reported them.

@@ -10,7 +10,7 @@ use super::coding::{put_field, take_field};
 use super::tally::Tally;
 use super::tier::Tier;
 
-/// A bucket is closed this long after its end, when the other probers of its zone have reported.
+/// A bucket is closed this long after its end, so that all probers of its zone have time to report.
 pub(super) const GRACE_US: i64 = 30_000_000;
 
 /// The buckets of one zone.

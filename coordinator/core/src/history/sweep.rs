@@ -2,7 +2,7 @@
 //!
 //! A sweep visits the checks in the order of their names, and makes at most one segment with each
 //! command. So a segment covers a range of names, and a reader opens one file for each sweep.
-//! Sweeps ask for no tick: without commands there are no new buckets either.
+//! Sweeps do not request ticks, because new buckets arise only from commands anyway.
 //!
 //! A segment is a sequence of two fields: the name of a check, and its zones. Each zone has two
 //! fields too: its name, and its packed cells.
@@ -29,7 +29,7 @@ const PAUSE_US: i64 = 200_000;
 const DELAY_US: i64 = 4 * GRACE_US;
 /// A file takes whole blocks of this size.
 const BLOCK_BYTES: u64 = 4_096;
-/// How many segments wait for [`take_sealed`]. The replica takes them after each command.
+/// The most segments that can wait for [`take_sealed`]. The replica takes them after each command.
 const SEALED_MAX: usize = 16;
 
 /// Returns the hash of a segment's content.
@@ -103,8 +103,8 @@ fn seal_segment(state: &mut State, tier: Tier, sweep: &mut HistorySweepRecord) {
     state.history_segments.put(segment);
 }
 
-/// Takes the closed buckets out of a check's record, and widens the times of `segment` to them.
-/// Returns `None` if there is no such record.
+/// Takes the closed buckets out of a check's record, and extends the time range of `segment` to
+/// cover them. Returns `None` if the check has no record.
 fn take_cells(
     state: &mut State,
     tier: Tier,

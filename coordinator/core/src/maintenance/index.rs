@@ -1,5 +1,5 @@
-//! The index of maintenance windows. It answers for each outcome of a run whether a window may
-//! concern it, so it must not grow with the number of windows that are over.
+//! The index of maintenance windows. It is consulted for the outcome of every run, so the cost of a
+//! lookup must not grow with the number of windows that are over.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,7 +13,8 @@ pub(crate) fn key_of(window: &MaintenanceWindowRecord) -> Key {
     path_key([&window.namespace, &window.maintenance, &start])
 }
 
-/// The windows by what the core asks for. It is derived from the table, and never stored.
+/// The windows, indexed for the core's lookups. The index is derived from the table, and never
+/// stored.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct WindowIndex {
     /// The windows by the time of their next change: they begin, end, or are forgotten.

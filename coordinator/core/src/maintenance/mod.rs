@@ -43,7 +43,7 @@ pub(crate) fn spec_of(resource: &Resource) -> Option<&MaintenanceSpec> {
     }
 }
 
-/// Whether a maintenance selects a probe or an SLO of its namespace by itself.
+/// Whether a maintenance directly selects a probe or an SLO of its namespace.
 pub fn selects(spec: &MaintenanceSpec, object: &Resource) -> bool {
     let mut labels = spec.selector.iter().flat_map(|selector| &selector.match_labels);
     let has_name = |name: &String| name == EVERYTHING || *name == object.name;
@@ -51,7 +51,7 @@ pub fn selects(spec: &MaintenanceSpec, object: &Resource) -> bool {
         && labels.all(|(label, value)| object.labels.get(label) == Some(value))
 }
 
-/// Whether a maintenance selects an SLO: by itself, or by its probe.
+/// Whether a maintenance selects an SLO, either directly or through the SLO's probe.
 fn selects_slo(spec: &MaintenanceSpec, slo: &Resource, probe: Option<&Resource>) -> bool {
     selects(spec, slo) || probe.is_some_and(|probe| selects(spec, probe))
 }

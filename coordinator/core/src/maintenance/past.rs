@@ -8,7 +8,7 @@ use crate::table::Record;
 
 /// How many windows are kept. The oldest one is removed first.
 const KEPT: usize = 2_000;
-/// A window that needs more bytes to say what it selects is left out.
+/// Size limit for the names and the selector of a window. A larger window is not remembered.
 const SELECTION_BYTES_MAX: usize = 2_048;
 
 /// Remembers a window that ends at `end_us`.

@@ -1,4 +1,4 @@
-//! The windows of maintenances: they are planned, run, and are over.
+//! The life cycle of maintenance windows: planned, running, over.
 //!
 //! A window takes the specification of its maintenance when it begins. If that changes later, a new
 //! record continues the window from then on. So what was counted before never changes, and a late
@@ -24,7 +24,7 @@ const HOUR_US: i64 = 3_600 * 1_000_000;
 const LATE_US: i64 = SPOOL_AGE_US + 2 * HOUR_US;
 /// How long a maintenance with a single window is kept after its end.
 const SINGLE_KEPT_US: i64 = 7 * 24 * HOUR_US;
-/// How many windows are kept. All maintenances together plan about a third of them.
+/// How many windows are kept. Planned windows can take up about a third of this limit.
 pub(crate) const WINDOWS_MAX: usize = 100_000;
 /// How many windows begin or end in one command.
 const WINDOWS_PER_COMMAND: usize = 100;
@@ -59,8 +59,8 @@ fn put(state: &mut State, window: MaintenanceWindowRecord) {
     }
     state.index.windows.add(&window);
     state.maintenance_windows.put(window);
-    // Only windows that are over can be too many. Without their records, late reports spend the
-    // budget.
+    // Only ended windows can push the table over its limit. Once such a record is removed, late
+    // reports for its window spend the budget.
     if state.maintenance_windows.len() > WINDOWS_MAX
         && let Some(oldest) = next_forgotten(state)
     {
@@ -177,7 +177,7 @@ fn forget(state: &mut State, window: &MaintenanceWindowRecord) {
     }
 }
 
-/// Begins, ends and forgets the windows for which it is time.
+/// Begins, ends and forgets the windows that are due.
 pub(crate) fn advance(state: &mut State) {
     for _ in 0..WINDOWS_PER_COMMAND {
         let next = state.index.windows.next_turn().filter(|(at, _)| *at <= state.now());

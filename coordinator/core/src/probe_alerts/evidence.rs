@@ -8,7 +8,7 @@ use crate::slo::ledger::{self, NEVER};
 use crate::state::{State, resource_key};
 use crate::{assign, pair_key, verdict};
 
-/// The buckets of the window in which slow runs are counted.
+/// The number of buckets in the window in which slow runs are counted.
 pub(super) const BUCKETS: u64 = 12;
 
 /// An alert about slow runs needs this many of them, so that a single one never fires.
@@ -18,7 +18,7 @@ const SLOW_RUNS_MIN: u64 = 2;
 pub(super) struct Subject<'a> {
     pub(super) check: &'a str,
     pub(super) name: CheckName<'a>,
-    /// What its alerts are about, as text.
+    /// The source of its alerts (`AlertSource`), as text.
     pub(super) source: String,
 }
 
@@ -101,7 +101,7 @@ pub(super) fn certificate_expires_us(state: &State, check: &str) -> Option<i64> 
     Some(seen.saturating_mul(1_000_000))
 }
 
-/// The good runs in the window of a rule about slow runs.
+/// The number of good runs in the window of a `slowerThan` rule, and how many of them were slow.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Counted {
     pub(super) slow: u64,

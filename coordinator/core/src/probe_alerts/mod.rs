@@ -110,7 +110,7 @@ fn change_counts(state: &mut State, span: &SlotSpan<'_>, change: impl Fn(&mut u6
     }
     let now = state.now();
     let schedule = assign::schedule(span.assignment);
-    // Any new run can end an alert. While there is none, only slow runs can change something.
+    // Any new run can end an alert. Without an alert, only slow runs require an evaluation.
     let has_alert = rules::has_alert(state, check);
     update(state, check, |record| {
         for runs in &mut record.slow_runs {

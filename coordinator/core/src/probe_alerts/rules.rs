@@ -19,7 +19,7 @@ use crate::state::{State, resource_key};
 use crate::table::{Key, path_key};
 use crate::{Record, events};
 
-/// What the alerts of a check are about, as the field `slo` of alerts has it.
+/// The source of a check's alerts, in the text form that their field `slo` holds.
 fn source_of(name: &CheckName<'_>) -> String {
     AlertSource::Probe { probe: name.probe, target: name.target }.to_string()
 }
@@ -155,7 +155,8 @@ pub fn predicted_us(state: &State, namespace: &str, probe: &str, rule: &str) -> 
     match rule.condition.as_ref()? {
         Condition::DownForUs(for_us) => {
             let down_after = spec.verdict.map_or(1, |verdict| verdict.down_after.max(1));
-            // The first failure comes after half an interval on average. The verdict needs more.
+            // The first failure comes after half an interval on average. The verdict needs
+            // `down_after` failures in a row.
             let verdict_us = u64::from(down_after - 1) * spec.interval_us;
             Some(spec.interval_us / 2 + verdict_us.max(*for_us))
         }

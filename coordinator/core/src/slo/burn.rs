@@ -15,7 +15,8 @@ use crate::state::State;
 use crate::table::path_key;
 use crate::{assign, checks};
 
-/// In how many votes a traced run is searched. A probe can have thousands, and none may be traced.
+/// The most votes that are searched for a traced run. A probe can have thousands of votes, and
+/// possibly no traced run at all.
 const TRACED_VOTERS_MAX: usize = 100;
 const HOUR_US: u64 = 3_600 * 1_000_000;
 
@@ -35,15 +36,15 @@ pub struct Burn {
 }
 
 impl Burn {
-    /// The slots with a known outcome, and those that are still pending.
+    /// The slots that were not missed: good, bad, or still pending.
     pub(crate) fn known(&self) -> u64 {
         self.planned.saturating_sub(self.missed).max(self.bad + self.good)
     }
 }
 
-/// Returns how many slots a window has on average until now, in thousandths. The present schedule
-/// would be wrong: when one of two probers is lost, it has half the slots, so each bad run would
-/// weigh twice. An SLO without a past uses the present schedule.
+/// Returns how many slots a window has at the average schedule so far, in thousandths. The present
+/// schedule would be wrong: after one of two probers is lost, a window has half the slots, so each
+/// bad run would weigh twice. A new SLO has no average yet, and uses the present schedule.
 fn slots_milli(state: &State, record: &LedgerRecord, slo: &SloSpec, window_us: u64) -> u64 {
     let average = ledger::average_schedule(state, record, &slo.probe);
     if average.time_us > 0 {
@@ -137,7 +138,8 @@ pub(crate) struct Witnesses {
     pub(crate) assigned: BTreeSet<String>,
     /// Those with a bad run.
     pub(crate) bad: BTreeSet<String>,
-    /// How many of the newest runs had which reason. The keys are the numbers of [`Reason`].
+    /// How many times each reason occurs among the newest runs of the failing probers. The keys are
+    /// the numbers of [`Reason`].
     pub(crate) reasons: BTreeMap<i32, u32>,
 }
 

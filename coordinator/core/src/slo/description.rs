@@ -41,7 +41,7 @@ pub(super) fn describe(
         SliUnit::Round => "rounds",
     };
     let beginning = beginning(state, slo, rule);
-    // When everything fails since a minute, "17 % in the last 5 min" would hide it.
+    // If every run has failed for one minute, "17 % in the last 5 min" would understate that.
     let (recent, recent_us) =
         since_beginning(state, slo, rule, beginning).unwrap_or((*short, rule.short_us));
     let share = (recent.bad * 100 / recent.known().max(1)).clamp(1, 100);
@@ -85,8 +85,8 @@ pub(crate) fn common_reasons(counts: &BTreeMap<i32, u32>) -> String {
     names.join(", ")
 }
 
-/// When the present failures began: the first of the newest buckets with bad runs that have no gap
-/// of a short window between them.
+/// When the present failures began. Walks back through the buckets with bad runs, and stops at the
+/// first gap that is longer than the rule's short window.
 fn beginning(state: &State, slo: &SloRules, rule: &BurnRateRule) -> Option<Beginning> {
     let width = policy::bucket_width_us(rule);
     let gap = rule.short_us / width;

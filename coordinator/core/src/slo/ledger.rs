@@ -184,7 +184,7 @@ pub(crate) fn materialize_check(state: &mut State, check: &str) {
     }
 }
 
-/// How many slots the assignments of a probe have in some time.
+/// The number of slots that a probe's assignments had, and the time that they covered.
 #[derive(Debug, Clone, Copy, Default)]
 pub(crate) struct AverageSchedule {
     /// The slots, in millionths.
@@ -328,7 +328,8 @@ pub(crate) fn forget(state: &mut State, key: &str) {
 }
 
 /// Schedules an evaluation after new outcomes. A bad or missed slot always needs one soon. A good
-/// slot needs one only while the SLO is restless, because it may end an alert.
+/// slot needs one only while the SLO is `restless` (it has recent bad runs, missing slots or an
+/// alert), because the slot may end an alert.
 fn schedule_evaluation(state: &mut State, key: &str, class: Class) {
     let now = state.now();
     update(state, key, |ledger| {

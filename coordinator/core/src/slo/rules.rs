@@ -4,13 +4,13 @@
 //! too. When the short one is fine again, the alert cools down until the long one is fine. It never
 //! resolves because data is missing.
 //!
-//! A firing alert opens an episode ([`crate::alerting`]), which notifies the receivers. They hear
-//! that it is over when the short window has been fine for its own length. So failures that come
-//! and go are one page. A failure that comes back later is a new one, because the receivers believe
-//! that it was over.
+//! A firing alert opens an episode ([`crate::alerting`]), which notifies the receivers. They get
+//! the resolve once the short window has stayed fine for the length of that window. So intermittent
+//! failures cause one page. A failure that returns later opens a new episode, because the receivers
+//! already got the resolve.
 //!
 //! An SLO is evaluated after new outcomes, or when its next evaluation is due. So the cost depends
-//! on the news, not on the number of SLOs.
+//! on the new outcomes, not on the number of SLOs.
 
 use std::collections::BTreeMap;
 

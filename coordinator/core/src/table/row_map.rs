@@ -21,7 +21,7 @@ const HINTED_KEYS_MIN: usize = 256;
 /// There are at least this many places for hints per key. Then four of five keys have their hint.
 const PLACES_PER_KEY: usize = 2;
 
-/// Where a value is stored. After the value is removed, another one can get it.
+/// Where a value is stored. After the value is removed, its id can be reused.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(super) struct RowId(u32);
 
@@ -37,7 +37,7 @@ pub(super) struct RowMap<V> {
     order: BTreeMap<Key, RowId>,
     blocks: Vec<Vec<Option<(Key, V)>>>,
     free: Vec<RowId>,
-    /// Its length is 0 or a power of two.
+    /// The hash table of hints. Its length is 0 or a power of two.
     hints: Vec<Hint>,
 }
 

@@ -100,7 +100,7 @@ fn large_moves_are_split_over_several_commands() {
     assert_eq!(placed, 3 * 3_500, "every check has three probers");
 
     fleet.world.leave(&["p00", "p01", "p02", "p03", "p04", "p05"]);
-    // Other commands continue no pass, because one raft step can contain hundreds of them.
+    // Other commands do not continue the pass, because one raft step can contain hundreds of them.
     let begun = fleet.runners();
     fleet.world.apply(Op::AcceptRows(AcceptRows::default()));
     assert_eq!(fleet.runners(), begun);

@@ -38,7 +38,7 @@ impl Ledger {
         next
     }
 
-    /// Counts a row. `present` is the assignment before this row, unless it is closed.
+    /// Counts a row. `present` is its assignment before this row, or `None` if that is closed.
     pub(crate) fn count_row(&mut self, row: &ReportRow, present: Option<&AssignmentRecord>) {
         if !self.is_next_row(row) {
             return;

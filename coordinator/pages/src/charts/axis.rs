@@ -10,13 +10,13 @@ use crate::surroundings::{Event, EventKind};
 use crate::times::{Now, date};
 use crate::words::{duration, text};
 
-/// The distances that the times below an axis can have, in seconds. Longer ones are whole days.
+/// The possible intervals between the ticks of an axis, in seconds. Longer ones are whole days.
 const TICKS_S: [i64; 14] =
     [1, 2, 5, 10, 30, 60, 120, 300, 600, 1_800, 3_600, 7_200, 14_400, 43_200];
 const TICKS_MAX: f64 = 9.0;
 /// How many events are drawn, newest first.
 const EVENTS_MAX: usize = 60;
-/// How many characters of the name of an event are above the axis.
+/// How many characters of an event's name are shown above the axis.
 const NAME_MAX: usize = 20;
 
 /// A time in seconds since 1970.
@@ -29,7 +29,7 @@ pub(crate) fn seconds(at: Timestamp) -> f64 {
 pub(crate) struct Axis {
     pub(crate) from: f64,
     pub(crate) to: f64,
-    /// If set, times are written as their distance from this one.
+    /// If set, ticks are labelled with the time elapsed since this moment.
     pub(crate) zero: Option<f64>,
     behind: Vec<Markup>,
     words: Vec<Label>,
@@ -45,7 +45,7 @@ impl Axis {
         Axis::new(from, from + history.step_seconds as f64 * history.total.good.len() as f64)
     }
 
-    /// The place of a time, from 0 to 1.
+    /// The position of a time on the axis, from 0 to 1.
     pub(crate) fn x(&self, at: f64) -> f64 {
         ((at - self.from) / (self.to - self.from)).clamp(0.0, 1.0)
     }
@@ -90,13 +90,13 @@ impl Axis {
         }
     }
 
-    /// Round times on the clock of the viewer, or round distances from `zero`.
+    /// The tick labels: round times in the viewer's time zone, or round offsets from `zero`.
     fn ticks(&self, now: Now<'_>) -> Vec<Label> {
         let wanted = (self.to - self.from) / TICKS_MAX;
         let step_s = TICKS_S.into_iter().find(|step| *step as f64 >= wanted);
         let label = |at: f64, text| Label { at: self.x(at), text, is_centred: true };
         if let Some(zero) = self.zero {
-            // The number is limited, because a wrong clock can put `zero` years before the axis.
+            // Limit the number of ticks: a wrong clock can put `zero` years before the axis.
             let step_s = step_s.map_or(wanted, |s| s as f64);
             let offsets = (0..=TICKS_MAX as u32).map(|n| f64::from(n) * step_s);
             let text = |s: f64| if s == 0.0 { "0".to_owned() } else { duration(s) };
@@ -137,7 +137,7 @@ impl Axis {
     }
 }
 
-/// The beginning of a name, without half a word.
+/// Shortens a long name, if possible at a word boundary.
 fn first_words(name: &str) -> String {
     let Some((end, _)) = name.char_indices().nth(NAME_MAX) else { return name.to_owned() };
     format!("{}…", name[..end].rsplit_once(' ').map_or(&name[..end], |(words, _)| words))

@@ -11,16 +11,16 @@ use super::plot::pc;
 const WIDTHS: [f64; 2] = [340.0, 760.0];
 const CHARACTER_PX: f64 = 7.2;
 
-/// A word at a share of the width.
+/// A label on an axis. `at` is its position as a share of the width.
 pub(crate) struct Label {
     pub(crate) at: f64,
     pub(crate) text: String,
-    /// Whether the word is centred on its place. Otherwise it stands beside it.
+    /// Whether the label is centred on its position. Otherwise it is drawn next to it.
     pub(crate) is_centred: bool,
 }
 
 impl Label {
-    /// The anchor of the text, the share of the text that lies before it, and its distance.
+    /// The SVG text anchor, the share of the text to the left of it, and the offset in pixels.
     fn anchor(&self) -> (&'static str, f64, i32) {
         match (self.is_centred, self.at > 0.6) {
             (true, _) => ("middle", 0.5, 0),
@@ -29,7 +29,7 @@ impl Label {
         }
     }
 
-    /// Takes the room of the word on an axis of this width, if it is free.
+    /// Reserves the label's space on an axis of this width. Returns false if it does not fit.
     fn take_room(&self, width: f64, taken: &mut Vec<Range<f64>>) -> bool {
         let (_, before, distance) = self.anchor();
         let length = self.text.chars().count() as f64 * CHARACTER_PX;
@@ -45,7 +45,7 @@ impl Label {
     }
 }
 
-/// Draws one line of words. Of two that collide, the first one stays.
+/// Draws one line of labels. If two collide, only the first one is drawn.
 pub(crate) fn labels(all: &[Label]) -> Markup {
     let (mut on_phone, mut on_desk) = (Vec::new(), Vec::new());
     html! {

@@ -1,15 +1,15 @@
-//! Lines, areas and strips of values at equal distances. A line stops where there is no value.
+//! Draws evenly spaced values as lines, areas and strips. A line stops at a missing value.
 
 use std::ops::Range;
 
 use maud::{Markup, html};
 
-/// A share as a length in a drawing.
+/// Formats a share as an SVG length in percent.
 pub(crate) fn pc(share: f64) -> String {
     format!("{:.2}%", share * 100.0)
 }
 
-/// The ranges of neighbours that have a value, or of those that have none.
+/// The index ranges of consecutive values that are present (`has_value`), or that are missing.
 fn stretches(values: &[Option<f64>], has_value: bool) -> impl Iterator<Item = Range<usize>> {
     let mut end = 0;
     values.chunk_by(|a, b| a.is_some() == b.is_some()).filter_map(move |chunk| {
@@ -18,8 +18,8 @@ fn stretches(values: &[Option<f64>], has_value: bool) -> impl Iterator<Item = Ra
     })
 }
 
-/// Shares of bad runs. Good is a flat line, trouble rises from it, and no data is dotted. A share
-/// below `loud_from` stays grey.
+/// Draws the share of bad runs in each step. The line is flat without bad runs, rises with them,
+/// and is dotted without data. A share below `loud_from` stays grey.
 pub(crate) fn strip(shares: &[Option<f64>], loud_from: f64, height: u32, name: &str) -> Markup {
     let base = |has_value| -> String {
         stretches(shares, has_value).map(|r| format!("M{} 19h{}", r.start, r.len())).collect()
@@ -72,7 +72,7 @@ pub(crate) struct Plot {
 }
 
 impl Plot {
-    /// The height of a value as a share, from the top.
+    /// The vertical position of a value: 0 at the top, 1 at the bottom.
     pub(crate) fn y(&self, value: f64) -> f64 {
         1.0 - (value / self.top).clamp(0.0, 1.0)
     }
@@ -122,7 +122,8 @@ impl Plot {
     }
 }
 
-/// Shows `usual`. Under the pointer, the script shows the value at that time.
+/// Shows the text `usual`. While the pointer is over the chart, the script shows the value at that
+/// time instead.
 pub(crate) fn readout(
     usual: &str,
     values: &[Option<f64>],

@@ -13,11 +13,11 @@ use crate::words::{count, duration, text, thousands};
 
 /// How many faults, and how many probers of a probe, get a row.
 const ROWS_MAX: usize = 8;
-/// The places on the axis. Runs at the same place share a stroke.
+/// The number of distinct positions on the axis. Runs at the same position share a stroke.
 const PLACES: usize = 500;
 const BURN_STEPS: usize = 200;
 
-/// A time on the axis, with its class and its word.
+/// A period on the axis: start, end, CSS class and label.
 type Bar = (f64, f64, &'static str, String);
 
 pub(super) fn chart(day: &GameDay, now: Now<'_>) -> Markup {
@@ -51,7 +51,7 @@ pub(super) fn chart(day: &GameDay, now: Now<'_>) -> Markup {
     }
 }
 
-/// Bars with their words in them, where they fit.
+/// Draws bars, each with its label inside if the label fits.
 fn bars(axis: &Axis, name: &str, all: &[Bar]) -> Markup {
     html! {
         svg.bars height="20" role="img" aria-label=(name) {
@@ -111,12 +111,13 @@ fn runs(axis: &Axis, probe: &Lane) -> Markup {
     lane(&html! { b { (name) } " " small { "runs by prober" } }, &drawing, &value)
 }
 
-/// The name with which the details of an event begin: that of its probe or alert.
+/// The name of the probe or alert that an event is about. The event's details begin with it.
 fn subject(event: &Happening) -> &str {
     event.detail.split([':', ' ']).next().unwrap_or_default()
 }
 
-/// The times between two kinds of events. A probe with several targets begins once for each.
+/// The periods from a `begin` event to its `end` event. A probe with several targets has these
+/// events for each target, so overlapping periods are merged.
 fn periods(day: &GameDay, name: &str, [begin, end]: [&str; 2], until: f64) -> Vec<(f64, f64)> {
     let mut events: Vec<&Happening> = day.timeline.iter().filter(|e| subject(e) == name).collect();
     events.sort_by_key(|event| event.at);
@@ -155,7 +156,7 @@ fn verdict(axis: &Axis, day: &GameDay, probe: &str) -> Markup {
     html! { @if !down.is_empty() { (lane(&name, &drawing, &value)) } }
 }
 
-/// The scale is logarithmic, and the limit is in the middle.
+/// Draws the burn rates of an alert. The scale is logarithmic, and the limit is in the middle.
 fn burn_rate(axis: &Axis, alert: &Lane) -> Markup {
     let sampled = |of: fn(&BurnSample) -> f64| -> Vec<Option<f64>> {
         let ends = (1..=BURN_STEPS).map(|step| step as f64 / BURN_STEPS as f64);

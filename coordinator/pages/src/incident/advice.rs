@@ -1,5 +1,5 @@
-//! What to do in an incident. To go back to what worked comes first, because it helps before the
-//! cause is understood. The steps that the owners wrote follow.
+//! What to do in an incident. A rollback comes first, because it helps before the cause is
+//! understood. The steps that the owners wrote follow.
 
 use jiff::Timestamp;
 use maud::{Markup, html};
@@ -33,7 +33,7 @@ impl Advice<'_> {
             .filter(|c| c.kind == EventKind::Deploy && !c.rollback.is_empty());
         let lines = self.steps.iter().flat_map(|steps| steps.lines()).map(without_bullet);
         let lines: Vec<&str> = lines.filter(|line| !line.is_empty()).take(STEPS_MAX).collect();
-        // The notification says the same about rollback and runbook, but without buttons.
+        // Skip the lines of the notification that repeat what the page already shows.
         let is_new = |line: &&str| {
             (change.is_none() || !line.contains("go back: `"))
                 && self.runbook.is_none_or(|url| !line.contains(url))

@@ -1,4 +1,4 @@
-//! The list of incidents: which are open, and who has them?
+//! The list of incidents. It shows which are open, and whether a person is handling them.
 
 use maud::{Markup, html};
 

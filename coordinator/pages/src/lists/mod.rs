@@ -1,7 +1,7 @@
 //! The lists of probes, SLOs, incidents and game days.
 //!
-//! Like the overview, each list begins with its answer, and shows trouble before the quiet rest.
-//! Its filter is part of the address.
+//! Like the overview, each list begins with a one-sentence summary, and shows the items with
+//! problems first. Its filter is part of the URL.
 
 mod game_days;
 mod incidents;

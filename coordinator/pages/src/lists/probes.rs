@@ -19,10 +19,10 @@ const TARGET_CHARS_MAX: usize = 60;
 const COLUMNS: Columns =
     Columns("of-probes", &["Probe", "Target", "Newest runs", "Last run", "For"]);
 
-/// One page of the probes that contain some words.
+/// One page of the probes that match a filter.
 #[derive(Debug, Clone, Default)]
 pub struct ProbeList {
-    /// The words.
+    /// The words of the filter.
     pub words: String,
     /// The number of the page, from 1.
     pub page: usize,
@@ -41,7 +41,7 @@ pub struct ProbeList {
 /// A probe, described by its worst target.
 #[derive(Debug, Clone, Default)]
 pub struct ProbeRow {
-    /// Its names.
+    /// Its name and namespace.
     pub metadata: Metadata,
     /// `down`, `unknown`, `paused` or `up`.
     pub state: &'static str,

@@ -4,10 +4,10 @@ use maud::{Markup, html};
 
 use crate::words::{text, thousands};
 
-/// How many rows a table shows. The filter finds the others.
+/// How many rows a table shows. The viewer can find the others with the filter.
 const ROWS_MAX: usize = 100;
 
-/// Whether each of the words is in one of the texts, in any case.
+/// Whether each of the words is in one of the texts, ignoring case.
 pub fn contains_words(texts: &[&str], words: &str) -> bool {
     let has = |word: String| texts.iter().any(|text| text.to_lowercase().contains(&word));
     words.split_whitespace().map(str::to_lowercase).all(has)

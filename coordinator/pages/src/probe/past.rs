@@ -9,7 +9,7 @@ use crate::surroundings::Event;
 use crate::times::{Now, moment};
 use crate::words::{count, duration, percent, text, thousands};
 
-/// The ranges that a viewer can choose: the word in the address, the name, and the hours.
+/// The ranges that a viewer can choose: the key in the URL, the label, and the length in hours.
 pub const RANGES: [(&str, &str, usize); 5] = [
     ("3h", "3\u{a0}hours", 3),
     ("24h", "24\u{a0}hours", 24),
@@ -17,7 +17,7 @@ pub const RANGES: [(&str, &str, usize); 5] = [
     ("30d", "30\u{a0}days", 30 * 24),
     ("90d", "90\u{a0}days", 90 * 24),
 ];
-/// A day is red from this share of bad runs, which is about 3 minutes.
+/// A day is red if at least this share of its runs is bad. That is about 3 minutes of outage.
 const BAD_DAY: f64 = 0.002;
 
 /// The uptime of four periods, and a cell for each day. `hours` has 90 days in steps of an hour.
@@ -49,8 +49,9 @@ pub(super) fn uptime(hours: &History, runs_per_second: f64, now: Now<'_>) -> Mar
     }
 }
 
-/// The bad runs of the newest hours as the time of a full outage. An hour that has only some of its
-/// runs, such as the present one, counts by the hour before it or by the present schedule.
+/// Converts the bad runs of the newest hours to the duration of a full outage. An hour may have
+/// only some of its runs, as the current one does. So its rate of runs is taken to be at least that
+/// of the hour before, and at least that of the current schedule.
 fn downtime_s(hours: &Series, steps: usize, runs_per_second: f64) -> f64 {
     let rate = |hour: usize| (hours.good[hour] + hours.bad[hour]).max(1) as f64 / 3_600.0;
     let of_hour = |hour: usize| {
@@ -59,7 +60,7 @@ fn downtime_s(hours: &Series, steps: usize, runs_per_second: f64) -> f64 {
     (0..hours.bad.len()).rev().take(steps).map(of_hour).sum()
 }
 
-/// The chart of a range. `range` is its word in [`RANGES`], or empty for a selected one.
+/// The chart of a range. `range` is its key in [`RANGES`], or empty if it was selected in a chart.
 pub(super) fn chart(history: &History, range: &str, events: &[Event], now: Now<'_>) -> Markup {
     let mut axis = Axis::of(history);
     axis.add_events(events, now);
@@ -133,7 +134,7 @@ fn bad_runs(history: &History) -> Markup {
     let [good, bad] = [&total.good, &total.bad].map(|counts| counts.iter().sum::<u64>());
     let (shares, sum) =
         (total.bad_shares(), format!("{} of {}", thousands(bad), thousands(good + bad)));
-    // A tenth of 5 minutes is red. The same outage must stay red in a longer step.
+    // 30 s of outage are red: a tenth of a 5-minute step, and a smaller share of a longer step.
     let drawing = strip(&shares, (30.0 / step_s).max(BAD_DAY), 28, "All zones");
     let name = html! { "Bad runs " small { "share in " (duration(step_s)) } };
     lane(&name, &drawing, &readout(&sum, &shares, percent))
@@ -184,7 +185,8 @@ fn phases(zone: &Series) -> Markup {
     html! { @if stack.len() > 1 { (lane(&name, &drawing, &values)) } }
 }
 
-/// A zone is compared with its own usual value, because distance is not a fault.
+/// Draws the latency and bad runs of a zone. The scale follows the zone's own usual latency,
+/// because a distant zone is slower without being broken.
 fn of_zone(zone: &Series) -> Markup {
     let usual = median(&zone.p95_seconds);
     let plot = Plot { steps: zone.good.len(), top: 2.0 * usual.unwrap_or(1.0), height: 26 };

@@ -7,13 +7,13 @@ use serde::Serialize;
 #[derive(Debug, Clone, Default, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct PublicStatus {
-    /// The name by which users know the whole.
+    /// The name by which users know the whole site or product.
     pub title: String,
     /// Its home page, or empty.
     pub home_url: String,
-    /// When this was true, to the minute.
+    /// The time that this status describes, to the minute.
     pub as_of: Timestamp,
-    /// Whether a quorum confirms it.
+    /// Whether a quorum of coordinators has confirmed this status.
     pub is_live: bool,
     /// The services.
     pub services: Vec<Service>,
@@ -48,7 +48,7 @@ pub struct Service {
     pub name: String,
     /// Whether it works.
     pub state: ServiceState,
-    /// The head of the page while only this service is down, or empty.
+    /// The headline of the page while only this service is down, or empty.
     #[serde(skip)]
     pub when_down: String,
     /// From where it cannot be reached.
@@ -73,7 +73,7 @@ pub struct Day {
 #[derive(Debug, Clone, Default, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct News {
-    /// The number by which it is corrected.
+    /// The number that identifies this item when a person corrects or withdraws it.
     #[serde(skip)]
     pub number: u64,
     /// The name of the service.

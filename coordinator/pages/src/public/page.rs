@@ -10,7 +10,7 @@ use crate::shell::{Tone, skeleton};
 use crate::times::{Now, Zone, date, moment};
 use crate::words::{duration, names, text};
 
-/// How many entries "Earlier" has.
+/// The most entries in the section "Earlier".
 const EARLIER_MAX: usize = 20;
 
 /// Builds the status page. `style` is the address of the style sheet.
@@ -171,7 +171,7 @@ fn planned(status: &PublicStatus, now: Now<'_>) -> Markup {
     }
 }
 
-/// The news of incidents that are over, and the outages for which nobody wrote news.
+/// The news of incidents that are over, and the outages that have no news.
 fn earlier(status: &PublicStatus, now: Now<'_>) -> Markup {
     let over = status.news.iter().filter(|news| !news.is_current);
     let mut all: Vec<_> = over.map(|news| (news.at, entry(&news.headline, &news.text))).collect();

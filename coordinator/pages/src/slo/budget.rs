@@ -1,4 +1,4 @@
-//! The budget of an SLO, past and ahead, and what spent it.
+//! The budget of an SLO: its history, its forecast, and the failures that spent it.
 
 use jiff::{SignedDuration, Timestamp};
 use maud::{Markup, html};
@@ -10,7 +10,7 @@ use crate::times::{Now, moment};
 use crate::view::Slo;
 use crate::words::{count, duration, percent, thousands};
 
-/// The steps of the chart in the past window. The window ahead has as many, and some more.
+/// The number of chart steps in the past window. The forecast has a tenth more.
 const STEPS: usize = 240;
 /// How many failures get a letter, the most expensive ones first.
 const SPENDERS_MAX: usize = 10;
@@ -85,7 +85,7 @@ pub(super) fn budget(
 fn chart(spending: &Spending, spenders: &[Spender<'_>], now: Now<'_>) -> Markup {
     let (now_s, window_s) = (seconds(now.at), spending.window_hours as f64 * 3_600.0);
     let plot = Plot { steps: 2 * STEPS + STEPS / 10, top: 1.0, height: 230 };
-    // The end of a step, so that the last step of the past has the present budget.
+    // Use the end of each step, so that the last step of the past shows the current budget.
     let time = |step: usize| now_s + ((step + 1) as f64 / STEPS as f64 - 1.0) * window_s;
     let mut axis = Axis::new(now_s - window_s, time(plot.steps - 1));
     axis.add_band(now_s, axis.to, "ahead");
@@ -112,7 +112,8 @@ fn chart(spending: &Spending, spenders: &[Spender<'_>], now: Now<'_>) -> Markup 
     axis.draw(now, "wide", &lane(&html! {}, &drawing, &value))
 }
 
-/// The letter of each failure, where the line falls. A letter that would cover another moves down.
+/// Draws the letter of each failure where the budget line drops. A letter that would cover another
+/// moves down.
 fn keys(axis: &Axis, plot: &Plot, spending: &Spending, spenders: &[Spender<'_>]) -> Markup {
     let mut places: Vec<(f64, f64)> = Vec::new();
     for spender in spenders {
@@ -126,7 +127,7 @@ fn keys(axis: &Axis, plot: &Plot, spending: &Spending, spenders: &[Spender<'_>])
     }
     html! {
         @for (spender, (x, y)) in spenders.iter().zip(places) {
-            // The left edge belongs to the numbers of the grid.
+            // Keep the left edge free for the labels of the grid.
             @if x > 0.05 && y < 0.92 {
                 svg.key.wideonly[x < 0.17] x=(pc(x)) y=(pc(y)) width="1" height="1" {
                     circle.(spender.class()) cx="-11" cy="11" r="9" {}

@@ -36,7 +36,7 @@ pub(super) fn sensitivity(slo: &Slo) -> Markup {
 
 fn row(slo: &Slo, percentage: f64) -> Markup {
     let times = || slo.rules.iter().map(|rule| (rule, fires_after(rule, percentage / 100.0)));
-    // The first page counts, and without a page the first ticket.
+    // Show the earliest rule that pages. If none does, show the earliest one that makes a ticket.
     let firing = times().filter_map(|(rule, after)| Some((!is_urgent(&rule.severity), after?)));
     let first = firing.min_by_key(|(can_wait, after)| (*can_wait, *after as u64));
     html! {

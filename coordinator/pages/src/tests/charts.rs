@@ -1,4 +1,4 @@
-//! Tests of what the pages make of histories, events and budgets.
+//! Tests of how the pages draw histories, events and budgets.
 
 use super::samples::{self, of, site};
 use crate::*;

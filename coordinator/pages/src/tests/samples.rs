@@ -173,7 +173,7 @@ pub(super) fn maintenance() -> Value {
     json!({"metadata": metadata("patching"), "status": status})
 }
 
-/// The first page with so many probes in each state.
+/// The overview with the given number of probes in each state.
 pub(super) fn view(probes: &[(usize, &str)], alerts: &[&Value]) -> Overview {
     let mut view = Overview { alerts: of(json!({"items": alerts})), ..Overview::default() };
     for (count, verdict) in probes {

@@ -50,11 +50,11 @@ views! {
         what: String,
         /// Within which time.
         within_seconds: Option<f64>,
-        /// Another limit.
+        /// The limit, if it is not a duration.
         limit: String,
         /// How long it took.
         measured_seconds: Option<f64>,
-        /// What else was measured.
+        /// The measured value, if it is not a duration.
         text: String,
         /// Whether it was met.
         ok: bool,
@@ -114,7 +114,7 @@ views! {
         interval_seconds: f64,
         /// How many runs.
         count: u64,
-        /// `good`, or why not.
+        /// `good`, or the reason why the runs were not good.
         reason: String,
     }
 

@@ -1,5 +1,5 @@
-//! Handles raft's `Ready`: persists new entries, and applies committed ones, in place or beside the
-//! member ([`crate::apply_job`]). Raft prescribes the order of these steps; see the documentation
+//! Handles raft's `Ready`: persists new entries, and applies committed ones, in place or on another
+//! thread ([`crate::apply_job`]). Raft prescribes the order of these steps; see the documentation
 //! of its crate.
 
 use probity_core::State;
@@ -191,7 +191,7 @@ impl Replica {
         self.beside.run = Some(Box::new(run));
     }
 
-    /// Whether a job has the state. [`Replica::state`] must not be read then.
+    /// Whether a job holds the state on another thread. [`Replica::state`] must not be read then.
     pub fn is_applying(&self) -> bool {
         self.beside.is_running()
     }

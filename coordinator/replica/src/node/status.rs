@@ -1,4 +1,4 @@
-//! What a member says about itself.
+//! The accessors for a member's identity, role, state and status.
 
 use std::collections::BTreeMap;
 

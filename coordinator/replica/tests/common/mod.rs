@@ -114,7 +114,7 @@ pub struct Net {
     pub disks: BTreeMap<u64, Disk>,
     /// Links that lose all messages, as (from, to).
     pub cut: BTreeSet<(u64, u64)>,
-    /// The error that ended a member.
+    /// The error that stopped each member.
     pub ended: BTreeMap<u64, Fatal>,
     pub replies: Vec<(u64, u64, Reply)>,
     /// Transfers of leadership that have begun, with the leader of that time.

@@ -22,7 +22,7 @@ use super::error::{ViewError, not_found};
 use super::incremental::StateReader;
 use crate::node::{Live, ProposeError};
 
-/// How many checks one read adds up. Its probes share this number equally.
+/// The most checks that one read adds up. The probes of the read share this limit equally.
 const CHECKS_MAX: usize = 500;
 
 /// A probe, or one of its targets.
@@ -46,7 +46,7 @@ impl HistoryOf {
     }
 }
 
-/// Reads one history for each of `probes`, in their order. The caller checks who may see them.
+/// Reads one history for each of `probes`, in their order. The caller must check access rights.
 pub(crate) async fn histories(
     node: &impl StateReader,
     probes: Vec<HistoryOf>,

@@ -1,17 +1,17 @@
-//! The time that a read of the history asks for, and the steps that answer it.
+//! The period that a history request asks for, and how it is divided into steps.
 
 use probity_core::history::Tier;
 
-/// Without a step, an answer has about this many steps at most.
+/// If a request gives no step length, its answer has at most about this many steps.
 const STEPS_USUAL: i64 = 360;
 
-/// The time that a reader asks for.
+/// The period that a reader asks for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Period {
     pub(crate) length_us: i64,
     /// `None`: until now.
     pub(crate) until_us: Option<i64>,
-    /// It is rounded up to whole buckets. `None`: a step that suits a chart.
+    /// The length of a step, rounded up to whole buckets. `None`: a step that suits a chart.
     pub(crate) step_us: Option<i64>,
 }
 

@@ -1,4 +1,4 @@
-//! Adds buckets up to the steps of an answer.
+//! Sums the buckets of the history into the steps of an answer.
 //!
 //! Counts are exact. If a step has several buckets or targets, its durations are their mean,
 //! weighted by good runs.
@@ -10,14 +10,14 @@ use probity_pages::history::{Durations, History, Series};
 
 use super::period::Steps;
 
-/// An answer has this many zones. Further ones count in the zone without a name.
+/// Maximum number of named zones in an answer. Further zones are merged into one without a name.
 const ZONES_MAX: usize = 16;
 
 #[derive(Debug, Clone, Copy, Default)]
 struct Step {
     counts: Counts,
     weight: f64,
-    /// Three percentiles, then the phases.
+    /// Weighted sums of durations: three percentiles, then the phases of a run.
     weighted_us: [f64; 8],
 }
 

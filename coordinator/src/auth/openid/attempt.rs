@@ -24,12 +24,12 @@ impl Attempt {
         URL_SAFE_NO_PAD.encode(digest(&SHA256, format!("{purpose}{}", self.verifier).as_bytes()))
     }
 
-    /// What the answer of the provider must repeat.
+    /// The `state` parameter, which the provider's answer must repeat.
     pub(crate) fn state(&self) -> String {
         self.hash("state ")
     }
 
-    /// What the token must repeat.
+    /// The nonce, which the ID token must repeat.
     pub(super) fn nonce(&self) -> String {
         self.hash("nonce ")
     }

@@ -54,7 +54,7 @@ probity_rpc::config_object! {
         /// Roles of each group, as `GROUP: [viewer, viewer:NAMESPACE]`.
         roles: BTreeMap<String, Vec<String>>,
         /// Lets browsers log in, with `audience` as the id of the client.
-        /// The roles of users then also hold for the buttons of the pages.
+        /// The roles of users then also apply to the buttons of the pages.
         login: Option<LoginConfig>,
     }
 }

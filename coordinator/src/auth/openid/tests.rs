@@ -126,7 +126,7 @@ fn claims(provider: &Provider) -> Value {
     })
 }
 
-/// A token with one other claim.
+/// A token in which one claim has a different value.
 fn token_with(provider: &Provider, claim: &str, value: Value) -> String {
     let mut changed = claims(provider);
     changed[claim] = value;

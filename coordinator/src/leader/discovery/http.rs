@@ -44,7 +44,7 @@ pub(super) async fn query(
 pub(super) async fn client(sources: &Sources, ca_pem: &str) -> Result<reqwest::Client, String> {
     let (policy, authorities) = (sources.policy, ca_pem.to_owned());
     let build = async {
-        // Other namespaces wait for this client too, so it has a turn of its own.
+        // Other namespaces wait for this client too, so it is built in a separate queue.
         sources.parsing.run("\0HTTP clients", move || build_client(policy, &authorities)).await?
     };
     sources.clients.get(ca_pem, build).await

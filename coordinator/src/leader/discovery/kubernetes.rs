@@ -20,7 +20,7 @@ const ACCOUNT: &str = "/var/run/secrets/kubernetes.io/serviceaccount";
 /// Objects per page. A list has at most `PAGES_MAX` pages.
 const PAGE: usize = 500;
 const PAGES_MAX: usize = 100;
-/// The most labels, and the most annotations, that are used of one object.
+/// At most this many labels, and this many annotations, of one object are used.
 const LABELS_MAX: usize = 100;
 /// Longer annotations are skipped. They hold whole documents, which do not select targets.
 const VALUE_BYTES_MAX: usize = 1_024;

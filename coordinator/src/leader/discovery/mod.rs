@@ -98,7 +98,7 @@ pub(crate) async fn run(node: Node, sources: Sources, stop: CancellationToken) {
             (planned, seen_revision) = (BTreeMap::new(), None);
             continue;
         }
-        // The revision is read first: what changes while the jobs are gathered is gathered again.
+        // Read the revision first, so that a change while the jobs are read causes another read.
         let Ok(revision) = node.query(|state, _| state.meta().resource_revision).await else {
             continue;
         };
@@ -150,7 +150,7 @@ fn due_in_turn(
     turns.into_iter().map(|(_, p)| p).collect()
 }
 
-/// Adds a resource that is a probe whose targets are discovered.
+/// Adds a job for the resource if it is a probe whose targets are discovered.
 fn add_job(jobs: &mut Vec<Job>, _: &State, _: &Live<'_>, r: &Resource) {
     if let Some(Spec::Probe(spec)) = &r.spec
         && spec.discovery.is_some()
@@ -164,7 +164,7 @@ fn add_job(jobs: &mut Vec<Job>, _: &State, _: &Live<'_>, r: &Resource) {
     }
 }
 
-/// Plans new and changed probes for now. The others keep their time.
+/// Makes new and changed probes due at once. The others keep their due time.
 fn plan(planned: &mut BTreeMap<(String, String), Planned>, jobs: Vec<Job>) {
     let now = Instant::now();
     let mut old = std::mem::take(planned);
@@ -298,7 +298,7 @@ mod tests {
         plan(&mut planned, jobs.collect());
         let now = Instant::now() + Duration::from_secs(60);
         for (n, p) in planned.values_mut().filter(|p| p.job.namespace == "slow").enumerate() {
-            // These have waited longer than the one of the shop.
+            // These sources have waited longer than the one in the namespace `shop`.
             p.due -= Duration::from_secs(1);
             p.asked = (n < ASKED_MAX - 1).then_some(query);
         }

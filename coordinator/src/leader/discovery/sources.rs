@@ -1,4 +1,4 @@
-//! What all kinds of sources need to be queried: settings, secrets, and turns for parsing.
+//! The context for querying any kind of source: settings, secrets, and the queue for parsing.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -43,7 +43,7 @@ impl Sources {
         &self,
         parse: impl FnOnce() -> Result<T, String> + Send + 'static,
     ) -> Result<T, String> {
-        // No caller of the API has such a name.
+        // The NUL keeps this name apart from those of API callers.
         let caller = format!("\0inventories of {}", self.namespace);
         self.parsing.run(&caller, parse).await?
     }

@@ -7,7 +7,7 @@ use super::delivery::{Delivery, Texts};
 use crate::api::rfc3339;
 
 /// How long Alertmanager keeps an alert that is not sent again. If all coordinators die,
-/// Alertmanager resolves the alert by then.
+/// Alertmanager resolves the alert after this time.
 const ENDS_US: i64 = 300 * 1_000_000;
 
 pub(super) fn alert(delivery: &Delivery, texts: &Texts, now_us: i64) -> Value {

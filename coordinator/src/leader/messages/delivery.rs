@@ -34,15 +34,15 @@ pub(in crate::leader) struct Delivery {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Event {
     Firing,
-    /// A person takes care of the alert.
+    /// A person is handling the alert.
     Acknowledged,
-    /// The person no longer takes care of the alert.
+    /// The person has stopped handling the alert.
     Unacknowledged,
     Resolved,
 }
 
 impl Event {
-    /// The word for programs.
+    /// The machine-readable name of the event.
     pub(super) fn word(self) -> &'static str {
         match self {
             Event::Firing => "firing",
@@ -77,9 +77,10 @@ impl Delivery {
         hash.as_ref()[..16].iter().map(|byte| format!("{byte:02x}")).collect()
     }
 
-    /// The key by which a receiver recognises all notifications of one episode. The id can be too
-    /// long, because it contains the key of a target. A shorter key ends with the number of the
-    /// episode, too, by which `probity_core::alerting::acknowledgements` finds it.
+    /// The key by which a receiver recognises all notifications of one episode. This is the
+    /// episode's id, unless the key of a target makes the id too long. The shorter form also ends
+    /// with the episode's number, which `probity_core::alerting::acknowledgements` uses to find the
+    /// episode.
     pub(super) fn key(&self, bytes_max: usize) -> String {
         let EpisodeRecord { id, namespace, rule, number, .. } = &self.episode;
         if id.len() <= bytes_max { id.clone() } else { format!("{namespace}/{rule}#{number}") }
@@ -107,7 +108,7 @@ pub(super) struct Texts {
 
 impl Texts {
     /// Writes the texts of a notification that is sent at `now_us`. A template of the receiver
-    /// replaces them. If it fails, the text says so: an alert must not be lost to a template.
+    /// replaces them. If it fails, the text says so: a broken template must not lose an alert.
     pub(super) fn of(delivery: &Delivery, now_us: i64) -> Texts {
         let episode = &delivery.episode;
         let annotations: BTreeMap<String, String> = episode

@@ -1,7 +1,7 @@
 //! E-mail: a message with a plain text and the same text as HTML.
 //!
-//! The ids of both mails about an episode are derived from it. So the mail about the end refers to
-//! the first one, and mail programs show both in one thread.
+//! Message ids are derived from the episode. So later mails about an episode can refer to the first
+//! one, and mail programs show them in one thread.
 
 use std::time::{Duration, UNIX_EPOCH};
 
@@ -29,7 +29,7 @@ pub(super) fn mail(
         .subject(shorten(&texts.heading.replace('\n', " "), EMAIL_SUBJECT_MAX))
         .date(sent_at)
         .message_id(Some(id(delivery.event())))
-        // Holiday replies and mailing lists recognise mails from programs by this header.
+        // This header tells auto-responders and mailing lists that a program sent the mail.
         .raw_header(HeaderValue::new(
             HeaderName::new_from_ascii_str("Auto-Submitted"),
             "auto-generated".to_owned(),

@@ -58,7 +58,7 @@ pub(super) fn request(delivery: &Delivery, texts: &Texts) -> Value {
     }
 }
 
-/// The long text. It begins with the title if the message has only a part of it.
+/// The long text. It begins with the full title if the field `message` has only a shortened one.
 fn description(texts: &Texts) -> String {
     let text = match shorten(&texts.title, OPSGENIE_MESSAGE_MAX) == texts.title {
         true => texts.text.clone(),

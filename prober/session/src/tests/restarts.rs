@@ -130,7 +130,7 @@ fn crash_after_a_change_reports_the_open_row_as_prober_off() {
 
 #[test]
 fn older_copy_of_the_store_continues_with_a_new_spool_and_loses_nothing() {
-    // (what the coordinators have of the spool, the first slot of the new spool)
+    // (case, the coordinators' last sequence number, the first slot of the new spool)
     let cases = [
         ("they have newer rows", 3, 102),
         ("they have as many newer rows as the prober has new ones", 5, 102),

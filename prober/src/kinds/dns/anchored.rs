@@ -2,9 +2,9 @@
 //! that the anchor has signed.
 //!
 //! The validator, which continues from here, accepts the keys of a zone in two cases: if each key
-//! is an anchor, or if the parent's DS record lists one. A zone that has a signing key beside its
-//! anchor key meets neither, because its server need not know the parent. So this module proves the
-//! keys, and the caller adds them as anchors.
+//! is an anchor, or if the parent's DS record lists one. A zone that has a signing key in addition
+//! to its anchor key meets neither, because its server need not know the parent. So this module
+//! proves the keys, and the caller adds them as anchors.
 
 use hickory_proto::dnssec::rdata::{DNSKEY, DNSSECRData, RRSIG};
 use hickory_proto::dnssec::{TrustAnchors, Verifier};

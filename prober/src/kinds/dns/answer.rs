@@ -56,7 +56,7 @@ pub(super) fn read(bytes: &[u8], query: &Message) -> ReceivedMessage {
     }
 }
 
-/// The least length of a message with as many questions and records as its header says. The
+/// The minimum length of a message with as many questions and records as its header says. The
 /// library allocates memory for them before it reads them: 6 MB for a message of 50 bytes.
 fn counted_bytes(header: &[u8]) -> usize {
     let count = |at: usize| usize::from(u16::from_be_bytes([header[at], header[at + 1]]));
@@ -80,7 +80,7 @@ pub(super) fn alias_loop(start: &Name, answers: &[Record]) -> bool {
     let mut targets = BTreeMap::new();
     for record in answers {
         if let RData::CNAME(target) = &record.data {
-            // Of several the first one counts.
+            // If a name has several CNAME records, the first one counts.
             targets.entry(record.name.to_lowercase()).or_insert_with(|| target.0.to_lowercase());
         }
     }

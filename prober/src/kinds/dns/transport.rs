@@ -39,7 +39,7 @@ pub(super) fn unsupported(message: String) -> Failure {
     Failure::new(Reason::Unsupported, message)
 }
 
-/// Parses a name of a probe.
+/// Parses a DNS name from a probe as a fully qualified name.
 pub(super) fn name_of(text: &str) -> Result<Name, Failure> {
     let mut name = Name::from_utf8(text)
         .map_err(|e| unsupported(format!("invalid DNS name {text:?}: {e}")))?;
@@ -121,7 +121,7 @@ impl Attempt<'_> {
                 );
                 Err(Failure::new(Reason::DnsUnsolicited, message))
             }
-            // Wait for the time-out of the attempt, because its message names the time.
+            // Wait for the time-out of the attempt, because its message states the duration.
             Err(_) => std::future::pending().await,
         }
     }

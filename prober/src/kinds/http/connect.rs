@@ -160,7 +160,7 @@ impl Exchange<'_> {
             ended = &mut connection => ((&mut work).await, Some(ended)),
         };
         match (done, ended) {
-            // The error of the connection tells more. For example, a server that wants a client
+            // The connection's error is more specific. For example, a server that wants a client
             // certificate reports that before it reads a request (TLS 1.3).
             (Err(Error::Unsent), Some(Err(e))) => Err(failure(&e)),
             (Err(Error::Unsent), None) => match connection.now_or_never() {

@@ -4,8 +4,8 @@
 //! cookies end with the last redirect: neither the next request of a probe nor the next run gets
 //! them.
 //!
-//! Crates for cookies also store them, and bring a list of public suffixes. A chain of at most 20
-//! redirects needs neither.
+//! No cookie crate is used: those also store cookies, and include a list of public suffixes. A
+//! chain of at most 20 redirects needs neither.
 
 use http::header::{HeaderMap, HeaderValue, SET_COOKIE};
 use http::{Uri, uri::Scheme};
@@ -31,7 +31,7 @@ struct Cookie {
 pub(super) struct Cookies(Vec<Cookie>);
 
 impl Cookies {
-    /// Takes the cookies of an answer. Returns the new values.
+    /// Stores the cookies of an answer. Returns the new values.
     pub(super) fn store(&mut self, uri: &Uri, headers: &HeaderMap) -> Vec<String> {
         let mut values = Vec::new();
         for header in headers.get_all(SET_COOKIE) {
@@ -49,8 +49,8 @@ impl Cookies {
         values
     }
 
-    /// The header `Cookie` for a URL, if a redirect has set a cookie for it. `own` is the header of
-    /// the probe: a cookie of the server replaces its cookie of the same name.
+    /// The header `Cookie` for a URL, if a redirect has set a cookie for it. `own` is the probe's
+    /// own `Cookie` header. A cookie from the server replaces one with the same name in `own`.
     pub(super) fn header(&self, uri: &Uri, own: Option<&HeaderValue>) -> Option<HeaderValue> {
         let sent: Vec<&Cookie> = self.0.iter().filter(|cookie| cookie.is_for(uri)).collect();
         if sent.is_empty() {
@@ -124,7 +124,7 @@ fn parse(uri: &Uri, text: &str) -> Option<(Cookie, bool)> {
             }
             "path" if value.starts_with('/') => cookie.path = value.to_owned(),
             "secure" => cookie.only_https = true,
-            // It takes precedence over `expires`.
+            // `max-age` takes precedence over `expires`.
             "max-age" => {
                 (has_age, is_removed) = (true, value.parse::<i64>().is_ok_and(|age| age <= 0));
             }

@@ -28,10 +28,10 @@ use request::Draft;
 use step::{Answer, Shared, Step};
 pub(super) use tokens::Tokens;
 
-/// Larger bodies are checked on another thread.
+/// The largest body that is checked on the run's own thread. Larger ones use another thread.
 const INLINE_BODY_BYTES_MAX: usize = FREE_BYTES as usize;
 
-/// Shorter captured values are not treated as credentials.
+/// Minimum length of a captured value that is treated as a credential.
 const CAPTURED_SECRET_BYTES_MIN: usize = 8;
 
 pub(crate) async fn run(attempt: &mut Attempt<'_>, check: &HttpCheck) -> Result<(), Failure> {

@@ -24,7 +24,7 @@ use super::request::Draft;
 use super::step::{Shared, Step};
 use super::tokens::{Token, cache_key};
 
-/// Maximum size of a token response. A real one has some hundred bytes.
+/// Maximum size of a token response. A real one has a few hundred bytes.
 const ANSWER_BYTES_MAX: u64 = 64 * 1024;
 /// The lifetime of a token if the server does not name it.
 const LIFETIME_DEFAULT: Duration = Duration::from_secs(300);

@@ -34,7 +34,7 @@ impl Tokens {
     }
 }
 
-/// The cache key. It contains the namespace, because only that one may use the secret.
+/// The cache key. It contains the namespace, because only that namespace may use the secret.
 pub(super) fn cache_key(namespace: &str, credentials: &OAuth2ClientCredentials) -> Vec<u8> {
     let mut key = format!("{namespace} ").into_bytes();
     key.extend(credentials.encode_to_vec());

@@ -34,7 +34,7 @@ pub(crate) const EVENTS_PER_PACKET: usize = 8;
 /// How many errors of earlier packets are skipped before a send counts as failed. The kernel
 /// reports such errors on a datagram socket to its next user.
 const STALE_ERRORS_MAX: usize = 4;
-/// How often a run checks whether the reader has caught up, with a pause in between.
+/// How many times a run checks whether the reader has caught up, with a pause in between.
 const CATCH_UP_TRIES: usize = 4;
 const CATCH_UP_PAUSE: Duration = Duration::from_millis(1);
 /// How far the wall clock and the monotonic clock may differ over one round trip. A larger
@@ -91,7 +91,7 @@ struct Shared {
     fd: AsyncFd<IcmpSocket>,
     table: Mutex<Table>,
     sequence: AtomicU16,
-    /// How often the reader has emptied the socket.
+    /// How many times the reader has emptied the socket.
     drained: AtomicU64,
     /// The reader has taken messages from the kernel and not yet delivered them to their runs.
     delivering: AtomicBool,
@@ -199,7 +199,7 @@ impl Session {
 
     /// Whether replies may be missing because this process did not read them in time. This is the
     /// case if the kernel has dropped messages since the run began, or if the reader does not catch
-    /// up within a few milliseconds, and before `until`.
+    /// up within a few milliseconds (or by `until`, if that is earlier).
     pub(crate) async fn reader_is_behind(&self, until: tokio::time::Instant) -> bool {
         let before = self.shared.drained.load(Ordering::Acquire);
         for _ in 0..CATCH_UP_TRIES {
@@ -207,7 +207,7 @@ impl Session {
             if socket.dropped() != self.dropped {
                 return true;
             }
-            // Check the queue first: if it is empty, the reader may still deliver what was in it.
+            // Check the queue before the flag: the reader may still be delivering what it took.
             let nothing_left =
                 socket.unread() == 0 && !self.shared.delivering.load(Ordering::Acquire);
             // The first pass to complete may have begun before this call. The second one has read
@@ -356,7 +356,7 @@ fn round_trip(
 ) -> (Duration, bool, bool) {
     let monotonic = now.saturating_duration_since(pending.sent_at);
     let monotonic_ns = monotonic.as_nanos() as i64;
-    // The rates of the two clocks differ by some hundred parts per million at most.
+    // The rates of the two clocks differ by a few hundred parts per million at most.
     let slack_ns = monotonic_ns / 1_000 + STAMP_SLACK_NS;
     let wall_was_set =
         (wall_now_ns - pending.sent_wall_ns).abs_diff(monotonic_ns) > slack_ns as u64;

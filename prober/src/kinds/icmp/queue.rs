@@ -13,7 +13,7 @@ use super::packet;
 use super::packet::IcmpMessage;
 use super::socket::IcmpSocket;
 
-/// Messages that one system call reads at most.
+/// Maximum number of messages that one system call reads.
 const BATCH_MAX: usize = 32;
 /// The largest message: a payload of 9,000 bytes with its headers.
 const MESSAGE_BYTES_MAX: usize = 9_216;

@@ -73,7 +73,7 @@ pub(crate) struct IcmpSocket {
     /// Whether this is a raw socket. A raw socket receives IPv4 packets with their header, and ICMP
     /// errors as messages.
     pub(crate) raw: bool,
-    /// The identifier in the echo requests. The kernel chooses that of a datagram socket.
+    /// The identifier in the echo requests. For a datagram socket, the kernel chooses it.
     pub(crate) id: u16,
 }
 
@@ -221,7 +221,8 @@ pub(crate) struct ReceiveQueue {
     pub(crate) packets_max: u32,
 }
 
-/// The receive queue of a socket. If the kernel does not report it, it has no drops and no limit.
+/// The receive queue of a socket. If the kernel gives no data, the result has no drops and no
+/// limit.
 pub(crate) fn queue(socket: &impl AsFd) -> ReceiveQueue {
     getsockopt(&socket.as_fd(), MemoryInfo).map_or(
         ReceiveQueue { dropped: 0, packets_max: u32::MAX },

@@ -17,9 +17,9 @@ use rustls::{ClientConfig, DigitallySignedStruct, RootCertStore, SignatureScheme
 use super::super::{Failure, certificate};
 use crate::cache::Cache;
 
-/// Cached configurations, of some kilobytes each.
+/// Size of each generation of the configuration cache. A configuration takes a few kilobytes.
 const CONFIGS_MAX: usize = 512;
-/// Certificate chains whose facts are cached.
+/// Size of each generation of the cache for the facts of certificate chains.
 const CHAINS_MAX: usize = 2_048;
 
 pub(super) type ConfigKey = (TlsOptions, Vec<Vec<u8>>, String);

@@ -79,7 +79,7 @@ async fn cookies_of_a_redirect_are_sent_back() {
         match request.split(' ').nth(1).unwrap_or_default() {
             "/visit" if has("cookie: lang=de; seen=1\r\n") => ok_with(b"welcome", ""),
             "/visit" => empty_answer("302 Found", "location: /visit\r\nset-cookie: seen=1\r\n"),
-            // This server sets the same cookie for ever.
+            // This server redirects forever, and sets the same cookie each time.
             _ => empty_answer("302 Found", "location: /loop\r\nset-cookie: seen=1\r\n"),
         }
     })

@@ -1,4 +1,4 @@
-//! What requests contain, also those that use values of earlier ones.
+//! The content of requests, including values captured from earlier responses.
 
 use probity_prober::policy::AddressPolicy;
 use probity_proto::v1::Reason;

@@ -61,8 +61,8 @@ async fn secrets_are_sent_but_never_reported() {
     }
 }
 
-/// Without this check, everyone who may apply a probe could send a secret to a server of their own.
-/// The host that stores the secret decides who may use it.
+/// Without this check, any user who may apply a probe could send a secret to their own server. The
+/// host that stores the secret decides which probes may use it.
 #[tokio::test]
 async fn secrets_are_sent_only_to_allowed_hosts_and_namespaces() {
     let secrets = tempfile::tempdir().expect("a directory");

@@ -50,8 +50,8 @@ async fn send_answer(stream: &mut Stream, response: http::response::Builder, bod
     let _ = stream.send_data(Bytes::copy_from_slice(body.as_bytes())).await;
 }
 
-/// Returns the request as the body of the answer. The path `/redirect` redirects to the header
-/// `x-to`.
+/// Returns the request as the body of the answer. The path `/redirect` redirects to the URL in the
+/// header `x-to`.
 async fn echo(request: Request<()>, mut stream: Stream) {
     let mut body = Vec::new();
     while let Ok(Some(mut data)) = stream.recv_data().await {

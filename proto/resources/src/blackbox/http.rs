@@ -15,7 +15,7 @@ pub struct Http {
     pub valid_status_codes: Vec<u32>,
     /// Valid HTTP versions, such as "1.1" or "2". Empty: any.
     pub valid_http_versions: Vec<String>,
-    /// The request method, in the case in which it was written.
+    /// The request method as written, without converting it to upper case.
     pub method: String,
     /// Request headers, sorted by name.
     pub headers: BTreeMap<String, String>,
@@ -239,8 +239,8 @@ fn http_headers(f: &mut Fields<'_>, mistakes: &mut Mistakes) -> Vec<(String, Sec
     found
 }
 
-/// Reads `proxy_url`. The proxy always resolves the names, as `skip_resolve_phase_with_proxy`
-/// requests.
+/// Reads `proxy_url`. `skip_resolve_phase_with_proxy` is accepted but has no effect, because the
+/// proxy always resolves the names.
 fn proxy(f: &mut Fields<'_>, mistakes: &mut Mistakes) -> Option<Secret> {
     f.flag("skip_resolve_phase_with_proxy", mistakes);
     let url = f.get("proxy_url")?.parsed(mistakes, |text| {

@@ -38,7 +38,7 @@ const SECRET_KEYS: [&str; 8] = [
     "proxy_url",
 ];
 
-/// A file without problems.
+/// A valid `blackbox.yml`.
 #[derive(Debug, Clone, Default)]
 pub struct Config {
     /// The modules, by name.
@@ -137,8 +137,8 @@ fn module(mut f: Fields<'_>, shown: Value, mistakes: &mut Mistakes) -> Option<Mo
         }
     };
     let timeout_us = f.duration("timeout", mistakes).unwrap_or(0);
-    // Like blackbox_exporter, this checks the sections of other probers just as strictly, and does
-    // not use them.
+    // As in blackbox_exporter, the sections of other probers are checked just as strictly, although
+    // they are not used.
     let http = section(&mut f, "http", word, mistakes, http::http);
     let tcp = section(&mut f, "tcp", word, mistakes, net::tcp);
     let dns = section(&mut f, "dns", word, mistakes, net::dns);

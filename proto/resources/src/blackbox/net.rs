@@ -157,7 +157,7 @@ pub struct Dns {
 pub struct Section {
     /// The run is bad if a record matches one of these.
     pub fail_if_matches: Vec<String>,
-    /// The run is bad if all records match one of these.
+    /// The run is bad if every record matches all of these.
     pub fail_if_all_match: Vec<String>,
     /// The run is bad if a record does not match one of these.
     pub fail_if_not_matches: Vec<String>,
@@ -266,7 +266,7 @@ impl Default for Icmp {
 
 pub(super) fn icmp(f: &mut Fields<'_>, _used: bool, mistakes: &mut Mistakes) -> Icmp {
     let payload = f.int("payload_size", 0..=PAYLOAD_BYTES_MAX, mistakes).unwrap_or(0) as u32;
-    // In blackbox_exporter, 0 means the system's default. The default of the option is 64.
+    // In blackbox_exporter, 0 means the system's default. Here, both 0 and no value mean 64.
     let ttl = f.int("ttl", 0..=255, mistakes).map_or(64, |ttl| ttl as u32);
     Icmp {
         ip: ip(f, mistakes),

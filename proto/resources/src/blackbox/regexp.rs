@@ -58,8 +58,8 @@ fn translate(pattern: &str) -> Result<String, &'static str> {
                 out.push('\\');
                 out.push(c);
             }
-            // At the beginning of a class, the first of two hyphens begins a range. Elsewhere, it
-            // makes a range that ends with the second one.
+            // Two hyphens in a class. At its beginning, the first one is the start of a range.
+            // Elsewhere, the first one is the range operator, and the second one ends the range.
             '-' if class
                 && rest.peek() == Some(&'-')
                 && (out.ends_with('[') || out.ends_with("[^")) =>

@@ -1,4 +1,4 @@
-//! The documentation of the fields that probes of several protocols have.
+//! The documentation of the probe fields that several protocols share.
 
 use super::row::Row;
 

@@ -14,7 +14,7 @@ const REGEX_STEPS: u64 = 1_000;
 /// The properties that make a path slow.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Effort {
-    /// How often lists of selectors can select the same value.
+    /// How many times lists of selectors, such as `[0,0]`, can select the same value.
     repeats: u64,
     /// The number of `..`. Each one after the first finds a value once for each level above it.
     descents: u32,
@@ -30,7 +30,7 @@ impl Effort {
     pub fn of(path: &str) -> Effort {
         let mut effort = Effort { repeats: 1, descents: 0, whole: 0, regexes: 0 };
         let outside = without_strings(path);
-        // For each open bracket: whether it is a list of selectors, and how many there are.
+        // For each open bracket: whether it is a list of selectors, and its number of items.
         let mut open: Vec<(bool, u64)> = Vec::new();
         for c in outside.chars() {
             match c {

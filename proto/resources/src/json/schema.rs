@@ -1,4 +1,4 @@
-//! Estimates how often the schemas in a JSON Schema are evaluated on one value, at most.
+//! Estimates the maximum number of schema evaluations that a JSON Schema causes on one value.
 //!
 //! References let a short schema stand for a long one: thirty definitions that each use the next
 //! one twice cause 2^30 evaluations. A definition that uses itself twice doubles the evaluations
@@ -118,7 +118,8 @@ pub fn evaluations(schema: &Value) -> Result<u64, String> {
 struct Counter<'s> {
     root: &'s Value,
     anchors: BTreeMap<&'s str, &'s serde_json::Map<String, Value>>,
-    /// The results by address and remaining levels. `None` while a schema is being counted.
+    /// The counts by the schema's memory address and the remaining levels. `None` while a schema is
+    /// being counted.
     known: BTreeMap<(usize, usize), Option<u64>>,
     nested: usize,
 }

@@ -11,7 +11,7 @@ use super::super::read::{At, Fields};
 
 /// Limit for the alerts of one probe. Each target has all of them.
 const ALERTS_MAX: usize = 20;
-/// A window for slow runs must have room for this many of them on each prober.
+/// The window of a `slowerThan` alert must cover at least this many runs of each prober.
 const WINDOW_RUNS_MIN: u64 = 2;
 const DEFAULT_WINDOW_US: u64 = 10 * 60 * 1_000_000;
 const CONDITIONS: [&str; 3] = ["downFor", "certificateExpiresWithin", "slowerThan"];
@@ -47,7 +47,7 @@ pub(super) fn alerts(
     found
 }
 
-/// Reports alerts about certificates of a target that has none.
+/// Reports each `certificateExpiresWithin` alert if the target's check does not use TLS.
 pub(super) fn check_target(
     at: &At<'_>,
     alerts: &[ProbeAlert],
@@ -74,7 +74,7 @@ fn no_certificate(item: &At<'_>, mistakes: &mut Mistakes) {
     );
 }
 
-/// Whether a probe uses TLS. An address that is a reference can do so, until the target is known.
+/// Whether a probe may use TLS. An address that is still a `$(...)` reference counts as TLS.
 fn may_have_certificate(kind: &Kind) -> bool {
     let is_secure = |url: &str, scheme: &str| url.starts_with(scheme) || url.starts_with("$(");
     match kind {

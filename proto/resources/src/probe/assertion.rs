@@ -9,7 +9,7 @@ use super::super::read::{At, Fields};
 use crate::json::path::{Effort, without_strings};
 use crate::json::schema::{each_schema, evaluations};
 
-/// Limits for a JSONPath: its bytes, its nested brackets, and the square ones among them.
+/// Limits for a JSONPath: its bytes, its nesting of all brackets, and that of square brackets.
 const JSON_PATH_BYTES_MAX: usize = 1_024;
 const JSON_PATH_DEPTH_MAX: usize = 8;
 const JSON_PATH_SQUARE_DEPTH_MAX: usize = 4;
@@ -223,7 +223,7 @@ pub(super) fn header_assertion(at: &At<'_>, mistakes: &mut Mistakes) -> Option<H
     .map(|assertion| HeaderAssertion { name, assertion: Some(assertion) })
 }
 
-/// Returns the only one of several alternatives. None or several are a mistake.
+/// Returns the single item of `found`. Reports a mistake if there are none or several.
 pub(super) fn one<T>(
     mut found: Vec<T>,
     at: &At<'_>,

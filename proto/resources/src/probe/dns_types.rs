@@ -1,8 +1,8 @@
 //! Names and numbers of DNS record types and response codes, from the IANA registry "Domain Name
 //! System (DNS) Parameters".
 
-/// Types that a probe can query. OPT, TSIG and TKEY are missing because they carry no data, and so
-/// are zone transfers.
+/// Types that a probe can query. Zone transfers are not listed. Neither are OPT, TSIG and TKEY,
+/// because they carry no data.
 const TYPES: &[(&str, u16)] = &[
     ("A", 1),
     ("NS", 2),

@@ -97,8 +97,8 @@ fn http_version(text: &str) -> Result<HttpVersion, String> {
     }
 }
 
-/// Rejects options that do not work with QUIC: proxies for streams, and TLS before 1.3 (RFC 9001,
-/// section 4.2).
+/// Rejects options that do not work with QUIC: proxies, which forward only TCP, and TLS before 1.3
+/// (RFC 9001, section 4.2).
 fn fits_quic(f: &Fields<'_>, check: &HttpCheck, mistakes: &mut Mistakes) {
     if check.proxy.is_some() {
         mistakes.add(

@@ -65,7 +65,7 @@ fn trace(at: &At<'_>, mistakes: &mut Mistakes) -> Option<TraceOptions> {
         [("icmp", TraceProtocol::Icmp), ("udp", TraceProtocol::Udp), ("tcp", TraceProtocol::Tcp)];
     let protocol = f.choice("protocol", &protocols, mistakes).unwrap_or_default();
     options.protocol = protocol.into();
-    // 33434 is the port that traceroute has always begun with. 443 is the port of web servers.
+    // 33434 is the traditional first port of traceroute. 443 is the port of web servers.
     let default_port = if protocol == TraceProtocol::Tcp { 443 } else { 33_434 };
     options.port = f.int("port", 1..=65_000, mistakes).unwrap_or(default_port) as u32;
     options.max_hops = f.int("maxHops", 1..=64, mistakes).unwrap_or(30) as u32;

@@ -103,7 +103,7 @@ pub(super) fn read(mut fields: Fields<'_>, mistakes: &mut Mistakes) -> Option<Pr
     Some(spec)
 }
 
-/// The targets come from `target` or from `targets`. A probe without both has one target without an
+/// The targets come from `target` or from `targets`. A probe with neither has one target without an
 /// address.
 fn targets(
     default_target: Option<String>,

@@ -6,23 +6,26 @@ use base64::engine::general_purpose::STANDARD_NO_PAD;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use serde_json::Value;
 
-/// Parts of a secret of at least this length are hidden.
+/// A fragment of a secret is hidden too if it has at least this many bytes.
 pub(super) const PART_BYTES: usize = 8;
-/// Only this much of a longer value is hidden. Such values are files that a probe sends as a body.
+/// Limit for the bytes of a value that are hidden. Longer values are files that a probe sends as a
+/// body.
 const VALUE_BYTES_MAX: usize = 64 << 10;
-/// Longer values are only found as plain text and in JSON, because each encoding takes memory.
+/// Limit for the bytes of a secret that is searched for in all encodings. A longer one is only
+/// found as plain text and in JSON, because each encoding takes memory.
 const ENCODED_BYTES_MAX: usize = 4 << 10;
-/// The number of values within a value, such as the fields of a JSON body.
+/// Limit for the number of inner values taken from one value, such as the fields of a JSON body.
 const INNER_MAX: usize = 64;
-/// A part of a URL that is shorter, and has only small letters, is a word and not a secret.
+/// A part of a URL counts as a word, not a secret, if it is shorter than this and has only
+/// lower-case letters, `-`, `_` and `.`.
 const WORD_BYTES_MAX: usize = 16;
-/// Shorter values within a value are not hidden by themselves.
+/// Minimum length of an inner value, such as a cookie's value, that is hidden on its own.
 const INNER_BYTES_MIN: usize = 4;
 
 /// All characters that a URL escapes (RFC 3986, section 2.3).
 const URL: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');
 
-/// Makes upper and lower case equal, and the two alphabets of base64.
+/// Normalises a byte, so that a search ignores case and treats both base64 alphabets as equal.
 pub(super) fn fold(byte: u8) -> u8 {
     match byte {
         b'-' => b'+',
@@ -31,7 +34,7 @@ pub(super) fn fold(byte: u8) -> u8 {
     }
 }
 
-/// All parts of [`PART_BYTES`], as (position, hash).
+/// Each window of [`PART_BYTES`] bytes in a text, as (position, hash).
 pub(super) fn grams(folded: &[u8]) -> impl Iterator<Item = (usize, u32)> {
     folded.windows(PART_BYTES).enumerate().map(|(at, part)| {
         let number = part.iter().fold(0u64, |n, byte| n << 8 | u64::from(*byte));
@@ -117,8 +120,9 @@ fn secrets_in(value: &str) -> Vec<String> {
     std::iter::once(value.to_owned()).chain(inner).collect()
 }
 
-/// User name, password, and the parts of path and query that can be secrets. Words such as
-/// `services` in the path of a webhook are not, and hiding them would hide them in the whole log.
+/// User name, password, and the parts of path and query that can be secrets. Plain words, such as
+/// `services` in the path of a webhook, are left out. Otherwise they would be hidden everywhere in
+/// the log.
 fn of_url(rest: &str) -> Vec<String> {
     let (authority, path) = rest.split_once('/').unwrap_or((rest, ""));
     let user = authority.rsplit_once('@').map_or("", |(user, _)| user);

@@ -6,8 +6,8 @@ use std::ops::Range;
 
 use super::forms::fold;
 
-/// How many escapes around each other are undone, such as a URL in JSON in a log line. Each one
-/// takes another search.
+/// Limit for the layers of nested escapes that are undone, as for a URL in JSON in a log line. Each
+/// layer takes another search.
 const LAYERS_MAX: usize = 4;
 /// The names that HTML libraries use when they escape a text.
 const ENTITIES: [(&[u8], u8); 5] =
@@ -27,7 +27,7 @@ impl Unescaped {
     }
 }
 
-/// The text after each layer of escapes is undone. Nothing for a text without escapes.
+/// The text after each layer of escapes is undone. Empty if the text has no escapes.
 pub(super) fn layers(folded: &[u8]) -> impl Iterator<Item = Unescaped> {
     let first = unescape(folded, Range::clone);
     std::iter::successors(first, |last| unescape(&last.bytes, |part| last.original(part)))
@@ -57,7 +57,7 @@ fn unescape(text: &[u8], original: impl Fn(&Range<usize>) -> Range<usize>) -> Op
         places.resize(bytes.len(), original(&(at..at + length)));
         at += length;
     }
-    // Each escape is longer than what it stands for.
+    // An escape is longer than its character, so a shorter result means that one was undone.
     (bytes.len() < text.len()).then_some(Unescaped { bytes, places })
 }
 

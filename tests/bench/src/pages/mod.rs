@@ -1,8 +1,8 @@
 //! Measures the web pages of a large cluster: how long a page takes to arrive, its compressed size,
 //! and the processor time of the leader for each update of each viewer.
 //!
-//! A page paints without a script, so the browser can paint when the page has arrived. No request
-//! here gets an older drawing: the coordinator shares drawings only among simultaneous requests.
+//! A page needs no script, so the browser can paint it as soon as it arrives. No request here gets
+//! a cached page: the coordinator shares a rendered page only among simultaneous requests.
 
 mod system;
 
@@ -50,7 +50,8 @@ pub(crate) async fn run(probity: &Path, probes: usize, viewers: usize) -> Result
     measure_updates(&system, (0..viewers).map(probe_path).collect()).await
 }
 
-/// The leader's other work varies, so the times with and without viewers take turns.
+/// Measures the leader's processor time per update. Its other work varies, so periods with and
+/// without viewers alternate.
 async fn measure_updates(system: &System, probe_paths: Vec<String>) -> Result<(), Error> {
     let header = format!("{} viewers", probe_paths.len());
     let loads = [

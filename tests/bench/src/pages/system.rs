@@ -18,7 +18,7 @@ pub(super) type Error = Box<dyn std::error::Error>;
 
 const ZONES: [&str; 3] = ["fra", "iad", "sin"];
 const NAMESPACES: usize = 20;
-/// The first probes fail, and run in all zones. The others run in one.
+/// How many probes fail. These are the first ones, and run in all zones. The others run in one.
 pub(super) const FAILING: usize = 5;
 const PROBES_PER_APPLY: usize = 1_000;
 /// How long the probes can take to get their verdicts.

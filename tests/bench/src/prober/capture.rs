@@ -26,7 +26,8 @@ const EVERY_PROTOCOL: u16 = 3u16.to_be();
 /// `PACKET_OUTGOING` (packet(7)). Each packet appears twice on the loopback interface, and this
 /// marks the outgoing one.
 const OUTGOING: u8 = 4;
-/// Holds more than a second of pings at 10,000 pings/s, so that a pause of this process loses none.
+/// The size of the socket's receive buffer. It holds more than a second of pings at 10,000 pings/s,
+/// so that a pause of this process loses none.
 const BUFFER_BYTES: usize = 64 << 20;
 /// The size of the IP header with options and the ICMP header.
 const HEAD_BYTES: u32 = 68;

@@ -1,5 +1,5 @@
-//! What is measured: the cost of a run, how late runs start, how many fit on the processors, and
-//! whether memory grows in hours.
+//! The measurements: the cost of a run, how late runs start, how many runs the processors can
+//! handle, and whether memory grows over hours.
 
 use std::path::Path;
 use std::time::Duration;
@@ -181,7 +181,7 @@ pub(super) async fn measure_scaling(
     Ok(())
 }
 
-/// Runs the same load for a long time, to find what grows.
+/// Runs the same load for a long time, to find growth of memory, store or descriptors.
 pub(super) async fn soak(
     probity: &Path,
     targets: &Targets,

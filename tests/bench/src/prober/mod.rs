@@ -173,7 +173,7 @@ impl Targets {
     }
 }
 
-/// Lowers the `spec` of a probe, as the coordinator does.
+/// Converts the `spec` of a probe to a check, as the coordinator does.
 fn check(spec: &str) -> Result<CheckSpec, Error> {
     let text = format!(
         "apiVersion: probity/v1\nkind: Probe\nmetadata: {{name: bench}}\nspec: {{interval: 10s, \

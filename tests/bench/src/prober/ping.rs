@@ -76,7 +76,7 @@ pub(crate) async fn flood(rate: u64, seconds: u64) {
         r.facts.iter().find(|(n, _)| *n == name).map(|(_, v)| v.clone()).unwrap_or_default()
     };
     let number = |r: &RunResult, name: &str| fact(r, name).parse::<u64>().unwrap_or(0);
-    // A run that ended without these numbers lost all its pings, so that none is left out.
+    // If a run ended without these numbers, all its pings count as lost, so that none is left out.
     let sent_by = |r: &RunResult| {
         fact(r, "icmp.sent").parse::<u64>().unwrap_or_else(|_| u64::from(PACKETS_PER_RUN))
     };

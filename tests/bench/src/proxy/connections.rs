@@ -27,10 +27,10 @@ enum Socket {
 /// The echo servers, and the clients while they run.
 pub(super) struct Exchanges {
     poll: Poll,
-    /// The index of a socket is its file descriptor, and so is its token.
+    /// The sockets, indexed by file descriptor. The descriptor is also the socket's poll token.
     sockets: Vec<Option<Socket>>,
     pub(super) servers: Vec<SocketAddr>,
-    /// Clients that have a connection at the same time.
+    /// The number of clients that have a connection at the same time.
     pub(super) clients: usize,
     /// Connections that clients have opened, and those that got their whole answer.
     opened: usize,

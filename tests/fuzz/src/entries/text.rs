@@ -9,7 +9,7 @@ use prost::Message;
 
 use super::{text, texts};
 
-/// One-shot targets.
+/// The target argument of `probity probe`.
 pub(crate) fn target(bytes: &[u8]) {
     let _ = probity_prober::oneshot::parse_target(
         &text(bytes),

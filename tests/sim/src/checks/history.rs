@@ -58,7 +58,7 @@ impl History {
         self.entries[entry] = None;
     }
 
-    /// Returns the first key whose history no order explains, and the number of undecided keys.
+    /// Returns the first key whose history is not linearizable, and the number of undecided keys.
     pub(crate) fn check_keys(&self) -> (Option<String>, u64) {
         let mut keys: BTreeMap<&str, Vec<Entry>> = BTreeMap::new();
         for entry in self.entries.iter().flatten() {

@@ -20,8 +20,8 @@ use crate::report::Violation;
 use history::History;
 use rows::Rows;
 
-/// The complete state is checked at each index that this number divides, because a check takes
-/// longer the larger the state is.
+/// The complete state is checked only at log indexes that are multiples of this number, because
+/// checking a large state is slow.
 const CHECK_EVERY: u64 = 8;
 
 /// raft's message types, by their numbers in messages.
@@ -309,8 +309,8 @@ impl Checks {
             .push(row.resolved);
     }
 
-    /// R4: every notification arrives at least once, and no resolve is lost. What was held back is
-    /// not sent.
+    /// R4: every notification arrives at least once, and no resolve is lost. Suppressed
+    /// notifications are exempt, because they are not sent.
     fn missing_notification(&self, state: &State) -> Option<String> {
         state.outbox.iter().filter(|row| !row.suppressed).find_map(|row| {
             let delivered = self.delivered.get(&(row.episode.clone(), row.receiver.clone()));

@@ -1,5 +1,5 @@
-//! Demands progress after all faults are repaired: one leader, the same state on every member, and
-//! no open work. Then checks the final state.
+//! Checks that the cluster makes progress after all faults are repaired. The demands are one
+//! leader, the same state on every member, and no open work. Then checks the final state.
 
 use probity_core::State;
 use probity_proto::v1::OutboxRecord;

@@ -1,9 +1,9 @@
-//! The side of a coordinator in the call of an operator: it forwards, proposes and answers.
+//! The coordinator's side of an operator's call: it forwards, proposes and answers.
 
 use super::*;
 
 impl World {
-    /// Sends an answer back by the way on which the request came.
+    /// Sends an answer back along the path of the request.
     pub(crate) fn answer(&mut self, m: usize, caller: Caller, answer: Answer) {
         let Caller { client: c, op, via } = caller;
         if let Some((by, life)) = via {
