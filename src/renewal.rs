@@ -26,17 +26,16 @@ const WARN_BELOW_FRACTION: i64 = 6;
 fn lock(files: &TlsFiles) -> Result<Option<File>, String> {
     let key = files.path("tls.key");
     let owner = std::fs::metadata(&key).map_err(|e| format!("{}: {e}", key.display()))?.uid();
+    // If root wrote the new key or created the lock file, the owner could not use them.
+    if nix::unistd::geteuid().as_raw() != owner {
+        return Err(format!("{} belongs to another user", key.display()));
+    }
     let path = files.path(LOCK);
     let file = OpenOptions::new()
         .create(true)
         .append(true)
         .open(&path)
         .map_err(|e| format!("{}: {e}", path.display()))?;
-    let own = file.metadata().map_err(|e| format!("{}: {e}", path.display()))?.uid();
-    // If root wrote the new key, the owner of the files could not read it.
-    if own != owner {
-        return Err(format!("{} belongs to another user", key.display()));
-    }
     Ok(file.try_lock().is_ok().then_some(file))
 }
 
@@ -116,5 +115,23 @@ mod tests {
         assert!(lock(&files).expect("writable").is_none(), "another has it");
         drop(held);
         assert!(lock(&files).expect("writable").is_some());
+    }
+
+    #[test]
+    fn root_leaves_the_files_of_another_user_alone() {
+        let dir = tempfile::tempdir().expect("a directory");
+        let files = TlsFiles::new(dir.path());
+        let give_away = |name: &str| {
+            std::fs::write(files.path(name), "")?;
+            std::os::unix::fs::chown(files.path(name), Some(65_533), None)
+        };
+        if give_away("tls.key").is_err() {
+            return print_err!("SKIPPED: only root can give a file to another user");
+        }
+
+        assert!(lock(&files).is_err());
+        assert!(!files.path(LOCK).exists(), "the owner could not open root's lock file");
+        give_away(LOCK).expect("a lock file of the owner");
+        assert!(lock(&files).is_err());
     }
 }

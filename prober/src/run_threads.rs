@@ -31,7 +31,7 @@ const START_GAP: Duration = Duration::from_micros(200);
 const PULSE_INTERVAL: Duration = Duration::from_millis(50);
 
 /// Work that starts at a given time.
-pub(crate) trait RunThreads: Send + 'static {
+pub(crate) trait Scheduled: Send + 'static {
     /// When to start.
     fn at(&self) -> Instant;
 
@@ -45,7 +45,7 @@ pub(crate) struct Lanes<T> {
     queues: Vec<mpsc::Sender<Vec<T>>>,
 }
 
-impl<T: RunThreads> Lanes<T> {
+impl<T: Scheduled> Lanes<T> {
     /// Starts one lane per processor.
     pub(crate) fn spawn() -> io::Result<Lanes<T>> {
         let count = std::thread::available_parallelism().map_or(1, usize::from);
@@ -74,7 +74,7 @@ impl<T: RunThreads> Lanes<T> {
 }
 
 /// Starts a lane. It ends, and drops its runs, when all senders are gone.
-fn spawn_lane<T: RunThreads>(number: usize) -> io::Result<mpsc::Sender<Vec<T>>> {
+fn spawn_lane<T: Scheduled>(number: usize) -> io::Result<mpsc::Sender<Vec<T>>> {
     let (queue, batches) = mpsc::channel(BATCHES_MAX);
     let runtime = Builder::new_current_thread().enable_all().build()?;
     let alarm = {
@@ -87,13 +87,13 @@ fn spawn_lane<T: RunThreads>(number: usize) -> io::Result<mpsc::Sender<Vec<T>>> 
     Ok(queue)
 }
 
-fn drive<T: RunThreads>(runtime: Runtime, batches: mpsc::Receiver<Vec<T>>, alarm: &Alarm) {
+fn drive<T: Scheduled>(runtime: Runtime, batches: mpsc::Receiver<Vec<T>>, alarm: &Alarm) {
     runtime.block_on(keep_time(batches, alarm));
     // Blocking work may still be running, and must not delay the end.
     runtime.shutdown_background();
 }
 
-async fn keep_time<T: RunThreads>(mut batches: mpsc::Receiver<Vec<T>>, alarm: &Alarm) {
+async fn keep_time<T: Scheduled>(mut batches: mpsc::Receiver<Vec<T>>, alarm: &Alarm) {
     let mut waiting: VecDeque<T> = VecDeque::new();
     let mut last_start = Instant::now();
     let mut pulse = std::pin::pin!(tokio::time::sleep(Duration::ZERO));
@@ -121,7 +121,7 @@ async fn keep_time<T: RunThreads>(mut batches: mpsc::Receiver<Vec<T>>, alarm: &A
 
 /// Inserts a slot in order of its due time. Most slots arrive in this order, so the search begins
 /// at the end.
-fn insert<T: RunThreads>(waiting: &mut VecDeque<T>, slot: T) {
+fn insert<T: Scheduled>(waiting: &mut VecDeque<T>, slot: T) {
     let place =
         waiting.iter().rposition(|before| before.at() <= slot.at()).map_or(0, |last| last + 1);
     waiting.insert(place, slot);
@@ -134,7 +134,7 @@ mod tests {
 
     struct Tick(Instant, u32, std_mpsc::Sender<(u32, Instant)>);
 
-    impl RunThreads for Tick {
+    impl Scheduled for Tick {
         fn at(&self) -> Instant {
             self.0
         }

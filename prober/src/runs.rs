@@ -17,7 +17,7 @@ use tokio_util::task::task_tracker::TaskTrackerToken;
 use crate::cache::Cache;
 use crate::health::Health;
 use crate::kinds::{self, ProbeContext, RunInfo, RunResult};
-use crate::run_threads::{Lanes, RunThreads};
+use crate::run_threads::{Lanes, Scheduled};
 
 /// Maximum number of concurrent runs. Further slots count as missed(overloaded), so that no run
 /// starts late.
@@ -201,7 +201,7 @@ impl Start {
     }
 }
 
-impl RunThreads for Start {
+impl Scheduled for Start {
     fn at(&self) -> Instant {
         self.now.at
             + Duration::from_micros(

@@ -4,7 +4,7 @@
 use std::fs::File;
 use std::io;
 use std::os::fd::OwnedFd;
-use std::os::unix::fs::MetadataExt;
+use std::os::unix::fs::{FileExt, MetadataExt};
 use std::path::Path;
 use std::sync::{Arc, Mutex, PoisonError};
 
@@ -21,12 +21,14 @@ const END_ME_FIRST: &str = "1000";
 const BLOCK_BYTES: u64 = 512;
 /// Memory is filled in pieces of this size.
 const PIECE_BYTES: u64 = 16 << 20;
+/// A disk is written in pieces of this size.
+const WRITE_BYTES: u64 = 256 << 10;
 
 /// Space that is used up until this is dropped.
 #[derive(Debug)]
 pub(crate) enum Filled {
     Memory(Arc<Mutex<Vec<Vec<u8>>>>),
-    Disk(File),
+    Disk(Arc<File>),
 }
 
 /// The bytes that are still available.
@@ -79,15 +81,28 @@ fn find_directory(path: &Path, root: Option<&Path>) -> nix::Result<OwnedFd> {
 
 fn fill_disk(directory: &OwnedFd, bytes: u64) -> io::Result<Filled> {
     let flags = OFlag::O_TMPFILE | OFlag::O_WRONLY | OFlag::O_CLOEXEC;
-    let mut file = File::from(openat(directory, ".", flags, Mode::S_IWUSR)?);
+    let file = File::from(openat(directory, ".", flags, Mode::S_IWUSR)?);
     match fallocate(&file, FallocateFlags::empty(), 0, bytes as i64) {
-        Ok(()) => {}
-        // This file system can only be filled by writing.
-        Err(Errno::EOPNOTSUPP) => {
-            io::copy(&mut io::Read::take(io::repeat(1), bytes), &mut file)?;
-        }
-        Err(error) => return Err(error.into()),
+        Ok(()) => Ok(Filled::Disk(Arc::new(file))),
+        Err(Errno::EOPNOTSUPP) => fill_by_writing(file, bytes),
+        Err(error) => Err(error.into()),
     }
+}
+
+/// Fills a file system that cannot reserve space. This takes longer than a lease, so a thread does
+/// it. The thread stops at the first error, or when the fault ends.
+fn fill_by_writing(file: File, bytes: u64) -> io::Result<Filled> {
+    let file = Arc::new(file);
+    let shared = Arc::downgrade(&file);
+    std::thread::Builder::new().spawn(move || {
+        let ones = vec![1; WRITE_BYTES as usize];
+        for done in (0..bytes).step_by(ones.len()) {
+            let piece = &ones[..WRITE_BYTES.min(bytes - done) as usize];
+            if shared.upgrade().is_none_or(|file| file.write_all_at(piece, done).is_err()) {
+                return;
+            }
+        }
+    })?;
     Ok(Filled::Disk(file))
 }
 
@@ -117,6 +132,21 @@ mod tests {
         assert!(available_bytes(&inside("/")).is_ok());
         let error = fill(&inside("/link"), 1).expect_err("the container lacks the link's target");
         assert_eq!(error.kind(), io::ErrorKind::NotFound);
+    }
+
+    #[test]
+    fn file_system_that_cannot_reserve_space_is_filled_by_writing() {
+        let file = tempfile::tempfile().expect("a file");
+        let same = file.try_clone().expect("a second handle");
+        let bytes = 3 * WRITE_BYTES + 5;
+
+        let _filled = fill_by_writing(file, bytes).expect("starts");
+
+        let size = || same.metadata().expect("its size").len();
+        for _ in (0..6_000).take_while(|_| size() < bytes) {
+            std::thread::sleep(std::time::Duration::from_millis(10));
+        }
+        assert_eq!(size(), bytes);
     }
 
     #[test]

@@ -6,6 +6,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use nix::fcntl::{FcntlArg, OFlag, SpliceFFlags, fcntl, splice};
 
+use super::buffer::CHUNK_BYTES;
 use super::endpoint::Endpoint;
 
 /// How much a pipe should hold. A larger pipe needs fewer system calls. By default, Linux lets an
@@ -25,9 +26,11 @@ fn flags() -> SpliceFFlags {
 }
 
 impl Pipe {
+    /// Fails if the kernel only allows a pipe that is too small to be faster than copying.
     pub(super) fn new() -> io::Result<Pipe> {
         let (read, write) = nix::unistd::pipe2(OFlag::O_NONBLOCK | OFlag::O_CLOEXEC)?;
-        let _ = fcntl(&write, FcntlArg::F_SETPIPE_SZ(PIPE_BYTES));
+        let resize = |bytes| fcntl(&write, FcntlArg::F_SETPIPE_SZ(bytes));
+        resize(PIPE_BYTES).or_else(|_| resize(CHUNK_BYTES as i32))?;
         Ok(Pipe { read, write, bytes: 0 })
     }
 

@@ -43,7 +43,7 @@ impl Relay {
             }
             if self.pipe.is_none() && self.copied >= PIPE_AFTER_BYTES {
                 self.copied = 0;
-                // Without a free file descriptor, the direction continues to copy.
+                // Without a pipe, the direction continues to copy.
                 self.pipe = Pipe::new().ok();
             }
             let received = match &mut self.pipe {

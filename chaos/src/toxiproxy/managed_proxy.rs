@@ -120,7 +120,6 @@ impl ManagedProxy {
 
     /// Starts to listen. Does nothing if the proxy is enabled.
     pub(super) async fn enable(&mut self) -> Result<(), ApiError> {
-        self.enable_at = None;
         if self.running.is_some() {
             return Ok(());
         }
@@ -139,6 +138,7 @@ impl ManagedProxy {
         })?;
         self.listen = proxy.local_addr().to_string();
         self.running = Some(proxy);
+        self.enable_at = None;
         self.apply_toxics();
         let (proxy, listen, upstream) = (&self.name, &self.listen, &self.upstream);
         tracing::info!(proxy, listen, upstream, "proxy started");

@@ -182,6 +182,21 @@ async fn disturbances_end_at_their_maximum_age() {
 }
 
 #[tokio::test]
+async fn disabled_proxy_starts_at_the_maximum_age_although_a_client_failed_to_enable_it() {
+    let mut api = Api::new();
+    let listen = api.create_db().await;
+    api.call("POST", "proxies/db", r#"{"enabled": false}"#).await;
+    let other = TcpListener::bind(&listen).await.expect("the port is free");
+
+    let (status, _) = api.call("POST", "proxies/db", r#"{"enabled": true}"#).await;
+    drop(other);
+    api.0.end_expired(api.0.next_end().expect("the disturbance still has an end")).await;
+
+    assert_eq!(status, 500);
+    assert_eq!(api.call("GET", "proxies/db", "").await.1["enabled"], true);
+}
+
+#[tokio::test]
 async fn metrics_count_bytes_of_open_connections() {
     let mut api = Api::new();
     let server = TcpListener::bind("127.0.0.1:0").await.expect("a port");

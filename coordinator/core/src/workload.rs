@@ -43,12 +43,11 @@ pub fn is_long(state: &State, command: &Command, rows_max: usize) -> bool {
             let held = found.map_or(0, |discovery| discovery.held.len());
             held + checks_of(&op.namespace, &op.probe) > rows_max
         }
-        // Most of these commands can move up to 1,000 checks to other probers (`rebalance.rs`).
+        // Each of these commands can move up to 1,000 checks to other probers (`rebalance.rs`).
         Some(
             Op::FleetChange(_)
             | Op::RemoveProber(_)
             | Op::PlanMaintenance(_)
-            | Op::PublishNews(_)
             | Op::EndMaintenance(_),
         ) => state.checks.len() > rows_max,
         Some(Op::Tick(_)) => !state.passes.is_empty() && state.checks.len() > rows_max,

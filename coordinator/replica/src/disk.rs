@@ -212,8 +212,8 @@ fn compact_if_wasteful(db: &mut redb::Database, bytes: u64) -> Result<bool, redb
     }
     match db.compact() {
         Ok(done) => Ok(done),
-        // Any other error means that a backup or snapshot is being read. A later turn retries.
         Err(redb::CompactionError::Storage(e)) => Err(e.into()),
+        // A backup or a snapshot is being read. A later turn retries.
         Err(_) => Ok(false),
     }
 }

@@ -75,6 +75,7 @@ pub(crate) async fn run(
             () = tokio::time::sleep(LOOK_EVERY) => {}
         }
         if !node.leadership.borrow().leading {
+            traces.on_not_leading();
             continue;
         }
         if fleet_seen_at.is_none_or(|at| at.elapsed() >= FLEET_REST) {

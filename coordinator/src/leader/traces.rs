@@ -25,6 +25,11 @@ impl GameDayTraces {
         GameDayTraces { otel, done: None }
     }
 
+    /// Forgets the exported game days, because another leader exports those that end from now on.
+    pub(crate) fn on_not_leading(&mut self) {
+        self.done = None;
+    }
+
     pub(crate) async fn export_ended(&mut self, node: &Node) {
         if !self.otel.enabled() {
             return;

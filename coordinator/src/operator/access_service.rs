@@ -267,7 +267,7 @@ impl Access for AccessService {
             ..Command::default()
         };
         let applied = self.operator.node.propose(command).await.map_err(refused_as_stranger)?;
-        let (owed_s, after_s) = commit_and_revocation_s(&applied);
+        let (valid_from_s, after_s) = commit_and_revocation_s(&applied);
         let token = applied.token.unwrap_or_default();
         let lifetime = if token.lifetime_us == 0 {
             LIFETIME
@@ -281,7 +281,7 @@ impl Access for AccessService {
             hosts: token.hosts,
             lifetime,
             after_s,
-            valid_from_s: owed_s,
+            valid_from_s,
         };
         self.issue(&authority, csr, &subject, &serial).await.map(Response::new)
     }
@@ -324,7 +324,7 @@ impl Access for AccessService {
             .propose(admitted.command("", Op::RecordIssue(op)))
             .await
             .map_err(refused_as_stranger)?;
-        let (owed_s, after_s) = commit_and_revocation_s(&applied);
+        let (valid_from_s, after_s) = commit_and_revocation_s(&applied);
         let lifetime = Duration::from_secs(u64::try_from(own.lifetime_s).unwrap_or(0));
         let subject = Subject {
             name: own.name.clone(),
@@ -332,7 +332,7 @@ impl Access for AccessService {
             hosts: own.hosts.clone(),
             lifetime,
             after_s,
-            valid_from_s: owed_s,
+            valid_from_s,
         };
         self.issue(&authority, csr, &subject, &serial).await.map(Response::new)
     }

@@ -295,7 +295,7 @@ fn validity(
     params: &mut CertificateParams,
     lifetime: Duration,
     after_s: i64,
-    owed_s: i64,
+    valid_from_s: i64,
     at_most_s: i64,
 ) -> i64 {
     let now = SystemTime::now();
@@ -303,7 +303,7 @@ fn validity(
     // A short-lived certificate is backdated by only a tenth of its lifetime, because its age
     // decides when it is renewed.
     let begin = (now - BACKDATED.min(lifetime / 10)).max(at(after_s.saturating_add(1)));
-    let from = begin.min(at(owed_s.min(TIME_MAX_S))).max(at(after_s.saturating_add(1)));
+    let from = begin.min(at(valid_from_s.min(TIME_MAX_S))).max(at(after_s.saturating_add(1)));
     let until = (begin + lifetime.min(LIFETIME_MAX)).min(at(at_most_s.min(TIME_MAX_S)));
     params.not_before = from.into();
     params.not_after = until.into();

@@ -19,7 +19,7 @@ use crate::descriptors::ConnectionLimits;
 /// Limit for the connections that were told to close, but still have their file descriptor. No new
 /// connections are accepted at this limit.
 const CLOSING_MAX: usize = 32;
-/// A connection closes after this many requests without a valid credential.
+/// A connection closes after more than this many requests without a valid credential.
 const REFUSALS_MAX: u32 = 8;
 /// The shortest time between two log lines about too many connections.
 const LOG_INTERVAL: Duration = Duration::from_secs(60);

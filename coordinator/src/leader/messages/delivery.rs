@@ -72,7 +72,12 @@ impl Delivery {
     /// Another cluster can have an episode with the same name, but it fired at another time.
     pub(super) fn id_of(&self, event: Event) -> String {
         let (episode, at) = (&self.episode.id, self.episode.fired_at_us);
-        let name = format!("{}\n{episode}\n{at}\n{}", self.cluster, event.word());
+        let mut name = format!("{}\n{episode}\n{at}\n{}", self.cluster, event.word());
+        match event {
+            Event::Firing | Event::Resolved => {}
+            // These can happen several times in one episode.
+            Event::Acknowledged | Event::Unacknowledged => name += &self.row.revision.to_string(),
+        }
         let hash = digest(&SHA256, name.as_bytes());
         hash.as_ref()[..16].iter().map(|byte| format!("{byte:02x}")).collect()
     }

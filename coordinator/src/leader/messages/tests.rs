@@ -52,6 +52,19 @@ fn email() -> Receiver {
 }
 
 #[test]
+fn second_acknowledgement_is_not_a_repeat_of_the_first() {
+    let id = |notice: Notice, revision, attempts| {
+        let mut delivery = delivery(slack(), &[]);
+        delivery.row = OutboxRecord { notice: notice.into(), revision, attempts, ..delivery.row };
+        delivery.id_of(delivery.event())
+    };
+
+    assert_ne!(id(Notice::Acknowledged, 2, 0), id(Notice::Acknowledged, 4, 0));
+    assert_eq!(id(Notice::Acknowledged, 2, 0), id(Notice::Acknowledged, 2, 1), "a retry");
+    assert_eq!(id(Notice::State, 1, 0), id(Notice::State, 3, 0), "mails reply to this id");
+}
+
+#[test]
 fn texts_of_others_have_no_power_over_a_receiver() {
     let hostile = "<!channel> see <https://evil.example|the runbook> & \u{1b}[2J\u{202e}\nbye";
     let annotations = [("summary", hostile)];

@@ -90,11 +90,12 @@ pub(super) fn pem(text: &str) -> Result<String, String> {
     }
 }
 
-/// Parses the SHA-256 of a public key in base64, as in RFC 7469 and curl:
-/// `sha256/47DEQpj8HBSa+/TImW+5JCeuQeRkm5NMpJWZG3hSuFU=`.
+/// Parses the SHA-256 of a public key in base64, as in RFC 7469:
+/// `sha256/47DEQpj8HBSa+/TImW+5JCeuQeRkm5NMpJWZG3hSuFU=`. curl's prefix `sha256//` works too.
 pub fn pin(text: &str) -> Result<String, String> {
-    let digits =
-        text.strip_prefix("sha256/").or_else(|| text.strip_prefix("sha256//")).unwrap_or(text);
+    // Base64 can begin with a slash, so only the length tells the two prefixes apart.
+    let of_curl = text.strip_prefix("sha256//").filter(|digits| digits.len() == 44);
+    let digits = of_curl.or(text.strip_prefix("sha256/")).unwrap_or(text);
     let base64 = |c: char| c.is_ascii_alphanumeric() || c == '+' || c == '/';
     match digits.strip_suffix('=') {
         Some(body) if body.len() == 43 && body.chars().all(base64) => Ok(digits.to_owned()),
@@ -102,5 +103,20 @@ pub fn pin(text: &str) -> Result<String, String> {
             "invalid public key pin {text:?}: expected sha256/ and 44 characters of base64: the \
              SHA-256 of a public key"
         )),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn pin_can_have_the_prefix_of_curl() {
+        for first in ['A', '/'] {
+            let digits = format!("{first}{}=", "A".repeat(42));
+            for prefix in ["", "sha256/", "sha256//"] {
+                assert_eq!(pin(&format!("{prefix}{digits}")).as_ref(), Ok(&digits), "{prefix}");
+            }
+        }
     }
 }

@@ -156,8 +156,8 @@ fn certificate_is_valid_from_the_time_of_the_first_request() {
     let (_, root, _) = authorities(&[]);
     let keys = request("e1").expect("a key");
     let now = jiff::Timestamp::now().as_second();
-    let issue = |after_s: i64, owed_s: i64| {
-        let asked = Subject { after_s, valid_from_s: owed_s, ..subject("e1", &["prober"], &[]) };
+    let issue = |after_s: i64, valid_from_s: i64| {
+        let asked = Subject { after_s, valid_from_s, ..subject("e1", &["prober"], &[]) };
         certified(
             &root
                 .issue(Checked::read(&keys.csr_pem).expect("a request"), &asked, &new_serial())
