@@ -154,12 +154,12 @@ impl Api {
         let message = match status.code() {
             Code::Unavailable if is_certificate_error(status) => cause(status),
             _ if refusal == Some(Refusal::Unknown) => {
-                format!("{} (`probity audit` shows whether it was)", status.message())
+                format!("{} (`probity audit` shows whether it was applied)", status.message())
             }
             code if broke || code == Code::Unavailable && !answered => {
                 format!(
                     "no coordinator answers at {} ({}); is it running? (--server or PROBITY_SERVER \
-                     says where)",
+                     sets the address)",
                     self.servers,
                     cause(status)
                 )
@@ -211,8 +211,8 @@ fn staleness(as_of: &Value) -> String {
     let member = as_of["member"].as_str().unwrap_or("?");
     let seconds = as_of["ageSeconds"].as_f64().unwrap_or_default();
     format!(
-        "stale: what {member} knew {seconds:.1} s ago, at index {}; it may lack what was committed \
-         since",
+        "stale: the state of {member} as of {seconds:.1} s ago, at index {}; newer changes may be \
+         missing",
         as_of["index"]
     )
 }

@@ -259,7 +259,7 @@ pub(crate) struct UpArgs {
     /// Port of the web page; if it is taken, the next free one
     #[arg(long, default_value_t = 7600)]
     pub(crate) http_port: u16,
-    /// Port for the other commands; if it is taken, the next free one
+    /// Port of the gRPC API, which other commands use; if it is taken, the next free one
     #[arg(long, default_value_t = 7601)]
     pub(crate) grpc_port: u16,
 }

@@ -62,7 +62,7 @@ fn up(dir: &Path) -> (Server, Client) {
     ] {
         assert!(screen.contains(words), "{words:?} is not in {screen}");
     }
-    assert!(!screen.contains("nobody runs it"), "{screen}");
+    assert!(!screen.contains("no prober runs it"), "{screen}");
     let printed = screen
         .split("--server ")
         .nth(1)

@@ -47,7 +47,7 @@ fn cluster_keeps_working_when_the_leaders_disk_is_full() {
 
     let alone = Client { server: group.address(full), tls_dir: None };
     let read = alone.run(&["status", "--stale", "-o", "json"]);
-    assert!(read.out.contains("its disk is full") && read.err.contains("stale: what"), "{read:?}");
+    assert!(read.out.contains("its disk is full") && read.err.contains("stale: the"), "{read:?}");
     let refused = alone.run(&["halt", "--reason", "refused"]);
     assert!(refused.code == 0 || refused.code == 3, "latched, or refused: {refused:?}");
     let linear = alone.run(&["get", "members"]);

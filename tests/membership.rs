@@ -33,7 +33,7 @@ fn members_join_lead_and_leave_without_an_interruption() {
     assert_eq!(again.code, 0, "joining twice changes nothing: {again:?}");
 
     let handed = group.client.run(&["cluster", "transfer", "c5"]);
-    assert_eq!((handed.code, handed.out.as_str()), (0, "c5 leads\n"), "{handed:?}");
+    assert_eq!((handed.code, handed.out.as_str()), (0, "c5 is the leader\n"), "{handed:?}");
     assert_eq!(group.leader(), 4);
     // The leader hands over first, and stops when it learns of its removal.
     let removed = group.client.run(&["cluster", "remove", "c5"]);
@@ -175,7 +175,7 @@ fn backup_becomes_a_new_cluster_without_the_old_members() {
     group.configure(3, 0);
     let checked =
         run(&["cluster", "restore", &file, "--insecure", "--check", "--config", &group.config(3)]);
-    assert!(checked.code == 0 && checked.out.contains("whole"), "{checked:?}");
+    assert!(checked.code == 0 && checked.out.contains("is intact"), "{checked:?}");
 
     // All old members are lost for good.
     for i in 0..3 {

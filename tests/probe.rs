@@ -90,7 +90,7 @@ fn probe_that_was_stopped_blames_no_target() {
         (&"missed".into(), &"overloaded".into()),
         "{item}"
     );
-    assert!(item["message"].as_str().is_some_and(|m| m.contains("did not get to run")), "{item}");
+    assert!(item["message"].as_str().is_some_and(|m| m.contains("was stalled for")), "{item}");
 }
 
 #[test]

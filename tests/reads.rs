@@ -155,7 +155,7 @@ const SEEN_BY_ALL: &str = "apiVersion: probity/v1\nkind: Receiver\nmetadata: {na
 fn assert_quiet(group: &mut Group) {
     for i in 0..3 {
         let log = group.server(i).log();
-        assert!(!log.contains("panicked") && !log.contains("kept the replica's thread"), "{log}");
+        assert!(!log.contains("panicked") && !log.contains("blocked the replica's"), "{log}");
         assert_eq!(group.server(i).ended(), None, "c{} runs", i + 1);
     }
 }

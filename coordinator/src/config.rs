@@ -163,7 +163,7 @@ config_object! {
         openid: Option<OpenIdFile>,
         /// Public page that tells users whether chosen services work.
         status_page: Option<StatusPageFile>,
-        /// Allow receivers and discovery on this host.
+        /// Allow receivers and discovery on loopback addresses.
         allow_loopback: bool = "false",
         /// Allow receivers and discovery on link-local addresses and metadata services.
         allow_link_local: bool = "false",

@@ -190,11 +190,11 @@ impl FleetService {
         let Some(ProberMessage { message: Some(FromProber::Hello(hello)) }) =
             incoming.message().await?
         else {
-            return Err(Status::invalid_argument("a prober says hello first"));
+            return Err(Status::invalid_argument("a prober must send hello first"));
         };
         if !admitted.is(&hello.name) {
             let message = format!(
-                "the certificate is of prober {:?}, not of prober {:?}",
+                "the certificate is for prober {:?}, not for prober {:?}",
                 admitted.caller.name, hello.name
             );
             return Err(Status::permission_denied(message));
@@ -310,7 +310,7 @@ impl FleetService {
                     // Only a new hello marks it as alive again.
                     if given_up {
                         return Err(Status::unavailable(
-                            "given up while it was silent: say hello again",
+                            "the prober was silent for too long: it must send hello again",
                         ));
                     }
                     let reply = HeartbeatReply {
@@ -329,7 +329,7 @@ impl FleetService {
                         return Ok(());
                     }
                 }
-                _ => return Err(Status::invalid_argument("a message that has no place here")),
+                _ => return Err(Status::invalid_argument("unexpected message from the prober")),
             }
         }
         Ok(())
@@ -360,7 +360,7 @@ impl FleetService {
                 FromProber::Rows(rows) => {
                     // A prober may report only its own rows.
                     if rows.rows.iter().any(|r| r.prober != prober) {
-                        return Err(Status::permission_denied("a row of another prober"));
+                        return Err(Status::permission_denied("the row belongs to another prober"));
                     }
                     (self.node.report(AcceptRows { rows: rows.rows }).await, None)
                 }

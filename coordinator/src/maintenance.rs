@@ -284,7 +284,7 @@ pub fn describe(spec: &MaintenanceSpec, now: Timestamp) -> String {
     let when = describe_window(window, &spec.time_zone);
     let until = |at_us: i64| rough((at_us - now_us).unsigned_abs() / 1_000_000);
     if window.end_us <= now_us {
-        format!("its window is over since {}: {when}", until(window.end_us))
+        format!("its window ended {} ago: {when}", until(window.end_us))
     } else if window.start_us <= now_us {
         format!("now, for {}: {when}", until(window.end_us))
     } else {
@@ -458,7 +458,7 @@ mod tests {
             (weekly, "next: Sun 2026-12-27 02:00 to 04:00 Europe/Berlin, in 4 d"),
             (long, "next: Sat 2026-12-26 22:00 to Sun 2026-12-27 06:00 Europe/Berlin, in 4 d"),
             (started, "now, for 20 min: Wed 2026-12-23 01:00 to 01:20 UTC"),
-            (past, "its window is over since 3 d: Sun 2026-12-20 02:00 to 04:00 Europe/Berlin"),
+            (past, "its window ended 3 d ago: Sun 2026-12-20 02:00 to 04:00 Europe/Berlin"),
         ] {
             assert_eq!(describe(&spec, now), text);
         }

@@ -35,7 +35,7 @@ impl Secrets {
         host: Option<&str>,
     ) -> Result<String, String> {
         if self.own.contains(name) {
-            return Err(format!("secret {name:?} is the coordinator's own"));
+            return Err(format!("secret {name:?} is reserved for the coordinator itself"));
         }
         if let Some(dir) = &self.dir {
             allowed(dir, self.need_allow, name, namespace, host).await?;
@@ -88,8 +88,8 @@ mod tests {
         assert_eq!(read("open", "search", Some("evil.example")).await, Ok("o".to_owned()));
         assert_eq!(read("shop", "shop", Some("hooks.example.com")).await, Ok("s".to_owned()));
         for (name, namespace, host, why) in [
-            ("shop", "search", Some("hooks.example.com"), "is not for this namespace"),
-            ("deadman", "shop", None, "is the coordinator's own"),
+            ("shop", "search", Some("hooks.example.com"), "may not be used in this namespace"),
+            ("deadman", "shop", None, "is reserved for the coordinator"),
             ("absent", "shop", None, "cannot be read"),
             ("link", "shop", None, "a symbolic link to a file outside secretsDir"),
             ("shop.allow", "shop", None, "is not a valid name"),

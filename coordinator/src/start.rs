@@ -67,8 +67,8 @@ pub enum StartError {
     InUse(PathBuf),
     /// The file cannot be opened as a store.
     #[error(
-        "cannot open {}; it is left as it is (a member of several: start with an empty data \
-         directory and `probity cluster replace` it; the only one: restore a backup)",
+        "cannot open {}; it is left as it is (with several members: start this one with an empty \
+         data directory and run `probity cluster replace`; with one member: restore a backup)",
         path.display()
     )]
     Open {
@@ -81,16 +81,16 @@ pub enum StartError {
     /// The file is not a store of Probity, or it is damaged, and redb panicked instead of returning
     /// an error.
     #[error(
-        "{} is not a store of probity, or it is damaged; it is left as it is (a member of several: \
-         start with an empty data directory and `probity cluster replace` it; the only one: \
-         restore a backup)",
+        "{} is not a store of probity, or it is damaged; it is left as it is (with several \
+         members: start this one with an empty data directory and run `probity cluster replace`; \
+         with one member: restore a backup)",
         .0.display()
     )]
     NoStore(PathBuf),
     /// The contents of the store are inconsistent.
     #[error(
-        "cannot use the store; it is left as it is (a member of several: start with an empty data \
-         directory and `probity cluster replace` it; the only one: restore a backup)"
+        "cannot use the store; it is left as it is (with several members: start this one with an \
+         empty data directory and run `probity cluster replace`; with one member: restore a backup)"
     )]
     Replica(#[from] OpenError),
     /// The address is in use, or it does not belong to this host.

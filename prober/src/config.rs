@@ -123,7 +123,7 @@ config_object! {
         secrets_need_allow: bool = "false",
         /// Limits of the results that no coordinator has confirmed yet.
         spool: Spool = "{}",
-        /// Limits of the answers that the prober holds in memory.
+        /// Limits of the response bodies that the prober holds in memory.
         bodies: Bodies = "{}",
         /// Checks the network of this host.
         /// While a check fails, the results of the prober do not count.
@@ -135,9 +135,9 @@ config_object! {
         /// Serves the API of Toxiproxy, with which programs on this host can disturb `proxies` and
         /// create others.
         toxiproxy: Option<Toxiproxy>,
-        /// Allow probes of this host.
+        /// Allow probes to connect to this host's own addresses, such as loopback.
         allow_loopback: bool = "false",
-        /// Allow probes of link-local addresses and metadata services.
+        /// Allow probes to connect to link-local addresses and metadata services.
         allow_link_local: bool = "false",
         /// Serves the paths of blackbox_exporter on `listen.http`.
         blackbox: Option<Blackbox>,
@@ -163,8 +163,9 @@ config_object! {
 
 config_object! {
     struct Bodies {
-        /// Maximum size of all answers together, at least 1MiB, beyond the first 64KiB of each.
-        /// A run is missed if its answer does not fit.
+        /// Maximum total size of the response bodies in memory, at least 1MiB.
+        /// The first 64KiB of each run do not count.
+        /// A run is missed if its body does not fit.
         max_bytes: Size = "256MiB",
     }
 }
@@ -357,7 +358,7 @@ impl ProberConfig {
             || check.every < check.timeout
         {
             found.push(
-                "selfCheck: want a timeout from 100ms to 60s, and every not below timeout"
+                "selfCheck: want a timeout from 100ms to 60s, and `every` at least as long as that"
                     .to_owned(),
             );
         }

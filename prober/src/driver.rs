@@ -224,7 +224,7 @@ impl Services {
             let listener = listen(toxiproxy.listen).await?;
             let connections = Connections::new(ConnectionLimits::of_prober(descriptors::limit()));
             let address = listener.local_addr().unwrap_or(toxiproxy.listen);
-            tracing::info!(api = %format!("http://{address}"), "clients can disturb the proxies");
+            tracing::info!(api = %format!("http://{address}"), "serving the API of Toxiproxy");
             tokio::spawn(engine.api().serve(listener, connections, stop.clone()));
         }
         let context = ContextConfig {

@@ -64,8 +64,8 @@ pub(crate) fn log_old_copy(old: &OldCopy) {
         known_committed = old.known.0,
         known_sent = old.known.1,
         "the store does not match what the coordinators have: the data directory is an older copy, \
-         or the coordinators were restored from one; started a new spool; results that only the \
-         replaced data had are lost and count as missed"
+         or the coordinators were restored from one; started a new spool; results that were only \
+         in the overwritten data are lost and count as missed"
     );
 }
 

@@ -99,7 +99,7 @@ pub(crate) async fn run(
                 } else if leader.is_none() {
                     rejections.log(
                         &address,
-                        "it is not the leader and knows no leader: the cluster has no quorum",
+                        "it is not the leader and does not know of one: the cluster has no quorum",
                     );
                 }
                 hint = leader;

@@ -235,12 +235,12 @@ fn parse_spec(
     let probe = parsed.resources.into_iter().find_map(|r| {
         if let Some(Spec::Probe(probe)) = r.resource.spec { Some(probe) } else { None }
     });
-    let probe = probe.ok_or("no probe")?;
+    let probe = probe.ok_or("the target does not describe a probe")?;
     let target = probe.targets.first().cloned().unwrap_or_default();
     probity_proto::lower::check_spec(&probe, &target)?
         .kind
         .and_then(|k| k.kind)
-        .ok_or_else(|| "no kind".to_owned())
+        .ok_or_else(|| "the target has no probe kind".to_owned())
 }
 
 #[cfg(test)]

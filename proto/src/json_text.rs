@@ -27,7 +27,7 @@ pub(crate) fn change_strings(
     let mut rest = document;
     while let Some(start) = rest.find('"') {
         let (before, string) = rest.split_at(start + 1);
-        let end = string_end(string).ok_or("invalid JSON: a string has no end")?;
+        let end = string_end(string).ok_or("invalid JSON: unterminated string")?;
         let (string, after) = string.split_at(end);
         out.push_str(before);
         if after.starts_with("\":") || !string.contains(part) {

@@ -27,8 +27,8 @@ impl ChecksSize {
             return Ok(());
         }
         Err(format!(
-            "the checks have more than {} MiB: each target has a copy of its probe's options, and \
-             this one has {} bytes (apply fewer targets at a time, or shorten options such as the \
+            "the checks need more than {} MiB: each target has a copy of its probe's options, and \
+             this copy has {} bytes (apply fewer targets at a time, or shorten options such as the \
              body)",
             CHECKS_BYTES_MAX >> 20,
             check.encoded_len()

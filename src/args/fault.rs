@@ -183,7 +183,7 @@ pub(crate) struct Parameters {
     /// fault on packets then disturbs only the cgroup of these processes
     #[arg(long, value_name = "NAME")]
     process: Option<String>,
-    /// Unit of systemd, such as nginx.service
+    /// Name of a systemd unit, such as nginx.service
     #[arg(long)]
     unit: Option<String>,
     /// Maximum number of matching processes; with more, the fault is refused [default: 1]

@@ -14,10 +14,10 @@ pub(crate) enum MaintenanceCommand {
     /// End the current window of a maintenance now; later windows still take place
     #[command(after_help = "Example:\n  probity maintenance end web")]
     End {
-        /// Name of the maintenance [default: the one that runs]
+        /// Name of the maintenance [default: the running one]
         name: Option<String>,
     },
-    /// List maintenances: those that run, then the next ones
+    /// List maintenances: running ones first, then upcoming ones
     List,
 }
 
@@ -28,7 +28,7 @@ pub(crate) struct MaintenanceStartArgs {
     /// How long the maintenance lasts, unless it is ended earlier
     #[arg(long = "for", default_value = "1h", value_name = "DURATION")]
     pub(crate) duration: String,
-    /// Why this is done, such as the number of a change
+    /// Reason for the maintenance, such as the number of a change request
     #[arg(long, default_value = "", hide_default_value = true, value_name = "TEXT")]
     pub(crate) reason: String,
     /// Do not charge bad runs to the error budget

@@ -314,7 +314,7 @@ fn token_owner(args: &CaTokenArgs) -> Result<Part, Fail> {
 
 fn how_to_use_token(token_use: TokenUse, part: &Part) -> &'static str {
     if token_use == TokenUse::Read {
-        "shown as `Authorization: Bearer TOKEN`, as a browser's password, or in PROBITY_TOKEN"
+        "use it as `Authorization: Bearer TOKEN`, as a browser's password, or in PROBITY_TOKEN"
     } else if token_use == TokenUse::Annotate {
         "for POST /api/v1/annotations as `Authorization: Bearer TOKEN`, or in PROBITY_TOKEN"
     } else if part.grants == [Grant::everywhere(Role::Prober)] {
@@ -377,7 +377,7 @@ pub(super) async fn enrol_here(settings: &Settings, args: CaEnrolArgs) -> Outcom
     print_out!("enrolled {who}: {}", args.dir.display());
     if files.path("issuer.csr").exists() {
         print_out!(
-            "to let it issue too, sign {} with the root key: probity ca sign",
+            "to let this member issue certificates, sign {} with the root key: probity ca sign",
             files.path("issuer.csr").display()
         );
     }

@@ -66,7 +66,7 @@ async fn init(api: &mut Api, format: Format) -> Outcome {
         print_json(&json!({"clusterId": reply.cluster_id, "members": members}));
     } else {
         let names: Vec<&str> = reply.members.iter().map(|m| m.name.as_str()).collect();
-        print_out!("cluster {} formed of {}", reply.cluster_id, names.join(", "));
+        print_out!("cluster {} formed with members {}", reply.cluster_id, names.join(", "));
     }
     Ok(ExitCode::SUCCESS)
 }
@@ -131,7 +131,7 @@ async fn add(
             .filter(|m| m["status"]["matchIndex"].as_u64() > Some(0))
             .and_then(|m| m["status"]["lagEntries"].as_u64());
         if let Some(lag) = lag.filter(|l| Some(*l) != last_lag && format != Format::Json) {
-            print_out!("  lacks {lag} log entries");
+            print_out!("  {lag} log entries behind");
             last_lag = Some(lag);
         }
         tokio::time::sleep(Duration::from_millis(300)).await;
@@ -164,7 +164,7 @@ async fn transfer(api: &mut Api, member: String, format: Format) -> Outcome {
     if format == Format::Json {
         print_json(&json!({"leader": reply.leader}));
     } else {
-        print_out!("{} leads", reply.leader);
+        print_out!("{} is the leader", reply.leader);
     }
     Ok(ExitCode::SUCCESS)
 }
@@ -205,7 +205,7 @@ fn restore(path: &Path, server: &ServerArgs, format: Format) -> Outcome {
         let checked = backup::read(path).map_err(|e| Fail::of(exit::NO, &e))?;
         let (header, rows) = checked.whole().map_err(|e| Fail::of(exit::NO, &e))?;
         print_out!(
-            "{}: cluster {} at index {}, {rows} rows: whole",
+            "{}: cluster {} at index {}, {rows} rows: the backup is intact",
             path.display(),
             header.cluster_id,
             header.index
@@ -223,7 +223,7 @@ fn restore(path: &Path, server: &ServerArgs, format: Format) -> Outcome {
         return Ok(ExitCode::SUCCESS);
     }
     print_out!(
-        "cluster {} made of cluster {old} at index {index}, in {}",
+        "cluster {} restored from cluster {old} at index {index}, in {}",
         restored.cluster_id,
         config.data_dir.display()
     );

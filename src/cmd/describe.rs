@@ -146,7 +146,7 @@ fn probe(item: &Value) -> Vec<Line> {
         let [name, target, verdict] = ["check", "target", "verdict"].map(|path| cell(check, path));
         lines.push(format!("{name}  {target}  {verdict} for {}", age(check, "since")).into());
         if let Some(why) = check["nobody"].as_str() {
-            lines.push(format!("  nobody runs it: {why}").into());
+            lines.push(format!("  no prober runs it: {why}").into());
             continue;
         }
         lines.extend(list(check, "findings").map(|f| Line::from(finding(f)).indented()));
@@ -173,7 +173,7 @@ pub(super) fn discovery(discovery: &Value, probe: &str) -> Vec<String> {
     let mut lines = vec![format!("targets  {} discovered, {changed}", cell(discovery, "targets"))];
     if let Some(error) = discovery["error"].as_str() {
         lines.push(format!(
-            "  discovery fails for {}, these are kept: {error}",
+            "  discovery has been failing for {}, the current targets are kept: {error}",
             age(discovery, "failingSince")
         ));
     }
@@ -192,8 +192,8 @@ pub(super) fn discovery(discovery: &Value, probe: &str) -> Vec<String> {
             lost.join(", ")
         ));
         lines.push(format!(
-            "  `probity targets accept {probe}` takes them; else these stay until \
-            the set grows back"
+            "  `probity targets accept {probe}` accepts the smaller set; otherwise the current \
+            targets stay until the set grows back"
         ));
     }
     lines
@@ -203,12 +203,12 @@ pub(super) fn discovery(discovery: &Value, probe: &str) -> Vec<String> {
 fn finding(finding: &Value) -> String {
     let [probers, zones] = ["probers", "zones"].map(|key| texts(finding, key).join(", "));
     match finding["what"].as_str() {
-        Some("target_down") => format!("target down: say {probers}"),
+        Some("target_down") => format!("target down: reported by {probers}"),
         Some("path_broken") if zones.is_empty() => {
             format!("path broken: {probers} cannot reach it, others of the same zone can")
         }
         Some("path_broken") => {
-            format!("path broken: nobody in zone {zones} reaches it ({probers}), others do")
+            format!("path broken: no prober in zone {zones} reaches it ({probers}), others do")
         }
         _ => format!("prober sick: {probers} does not count: {}", cell(finding, "reason")),
     }
@@ -265,7 +265,7 @@ fn prober(item: &Value) -> Vec<Line> {
                     "no".to_owned()
                 },
             ),
-            ("heard of", format!("{} ago", duration(status, "lastHeartbeatSeconds"))),
+            ("last seen", format!("{} ago", duration(status, "lastHeartbeatSeconds"))),
             ("labels", pairs(item, "metadata.labels")),
             ("checks", cell(status, "checks")),
             (

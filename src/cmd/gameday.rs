@@ -88,7 +88,7 @@ fn plan_lines(plan: &Value) -> Vec<Line> {
         }
         lines.extend(table.lines().into_iter().map(Line::indented));
         if let Some(more @ 1..) = step["targetsOmitted"].as_u64() {
-            lines.push(Line::from(format!("{more} more targets do not get it")).indented());
+            lines.push(Line::from(format!("{more} more targets do not get the fault")).indented());
         }
     }
     lines

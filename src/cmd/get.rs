@@ -197,7 +197,7 @@ impl View {
         hints.dedup();
         lines.extend(hints.into_iter().map(Line::from));
         if value["continue"].is_string() {
-            lines.push(format!("  there are more {plural}: -n or --selector shows fewer").into());
+            lines.push(format!("  there are more {plural}: filter with -n or --selector").into());
         }
         lines
     }
@@ -223,7 +223,7 @@ impl View {
         }
         let status = &item["status"];
         match status["nobody"].as_str() {
-            Some(why) => Some(format!("  nobody runs {}: {why}", cell(item, "metadata.name"))),
+            Some(why) => Some(format!("  no prober runs {}: {why}", cell(item, "metadata.name"))),
             None if status["lastReason"] == "no_permission" => {
                 status["lastMessage"].as_str().map(|m| format!("  {m}"))
             }

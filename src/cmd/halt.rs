@@ -43,7 +43,7 @@ pub(super) async fn run(api: &mut Api, args: HaltArgs, format: Format) -> Outcom
         let committed = if reply.committed {
             "committed"
         } else {
-            "NOT committed yet: there is no quorum; it is committed when there is one"
+            "NOT committed yet: there is no quorum; it will be committed when the quorum is back"
         };
         print_out!("halt: {committed}; {} probers notified", reply.probers_told);
         let condition = if reply.committed {

@@ -37,7 +37,7 @@ fn lines(name: &str, history: &Value) -> Vec<Line> {
         latency.row(latency_row(series));
     }
     let mut lines = vec![Line::from(format!(
-        "Probe {name} since {from}; a character is {step}, · has no runs"
+        "Probe {name} since {from}; each character covers {step}, · means no runs"
     ))];
     for table in [runs, latency] {
         lines.push("".into());

@@ -150,9 +150,9 @@ fn only_running(maintenances: &Value, namespace: &str) -> Result<String, Fail> {
     let running = list(maintenances, "items").filter(|m| m["status"]["phase"] == "running");
     let names: Vec<String> = running.map(|m| cell(m, "metadata.name")).collect();
     match names.as_slice() {
-        [] => Err(Fail::no(format!("no maintenance runs in namespace {namespace}"))),
+        [] => Err(Fail::no(format!("no maintenance is running in namespace {namespace}"))),
         [name] => Ok(name.clone()),
-        _ => Err(Fail::misuse(format!("several maintenances run: {}; name one", names.join(", ")))),
+        _ => Err(Fail::misuse(format!("name a running maintenance: {}", names.join(", ")))),
     }
 }
 

@@ -36,7 +36,7 @@ pub(super) fn selects(item: &Value) -> String {
     }
 }
 
-/// What a maintenance does: `no notifications, no budget, no probing`.
+/// What a maintenance does: `no notifications, budget not charged, no probing`.
 pub(super) fn effects(item: &Value) -> String {
     let is = |path: &str, word: &str| at(item, path) == word;
     let mut effects = Vec::new();
@@ -44,7 +44,7 @@ pub(super) fn effects(item: &Value) -> String {
         effects.push("no notifications");
     }
     if is("spec.budget", "exclude") {
-        effects.push("no budget");
+        effects.push("budget not charged");
     }
     if is("spec.probing", "pause") {
         effects.push("no probing");

@@ -32,7 +32,7 @@ pub(super) async fn test(api: &mut Api, name: String, format: Format) -> Outcome
         };
         if !reply.error.is_empty() {
             let whose =
-                if reply.accepted { "but not all of its replicas or recipients: " } else { "" };
+                if reply.accepted { "but some replicas or recipients did not: " } else { "" };
             lines.push(format!("{whose}{}", reply.error));
         }
         lines

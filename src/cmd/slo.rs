@@ -81,7 +81,7 @@ pub(super) fn explanation(value: &Value) -> Vec<Line> {
     lines.extend(Table::of(RULE_COLUMNS, list(status, "rules")).lines());
     if status["noData"] == true {
         lines.push(
-            "no data: too many runs are missing; a firing alert stays until they are back".into(),
+            "no data: too many runs are missing; a firing alert stays until data returns".into(),
         );
     }
     lines.extend(texts(status, "silent").into_iter().map(Line::from));

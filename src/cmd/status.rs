@@ -93,7 +93,7 @@ fn summary(value: &Value) -> Vec<Line> {
         lines.push(format!("muted     {of} in {namespace}, by {by} (ends in {left})").into());
     }
     for name in texts(value, "gameDays.running") {
-        lines.push(format!("game day  {name} runs").into());
+        lines.push(format!("game day  {name} is running").into());
     }
     lines
 }

@@ -124,7 +124,7 @@ fn clients_without_access_get_one_clear_line() {
     assert!(error_line(&said).contains("plain text is allowed on loopback only"), "{said:?}");
     // A client without a certificate.
     let said = cluster.client_without_certificate().run(&["status"]);
-    assert!(error_line(&said).contains("a client certificate is wanted"), "{said:?}");
+    assert!(error_line(&said).contains("a client certificate is required"), "{said:?}");
 
     // Garbage, and half a handshake. The coordinator must keep working.
     for (port, bytes) in [
@@ -196,7 +196,7 @@ fn prober_needs_a_certificate_of_its_own_name() {
     wait_for("the prober to give up", || {
         prober
             .log()
-            .contains("the certificate is of prober \"e3\", not of prober \"e2\"")
+            .contains("the certificate is for prober \"e3\", not for prober \"e2\"")
             .then_some(())
     });
     prober.kill9();

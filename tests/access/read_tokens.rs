@@ -31,7 +31,7 @@ fn http_port_answers_known_clients_only() {
     assert_eq!(status, 401, "{said}");
     assert!(
         said.to_ascii_lowercase().contains("www-authenticate: bearer")
-            && said.contains("a token is wanted"),
+            && said.contains("a token is required"),
         "{said}"
     );
     assert_eq!(cluster.http("/", &[]).0, 401);

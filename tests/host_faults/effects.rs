@@ -18,7 +18,7 @@ const SERVERS: [&str; 2] = ["127.0.0.1:0", "[::1]:0"];
 pub(crate) fn undo(fault: RunningFault, effect: &str) {
     fault.signal(Signal::SIGINT);
     let finished = fault.finish();
-    assert!(finished.output.contains("verified: nothing of it is left"), "{}", finished.output);
+    assert!(finished.output.contains("verified: nothing is left behind"), "{}", finished.output);
     assert!(finished.output.contains(effect), "expected {effect:?} in {}", finished.output);
     assert_eq!(packet_filter(), "");
 }

@@ -171,7 +171,7 @@ fn fault_of_the_injector_ends_with_its_client() {
         fault.signal(SIGINT);
         let finished = fault.finish();
         assert_eq!(finished.code, Some(0), "{}", finished.output);
-        assert!(finished.output.contains("nothing of it is left"), "{}", finished.output);
+        assert!(finished.output.contains("nothing is left behind"), "{}", finished.output);
         connect(server, SHORT).expect("the peer is back");
         assert_eq!(packet_filter(), "");
     });

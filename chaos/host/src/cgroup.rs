@@ -43,7 +43,7 @@ fn directory_of(path: &str, controller: &str) -> Option<PathBuf> {
 pub(crate) fn common_cgroup(targets: &[Target]) -> Result<Cgroup, String> {
     let paths: BTreeSet<String> =
         targets.iter().filter_map(|t| path_of(t.process, VERSION_2)).collect();
-    let missing = "this host has no cgroups of version 2: choose the packets by their peers only";
+    let missing = "this host has no cgroups of version 2: select the packets by peer instead";
     let path = paths.first().ok_or(missing)?.clone();
     if path == "/" {
         let hint = "start it as a unit of systemd, or with `systemd-run --scope`";

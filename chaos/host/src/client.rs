@@ -60,7 +60,7 @@ fn problems_in(answer: Answer) -> Vec<Problem> {
     match answer {
         Answer::Refused(problems) => problems,
         Answer::Planned(_) | Answer::Offer(_) | Answer::IsLeft(_) => {
-            vec![Problem::new("", "the injector answered another question")]
+            vec![Problem::new("", "unexpected type of answer from the injector")]
         }
     }
 }
@@ -83,7 +83,7 @@ pub fn ask_offer(socket: &Path) -> Result<Offer, String> {
 pub fn verify_undone(socket: &Path, label: &str) -> Result<(), String> {
     match ask(socket, &Question::IsLeft(label.to_owned()), ANSWER_TIMEOUT)?.0 {
         Answer::IsLeft(false) => Ok(()),
-        Answer::IsLeft(true) => Err("a part of it is left: see `probity fault list`".to_owned()),
+        Answer::IsLeft(true) => Err("leftovers remain: see `probity fault list`".to_owned()),
         other => Err(join_problems(&problems_in(other))),
     }
 }

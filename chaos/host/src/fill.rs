@@ -38,7 +38,8 @@ pub(crate) fn available_bytes(space: &Space) -> io::Result<u64> {
             let text = std::fs::read_to_string("/proc/meminfo")?;
             let line = text.lines().find_map(|line| line.strip_prefix("MemAvailable:"));
             let kib = line.and_then(|line| line.trim().strip_suffix(" kB")?.parse::<u64>().ok());
-            kib.map(|kib| kib * 1_024).ok_or_else(|| io::Error::other("/proc/meminfo is odd"))
+            let problem = "/proc/meminfo has no valid MemAvailable line";
+            kib.map(|kib| kib * 1_024).ok_or_else(|| io::Error::other(problem))
         }
         Space::Disk { path, root } => {
             let found = fstatvfs(find_directory(path, root.as_deref())?)?;

@@ -43,7 +43,7 @@ const CLIENTS_MAX: usize = 64;
 /// How long a stopping injector waits for its faults to end. Most end much sooner, but a systemd
 /// unit can be slow to start again.
 const STOP_TIMEOUT: Duration = Duration::from_secs(30);
-const STOPS: &str = "the injector stops";
+const STOPS: &str = "the injector is stopping";
 
 /// The injector of a host.
 pub struct Injector {
@@ -71,7 +71,8 @@ fn listen(socket: &Path) -> io::Result<UnixListener> {
         fs::create_dir_all(directory)?;
     }
     if UnixStream::connect(socket).is_ok() {
-        return Err(io::Error::other(format!("an injector listens on {}", socket.display())));
+        let message = format!("an injector already listens on {}", socket.display());
+        return Err(io::Error::other(message));
     }
     match fs::remove_file(socket) {
         Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
@@ -161,7 +162,7 @@ impl Service {
             return Some(uid);
         }
         tracing::warn!(uid, "refused a user");
-        refuse(client, format!("user {uid} may not ask the injector: add it to `users`"));
+        refuse(client, format!("user {uid} may not ask the injector: add the user to `users`"));
         None
     }
 

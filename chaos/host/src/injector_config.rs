@@ -33,9 +33,9 @@ config_object! {
         pub allow: Vec<String>,
         /// Users who may ask for faults, besides root.
         pub users: Vec<String> = "[]",
-        /// Longest fault, at most 1h.
+        /// Maximum duration of a fault, at most 1h.
         pub max_duration: Time = "10m",
-        /// Faults that can be active at the same time.
+        /// Maximum number of faults that are active at the same time.
         pub max_faults: usize = "5",
         /// Peers that no fault disturbs, for example `["10.0.0.9", "db.example.com:5432"]`.
         pub protected_peers: Vec<String> = "[]",
@@ -98,7 +98,8 @@ impl InjectorConfig {
             return Ok(());
         }
         Err(format!(
-            "the owner of this host does not allow it: `allow: [{kind}]` in injector.yaml does"
+            "the owner of this host does not allow it: to allow it, set `allow: [{kind}]` in \
+             injector.yaml"
         ))
     }
 

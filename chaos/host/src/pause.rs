@@ -36,7 +36,7 @@ impl Paused {
             }
             paused.pause_process(target.process.pid).map_err(|error| {
                 let name = &target.name;
-                let hint = "another fault or a debugger can hold it";
+                let hint = "another fault or a debugger may be attached to it";
                 Error::other(format!("cannot pause {name}: {error} ({hint})"))
             })?;
             paused.processes += 1;

@@ -86,7 +86,7 @@ impl Plan {
         }
         if wish.length_us == 0 || wish.length_us > LENGTH_MAX_US {
             let message = format!(
-                "a fault lasts at most {}, and more than 0s",
+                "the duration must be more than 0s and at most {}",
                 format_duration(LENGTH_MAX_US)
             );
             problems.push(Problem::new("for", message));
@@ -227,7 +227,7 @@ fn resolve_exempt(names: &[String], problems: &mut Vec<Problem>) -> Vec<Peer> {
         match parse_peer(name, addresses_of) {
             Ok(found) => peers.extend(found),
             Err(message) => {
-                let message = format!("a peer could not be exempt from the fault: {message}");
+                let message = format!("cannot exempt a peer from the fault: {message}");
                 problems.push(Problem::new("", message));
             }
         }
@@ -324,7 +324,7 @@ mod tests {
             problems,
             [
                 "faults on this host need root: run it with sudo",
-                "--for: a fault lasts at most 1h, and more than 0s",
+                "--for: the duration must be more than 0s and at most 1h",
                 "--interface: this host has no interface \"eth7\"; it has eth0, lo, veth1",
                 "--to: 10.0.0.1:7601 is a coordinator or collector, which the prober needs: choose \
                  another peer",

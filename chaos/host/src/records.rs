@@ -157,7 +157,7 @@ impl Record {
                 let Ok(bytes) = fs::read(&path) else { continue };
                 let record = serde_json::from_slice(&bytes).map_err(|error| {
                     let path = path.display();
-                    let hint = "delete it after you have looked for leftovers";
+                    let hint = "check the host for leftovers of the fault, then delete it";
                     io::Error::other(format!("{path} is damaged: {error}; {hint}"))
                 });
                 records.push(record);
@@ -251,7 +251,7 @@ impl Record {
             send_signal(*process, Signal::SIGKILL);
         }
         if !wait_until(UNDO_TIMEOUT, is_undone) {
-            return Err(io::Error::other(format!("a process of fault {} does not end", self.id)));
+            return Err(io::Error::other(format!("a process of fault {} did not exit", self.id)));
         }
         self.undo_rest()?;
         self.remove(directory)

@@ -78,7 +78,7 @@ impl Supervisor {
             Supervised { supervisor: self.clone(), plan: plan.clone(), record, worker: None };
         fault.run_steps()?;
         if !self.decide(|rules, _| rules.contains(&plan.id)) {
-            return Err(Error::other("it was ended while it started"));
+            return Err(Error::other("the fault was ended while it was starting"));
         }
         Ok(fault)
     }

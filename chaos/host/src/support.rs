@@ -76,7 +76,7 @@ fn remedy(fault: &Fault, error: &Error) -> &'static str {
             "it needs CAP_SYS_PTRACE, and a kernel with CONFIG_TASK_IO_ACCOUNTING"
         }
         Fault::Kill { .. } => "run it as root",
-        Fault::Fill { .. } => "choose less, or another file system, such as ext4, XFS or tmpfs",
+        Fault::Fill { .. } => "use a smaller size, or a file system such as ext4, XFS or tmpfs",
         Fault::Load { .. } => "allow more threads",
     }
 }
@@ -148,7 +148,7 @@ impl Plan {
             }
         }
         let remedy = remedy(&self.fault, &last_error);
-        let message = format!("this host cannot do it: {last_error}; {remedy}");
+        let message = format!("this host cannot inject the fault: {last_error}; {remedy}");
         Err(Problem::new("", message))
     }
 
@@ -164,8 +164,8 @@ impl Plan {
             (Fault::Throttle { .. } | Fault::SlowDisk { .. }, _) => "ptrace",
             (Fault::StopUnit { .. }, _) => "systemctl",
             (Fault::Fill { space: Space::Memory, .. }, _) => "memory of a process",
-            (Fault::Fill { space: Space::Disk { .. }, .. }, _) => "a file without a name",
-            (Fault::Load { .. }, _) => "threads that compute",
+            (Fault::Fill { space: Space::Disk { .. }, .. }, _) => "an unnamed file",
+            (Fault::Load { .. }, _) => "busy threads",
         }
     }
 }

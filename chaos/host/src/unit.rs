@@ -56,7 +56,7 @@ pub(crate) fn parse_unit(text: &str) -> Result<String, String> {
     if !unit.ends_with(".service") || !unit.chars().all(is_plain) {
         return Err(format!("invalid unit {text:?}: expected one service, such as nginx.service"));
     }
-    let cannot_look = |error| format!("cannot look at {unit}: {error}");
+    let cannot_look = |error| format!("cannot inspect {unit}: {error}");
     let id =
         read_properties(&unit, "Id").map_err(cannot_look)?.pop().unwrap_or_else(|| unit.clone());
     match find_obstacle(&id).map_err(cannot_look)? {
@@ -76,7 +76,7 @@ fn find_obstacle(unit: &str) -> io::Result<Option<String>> {
         return Ok(Some("is protected: people and Probity need it to end the fault".to_owned()));
     }
     if !is_running(unit)? {
-        return Ok(Some("does not run, so it cannot be stopped".to_owned()));
+        return Ok(Some("is not running, so it cannot be stopped".to_owned()));
     }
     // systemd would stop these too, and would not start them together with the unit.
     for other in
@@ -96,7 +96,7 @@ fn change(action: &str, unit: &str, runs: bool, limit: Duration) -> io::Result<(
     if wait_until(limit, || is_running(unit).is_ok_and(|is| is == runs)) {
         return Ok(());
     }
-    Err(Error::other(format!("{unit} does not {action} within {} s", limit.as_secs())))
+    Err(Error::other(format!("{unit} did not {action} within {} s", limit.as_secs())))
 }
 
 /// Stops a unit.

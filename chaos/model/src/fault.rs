@@ -119,8 +119,8 @@ pub(crate) const KINDS: &[FaultKind] = &[
             ("percent", ParamKind::Percent, Some("100%")),
         ],
         undo: PROXY_UNDO,
-        text: "loses packets of one direction through the proxy; TCP repeats them, so its data \
-            arrives after the fault, and percent is only for UDP",
+        text: "drops packets in one direction through the proxy; TCP data is only held back \
+            until the fault ends, so percent is only for UDP",
         build: |params| {
             Ok(Fault::Loss {
                 proxy: params.text("proxy"),

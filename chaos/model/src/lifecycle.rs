@@ -90,7 +90,7 @@ impl Lifecycle {
             return Err(format!("fault {id} is already active"));
         }
         if self.entries.len() >= self.faults_max {
-            return Err(format!("{} faults are active, and more are not allowed", self.faults_max));
+            return Err(format!("{} faults are active, which is the limit", self.faults_max));
         }
         for entry in &self.entries {
             check_conflict(&claims, &entry.id, &entry.claims)?;
@@ -263,6 +263,6 @@ mod tests {
         assert_eq!(conflict, "fault a already disturbs fault proxy \"a\": end that fault first");
         assert_eq!(admit(&mut rules, "b", "b"), Ok(()));
         let limit = admit(&mut rules, "c", "c").expect_err("too many");
-        assert_eq!(limit, "2 faults are active, and more are not allowed");
+        assert_eq!(limit, "2 faults are active, which is the limit");
     }
 }

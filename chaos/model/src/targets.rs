@@ -174,7 +174,9 @@ fn explain_no_target(group: &TargetGroup, need: &Need<'_>, candidates: &[Candida
         (n, None) => {
             format!("none of {n} probers in target group {name:?} can inject {kind}: {why}")
         }
-        (n, Some(_)) => format!("none of {n} pods in target group {name:?} can get {kind}: {why}"),
+        (n, Some(_)) => {
+            format!("none of {n} pods in target group {name:?} supports {kind}: {why}")
+        }
     }
 }
 

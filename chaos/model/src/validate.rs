@@ -99,7 +99,7 @@ fn check_step(spec: &ScenarioSpec, step: &ScenarioStep, path: &str, found: &mut 
     }
     if (kind.undo() as i32) < step.undo {
         let message = format!(
-            "the undo class of {} is {}, which is less reliable than the demanded {}",
+            "the undo class of {} is {}, which is less reliable than the required {}",
             kind.name(),
             undo_word(kind.undo()),
             undo_word(step.undo())

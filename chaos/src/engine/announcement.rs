@@ -38,14 +38,14 @@ fn announce(config: &EngineConfig, offer: Option<Result<Offer, String>>) -> Anno
         let detail = match (kind, offer.as_ref().filter(|_| is_allowed)) {
             (AnyKind::Proxy(_), _) if !is_allowed => Err(kind.not_allowed()),
             (AnyKind::Proxy(_), _) if config.proxies.is_empty() => {
-                Err("this host has no fault proxy (proxies: in its configuration adds one)".into())
+                Err("this host has no fault proxy (add `proxies` to its configuration)".into())
             }
             (AnyKind::Proxy(_), _) => Ok(String::new()),
             (AnyKind::Host(_), None) => continue,
             (AnyKind::Host(_), Some(Err(why))) => Err(why.clone()),
             (AnyKind::Host(_), Some(Ok(offer))) => {
                 duration_max_us = offer.duration_max_us;
-                let unknown = || Err("the injector does not know it: restart it".to_owned());
+                let unknown = || Err("unknown to the injector: restart the injector".to_owned());
                 offer.mechanisms.get(kind.name()).cloned().unwrap_or_else(unknown)
             }
         };

@@ -97,7 +97,7 @@ impl Thread {
         let fault = RemoteFault::plan(&self.socket, &self.wish).map_err(|p| join_problems(&p))?;
         // The game day can have ended during the planning, so only a new permit counts.
         let _ = self.permits.try_recv();
-        self.permits.recv_timeout(PERMIT_TIMEOUT).map_err(|_| "it was ended before its start")?;
+        self.permits.recv_timeout(PERMIT_TIMEOUT).map_err(|_| "it was ended before it started")?;
         Ok(fault)
     }
 

@@ -55,7 +55,7 @@ impl ProxyFault {
 
     /// Removes the toxics, and verifies that traffic passes.
     pub(super) async fn undo(&self, proxies: &mut Registry) -> Result<String, String> {
-        let gone = || format!("fault proxy {:?} does not run", self.proxy);
+        let gone = || format!("fault proxy {:?} is not running", self.proxy);
         let proxy = proxies.get_mut(&self.proxy).ok_or_else(gone)?;
         proxy.end_fault();
         verify(proxy.running().ok_or_else(gone)?).await

@@ -260,7 +260,7 @@ impl Task {
                 let finding = if self.active.get(id).is_some_and(is_permanent) {
                     "it has ended, but its effect is permanent"
                 } else {
-                    "nothing of it is left"
+                    "nothing is left behind"
                 };
                 self.on_undone(id, result.map(|()| finding.to_owned())).await;
             }

@@ -262,7 +262,7 @@ async fn game_days_and_clients_of_the_api_do_not_disturb_the_same_proxy() {
     assert_eq!(events.recv().await.map(|e| e.state), Some(FaultState::Undone));
     assert_eq!(exchange(address).await.expect("passes"), b"hello");
     let refused = call_api(api, "DELETE /proxies/p", "").await;
-    assert!(refused.contains("the prober's configuration has this proxy"), "{refused}");
+    assert!(refused.contains("the prober's configuration defines this proxy"), "{refused}");
     engine.shutdown().await;
 }
 

@@ -12,7 +12,8 @@ use super::toxic::{Stream, Toxic};
 /// The toxics of a proxy. `None`: the proxy has stopped, and its connections close.
 pub(super) type Toxics = Option<Arc<[Toxic]>>;
 
-/// How many bytes a proxy has moved in one direction. They change while connections are open.
+/// How many bytes a proxy has moved in one direction. The counts are updated while connections are
+/// still open.
 #[derive(Debug, Default)]
 pub(super) struct Counter {
     pub(super) received: AtomicU64,

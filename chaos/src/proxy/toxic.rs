@@ -117,8 +117,8 @@ impl Effect {
                 Err("duplicate works only for UDP, because TCP removes duplicates")
             }
             (Protocol::Tcp, Effect::Loss { ppm }) if ppm < ALL_PPM => {
-                Err("TCP repeats lost packets, so percent must be 100, which holds all data back; \
-                     toxicity selects a part of the connections")
+                Err("TCP retransmits lost packets, so percent must be 100, which holds all data \
+                     back; use toxicity to affect only some connections")
             }
             (Protocol::Tcp, _)
             | (

@@ -215,8 +215,8 @@ impl ManagedProxy {
     /// Whether a client may delete the proxy, or change its addresses.
     pub(super) fn check_replaceable(&self) -> Result<(), ApiError> {
         if self.is_configured {
-            let message = "the prober's configuration has this proxy, so it cannot be moved or \
-                 deleted";
+            let message = "the prober's configuration defines this proxy, so it cannot be moved \
+                 or deleted";
             return Err(ApiError::new(StatusCode::CONFLICT, message));
         }
         self.check_free()

@@ -72,7 +72,7 @@ fn run(state: &mut State, index: u64, command: &Command) -> Result<Applied, Refu
     let Some(op) = &command.op else {
         return Err(refused(
             RefusalCode::Version,
-            "this build does not know the command: upgrade it",
+            "this build does not know the command: upgrade Probity",
         ));
     };
     let mut applied = Applied { index, ..Applied::default() };
@@ -230,7 +230,7 @@ fn leader_started(state: &mut State, index: u64, op: &LeaderStarted) {
         "leader",
         "",
         &format!("Member/{name}"),
-        format!("leads in term {}", op.term),
+        format!("became leader in term {}", op.term),
     );
 }
 

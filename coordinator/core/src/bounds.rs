@@ -318,7 +318,7 @@ impl FieldChecks {
             Op::CreateToken(op) => op.token.iter().for_each(|token| self.token(token)),
             Op::UseToken(op) => self.use_token(op),
             Op::Revoke(op) => {
-                self.name("what is revoked", &op.what).id("the kind", &op.kind);
+                self.name("the item to revoke", &op.what).id("the kind", &op.kind);
             }
             Op::RecordIssue(op) => self.record_issue(op),
             Op::DiscoverTargets(op) => {

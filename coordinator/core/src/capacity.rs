@@ -1,7 +1,7 @@
 //! Limits for the resources of a namespace and of the cluster (rule R12).
 //!
-//! Each member keeps all resources in memory and on disk. An index counts them, so the cost of a
-//! check depends on the size of the change and not on the size of the state.
+//! Each member keeps all resources in memory and on disk. An index counts them, so the cost of
+//! enforcing the limits depends on the size of the change and not on the size of the state.
 
 use std::collections::BTreeMap;
 

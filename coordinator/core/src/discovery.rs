@@ -101,7 +101,7 @@ fn check_result(state: &State, op: &DiscoverTargets) -> Result<(), Refused> {
     if op.targets.len() > max || !sorted {
         return Err(refused(
             RefusalCode::Invalid,
-            format!("a set of targets has at most {max}, sorted by keys that differ"),
+            format!("expected at most {max} targets, sorted by key, with unique non-empty keys"),
         ));
     }
     Ok(())
@@ -177,7 +177,7 @@ pub(crate) fn accept(
     if record.held_revision != op.revision {
         return Err(refused(
             RefusalCode::Conflict,
-            "another set is held by now: read it, then accept it",
+            "the held set of targets has changed: review the new set, then accept it",
         ));
     }
     let (before, after) =
@@ -222,7 +222,7 @@ fn take(state: &mut State, mut record: DiscoveryRecord, targets: Vec<Target>) {
     record.changed_at_us = state.now();
     let new = changed.iter().filter(|t| !old.contains_key(&t.key)).count();
     let message = format!(
-        "{} targets: {new} came, {} went, {} changed",
+        "{} targets: {new} added, {} removed, {} changed",
         record.targets.len(),
         gone.len(),
         changed.len() - new

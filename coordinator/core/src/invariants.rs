@@ -242,7 +242,7 @@ fn voter(state: &State, v: &VoterRecord, found: &mut Found) {
 fn check_has_probe(state: &State, c: &CheckRecord, found: &mut Found) {
     let name = CheckName { namespace: &c.namespace, probe: &c.probe, target: &c.target_key };
     found.unless(name.to_string() == c.check, "R1", || {
-        format!("check {:?} has the place of check {:?}", name.to_string(), c.check)
+        format!("check {:?} is stored under the name {:?}", name.to_string(), c.check)
     });
     let probe = state.resources.get(&resource_key("Probe", &c.namespace, &c.probe));
     found.unless(probe.is_some(), "R1", || format!("check {:?} has no probe", c.check));
@@ -270,7 +270,7 @@ fn probe_has_checks(
 fn spools(state: &State, found: &mut Found) {
     for p in state.probers.iter() {
         found.unless(!p.retired_spools.contains(&p.spool_id), "R2", || {
-            format!("the spool of {} is a retired one", p.name)
+            format!("prober {} uses a retired spool", p.name)
         });
     }
 }
@@ -280,15 +280,15 @@ fn spools(state: &State, found: &mut Found) {
 fn faults(state: &State, found: &mut Found) {
     for fault in state.faults.iter().filter(|f| f.wanted) {
         let id = &fault.id;
-        found.unless(fault.ended_at_us == 0, "R4", || format!("fault {id} ended and is wanted"));
+        found.unless(fault.ended_at_us == 0, "R4", || format!("fault {id} ended but is wanted"));
         found.unless(fault.fence <= state.meta().fence, "R4", || {
-            format!("fault {id} has a fence from the future")
+            format!("fault {id} has a fence above the cluster's fence")
         });
         found.unless(fault.not_after_us > 0, "R4", || format!("fault {id} has no end"));
         let day_runs = state.game_days.get(&fault.game_day).is_some_and(|d| d.ended_at_us == 0);
         found.unless(day_runs, "R5", || format!("fault {id} is wanted after its game day"));
         found.unless(state.meta().halt.is_none(), "R5", || {
-            format!("fault {id} is wanted in a halt")
+            format!("fault {id} is still wanted during a halt")
         });
     }
 }
@@ -311,7 +311,7 @@ fn held_notifications(state: &State, found: &mut Found) {
         let fires = episode.resolved_at_us == 0 && episode.cooling_since_us == 0;
         let is_free = fires && holds::of_episode(state, episode).is_empty();
         found.unless(!is_free, "R4", || {
-            format!("{} does not hear of {}, which nothing holds", row.receiver, row.episode)
+            format!("{} is not notified of {}, although no hold applies", row.receiver, row.episode)
         });
     }
     let now = state.now();

@@ -114,8 +114,8 @@ fn only_a_firing_alert_can_be_acknowledged() {
     let mut world = firing();
     for (alert, undo, problem) in [
         ("shop/page", true, "alert shop/page is not acknowledged"),
-        ("shop/no-data", false, "alert \"shop/no-data\" does not fire in namespace default"),
-        ("shop", false, "alert \"shop\" does not fire"),
+        ("shop/no-data", false, "alert \"shop/no-data\" is not firing in namespace default"),
+        ("shop", false, "alert \"shop\" is not firing"),
     ] {
         match acknowledge(&mut world, alert, undo) {
             Answer::Refused(refused) => assert!(refused.message.contains(problem), "{refused:?}"),

@@ -113,10 +113,10 @@ fn failed_or_empty_discovery_keeps_the_old_targets() {
     assert_eq!(
         events,
         [
-            "10 targets: 10 came, 0 went, 0 changed",
+            "10 targets: 10 added, 0 removed, 0 changed",
             "discovery fails, 10 targets are kept: the server answered 500",
             "discovery works again: 11 targets",
-            "11 targets: 1 came, 0 went, 0 changed",
+            "11 targets: 1 added, 0 removed, 0 changed",
         ]
     );
 }

@@ -128,7 +128,7 @@ fn invariants_notice_a_probe_without_its_check_and_a_check_without_its_probe() {
     let mut misplaced = world.state.clone();
     misplaced.checks.put(CheckRecord { namespace: "a/b".to_owned(), ..check });
     assert!(
-        found(&misplaced).iter().any(|d| d.contains("has the place of")),
+        found(&misplaced).iter().any(|d| d.contains("is stored under the name")),
         "{:?}",
         found(&misplaced)
     );

@@ -90,7 +90,8 @@ fn refused_notification_is_sent_again_when_its_receiver_changes() {
     assert_eq!(refused.undelivered_since_us, since);
     assert!(!outbox::due(&refused, world.time_us + 3_600 * S), "it is not sent by itself");
     let event = world.state.events.iter().find(|event| event.subject == "Receiver/pager");
-    assert!(world.state.events.iter().any(|e| e.message.contains("did not get that")), "{event:?}");
+    let recorded = world.state.events.iter().any(|e| e.message.contains("was not notified that"));
+    assert!(recorded, "{event:?}");
 
     world.put(vec![webhook("http://b.example")]);
 

@@ -50,7 +50,7 @@ pub fn digest(site: &Site, view: &Overview) -> Digest {
         remarks.insert(0, vec![format!("{alerts} outside this search")]);
     }
     let tables: Vec<(&[&str], Rows)> = vec![
-        (&["PAGING", "FOR", "WHO HAS IT", "WHAT"], paging(&found, now)),
+        (&["PAGING", "FOR", "HANDLED BY", "WHAT"], paging(&found, now)),
         (&["NOT PAGING", "STATE", "FOR", "WHAT"], not_paging(view, &found, now)),
         (&["TO BE REPAIRED"], remarks),
         (&["CHANGED", "WHAT"], changes.collect()),

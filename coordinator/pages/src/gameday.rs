@@ -302,7 +302,7 @@ fn runs(day: &GameDay) -> Markup {
     html! {
         @if !day.accounts.is_empty() {
             section {
-                h2 { "Runs meanwhile" }
+                h2 { "Runs during the game day" }
                 table.t {
                     thead { tr {
                         th { "Probe" } th { "Planned" } th { "Good" } th { "Bad" } th { "Missed" }

@@ -56,7 +56,7 @@ pub fn login(assets: &[String; 2], login: &Login) -> String {
                         noscript { p { "This form needs JavaScript." } }
                     }
                     p.note {
-                        code { "probity ca token --read NAME" } " makes a token that reads. "
+                        code { "probity ca token --read NAME" } " makes a read-only token. "
                         "With a client certificate in the browser, you need no login."
                     }
                 }

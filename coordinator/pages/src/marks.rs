@@ -19,7 +19,7 @@ pub(crate) fn with_commands(line: &str) -> Markup {
     }
 }
 
-/// A state, which has its own shape.
+/// A status icon. Each state is drawn with a different shape.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Mark {
     Up,

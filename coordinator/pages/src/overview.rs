@@ -104,7 +104,7 @@ fn calm(now: Now<'_>, view: &Overview, found: &Findings<'_>) -> (Tone, String, S
             let who = names_of(&unknown, count);
             let verb = if count == 1 { "is" } else { "are" };
             let title = format!("{who} unknown");
-            say(Tone::Finding, &title, format!("Whether {who} {verb} up is not known."))
+            say(Tone::Finding, &title, format!("It is not known whether {who} {verb} up."))
         }
         _ if !named("up").is_empty() => {
             let sentence = format!("Some zones cannot reach {}.", names(named("up")));

@@ -116,7 +116,7 @@ fn head(view: &ProbePage, now: Now<'_>) -> Head {
         }
         ("up", _) => (tone, "up", format!("{name} has been up for {}.", between(probe.since, now))),
         ("down", _) => (tone.max(Tone::Finding), "down", outage(&view.probe, now)),
-        _ => (tone.max(Tone::Finding), "unknown", format!("Whether {name} is up is not known.")),
+        _ => (tone.max(Tone::Finding), "unknown", format!("The state of {name} is not known.")),
     };
     let title = format!("{name} is {state}");
     let mut head = Head::new(Section::Probes, tone, &title, capitalized(&sentence));

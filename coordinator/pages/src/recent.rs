@@ -99,7 +99,7 @@ pub(crate) fn what_changed(now: Now<'_>, view: &Overview) -> Markup {
             h2 { "What changed" }
             @if all.is_empty() {
                 p.prose {
-                    "No change was announced. If CI does it, alerts name the deploy before a "
+                    "No change was announced. If CI announces a deploy, alerts name it after a "
                     "failure: " code { "probity annotate --help" }
                 }
             } @else {

@@ -50,7 +50,7 @@ pub struct SloPage {
 /// What is left of a budget, and for how long: `31 % left, gone at 03:26`.
 pub(crate) fn outlook(slo: &Slo, now: Now<'_>) -> Markup {
     html! {
-        @if slo.left() > 0.0 { (percent(slo.left())) " left" } @else { "all is spent" }
+        @if slo.left() > 0.0 { (percent(slo.left())) " left" } @else { "nothing left" }
         @if let Some(at) = slo.gone_at(now.at) { ", gone at " (moment(at, now)) }
     }
 }
@@ -82,7 +82,7 @@ fn head(view: &SloPage, now: Now<'_>) -> Head {
     let (name, status) = (text(&slo.metadata.name), &slo.status);
     let left = format!("{} of the budget is left.", percent(status.left()));
     let sentence = match status.gone_at(now.at) {
-        _ if status.no_data => format!("Too much data of {name} is missing to judge."),
+        _ if status.no_data => format!("Too much data is missing to evaluate {name}."),
         _ if status.left() <= 0.0 => format!("The budget of {name} is spent."),
         Some(at) => format!("{left} At this rate it is gone at {}.", moment(at, now)),
         None => left,

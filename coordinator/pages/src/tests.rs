@@ -49,7 +49,7 @@ fn overview_is_calm_while_nobody_is_needed() {
     let down = "Checkout has been down for 8 min in all 2 zones. Nobody was paged. 4 of 5 probes \
                 are up.";
     check(&[UP, DOWN], &[], ["warn", "checkout is down", down]);
-    let unknown = "Whether checkout is up is not known. 4 of 5 probes are up.";
+    let unknown = "It is not known whether checkout is up. 4 of 5 probes are up.";
     check(&[UP, (1, "unknown")], &[], ["warn", "checkout unknown", unknown]);
     let ticket = alert("invoices/ticket-3d", "ticket");
     check(&[UP], &[&ticket], ["warn", "a finding", "Invoices/ticket-3d is in danger."]);

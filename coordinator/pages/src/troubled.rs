@@ -37,7 +37,7 @@ pub(crate) fn actions(firing: &Firing<'_>, is_one_of_several: bool) -> Markup {
 pub(crate) fn needs_you(now: Now<'_>, found: &Findings<'_>) -> Markup {
     let (first, rest) = found.urgent.split_at(found.urgent.len().min(IN_DETAIL));
     let is_alarm = |firing: &Firing<'_>| Handling::of(&firing.alert.status).tone() == Tone::Alarm;
-    let title = if first.iter().any(is_alarm) { "Needs you now" } else { "Somebody takes care" };
+    let title = if first.iter().any(is_alarm) { "Needs you now" } else { "Being handled" };
     html! {
         @if !first.is_empty() {
             section {
@@ -71,7 +71,7 @@ fn in_detail(now: Now<'_>, firing: &Firing<'_>) -> Markup {
                 @if let Some(probe) = firing.probe {
                     (runs_by_prober(failing_check(&probe.status.checks)))
                 } @else if firing.slo.is_some() {
-                    p.dim { "The alert fires until few enough of the recent runs are bad." }
+                    p.dim { "The alert fires until the burn rate falls below its limit." }
                 }
             }
             (facts(now, firing))
@@ -235,7 +235,7 @@ fn notified(site: &Site, found: &Findings<'_>, probe: &Object<Probe>) -> Markup 
     html! {
         @if !receivers.is_empty() { (names(receivers)) }
         @else if site.status.degraded.iter().any(is_uncovered) {
-            b.warn-t { "nobody: no alert covers it." } " Add to it: "
+            b.warn-t { "nobody: no alert covers it." } " Add to the probe: "
             code { "alerts: [{downFor: 5m}]" }
         }
         @else { span.dim { "not yet" } }

@@ -45,7 +45,7 @@ impl Replica {
     pub fn backup_written(&self) -> Result<Backup, Fatal> {
         let Some(raft) = self.raft.as_ref().filter(|_| !self.is_applying()) else {
             let why = if self.is_applying() {
-                "this member applies a large change: try again in some seconds"
+                "this member is applying a large change: try again in a few seconds"
             } else if self.disk_full() {
                 "the disk of this member is full: ask another one"
             } else {
@@ -99,14 +99,14 @@ impl Backup {
 #[derive(Debug, thiserror::Error)]
 pub enum BackupError {
     /// A part is missing, out of order, or surplus.
-    #[error("the backup is not whole: {0}")]
+    #[error("the backup is incomplete or damaged: {0}")]
     Parts(&'static str),
     /// A row is invalid, or a newer version wrote it.
     #[error(transparent)]
     Row(#[from] probity_core::LoadError),
     /// The rows are not the ones that were backed up.
     #[error(
-        "the backup is damaged: its state hash is {found:016x}, and {expected:016x} was backed up"
+        "the backup is damaged: its state hash is {found:016x}, but {expected:016x} was backed up"
     )]
     Hash {
         /// The hash of the rows.
@@ -138,7 +138,7 @@ impl Checked {
     /// Checks and stores the next part.
     pub fn part(&mut self, part: BackupPart) -> Result<(), BackupError> {
         match (part.part, &self.header) {
-            _ if self.ended => return Err(BackupError::Parts("something follows its end")),
+            _ if self.ended => return Err(BackupError::Parts("more data follows its end")),
             (Some(Part::Header(header)), None) => self.header = Some(header),
             (Some(Part::Rows(rows)), Some(_)) => {
                 self.rows += rows.rows.len() as u64;

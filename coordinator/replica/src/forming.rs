@@ -54,7 +54,8 @@ pub fn next_attempt(founders: &[Founder]) -> Result<u32, Vec<String>> {
         let strangers: Vec<&str> = others.filter(|other| !names.contains(other)).collect();
         if !strangers.is_empty() {
             problems.push(format!(
-                "{name} has begun to form cluster {cluster_id} with {}, not in `initialMembers`",
+                "{name} has begun to form cluster {cluster_id} with members that are not in \
+                 `initialMembers`: {}",
                 strangers.join(", ")
             ));
         }

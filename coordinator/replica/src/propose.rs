@@ -37,9 +37,9 @@ impl Draft {
         Draft { version, body: command.encode_to_vec().into(), more: Vec::new() }
     }
 
-    /// Adds the fields of `more`. Its operation must be of the same kind, because both are merged.
-    /// So the large part is encoded early, and the part that depends on the state is added while
-    /// the state is read.
+    /// Appends the fields of `more`. Both commands must have the same kind of operation, because
+    /// protobuf decoding merges them. A caller can thus encode the large part of a command early,
+    /// and add the part that depends on the state later, while it reads the state.
     pub fn and(mut self, more: Command) -> Draft {
         let more = Command { version: 0, time_us: 0, ..more };
         // A `Vec` has no size limit, so the encoding cannot fail.

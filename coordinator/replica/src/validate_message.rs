@@ -203,7 +203,7 @@ pub(crate) fn conf_problem(conf: &ConfStateRecord) -> Option<String> {
     }
     // These two sets exist only during a change.
     if !next.is_subset(&outgoing) || conf.auto_leave && outgoing.is_empty() {
-        return Some("half of a change of voters".to_owned());
+        return Some("an incomplete change of voters".to_owned());
     }
     None
 }
@@ -324,11 +324,11 @@ mod tests {
             (conf(&[1, 0], none, none, none), "without an id"),
             (conf(&[1, 2], &[2], none, none), "a learner that votes"),
             (conf(&[1, 2], &[3], &[1, 3], none), "a learner that votes"),
-            (conf(&[1, 2], none, none, &[3]), "half of a change"),
+            (conf(&[1, 2], none, none, &[3]), "incomplete change"),
             (conf(&[1, 2], none, &[1, 2], &[2]), "a learner that votes"),
             (
                 ConfStateRecord { auto_leave: true, ..conf(&[1], none, none, none) },
-                "half of a change",
+                "incomplete change",
             ),
         ];
         for (conf, problem) in table {

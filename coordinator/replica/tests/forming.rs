@@ -263,7 +263,10 @@ fn member_leaves_a_formation_only_if_all_its_members_take_part() {
     let other = Some(formation("x", 1, &[1, 3]));
     assert_eq!(
         next_attempt(&[of(1, other), of(2, None)]),
-        Err(vec!["c1 has begun to form cluster x with c3, not in `initialMembers`".to_owned()])
+        Err(vec![
+            "c1 has begun to form cluster x with members that are not in `initialMembers`: c3"
+                .to_owned()
+        ])
     );
 }
 

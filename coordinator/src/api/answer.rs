@@ -26,8 +26,8 @@ pub(crate) async fn slot(scope: &Scope) -> Result<Slot, ViewError> {
     SLOTS.take(&scope.queue).await.ok_or_else(|| ViewError {
         code: "too_many_reads",
         message: format!(
-            "{} has {WAITING_PER_CALLER_MAX} reads waiting at this coordinator, and may have no \
-             more: send fewer at the same time",
+            "{} has {WAITING_PER_CALLER_MAX} reads waiting at this coordinator, which is the \
+             limit: send fewer at the same time",
             scope.who
         ),
     })

@@ -212,7 +212,7 @@ pub(super) fn why_nobody(state: &State, c: &CheckRecord) -> String {
         return paused;
     }
     let why = placement::explain_unplaceable(state, &c.placement.clone().unwrap_or_default());
-    why.unwrap_or_else(|| "the probers that could are not there yet".to_owned())
+    why.unwrap_or_else(|| "no suitable prober is available yet".to_owned())
 }
 
 fn finding(finding: &Finding) -> Value {

@@ -83,7 +83,7 @@ impl AlertCounts {
             return Some(format!("alert {name} fires"));
         };
         self.acknowledged += 1;
-        Some(format!("alert {name} fires, and {} takes care of it", acknowledgement.actor))
+        Some(format!("alert {name} fires, and {} has acknowledged it", acknowledgement.actor))
     }
 
     /// Writes the numbers into the status of the cluster.

@@ -114,7 +114,8 @@ pub(super) async fn probes(
         let (key, check) = from.split_once('\n').unwrap_or((from, ""));
         if !key.starts_with("Probe/") {
             return Ok(Err(bad_request(format!(
-                "continue={from:?} is not a place in this list: expected what the page before said"
+                "continue={from:?} is not a place in this list: expected the field `continue` of \
+                 the previous page"
             ))));
         }
         pass.after = Key::from(key);

@@ -30,8 +30,8 @@ impl Page {
         self.items.len() >= self.limit || self.bytes >= PAGE_BYTES
     }
 
-    /// Adds an item. If the page is full, notes that there is another page instead, and returns
-    /// false.
+    /// Adds an item and returns true. If the page is full, only records where the next page begins,
+    /// and returns false.
     pub(super) fn add(&mut self, place: String, item: impl FnOnce() -> Value) -> bool {
         if self.is_full() {
             self.next = Some(std::mem::take(&mut self.last));

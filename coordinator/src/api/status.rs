@@ -299,9 +299,9 @@ pub(super) fn to_json(head: Head, overview: Overview, seen: Seen, survey: Survey
     }
     found.first(o.silent, "probers are silent");
     found.first(o.sickly, "probers are sick");
-    found.some(seen.unwatched, "probes have checks that nobody runs", |(probe, n, why)| {
+    found.some(seen.unwatched, "probes have checks that no prober runs", |(probe, n, why)| {
         let checks = if n == 1 { "a check".to_owned() } else { format!("{n} checks") };
-        format!("nobody runs {checks} of probe {probe}: {why}")
+        format!("no prober runs {checks} of probe {probe}: {why}")
     });
     found.first(o.failing, "discoveries fail");
     found.first(o.held, "probes have targets that are held");
@@ -318,7 +318,7 @@ pub(super) fn to_json(head: Head, overview: Overview, seen: Seen, survey: Survey
                 format!(" (all of zone {})", zones.join(", "))
             };
             format!(
-                "{check} cannot be reached from {}{zones}, but from elsewhere",
+                "{check} cannot be reached from {}{zones}, but is reachable from other probers",
                 probers.join(", ")
             )
         },

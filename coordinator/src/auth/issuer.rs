@@ -16,16 +16,16 @@ pub(crate) fn cannot_issue(files: Option<&TlsFiles>, name: &str) -> String {
     let Some(files) = files else { return String::new() };
     let dir = files.dir.display();
     let sign = format!(
-        "`probity ca sign --name {name} --csr {dir}/issuer.csr --out {dir}/issuer.crt`, where the \
-         root key is"
+        "`probity ca sign --name {name} --csr {dir}/issuer.csr --out {dir}/issuer.crt`, on the \
+         host with the root key"
     );
     let read = |file: &str| std::fs::read_to_string(files.path(file));
     let (certificate, key) = match (read("issuer.crt"), read("issuer.key")) {
         (Ok(certificate), Ok(key)) => (certificate, key),
         (Ok(_), Err(e)) => {
             return format!(
-                "cannot issue certificates while it leads: {dir}/issuer.key, which belongs to \
-                 issuer.crt: {e}"
+                "cannot issue certificates while it leads: cannot read {dir}/issuer.key, which \
+                 belongs to issuer.crt: {e}"
             );
         }
         (Err(_), Err(_)) if !files.path("issuer.csr").exists() => return String::new(),

@@ -153,7 +153,7 @@ impl Authorizer {
             return Err(Status::permission_denied(format!("{} is not forwarded", rule.method)));
         }
         let sender = forward::read(header)
-            .map_err(|e| Status::invalid_argument(format!("who it is for cannot be read: {e}")))?;
+            .map_err(|e| Status::invalid_argument(format!("invalid forwarding header: {e}")))?;
         Ok((sender, by.name))
     }
 
@@ -204,8 +204,8 @@ impl Authorizer {
                 return Ok(Admitted { caller, rule, forwarded: false });
             }
             return Err(Status::unauthenticated(
-                "a client certificate is wanted (--tls-dir or PROBITY_TLS_DIR names the directory \
-                 that `probity ca init` or `probity ca enrol` wrote)",
+                "a client certificate is required (--tls-dir or PROBITY_TLS_DIR names the \
+                 directory that `probity ca init` or `probity ca enrol` wrote)",
             ));
         };
         let caller =
@@ -270,7 +270,7 @@ impl Admitted {
 }
 
 fn not_admitted() -> Status {
-    Status::internal("a request that passed no gate")
+    Status::internal("the request skipped the access check")
 }
 
 /// A credential that was valid when its request began. Long responses check it again.
@@ -296,7 +296,7 @@ impl LastingAccess {
             }
             match self.gate.caller(&self.link, self.authorization.as_deref()).await {
                 Ok(Some(_)) => {}
-                Ok(None) => return "a credential is wanted".to_owned(),
+                Ok(None) => return "a credential is required".to_owned(),
                 Err(why) => return why,
             }
         }

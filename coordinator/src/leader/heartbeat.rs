@@ -98,7 +98,7 @@ fn log_change(config: &HeartbeatConfig, problem: Option<&str>) {
     let switch = config.stands_for();
     match problem {
         Some(error) => tracing::warn!(switch, error, "heartbeat not sent"),
-        None => tracing::info!(switch, "heartbeat sent again"),
+        None => tracing::info!(switch, "heartbeat resumed"),
     }
 }
 

@@ -25,9 +25,9 @@ const RECORD_CHECK_INTERVAL: Duration = Duration::from_secs(5);
 /// its data directory, and must not return as if nothing had happened.
 pub(crate) fn name_is_taken(own: &MemberRecord, cluster_id: &str, holder: &MemberRecord) -> String {
     format!(
-        "in cluster {cluster_id} the name {:?} belongs to member {:x}, and this data directory is \
-         of {:x}: a member whose data is lost does not come back by itself (`probity cluster \
-         replace {} {}` puts this one in its place)",
+        "in cluster {cluster_id} the name {:?} belongs to member {:x}, but this data directory \
+         belongs to {:x}: a member whose data is lost does not come back by itself (`probity \
+         cluster replace {} {}` puts this one in its place)",
         own.name, holder.id, own.id, own.name, own.address
     )
 }

@@ -356,7 +356,7 @@ impl ReplicaThread {
                 "handing over leadership"
             ),
             Notice::DiskFull => tracing::error!(
-                "the disk is full: this member takes no part in the cluster until there is space"
+                "the disk is full: this member cannot work in the cluster until space is freed"
             ),
             Notice::DiskHasSpace => tracing::info!("the disk has space again"),
             Notice::InvalidMessage { from, why } => {
@@ -367,7 +367,7 @@ impl ReplicaThread {
                         from = format!("{from:x}"),
                         why,
                         dropped = self.invalid_messages,
-                        "dropped an invalid message of another member: check the memory and the \
+                        "dropped an invalid message from another member: check the memory and the \
                          disk of its host"
                     );
                 }

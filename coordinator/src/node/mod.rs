@@ -62,7 +62,7 @@ const READ_TRY: Duration = Duration::from_millis(500);
 
 /// The condition that a member with a full disk reports.
 pub(crate) const DISK_FULL: &str =
-    "its disk is full: it takes no part until space is free, and only answers --stale reads";
+    "its disk is full: it only answers --stale reads until space is freed";
 
 /// Context that a read of the state gets besides the state itself.
 #[derive(Debug)]

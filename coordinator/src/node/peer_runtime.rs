@@ -16,8 +16,8 @@ fn start() -> Option<Runtime> {
         Builder::new_multi_thread().worker_threads(1).thread_name("members").enable_all().build();
     built
         .inspect_err(|error| {
-            tracing::warn!(%error, "could not start a thread for the other members: many requests \
-                may delay Raft");
+            tracing::warn!(%error, "could not start a thread for traffic between members: \
+                heavy request load may delay Raft");
         })
         .ok()
 }

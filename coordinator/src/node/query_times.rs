@@ -72,12 +72,12 @@ impl QueryTimes {
             tracing::warn!(
                 look,
                 took_ms,
-                "a look at the state kept the replica's thread for too long"
+                "a read of the state blocked the replica's thread for too long"
             );
         }
         if cfg!(debug_assertions) {
             panic!(
-                "the look {look} kept the replica's thread for {took_ms} ms: do it in pieces \
+                "the read {look} blocked the replica's thread for {took_ms} ms: do it in pieces \
                  (api/incremental.rs)"
             );
         }

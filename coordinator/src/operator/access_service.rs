@@ -68,7 +68,7 @@ fn check_token_request(asked: &CreateTokenRequest) -> Result<Vec<Grant>, Status>
     if let Some(grant) = grants.iter().find(|grant| !is_suitable(grant)) {
         let expected = match asked.r#use() {
             TokenUse::Annotate => "annotator or annotator:NAMESPACE",
-            _ => "a role of people that can read, such as viewer",
+            _ => "a user role with read access, such as viewer",
         };
         problems.push(format!("this token cannot have the role {grant}: expected {expected}"));
     }
@@ -141,7 +141,7 @@ impl AccessService {
         let (certificate, key) = (read("issuer.crt")?, read("issuer.key")?);
         Authority::load(&certificate, &key).map_err(|e| {
             Status::failed_precondition(format!(
-                "coordinator {name} cannot issue: {}",
+                "coordinator {name} cannot issue certificates: {}",
                 describe(&e)
             ))
         })

@@ -93,7 +93,7 @@ impl OperatorService {
             }
             review.start_again();
         }
-        Err(Status::aborted("the resources keep changing under this change; try again"))
+        Err(Status::aborted("other requests keep changing the resources; try again"))
     }
 }
 

@@ -34,12 +34,13 @@ fn notes(voters: usize) -> Vec<String> {
     match voters {
         1 => vec!["1 voter: if it is lost, the cluster is lost".to_owned()],
         n if n.is_multiple_of(2) => vec![format!(
-            "{n} voters survive the loss of {}, the same as {}: add or remove one (want 1, 3 or 5)",
+            "{n} voters survive the loss of {}, the same as {} would: add or remove one \
+             (want 1, 3 or 5)",
             (n - 1) / 2,
             n - 1
         )],
         n if n > 5 => {
-            vec![format!("{n} voters: every change waits for {}; want 1, 3 or 5", n / 2 + 1)]
+            vec![format!("{n} voters: every change waits for {} acks; want 1, 3 or 5", n / 2 + 1)]
         }
         _ => Vec::new(),
     }
@@ -92,7 +93,7 @@ impl OperatorService {
             self.node.configure(command).await.map_err(Status::from)?;
         } else if replaced.as_ref().is_some_and(|m| m.id == found.id) {
             return Err(failed_precondition(format!(
-                "{} answers at {} itself: give the address of the new member",
+                "{} itself answers at {}: give the address of the new member",
                 found.name, asked.address
             )));
         }
@@ -243,7 +244,7 @@ impl OperatorService {
         let wanted = &request.get_ref().member;
         let to = if wanted.is_empty() {
             group.successor.ok_or_else(|| {
-                failed_precondition("no other voter has caught up and answers".to_owned())
+                failed_precondition("no other voter has caught up and is reachable".to_owned())
             })?
         } else {
             group.find(wanted)?.id
@@ -296,13 +297,13 @@ fn check_newcomer(
     }
     if found.initialized && !same {
         return Err(failed_precondition(format!(
-            "{} belongs to cluster {} already, this is {}",
+            "{} belongs to cluster {} already, but this cluster is {}",
             found.name, found.cluster_id, group.cluster_id
         )));
     }
     if found.cluster_name != group.cluster_name {
         return Err(failed_precondition(format!(
-            "the configuration of {} names cluster {:?}, this is {:?}",
+            "the configuration of {} names cluster {:?}, but this cluster is {:?}",
             found.name, found.cluster_name, group.cluster_name
         )));
     }
@@ -327,7 +328,8 @@ mod tests {
         }
         assert_eq!(
             notes(4)[0],
-            "4 voters survive the loss of 1, the same as 3: add or remove one (want 1, 3 or 5)"
+            "4 voters survive the loss of 1, the same as 3 would: add or remove one \
+             (want 1, 3 or 5)"
         );
     }
 }

@@ -47,7 +47,7 @@ impl OperatorService {
             .extensions()
             .get::<LastingAccess>()
             .cloned()
-            .ok_or_else(|| Status::internal("a request that passed no gate"))?;
+            .ok_or_else(|| Status::internal("the request skipped the access check"))?;
         self.must_lead_or_hint().await?;
         let path = request.into_inner().path;
         let open = self.watches.begin(&admitted.caller.name)?;

@@ -261,7 +261,8 @@ impl Review {
                         && let Some(why) = placement::explain_unplaceable(state, placement)
                     {
                         let name = self.change.puts.get(*put).map_or("", |r| &r.name);
-                        self.notes.insert(*put, format!("probe {name}: nobody runs it yet: {why}"));
+                        let note = format!("probe {name}: no prober runs it yet: {why}");
+                        self.notes.insert(*put, note);
                     }
                     self.next += 1;
                     if !turn.has_time() {

@@ -90,11 +90,11 @@ impl Watches {
             Status::resource_exhausted(match full {
                 LimitReached::Each(own) => format!(
                     "{caller} has {own} watches open at this \
-                    coordinator, and may have no more: end one (-w keeps it open)"
+                    coordinator, which is the limit: stop a command that runs with -w"
                 ),
                 LimitReached::All(all) => format!(
-                    "{all} watches are open at this coordinator, and \
-                    no more may be: read without -w, or try again later"
+                    "{all} watches are open at this coordinator, which is \
+                    the limit: read without -w, or try again later"
                 ),
             })
         })

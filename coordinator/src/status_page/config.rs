@@ -28,7 +28,7 @@ config_object! {
         /// Address of the page.
         /// It serves plain HTTP without a login, for a proxy or a CDN.
         listen: ListenAddress,
-        /// Name by which users know you.
+        /// Title of the page, such as the name of your site or product.
         title: String,
         /// URL to which the title links.
         home_url: Option<WebUrl>,

@@ -70,7 +70,7 @@ trait Change: DeserializeOwned {
     /// Its name, and an example, for error messages.
     const EXAMPLE: (&str, &str);
     /// The error message for a sender without a credential.
-    const CREDENTIAL: &str = "a client certificate or a login at the identity provider is wanted";
+    const CREDENTIAL: &str = "a client certificate or a login at the identity provider is required";
 
     fn make(self, on: &Shared, by: Author) -> impl Future<Output = Result<Value, Status>> + Send;
 }
@@ -136,8 +136,8 @@ struct Annotation {
 impl Change for Annotation {
     const METHOD: &str = "Annotate";
     const EXAMPLE: (&str, &str) = ("annotation", r#"{"text": "v2"}"#);
-    const CREDENTIAL: &str =
-        "a client certificate is wanted, or a token (`probity ca token --annotate NAME` makes one)";
+    const CREDENTIAL: &str = "a client certificate is required, or a token \
+        (`probity ca token --annotate NAME` makes one)";
 
     async fn make(self, on: &Shared, by: Author) -> Result<Value, Status> {
         let Annotation { text, namespace, subject, url, rollback, author } = self;

@@ -68,7 +68,7 @@ pub(super) async fn deliver(
 
 fn stream(mut page: Page, link: Link) -> Response {
     let Ok(permit) = page.shared.viewers.streams.clone().try_acquire_owned() else {
-        let why = format!("this coordinator updates {STREAMS_MAX} pages already: use another one");
+        let why = format!("this coordinator has {STREAMS_MAX} live pages open: use another one");
         return error(StatusCode::TOO_MANY_REQUESTS, "too_many_reads", why);
     };
     page.viewer.scope = page.viewer.scope.for_watches();

@@ -89,7 +89,7 @@ pub(super) fn ask(
     why: Option<&str>,
 ) -> Response {
     const WANTED: &str =
-        "a token is wanted (`probity ca token --read NAME` makes one), or a client certificate";
+        "a token is required (`probity ca token --read NAME` makes one), or a client certificate";
     if !accepts(request, header::ACCEPT, "text/html") {
         return refuse(request, why.unwrap_or(WANTED));
     }
@@ -132,7 +132,7 @@ async fn log_in(
         Ok(Some(_)) if !token.contains(';') => {
             (store_session(token), Json(json!({}))).into_response()
         }
-        Ok(_) => refuse(&request, "a token is wanted"),
+        Ok(_) => refuse(&request, "a token is required"),
         Err(why) => refuse(&request, &why),
     }
 }

@@ -48,7 +48,7 @@ pub(crate) fn connections(connections: &Connections) -> String {
     out.metric(
         "probity_connections",
         "gauge",
-        "Connections that are up here.",
+        "Open connections to this coordinator.",
         [(String::new(), connections.count() as f64)],
     );
     out.metric(
@@ -60,7 +60,7 @@ pub(crate) fn connections(connections: &Connections) -> String {
     out.metric(
         "probity_connections_closed_idle_total",
         "counter",
-        "Idle connections that were closed: for a newcomer without a credential, or after 20 s.",
+        "Idle connections that were closed after 20 s, or to make room for a new connection.",
         count(&connections.closed_idle),
     );
     out.metric(
@@ -98,7 +98,7 @@ pub(crate) async fn scrape(node: &Node) -> Result<String, ProposeError> {
         [("up", Verdict::Up), ("down", Verdict::Down), ("unknown", Verdict::Unknown)].map(sample)
     });
     if !verdicts.is_empty() {
-        text.metric("probity_check_verdict", "gauge", "1 for the verdict of a check.", samples);
+        text.metric("probity_check_verdict", "gauge", "1 for a check's current verdict.", samples);
     }
     Ok(text.0)
 }
@@ -166,7 +166,7 @@ fn member(status: &Status, looks: &QueryTimes, out: &mut Text) {
         (
             "probity_raft_commit_index",
             "gauge",
-            "The newest entry that is committed, as known here.",
+            "The newest entry that this member knows to be committed.",
             status.commit as f64,
         ),
     ] {
@@ -189,7 +189,7 @@ async fn cluster(node: &Node, violations: usize, out: &mut Text) -> Result<(), P
     out.metric(
         "probity_invariant_violations",
         "gauge",
-        "Broken rules of the design in the present state: 0, or a bug.",
+        "Invariants that the current state violates; any value except 0 is a bug.",
         one(violations as f64),
     );
     let alive = |all: &mut Vec<(String, bool)>, _: &State, _: &Live<'_>, p: &ProberRecord| {
@@ -208,7 +208,7 @@ async fn cluster(node: &Node, violations: usize, out: &mut Text) -> Result<(), P
     out.metric(
         "probity_notifications_waiting",
         "gauge",
-        "Receivers that do not know the latest state of an episode.",
+        "Notifications whose latest state has not been delivered to the receiver.",
         one(stuck as f64),
     );
     let active = |active: &mut usize, _: &State, _: &Live<'_>, f: &FaultRecord| {
@@ -231,12 +231,12 @@ async fn discoveries(node: &Node, out: &mut Text) -> Result<(), ProposeError> {
         (
             "probity_discovery_failing",
             "gauge",
-            "Whether the newest discovery gave nothing, and the old targets are kept.",
+            "Whether the latest discovery failed or found nothing, so the old targets are kept.",
         ),
         (
             "probity_discovery_held_targets",
             "gauge",
-            "Targets of a much smaller set that waits for a person; 0: none does.",
+            "Size of a much smaller target set that waits for approval; 0 if there is none.",
         ),
     ]
     .into_iter()

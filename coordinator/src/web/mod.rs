@@ -139,7 +139,7 @@ async fn api(
         return error(
             StatusCode::SERVICE_UNAVAILABLE,
             "no_quorum",
-            "no quorum now (?stale=true answers from what this member knows)".to_owned(),
+            "no quorum now (add ?stale=true to read this member's last known state)".to_owned(),
         );
     }
     match api::answer(&shared.node, &path, &scope).await {

@@ -24,7 +24,8 @@ pub struct Batch {
 #[derive(Debug, Clone, Copy)]
 pub struct Written {
     number: u64,
-    /// The number of the spool at the end of the batch, and its last sequence number.
+    /// Which spool was current when the batch was taken (see [`Writes::spool`]). `sequence` is the
+    /// last sequence number of that spool.
     spool: u32,
     sequence: u64,
 }

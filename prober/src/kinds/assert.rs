@@ -240,7 +240,7 @@ fn json_path(
         return if found.is_empty() {
             Ok(())
         } else {
-            body_mismatch(format!("{path} is in the body, want none"))
+            body_mismatch(format!("{path} is in the body, want it absent"))
         };
     }
     if comparison == JsonComparison::Count {
@@ -360,7 +360,7 @@ mod tests {
             ("$.list[*].p", Below, json!(9), "$.list[*].p is 9, want below 9"),
             ("$.status", Above, json!(1), "$.status is \"ok\", want above 1"),
             ("$.none", Equals, json!(1), "$.none is not in the body"),
-            ("$.n", Absent, json!(false), "$.n is in the body, want none"),
+            ("$.n", Absent, json!(false), "$.n is in the body, want it absent"),
             ("$.list[*]", Count, json!(3), "$.list[*] selects 2 values, want 3"),
         ] {
             assert_eq!(check(path, comparison, wanted), Err(message.to_owned()));

@@ -61,6 +61,6 @@ pub(super) fn check_header_count(count: usize) -> Result<(), Failure> {
     if count <= LABELS_MAX {
         return Ok(());
     }
-    let message = format!("the probe has {count} headers: at most {LABELS_MAX} are sent");
+    let message = format!("the probe has {count} headers: at most {LABELS_MAX} are allowed");
     Err(Failure::new(Reason::Unsupported, message))
 }

@@ -188,7 +188,7 @@ async fn authenticate_by_socks5(
     stream.write_all(&message).await.map_err(io_error)?;
     stream.read_exact(&mut answer).await.map_err(io_error)?;
     if answer[1] != 0 {
-        return Err(proxy_error("it rejected username and password"));
+        return Err(proxy_error("it rejected the username and password"));
     }
     Ok(())
 }

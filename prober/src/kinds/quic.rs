@@ -336,7 +336,7 @@ pub(super) fn failure(error: &ConnectionError) -> Failure {
         }
         ConnectionError::Reset => Failure::new(
             Reason::ConnectionReset,
-            "the server does not know the connection any more",
+            "the server no longer recognizes the connection (stateless reset)",
         ),
         ConnectionError::CidsExhausted => Failure::new(Reason::ProberError, error.to_string()),
         _ => Failure::new(Reason::ConnectionClosed, error.to_string()),

@@ -115,7 +115,7 @@ impl Stalls {
             }
             let time = |t: Duration| format_duration(t.as_millis() as u64 * 1_000);
             let message = format!(
-                "this prober did not get to run for {} of {}: {}",
+                "this prober was stalled for {} out of {}: {}",
                 time(spent.lost),
                 time(spent.elapsed),
                 failure.message

@@ -87,7 +87,7 @@ async fn smtp(stream: &mut TcpStream, command: &str, code: &str) -> Result<Strin
     let reply = numbered_reply(stream, command, code).await?;
     match reply.lines().find(|l| !l.starts_with(code)) {
         Some(line) => {
-            Err(protocol_error(&format!("line {line:?} is inside a reply with code {code}")))
+            Err(protocol_error(&format!("reply line {line:?} does not start with code {code}")))
         }
         None => Ok(reply),
     }

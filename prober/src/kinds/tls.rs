@@ -201,7 +201,7 @@ fn check_certificate(
         return fail(
             Reason::TlsPinMismatch,
             format!(
-                "no public key of the chain is pinned; the server's is sha256/{}",
+                "no public key in the chain matches a pin; the server's key is sha256/{}",
                 chain.pins.first().map_or("?", |p| p)
             ),
         );

@@ -166,7 +166,7 @@ fn trace_lists_every_hop() {
         let result = trace("10.99.12.1", "wait=200ms").await;
         assert_eq!(
             (result.reason, result.message.as_str()),
-            (Reason::IcmpNoReply, "10.99.12.1 is not reached")
+            (Reason::IcmpNoReply, "the trace did not reach 10.99.12.1")
         );
         assert_eq!(result.path.len(), 1, "silent hops must be combined: {:?}", result.path);
         assert_eq!(trace(FAR, "maxHops=1").await.reason, Reason::IcmpNoReply);

@@ -406,6 +406,7 @@ async fn probe_with_too_many_headers_fails_alone() {
         let result = run(&context, &spec, &RunInfo::default()).await;
 
         assert_reason(&result, Reason::Unsupported);
-        assert_eq!(result.message, "the probe has 30000 headers: at most 200 are sent", "{kind}");
+        let expected = "the probe has 30000 headers: at most 200 are allowed";
+        assert_eq!(result.message, expected, "{kind}");
     }
 }

@@ -69,7 +69,7 @@ impl Signal {
         let Some(path) = self.setting("CERTIFICATE") else { return Ok(None) };
         let read = std::fs::read(&path);
         read.map(Some).map_err(|e| {
-            let text = format!("cannot read {path:?} of OTEL_EXPORTER_OTLP_CERTIFICATE: {e}");
+            let text = format!("cannot read {path:?} (OTEL_EXPORTER_OTLP_CERTIFICATE): {e}");
             boxed(std::io::Error::new(e.kind(), text))
         })
     }

@@ -117,7 +117,8 @@ pub fn header_of(span: &tracing::Span) -> Option<String> {
     context(span).map(|context| traceparent(ids(&context), context.is_sampled()))
 }
 
-/// The ids of a span, if it is exported. A finished [`Span`](crate::Span) can be its child.
+/// The ids of a `tracing` span, if it is exported. The caller can use them to export a
+/// [`Span`](crate::Span) as a child of that span.
 pub fn exported_ids(span: &tracing::Span) -> Option<SpanIds> {
     context(span).filter(SpanContext::is_sampled).map(|context| ids(&context))
 }

@@ -103,7 +103,7 @@ fn rule(at: &At<'_>, mistakes: &mut Mistakes) -> Option<BurnRateRule> {
         mistakes.add(
             &at.path,
             place,
-            "the name no-data is reserved for the rule for missing data",
+            "the name no-data is reserved for the missing-data rule",
             "choose another name",
         );
     }
@@ -121,7 +121,7 @@ fn rule(at: &At<'_>, mistakes: &mut Mistakes) -> Option<BurnRateRule> {
         mistakes.add(
             &path,
             place,
-            "the short window is too short for this long one",
+            "the short window is too short relative to the long window",
             format!("at least {}", units::format_duration(long_us / BUCKETS_MAX * 12)),
         );
     }

@@ -52,7 +52,7 @@ impl Selection {
             Some(first) if *first == target => {}
             Some(first) => {
                 let note = format!(
-                    "{}: this key has {} already, and {} is left out (spec.targets.key)",
+                    "{}: {} already uses this key, so {} is left out (spec.targets.key)",
                     target.key, first.address, target.address
                 );
                 self.leave_out(note);
@@ -79,7 +79,7 @@ impl Selection {
 /// Returns the targets of a probe, sorted by key, and a note for people about the targets that were
 /// left out. The error says why there are no targets.
 pub fn targets_of(spec: &ProbeSpec, found: Vec<Found>) -> Result<(Vec<Target>, String), String> {
-    let discovery = spec.discovery.as_ref().ok_or("the probe discovers nothing")?;
+    let discovery = spec.discovery.as_ref().ok_or("the probe does not use target discovery")?;
     let mut selected = Selection::default();
     let mut found: Vec<Found> = found;
     // The result must not depend on the source's order. If two targets have the same key, the first
@@ -96,7 +96,7 @@ pub fn targets_of(spec: &ProbeSpec, found: Vec<Found>) -> Result<(Vec<Target>, S
         return Err(if note.is_empty() {
             "nothing was found".to_owned()
         } else {
-            format!("nothing that can be checked was found: {note}")
+            format!("no usable target was found: {note}")
         });
     }
     if count > discovery.max as usize {
@@ -104,8 +104,8 @@ pub fn targets_of(spec: &ProbeSpec, found: Vec<Found>) -> Result<(Vec<Target>, S
     }
     if selected.bytes > SET_BYTES_MAX {
         return Err(format!(
-            "{} bytes of targets were found, at most {SET_BYTES_MAX} are taken \
-             (spec.targets.labels keeps fewer labels)",
+            "{} bytes of targets were found, the limit is {SET_BYTES_MAX} \
+             (keep fewer labels with spec.targets.labels)",
             selected.bytes
         ));
     }
@@ -121,7 +121,7 @@ fn target_of(discovery: &Discovery, labels: &Found) -> Result<Target, String> {
         _ => name.strip_prefix("target.labels.").and_then(|l| labels.get(l)).cloned(),
     };
     let key = lower::substitute(&discovery.key, lookup)
-        .map_err(|message| format!("{address}: no key: {message}"))?;
+        .map_err(|message| format!("{address}: cannot build the key: {message}"))?;
     names::target_key(&key).map_err(|message| format!("{address}: {message}"))?;
     let keeps = |name: &String| {
         if discovery.plain_labels {
@@ -140,7 +140,7 @@ fn too_long(target: &Target) -> Option<String> {
     values
         .into_iter()
         .find(|v| v.len() > VALUE_BYTES_MAX)
-        .map(|v| format!("a value of {} bytes (at most {VALUE_BYTES_MAX})", v.len()))
+        .map(|v| format!("a label or address has {} bytes (at most {VALUE_BYTES_MAX})", v.len()))
 }
 
 #[cfg(test)]
@@ -188,13 +188,13 @@ mod tests {
             ("[1]", "group 1: expected {targets: [...], labels: {...}}"),
             (
                 r#"[{"targets": "a:1"}]"#,
-                "group 1: unknown or wrong \"targets\" \
-                 (expected targets, a list, and labels, a mapping)",
+                "group 1: key \"targets\" is unknown or has the wrong type \
+                 (expected a list for targets and a mapping for labels)",
             ),
             (
                 r#"[{"target": ["a:1"]}]"#,
-                "group 1: unknown or wrong \"target\" \
-                 (expected targets, a list, and labels, a mapping)",
+                "group 1: key \"target\" is unknown or has the wrong type \
+                 (expected a list for targets and a mapping for labels)",
             ),
             (r#"[{"targets": [["a"]]}]"#, "group 1: a target is not text (expected host:port)"),
             (
@@ -231,7 +231,7 @@ mod tests {
             (1, Some("m")),
             "kept when it is named"
         );
-        assert_eq!(note, "b:2: no key: $(target.labels.__meta_x) refers to nothing");
+        assert_eq!(note, "b:2: cannot build the key: $(target.labels.__meta_x) refers to nothing");
         // An identical target is merged. Another target with the same key is left out, and the note
         // says so.
         let twice = r#"[{"targets": ["a:1", "a:1", "b:2"], "labels": {"store": "s"}}]"#;
@@ -239,7 +239,7 @@ mod tests {
             targets_of(&spec("$(target.labels.store)", &[], true), found(twice)).expect("targets");
         assert_eq!(
             (targets.len(), note.as_str()),
-            (1, "s: this key has a:1 already, and b:2 is left out (spec.targets.key)")
+            (1, "s: a:1 already uses this key, so b:2 is left out (spec.targets.key)")
         );
         let many = r#"[{"targets": ["a:1", "b:1", "c:1", "d:1"]}]"#;
         assert_eq!(
@@ -250,7 +250,7 @@ mod tests {
         let none = targets_of(&spec("$(target.address)", &[], true), found(wrong));
         assert_eq!(
             none,
-            Err("nothing that can be checked was found: no-port: \
+            Err("no usable target was found: no-port: \
                  invalid address \"no-port\": expected host:port"
                 .to_owned())
         );

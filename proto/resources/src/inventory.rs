@@ -148,14 +148,14 @@ pub fn read_groups(text: &str, inventory: &mut Inventory) -> Result<(), String> 
                 ("source", _) => {}
                 (other, _) => {
                     return Err(wrong(&format!(
-                        "unknown or wrong {other:?} (expected targets, a list, and labels, a \
-                         mapping)"
+                        "key {other:?} is unknown or has the wrong type (expected a list for \
+                         targets and a mapping for labels)"
                     )));
                 }
             }
         }
         if labels.len() > LABELS_MAX {
-            return Err(wrong(&format!("{} labels, at most {LABELS_MAX} are read", labels.len())));
+            return Err(wrong(&format!("{} labels, the limit is {LABELS_MAX}", labels.len())));
         }
         for address in addresses {
             inventory.add(&labels, [(ADDRESS.to_owned(), address.clone())])?;

@@ -45,8 +45,8 @@ impl Patterns {
         }
         if self.bytes > ALL_BYTES_MAX {
             return Err(format!(
-                "too many regular expressions: expected at most {} MiB of them, compiled, at a \
-                 time (use simpler ones, or apply fewer files at a time)",
+                "too many regular expressions: expected at most {} MiB in total when compiled \
+                 (use simpler ones, or apply fewer files at a time)",
                 ALL_BYTES_MAX >> 20
             ));
         }

@@ -94,7 +94,7 @@ fn email(mut f: Fields<'_>, mistakes: &mut Mistakes) -> Receiver {
             mistakes.add(
                 &f.path_of("tls"),
                 at.place(),
-                "without TLS, everybody on the way to the mail server can read the alerts",
+                "without TLS, anyone on the path to the mail server can read the alerts",
                 "use starttls or implicit, or add allowPlainText: true",
             );
         }

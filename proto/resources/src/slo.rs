@@ -60,8 +60,8 @@ fn indicator(at: &At<'_>, spec: &mut SloSpec, mistakes: &mut Mistakes) {
             mistakes.add(
                 &path,
                 place,
-                format!("good is of probe {:?}, total of {probe:?}", spec.probe),
-                "both must be of one probe",
+                format!("good uses probe {:?}, but total uses {probe:?}", spec.probe),
+                "both must use the same probe",
             );
         }
         if let Some(at) = total.get("unit") {
@@ -171,7 +171,7 @@ fn objective(at: &At<'_>, spec: &mut SloSpec, mistakes: &mut Mistakes) {
         Some(_) => mistakes.add(
             &format!("{}.target", item.path),
             place,
-            "an objective of 0 or 1 leaves no error budget",
+            "an objective must be above 0 and below 1",
             "expected for example 0.999",
         ),
         None if !given => mistakes.add(

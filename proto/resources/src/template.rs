@@ -122,7 +122,7 @@ impl<'t> Checker<'t> {
             }
             if in_tag > TAG_TOKENS_MAX || branches > BRANCHES_MAX {
                 let hint = format!(
-                    "expected at most {TAG_TOKENS_MAX} words and signs in a tag, and \
+                    "expected at most {TAG_TOKENS_MAX} words and symbols in a tag, and \
                      {BRANCHES_MAX} tags with if, elif or for"
                 );
                 return self.add(span.start_offset as usize, "the template is too complex", hint);
@@ -132,7 +132,7 @@ impl<'t> Checker<'t> {
 
     fn refuse(&mut self, span: Span, what: &str) {
         let message = format!("{what} cannot be used here");
-        self.add(span.start_offset as usize, message, "a template has values, if and for");
+        self.add(span.start_offset as usize, message, "only values, `if` and `for` are allowed");
     }
 
     fn broken(&mut self, error: &Error) {
@@ -171,7 +171,7 @@ impl<'t> Checker<'t> {
             other => Some(other),
         };
         if !values.is_some_and(is_path) || all.recursive {
-            self.refuse(all.span(), "a loop over anything but a value");
+            self.refuse(all.span(), "a loop over anything but a variable");
         }
         self.expression(&all.iter);
         let outside = self.loop_variables.len();
@@ -243,7 +243,7 @@ impl<'t> Checker<'t> {
             match argument {
                 ast::CallArg::Pos(value) | ast::CallArg::Kwarg(_, value) => self.expression(value),
                 ast::CallArg::PosSplat(value) | ast::CallArg::KwargSplat(value) => {
-                    self.refuse(value.span(), "a list of arguments");
+                    self.refuse(value.span(), "argument unpacking with * or **");
                 }
             }
         }
@@ -287,7 +287,7 @@ fn reason(error: &Error) -> String {
 /// than its items, so a chain of filters could make a text grow exponentially.
 fn text(value: &Value) -> Result<String, Error> {
     if value.as_object().is_some() {
-        return Err(Error::new(ErrorKind::InvalidOperation, "this filter needs a text"));
+        return Err(Error::new(ErrorKind::InvalidOperation, "this filter needs a string"));
     }
     Ok(value.to_string())
 }

@@ -167,7 +167,7 @@ impl<'i, I: Iterator<Item = Result<(Event<'i>, Span), ScanError>>> Builder<'_, I
     fn check_depth(&self, place: (u32, u32), depth: usize) -> Result<(), Broken> {
         if depth > DEPTH_MAX {
             let message = format!(
-                "nested too deeply: expected at most {DEPTH_MAX} levels, through aliases too"
+                "nested too deeply: expected at most {DEPTH_MAX} levels, with aliases expanded"
             );
             return Err(broken(place, message));
         }
@@ -178,8 +178,8 @@ impl<'i, I: Iterator<Item = Result<(Event<'i>, Span), ScanError>>> Builder<'_, I
         self.values += count;
         if self.values > FILE_VALUES_MAX {
             let message = format!(
-                "too many values: expected at most {FILE_VALUES_MAX} in one file, with those that \
-                 aliases repeat"
+                "too many values: expected at most {FILE_VALUES_MAX} in one file, including those \
+                 that aliases repeat"
             );
             return Err(broken(place, message));
         }

@@ -48,7 +48,7 @@ fn values_that_aliases_repeat_are_bounded() {
     assert_eq!(
         problems(text),
         ["a.yaml:17:12: invalid YAML: too many values: expected at most 200000 in one file, \
-             with those that aliases repeat"]
+             including those that aliases repeat"]
     );
 }
 
@@ -76,7 +76,7 @@ fn aliases_nest_no_deeper_than_what_is_written() {
     let message = parse_plain(&text).expect_err("refused");
 
     assert!(
-        message.ends_with("nested too deeply: expected at most 64 levels, through aliases too")
+        message.ends_with("nested too deeply: expected at most 64 levels, with aliases expanded")
     );
 }
 
@@ -141,7 +141,7 @@ fn the_checks_of_a_probe_with_many_targets_are_bounded() {
 
     assert!(
         problems[0]
-            .contains("spec.targets: the checks have more than 128 MiB: each target has a copy"),
+            .contains("spec.targets: the checks need more than 128 MiB: each target has a copy"),
         "{problems:?}"
     );
 }
@@ -196,7 +196,7 @@ fn size_of_discovered_targets_is_limited() {
 
     let found = targets_of(&spec, parse_groups(&targets).expect("an inventory"));
 
-    assert!(found.as_ref().is_err_and(|m| m.starts_with("the checks have more than 128 MiB")));
+    assert!(found.as_ref().is_err_and(|m| m.starts_with("the checks need more than 128 MiB")));
 }
 
 #[test]

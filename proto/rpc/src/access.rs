@@ -107,7 +107,8 @@ impl Grant {
         format!("{CERTIFICATE_PREFIX}{self}")
     }
 
-    /// Parses a value in a certificate. Only a whole value with the prefix is a grant.
+    /// Parses an organisational unit or a URI of a certificate. Returns `None` unless the whole
+    /// value is `probity:ROLE` or `probity:ROLE:NAMESPACE`.
     pub fn of_certificate(value: &str) -> Option<Grant> {
         Grant::parse(value.strip_prefix(CERTIFICATE_PREFIX)?).ok()
     }

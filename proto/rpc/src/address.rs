@@ -98,7 +98,7 @@ impl AddressPolicy {
             Some(Near::Link | Near::Metadata) if self == AddressPolicy::LinkToo => return Ok(()),
             Some(Near::Host) => ("an address of this host itself", "allowLoopback"),
             Some(Near::Link) => ("a link-local address", "allowLinkLocal"),
-            Some(Near::Metadata) => ("a metadata service of a cloud", "allowLinkLocal"),
+            Some(Near::Metadata) => ("a cloud metadata service", "allowLinkLocal"),
         };
         Err(format!(
             "{address} is not allowed: it is {what} ({key}: true in this server's configuration \

@@ -1,4 +1,5 @@
-//! The codec of all gRPC services: prost, with a limit for what a prober sends.
+//! The codec of all gRPC services: prost, with limits for the number of rows and parts in a
+//! prober's message.
 //!
 //! An empty row of a report has 2 bytes on the wire and a few hundred bytes in memory. So the size
 //! limit alone would let a message of 16 MiB take gigabytes. The decoder counts the parts of such a
@@ -17,8 +18,8 @@ use tonic_prost::ProstCodec;
 
 /// Limit for the rows of one message. A prober sends at most 256.
 pub const ROWS_MAX: usize = 1_024;
-/// Limit for the parts of one message: outcomes, details, labels and texts. 256 rows of 10 runs per
-/// second have about 50,000.
+/// Limit for the parts (length-delimited fields) of one message: outcomes, details, labels and
+/// texts. For comparison, 256 rows of checks that run 10 times per second have about 50,000 parts.
 pub const PARTS_MAX: usize = 200_000;
 
 /// Each call has two buffers. They begin small, as most messages are, and grow if necessary.
@@ -82,7 +83,8 @@ where
     }
 }
 
-/// The messages of a prober that contain lists.
+/// The message types from a prober that contain repeated fields, and whose fields are therefore
+/// counted.
 #[derive(Clone, Copy)]
 enum Part {
     Message,
@@ -93,8 +95,8 @@ enum Part {
 }
 
 impl Part {
-    /// The nested message in field `tag`, if it contains lists too. The tags are the field numbers
-    /// of the schema.
+    /// The type of the nested message in field `tag`, if its fields are counted too. The tags are
+    /// the field numbers of the schema.
     fn inner(self, tag: u32) -> Option<Part> {
         match (self, tag) {
             (Part::Message, 1) => Some(Part::Hello),
@@ -139,11 +141,11 @@ fn check(message: &[u8]) -> Result<(), String> {
     let mut counts = Counts::default();
     let _ = counts.add(Part::Message, message);
     if counts.rows > ROWS_MAX {
-        return Err(format!("a message of a prober has more than {ROWS_MAX} rows"));
+        return Err(format!("a message from a prober has more than {ROWS_MAX} rows"));
     }
     if counts.parts > PARTS_MAX {
         return Err(format!(
-            "a message of a prober has more than {PARTS_MAX} outcomes, details and texts"
+            "a message from a prober has more than {PARTS_MAX} outcomes, details and texts"
         ));
     }
     Ok(())
@@ -168,7 +170,7 @@ mod tests {
     fn lists_of_a_prober_are_limited_before_they_are_decoded() {
         let empty = ReportRow::default();
         assert_eq!(checked(rows(ROWS_MAX, &empty)), Ok(()));
-        let too_many = Err("a message of a prober has more than 1024 rows".to_owned());
+        let too_many = Err("a message from a prober has more than 1024 rows".to_owned());
         assert_eq!(checked(rows(ROWS_MAX + 1, &empty)), too_many);
 
         let outcomes = vec![OutcomeRun::default(); PARTS_MAX];

@@ -236,9 +236,10 @@ impl Authority {
         Ok(Issued { chain_pem: certificate.pem() + issuer, serial: serial.to_owned(), not_after_s })
     }
 
-    /// Issues the issuing certificate of a coordinator. It can issue certificates for parts of the
-    /// system and people, but not for further authorities. With `permitted`, it can issue server
-    /// certificates only for these names, the names below them, and these addresses.
+    /// Issues the intermediate CA certificate of a coordinator. The coordinator can then issue
+    /// certificates for people and Probity's components, but not for further authorities. If
+    /// `permitted` is not empty, it limits server certificates to its names and addresses,
+    /// [`PROBER_HOST`], and the subdomains of those names.
     pub fn intermediate(
         &self,
         request: Checked,

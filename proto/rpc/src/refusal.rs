@@ -19,8 +19,8 @@ pub enum Refusal {
     NoQuorum,
     /// The disk of this coordinator is full, so it cannot write. Another member may be able to.
     #[error(
-        "the disk of this coordinator is full: it takes no part until space is free, and only \
-         answers --stale reads"
+        "the disk of this coordinator is full: it only answers --stale reads until disk space \
+         is freed"
     )]
     DiskFull,
     /// `probity cluster init` was never run on this cluster.
@@ -41,7 +41,7 @@ fn hint(leader: &Option<String>) -> String {
     match leader {
         Some(address) => format!(" (the leader is {address})"),
         None => {
-            " and does not know one: there is no quorum now (--stale shows the last known state)"
+            " and knows of no leader: there is no quorum now (--stale shows the last known state)"
                 .to_owned()
         }
     }

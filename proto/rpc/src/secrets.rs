@@ -84,7 +84,7 @@ fn present<'de, D: serde::Deserializer<'de>>(
 impl Allowed {
     fn check(&self, namespace: &str, host: Option<&str>) -> Result<(), &'static str> {
         if self.namespaces.as_ref().is_some_and(|all| !all.iter().any(|n| n == namespace)) {
-            return Err("is not for this namespace");
+            return Err("may not be used in this namespace");
         }
         match (&self.hosts, host) {
             (Some(hosts), Some(host)) if !hosts.iter().any(|h| matches(h, host)) => {
@@ -119,7 +119,7 @@ pub async fn allowed(
 ) -> Result<(), String> {
     let allowed = match read(dir, &format!("{name}.{ALLOW}")).await {
         Ok(text) => crate::yaml::parse::<Allowed>(&text)
-            .map_err(|_| format!("secret {name:?}: {name}.{ALLOW} on this host cannot be read"))?,
+            .map_err(|_| format!("secret {name:?}: {name}.{ALLOW} on this host is invalid"))?,
         Err(ReadError::Io(ErrorKind::NotFound)) if need_allow => {
             let hint =
                 format!("put {name}.{ALLOW} beside it, such as {{namespaces: [{namespace}]}}");
@@ -201,15 +201,15 @@ mod tests {
             assert_eq!(read("shop", "shop", host).await, Ok(()), "{host:?}");
         }
         for (name, namespace, host, why) in [
-            ("shop", "search", Some("hooks.example.com"), "is not for this namespace"),
-            ("shop", "", None, "is not for this namespace"),
+            ("shop", "search", Some("hooks.example.com"), "may not be used in this namespace"),
+            ("shop", "", None, "may not be used in this namespace"),
             ("shop", "shop", Some(""), "may not be sent to this host"),
             ("shop", "shop", Some("example.org"), "may not be sent to this host"),
             ("shop", "shop", Some(".example.org"), "may not be sent to this host"),
             ("shop", "shop", Some("evilexample.org"), "may not be sent to this host"),
-            ("nobody", "shop", None, "is not for this namespace"),
-            ("emptied", "shop", None, "is not for this namespace"),
-            ("broken", "shop", None, "cannot be read"),
+            ("nobody", "shop", None, "may not be used in this namespace"),
+            ("emptied", "shop", None, "may not be used in this namespace"),
+            ("broken", "shop", None, "is invalid"),
         ] {
             assert!(
                 read(name, namespace, host).await.is_err_and(|error| error.contains(why)),

@@ -139,7 +139,7 @@ impl TlsFiles {
         for certificate in self.certificates("ca.crt")? {
             roots.add(certificate).map_err(|e| TlsError::Unfit {
                 path: self.path("ca.crt"),
-                message: format!("is not a certificate of an authority: {e}"),
+                message: format!("is not a CA certificate: {e}"),
             })?;
         }
         Ok(Arc::new(roots))
@@ -178,12 +178,12 @@ impl TlsFiles {
         if own.name != name || !own.grants.contains(&Grant::everywhere(role)) {
             let hint = if own.grants.is_empty() {
                 let unit = Grant::everywhere(role).in_certificate();
-                format!(" (an organisational unit {unit:?} would make it one)")
+                format!(" (an organisational unit {unit:?} would grant this role)")
             } else {
                 String::new()
             };
             let message = format!(
-                "the certificate is of {}, not of {} {name:?}{hint}",
+                "the certificate is for {}, not for {} {name:?}{hint}",
                 own.described(),
                 role.as_str()
             );
@@ -217,7 +217,7 @@ impl TlsFiles {
             .with_single_cert(chain, self.key()?)
             .map_err(|e| TlsError::Unfit {
                 path: self.path("tls.key"),
-                message: format!("does not fit tls.crt: {e}"),
+                message: format!("does not match tls.crt: {e}"),
             })?;
         config.alpn_protocols = protocols.iter().map(|p| p.as_bytes().to_vec()).collect();
         // A resumed session would use the certificate that was checked when the session began.
@@ -235,7 +235,7 @@ impl TlsFiles {
             builder.with_client_auth_cert(self.certificates("tls.crt")?, self.key()?).map_err(
                 |e| TlsError::Unfit {
                     path: self.path("tls.key"),
-                    message: format!("does not fit tls.crt: {e}"),
+                    message: format!("does not match tls.crt: {e}"),
                 },
             )?
         } else {
@@ -432,9 +432,9 @@ impl Certified {
         )
     }
 
-    /// When to renew the certificate: when between five twelfths and a third of its lifetime are
-    /// left. The last digits of the serial number choose the exact time, so that certificates that
-    /// were created together are renewed at different times.
+    /// The time to renew the certificate, after 58 to 67 % of its lifetime. The last digits of the
+    /// serial number choose the exact time, so that certificates that were created together are
+    /// renewed at different times.
     pub fn renew_at_s(&self) -> i64 {
         let life = self.not_after_s - self.not_before_s;
         let digits = self.serial.get(self.serial.len().saturating_sub(2)..).unwrap_or_default();

@@ -79,7 +79,8 @@ impl Link {
         }
     }
 
-    /// Records a request with a valid credential. From now on, the connection is not an outsider.
+    /// Records a request with a valid credential. The connection then counts as authenticated,
+    /// unless the limit for connections of its owner's kind is reached.
     pub fn on_admitted(&self, owner: impl FnOnce() -> Owner) {
         if let Some(usage) = &self.usage {
             usage.on_admitted(owner);

@@ -48,7 +48,7 @@ fn list(records: &[Record], format: Format) -> Outcome {
     let mut items = Vec::new();
     for record in records {
         let state =
-            record.state().map_err(|e| Fail::no(format!("cannot look at the host: {e}")))?;
+            record.state().map_err(|e| Fail::no(format!("cannot inspect the host: {e}")))?;
         let state = match state {
             State::Active => "active",
             State::LeftOver => "left over",
@@ -94,7 +94,7 @@ fn undo(id: Option<&str>, directory: &Path) -> Outcome {
     let mut failed = Vec::new();
     for record in records {
         match record.undo(directory) {
-            Ok(()) => print_out!("{}  undone, verified: nothing of it is left", record.id),
+            Ok(()) => print_out!("{}  undone, verified: nothing is left behind", record.id),
             Err(error) => failed.push(format!("cannot undo {}: {error}", record.id)),
         }
     }

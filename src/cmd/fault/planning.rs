@@ -108,7 +108,7 @@ pub(super) fn make_plan(args: &FaultRunArgs, global: &Global) -> Result<(Plan, P
 }
 
 pub(super) fn look() -> Result<Host, Fail> {
-    Host::look().map_err(|error| Fail::no(format!("cannot look at this host: {error}")))
+    Host::look().map_err(|error| Fail::no(format!("cannot inspect this host: {error}")))
 }
 
 /// The undo class with this name. The parser of the arguments has checked it.

@@ -123,7 +123,7 @@ pub(super) fn run(plan: &Plan, place: &Place, args: &FaultRunArgs, format: Forma
     let result = if plan.undo() == UndoClass::Permanent {
         "its effect is permanent".to_owned()
     } else {
-        format!("undone after {took}, verified: nothing of it is left")
+        format!("undone after {took}, verified: nothing is left behind")
     };
     printer.line(format!("{word:<9} {result}{after}"));
     let effect = observation.map_or(EffectSeen::NothingMatched, |seen| seen.effect());

@@ -331,7 +331,7 @@ impl fmt::Display for Fault {
                 write!(f, "{what} to {} {proxied}", peers.join(", "))
             }
             Fault::Network { effect, traffic } => write!(f, "{traffic} {effect}"),
-            Fault::Pause { processes } => write!(f, "{} stands still", names(processes)),
+            Fault::Pause { processes } => write!(f, "{} is paused", names(processes)),
             Fault::Kill { processes } => write!(f, "{} is killed", names(processes)),
             Fault::Throttle { processes, ppm } => {
                 let percent = decimal(u64::from(*ppm), 10_000);

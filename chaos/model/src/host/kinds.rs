@@ -184,7 +184,7 @@ pub const KINDS: &[Kind] = &[
         parameters: &[NAME],
         scope: Scope::Network,
         undo: UndoClass::Automatic,
-        text: "name servers do not answer about a name",
+        text: "name servers do not answer queries for a name",
         build: |read| read.dns(DnsEffect::NoAnswer),
     },
     Kind {
@@ -192,7 +192,7 @@ pub const KINDS: &[Kind] = &[
         parameters: &[NAME, DELAY],
         scope: Scope::Network,
         undo: UndoClass::Automatic,
-        text: "name servers answer late about a name",
+        text: "name servers answer queries for a name late",
         build: |read| {
             let delay_us = read.delay_us("delay");
             read.dns(DnsEffect::Delay { delay_us })
@@ -203,7 +203,7 @@ pub const KINDS: &[Kind] = &[
         parameters: &[NAME, required("address", "192.0.2.1")],
         scope: Scope::Network,
         undo: UndoClass::Automatic,
-        text: "a name has another address",
+        text: "a name resolves to another address",
         build: |read| {
             let address = read.address();
             read.dns(DnsEffect::Address(address))
@@ -214,7 +214,7 @@ pub const KINDS: &[Kind] = &[
         parameters: &[TO, optional("status", "503"), METHOD, URL_PATH],
         scope: Scope::Network,
         undo: UndoClass::Automatic,
-        text: "answers requests with an error, instead of the server",
+        text: "answers requests with an error, without forwarding them",
         build: |read| {
             let status = read.status();
             read.http(HttpEffect::Abort(status))

@@ -236,8 +236,8 @@ impl<'g> Reader<'g> {
         }
         if peers.len() > PEERS_MAX {
             let message = format!(
-                "{} addresses are too many: at most {PEERS_MAX}; a network such as 10.0.0.0/8 is \
-                 one",
+                "{} addresses are too many: at most {PEERS_MAX}; a network such as 10.0.0.0/8 \
+                 counts as one",
                 peers.len()
             );
             self.report("to", message);
@@ -258,7 +258,7 @@ impl<'g> Reader<'g> {
     pub(crate) fn read_container(&mut self) {
         let follows = self.given.contains_key("follow") && self.parsed("follow", parse_flag);
         if follows && !self.given.contains_key("pod") {
-            self.report("follow", "only a pod can be followed: choose one");
+            self.report("follow", "only a pod can be followed: choose a pod");
         }
         self.container = match (self.given.get("container"), self.given.get("pod")) {
             (None, None) => None,

@@ -31,7 +31,7 @@ pub(crate) fn change(
         .collect();
     if episodes.is_empty() {
         let message = format!(
-            "alert {:?} does not fire in namespace {} (`probity alert list` shows those that do)",
+            "alert {:?} is not firing in namespace {} (`probity alert list` shows those that are)",
             op.alert, op.namespace
         );
         return Err(refused(RefusalCode::NotFound, message));

@@ -121,9 +121,9 @@ fn is_accepted_or_promising(row: &OutboxRecord) -> bool {
         || !row.suppressed && !row.given_up && row.attempts < FAILED_ATTEMPTS
 }
 
-/// Notifies the receivers of an episode that it has ended. This includes receivers that may not
-/// have got the first notification yet. If that notification was held back all the time, the
-/// receiver hears nothing.
+/// Queues a resolve for each receiver of an episode, even if the first notification may not have
+/// arrived yet. A receiver whose first notification was held back for the whole episode gets
+/// nothing.
 pub(crate) fn resolve(state: &mut State, episode: &str) {
     let now = state.now();
     for key in of_episode(state, episode) {

@@ -58,7 +58,7 @@ pub(super) fn on_answer(row: &mut OutboxRecord, effect: &EffectDone) {
 pub(super) fn record_given_up(state: &mut State, row: &OutboxRecord) {
     let subject = format!("Receiver/{}", row.receiver);
     let word = if row.resolved { "resolved" } else { "firing" };
-    let message = format!("did not get that {} is {word}: {}", row.episode, row.last_error);
+    let message = format!("was not notified that {} is {word}: {}", row.episode, row.last_error);
     events::record(state, "alert", &row.namespace, &subject, message);
 }
 

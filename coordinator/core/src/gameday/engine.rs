@@ -20,7 +20,7 @@ const SETTLE_US: i64 = 2 * 1_000_000;
 /// Starts a planned game day and returns its name.
 pub(crate) fn start(state: &mut State, op: &StartGameDay, actor: &str) -> Result<String, Refused> {
     let Some(mut plan) = op.plan.clone() else {
-        return Err(refused(RefusalCode::Invalid, "a game day without a plan"));
+        return Err(refused(RefusalCode::Invalid, "the game day has no plan"));
     };
     check_may_start(state, &plan)?;
     name_plan(state, &mut plan);
@@ -60,12 +60,13 @@ pub(crate) fn start(state: &mut State, op: &StartGameDay, actor: &str) -> Result
 /// Refuses a game day if too many run, or if one of the same scenario runs.
 fn check_may_start(state: &State, plan: &GameDayPlan) -> Result<(), Refused> {
     if super::running(state).len() >= RUNNING_MAX {
-        return Err(refused(RefusalCode::Conflict, format!("{RUNNING_MAX} game days run already")));
+        let message = format!("{RUNNING_MAX} game days are already running, which is the limit");
+        return Err(refused(RefusalCode::Conflict, message));
     }
     if of_scenario(state, plan).any(|d| d.phase() != GameDayPhase::Ended) {
         return Err(refused(
             RefusalCode::Conflict,
-            format!("a game day of {:?} runs already", plan.scenario),
+            format!("a game day of {:?} is already running", plan.scenario),
         ));
     }
     Ok(())

@@ -82,8 +82,8 @@ pub(super) fn end_unreported(state: &mut State, faults: &[FaultRecord]) {
             fault.ended_at_us = now;
             fault.in_force_us = in_force_us(fault, heard_until_us);
             fault.detail =
-                "the prober did not say how it ended; its lease has passed, but nobody verified \
-                 the undo"
+                "the prober did not report how the fault ended; its lease has expired, but the \
+                 undo was not verified"
                     .to_owned();
         }
         desired::mark_all_changed(state);

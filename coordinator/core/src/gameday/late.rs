@@ -62,7 +62,8 @@ pub(super) fn correct(state: &mut State, late: &LateSlots) {
     }
 }
 
-/// Returns what slots of the check `name` change in a game day, or `None` if they change nothing.
+/// Computes how the late `slots` of the check `name` change the numbers of a game day. Returns
+/// `None` if the slots do not affect that game day.
 fn correction(
     state: &State,
     day: &GameDayRecord,

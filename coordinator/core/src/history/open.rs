@@ -1,7 +1,8 @@
-//! The newest buckets of a check, as they are in `OpenHistoryRecord.zones`.
+//! The encoding of a check's newest buckets in `OpenHistoryRecord.zones`.
 //!
-//! For each zone there are five fields: its name, and the tallies and the packed cells of each
-//! tier. A report unpacks only the tallies of its own zone, and copies the rest.
+//! Each zone has five fields: its name, then two fields for each of the two tiers. These hold the
+//! open buckets (tallies) and the packed closed buckets (cells). Adding a report decodes only the
+//! tallies of the report's zone, and copies the rest.
 
 use std::borrow::Cow;
 

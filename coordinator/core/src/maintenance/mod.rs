@@ -30,7 +30,7 @@ pub(crate) use windows::{
 
 /// The resource kind.
 const KIND: &str = "Maintenance";
-/// Maintenances of the cluster.
+/// Maximum number of `Maintenance` resources in the cluster.
 pub const CLUSTER_MAINTENANCES_MAX: usize = 2_000;
 /// The name that selects every probe and SLO of the namespace.
 pub(crate) const EVERYTHING: &str = "*";

@@ -345,7 +345,7 @@ pub(crate) fn end_now(
     }
     let Some(window) = running_of(state, namespace, name) else {
         let message = format!(
-            "maintenance {name:?} does not run now: `probity delete maintenance {name} -n \
+            "maintenance {name:?} is not running: `probity delete maintenance {name} -n \
              {namespace}` cancels its next windows"
         );
         return Err(refused(RefusalCode::Invalid, message));

@@ -93,7 +93,7 @@ fn certificate(state: &State, check: &str, target: &str) -> Evidence {
     } else {
         (
             format!("the certificate of {target} has expired"),
-            format!("clients reject the connection since {}", moment(expires_us, now)),
+            format!("clients have been rejecting it since {}", moment(expires_us, now)),
         )
     };
     let next_step = "renew the certificate, and let the server load it; this alert ends when the \

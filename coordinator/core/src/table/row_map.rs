@@ -142,7 +142,8 @@ fn add_row<T>(blocks: &mut Vec<Vec<Option<T>>>) -> RowId {
     RowId((last * BLOCK_ROWS + blocks[last].len() - 1) as u32)
 }
 
-/// Where the hint of a key belongs, and its check. `None` if there are no hints.
+/// Returns the index in `hints` for a key, and the hash bits for [`Hint::check`]. Returns `None` if
+/// `hints` is empty.
 fn place_of_hint(hints: &[Hint], key: &str) -> Option<(usize, u32)> {
     let mask = hints.len().checked_sub(1)?;
     let hash = SipHasher13::new().hash(key.as_bytes());

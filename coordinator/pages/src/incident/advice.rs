@@ -69,8 +69,8 @@ impl Advice<'_> {
                 }
                 @if lines.is_empty() && self.runbook.is_none() {
                     p.note {
-                        "For the next time: the annotation " code { "steps" }
-                        " of a probe, SLO or policy appears here."
+                        "To show your own steps here, add the annotation " code { "steps" }
+                        " to the probe, SLO or policy."
                     }
                 }
             }

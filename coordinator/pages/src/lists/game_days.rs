@@ -40,7 +40,7 @@ pub fn gamedays(site: &Site, days: &List<GameDay>, words: &str) -> String {
             "The newest game day passed.".to_owned()
         }
         (None, Some(day)) => format!("The newest game day was {}.", text(&day.status.result)),
-        (None, None) => "There was no game day yet.".to_owned(),
+        (None, None) => "No game day has run yet.".to_owned(),
     };
     let tone = if failed.is_empty() { Tone::Fine } else { Tone::Finding };
     let mut head = Head::new(Section::GameDays, tone, "game days", answer);

@@ -52,7 +52,7 @@ pub fn incidents(
     all.retain(|(_, e)| contains_words(&[&e.metadata.name, &e.status.severity, summary(e)], words));
     let sections = [
         (Some(Tone::Alarm), Mark::Down, "Needs you now"),
-        (Some(Tone::Taken), Mark::Down, "Somebody takes care"),
+        (Some(Tone::Taken), Mark::Down, "Being handled"),
         (Some(Tone::Finding), Mark::Soon, "Not paging"),
         (Some(Tone::Fine), Mark::Soon, "Cooling down"),
         (None, Mark::Past, "Resolved"),

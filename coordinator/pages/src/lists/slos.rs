@@ -32,7 +32,7 @@ pub fn slos(site: &Site, slos: &List<Slo>, alerts: &List<Alert>, words: &str) ->
     let mut head = Head::new(Section::Slos, tone, "SLOs", sentence(&all));
     if all.is_empty() {
         head.more = html! {
-            "An SLO says how many runs may fail, and who is notified before that: "
+            "An SLO says how many runs may fail, and who is notified before too many do: "
             code { "probity explain slo" }
         };
     }
@@ -66,7 +66,7 @@ fn sentence(all: &[&Object<Slo>]) -> String {
         (0, 0, 0) => "Every SLO has some budget left.".to_owned(),
         (0, 0, 1) => format!("The budget of {} is spent.", names(spent)),
         (0, 0, _) => format!("The budgets of {} are spent.", names(spent)),
-        (0, ..) => format!("Too much data of {} is missing to judge.", names(unknown)),
+        (0, ..) => format!("Too much data is missing to evaluate {}.", names(unknown)),
         (1, ..) => format!("{} spends its budget too fast.", capitalized(&names(burning))),
         _ => format!("{} spend their budgets too fast.", capitalized(&names(burning))),
     }

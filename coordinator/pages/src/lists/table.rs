@@ -42,7 +42,7 @@ impl Columns {
                 tbody { @for item in items.iter().take(ROWS_MAX) { (row(item)) } }
             }
             @if items.len() > ROWS_MAX {
-                p.note { "And " (items.len() - ROWS_MAX) " more: the filter finds them." }
+                p.note { "And " (items.len() - ROWS_MAX) " more: use the filter to find them." }
             }
         }
     }

@@ -105,7 +105,7 @@ pub(super) fn gaps(history: &History) -> Markup {
     html! {
         @if history.targets_left_out > 0 {
             p.note {
-                "Without " (count(history.targets_left_out as u64, "further target")) ". "
+                "Not included: " (count(history.targets_left_out as u64, "more target")) ". "
                 code { "probity history --target" } " shows each one."
             }
         }

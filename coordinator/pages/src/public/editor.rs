@@ -27,7 +27,7 @@ pub struct NewsEditor {
 /// Builds the editor, with a draft that suits the state of the incident.
 pub fn news_editor(site: &Site, editor: &NewsEditor) -> String {
     let service = text(&editor.service);
-    let sentence = format!("Tell the users of {service}.");
+    let sentence = format!("Write an update for the users of {service}.");
     let mut head = Head::new(Section::Incidents, Tone::Fine, "news for users", sentence);
     head.is_still = true;
     head.more = html! {

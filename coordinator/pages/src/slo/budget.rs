@@ -64,7 +64,7 @@ pub(super) fn budget(
             }
             (chart(spending, &spenders, now))
             @if spending.limits_duration {
-                p.note { "The line lacks the slow runs that have left the window since then." }
+                p.note { "Past values omit slow runs that have since left the window." }
             }
         }
         section {

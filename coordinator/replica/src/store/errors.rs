@@ -7,7 +7,7 @@ pub enum OpenError {
     #[error("the store cannot be read")]
     Store(#[from] redb::Error),
     /// Compacting the file failed for a reason other than a full disk.
-    #[error("the store failed while its file was made smaller")]
+    #[error("the store failed while its file was compacted")]
     Compaction(#[source] Box<crate::Fatal>),
     /// The checksum of a value is wrong.
     #[error(
@@ -23,7 +23,7 @@ pub enum OpenError {
     Decode(String),
     /// Rows of the state are missing or differ from those that were written.
     #[error(
-        "the store is damaged: the rows as of index {index} have state hash {found:016x}, and \
+        "the store is damaged: the rows as of index {index} have state hash {found:016x}, but \
          {written:016x} was written; delete the data directory, then `probity cluster replace` \
          this member"
     )]

@@ -97,7 +97,7 @@ impl Store {
         let read = self.db.begin_read().map_err(error)?;
         if existing(read.open_table(STATE))?.is_some() {
             return Err(OpenError::Inconsistent(
-                "it is in a form that only builds before the first release wrote".to_owned(),
+                "it has an old format, from a build before the first release".to_owned(),
             ));
         }
         let live = self.pieces.live.clone();

@@ -32,7 +32,7 @@ impl OpenIdConfig {
 probity_rpc::config_object! {
     /// `openid.login` in `coordinator.yaml`.
     pub(crate) struct LoginConfig {
-        /// Secret of the client, if the provider wants one.
+        /// Secret of the client, if the provider requires one.
         client_secret: Option<SecretRef>,
         /// Scopes to ask for, besides `openid`.
         pub(super) scopes: Vec<String> = "[profile, email]",

@@ -67,7 +67,7 @@ async fn matching(dir: &Path, patterns: &[String]) -> Result<Vec<String>, String
     }
     match names.len() {
         0 => Err(format!("no file of targetsDir matches {}", patterns.join(", "))),
-        n if n > FILES_MAX => Err(format!("{n} files match, at most {FILES_MAX} are read")),
+        n if n > FILES_MAX => Err(format!("{n} files match, but the limit is {FILES_MAX}")),
         _ => Ok(names.into_iter().collect()),
     }
 }

@@ -214,7 +214,7 @@ fn delay_notes(row: &OutboxRecord, now_us: i64) -> Vec<String> {
     }
     if row.replaced > 0 {
         let (times, noun) = (row.replaced, if row.replaced == 1 { "time" } else { "times" });
-        notes.push(format!("Before, this alert fired and ended {times} {noun} without a message"));
+        notes.push(format!("Earlier, this alert fired and ended {times} {noun} without a message"));
     }
     notes
 }

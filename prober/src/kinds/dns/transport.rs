@@ -324,7 +324,7 @@ fn read_only_answer(bytes: &[u8], query: &Message) -> Result<Answer, Failure> {
     match read(bytes, query) {
         ReceivedMessage::Ours(answer) => Ok(*answer),
         ReceivedMessage::Foreign => {
-            Err(Failure::new(Reason::DnsUnsolicited, "the answer is to another query"))
+            Err(Failure::new(Reason::DnsUnsolicited, "the answer belongs to another query"))
         }
         ReceivedMessage::Malformed(e) => Err(malformed(&e)),
     }

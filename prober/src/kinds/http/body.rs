@@ -33,7 +33,8 @@ pub(super) enum Received {
 }
 
 impl Received {
-    /// The announced length. The answer to a HEAD request announces a body that does not follow.
+    /// The body length that `Content-Length` announces. The header is ignored if no body follows,
+    /// as in the response to a HEAD request.
     fn announced(&self, headers: &HeaderMap) -> Option<u64> {
         match self {
             Received::Tcp(body) if hyper::body::Body::is_end_stream(body) => None,

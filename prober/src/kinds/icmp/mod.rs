@@ -104,7 +104,7 @@ async fn run_trace(
             let from = hop.hosts.first().map(ToString::to_string).unwrap_or_default();
             Err(Failure::new(Reason::IcmpUnreachable, format!("{from} reports: {}", hop.error)))
         }
-        _ => Err(Failure::new(Reason::IcmpNoReply, format!("{ip} is not reached"))),
+        _ => Err(Failure::new(Reason::IcmpNoReply, format!("the trace did not reach {ip}"))),
     }
 }
 

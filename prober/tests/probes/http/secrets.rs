@@ -92,7 +92,7 @@ async fn secrets_are_sent_only_to_allowed_hosts_and_namespaces() {
     };
     for (name, namespace, rejection) in [
         ("shop", "shop", ""),
-        ("shop", "search", "is not for this namespace"),
+        ("shop", "search", "may not be used in this namespace"),
         ("open", "search", ""),
         ("away", "shop", "may not be sent to this host"),
     ] {

@@ -342,7 +342,7 @@ fn authorization(f: &mut Fields<'_>, mistakes: &mut Mistakes) -> Option<Authoriz
         mistakes.add(
             &f.path,
             f.place(),
-            "several ways to authenticate are given",
+            "more than one authentication method is set",
             "one of basic_auth, authorization, oauth2, bearer_token, bearer_token_file",
         );
     }

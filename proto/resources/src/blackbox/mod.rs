@@ -101,7 +101,8 @@ pub fn parse(file: &SourceFile) -> Result<Config, Vec<Problem>> {
 fn config(documents: &[tree::Node], mistakes: &mut Mistakes) -> Config {
     let mut config = Config::default();
     if let [_, second, ..] = documents {
-        mistakes.add("", (second.line, second.column), "a second document", "blackbox.yml has one");
+        let place = (second.line, second.column);
+        mistakes.add("", place, "unexpected second YAML document", "keep only one document");
     }
     let Some(top) = documents.first() else { return config };
     if let Some(mut fields) = (At { path: String::new(), node: top }).fields(mistakes) {

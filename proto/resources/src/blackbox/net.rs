@@ -75,8 +75,8 @@ fn step(at: &At<'_>, used: bool, mistakes: &mut Mistakes) -> Option<QueryRespons
         mistakes.add(
             &f.path_of("labels"),
             f.place(),
-            "labels of a step that expects nothing",
-            "they are made of the line that is expected",
+            "a step with labels needs expect",
+            "label values come from the line that expect matches",
         );
     }
     f.finish(mistakes);
@@ -197,7 +197,7 @@ pub(super) fn dns(f: &mut Fields<'_>, used: bool, mistakes: &mut Mistakes) -> Dn
         mistakes.add(
             &at.path,
             at.place(),
-            "DNS over TLS is over TCP",
+            "DNS over TLS requires TCP",
             "set transport_protocol: tcp",
         );
     }

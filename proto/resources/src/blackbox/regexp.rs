@@ -119,7 +119,7 @@ fn escape(
             let mut value = c.to_digit(8).unwrap_or(0);
             let more = rest.peek().is_some_and(|d| d.is_digit(8));
             if c != '0' && !more {
-                return Err("a reference to a group (\\1) is not supported");
+                return Err("a backreference (\\1) is not supported");
             }
             for _ in 0..2 {
                 let Some(digit) = rest.peek().and_then(|d| d.to_digit(8)) else { break };

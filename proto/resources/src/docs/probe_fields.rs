@@ -32,7 +32,7 @@ pub(super) const FIELDS: &[Row] = &[
         "probe.spec.retries",
         "integer",
         "0",
-        "How often a failed run is repeated at once; the run is bad if all attempts fail.",
+        "Number of immediate retries after a failed attempt; the run is bad if all attempts fail.",
     ),
     (
         "probe.spec.invert",
@@ -195,7 +195,7 @@ pub(super) const FIELDS: &[Row] = &[
         "probe.spec.targets.kubernetes.apiServer",
         "string",
         "the coordinator's own cluster",
-        "URL of another API server; token and ca belong to it.",
+        "URL of another API server; token and ca apply to this server.",
     ),
     (
         "probe.spec.targets.kubernetes.token",
@@ -232,8 +232,8 @@ pub(super) const FIELDS: &[Row] = &[
         "probe.spec.targets.max",
         "integer",
         "1000",
-        "Maximum number of discovered targets, up to 10000. With more, the discovery fails and the \
-         previous targets stay.",
+        "Maximum number of discovered targets, up to 10000. If more are found, the discovery \
+         fails and the previous targets stay.",
     ),
     (
         "probe.spec.alerts",
@@ -282,7 +282,8 @@ pub(super) const FIELDS: &[Row] = &[
         "probe.spec.alerts.name",
         "string",
         "down, certificate or slow",
-        "Name of the alert: `probity alert explain PROBE/NAME`. Needed for two alerts of one kind.",
+        "Name of the alert: `probity alert explain PROBE/NAME`. \
+         Required if two alerts have the same kind of condition.",
     ),
 ];
 
@@ -305,7 +306,7 @@ pub(super) const PLACEMENT_FIELDS: &[Row] = &[
         "probe.spec.placement.spreadBy",
         "string",
         "zone",
-        "A label of probers. The chosen probers have as many different values of it as possible.",
+        "A prober label. The chosen probers are spread over as many of its values as possible.",
     ),
     ("probe.spec.verdict", "object", "", "When a check counts as down or up."),
     (

@@ -109,8 +109,8 @@ pub(super) const FIELDS: &[Row] = &[
         "probe.spec.http.reuse",
         "boolean",
         "false",
-        "Reuse connections for later requests and runs. A run on a reused connection has no phases \
-         resolve, connect and tls.",
+        "Reuse connections for later requests and runs. A run on a reused connection has no \
+         resolve, connect or tls phase.",
     ),
     (
         "probe.spec.http.proxy",
@@ -194,8 +194,8 @@ pub(super) const FIELDS: &[Row] = &[
         "probe.spec.dns.server",
         "string",
         "$(target.address)",
-        "host or host:port of the server. With system, the resolver of the prober's host is \
-         queried, and the target can be the name.",
+        "host or host:port of the server. The value system queries the resolver of the \
+         prober's host, and the target can be the name.",
     ),
     (
         "probe.spec.dns.name",
@@ -325,8 +325,8 @@ pub(super) const FIELDS: &[Row] = &[
         "probe.spec.icmp.dscp",
         "string",
         "",
-        "The upper six bits of tos, instead of tos: 0 to 63, cs0 to cs7, af11 to af43, ef, va or \
-         le.",
+        "Alternative to tos that sets its upper six bits: 0 to 63, cs0 to cs7, af11 to af43, ef, \
+         va or le.",
     ),
     (
         "probe.spec.icmp.maxRtt",
@@ -393,7 +393,7 @@ pub(super) const FIELDS: &[Row] = &[
         "probe.spec.udp.sendHex",
         "string",
         "",
-        "Bytes to send instead of send, as hexadecimal digits.",
+        "Bytes to send, as hexadecimal digits. An alternative to send.",
     ),
     (
         "probe.spec.udp.expect",

@@ -62,7 +62,7 @@ pub(super) const FIELDS: &[Row] = &[
         "object",
         "{badRuns: 2, probers: 2}",
         "An alert needs this many bad runs from this many probers. If fewer probers are assigned, \
-         all of them are enough.",
+         it needs bad runs from all of them.",
     ),
     (
         "burnratepolicy.spec.noData",
@@ -127,7 +127,7 @@ pub(super) const FIELDS: &[Row] = &[
         "receiver.spec.teams",
         "object",
         "",
-        "A channel or chat of Microsoft Teams: {url: {secretRef}} of a webhook of Workflows.",
+        "A Microsoft Teams channel or chat: {url: {secretRef}} of a Workflows webhook.",
     ),
     (
         "receiver.spec.email",
@@ -148,8 +148,8 @@ pub(super) const FIELDS: &[Row] = &[
         "receiver.spec.email.tls",
         "string",
         "starttls",
-        "How the connection is encrypted: starttls, implicit (port 465), or none. A server that \
-         does not support it gets no message.",
+        "How the connection is encrypted: starttls, implicit (port 465), or none. If the server \
+         does not support the chosen encryption, no message is sent.",
     ),
     (
         "receiver.spec.email.allowPlainText",
@@ -167,7 +167,7 @@ pub(super) const FIELDS: &[Row] = &[
         "receiver.spec.template",
         "object",
         "",
-        "Replaces the texts of notifications, in the syntax of Jinja with values, if and for. The \
+        "Custom notification texts, in Jinja syntax (values, if blocks and for loops). The \
          values are status, summary, description, next_step, severity, alertname, namespace, \
          service, slo, rule, labels, annotations, starts_at, ends_at, cluster and receiver.",
     ),
@@ -215,7 +215,7 @@ pub(super) const FIELDS: &[Row] = &[
         "maintenance.spec.selector.names",
         "array",
         "",
-        "Names of probes and SLOs. '*' selects all of the namespace.",
+        "Names of probes and SLOs. '*' selects all of them in the namespace.",
     ),
     (
         "maintenance.spec.schedule",
@@ -259,26 +259,27 @@ pub(super) const FIELDS: &[Row] = &[
         "maintenance.spec.notifications",
         "string",
         "suppress",
-        "suppress: hold back notifications until the end, and send them then if the alert still \
-         fires; or deliver.",
+        "suppress: hold back notifications until the window ends, then send them if the alert \
+         still fires. deliver: send them as usual.",
     ),
     (
         "maintenance.spec.budget",
         "string",
         "count",
-        "count, or exclude: bad runs do not spend the error budget. Alert rules still see them.",
+        "count: bad runs spend the error budget. exclude: they do not, but alert rules still see \
+         them.",
     ),
     (
         "maintenance.spec.probing",
         "string",
         "continue",
-        "continue, or pause: the selected probes do not run.",
+        "continue: the selected probes keep running. pause: they do not run.",
     ),
     (
         "maintenance.spec.reason",
         "string",
         "",
-        "Why this is done, such as the number of a change. People read it in events and \
+        "Reason for the maintenance, such as a change number. It appears in events and \
          notifications.",
     ),
     (

@@ -102,7 +102,10 @@ pub fn evaluations(schema: &Value) -> Result<u64, String> {
         Ok(())
     })?;
     if count > SCHEMAS_MAX {
-        return Err(format!("{count} schemas in one schema (expected at most {SCHEMAS_MAX})"));
+        return Err(format!(
+            "the schema is too large: {count} schemas, including nested ones (expected at most \
+             {SCHEMAS_MAX})"
+        ));
     }
     let mut counter = Counter { root: schema, anchors, known: BTreeMap::new(), nested: 0 };
     let evaluations = counter.count(schema, LEVELS)?;

@@ -55,8 +55,9 @@ pub fn json_path(text: &str) -> Result<String, String> {
         || depth(&outside, "[", "]") > JSON_PATH_SQUARE_DEPTH_MAX
     {
         return Err(format!(
-            "a JSONPath has at most {JSON_PATH_BYTES_MAX} bytes, and {JSON_PATH_DEPTH_MAX} nested \
-             brackets, of which {JSON_PATH_SQUARE_DEPTH_MAX} can be square"
+            "the JSONPath is too long or nested too deeply: expected at most {JSON_PATH_BYTES_MAX} \
+             bytes, and {JSON_PATH_DEPTH_MAX} nested brackets, of which \
+             {JSON_PATH_SQUARE_DEPTH_MAX} can be square"
         ));
     }
     // A path that is too slow on the smallest document is rejected here. Other paths are checked

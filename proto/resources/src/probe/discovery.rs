@@ -196,7 +196,7 @@ fn dns_srv(f: &mut Fields<'_>, mistakes: &mut Mistakes) -> DnsSrvDiscovery {
                 let server = resolver_server(text)?;
                 match server.transport() {
                     ResolverTransport::Udp | ResolverTransport::Tcp => Ok(server),
-                    _ => Err(format!("{text:?}: a discovery asks over udp:// or tcp:// only")),
+                    _ => Err(format!("{text:?}: discovery supports only udp:// and tcp://")),
                 }
             })
         })
@@ -256,7 +256,7 @@ fn list(
         mistakes.add(
             &at.path,
             at.place(),
-            format!("{} are given", items.len()),
+            format!("{} entries are given", items.len()),
             format!("expected {} to {LIST_MAX}", usize::from(needed)),
         );
     }
@@ -272,10 +272,10 @@ fn file_name(text: &str) -> Result<String, String> {
     let known = [".json", ".yml", ".yaml"].iter().any(|ending| text.ends_with(ending));
     match (fine, known) {
         (false, _) => Err(format!(
-            "invalid file name {text:?}: expected one of the coordinators' targetsDir, without a \
-             path; * stands for any text"
+            "invalid file name {text:?}: expected a file in the coordinators' targetsDir, without \
+             a path; * stands for any text"
         )),
-        (_, false) => Err(format!("{text:?} ends in neither .json nor .yml nor .yaml")),
+        (_, false) => Err(format!("{text:?} does not end in .json, .yml or .yaml")),
         _ => Ok(text.to_owned()),
     }
 }
@@ -304,7 +304,7 @@ pub(super) fn dropped_labels(spec: &ProbeSpec, at: &At<'_>, mistakes: &mut Mista
     for name in names {
         if !kept(&name) {
             let hint = if discovery.plain_labels {
-                "add it to labels: otherwise, labels that begin with __ are dropped".to_owned()
+                "add it to `labels`; by default, labels that begin with __ are dropped".to_owned()
             } else {
                 format!("kept: {}", discovery.labels.join(", "))
             };

@@ -83,7 +83,7 @@ fn body_size(text: &str) -> Result<u64, String> {
     if bytes <= 100 << 20 {
         Ok(bytes)
     } else {
-        Err(format!("{text} is too much (expected at most 100MiB)"))
+        Err(format!("{text} is too large (expected at most 100MiB)"))
     }
 }
 
@@ -166,7 +166,7 @@ fn proxy(mut f: Fields<'_>, mistakes: &mut Mistakes) -> HttpProxy {
         mistakes.add(
             &f.path,
             f.place(),
-            "username and password belong together",
+            "username and password must be set together",
             "give both or none",
         );
     }
@@ -451,7 +451,7 @@ fn http_expect(mut f: Fields<'_>, mistakes: &mut Mistakes) -> HttpExpect {
             mistakes.add(
                 &size.path,
                 size.place(),
-                format!("min, {body_min_bytes}, is above max, {body_max_bytes}"),
+                format!("min ({body_min_bytes}) is above max ({body_max_bytes})"),
                 "",
             );
         }

@@ -76,8 +76,8 @@ fn source_of(source: &mut Fields<'_>, net: &mut NetOptions, mistakes: &mut Mista
             mistakes.add(
                 &at.path,
                 at.place(),
-                format!("{ip} cannot be the source for this family"),
-                "leave family out: it follows the source",
+                format!("source address {ip} does not match the address family"),
+                "leave family out: the source address determines it",
             );
         }
         net.source_address = ip.to_string();

@@ -27,8 +27,8 @@ fn address_options() {
     );
     check(
         "target: a:1\ntcp: {}\nfamily: 4\nsource: {address: '::1'}",
-        &["4:19: spec.source.address: ::1 cannot be the source for this family (leave family \
-             out: it follows the source)"],
+        &["4:19: spec.source.address: source address ::1 does not match the address family \
+             (leave family out: the source address determines it)"],
     );
 }
 

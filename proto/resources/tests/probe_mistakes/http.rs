@@ -76,7 +76,7 @@ fn http_versions_and_sizes() {
     check_kind(
         "http",
         "maxBodyBytes: 1GiB",
-        &["2:22: spec.http.maxBodyBytes: 1GiB is too much (expected at most 100MiB)"],
+        &["2:22: spec.http.maxBodyBytes: 1GiB is too large (expected at most 100MiB)"],
     );
 }
 
@@ -96,7 +96,7 @@ fn http_proxies_and_authentication() {
     check_kind(
         "http",
         "proxy: {url: 'http://p:1', username: me}",
-        &["2:15: spec.http.proxy: username and password belong together (give both or none)"],
+        &["2:15: spec.http.proxy: username and password must be set together (give both or none)"],
     );
     check_kind(
         "http",
@@ -140,7 +140,7 @@ fn http_expectations() {
         "version: ['9']",
         r#"2:27: spec.http.expect.version[0]: invalid HTTP version "9": expected 1.0, 1.1, 2, 3"#,
     );
-    expect("size: {min: 10, max: 5}", "2:23: spec.http.expect.size: min, 10, is above max, 5");
+    expect("size: {min: 10, max: 5}", "2:23: spec.http.expect.size: min (10) is above max (5)");
     expect(
         "maxDuration: 1s",
         "2:30: spec.http.expect.maxDuration: the time limit belongs to the probe (set \

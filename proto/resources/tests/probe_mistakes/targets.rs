@@ -31,22 +31,22 @@ fn sources_of_targets() {
         "targets: {fileSD: {files: [../secrets/a.json, a.txt]}}\ntcp: {}",
         &[
             "1:28: spec.targets.fileSD.files[0]: invalid file name \"../secrets/a.json\": expected \
-             one of the coordinators' targetsDir, without a path; * stands for any text",
-            "1:47: spec.targets.fileSD.files[1]: \"a.txt\" ends in neither .json nor .yml nor \
+             a file in the coordinators' targetsDir, without a path; * stands for any text",
+            "1:47: spec.targets.fileSD.files[1]: \"a.txt\" does not end in .json, .yml or \
              .yaml",
         ],
     );
     check(
         "targets: {fileSD: {files: []}}\ntcp: {}",
-        &["1:27: spec.targets.fileSD.files: 0 are given (expected 1 to 100)"],
+        &["1:27: spec.targets.fileSD.files: 0 entries are given (expected 1 to 100)"],
     );
     check(
         "targets: {dnsSRV: {names: [shop], servers: ['tls://1.1.1.1']}}\ntcp: {}",
         &[
             "1:28: spec.targets.dnsSRV.names[0]: invalid SRV name \"shop\": expected for example \
              _http._tcp.example.com",
-            "1:45: spec.targets.dnsSRV.servers[0]: \"tls://1.1.1.1\": a discovery asks over udp:// \
-             or tcp:// only",
+            "1:45: spec.targets.dnsSRV.servers[0]: \"tls://1.1.1.1\": discovery supports only \
+             udp:// and tcp://",
         ],
     );
     check(
@@ -96,7 +96,7 @@ fn keys_and_labels_of_found_targets() {
             "targets: {{{srv}}}\ntcp: {{tls: {{serverName: $(target.labels.__meta_dns_name)}}}}"
         ),
         &["1:10: spec.targets: $(target.labels.__meta_dns_name) refers to a label that is not \
-             kept (add it to labels: otherwise, labels that begin with __ are dropped)"],
+             kept (add it to `labels`; by default, labels that begin with __ are dropped)"],
     );
     check(
         &format!("targets: {{{srv}}}\ntcp: {{address: $(target.adress)}}"),

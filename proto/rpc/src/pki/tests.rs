@@ -264,12 +264,12 @@ fn error_says_why_files_are_not_usable() {
         .issue(Checked::read(&keys.csr_pem).expect("a request"), &fresh, &new_serial())
         .expect("issued");
     write("tls.crt", &issued.chain_pem);
-    assert!(said(&files).contains("does not fit tls.crt"), "{}", said(&files));
+    assert!(said(&files).contains("does not match tls.crt"), "{}", said(&files));
     write("tls.key", &keys.key_pem);
     assert!(files.server(&["h2"]).is_ok());
     let other = files.own_as(Role::Coordinator, "c2").expect_err("another name").to_string();
     assert!(
-        other.ends_with("the certificate is of coordinator \"c1\", not of coordinator \"c2\""),
+        other.ends_with("the certificate is for coordinator \"c1\", not for coordinator \"c2\""),
         "{other}"
     );
 }
