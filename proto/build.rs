@@ -11,10 +11,10 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     prost_build::Config::new()
         // Sorted maps give each value one encoding, which must be the same on every replica.
         .btree_map(["."])
-        // Several threads keep, send and write these entries at the same time, so they share the
-        // bytes.
+        // Several threads keep, send and write these messages at the same time. With `Bytes`
+        // fields, they share the data instead of copying it.
         .bytes([".probity.v1.RaftEntry", ".probity.v1.AssignmentRecord", ".probity.v1.VoterRecord"])
-        // This field is rare, but as large as all the others together.
+        // Box this field: it is rarely set, but as large as all other fields of `Applied` together.
         .boxed(".probity.v1.Applied.token")
         .compile_fds(descriptors)?;
     Ok(())

@@ -28,7 +28,7 @@ pub(crate) const WATCH_AGAIN: Duration = Duration::from_millis(200);
 pub(crate) struct Api {
     pub(crate) operator: Operator,
     pub(crate) namespace: String,
-    /// Whether the namespace was given, and is not the default.
+    /// Whether `--namespace` or `PROBITY_NAMESPACE` set the namespace. A context does not count.
     pub(crate) namespace_given: bool,
     servers: String,
     stale: bool,
@@ -37,8 +37,8 @@ pub(crate) struct Api {
 impl Api {
     pub(crate) fn new(settings: &Settings) -> Result<Self, Fail> {
         let tls = settings.tls_dir.as_ref().map(TlsFiles::new);
-        // An address that can never work is a usage error. Unusable TLS files are reported by the
-        // call.
+        // An address that can never work is a usage error. Unusable TLS files are reported later,
+        // by the first call to a coordinator.
         for server in &settings.server {
             if let Err(e @ (AddressError::Invalid(_) | AddressError::PlainText(_))) =
                 channel(server, tls.as_ref())
@@ -108,8 +108,8 @@ impl Api {
         Ok(Watch { stream })
     }
 
-    /// Continues a watch whose coordinator went away. A watch has no end of its own, so this waits
-    /// for another leader without a time limit.
+    /// Restarts a watch after its coordinator went away. A watch runs until the user stops it, so
+    /// this waits for another leader without a time limit.
     pub(crate) async fn watch_on(&mut self, path: &str) -> Result<Watch, Fail> {
         self.watch_within(path, None).await
     }

@@ -328,7 +328,7 @@ pub(crate) fn seconds(s: f64) -> String {
     }
 }
 
-/// The duration at a path, in seconds, for people.
+/// Formats the number of seconds at a path as a duration for people.
 pub(crate) fn duration(value: &Value, path: &str) -> String {
     at(value, path).as_f64().map_or("-".to_owned(), seconds)
 }
@@ -341,7 +341,7 @@ pub(crate) fn age(value: &Value, path: &str) -> String {
     if passed < 1.0 { "now".to_owned() } else { seconds(passed.floor()) }
 }
 
-/// The time at a path, relative to now: `2 min ago`. An older time is a date.
+/// The time at a path, relative to now: `2 min ago`. After 30 days, it is shown as a date.
 pub(crate) fn ago(value: &Value, path: &str) -> String {
     let Some(text) = at(value, path).as_str() else { return "-".to_owned() };
     let Ok(then) = text.parse::<jiff::Timestamp>() else { return text.to_owned() };

@@ -1,8 +1,9 @@
-//! Renews the certificate of a user when two thirds of its lifetime are over. This happens after a
-//! command that has reached a coordinator.
+//! Renews the certificate of a user when about two thirds of its lifetime are over. This happens
+//! after a command that has reached a coordinator.
 //!
-//! A command never fails because of the renewal. If the certificate cannot be renewed (the files
-//! are read-only, or the issuer expires), the user is only warned near the end of its lifetime.
+//! A command never fails because of the renewal. A renewal can fail because the files are
+//! read-only, or because the issuer's certificate is about to expire. The user is then warned, but
+//! only shortly before the user's certificate expires.
 
 use std::fs::{File, OpenOptions};
 use std::os::unix::fs::MetadataExt;
@@ -26,7 +27,8 @@ const WARN_BELOW_FRACTION: i64 = 6;
 fn lock(files: &TlsFiles) -> Result<Option<File>, String> {
     let key = files.path("tls.key");
     let owner = std::fs::metadata(&key).map_err(|e| format!("{}: {e}", key.display()))?.uid();
-    // If root wrote the new key or created the lock file, the owner could not use them.
+    // Only the owner of the key renews it. If root wrote the new key or created the lock file, the
+    // owner could not use them.
     if nix::unistd::geteuid().as_raw() != owner {
         return Err(format!("{} belongs to another user", key.display()));
     }
@@ -45,7 +47,7 @@ pub(crate) fn complete_renewal(settings: &Settings) {
     if files.path("tls.crt.new").exists()
         && let Ok(Some(_lock)) = lock(&files)
     {
-        // The command that uses the files reports the error.
+        // An error is ignored here, because the command reports it when it uses the files.
         let _ = enrol::complete_renewal(&files);
     }
 }

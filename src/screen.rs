@@ -71,7 +71,7 @@ impl Screen {
     }
 
     fn frame(&mut self, lines: &[Line], size: (usize, usize)) -> String {
-        // The cursor needs the last row.
+        // The last row stays empty for the cursor.
         let (columns, room) = (size.0, size.1.saturating_sub(1).max(1));
         let mut text = match self.drawn {
             _ if self.is_whole => HOME.to_owned(),

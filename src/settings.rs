@@ -43,7 +43,7 @@ pub(crate) struct Context {
     pub(crate) token: Option<String>,
 }
 
-/// The content of the user's file.
+/// The content of the user's `contexts.yaml`.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub(crate) struct Contexts {

@@ -1,6 +1,7 @@
 //! Traces commands that change something: the spans of the coordinators become children of the
 //! command's span. `TRACEPARENT` in the environment adds the command to the trace of its caller,
-//! for example of a CI job. The command's own span needs an OTLP endpoint, as for servers.
+//! for example of a CI job. The command's own span is only exported if an OTLP endpoint is
+//! configured, in the same way as for servers.
 
 use std::borrow::Cow;
 

@@ -29,7 +29,8 @@ use interface::Order;
 pub use interface::{EngineConfig, FaultEvent, FaultOrder};
 use task::Task;
 
-/// How long a new engine waits until the injector has undone a fault of the earlier process.
+/// How long a starting engine waits for the injector to undo a fault of the previous prober
+/// process.
 const LEFTOVER_WAIT: Duration = Duration::from_secs(1);
 /// Capacity of the queue of orders.
 const ORDERS: usize = 256;
@@ -155,7 +156,8 @@ impl Engine {
         let _ = self.orders.send(Order::EndAll(reason.to_owned())).await;
     }
 
-    /// What this host supports and allows. It changes with the injector and with the pods.
+    /// The faults that this host supports and allows, and its pods. The value is updated when the
+    /// injector's answer changes.
     pub fn announcement(&self) -> watch::Receiver<Announcement> {
         self.announcement.clone()
     }

@@ -61,13 +61,13 @@ impl Journal {
         let mut bytes = Vec::new();
         file.read_to_end(&mut bytes)?;
         if bytes.last().is_some_and(|last| *last != b'\n') {
-            // The next step must not become a part of a torn line.
+            // End a partly written last line, so that the next entry starts on its own line.
             file.write_all(b"\n")?;
         }
         let text = String::from_utf8_lossy(&bytes);
         let mut open: BTreeMap<String, Entry> = BTreeMap::new();
-        // Torn and damaged lines can be skipped: the engine only acts on an intent after it is on
-        // the disk.
+        // Partly written and damaged lines can be skipped: the engine applies a fault only after
+        // its `Intent` line is completely on disk.
         for entry in text.lines().filter_map(|line| serde_json::from_str::<Entry>(line).ok()) {
             match entry.step {
                 Step::Undone => {
@@ -85,7 +85,8 @@ impl Journal {
         Ok((Journal { file, boot }, open.into_values().collect(), ago))
     }
 
-    /// Returns the process that injected a fault if it still runs, and so could still hold it.
+    /// Returns the process that injected a fault, if that is another process and still runs. It
+    /// could then still hold the fault.
     pub(crate) fn holder(&self, entry: &Entry) -> Option<Process> {
         let is_other = |process: &Process| process.pid != std::process::id() as i32;
         let is_alive = |process: &Process| find_process(process.pid) == Some(*process);
@@ -107,8 +108,8 @@ impl Journal {
         self.file.sync_data()
     }
 
-    /// Records that the faults are still active, in the modification time of the file. If that
-    /// fails, the time of the last step remains.
+    /// Records that the faults are still active, by setting the file's modification time to now. If
+    /// that fails, the file keeps its previous time.
     pub(crate) fn record_alive(&self) {
         let _ = self.file.set_modified(SystemTime::now());
     }

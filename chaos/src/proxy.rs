@@ -67,7 +67,8 @@ impl Proxy {
         Proxy::listen(config, seed)
     }
 
-    /// This function is not async, so the tasks of a proxy are compiled once, in this crate.
+    /// Implements `start`. It is not async, so the proxy's tasks are compiled once, in this crate,
+    /// and not again in each crate that awaits `start`.
     fn listen(config: ProxyConfig, seed: u64) -> io::Result<Proxy> {
         let (toxics, receiver) = watch::channel(Some(Arc::default()));
         let link = Arc::new(Link::new(config.upstream.clone(), seed, receiver));
@@ -114,7 +115,7 @@ impl Proxy {
         self.toxics.borrow().as_ref().is_some_and(|toxics| !toxics.is_empty())
     }
 
-    /// The connections or datagrams that the current toxics have affected.
+    /// The number of connections or datagrams that the current toxics were applied to.
     pub fn disturbed(&self) -> u64 {
         self.link.disturbed.load(Ordering::Acquire)
     }

@@ -33,7 +33,8 @@ use tokio_util::sync::CancellationToken;
 
 /// Limit for the body of a request. A list of 1,000 proxies has about 100 KB.
 const BODY_BYTES_MAX: usize = 1 << 20;
-/// Requests that wait for the task that owns the proxies. Further clients wait.
+/// Maximum number of requests queued for the task that owns the proxies. When the queue is full,
+/// further clients wait.
 const REQUESTS_MAX: usize = 64;
 
 /// An answer, or the reason why there is none.

@@ -37,7 +37,8 @@ pub struct CoordinatorConfig {
     pub http: SocketAddr,
     /// The address for probers, other members and operators.
     pub grpc: SocketAddr,
-    /// The `host:port` by which others reach `grpc`. If it is empty, they use the address itself.
+    /// The `host:port` by which others reach `grpc`. If it is empty, they use the listening
+    /// address.
     pub advertise: String,
     /// Names and addresses of the first members. They are used to form the cluster, and the members
     /// find each other by them.
@@ -47,7 +48,7 @@ pub struct CoordinatorConfig {
     pub tls: Option<TlsFiles>,
     /// The directory with the secrets.
     pub secrets_dir: Option<PathBuf>,
-    /// Whether a secret without a file `NAME.allow` next to it is forbidden to all resources.
+    /// Whether resources may use a secret only if a file `NAME.allow` is next to it.
     pub secrets_need_allow: bool,
     /// The directory with the files in which probes may discover targets.
     pub targets_dir: Option<PathBuf>,
@@ -63,9 +64,10 @@ pub struct CoordinatorConfig {
     pub status_page: Option<Arc<StatusPageConfig>>,
     /// Whether to form a cluster of one member if none exists. `up` sets this.
     pub auto_init: bool,
-    /// The addresses that receivers and discoveries may have.
+    /// The addresses that the coordinator may connect to, for receivers and discovery.
     pub address_policy: AddressPolicy,
-    /// How long probers collect the rows of steady checks before they send them.
+    /// How long probers collect the rows of steady checks (whose last runs were all good) before
+    /// they send them.
     pub flush: Duration,
     /// The share of good runs that are traced, in parts per million.
     pub trace_ppm: u32,

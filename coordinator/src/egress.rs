@@ -81,7 +81,8 @@ impl std::fmt::Debug for Clients {
 }
 
 impl Clients {
-    /// Returns the client with these TLS settings, as PEM text. If there is none, `build` makes it.
+    /// Returns the client for the TLS settings in `tls`, which are PEM text. If no such client is
+    /// cached, `build` makes it.
     pub(crate) async fn get(
         &self,
         tls: &str,
@@ -105,7 +106,8 @@ pub(crate) fn encode(value: &str) -> String {
     utf8_percent_encode(value, RESERVED).to_string()
 }
 
-/// Returns the host of a URL. It is empty if there is none, and then no secret is allowed for it.
+/// Returns the host of a URL, or an empty string if the URL has none. A secret that is limited to
+/// certain hosts is then refused.
 pub(crate) fn host_of(url: &str) -> String {
     reqwest::Url::parse(url).ok().and_then(|u| u.host_str().map(str::to_owned)).unwrap_or_default()
 }

@@ -58,9 +58,9 @@ pub(crate) struct FleetService {
 /// A hello, and the channel for the outcome of its commit.
 type Joining = (ProberHello, oneshot::Sender<Result<(), ProposeError>>);
 
-/// Batches hellos: those that arrive while one command is committed go together into the next. When
-/// a site comes back, many probers say hello at once, and a separate command for each would compare
-/// every check with that prober.
+/// Batches the hellos of probers: those that arrive while one command is being committed go
+/// together into the next command. When a site comes back, many probers say hello at once. Each
+/// command compares every check with its new probers, so one command per hello would be slow.
 #[derive(Debug, Clone)]
 pub(crate) struct HelloBatcher(mpsc::Sender<Joining>);
 
@@ -110,8 +110,9 @@ impl HelloBatcher {
 struct FaultOrders(BTreeSet<String>);
 
 impl FaultOrders {
-    /// Begins a span for each new order, and writes its id into the order, so that the spans of the
-    /// prober become its children. Each desired set repeats all faults.
+    /// Begins a span for each newly ordered fault, and writes the span's id into the order, so that
+    /// the prober's spans become its children. Each desired set repeats all faults, so faults that
+    /// were ordered before are skipped.
     fn begin(&mut self, prober: &str, faults: &mut [FaultWish]) -> Vec<Span> {
         let before = std::mem::take(&mut self.0);
         let mut spans = Vec::new();
@@ -335,8 +336,8 @@ impl FleetService {
         Ok(())
     }
 
-    /// Waits for `waited_for`, which delays the prober's stream. The prober's heartbeats are not
-    /// read meanwhile, so this function keeps marking it as alive.
+    /// Waits for `waited_for`, and meanwhile keeps marking the prober as alive. This is needed
+    /// because the prober's stream, with its heartbeats, is not read during the wait.
     async fn present<T>(&self, prober: &str, waited_for: impl Future<Output = T>) -> T {
         let mut waited_for = std::pin::pin!(waited_for);
         loop {
@@ -429,8 +430,8 @@ impl FleetService {
                 if !knows_changes(state, &name, told) {
                     return DesiredUpdate::Whole;
                 }
-                // A halt that is latched on this member has no revision, so it is compared
-                // separately.
+                // A halt that this member has accepted, but that is not committed yet, has no
+                // revision. So it is compared separately.
                 if told_halted == Some(halted) && !is_news(state, &name, told) {
                     return DesiredUpdate::None;
                 }

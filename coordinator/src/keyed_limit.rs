@@ -1,5 +1,5 @@
-//! A non-blocking limiter: a total limit, and a limit per key. It limits connections per address
-//! and watches per caller.
+//! A non-blocking limiter: a total limit, and a limit per key. For example, it limits the watches
+//! and the large requests of each caller.
 
 use std::collections::HashMap;
 use std::hash::Hash;
@@ -20,7 +20,7 @@ struct Taken<K> {
     per_key: HashMap<K, usize>,
 }
 
-/// A permit. Dropping it returns it.
+/// A permit. It counts towards both limits until it is dropped.
 #[derive(Debug)]
 pub(crate) struct Permit<K: Eq + Hash> {
     room: Arc<KeyedLimit<K>>,

@@ -20,8 +20,8 @@ use probity_proto::v1::resource::Spec;
 use probity_proto::v1::{MaintenanceSpec, TimeWindow};
 use probity_resources::Parsed;
 
-/// How many occurrences of a cron pattern are examined. If that many windows follow each other
-/// without a pause, the maintenance would never end.
+/// Maximum number of occurrences of a cron pattern that are examined. If that many windows follow
+/// each other without a pause, the maintenance counts as endless.
 const OCCURRENCES_MAX: usize = 400;
 /// How far ahead the next occurrence of a cron pattern may be. The 29th of February occurs at least
 /// once in eight years.
@@ -126,8 +126,8 @@ fn time(text: &str, zone: Option<&TimeZone>, path: &'static str) -> Result<Times
     time.ok_or_else(|| mistake(path, format!("the time {text:?} is out of range"), ""))
 }
 
-/// A local time that limits the search for the next occurrence of a cron pattern. The croner crate
-/// would search until the year 5000, which takes seconds.
+/// A local time for croner's search for the next occurrence of a cron pattern. It stops the search
+/// after `year_max`. Otherwise croner would search until the year 5000, which takes seconds.
 #[derive(Debug, Clone)]
 struct SearchTime {
     time: Zoned,
@@ -176,8 +176,8 @@ impl CronDateTime for SearchTime {
     }
 }
 
-/// Whether a pattern has only the characters of cron, and no empty item in a list. Croner accepts
-/// more, and some of that takes it seconds to search for.
+/// Whether a pattern has only the usual cron characters, and no empty item in a list. The croner
+/// crate accepts other patterns too, but its search takes seconds for some of them.
 fn is_usual(pattern: &str) -> bool {
     let usual = |c: char| c.is_ascii_alphanumeric() || "*-/#".contains(c);
     let is_item = |item: &str| !item.is_empty() && item.chars().all(usual);
@@ -251,7 +251,7 @@ impl Recurring {
         let within = |later: &TimeWindow, first: &TimeWindow| {
             later.start_us - first.start_us < SignedDuration::from_hours(24).as_micros() as i64
         };
-        // The first window may have begun earlier than it seems.
+        // Skip the first window: its real start may be earlier, if it overlaps past windows.
         let rest = windows.get(1..).unwrap_or_default();
         if rest.get(WINDOWS_PER_DAY_MAX).is_some_and(|later| within(later, &rest[0])) {
             let message = format!("more than {WINDOWS_PER_DAY_MAX} windows begin within a day");
@@ -305,7 +305,7 @@ pub fn describe_window(window: TimeWindow, zone: &str) -> String {
     format!("{} to {end} {name}", start.strftime(day))
 }
 
-/// A number of seconds in its largest unit, rounded: `4 d`.
+/// Formats a duration in the largest unit that fits, rounded: `4 d`.
 pub fn rough(seconds: u64) -> String {
     let units = [(86_400, "d"), (3_600, "h"), (60, "min")];
     let unit = units.into_iter().find(|(size, _)| seconds >= *size);

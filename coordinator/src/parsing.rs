@@ -5,8 +5,9 @@
 //! all callers together only a few. The others wait in the order of their arrival. An apply is
 //! refused if too many are waiting.
 //!
-//! Handing a short text to a thread takes longer than parsing it. So one turn parses as many of the
-//! caller's waiting texts as fit into a few milliseconds.
+//! Handing a short text to a thread takes longer than parsing it. So a caller gets a thread for one
+//! turn of a few milliseconds, in which the thread parses as many of the caller's waiting texts as
+//! it can.
 
 use std::collections::{HashMap, VecDeque};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
@@ -19,26 +20,26 @@ use crate::keyed_limit::{KeyedLimit, LimitReached, Permit};
 
 /// How many texts are parsed at the same time. Each may need several hundred megabytes of memory.
 const PARSES_MAX: usize = 3;
-/// The same limit for one caller, so that it does not delay the others.
+/// How many texts of one caller are parsed at the same time, so that it does not delay the others.
 const PARSES_PER_CALLER_MAX: usize = 1;
 /// Limit for one caller's large texts that are waiting or being parsed. Each has up to 16 MiB.
 const LARGE_TEXTS_PER_CALLER_MAX: usize = 8;
 /// The same limit for all callers together.
 const LARGE_TEXTS_MAX: usize = 32;
-/// A text of this size is large. Smaller texts are not counted, because they use little memory
-/// while they wait.
+/// A text above this size counts as large. Smaller texts have no limit on their number, because
+/// they use little memory while they wait.
 const LARGE_BYTES: usize = 64 << 10;
 /// Once a turn has lasted this long, it does not start another text.
 const TURN: Duration = Duration::from_millis(2);
 
-/// The parse of one text. It is empty once a thread has taken it.
+/// A closure that parses one text. It is `None` once a thread has taken it.
 type Job = Mutex<Option<Box<dyn FnOnce() + Send>>>;
 
 /// The waiting texts of one caller.
 #[derive(Debug)]
 struct Queue {
     turns: Arc<Semaphore>,
-    /// The request owns its job, so the text of a cancelled request is freed at once.
+    /// Weak references: each request owns its job, so a cancelled request frees its text at once.
     jobs: Mutex<VecDeque<Weak<Job>>>,
 }
 

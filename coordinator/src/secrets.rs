@@ -26,8 +26,9 @@ impl Secrets {
         Secrets { dir, own, need_allow }
     }
 
-    /// Reads a secret for a resource of `namespace`, which sends it to `host`. Without a host, the
-    /// secret itself contains the URL.
+    /// Reads a secret for a resource of `namespace`, which sends the secret to `host`. `host` is
+    /// `None` if the resource names no destination, for example because the secret contains the
+    /// URL.
     pub(crate) async fn read_for(
         &self,
         name: &str,

@@ -132,8 +132,8 @@ impl Running {
     /// Waits until the coordinator has ended, because of its stop token or because its store
     /// failed.
     pub async fn wait(self) -> Result<(), Fatal> {
-        // In a server, a panic has ended the process by then. In a test the panic is passed on,
-        // because nothing works without the driver.
+        // In a server, a panic of the driver ends the process before this point. In a test, the
+        // panic is passed on here, because nothing works without the driver.
         let end = self.driver.await.unwrap_or_else(|e| match e.try_into_panic() {
             Ok(panic) => std::panic::resume_unwind(panic),
             Err(_) => Ok(()),
@@ -403,7 +403,8 @@ impl Member {
         let incoming = listen::incoming(grpc, grpc_tls, connections.clone(), stop.clone());
         self.spawn_grpc_server(config, operator.clone(), gate.clone(), forward, incoming);
         let incoming = listen::incoming(http, http_tls, connections.clone(), stop.clone());
-        // Links in notifications must work without another setting.
+        // Also accept the host name of the links in notifications, so that these links work without
+        // another setting.
         let names: Vec<String> =
             config.http_names.iter().cloned().chain(config.links.host()).collect();
         let pages = crate::web::router(operator.clone(), gate, connections, common.secrets, &names);

@@ -1,5 +1,6 @@
-//! Starts tasks and blocking work behind boxes. The compiler makes a copy of tokio's task code,
-//! about 200 functions, for each type that is spawned. With a box, all callers share one copy.
+//! Boxes tasks and blocking work before they are spawned. The compiler makes a copy of tokio's task
+//! code, about 200 functions, for each type that is spawned. With a box, all callers share one
+//! copy.
 
 use std::any::Any;
 use std::pin::Pin;

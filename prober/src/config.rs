@@ -85,7 +85,7 @@ pub struct ToxiproxyConfig {
     pub age_max: Duration,
 }
 
-/// An example configuration with which a prober starts.
+/// A working example of `prober.yaml`.
 pub const EXAMPLE: &str = include_str!("../prober.yaml");
 
 /// The documentation of all keys of `prober.yaml`.

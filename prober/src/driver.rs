@@ -46,14 +46,14 @@ const HEARTBEAT: Duration = Duration::from_secs(1);
 /// The longest sleep without active runs. Messages, such as a new desired set, wake the driver
 /// earlier.
 const SLEEP_MAX: Duration = Duration::from_millis(500);
-/// The longest sleep with active runs, and so the longest time until an outcome is collected. Rows
-/// are sent after 200 ms at the earliest.
+/// The longest sleep with active runs, and so the longest time until an outcome is collected. This
+/// delay hardly matters, because rows are sent after 200 ms at the earliest.
 const OUTCOME_WAIT_MAX: Duration = Duration::from_millis(20);
 /// Minimum sleep between two timer wake-ups. Otherwise, ten thousand slots per second would cause
 /// as many wake-ups.
 const WAKE_INTERVAL_MIN: Duration = Duration::from_millis(10);
-/// How long before its due time a slot is handed to the runs. This is twice the minimum sleep, so
-/// that a wake-up may be late by that much without delaying a slot.
+/// How early a slot is handed to the threads that execute runs. This is twice the minimum sleep, so
+/// that the driver can wake up one minimum sleep late without delaying a slot.
 const AHEAD_US: i64 = 2 * WAKE_INTERVAL_MIN.as_micros() as i64;
 
 struct Driver {
@@ -86,7 +86,7 @@ struct Driver {
 /// A thread of its own keeps the schedule. It hands out slots before they are due, so that runs
 /// start on time however busy the other threads are.
 pub fn run(config: ProberConfig, stop: CancellationToken) -> BoxFuture<'static, Result<(), Error>> {
-    // With the box, the caller's crate does not compile the prober again.
+    // Boxing the future keeps the caller's crate from compiling the prober's code again.
     Box::pin(run_on_thread(config, stop))
 }
 
@@ -122,7 +122,7 @@ async fn drive(
     let services_stop = CancellationToken::new();
     let _guard = services_stop.clone().drop_guard();
     let (health, doubt) = (Health::default(), Arc::new(Notify::new()));
-    // Everything except the schedule runs on the threads of the runs.
+    // Start the services on the caller's runtime, so that this thread only keeps the schedule.
     let services = Services {
         config: config.clone(),
         health: health.clone(),
@@ -300,8 +300,8 @@ impl Driver {
         Duration::from_micros(wait.max(0) as u64).min(most).min(self.disk_wait.unwrap_or(most))
     }
 
-    /// Handles the end of a write. If the file is damaged, a new one replaces it and gets
-    /// everything from memory.
+    /// Handles the result of a disk write. If the store's file is damaged, a new file replaces it,
+    /// and the session writes its state from memory into that file.
     fn on_written(&mut self, written: Result<Written, StoreError>) -> Result<(), Error> {
         match written {
             Ok(written) => self.session.on_written(written),
@@ -427,7 +427,7 @@ impl Driver {
                     Duration::from_micros(welcome.heartbeat_us.clamp(100_000, 60_000_000));
                 self.send_heartbeat();
             }
-            // Ignore it. The next process gets this desired set.
+            // A stopping prober ignores the set. It receives the set again after its restart.
             FromCoordinator::Desired(_) if self.stopping => {}
             FromCoordinator::Desired(set) => {
                 let now = self.now();

@@ -10,7 +10,7 @@ use probity_proto::v1::{FaultState, FaultWish};
 use probity_session::FaultAction;
 use tracing::{Span, info_span};
 
-/// The spans of an order. Both are disabled without traces.
+/// The spans of an order to start a fault. Both are disabled if traces are not exported.
 #[derive(Debug)]
 struct OrderTrace {
     /// From the arrival of the order until the fault is active or refused.
@@ -19,7 +19,7 @@ struct OrderTrace {
     engine: Span,
 }
 
-/// The orders of the newest desired set.
+/// Executes orders for faults, and keeps a trace for each wanted fault of the newest desired set.
 #[derive(Debug, Default)]
 pub(crate) struct FaultOrders {
     /// By fault id. `None`: the engine has answered the order.

@@ -95,7 +95,7 @@ impl Health {
         }
     }
 
-    /// Counts a run that was started, its lag, and its failed attempts.
+    /// Records the lag and the failed attempts of a run that was executed.
     pub(crate) fn started(&self, lag_us: u64, failed_attempts: usize) {
         let Ok(mut shown) = self.0.lock() else { return };
         shown.lag[LAG_BUCKETS_US.partition_point(|bound| *bound < lag_us)] += 1;
@@ -163,7 +163,8 @@ impl Health {
     }
 }
 
-/// The finished runs: the labels after `prober`, and the count.
+/// Returns the samples of `probity_probe_runs_total`. Each has the text of the labels that follow
+/// `prober`, and the number of runs.
 fn run_counts(runs: &BTreeMap<String, Runs>) -> Vec<(String, u64)> {
     let mut samples = Vec::new();
     for (name, probe_runs) in runs {

@@ -40,8 +40,8 @@ impl Alarm {
         Ok(Alarm { timer, ready, failure_logged: AtomicBool::new(false) })
     }
 
-    /// Sleeps until `end`. If an earlier sleep was cancelled, this call resets its timer. If the
-    /// timer fails, tokio's less precise timer is used.
+    /// Sleeps until `end`. This replaces the deadline of an earlier sleep that was cancelled. If
+    /// the timerfd fails, tokio's less precise timer is used.
     pub(crate) async fn sleep_until(&self, end: Instant) {
         if let Err(error) = self.sleep(end).await {
             if !self.failure_logged.swap(true, Ordering::Relaxed) {

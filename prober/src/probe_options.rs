@@ -5,8 +5,8 @@ use probity_proto::v1::*;
 /// Options of one-shot probes.
 #[derive(Debug, Clone, Default)]
 pub struct ProbeOptions {
-    /// Further fields of HTTP requests: method, headers, body, authentication, version. URL, TLS
-    /// options and expected status are filled in.
+    /// Further fields of HTTP requests: method, headers, body, authentication, version. Its URL,
+    /// TLS options and expectations are overwritten from the target and the other options.
     pub http: HttpCheck,
     /// Accepted statuses. Empty: 2xx and 3xx.
     pub status: Vec<StatusRange>,

@@ -25,9 +25,9 @@ const SLICE_US: i64 = 20_000;
 /// Minimum time between two wakeups in which a lane starts runs. Slots that become due in between
 /// start together.
 const START_GAP: Duration = Duration::from_micros(200);
-/// Interval of a timer that keeps running while slots start. tokio needs a system call whenever a
-/// new timer is earlier than all others of the runtime. Without this timer, the timeout of nearly
-/// every run would be such a timer.
+/// Interval of a dummy timer that runs while a lane starts slots, to save system calls. tokio needs
+/// a system call whenever a new timer expires before all others of the runtime. The dummy timer
+/// usually expires first, so adding the timeout of a run rarely needs such a call.
 const PULSE_INTERVAL: Duration = Duration::from_millis(50);
 
 /// Work that starts at a given time.
@@ -73,7 +73,8 @@ impl<T: Scheduled> Lanes<T> {
     }
 }
 
-/// Starts a lane. It ends, and drops its runs, when all senders are gone.
+/// Starts a lane, and returns the sender of its queue. The lane ends and drops its runs when all
+/// senders are gone.
 fn spawn_lane<T: Scheduled>(number: usize) -> io::Result<mpsc::Sender<Vec<T>>> {
     let (queue, batches) = mpsc::channel(BATCHES_MAX);
     let runtime = Builder::new_current_thread().enable_all().build()?;

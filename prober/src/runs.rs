@@ -22,14 +22,14 @@ use crate::run_threads::{Lanes, Scheduled};
 /// Maximum number of concurrent runs. Further slots count as missed(overloaded), so that no run
 /// starts late.
 const RUNS_MAX: usize = 4_096;
-/// A slot that starts later than this is missed(overloaded), so that a busy lane does not start old
-/// slots in a burst.
+/// Maximum lag of a slot. A slot with more lag is missed(overloaded), so that a busy thread does
+/// not start old slots in a burst.
 const LATENESS_MAX_US: u64 = 1_000_000;
 
 /// Checks with at most this interval are kept decoded between runs.
 const KEPT_INTERVAL_MAX_US: u64 = 2_000_000;
-/// Maximum number of decoded checks, about 2 KiB each, in each of the cache's two generations. A
-/// prober cannot run more checks than this at such short intervals. With a smaller cache, the
+/// Maximum number of decoded checks, about 2 KiB each, in each of the cache's two generations. This
+/// is enough for all checks with short intervals that one prober can run. With a smaller cache, the
 /// checks would evict each other before their next run.
 const KEPT_MAX: usize = 16_384;
 
@@ -39,7 +39,7 @@ struct Prepared {
     /// The encoded assignment that it was decoded from.
     packed: Arc<[u8]>,
     spec: AssignmentSpec,
-    /// The series that counts good runs of the check.
+    /// The metric series that counts good runs of the check.
     good: OnceLock<Series>,
 }
 

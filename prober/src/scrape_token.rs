@@ -3,7 +3,7 @@
 
 use std::path::PathBuf;
 
-/// Shorter tokens are rejected, because they could be guessed.
+/// Minimum length of the token. A shorter one could be guessed.
 const TOKEN_CHARS_MIN: usize = 16;
 
 /// The token that scrapers send. It is a secret of this host, and is read again for each request,

@@ -13,7 +13,8 @@ use probity_rpc::secrets::{self, allowed};
 
 use crate::cache::Cache;
 
-/// Maximum number of temporary secrets. They belong to the modules of a blackbox configuration.
+/// Maximum number of temporary secrets in each of the cache's two generations. These secrets come
+/// from the modules of a blackbox configuration.
 const LENT_MAX: usize = 1_024;
 
 /// The secrets of a host.
@@ -46,7 +47,7 @@ impl Secrets {
         Secrets { dir, need_allow, own, given, lent: Arc::new(Cache::new(LENT_MAX)) }
     }
 
-    /// Refuses these secrets to all probes.
+    /// Makes the secrets named in `own` unavailable to all probes.
     pub(crate) fn without(self, own: BTreeSet<String>) -> Secrets {
         Secrets { own, ..self }
     }

@@ -23,9 +23,9 @@ use tokio_util::sync::CancellationToken;
 
 use gateway::{Gateway, default_routes, read};
 
-/// Attempts before a check counts as failed, so that one lost packet is not enough.
+/// How many attempts must fail before a self-check fails. One lost packet must not be enough.
 const ATTEMPTS_MAX: u32 = 3;
-/// Minimum time between two checks, however many bad runs request one.
+/// Minimum time between two self-checks, however many bad runs request one.
 const CHECK_GAP: Duration = Duration::from_millis(200);
 /// Number of name servers that are queried. The C library uses the same limit (resolv.conf(5)).
 const SERVERS_MAX: usize = 3;
@@ -35,11 +35,11 @@ pub(crate) const RESULTS_MAX: usize = 4;
 /// Configuration of the self-check.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SelfCheckConfig {
-    /// Interval between checks. A bad run requests a check immediately.
+    /// Interval between self-checks. A bad run also triggers one immediately.
     pub every: Duration,
     /// How long to wait for each answer.
     pub timeout: Duration,
-    /// Require a default route over an interface that is up, and its gateway.
+    /// Require a default route over an interface that is up, and a gateway that answers pings.
     pub route: bool,
     /// Require an answer from a name server of /etc/resolv.conf.
     pub resolver: bool,

@@ -17,8 +17,8 @@ use crate::error::Error;
 
 /// The name of the file in the data directory.
 const NAME: &str = "prober.redb";
-/// The new name of a damaged file. It replaces an earlier one, so that damaged files cannot fill
-/// the disk.
+/// The name that a damaged file is renamed to. The rename overwrites an earlier damaged file, so
+/// that damaged files cannot fill the disk.
 const DAMAGED: &str = "prober.redb.damaged";
 
 /// Opens the session of an earlier process, or starts a new one.
@@ -26,7 +26,7 @@ pub(crate) fn open(dir: &Path, config: &Config, now_us: i64) -> Result<Session, 
     private_dir::create(dir).map_err(|source| Error::DataDir { dir: dir.to_owned(), source })?;
     let open = || -> Result<Session, Error> {
         let after_damage = dir.join(DAMAGED).exists();
-        // redb checks every page, but does not promise to survive every file. A panic counts as
+        // redb checks every page, but may still panic on a corrupt file. So a panic counts as
         // damage too.
         let opened = panics::expected(|| {
             let (db, config) = (open_file(dir)?, config.clone());

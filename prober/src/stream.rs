@@ -26,8 +26,7 @@ const LOG_AFTER: Duration = Duration::from_secs(5);
 /// How many different reasons are logged during one outage.
 const LOGGED_REASONS_MAX: usize = 16;
 
-/// Logs why no coordinator accepts this prober. Each reason is logged once until a coordinator
-/// accepts it.
+/// Logs why no coordinator accepts this prober. Each reason is logged only once per outage.
 struct RejectionLog {
     prober: String,
     since: Instant,
@@ -120,8 +119,8 @@ pub(crate) async fn run(
                 }
             }
         }
-        // Pause briefly even if the member named a leader, because during an election members may
-        // point at each other.
+        // Pause briefly even if the coordinator named a leader, because during an election two
+        // coordinators may each name the other.
         let pause_max = Duration::from_millis(100) * 2u32.pow(failures.min(4));
         let pause = pause_max.mul_f64(rand::rng().random_range(0.5..1.0));
         tokio::select! {
@@ -133,9 +132,11 @@ pub(crate) async fn run(
 
 /// Why a stream ended.
 enum End {
-    /// The address of the leader, if known, and whether the stream had worked.
+    /// The coordinator is not the leader. The fields are the leader's address, if known, and
+    /// whether the coordinator had sent other messages on this stream.
     NotLeader(Option<String>, bool),
-    /// The reason, and whether the stream had worked.
+    /// The stream failed or was closed. The fields are the reason, and whether the coordinator had
+    /// accepted the stream.
     Gone(String, bool),
 }
 

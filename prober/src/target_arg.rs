@@ -10,7 +10,8 @@ use serde_json::{Map, Value, json};
 
 use crate::probe_options::ProbeOptions;
 
-/// Parses a target with one of these schemes.
+/// Parses a `dns`, `ping`, `icmp`, `trace`, `udp`, `grpc`, `grpcs`, `ws` or `wss` target. `rest` is
+/// the text after `://`.
 pub(crate) fn parse_kind(scheme: &str, rest: &str, options: &ProbeOptions) -> Result<Kind, String> {
     // In a WebSocket URL the query belongs to the server, so the options follow after `#`.
     let mark = if scheme.starts_with("ws") { '#' } else { '?' };
@@ -94,7 +95,7 @@ fn tls_options<'k>(kind: &'k mut Kind, scheme: &str) -> Option<&'k mut TlsOption
     }
 }
 
-/// Applies the options that were given for all targets, unless this target has its own.
+/// Fills the TLS options that this target does not set from `defaults`, the flags for all targets.
 fn apply_defaults(target_options: &mut TlsOptions, defaults: &TlsOptions) {
     target_options.skip_verify |= defaults.skip_verify;
     target_options.require_staple |= defaults.require_staple;

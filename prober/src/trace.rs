@@ -279,7 +279,8 @@ const CONVENTIONAL_FACTS: [&str; 10] = [
     "url.scheme",
 ];
 
-/// A fact as an attribute. Names that the semantic conventions do not have begin with `probity.`.
+/// Converts a fact of a run into a span attribute. A name that the semantic conventions do not
+/// define gets the prefix `probity.`.
 fn fact_attribute(name: &'static str, value: &str) -> KeyValue {
     let number = value.parse::<i64>();
     match (name, &number) {

@@ -1,5 +1,5 @@
-//! Known bugs that the simulator must find. They prove that the simulator can detect such bugs at
-//! all.
+//! Deliberate bugs that can be switched on. The simulator must find each of them, which proves that
+//! it can detect such bugs.
 //!
 //! Without the feature `sim-bugs`, [`is_active`] is always false and the compiler removes the code
 //! of the bugs. With the feature, a bug is active only in a thread that switched it on, so a build

@@ -6,5 +6,5 @@ use std::borrow::Cow;
 /// The documentation of one field: path, type, default and text.
 pub type FieldRow = (Cow<'static, str>, &'static str, &'static str, &'static str);
 
-/// Stands in the place of the default if a field has none and must be present.
+/// The text in the default column of a required field.
 pub const REQUIRED: &str = "required";

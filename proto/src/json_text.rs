@@ -1,10 +1,12 @@
 //! Changes the strings of a JSON document without parsing the document.
 //!
-//! Apply replaces the references in the JSON body of a request. A parser would decode the numbers
-//! too, and their digits would depend on the features that the parser was built with. Here only
-//! strings are decoded, so all members get the same bytes (rule R3).
+//! When a coordinator applies a command, it replaces the `$(...)` references in a probe's JSON
+//! body. A parser would decode and rewrite the numbers too, and their digits would depend on the
+//! features that the parser was built with. Here only strings are decoded, so all members get the
+//! same bytes (rule R3).
 
-/// How JSON escapes characters, apart from `\u001f`.
+/// The short escapes of JSON: each character, and the letter after its backslash. Other control
+/// characters are written in the form `\u001f`.
 const ESCAPES: [(char, char); 7] = [
     ('"', '"'),
     ('\\', '\\'),

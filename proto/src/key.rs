@@ -1,8 +1,9 @@
 //! Composite keys: several parts in one text. Different lists of parts always have different keys.
 //!
 //! If a part contains the separator or a percent sign, that character is percent-encoded. Valid
-//! names contain neither, so their keys are readable: `shop/web`. Other texts, such as a target's
-//! key or the name of a prober from an old build, cannot extend into the next part.
+//! names contain neither, so their keys are readable: `shop/web`. Other texts can contain both, for
+//! example a target's key or the name of a prober from an old build. The encoding keeps such a text
+//! from being read as two parts.
 
 use std::fmt;
 

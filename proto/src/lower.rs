@@ -116,7 +116,7 @@ fn resolve_json(text: &mut String, lookup: Lookup<'_>) -> Result<(), String> {
     Ok(())
 }
 
-/// The placement of one target's check.
+/// Returns the placement of one target's check, with the references in its selector replaced.
 pub fn placement(placement: &Placement, target: &Target) -> Result<Placement, String> {
     resolved_placement(placement, &|name| lookup(target, name))
 }
@@ -129,7 +129,8 @@ fn resolved_placement(placement: &Placement, lookup: Lookup<'_>) -> Result<Place
     Ok(placement)
 }
 
-/// The labels of the target that a probe refers to. Fails if a reference is invalid.
+/// Returns the label names in the `$(target.labels.*)` references of a probe. Fails if a reference
+/// is invalid.
 pub fn target_labels(probe: &ProbeSpec) -> Result<Vec<String>, String> {
     let named = RefCell::new(BTreeSet::new());
     let target =
@@ -152,7 +153,7 @@ fn lookup(target: &Target, name: &str) -> Option<String> {
     match name {
         "target.address" => Some(target.address.clone()),
         "target.key" => Some(target.key.clone()),
-        // Captured values are only known during a run.
+        // Captured values are only known during a run, so the reference is kept as it is.
         captured if captured.starts_with("captures.") => Some(format!("$({captured})")),
         _ => {
             name.strip_prefix("target.labels.").and_then(|label| target.labels.get(label)).cloned()

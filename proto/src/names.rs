@@ -4,7 +4,7 @@
 //! DNS label, so it can be used in keys, paths, labels and file names without escaping.
 //! [`check_party`] is for hosts and people: the common name of a certificate. Code that receives a
 //! name from outside (from a file, a message or a certificate) checks it with one of the two rules.
-//! Apply checks it again, because the leader can run another build.
+//! Each member checks it again when it applies a command, because the leader can run another build.
 
 use std::fmt;
 use std::ops::Deref;

@@ -9,7 +9,8 @@ pub enum Class {
     Good,
     /// The run found that the target fails an expectation.
     Bad,
-    /// No run says anything about the target in this slot.
+    /// The slot has no result that shows the target's state, for example because the prober was
+    /// off.
     Missed,
 }
 

@@ -59,7 +59,8 @@ pub fn for_pagerduty(severity: &str) -> &'static str {
     }
 }
 
-/// Adds a method that reads the severity of newer and older data.
+/// Adds the method `severity_text` to each record. It returns the severity whether the record
+/// stores it as text (newer data) or as a number (older data).
 macro_rules! severity_text {
     ($($record:ident)*) => {$(
         impl $record {

@@ -24,8 +24,8 @@ pub fn is_active(c: char) -> bool {
         )
 }
 
-/// Returns the text on one line. Active characters are shown as escapes: `\n`, `\u{1b}`,
-/// `\u{202e}`.
+/// Returns the text on one line. Characters for which `is_active` is true are shown as escapes:
+/// `\n`, `\u{1b}`, `\u{202e}`.
 pub fn printable(text: &str) -> Cow<'_, str> {
     if !text.contains(is_active) {
         return Cow::Borrowed(text);
@@ -49,7 +49,7 @@ pub fn printable_lines(text: &str) -> String {
 /// Cuts a text to `max` characters, at the end of a word if possible. An ellipsis shows that
 /// something is missing.
 ///
-/// It counts UTF-16 units, because many receivers do: an emoji has two.
+/// The length is counted in UTF-16 units, as many receivers count it. An emoji has two units.
 pub fn shorten(text: &str, max: usize) -> String {
     let mut length = 0;
     // Where the text is cut: at the first character that leaves no room for the ellipsis.

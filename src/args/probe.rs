@@ -13,7 +13,8 @@ use probity_proto::v1::{CheckSpec, PhaseLimit};
 
 use flags::{HttpArgs, NetArgs, TlsArgs, limit};
 
-/// The secrets, by name. A prober reads them from its secrets directory.
+/// Secrets by name. This command takes them from its flags, whereas a prober reads them from its
+/// secrets directory.
 type Secrets = BTreeMap<String, String>;
 
 #[derive(Debug, Args)]

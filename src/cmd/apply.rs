@@ -156,7 +156,7 @@ fn parser_files(files: &[SourceFile]) -> Vec<probity_resources::SourceFile> {
 struct Shape {
     /// The number of resources.
     count: usize,
-    /// The problems that each resource has by itself.
+    /// The problems within single resources. References between resources are not checked.
     problems: Vec<probity_resources::Problem>,
     /// The next window of each maintenance.
     notes: Vec<String>,
@@ -371,7 +371,7 @@ pub(super) fn explain(args: ExplainArgs) -> Outcome {
         return Ok(ExitCode::SUCCESS);
     }
     let path = args.path.unwrap_or_default();
-    // The configuration files have an example, which comes first.
+    // For a whole configuration file, an example is printed before the documentation.
     for (file, example, rows) in [
         ("coordinator", coordinator::EXAMPLE, coordinator::docs()),
         ("prober", prober::EXAMPLE, prober::docs()),

@@ -27,7 +27,7 @@ use crate::{Fail, Outcome, exit};
 /// Limit for the bytes of a token file: a token and some whitespace. A longer file is not a token.
 const TOKEN_BYTES_MAX: u64 = 4_096;
 
-/// One certificate to create.
+/// The owner of a new certificate or token: a coordinator, a prober, a person or a program.
 struct Part {
     name: String,
     grants: Vec<Grant>,
@@ -101,7 +101,8 @@ pub(super) fn init(args: CaInitArgs) -> Outcome {
 
 type Files = Vec<(&'static str, String, u32)>;
 
-/// Creates the files of one part, except for ca.crt.
+/// Creates the keys and certificates for `part`, without ca.crt. Returns the name, content and mode
+/// of each file.
 fn make(
     root: &Authority,
     part: &Part,
@@ -176,7 +177,7 @@ fn coordinator(text: &str) -> Result<Part, String> {
     }
 }
 
-/// Returns the parts that the arguments ask for. The error contains all mistakes.
+/// Returns the certificate owners that the arguments name. The error contains all mistakes.
 fn parts(args: &CaInitArgs) -> Result<Vec<Part>, Fail> {
     let mut parts = Vec::new();
     let mut problems = Vec::new();

@@ -29,7 +29,8 @@ const MEMBER_COLUMNS: &[Column] = &[
     Column::field("ADDRESS", cell, "status.address"),
     Column::field("ROLE", cell, "status.role"),
     Column::computed("LAG", |member| lag(&member["status"])),
-    // Only the leader knows this. With `--stale`, any member can answer.
+    // Only the leader knows this. With `--stale`, another member can answer, and the cell is then a
+    // dash.
     Column::field("ANSWERS", cell, "status.reachable"),
     Column::field("VERSION", cell, "status.version"),
     Column::computed("NOTE", |member| note(&member["status"])),
@@ -114,9 +115,9 @@ async fn add(
         let settled = list(&members, "items").all(|m| m["status"]["leaving"] != true);
         let found = list(&members, "items").find(|m| m["status"]["id"] == id.as_str());
         if settled && found.is_some_and(|m| m["status"]["votes"] == true) {
-            // The leader already counts the new member as a voter. It answers the repeated request
-            // once a quorum knows this too. After that, an election does not need the replaced
-            // member.
+            // The leader already counts the new member as a voter, but a quorum may not know this
+            // yet. The leader answers a repeated join request only when a quorum does. From then
+            // on, an election does not need the replaced member.
             let again = JoinMemberRequest {
                 request_id: request_id(),
                 address: request.address.clone(),

@@ -1,4 +1,4 @@
-//! The command `context`: manages named clusters in the user's own file.
+//! The command `context`: manages the named connection settings in the user's `contexts.yaml`.
 
 use std::process::ExitCode;
 

@@ -32,8 +32,9 @@ const PAGE_BYTES_MAX: usize = 1 << 20;
 #[derive(Default)]
 pub(super) struct Ports(BTreeMap<u16, PortLock>);
 
-/// The lock of a port: a Unix socket without a file. Like ports, its name belongs to the network
-/// namespace. Other systems have no such sockets, and there the lock does nothing.
+/// The lock of a port: an abstract Unix socket, which has a name but no file. Like a port, the name
+/// is unique within the network namespace. Only Linux has such sockets. On other systems, the lock
+/// does nothing.
 #[cfg(target_os = "linux")]
 type PortLock = std::os::unix::net::UnixListener;
 #[cfg(not(target_os = "linux"))]
@@ -105,7 +106,8 @@ impl Demo {
         }
     }
 
-    /// The embedded resources, with the ports that are used.
+    /// Returns `scenarios/demo.yaml`, with its default ports replaced by the ports that were
+    /// chosen.
     pub(super) fn resources(&self, web: SocketAddr) -> SourceFile {
         let addresses = [
             (18_080, self.proxy),

@@ -199,7 +199,7 @@ pub(super) fn discovery(discovery: &Value, probe: &str) -> Vec<String> {
     lines
 }
 
-/// Distinguishes three findings: a target is down, a path is broken, or a prober is sick.
+/// Formats a finding for people: the target is down, a path is broken, or a prober is sick.
 fn finding(finding: &Value) -> String {
     let [probers, zones] = ["probers", "zones"].map(|key| texts(finding, key).join(", "));
     match finding["what"].as_str() {

@@ -17,8 +17,8 @@ use crate::output::{
 };
 use crate::{Fail, Outcome, exit};
 
-/// How long a command tries to reach a leader before it stops following a game day. Without
-/// coordinators, all faults end after 20 s.
+/// How long a command tries to reach a leader before it stops following a game day. If no
+/// coordinator is running, all faults have ended by then, because they end after 20 s.
 const RECONNECT_TIMEOUT: Duration = Duration::from_secs(30);
 
 fn parameters(args: &GameDayRunArgs) -> Result<BTreeMap<String, String>, Fail> {
@@ -188,7 +188,7 @@ async fn follow(api: &mut Api, name: &str, quiet: bool) -> Result<Value, Fail> {
     }
 }
 
-/// Watches a game day. The error says that the game day continues without this command.
+/// Watches a game day. If this fails, the error tells the user that the game day continues.
 async fn watch(api: &mut Api, path: &str, name: &str) -> Result<Watch, Fail> {
     api.watch_within(path, Some(RECONNECT_TIMEOUT)).await.map_err(|fail| {
         let text = format!(
@@ -291,7 +291,7 @@ fn ok_or_dash(measurement: &Value, path: &str) -> String {
     if measurement[path] == true { "ok" } else { "-" }.to_owned()
 }
 
-/// The runs of a probe during a game day.
+/// A line with the run counts of a probe during a game day.
 fn account(runs: &Value) -> String {
     let pending = match runs["pending"].as_u64() {
         Some(n) if n > 0 => format!(" + {n} pending"),

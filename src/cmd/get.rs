@@ -57,7 +57,7 @@ fn path(api: &Api, kind: Kind, args: &GetArgs, format: Format) -> Result<String,
     Ok(format!("{path}?{}", query.join("&")))
 }
 
-/// Prints a list of a kind without any filter.
+/// Prints all objects of a kind in the current namespace.
 pub(super) async fn plain(api: &mut Api, kind: Kind, format: Format) -> Outcome {
     list(api, kind, format, false).await
 }
@@ -106,12 +106,12 @@ pub(super) async fn events(api: &mut Api, args: EventsArgs, format: Format) -> O
     follow(api, kinds::EVENTS, &path, &value, format).await
 }
 
-/// The watch of a history is restarted after this many records, because each result contains all
-/// records since the start of the watch.
+/// A watch of the events or the audit log is restarted after this many records. Otherwise its
+/// results would keep growing, because each contains all records since the watch began.
 const FOLLOWED_MAX: usize = 100;
 
-/// Prints the records that are added to a history after `shown`, each of them once. Only records
-/// that the history no longer keeps can be missing.
+/// Prints each record that is added to the events or the audit log after those in `shown`, exactly
+/// once. A record is skipped only if the cluster has already deleted it.
 async fn follow(api: &mut Api, kind: Kind, path: &str, shown: &Value, format: Format) -> Outcome {
     let mut last = last_sequence(shown);
     // Each result contains every record since `after`.
@@ -136,12 +136,12 @@ async fn follow(api: &mut Api, kind: Kind, path: &str, shown: &Value, format: Fo
                 break;
             }
         }
-        // The batch is complete, or the leader went away.
+        // The result has become too long, or the leader went away.
         stream = api.watch_on(&news(last)).await?;
     }
 }
 
-/// One record of a history, on one line.
+/// An event or an audit record, on one line.
 fn record_line(kind: Kind, record: &Value, format: Format) -> String {
     match format {
         Format::Json => json_line(record),
@@ -215,8 +215,8 @@ impl View {
         columns
     }
 
-    /// The hint under the table: what a person can do about a missing permission, or about a probe
-    /// that no prober runs.
+    /// The hint under the table for a probe that no prober runs, or whose prober lacks a
+    /// permission.
     fn hint(&self, item: &Value) -> Option<String> {
         if self.kind.plural != "probes" {
             return None;

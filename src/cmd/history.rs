@@ -68,7 +68,7 @@ fn latency_row(series: &Value) -> [String; 4] {
     let lowest = values().flatten().reduce(f64::min);
     let highest = values().flatten().reduce(f64::max);
     let text = |value: Option<f64>| value.map_or("-".to_owned(), seconds);
-    // A full bar stands for at least twice the lowest value, so that noise looks flat.
+    // A full bar means at least twice the lowest latency, so that small variations look flat.
     let height = |value: Option<f64>| Some((value? - lowest?) / (highest? - lowest?).max(lowest?));
     let line = sparkline(values().map(height));
     [cell(series, "zone"), line, text(lowest), text(highest)]

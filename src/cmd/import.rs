@@ -408,7 +408,8 @@ fn expect(http: &Http) -> Value {
     Value::Object(found)
 }
 
-/// The value of `family`. With a source address it is `any`, because the source decides.
+/// The value of the probe option `family`. With a source address it is `any`, because that address
+/// already determines the IP version.
 fn family(ip: Ip, has_source: bool) -> &'static str {
     match (has_source, ip.v4, ip.fallback) {
         (true, ..) => "any",

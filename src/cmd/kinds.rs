@@ -390,7 +390,7 @@ impl Kind {
     }
 }
 
-/// The verdict of a probe. A paused probe has none.
+/// The verdict of a probe, or `paused` if a maintenance has paused the probe.
 fn verdict(item: &Value) -> String {
     let is_paused = list(item, "status.maintenance").any(|m| m["probing"] == "pause");
     if is_paused { "paused".to_owned() } else { cell(item, "status.verdict") }

@@ -7,7 +7,8 @@ use serde_json::Value;
 
 use crate::output::{at, pairs, texts, time_at};
 
-/// When a maintenance runs: `until Wed 2026-12-23 05:10 UTC, for 20 min`.
+/// When a maintenance runs: `for 20 min: WINDOW` while it runs, `in 20 min: WINDOW` before it
+/// starts, and `20 min ago` after it has ended.
 pub(super) fn when(item: &Value) -> String {
     let zone = at(item, "spec.schedule.timeZone").as_str().unwrap_or_default();
     let (Some(start), Some(end)) = (time_at(item, "status.start"), time_at(item, "status.end"))

@@ -1,5 +1,5 @@
-//! Runs the subcommands. Each group has its own file. Commands that need no coordinator run first,
-//! so they work without a context.
+//! Runs the subcommands. Each group has its own file. Most commands that need no coordinator are
+//! dispatched before the user's context is loaded, so they work without one.
 
 mod alert;
 mod alert_cells;

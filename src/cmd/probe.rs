@@ -17,7 +17,7 @@ use crate::output::{Line, bar, date, paint, print_err, print_json, print_lines, 
 
 /// The width of the longest bar, in terminal columns.
 const BAR: u64 = 40;
-/// Limit for the columns of a line of facts.
+/// The maximum width of a line that lists a run's facts (`name=value`), in terminal columns.
 const WIDTH: usize = 100;
 
 /// Probes all targets, and prints the results.

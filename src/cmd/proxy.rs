@@ -35,7 +35,7 @@ pub(super) async fn run(args: ProxyArgs) -> Outcome {
     Ok(ExitCode::SUCCESS)
 }
 
-/// A seed that people can type.
+/// Returns a random seed with at most six digits, so that people can type it.
 fn new_seed() -> u64 {
     use std::hash::{BuildHasher, RandomState};
     RandomState::new().hash_one(()) % 1_000_000

@@ -42,8 +42,8 @@ pub(super) fn stop_on_signal() -> CancellationToken {
     stop
 }
 
-/// The first steps of every server: write a log, trace its own work, end the process if any task
-/// panics, and raise the limit of open files.
+/// The first steps of every server: sets up logging and tracing, makes any panic end the process,
+/// and raises the limit of open files.
 pub(super) fn begin(log_level: &str, otel: &Otel) {
     log(log_level, otel);
     panics::end_the_process();

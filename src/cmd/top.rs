@@ -1,5 +1,5 @@
-//! The command `top`: the overview of the web pages, for a terminal. It reads the same data, and
-//! [`probity_pages::digest`] words it in the same way.
+//! The command `top`: shows the overview page of the web UI in a terminal. It reads the same data,
+//! and gets the same wording from [`probity_pages::digest`].
 
 use std::process::ExitCode;
 use std::time::Duration;

@@ -31,7 +31,8 @@ use crate::{Fail, Outcome, exit};
 /// How often probers send their results. A single node has few results, and users expect fresh
 /// ones.
 const FLUSH_INTERVAL: Duration = Duration::from_secs(1);
-/// How long the first screen waits for verdicts.
+/// How long `up` waits for the probers to join, and then for verdicts, before it prints its first
+/// table of probes.
 const VERDICTS_TIMEOUT: Duration = Duration::from_secs(15);
 const ZONES: [&str; 3] = ["a", "b", "c"];
 const GRPC_PORT: u16 = 7601;
@@ -134,8 +135,8 @@ fn secrets_dir(data_dir: &Path) -> Option<PathBuf> {
     Some(data_dir.join("secrets"))
 }
 
-/// Stops the parts of the system in the order of the fields. Otherwise the last runs would find
-/// closed ports, and count as bad.
+/// The tokens that stop the parts of the system. They are cancelled in the order of the fields.
+/// Otherwise the last runs would find closed ports, and count as bad.
 #[derive(Default)]
 struct Stops {
     probers: CancellationToken,
@@ -150,7 +151,7 @@ struct System {
     web: SocketAddr,
     grpc: SocketAddr,
     ports: Ports,
-    /// Ctrl-C was pressed, or the output was closed.
+    /// Cancelled when Ctrl-C is pressed, or the output is closed.
     stop: CancellationToken,
     stops: Stops,
     tasks: TaskTracker,
@@ -205,7 +206,7 @@ impl System {
         self.injector = OwnInjector::start(&self.args)?;
         for (i, zone) in ZONES.into_iter().enumerate() {
             let http = self.ports.free("prober's metrics", PROBER_PORT + i as u16)?;
-            // One host has the proxies. All probers reach the services through them.
+            // One prober runs the proxies. All probers reach the services through them.
             let has_proxy = zone == ZONES[0];
             let mut proxies = Vec::new();
             if has_proxy {
@@ -281,9 +282,10 @@ impl System {
             spool_bytes_max: 64 << 20,
             bodies_bytes_max: probity_prober::kinds::BODIES_BYTES_MAX,
             spool_age_max: SPOOL_AGE_MAX,
-            // Even a laptop without a network can probe itself, so the self-check is off.
+            // The self-check is off, so that a laptop without a network can still probe itself.
             self_check: SelfCheckConfig::off(),
-            // All probers share one host, which must get each fault only once.
+            // Only one prober injects faults, because all probers share one host. Otherwise the
+            // host could get the same fault several times.
             faults_allow: if zone == ZONES[0] {
                 self.args.allow_faults.clone()
             } else {
@@ -397,8 +399,8 @@ async fn wait_until_probing(api: &mut Api) {
     }
 }
 
-/// Whether a probe has a verdict, or will not get one soon because it missed a run or its interval
-/// is long.
+/// Whether `up` can stop waiting for a probe. The probe either has a verdict, or will not get one
+/// soon because it missed a run or its interval is long.
 fn settled(probe: &Value) -> bool {
     let status = &probe["status"];
     let missed = at(status, "runs.missed")

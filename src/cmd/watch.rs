@@ -25,7 +25,7 @@ pub(super) async fn watch(
     loop {
         let Some(value) = stream.next().await else {
             // The stream ends at a failover. The client finds another coordinator, or returns an
-            // error if it may no longer watch.
+            // error if the user has lost the permission to watch.
             stream = match &mut screen {
                 Some(screen) => watch_again(api, path, screen).await?,
                 None => api.watch_on(path).await?,

@@ -10,7 +10,8 @@ use std::path::PathBuf;
 use probity_scenario::Process;
 use probity_scenario::host::{Cgroup, Target};
 
-/// The controller name that stands for cgroup v2: `/proc/PID/cgroup` lists no controller for it.
+/// The controller name for cgroup v2. It is empty, because the v2 line of `/proc/PID/cgroup` lists
+/// no controller.
 const VERSION_2: &str = "";
 
 /// The text of `/proc/PID/cgroup`. Empty if the process has ended.

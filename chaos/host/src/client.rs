@@ -23,7 +23,8 @@ pub const SOCKET: &str = "/run/probity/injector.sock";
 /// How long to wait for a plan or an injection. Planning resolves names and tries the fault, and an
 /// injection can wait for a systemd unit to stop.
 const PLAN_TIMEOUT: Duration = Duration::from_secs(15);
-/// How long to wait for other answers. For these, the injector at most asks the container runtime.
+/// How long to wait for an offer or a check for leftovers. These are quick: at worst, the injector
+/// has to ask the container runtime.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(3);
 /// How long to wait for an undo. The injector starts a stopped unit again before it answers.
 const END_TIMEOUT: Duration = Duration::from_secs(25);
@@ -40,7 +41,7 @@ fn ask(
         socket.set_read_timeout(Some(timeout))?;
         socket.connect(&SockAddr::unix(path)?)?;
         let mut stream = UnixStream::from(socket);
-        // The injector does not read the question of a user whom it refuses.
+        // The write can fail: the injector refuses an unknown user without reading the question.
         let _ = write_line(&mut stream, question);
         let answer = read_line(&mut BufReader::new(&stream))?;
         stream.set_read_timeout(None)?;
@@ -65,7 +66,7 @@ fn problems_in(answer: Answer) -> Vec<Problem> {
     }
 }
 
-/// Writes problems on one line, with the names that parameters have in a scenario.
+/// Joins problems into one line. Parameters are named as in a scenario: `delay`, not `--delay`.
 pub fn join_problems(problems: &[Problem]) -> String {
     let text = |problem: &Problem| problem.to_string().trim_start_matches("--").to_owned();
     problems.iter().map(text).collect::<Vec<_>>().join("; ")

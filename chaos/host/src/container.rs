@@ -1,6 +1,6 @@
-//! Finds the processes of containers and pods, and enters their networks. All runtimes put the id
-//! of a container into the names of its cgroups, so the runtime is only asked for pods and their
-//! labels.
+//! Finds the processes of containers and pods, and enters their network namespaces. Every container
+//! runtime puts a container's id into the names of its cgroups, so `/proc` is enough to find the
+//! processes. The runtime is only asked for pods and their labels.
 
 use std::fs::{self, File};
 use std::io::{self, Error};
@@ -17,7 +17,8 @@ use crate::host::{find_process, is_alive, process_ids};
 
 /// Whether a container's cgroup has this id. `cgroup` is the text of `/proc/PID/cgroup`.
 pub(crate) fn has_id(cgroup: &str, id: &str) -> bool {
-    // The monitor of CRI-O and Podman has the id too, but runs outside the container.
+    // conmon, the monitor process of CRI-O and Podman, also has the id in its cgroup, but runs
+    // outside the container.
     !cgroup.contains("-conmon-")
         && cgroup.split(['/', '-', '.', ':', '\n']).any(|part| part.starts_with(id))
 }

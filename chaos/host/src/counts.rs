@@ -1,4 +1,4 @@
-//! Counts the requests and connections that pass the proxy of a fault on HTTP or TLS.
+//! Counts the requests and connections that pass through the proxy of an HTTP or TLS fault.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -15,12 +15,12 @@ impl Counts {
         self.disturbed.fetch_add(u64::from(is_disturbed), Ordering::Relaxed);
     }
 
-    /// Takes back one count of `disturbed`, because the fault had no effect on that client.
+    /// Subtracts one from `disturbed`, because the fault turned out to have no effect on a client.
     pub(crate) fn was_without_effect(&self) {
         self.disturbed.fetch_sub(1, Ordering::Relaxed);
     }
 
-    /// All requests or connections, and the disturbed ones.
+    /// Returns the number of all requests or connections, and the number of disturbed ones.
     pub(crate) fn read(&self) -> (u64, u64) {
         (self.matched.load(Ordering::Relaxed), self.disturbed.load(Ordering::Relaxed))
     }

@@ -3,13 +3,13 @@
 
 use nix::sys::signal::raise;
 
-/// Sends a signal to this process if `PROBITY_TEST_CRASH` is `NAME:SIGNAL`.
+/// If `PROBITY_TEST_CRASH` is `NAME:SIGNAL` and NAME equals `name`, sends SIGNAL to this process.
 pub(crate) fn crash_point(name: &str) {
     if cfg!(debug_assertions)
         && let Ok(wanted) = std::env::var("PROBITY_TEST_CRASH")
         && let Some((point, signal)) = wanted.split_once(':')
         && point == name
-        // The injector also reaches the worker's crash points when it tries a fault.
+        // `worker-` points apply only in the worker. The injector passes them too, in a trial.
         && name.starts_with("worker-") == std::env::args().any(|argument| argument == "worker")
         && let Ok(signal) = signal.parse()
     {

@@ -72,7 +72,7 @@ struct Container {
 /// A pod as the runtime describes it.
 #[derive(Debug)]
 pub(crate) struct RuntimePod {
-    /// The id of its sandbox.
+    /// The id of the pod's sandbox, which holds the namespaces that the pod's containers share.
     pub(crate) id: String,
     pub(crate) namespace: String,
     pub(crate) name: String,
@@ -91,7 +91,7 @@ pub(crate) fn find_socket(given: Option<&Path>) -> Result<PathBuf, String> {
     })
 }
 
-/// Makes a call without a filter.
+/// Calls a list method of the runtime with an empty request, which asks for all items.
 async fn call<T: Message + Default + 'static>(
     socket: &Path,
     method: &'static str,
@@ -113,7 +113,7 @@ fn list_both(socket: &Path) -> Result<(Sandboxes, Containers), Box<dyn std::erro
 
 /// Lists the pods that are ready.
 pub(crate) fn list_pods(socket: &Path) -> Result<Vec<RuntimePod>, String> {
-    // The caller's thread can belong to another async runtime.
+    // Use a new thread: `block_on` panics if the caller's thread already runs a Tokio runtime.
     let ask = || list_both(socket).map_err(|error| error.to_string());
     let answer = std::thread::scope(|scope| scope.spawn(ask).join());
     let (sandboxes, containers) =

@@ -62,7 +62,7 @@ fn answer(dns: &[u8], question_end: usize, code: u8, address: Option<IpAddr>) ->
             IpAddr::V4(address) => (IPV4, address.octets().to_vec()),
             IpAddr::V6(address) => (IPV6, address.octets().to_vec()),
         };
-        // The name of the question, class IN, and a time to live of 1 s, so that caches forget it.
+        // The record has the question's name, class IN, and a TTL of 1 s, so caches soon drop it.
         message.extend([0xc0, HEADER as u8]);
         message.extend(kind.to_be_bytes());
         message.extend([0, 1, 0, 0, 0, 1]);
@@ -85,7 +85,7 @@ fn checksum(mut sum: u32) -> [u8; 2] {
     (!(sum as u16)).to_be_bytes()
 }
 
-/// Puts another message into the packet, with the right lengths and checksums.
+/// Returns a copy of the packet with `message` as its payload, and updated lengths and checksums.
 fn replace(packet: &[u8], layout: &Layout, message: &[u8]) -> Vec<u8> {
     let mut new = [&packet[..layout.payload], message].concat();
     let udp_length = (new.len() - layout.transport) as u16;

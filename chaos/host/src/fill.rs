@@ -14,7 +14,7 @@ use nix::sys::stat::Mode;
 use nix::sys::statvfs::fstatvfs;
 use probity_scenario::host::Space;
 
-/// The highest `oom_score_adj`. When memory runs out, the kernel kills this process first.
+/// The highest `oom_score_adj`. With it, the kernel kills this process first when memory runs out.
 const END_ME_FIRST: &str = "1000";
 
 /// The unit in which the kernel reports the size of a file on its disk.
@@ -56,7 +56,8 @@ pub(crate) fn fill(space: &Space, bytes: u64) -> io::Result<Filled> {
     }
 }
 
-/// Fills memory in a thread, because filling many gigabytes takes longer than a lease.
+/// Fills memory in the background. Filling many gigabytes takes longer than a lease, so the calling
+/// thread must stay free to renew the lease.
 fn fill_memory(bytes: u64) -> io::Result<Filled> {
     std::fs::write("/proc/self/oom_score_adj", END_ME_FIRST)?;
     let memory = Arc::new(Mutex::new(Vec::new()));
@@ -72,7 +73,8 @@ fn fill_memory(bytes: u64) -> io::Result<Filled> {
     Ok(Filled::Memory(memory))
 }
 
-/// Finds a directory. In a container, a link such as `/var/run` must not lead to the host's `/run`.
+/// Opens a directory. With `root`, symbolic links are resolved inside that directory, so that a
+/// container's `/var/run` does not lead to the host's `/run`.
 fn find_directory(path: &Path, root: Option<&Path>) -> nix::Result<OwnedFd> {
     let flags = OFlag::O_PATH | OFlag::O_DIRECTORY | OFlag::O_CLOEXEC;
     let Some(root) = root else { return open(path, flags, Mode::empty()) };
@@ -90,8 +92,9 @@ fn fill_disk(directory: &OwnedFd, bytes: u64) -> io::Result<Filled> {
     }
 }
 
-/// Fills a file system that cannot reserve space. This takes longer than a lease, so a thread does
-/// it. The thread stops at the first error, or when the fault ends.
+/// Fills a file system that does not support `fallocate`, by writing data. This can take longer
+/// than a lease, so a background thread does it. The thread stops at the first error, or when the
+/// fault ends.
 fn fill_by_writing(file: File, bytes: u64) -> io::Result<Filled> {
     let file = Arc::new(file);
     let shared = Arc::downgrade(&file);

@@ -1,5 +1,6 @@
-//! Decides what happens to a fault when its pod or container ends. The fault ends too, unless it
-//! follows the pod: then it moves to the first new pod on this host that has the same labels.
+//! Decides what happens to a fault when its pod or container ends. Normally the fault ends too.
+//! With the parameter `follow`, it moves to a successor: the first new pod on this host that
+//! matches the fault's pod selector.
 
 use std::io;
 use std::os::linux::net::SocketAddrExt;
@@ -21,8 +22,8 @@ pub(crate) struct Placed {
     held: Option<Held>,
     /// The effect that the fault had in earlier pods.
     earlier: Option<Observation>,
-    /// A socket whose name can be bound only once in the successor's network namespace. It keeps
-    /// the faults of two replaced pods from both moving to the same new pod.
+    /// A socket that acts as a lock: its name can be bound only once in the successor's network
+    /// namespace. So if two pods are replaced, their faults cannot both move to the same new pod.
     reservation: Option<UnixDatagram>,
 }
 

@@ -70,7 +70,7 @@ impl Held {
     }
 
     /// Extends the fault to `lease_ms` from now. Only network faults have a lease in the kernel.
-    /// The others end with this process, which has a lease itself.
+    /// Other kinds need no renewal here, because they rely on the lease of this process.
     pub(crate) fn renew(&mut self, lease_ms: u64) -> io::Result<()> {
         match self {
             Held::Network(fault) => fault.renew(lease_ms),

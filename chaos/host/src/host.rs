@@ -21,8 +21,8 @@ const SSH_PORT: u16 = 22;
 pub struct Host {
     /// Whether this process has the rights of root.
     pub is_root: bool,
-    /// All interfaces, and whether packets of the host leave through them: they are up, and have an
-    /// address.
+    /// All interfaces by name. The value is true if the host sends packets through the interface,
+    /// that is, if it is up and has an address that is not link-local.
     pub interfaces: BTreeMap<String, bool>,
     /// The TCP ports of ssh servers.
     pub ssh_ports: Vec<u16>,

@@ -1,5 +1,5 @@
-//! Forwards requests over HTTP/1, and disturbs those that a fault has chosen. Other protocols pass
-//! unchanged.
+//! The proxy of an HTTP fault. It forwards HTTP/1 requests, and disturbs those that match the
+//! fault's method and path. Other protocols pass unchanged.
 
 use std::io::{self, Error};
 use std::net::SocketAddr;
@@ -29,7 +29,7 @@ const FIRST_BYTES_TIMEOUT: Duration = Duration::from_secs(1);
 
 type Body = BoxBody<Bytes, hyper::Error>;
 
-/// Requests of HTTP/1 begin with a method. A connection of HTTP/2 begins with `PRI`.
+/// Whether the client's first bytes look like an HTTP/1 method. HTTP/2 begins with `PRI` instead.
 async fn speaks_http1(client: &TcpStream) -> bool {
     let mut first = [0; 4];
     let length = tokio::time::timeout(FIRST_BYTES_TIMEOUT, client.peek(&mut first)).await;
@@ -121,8 +121,8 @@ async fn answer(
     }
 }
 
-/// Sends a request to the server. If both sides change the protocol, such as to WebSocket, their
-/// further data pass unchanged.
+/// Sends a request to the server. After a protocol upgrade, such as to WebSocket, all further data
+/// passes unchanged.
 async fn forward(
     mut request: Request<Incoming>,
     server: &Mutex<SendRequest<Incoming>>,

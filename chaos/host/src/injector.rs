@@ -61,7 +61,8 @@ struct Service {
     injector: Injector,
     clients: AtomicUsize,
     supervisor: Supervisor,
-    /// The result of trying each allowed kind at the start.
+    /// For each kind of fault: the mechanism that worked in a trial at startup, or why the kind is
+    /// not allowed or not supported.
     mechanisms: BTreeMap<String, Result<String, String>>,
 }
 
@@ -202,7 +203,8 @@ impl Service {
         }
     }
 
-    /// A record exists from before a fault is applied until its undo is verified.
+    /// Whether anything is left of the fault with this label. It is enough to check recorded
+    /// faults, because a record exists from before a fault is applied until its undo is verified.
     fn is_left(&self, label: &str) -> io::Result<bool> {
         for record in Record::all(&self.injector.records)? {
             if record.label == label && record.state()? != State::Gone {
@@ -240,7 +242,8 @@ impl Service {
         Err(problems)
     }
 
-    /// Sends the plan. If the client then asks for the fault, holds it as long as the client wants.
+    /// Sends the plan to the client. If the client then asks for the injection, holds the fault
+    /// until the client ends it or stops renewing it.
     fn serve_fault(&self, plan: &Plan, uid: u32, client: &mut UnixStream) -> io::Result<()> {
         let planned_at = Instant::now();
         client.set_read_timeout(None)?;

@@ -92,7 +92,7 @@ impl InjectorConfig {
         }
     }
 
-    /// Refuses a kind that is not allowed, and names the line that would allow it.
+    /// Refuses a kind that is not allowed. The error shows the setting that would allow it.
     pub(crate) fn check_kind(&self, kind: &str) -> Result<(), String> {
         if allows(&self.allow, kind) {
             return Ok(());
@@ -123,7 +123,7 @@ impl InjectorConfig {
         problems
     }
 
-    /// The protected processes and units that a fault would disturb.
+    /// Returns one problem for each protected process or unit that the fault would disturb.
     pub(crate) fn protected(&self, plan: &Plan) -> Vec<Problem> {
         let mut pids: Vec<i32> = plan.fault.processes().iter().map(|t| t.process.pid).collect();
         let mut names = BTreeSet::new();

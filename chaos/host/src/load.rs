@@ -1,5 +1,5 @@
-//! Keeps processors busy: one thread for each, which computes for a part of the time. The threads
-//! end with their process.
+//! Keeps processors busy. There is one thread per processor, and each thread alternates between
+//! computing and sleeping. The threads end with their process.
 
 use std::io;
 use std::sync::Arc;
@@ -8,9 +8,10 @@ use std::time::{Duration, Instant};
 
 use nix::time::{ClockId, clock_gettime};
 
-/// Each thread computes and rests once in this time.
+/// The length of one cycle of computing and sleeping.
 const PERIOD: Duration = Duration::from_millis(10);
-/// A thread that other programs have kept waiting catches up by at most this many periods.
+/// If other programs keep a thread from running, it makes up for the lost processor time later, but
+/// for at most this many periods.
 const DEBT_PERIODS: u32 = 5;
 
 /// A load on the processors. It ends when this is dropped.

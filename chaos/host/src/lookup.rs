@@ -1,4 +1,4 @@
-//! Finds the objects that the parameters of a fault name on this host.
+//! Finds the processes, pods, units and other objects on this host that a fault's parameters name.
 
 use std::io;
 use std::net::IpAddr;
@@ -9,10 +9,11 @@ use serde::{Deserialize, Serialize};
 
 use crate::{cgroup, container, fill, resolve, select, unit};
 
-/// The usual file of the test authority.
+/// The default path of the test CA's certificate and key, which some TLS faults sign with.
 pub const TEST_AUTHORITY: &str = "/etc/probity/test-authority.pem";
 
-/// Files that only root chooses. A client of the injector and a scenario cannot name them.
+/// Paths that only root may configure. Neither a client of the injector nor a scenario can set
+/// them.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub struct HostFiles {
     /// The socket of the container runtime. `None`: the usual sockets are tried.

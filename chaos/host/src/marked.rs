@@ -19,10 +19,10 @@ pub(crate) fn connection_mark(fault_id: &str) -> u32 {
     MARK & 0xff00_0000 | u32::from_str_radix(fault_id, 16).unwrap_or(0)
 }
 
-/// Sends copies of whole IP packets, with their original senders.
+/// Sends copies of whole IP packets, with their original source addresses.
 #[derive(Debug, Default)]
 pub(crate) struct CopySender {
-    /// For IPv4 and IPv6. Each is opened for its first packet.
+    /// One raw socket for IPv4 and one for IPv6. Each is opened on first use.
     sockets: [Option<Socket>; 2],
 }
 

@@ -1,8 +1,8 @@
 //! Netlink messages to the kernel's packet filter: writes and reads attributes, sends batches that
 //! the kernel applies atomically, and reads lists.
 //!
-//! The `nft` program cannot be used, because it exits at once. A fault's table must belong to a
-//! process that stays alive, and the kernel removes it together with the socket that created it.
+//! A fault's table belongs to the socket that created it, and the kernel removes the table when
+//! that socket closes. So the `nft` program cannot be used: it exits at once.
 
 use std::io::{self, Error, ErrorKind};
 use std::os::fd::{AsRawFd, OwnedFd};
@@ -94,7 +94,7 @@ pub(crate) fn attributes(mut bytes: &[u8]) -> impl Iterator<Item = (u16, &[u8])>
 pub(crate) struct Request {
     /// The subsystem, such as [`NFTABLES`].
     pub(crate) subsystem: u16,
-    /// The number of the message within the subsystem.
+    /// The message type within the subsystem.
     pub(crate) message: u16,
     pub(crate) flags: u16,
     /// The family of addresses, or 0.
@@ -121,12 +121,12 @@ fn encode(kind: u16, flags: u16, sequence: u32, request: &Request, out: &mut Vec
 pub(crate) struct Received<'b> {
     kind: u16,
     sequence: u32,
-    /// What follows the header of netlink.
+    /// The bytes after the netlink header.
     payload: &'b [u8],
 }
 
 impl<'b> Received<'b> {
-    /// The number of the message within its subsystem, if it belongs to `subsystem`.
+    /// The message type within `subsystem`. `None` if the message belongs to another subsystem.
     pub(crate) fn message_of(&self, subsystem: u16) -> Option<u16> {
         (self.kind >> 8 == subsystem).then_some(self.kind & 0xff)
     }
@@ -240,7 +240,8 @@ impl Netfilter {
         }
     }
 
-    /// Waits for the answer to the last of these requests, or for an error of any.
+    /// Waits until the kernel acknowledges the last of these sequence numbers, or reports an error
+    /// for any of them.
     fn wait_for(&self, requests: std::ops::RangeInclusive<u32>) -> io::Result<()> {
         let mut buffer = vec![0; MESSAGE_BYTES_MAX];
         loop {

@@ -19,7 +19,7 @@ use crate::treatment::Treatment;
 /// A fault on the network that is in force.
 #[derive(Debug)]
 pub(crate) struct NetworkFault {
-    /// The kernel removes the tables when this closes.
+    /// The socket that owns the tables. The kernel removes them when it closes.
     netfilter: Netfilter,
     tables: Vec<Table>,
     queues: Vec<Queue>,

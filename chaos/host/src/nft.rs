@@ -1,8 +1,9 @@
-//! Tables of nftables: their chains, rules and lease, as values and as requests to the kernel.
+//! Data types for nftables tables, chains and rules, and their encoding as requests to the kernel.
 //!
-//! Each table has a set named `alive`, and each rule that starts a fault looks into it. The
-//! elements of the set have a time-out. So the kernel itself ends the fault if they are not
-//! renewed. The kernel also removes the whole table when the process that created it dies.
+//! Each table has a set named `alive`, which acts as the fault's lease. A packet is disturbed only
+//! if the set contains its EtherType (IPv4 or IPv6). The elements have a time-out, so the kernel
+//! itself ends the fault if they are not renewed. The kernel also removes the whole table when the
+//! process that created it dies.
 
 use std::io;
 
@@ -25,10 +26,10 @@ const NEW_ELEMENT: u16 = 12;
 const DELETE_ELEMENT: u16 = 14;
 const DELETE_CONNECTION: u16 = 2;
 
-/// The kernel removes the table together with the socket that created it.
+/// A table flag: the kernel removes the table when the socket that created it closes.
 const TABLE_HAS_OWNER: u32 = 2;
 const SET_HAS_TIMEOUTS: u32 = 0x10;
-/// The type `ether_type` of `nft`, so that it can print the set.
+/// The number of `nft`'s data type `ether_type`. `nft` needs a set's type to print the set.
 const TYPE_ETHER_TYPE: u32 = 10;
 const ETHER_TYPES: [u16; 2] = [0x0800, 0x86dd];
 
@@ -92,7 +93,7 @@ pub(crate) enum Expression {
     LoadFamily,
     /// Loads the protocol above IP, such as 6 for TCP.
     LoadProtocol,
-    /// Loads bytes of a header.
+    /// Loads bytes of a header: (header, offset, length).
     Load(Header, u32, u32),
     /// Loads the name of the interface on which the packet arrived.
     LoadInputInterface,
@@ -353,7 +354,7 @@ impl Table {
         self.chains.iter().any(|chain| chain.name == name)
     }
 
-    /// The packets that the rules of one chain have counted.
+    /// The sum of the packet counters of all rules in one chain.
     pub(crate) fn count(&self, netfilter: &mut Netfilter, chain: &str) -> io::Result<u64> {
         let wanted = empty().text(1, &self.name).text(2, chain);
         let rules = netfilter.list(&self.request(GET_RULE, 0, wanted))?;
@@ -372,7 +373,7 @@ fn text_of(bytes: &[u8], kind: u16) -> Option<String> {
     Some(String::from_utf8_lossy(text.strip_suffix(&[0]).unwrap_or(text)).into_owned())
 }
 
-/// The packets that the counters of a rule have counted.
+/// The sum of the packet counters in one rule.
 fn packets(rule: &[u8]) -> u64 {
     let expressions = attributes(attribute(rule, 4).unwrap_or_default()).map(|(_, e)| e);
     let counters = expressions.filter(|e| text_of(e, 1).as_deref() == Some("counter"));
@@ -380,8 +381,8 @@ fn packets(rule: &[u8]) -> u64 {
     counts.map(|count| u64::from_be_bytes(*count)).sum()
 }
 
-/// Makes the kernel forget the connections with this mark. Otherwise, it could redirect a later
-/// connection with the same ports to the same place.
+/// Deletes the connections with this mark from the kernel's connection tracking. Otherwise, a later
+/// connection with the same ports could still be redirected to the fault's proxy.
 pub(crate) fn forget_connections(netfilter: &mut Netfilter, mark: u32) -> io::Result<()> {
     netfilter.request(&Request {
         subsystem: CONNECTIONS,

@@ -11,23 +11,23 @@ use serde::{Deserialize, Serialize};
 pub enum Observation {
     /// A fault on the network.
     Packets {
-        /// The packets of its peers.
+        /// The number of packets to or from the fault's peers.
         matched: u64,
-        /// Those that it disturbed.
+        /// How many of them the fault disturbed.
         disturbed: u64,
         /// What happened to them.
         deed: Deed,
     },
     /// A fault on HTTP or TLS.
     Requests {
-        /// The requests to its peers; for TLS, the connections.
+        /// The number of requests to the fault's peers; for TLS, the number of connections.
         matched: u64,
-        /// Those that it disturbed.
+        /// How many of them the fault disturbed.
         disturbed: u64,
     },
     /// A fault on processes.
     Processes {
-        /// The processes that it disturbs.
+        /// The number of processes that the fault disturbs.
         number: usize,
         /// What happened to them.
         deed: Deed,
@@ -46,7 +46,7 @@ pub enum Observation {
     Throttle {
         /// The part of one processor that was asked for, in percent.
         asked: f64,
-        /// The part that the processes have used.
+        /// The measured use, in percent of one processor.
         measured: f64,
         /// How many times they were paused because they had used their share.
         pauses: u64,
@@ -64,7 +64,7 @@ pub enum Observation {
     Load {
         /// The part of all processors that was asked for, in percent.
         asked: f64,
-        /// The part that the fault has used.
+        /// The measured load, in percent of all processors.
         measured: f64,
     },
 }
@@ -81,24 +81,24 @@ pub enum Deed {
     Rejected,
     /// It waits until the rate allows it to pass.
     Paced,
-    /// Its content is replaced, delayed or lost.
+    /// The packet is corrupted, or the DNS answer in it is replaced, delayed or dropped.
     Changed,
     /// It arrives twice.
     Duplicated,
-    /// It is stopped.
+    /// The process is paused.
     Paused,
-    /// It is ended.
+    /// The process is killed.
     Killed,
 }
 
 /// Whether a fault had an effect.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum EffectSeen {
-    /// It disturbed something.
+    /// The fault disturbed something.
     Seen,
-    /// Nothing that it could disturb was there.
+    /// No traffic or process matched the fault.
     NothingMatched,
-    /// Something was there, but it was not disturbed.
+    /// The fault found its target, but did not disturb it.
     WithoutEffect,
 }
 

@@ -32,9 +32,9 @@ impl Delay {
 
     /// Returns when a packet that arrives now may pass. `random` is between 0 and 1.
     ///
-    /// The delay changes at most once in `2 * jitter_us`. If each packet had a delay of its own,
-    /// those behind a slow one would wait for it, and the average delay of dense traffic would be
-    /// too high.
+    /// The delay changes at most once in `2 * jitter_us`. If each packet had its own random delay,
+    /// packets would wait behind a slower one to keep their order. With dense traffic, the average
+    /// delay would then be too high.
     fn pass_at(&mut self, now_us: u64, random: f64) -> u64 {
         let is_old = |chosen_at_us| now_us - chosen_at_us >= 2 * self.jitter_us;
         if self.chosen_at_us.is_none_or(is_old) {

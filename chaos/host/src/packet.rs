@@ -1,4 +1,4 @@
-//! The layout of IP packets that carry TCP or UDP, and a change that no checksum notices.
+//! Parses IP packets that carry TCP or UDP, and corrupts payloads without invalidating checksums.
 
 use std::net::IpAddr;
 
@@ -11,9 +11,9 @@ const UDP_HEADER: usize = 8;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Layout {
     pub(crate) protocol: u8,
-    /// The header of TCP or UDP.
+    /// The offset of the TCP or UDP header.
     pub(crate) transport: usize,
-    /// The application data.
+    /// The offset of the application data.
     pub(crate) payload: usize,
 }
 

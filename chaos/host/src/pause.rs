@@ -21,13 +21,14 @@ const ROUNDS_MAX: usize = 100;
 /// Processes that are paused. Their threads continue when this is dropped or its thread ends.
 #[derive(Debug, Default)]
 pub(crate) struct Paused {
-    /// The threads, and the signals that they still have to receive.
+    /// The paused threads by id, each with the signal to deliver when it continues, if any.
     threads: BTreeMap<i32, Option<Signal>>,
     processes: usize,
 }
 
 impl Paused {
-    /// Pauses all threads of the processes. If one cannot be paused, all others continue.
+    /// Pauses all threads of the processes. If any thread cannot be paused, resumes the others and
+    /// returns an error.
     pub(crate) fn pause(targets: &[Target]) -> io::Result<Paused> {
         let mut paused = Paused::default();
         for target in targets {

@@ -25,7 +25,7 @@ use crate::treatment::Treatment;
 pub(crate) const LENGTH_MAX_US: u64 = 3_600_000_000;
 const DNS_PORT: u16 = 53;
 
-/// What a person or a scenario asks for.
+/// A request for a fault, from a person or a scenario. It has not been checked yet.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub struct Wish {
     /// The kind of fault, such as `network.loss`.
@@ -42,7 +42,8 @@ pub struct Wish {
     /// Peers that no fault may disturb. Only the injector sets them.
     #[serde(skip)]
     pub protected_peers: Vec<String>,
-    /// The files of this host. The injector sets its own.
+    /// The paths of the runtime socket and the test CA. The injector uses those in its own
+    /// configuration.
     #[serde(skip)]
     pub files: HostFiles,
     /// The id of the fault in its game day. Empty if a person asks.
@@ -179,7 +180,7 @@ impl Plan {
         Claim::of(&self.fault, self.container.as_ref())
     }
 
-    /// Whether a process must handle the packets.
+    /// Whether the fault's packets must pass through a queue to user space.
     pub(crate) fn needs_queue(&self) -> bool {
         match &self.fault {
             Fault::Network { effect, .. } => Treatment::of(effect).is_some(),
@@ -199,7 +200,7 @@ fn new_id() -> String {
     format!("{:06x}", rand::random::<u32>() >> 8)
 }
 
-/// The name in `HOST:PORT`, as name servers write it.
+/// The host part of `HOST:PORT`, in lower case and without a trailing dot.
 fn host_of(address: &str) -> String {
     let host = address.rsplit_once(':').map_or(address, |(host, _)| host);
     host.trim_end_matches('.').to_ascii_lowercase()
@@ -245,9 +246,9 @@ fn interface_problem(traffic: &Traffic, host: &Host) -> Option<Problem> {
     Some(Problem::new("interface", message))
 }
 
-/// A fault must not cut the connections by which people and coordinators reach this host. A fault
-/// may still name a whole host or network that includes them, because the packet filter's rules
-/// exempt these connections.
+/// Reports peers that the fault must not disturb: ssh, DHCP, coordinators, collectors, name servers
+/// and protected peers. A fault may still name a whole host or network that includes them, because
+/// the packet filter's rules exempt their traffic.
 fn control_path_problems(traffic: &Traffic, surroundings: &Surroundings) -> Vec<Problem> {
     let mut problems = Vec::new();
     for peer in &traffic.peers {

@@ -10,8 +10,8 @@ use crate::plan::{Plan, Wish};
 /// The first line that a client writes.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) enum Question {
-    /// Plan this fault. The client's first renewal then injects it. So an injector that hung does
-    /// not inject a fault that its client has given up meanwhile.
+    /// Plan this fault. The injector injects it only on the client's first renewal. So an injector
+    /// that was stuck cannot inject a fault after its client has given up.
     Plan(Box<Wish>),
     /// What does this host support and allow?
     Offer,
@@ -33,7 +33,7 @@ pub(crate) enum Answer {
 pub struct Offer {
     /// For each kind of fault: its mechanism, or why the injector refuses it.
     pub mechanisms: BTreeMap<String, Result<String, String>>,
-    /// The longest fault.
+    /// The maximum duration of a fault on this host.
     pub duration_max_us: u64,
     /// The pods of the host, or why they cannot be listed.
     pub pods: Result<Vec<OfferedPod>, String>,

@@ -18,7 +18,7 @@ use crate::treatment::{Decision, Treatment};
 const PACKET: u16 = 0;
 const VERDICT: u16 = 1;
 const CONFIGURE: u16 = 2;
-/// A verdict for a packet and all before it.
+/// The message type that accepts or drops a packet together with all earlier ones.
 const VERDICTS: u16 = 3;
 
 const DROP: u32 = 0;
@@ -141,7 +141,7 @@ impl Queue {
         std::thread::spawn(move || let_packets_pass(&netfilter, number, start, &inbox));
     }
 
-    /// The packets that were delayed, dropped or replaced.
+    /// The number of packets that were delayed, dropped, replaced or duplicated.
     pub(crate) fn disturbed(&self) -> u64 {
         self.disturbed.load(Ordering::Relaxed)
     }
@@ -166,7 +166,7 @@ pub(crate) fn run_first() {
 /// A packet as the kernel describes it.
 struct Packet<'b> {
     id: u32,
-    /// Its beginning, or all of it.
+    /// The bytes that the kernel has copied: the start of the packet, or all of it.
     bytes: &'b [u8],
     length: u64,
 }
@@ -197,7 +197,8 @@ impl PacketReceiver {
         run_first();
         let mut buffer = vec![0; NOTE_BYTES_MAX];
         let netfilter = Arc::clone(&self.netfilter);
-        // Both threads must end with the `Queue`, or they would keep its network namespace alive.
+        // Runs until the `Queue` is dropped. The other thread ends with this one. If either stayed,
+        // it would keep the network namespace alive.
         while Arc::strong_count(&self.last_id) > 1 {
             // An error means that no packet arrived in time, or that the buffer was full. If it was
             // full, the kernel has let the excess packets pass.
@@ -220,7 +221,7 @@ impl PacketReceiver {
         let mut is_disturbed = decision != Decision::Pass;
         let answer = match decision {
             Decision::PassAt(pass_at_us) => {
-                // The other thread runs as long as this one.
+                // Sending cannot fail: `let_packets_pass` runs as long as this thread.
                 let _ = self.waiting.send(Waiting { id, pass_at_us });
                 None
             }

@@ -1,8 +1,8 @@
 //! Records of faults, written before the host is touched (rule R6): which processes hold a fault,
 //! and what it changes. With them, any later process can look for leftovers and undo them.
 //!
-//! The records are on the disk, because a stopped unit can stay stopped after a restart of the
-//! host. Everything else ends with the kernel, so a record from an earlier boot has no processes.
+//! The records are on disk, because a stopped unit can stay stopped after a reboot. A reboot ends
+//! all other faults, so the process ids in a record from an earlier boot are ignored.
 
 use std::fs;
 use std::io::{self, Write};
@@ -52,20 +52,20 @@ pub struct Record {
     pub text: String,
     /// When it ends by itself, in milliseconds since 1970.
     pub ends_at_ms: u64,
-    /// The process that asked for it.
+    /// The process that asked for the fault.
     pub owner: Process,
     pub(crate) owner_is: Owner,
-    /// The process that holds it. `None` until it has started.
+    /// The worker process that holds the fault. `None` until the worker has started.
     pub worker: Option<Process>,
     /// The network namespace that it disturbs.
     pub namespace: String,
     /// The id of the boot in which its processes were started.
     boot: String,
-    /// A unit of systemd that stays stopped when the processes have died.
+    /// The systemd unit that the fault stops. It stays stopped if the owner and the worker die.
     stopped_unit: Option<String>,
     /// The id of the fault in its game day. Empty if a person asked.
     pub label: String,
-    /// The objects that no other fault can disturb meanwhile.
+    /// The objects that no other fault may disturb while this fault lasts.
     claims: Vec<Claim>,
     container: Option<Container>,
 }
@@ -75,7 +75,8 @@ pub struct Record {
 pub enum State {
     /// The process that asked for the fault still runs.
     Active,
-    /// The process that asked for it has died, but something of it is still there.
+    /// The process that asked for the fault has died, but the fault's worker, tables or stopped
+    /// unit remain.
     LeftOver,
     /// Nothing of it is left.
     Gone,
@@ -169,9 +170,9 @@ impl Record {
         Ok(records)
     }
 
-    /// Undoes what dead processes have left, and removes the records of faults that are gone.
-    /// Returns the faults of which something was left. If a record is damaged or its undo fails,
-    /// the others are still undone.
+    /// Undoes the leftovers of faults whose owner has died, and removes their records. Returns the
+    /// faults that had leftovers. If a record is damaged or its undo fails, the others are still
+    /// undone.
     pub fn sweep(directory: &Path) -> io::Result<Vec<Record>> {
         let sweep_one = |read: io::Result<Record>| {
             let record = read?;
@@ -202,7 +203,8 @@ impl Record {
         Duration::from_millis(self.ends_at_ms.saturating_sub(now_ms()))
     }
 
-    /// Whether one of its processes runs. After a reboot, their ids belong to other processes.
+    /// Whether the given process of this record still runs. Always false after a reboot, because
+    /// its id can then belong to another process.
     fn runs(&self, process: Process) -> bool {
         self.boot == boot_id() && is_alive(process)
     }
@@ -225,8 +227,8 @@ impl Record {
         self.stopped_unit.as_ref().map_or(Ok(false), |name| Ok(!unit::is_running(name)?))
     }
 
-    /// The tables of the fault that exist. Those of another network namespace cannot be seen; they
-    /// ended with the worker, to which they belong.
+    /// The fault's nftables tables that still exist. Tables in another network namespace cannot be
+    /// seen from here, but the kernel removes them when the worker ends.
     fn tables(&self) -> io::Result<Vec<(u8, String)>> {
         if self.boot != boot_id() || self.namespace != network_namespace() {
             return Ok(Vec::new());
@@ -238,7 +240,7 @@ impl Record {
 
     /// Ends the fault, whatever state its processes are in, and checks whether anything is left.
     pub fn undo(&self, directory: &Path) -> io::Result<()> {
-        // The injector notices that its worker has ended, and goes on with other faults.
+        // An injector is not signalled: it notices that the worker has ended, and keeps running.
         let owner = (self.owner_is == Owner::Command).then_some(self.owner);
         let processes: Vec<Process> = [owner, self.worker].into_iter().flatten().collect();
         let is_undone = || !processes.iter().any(|process| self.runs(*process));

@@ -19,7 +19,8 @@ use crate::{http_proxy, tls_proxy};
 /// How many ports to try. The proxy binds a free IPv4 port first, but another program can already
 /// use the same port for IPv6.
 const ATTEMPTS: usize = 20;
-/// Connections that one listener serves at a time. Others wait in the backlog of the kernel.
+/// Limit for the connections that one listener serves at a time. Others wait in the kernel's
+/// backlog.
 const CONNECTIONS_MAX: usize = 4_096;
 /// The pause after a failure to accept a client. The usual cause is a lack of file descriptors.
 const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(20);

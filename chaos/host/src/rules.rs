@@ -71,7 +71,7 @@ impl Queues {
     }
 }
 
-/// What handles the packets of a fault, besides the packet filter.
+/// The user-space handler to which the packet filter sends a fault's packets.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Handler {
     Queues(Queues),
@@ -168,7 +168,8 @@ fn exempt(
     for protected in &surroundings.protected {
         rules.extend(peer_matches(protected, Protocol::Any, way, family));
     }
-    // These faults only match answers of name servers, which can also run on loopback.
+    // DNS faults need no further exemptions: they match only answers of name servers. Loopback must
+    // not be exempt, because a name server can run there.
     if matches!(effect, Effect::Dns { .. }) {
         return rules;
     }
@@ -196,7 +197,8 @@ fn exempt(
     rules
 }
 
-/// The answers to rejected packets pass the same hooks. They must not be rejected again.
+/// Rules that exempt TCP resets and ICMP. The kernel sends these in answer to rejected packets.
+/// They pass the same hooks, and must not be rejected again.
 fn own_answers() -> Vec<Vec<Expression>> {
     let mut reset = protocol_is(TCP).to_vec();
     reset.push(Expression::Load(Header::Transport, TCP_FLAGS_AT, 1));
@@ -250,7 +252,7 @@ fn effect_rules(effect: &Effect, handler: Option<Handler>, way: Way) -> Vec<Vec<
     }
 }
 
-/// Where packets are disturbed: the family, the hook and its priority.
+/// The hooks at which packets are disturbed: (family, chain name, hook number, priority).
 fn hooks(
     effect: &Effect,
     traffic: &Traffic,
@@ -263,7 +265,7 @@ fn hooks(
         (_, Way::Out) if traffic.cgroup.is_some() => {
             &[(Family::Inet, "output", OUTPUT, BEFORE_TRACKING)]
         }
-        // A reset needs the route of the packet.
+        // These hooks come after routing, because the kernel needs the route to send a reset.
         (Effect::Reject, Way::In) => {
             &[(Family::Inet, "input", INPUT, FILTER), (Family::Inet, "forward_in", FORWARD, FILTER)]
         }
@@ -276,7 +278,7 @@ fn hooks(
         (Effect::Loss { .. } | Effect::Partition, Way::Out) => {
             &[(Family::Netdev, "egress", EGRESS, FILTER)]
         }
-        // Packets can enter a queue only here.
+        // The remaining effects need a queue, which the egress hook does not support.
         (_, Way::Out) => &[(Family::Inet, "postrouting", POSTROUTING, LAST)],
     }
 }

@@ -1,5 +1,5 @@
-//! A fault that is in force, as the process that asked for it sees it. The holder of the fault is a
-//! worker or the injector; both take the same orders, and send the same reports.
+//! Controls an active fault from the process that asked for it. Another process holds the fault: a
+//! worker or the injector. Both kinds of holder take the same orders, and send the same reports.
 
 use std::io::{self, Read, Write};
 use std::sync::mpsc::{Receiver, RecvTimeoutError};

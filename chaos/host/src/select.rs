@@ -146,7 +146,7 @@ pub(crate) fn select(
                 let [name, _] = names;
                 found.push(Target { process, name });
             }
-            // Threads of the kernel have no program.
+            // The process is protected, or is a kernel thread, which has no names.
             _ => protected = Some(pid),
         }
     }

@@ -1,8 +1,8 @@
 //! Limits the bytes per second that processes read from and write to disks.
 //!
-//! The kernel counts these bytes for each thread. A thread that uses the disk beyond the rate is
-//! paused until the rate has caught up, and the other threads continue. A limit in a cgroup would
-//! outlive a killed worker, and cgroup v1 does not limit writes through the page cache.
+//! The kernel counts these bytes for each thread. A thread that exceeds the rate is paused until
+//! the average is back at the limit, and the other threads continue. Cgroups are not used: their
+//! limit would outlive a killed worker, and cgroup v1 does not limit writes through the page cache.
 
 use std::collections::BTreeMap;
 use std::io::{self, Error};
@@ -17,7 +17,8 @@ use crate::observation::Observation;
 use crate::pause::{Paused, threads_of};
 use crate::queue::run_first;
 
-/// How often the counters are read. The page cache can accept a few megabytes in this time.
+/// How often the counters are read. Even in this short time, a process can write a few megabytes to
+/// the page cache.
 const LOOK: Duration = Duration::from_millis(1);
 /// The largest burst: idle processes can save up at most this many seconds of the rate.
 const BURST_S: f64 = 0.05;
@@ -44,7 +45,7 @@ fn disk_bytes(path: &str) -> Option<u64> {
     Some(read("read_bytes: ")? + read("write_bytes: ")?)
 }
 
-/// The bytes of each thread of the processes.
+/// The bytes that each thread of the processes has moved to and from disks, by thread id.
 fn bytes_by_thread(targets: &[Target]) -> BTreeMap<i32, u64> {
     let mut bytes = BTreeMap::new();
     for pid in targets.iter().filter(|t| is_alive(t.process)).map(|t| t.process.pid) {
@@ -56,10 +57,10 @@ fn bytes_by_thread(targets: &[Target]) -> BTreeMap<i32, u64> {
 
 fn limit_rate(targets: &[Target], bytes_per_s: f64, counts: &Counts) {
     run_first();
-    // A process can have thousands of threads. They are read only if the sum has changed.
+    // A process can have thousands of threads, so their counters are read only if the sum changes.
     let sum = || targets.iter().filter_map(|t| disk_bytes(&t.process.pid.to_string())).sum::<u64>();
     let (mut last_sum, mut threads) = (sum(), bytes_by_thread(targets));
-    // `free_at_s` is when the rate will have covered all bytes so far, in seconds since `begin`.
+    // `free_at_s` is when the bytes so far would have passed at the rate, in seconds since `begin`.
     let (begin, mut free_at_s) = (Instant::now(), 0.0_f64);
     let mut paused = Paused::default();
     while !counts.is_over.load(Ordering::Relaxed) {
@@ -86,7 +87,7 @@ fn limit_rate(targets: &[Target], bytes_per_s: f64, counts: &Counts) {
 impl SlowDisk {
     /// Begins to limit the processes, all together, to this rate.
     pub(crate) fn begin(targets: &[Target], bytes_per_s: u64) -> io::Result<SlowDisk> {
-        // The first pause shows whether this process may pause them.
+        // A trial pause checks that this process is allowed to pause the targets.
         drop(Paused::pause(targets)?);
         if bytes_by_thread(targets).is_empty() {
             return Err(Error::other("cannot read the disk counters of the process"));

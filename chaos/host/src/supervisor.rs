@@ -1,8 +1,9 @@
-//! Drives the rules of the fault engine for `probity fault run` and for the injector: writes the
-//! record of a fault, starts its worker, renews it, and undoes what the worker leaves.
+//! Runs faults for `probity fault run` and for the injector, in the steps that `Lifecycle` (called
+//! "the rules" here) prescribes. It writes the record of a fault, starts its worker, renews its
+//! lease, and undoes the worker's leftovers.
 //!
 //! Each fault has a thread of its own, because the kernel kills a worker when the thread that
-//! started it ends. The threads share the rules, and never do I/O while they hold their lock.
+//! started it ends. The threads share one `Lifecycle`, and never do I/O while they hold its lock.
 
 use std::io::{self, Error};
 use std::os::unix::process::CommandExt;
@@ -24,7 +25,8 @@ use crate::worker::{LEASE, Start, us};
 /// How long to wait for a worker to inject its fault. Most faults take a few milliseconds, but a
 /// systemd unit takes seconds to stop.
 const START_TIMEOUT: Duration = Duration::from_secs(5);
-/// How long to wait for a worker to undo its fault. Then it is killed, which also undoes the fault.
+/// How long to wait for a worker to undo its fault. Then the worker is killed, and this process
+/// undoes any leftovers.
 const END_TIMEOUT: Duration = Duration::from_secs(2);
 /// How often an ending fault checks whether its undo may start. Newer faults are undone first.
 const TURN_POLL: Duration = Duration::from_millis(5);
@@ -59,7 +61,7 @@ impl Supervisor {
         Supervisor { rules, begin: Instant::now(), owner, records: records.to_owned() }
     }
 
-    /// Calls the rules with the present time.
+    /// Locks the `Lifecycle`, and calls `decide` with it and the current time.
     pub(crate) fn decide<T>(&self, decide: impl FnOnce(&mut Lifecycle, u64) -> T) -> T {
         let mut rules = self.rules.lock().unwrap_or_else(PoisonError::into_inner);
         decide(&mut rules, us(self.begin.elapsed()))
@@ -85,7 +87,7 @@ impl Supervisor {
 }
 
 impl Supervised {
-    /// Why the rules end the fault, or `None` while it may last.
+    /// Why the fault must end, or `None` while it may last.
     pub(crate) fn end_reason(&self) -> Option<String> {
         self.supervisor.decide(|rules, now_us| rules.end_reason(self.id(), now_us).map(Into::into))
     }
@@ -134,7 +136,8 @@ impl Supervised {
         // The program can be replaced while it runs; this path still finds it.
         let mut command = Command::new("/proc/self/exe");
         command.arg0("probity").args(["fault", "worker"]);
-        // Ctrl-C is for this process, which then undoes the fault.
+        // In its own process group, the worker gets no Ctrl-C. This process does, and undoes the
+        // fault.
         command.process_group(0).stdin(Stdio::piped()).stdout(Stdio::piped());
         let mut process = command.spawn()?;
         crash_point("after-worker-start");

@@ -39,7 +39,7 @@ fn in_own_namespace<T: Send + 'static>(
     thread.join().unwrap_or_else(|_| Err(Error::other("the attempt panicked")))
 }
 
-/// What would make a fault possible after this error.
+/// Advice for the user on how to make the fault work after this error.
 fn remedy(fault: &Fault, error: &Error) -> &'static str {
     let is_forbidden = error.kind() == io::ErrorKind::PermissionDenied;
     match fault {
@@ -170,7 +170,7 @@ impl Plan {
     }
 }
 
-/// Tries a kind of fault with the examples of its parameters.
+/// Tries a kind of fault, using the example value of each required parameter.
 pub(crate) fn try_kind(kind: &'static Kind, files: &HostFiles) -> Support {
     let needed = kind.parameters().into_iter().filter(|parameter| parameter.default.is_none());
     let examples = needed.map(|p| (p.name.to_owned(), p.example.to_owned())).collect();
@@ -187,7 +187,8 @@ pub fn supported(files: &HostFiles) -> Vec<Support> {
     KINDS.iter().map(|kind| try_kind(kind, files)).collect()
 }
 
-/// Tries to list the pods of this host. Describes the runtime, or why it cannot be asked.
+/// Tries to list the pods of this host. Returns a text with their number and the runtime's socket,
+/// or the reason for the failure.
 pub fn try_pods(files: &HostFiles) -> Result<String, String> {
     let socket = cri::find_socket(files.runtime_socket.as_deref())?;
     Ok(format!("{} pods at {}", cri::list_pods(&socket)?.len(), socket.display()))

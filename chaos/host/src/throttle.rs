@@ -1,7 +1,8 @@
 //! Limits the processor time of processes. They are paused whenever they have used their share of a
 //! period, as the kernel does with cgroups.
 //!
-//! A cgroup limit would outlive a killed worker. A pause ends with the thread that holds it.
+//! A cgroup limit is not used, because it would outlive a killed worker. A pause ends with the
+//! thread that holds it.
 
 use std::io::{self, Error};
 use std::sync::Arc;
@@ -17,7 +18,7 @@ use crate::host::is_alive;
 use crate::pause::Paused;
 
 const PERIOD: Duration = Duration::from_millis(100);
-/// How often the thread looks at the used time.
+/// How often the used processor time is read.
 const LOOK: Duration = Duration::from_millis(1);
 
 /// A limit that is in force until this is dropped.
@@ -65,7 +66,8 @@ impl Counts {
         while !self.is_over() {
             let ends_at = Instant::now() + PERIOD;
             self.wait(targets, counted, left_s, ends_at);
-            // Pausing fails if another process holds a thread. The next period makes up for that.
+            // Pausing fails if another process traces a thread. The next period then allows less
+            // time.
             let is_early = Instant::now() < ends_at;
             let paused = is_early.then(|| Paused::pause(targets)).and_then(Result::ok);
             let now = used_time(targets);
@@ -85,7 +87,7 @@ impl Counts {
 impl Throttle {
     /// Begins to limit the processes to this part of one processor.
     pub(crate) fn begin(targets: &[Target], part: f64) -> io::Result<Throttle> {
-        // The first pause shows whether this process may pause them.
+        // A trial pause checks that this process is allowed to pause the targets.
         drop(Paused::pause(targets)?);
         if targets.iter().all(|target| !is_alive(target.process)) {
             return Err(Error::other("the process has ended"));

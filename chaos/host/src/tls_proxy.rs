@@ -1,7 +1,9 @@
-//! Answers instead of a TLS server: with a bad certificate, or never.
+//! The proxy of a TLS fault. It poses as the server, and either presents a bad certificate or never
+//! answers.
 //!
-//! A client reports only the first problem that it finds. So expired certificates and those with a
-//! wrong name are signed by an authority that the client trusts. The owner of the host provides it.
+//! A client reports only the first problem that it finds, so "unknown authority" would hide an
+//! expired certificate or a wrong name. These certificates are therefore signed by a test authority
+//! that the client trusts. The owner of the host provides that authority.
 
 use std::io::{self, Error};
 use std::path::Path;
@@ -19,7 +21,7 @@ use tokio_rustls::LazyConfigAcceptor;
 
 use crate::counts::Counts;
 
-/// How long to wait for a client's first message. A slower client does not speak TLS.
+/// How long to wait for a client's first message. A slower client is assumed not to speak TLS.
 const HELLO_TIMEOUT: Duration = Duration::from_secs(10);
 
 const DAY: Duration = Duration::from_secs(24 * 3_600);
@@ -76,8 +78,8 @@ fn bad_server(
         .map_err(Error::other)
 }
 
-/// Serves one client. If the client accepts the bad certificate, it does not check certificates.
-/// Then the report says "without effect", and the connection ends.
+/// Serves one client. A client that accepts the bad certificate does not verify certificates. Its
+/// connection is counted as not disturbed, and is closed.
 pub(crate) async fn serve(
     mut client: TcpStream,
     server: &str,

@@ -81,7 +81,7 @@ impl Treatment {
         length: u64,
         random: f64,
     ) -> Decision {
-        // Only loopback has packets that are too large to be copied whole.
+        // A truncated packet cannot be changed or copied. Only loopback has such large packets.
         if self.replaces_packets() && packet.len() as u64 != length {
             return Decision::Pass;
         }

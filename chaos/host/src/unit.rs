@@ -48,10 +48,11 @@ pub(crate) fn names_of(unit: &str) -> io::Result<Vec<String>> {
     read_properties(unit, "Id,Names")
 }
 
-/// Checks that a service runs, and that nothing else needs it. Returns its whole name.
+/// Checks that a service runs, is not protected, and is not needed by another running unit. Returns
+/// its full name.
 pub(crate) fn parse_unit(text: &str) -> Result<String, String> {
     let unit = if text.contains('.') { text.to_owned() } else { format!("{text}.service") };
-    // systemctl expands patterns such as `ss[h].service`.
+    // Reject patterns such as `ss[h].service`, which systemctl would expand.
     let is_plain = |c: char| c.is_ascii_alphanumeric() || ":-_.@\\".contains(c);
     if !unit.ends_with(".service") || !unit.chars().all(is_plain) {
         return Err(format!("invalid unit {text:?}: expected one service, such as nginx.service"));
@@ -78,7 +79,7 @@ fn find_obstacle(unit: &str) -> io::Result<Option<String>> {
     if !is_running(unit)? {
         return Ok(Some("is not running, so it cannot be stopped".to_owned()));
     }
-    // systemd would stop these too, and would not start them together with the unit.
+    // systemd would stop these dependent units too, but would not restart them with the unit.
     for other in
         read_properties(unit, "RequiredBy,RequisiteOf,BoundBy,ConsistsOf,PropagatesStopTo")?
     {

@@ -1,4 +1,4 @@
-//! Waits until the host has changed.
+//! Polls a condition until it is true or a time limit is reached.
 
 use std::time::{Duration, Instant};
 

@@ -1,9 +1,9 @@
 //! The process that holds one fault. It is a child of the process that asked for the fault, and
 //! runs the same program.
 //!
-//! If the worker dies, the kernel removes its tables, which undoes the fault. The worker also ends
-//! the fault when its parent says so, dies, or does not renew the lease in time. If the worker
-//! itself hangs, the lease in the kernel ends the fault.
+//! If the worker dies, the kernel removes its nftables tables, which undoes the fault. The worker
+//! also ends the fault when its parent says so, dies, or does not renew the lease in time. If the
+//! worker itself hangs, the lease in the kernel ends the fault.
 
 use std::io;
 use std::process::ExitCode;
@@ -77,7 +77,7 @@ pub fn run_worker() -> ExitCode {
 fn read_start() -> io::Result<Start> {
     // Only the thread that reads the orders may use the buffer of the standard input afterwards.
     let start: Start = read_line(&mut io::stdin().lock())?;
-    // If this process is stopped when its parent dies, only the kernel can end it.
+    // Have the kernel kill this process when its parent dies. That works even if it is stopped.
     nix::sys::prctl::set_pdeathsig(Signal::SIGKILL)?;
     if std::os::unix::process::parent_id() != start.parent {
         return Err(io::Error::other("the process that asked for the fault has ended"));

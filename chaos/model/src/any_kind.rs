@@ -113,7 +113,8 @@ pub fn check_allowed(entry: &str) -> Result<(), String> {
     ))
 }
 
-/// The names of the kinds in the family of an unknown name, such as `network.`, or else all names.
+/// Suggestions for an unknown kind: the kinds with the same prefix, such as `network.`, or all
+/// kinds if none has that prefix.
 pub fn similar_kinds(unknown: &str) -> String {
     let mut names: Vec<&str> = AnyKind::all().map(AnyKind::name).collect();
     let is_similar = |name: &&str| name.split('.').next() == unknown.split('.').next();

@@ -19,7 +19,7 @@ pub enum Claim {
     Unit(String),
     /// The connections to a peer, which the kernel can redirect to only one proxy.
     Connections {
-        /// The process that holds the network of a container. `None`: the network of the host.
+        /// A process that identifies a container's network namespace. `None`: the host's network.
         sandbox: Option<Process>,
         /// The peer.
         peer: Peer,
@@ -73,7 +73,7 @@ impl fmt::Display for Claim {
     }
 }
 
-/// Refuses the wanted claims if the active fault `id` holds one of them.
+/// Returns an error if a `wanted` claim overlaps one of the claims `held` by the active fault `id`.
 pub fn check_conflict(wanted: &[Claim], id: &str, held: &[Claim]) -> Result<(), String> {
     match held.iter().find(|held| wanted.iter().any(|wanted| wanted.overlaps(held))) {
         Some(claim) => Err(format!("fault {id} already disturbs {claim}: end that fault first")),

@@ -131,7 +131,8 @@ pub(crate) const KINDS: &[FaultKind] = &[
     },
 ];
 
-/// The undo class of proxy faults. They exist only in the proxy's sockets, so they end with it.
+/// The undo class of proxy faults. They exist only in the proxy's sockets, so they end when the
+/// proxy does.
 const PROXY_UNDO: UndoClass = UndoClass::Automatic;
 
 /// Finds a kind of fault by its name.
@@ -224,7 +225,7 @@ pub enum Fault {
         proxy: String,
         /// Whether requests are lost. Otherwise answers are.
         is_upstream: bool,
-        /// The part of the packets, in parts per million.
+        /// The fraction of packets that is lost, in parts per million.
         ppm: u32,
     },
 }

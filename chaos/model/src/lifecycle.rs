@@ -1,28 +1,28 @@
 //! The rules of the fault engine, without I/O: leases, conflicts, the steps of the journal, and the
 //! order of undos (rules R5 and R6).
 //!
-//! The prober, the injector, `probity fault run` and the simulator each drive a [`Lifecycle`]. A
-//! driver takes a [`Step`], carries it out, and reports the result. So every fault is recorded
-//! before it is applied, is undone even if it was applied only in part, and keeps its record until
-//! its undo is verified.
+//! The prober, the injector, `probity fault run` and the simulator are drivers: each has a
+//! [`Lifecycle`], takes a [`Step`] from it, carries the step out, and reports the result. So every
+//! fault is recorded before it is applied, is undone even if it was applied only in part, and keeps
+//! its record until its undo is verified.
 
 use crate::claim::{Claim, check_conflict};
 use crate::lease::Lease;
 
-/// Faults that end together are undone from the newest to the oldest. An older fault waits at most
-/// this long for a newer one, because it must end within its lease plus 1 s.
+/// Limit for how long an undo waits for the undo of a newer fault. Faults that end together are
+/// undone from the newest to the oldest, but each must still end within its lease plus 1 s.
 const TURN_WAIT_US: u64 = 300_000;
 
 /// What a driver must do for a fault.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Step {
-    /// Write to the disk what the undo needs.
+    /// Write the data that the undo needs to disk.
     Record,
     /// Change the host.
     Apply,
     /// Undo as much as was applied, which can be nothing, and verify the result.
     Undo,
-    /// Close the record on the disk.
+    /// Remove the fault's record from the disk, or mark it as undone.
     Forget,
 }
 
@@ -100,7 +100,8 @@ impl Lifecycle {
         Ok(())
     }
 
-    /// Renews a lease. A fault whose lease has expired ends nevertheless.
+    /// Renews a lease. If the lease has already expired, the renewal is too late and the fault
+    /// ends.
     pub fn renew(&mut self, id: &str, lease_us: u64, now_us: u64) {
         self.end_expired(now_us);
         if let Some(at) = self.position(id) {
@@ -135,7 +136,7 @@ impl Lifecycle {
         asked.or(entry.lease.end_reason(now_us))
     }
 
-    /// Takes a step that is due, and the id of its fault.
+    /// Returns a step that is due, with the id of its fault, and marks the step as in progress.
     pub fn take_step(&mut self, now_us: u64) -> Option<(String, Step)> {
         self.end_expired(now_us);
         (0..self.entries.len()).find_map(|at| {
@@ -144,7 +145,8 @@ impl Lifecycle {
         })
     }
 
-    /// Takes the step of one fault, for a driver that has a thread for each fault.
+    /// Like `take_step`, but only for the fault `id`. For a driver that has a thread for each
+    /// fault.
     pub fn take_step_of(&mut self, id: &str, now_us: u64) -> Option<Step> {
         self.end_expired(now_us);
         self.take_step_at(self.position(id)?, now_us)
@@ -167,7 +169,7 @@ impl Lifecycle {
         Some(step)
     }
 
-    /// Takes the result of the step that the driver has carried out.
+    /// Records the result of the step that the driver has carried out, and selects the next step.
     pub fn finish_step(&mut self, id: &str, result: Result<(), String>, now_us: u64) {
         let Some(at) = self.position(id) else { return };
         let entry = &mut self.entries[at];

@@ -29,7 +29,7 @@ pub struct Planned {
 }
 
 /// Plans a game day, or returns all problems. Fault ids are unique within the plan. When the plan
-/// is applied, the name of the game day is put before them.
+/// is applied, each id gets the name of the game day as a prefix.
 pub fn plan(
     scenario: &Resource,
     parameters: &BTreeMap<String, String>,

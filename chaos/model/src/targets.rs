@@ -1,7 +1,8 @@
 //! Chooses the hosts or pods that get the fault of a step.
 //!
-//! Probers announce what their hosts support and allow, and which pods run there. So a plan knows
-//! beforehand which targets would refuse. `percent` and `max` apply to the remaining targets.
+//! Probers announce which faults their hosts support and allow, and which pods run there. So the
+//! planner knows which targets would refuse a fault, and skips them. A target group's `percent` and
+//! `max` apply to the remaining targets.
 
 use std::collections::BTreeMap;
 use std::hash::Hasher;
@@ -14,7 +15,7 @@ use siphasher::sip::SipHasher13;
 use crate::any_kind::AnyKind;
 use crate::host::PodSelector;
 
-/// An error names the reasons of at most this many targets.
+/// Limit for the number of targets whose reason for refusing is listed in an error message.
 const REFUSALS_NAMED_MAX: usize = 3;
 
 /// A host of the fleet.
@@ -52,7 +53,7 @@ impl Candidate {
     }
 }
 
-/// What a step needs of a host.
+/// The fault that a host must support for a step: its kind, parameters and duration.
 pub(crate) struct Need<'s> {
     pub(crate) kind: AnyKind,
     pub(crate) params: &'s BTreeMap<String, String>,

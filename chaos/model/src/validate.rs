@@ -21,7 +21,8 @@ pub struct SpecProblem {
     pub hint: String,
 }
 
-/// The search stops after this many problems, because each one lists all valid alternatives.
+/// Validation stops after this many problems. Each can be long, because it lists all valid
+/// alternatives.
 const PROBLEMS_MAX: usize = 100;
 
 /// Returns the problems of a scenario, at most about `PROBLEMS_MAX`.

@@ -10,16 +10,16 @@ use tokio::sync::watch;
 
 use super::interface::EngineConfig;
 
-/// How often the injector is asked. A plan can name a pod that ended at most this long ago.
+/// How often the injector is asked. The announced list of pods can be out of date by this much.
 const ASK_INTERVAL: Duration = Duration::from_secs(3);
-/// The capability to list the pods of the host.
+/// The name of the capability to list the pods of the host.
 const PODS: &str = "target/pods";
 
 /// What a host supports and allows.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct Announcement {
-    /// The kinds of faults. Host faults are listed only if the prober allows them, because the
-    /// coordinators store the list with every report of the prober.
+    /// The kinds of faults. Host faults are listed only if the prober allows them. This keeps the
+    /// list short, because the coordinators store it with every report of the prober.
     pub capabilities: Vec<Capability>,
     /// The pods that run on the host.
     pub pods: Vec<Pod>,

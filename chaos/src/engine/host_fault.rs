@@ -14,14 +14,14 @@ use tokio::sync::mpsc;
 
 /// How often the injector's lease of 5 s is renewed.
 const RENEWAL: Duration = Duration::from_secs(1);
-/// The renewal interval until the fault has had an effect. It is shorter, because each renewal also
-/// returns the effect so far.
+/// The renewal interval before the fault's first effect is seen. Each renewal returns the effect so
+/// far, so a shorter interval detects the first effect sooner.
 const EARLY_RENEWAL: Duration = Duration::from_millis(200);
-/// How long the thread waits for the engine's permission to inject. The engine sends one every
-/// 20 ms. Without it, the fault is not injected.
+/// How long the thread waits for the engine's permit to inject. The engine sends a permit every
+/// 20 ms. Without one, the fault is not injected.
 const PERMIT_TIMEOUT: Duration = Duration::from_secs(2);
-/// How long the thread waits for a new injector that can verify an undo. systemd restarts the
-/// injector after 1 s.
+/// How long the thread keeps asking for the verification of an undo if the injector has failed.
+/// systemd restarts the injector after 1 s.
 const RESTART_WAIT: Duration = Duration::from_secs(10);
 
 /// What the thread reports to the engine.

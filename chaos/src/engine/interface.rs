@@ -1,4 +1,4 @@
-//! What a prober gives to its fault engine, and what it gets back.
+//! The types that a prober exchanges with its fault engine: configuration, orders and events.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -50,8 +50,8 @@ pub struct FaultEvent {
     pub detail: String,
     /// How reliably the fault is undone.
     pub undo: UndoClass,
-    /// How long ago the change happened, at most. The end of a fault is reported only after its
-    /// verification, and sometimes only by the next process.
+    /// An upper bound for the time since the change. The end of a fault is reported late: after its
+    /// undo is verified, and sometimes only after the prober has restarted.
     pub ago: Duration,
 }
 

@@ -62,7 +62,7 @@ impl ProxyFault {
     }
 }
 
-/// The toxics that have the effect of a fault. `id` distinguishes them from those of other faults.
+/// The toxics that implement a fault. `id` distinguishes them from the toxics of other faults.
 fn toxics(fault: &Fault, id: u64, protocol: Protocol) -> Vec<Toxic> {
     let downstream = |effect| vec![Toxic::always(id, Stream::Downstream, effect)];
     match fault {

@@ -1,5 +1,5 @@
-//! The task of the prober's fault engine. It feeds the rules in [`Lifecycle`] with orders and with
-//! the time, carries out their steps, and reports each change of a fault.
+//! The task of the prober's fault engine. It passes orders and the current time to [`Lifecycle`],
+//! carries out the steps that it returns, and reports each change of a fault.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -24,10 +24,11 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(20);
 const JOURNAL_INTERVAL: Duration = Duration::from_secs(1);
 /// Limit for concurrent faults. It is also the capacity of the queue for their threads' reports.
 const FAULTS_MAX: usize = 256;
-/// How long an engine that stops waits for the injector. The next process verifies the rest.
+/// How long a stopping engine waits for the injector to undo its faults. Any undo that is not
+/// confirmed by then is verified when the prober next starts.
 const STOP_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// What the engine must undo.
+/// The handle of an applied fault, which the engine needs for the undo.
 enum Applied {
     Proxy(ProxyFault),
     Host(HostFault),
@@ -35,7 +36,7 @@ enum Applied {
 
 struct Active {
     order: FaultOrder,
-    /// `None` for a fault on the host.
+    /// The parsed fault if it is a proxy fault. `None` for a fault on the host.
     on_proxy: Option<Fault>,
     applied: Option<Applied>,
     /// The last state that was reported: wanted, active or seen.
@@ -243,7 +244,7 @@ impl Task {
         let result = match active.applied.take() {
             None => Ok(String::new()),
             Some(Applied::Proxy(fault)) => fault.undo(&mut self.proxies).await,
-            // Its thread reports the result.
+            // Dropping the handle starts the undo. The fault's thread reports the result.
             Some(Applied::Host(_)) => return,
         };
         self.on_undone(id, result).await;

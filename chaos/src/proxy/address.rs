@@ -1,4 +1,4 @@
-//! The address that a fault proxy listens on. It also says what the proxy forwards.
+//! The address that a fault proxy listens on, including its protocol: TCP or UDP.
 
 use std::fmt;
 use std::net::SocketAddr;

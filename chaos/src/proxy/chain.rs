@@ -55,7 +55,7 @@ pub(super) enum Cut {
     Reset,
 }
 
-/// One toxic, and what it remembers of its connection.
+/// One toxic, and its state for one connection.
 #[derive(Debug, Clone)]
 struct Stage {
     toxic: Toxic,
@@ -66,7 +66,7 @@ struct Stage {
     first_us: Option<u64>,
     /// How many bytes it let pass.
     passed: u64,
-    /// When a slow toxic has sent everything that it accepted.
+    /// The time at which a bandwidth or slicer toxic will have sent all data that it has accepted.
     free_us: u64,
     /// How long the newest data has to wait for earlier data.
     backlog_us: u64,
@@ -119,9 +119,9 @@ impl Chain {
         self.accepts_at_us = now_us.saturating_add(backlog_us.saturating_sub(BACKLOG_US));
     }
 
-    /// Changes the toxics. Data that waits in the queue leaves when the new toxics say so, counted
-    /// from its arrival. Returns false if the connection must be closed, because a removed toxic
-    /// has discarded data.
+    /// Changes the toxics. Queued data is scheduled again under the new toxics, starting from its
+    /// original arrival time. Returns false if the connection must be closed, because a removed
+    /// toxic has discarded data.
     pub(super) fn change(
         &mut self,
         toxics: &[Toxic],
@@ -153,7 +153,7 @@ impl Chain {
                 Event::Data(_) | Event::End => {
                     self.plan(departure.arrived_us, departure.event, queue);
                 }
-                // The toxic closes the connection again, if it still exists.
+                // If the toxic that queued this close still exists, it queues a new one.
                 Event::Close => {}
             }
         }
@@ -183,7 +183,8 @@ impl Stage {
         }
     }
 
-    /// Whether data is missing, so that the connection cannot continue without the toxic.
+    /// Whether the toxic may have discarded data. If so, the stream has a gap, and the connection
+    /// must close when the toxic is removed.
     fn has_discarded(&self) -> bool {
         match self.toxic.effect {
             Effect::Timeout { .. } => true,
@@ -262,7 +263,8 @@ impl Stage {
         }
     }
 
-    /// Sends data in pieces. Each piece needs some time before it leaves, and a pause after it.
+    /// Sends data in pieces. `size` chooses the size of each piece. For that size, `times_us`
+    /// returns the delay before the piece leaves, and the pause after it.
     fn cut_up(
         &mut self,
         departure: Departure,

@@ -19,7 +19,7 @@ use super::link::Link;
 use super::sockets;
 use super::toxic::{Stream, Toxic};
 
-/// How long looking up the upstream may take, and how long connecting to it may take.
+/// The time-out for resolving the upstream's name and, separately, for connecting to the upstream.
 pub(super) const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// One of the two sockets of a connection.
@@ -34,7 +34,7 @@ impl Side {
         Token(connection as usize * 2 + self as usize)
     }
 
-    /// The number of the connection, and its socket.
+    /// Decodes an epoll token into the number of the connection and the side of the socket.
     pub(super) fn of_token(Token(token): Token) -> (u64, Side) {
         let side = if token % 2 == Side::Client as usize { Side::Client } else { Side::Upstream };
         (token as u64 / 2, side)
@@ -93,7 +93,7 @@ pub(super) struct Connection {
     upstream: Upstream,
     up: Direction,
     down: Direction,
-    /// The current toxics have counted this connection as disturbed.
+    /// Whether this connection has been counted as disturbed since the toxics last changed.
     is_counted: Arc<AtomicBool>,
     wake_us: u64,
 }
@@ -141,7 +141,8 @@ impl Connection {
         deadline_us: Option<u64>,
     ) -> Result<(), Cut> {
         let connected = addresses.find_map(|to| sockets::connect(to, self.up.unsent()).ok());
-        // Without the proxy, the client could not connect. A reset is the closest equivalent.
+        // The upstream is unreachable, but the client is already accepted. A reset is the closest
+        // equivalent of a failed connection attempt.
         let (socket, sent) = connected.ok_or(Cut::Reset)?;
         self.up.mark_sent(sent);
         if sent > 0 {
@@ -168,7 +169,7 @@ impl Connection {
         Ok(())
     }
 
-    /// Notes what the kernel reports about a socket.
+    /// Updates the readiness of one socket from an epoll event.
     pub(super) fn take_event(&mut self, side: Side, event: &Event) {
         match (side, self.upstream.socket()) {
             (Side::Client, _) => self.client.take_event(event),
@@ -182,8 +183,8 @@ impl Connection {
         self.wake_us
     }
 
-    /// Does a limited amount of the work that is possible now. An error says how the connection
-    /// must end.
+    /// Does the work that is possible without waiting, up to a limit per call. An error says how
+    /// the connection must end.
     pub(super) fn advance(&mut self, registry: &Registry) -> Result<Progress, Cut> {
         self.check_handshake()?;
         let wake_us = match self.upstream {

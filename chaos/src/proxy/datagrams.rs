@@ -1,4 +1,4 @@
-//! What toxics do to the datagrams of one client, as a pure calculation.
+//! Computes how toxics delay, drop or duplicate the datagrams of one client, without I/O.
 
 use rand::Rng;
 use rand_chacha::ChaCha8Rng;
@@ -37,7 +37,7 @@ impl DatagramToxics {
                         copies.extend_from_within(..);
                     }
                 }
-                // These only make sense for a stream of bytes, so a proxy for UDP refuses them.
+                // `Noop` does nothing. The others need a byte stream, so a UDP proxy refuses them.
                 Effect::Noop
                 | Effect::Bandwidth { .. }
                 | Effect::SlowClose { .. }

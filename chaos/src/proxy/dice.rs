@@ -28,7 +28,7 @@ impl Dice {
     }
 }
 
-/// A value that varies by at most `by` in either direction.
+/// Returns a random number between `value - by` and `value + by`.
 pub(super) fn vary(rng: &mut ChaCha8Rng, value: u64, by: u64) -> u64 {
     if by == 0 {
         return value;

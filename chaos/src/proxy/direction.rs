@@ -16,11 +16,11 @@ use super::link::Link;
 use super::relay::Relay;
 use super::toxic::{Stream, Toxic};
 
-/// How much data toxics hold back in one direction. The product of rate and delay must fit: 4 MiB
-/// are 40 MB/s with a delay of 100 ms.
+/// Limit for the bytes that toxics hold back in one direction. It also limits throughput: with a
+/// delay of 100 ms, 4 MiB allow 40 MB/s.
 const HELD_BYTES_MAX: usize = 4 << 20;
-/// How much data toxics hold back in all connections of a proxy. Beyond it, a direction reads only
-/// while it holds less than [`CHUNK_BYTES`].
+/// Limit for the bytes that toxics hold back in all connections of a proxy. Beyond it, a direction
+/// reads only while it holds less than [`CHUNK_BYTES`].
 const HELD_BYTES_TOTAL_MAX: usize = 256 << 20;
 /// A direction stops reading while this many pieces wait in its queue.
 const PIECES_MAX: usize = 64 * 1024;
@@ -139,7 +139,8 @@ impl Direction {
         self.chain.is_empty() && self.queue.departures.is_empty()
     }
 
-    /// Reads the data that a new client has sent already, unless toxics must see it.
+    /// Reads the data that a new client has already sent. Does nothing if this direction has
+    /// toxics.
     pub(super) fn read_first(&mut self, from: &mut Endpoint) -> io::Result<()> {
         if !self.is_direct() {
             return Ok(());
@@ -147,7 +148,8 @@ impl Direction {
         self.relay.read_first(from, self.queue.link.counter(self.stream))
     }
 
-    /// The data of [`Direction::read_first`], unless toxics hold it back now.
+    /// The data that [`Direction::read_first`] has read and that is not yet sent. Empty if toxics
+    /// were added meanwhile, because the data has then moved to their queue.
     pub(super) fn unsent(&self) -> &[u8] {
         self.relay.unsent()
     }
@@ -157,8 +159,8 @@ impl Direction {
         self.relay.mark_sent(bytes, self.queue.link.counter(self.stream));
     }
 
-    /// Moves some data. An error says how the connection must end: the other side learns of a
-    /// broken connection by a reset, as without the proxy.
+    /// Moves some data. An error says how the connection must end. If one socket fails, the other
+    /// is reset, so its peer sees a broken connection as it would without the proxy.
     pub(super) fn advance(&mut self, from: &mut Endpoint, to: &mut Endpoint) -> Result<(), Cut> {
         if self.is_finished {
             return Ok(());
@@ -190,7 +192,8 @@ impl Direction {
         sends_at_us.into_iter().chain(cut_at_us).fold(self.receives_at_us(from), u64::min)
     }
 
-    /// When the toxics accept the data that the sender has ready.
+    /// The earliest time to read from the sender. `NEVER` if there is nothing to read, or the queue
+    /// is full.
     fn receives_at_us(&self, from: &Endpoint) -> u64 {
         let can_receive = from.can_read() && !self.has_ended && self.queue.has_room();
         if can_receive { self.chain.accepts_at_us } else { NEVER }

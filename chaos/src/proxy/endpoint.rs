@@ -16,7 +16,7 @@ use socket2::Socket;
 
 use super::buffer::with_buffer;
 
-/// What a read may find.
+/// The expected result of the next read, according to epoll and earlier reads.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Input {
     Nothing,
@@ -156,7 +156,7 @@ impl Endpoint {
         }
     }
 
-    /// Tells the other side that no more data follows, unless it knows already.
+    /// Shuts down the writing half of the socket (FIN). Repeated calls do nothing.
     pub(super) fn close_writing(&mut self) -> io::Result<()> {
         if std::mem::replace(&mut self.output, Output::Closed) == Output::Closed {
             return Ok(());
@@ -164,7 +164,7 @@ impl Endpoint {
         self.socket.shutdown(Shutdown::Write)
     }
 
-    /// With a linger time of zero, the kernel closes with RST instead of FIN.
+    /// Makes the socket close with RST instead of FIN, by setting a linger time of zero.
     pub(super) fn reset_on_close(&self) {
         let _ = self.socket.set_linger(Some(Duration::ZERO));
     }

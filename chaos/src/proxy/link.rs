@@ -35,7 +35,7 @@ pub(super) struct Link {
     pub(super) upstream: String,
     pub(super) seed: u64,
     pub(super) toxics: watch::Receiver<Toxics>,
-    /// The connections or datagrams that the current toxics have affected.
+    /// The number of connections or datagrams that the current toxics were applied to.
     pub(super) disturbed: AtomicU64,
     /// Bytes that toxics hold back, in all connections together.
     pub(super) held_bytes: AtomicUsize,
@@ -68,7 +68,7 @@ impl Link {
         }
     }
 
-    /// Counts a connection as disturbed, unless its other direction or an earlier call has.
+    /// Counts a connection as disturbed, at most once. Both directions share its flag `is_counted`.
     pub(super) fn count_connection(&self, is_counted: &AtomicBool) {
         if !is_counted.swap(true, Ordering::Relaxed) {
             self.disturbed.fetch_add(1, Ordering::Relaxed);
@@ -80,12 +80,13 @@ impl Link {
         u64::try_from(self.start.elapsed().as_micros()).unwrap_or(u64::MAX)
     }
 
-    /// Whether a time since the start of the proxy has come. 0 and [`NEVER`] need no clock.
+    /// Whether the time `at_us`, counted from the start of the proxy, has been reached. For 0 and
+    /// [`NEVER`], the clock is not read.
     pub(super) fn has_reached(&self, at_us: u64) -> bool {
         at_us == 0 || (at_us != NEVER && at_us <= self.now_us())
     }
 
-    /// Waits until a time since the start of the proxy.
+    /// Waits until `at_us`, counted from the start of the proxy.
     pub(super) async fn sleep_until(&self, at_us: u64) {
         // The runtime's timers would round a time that has just passed up to the next millisecond.
         if self.has_reached(at_us) {

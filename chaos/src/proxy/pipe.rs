@@ -26,7 +26,8 @@ fn flags() -> SpliceFFlags {
 }
 
 impl Pipe {
-    /// Fails if the kernel only allows a pipe that is too small to be faster than copying.
+    /// Creates a pipe. Fails if the kernel allows only a small one, which would not be faster than
+    /// copying.
     pub(super) fn new() -> io::Result<Pipe> {
         let (read, write) = nix::unistd::pipe2(OFlag::O_NONBLOCK | OFlag::O_CLOEXEC)?;
         let resize = |bytes| fcntl(&write, FcntlArg::F_SETPIPE_SZ(bytes));

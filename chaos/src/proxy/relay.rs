@@ -1,5 +1,5 @@
-//! Moves one direction of a connection that has no toxics, with as little processor time as
-//! possible.
+//! Forwards the data of one direction of a connection that has no toxics, with as little processor
+//! time as possible.
 //!
 //! Small messages are copied through a buffer that all connections of a thread share. A direction
 //! that moves much data gets a pipe, through which the kernel moves the data without copying it.
@@ -19,7 +19,7 @@ const PIPE_AFTER_BYTES: u64 = 256 * 1024;
 /// How many times a direction reads before other connections have their turn.
 const TURN_READS_MAX: usize = 4;
 
-/// The data that is between the two sockets.
+/// Forwards one direction, and holds the data that was read but not yet written.
 #[derive(Debug, Default)]
 pub(super) struct Relay {
     copied: u64,

@@ -59,8 +59,8 @@ impl Listener {
 pub(super) fn connect(address: SocketAddr, first: &[u8]) -> io::Result<(Socket, usize)> {
     let socket = open(address).inspect_err(warn_if_out_of_files)?;
     if !first.is_empty() {
-        // The last packet of the handshake then waits for the data, and carries it. Without data,
-        // this would delay a server that speaks first by 200 ms.
+        // Delay the last ACK of the handshake, so that it travels with the data. If there were no
+        // data, this would delay a server that speaks first by 200 ms.
         socket.set_tcp_quickack(false)?;
     }
     match socket.connect(&address.into()) {
@@ -97,8 +97,8 @@ fn open(address: SocketAddr) -> io::Result<Socket> {
     let socket = Socket::new(Domain::for_address(address), Type::STREAM.nonblocking(), None)?;
     socket.set_tcp_nodelay(true)?;
     if address.ip().to_canonical().is_loopback() {
-        // BBR, the default of many hosts, paces packets with timers, which packets within a host
-        // do not need. This must come before the handshake, in which BBR turns the pacing on.
+        // Many hosts use BBR congestion control, which paces packets with timers. Loopback needs no
+        // pacing. Switch to Reno before the handshake, in which BBR turns the pacing on.
         let _ = socket.set_tcp_congestion(b"reno");
     }
     Ok(socket)

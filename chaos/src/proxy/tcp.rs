@@ -1,8 +1,8 @@
 //! The fault proxy for TCP. One task owns the listener and all connections of a proxy.
 //!
-//! The task watches their sockets with an epoll instance of its own, which the runtime sees as one
-//! file. With a task for each connection, a short connection took 10 to 20 % more processor time.
-//! In return, one proxy uses at most one core.
+//! The task watches their sockets with its own epoll instance, which Tokio sees as one file
+//! descriptor. With a task for each connection, a short connection took 10 to 20 % more processor
+//! time. The drawback of a single task is that one proxy uses at most one core.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -21,7 +21,7 @@ use super::link::{Link, Toxics};
 use super::sockets::Listener;
 use super::toxic::Toxic;
 
-/// Connections served at the same time. Further ones wait in the kernel's backlog.
+/// Limit for concurrent connections. Further ones wait in the kernel's backlog.
 const CONNECTIONS_MAX: usize = 4_096;
 /// The pause after a failure to accept a connection. The usual cause is that no file descriptors
 /// are left.
@@ -183,7 +183,8 @@ impl Server {
     }
 
     fn open(&mut self, client: socket2::Socket) {
-        // The client may have connected after a change that this turn has not seen.
+        // The toxics may have changed after this turn of the loop began, but before the client
+        // connected. The client must get the new ones.
         self.follow_toxics();
         let (number, upstream, toxics) = (self.next_number, self.upstream, self.toxics.clone());
         self.next_number += 1;
@@ -227,7 +228,7 @@ async fn poll(epoll: &mut AsyncFd<Poll>, events: &mut Events) -> io::Result<()> 
     Ok(())
 }
 
-/// Whether the kernel may have more events.
+/// Whether the event buffer is full, in which case the kernel may have more events.
 fn is_full(events: &Events) -> bool {
     events.iter().count() == events.capacity()
 }

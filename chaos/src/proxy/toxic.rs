@@ -25,8 +25,8 @@ impl Stream {
 /// One disturbance of one direction.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub struct Toxic {
-    /// Identifies the toxic among those of its proxy. A changed toxic keeps its id, so open
-    /// connections continue to count its bytes and times.
+    /// Identifies the toxic among those of its proxy. A changed toxic keeps its id, so its byte
+    /// counts and timers on open connections are not reset.
     pub id: u64,
     /// The direction that it disturbs.
     pub stream: Stream,
@@ -71,7 +71,8 @@ pub enum Effect {
     /// Discards all data, and closes the connection after a time. Its removal also closes the
     /// connection.
     Timeout {
-        /// Counted from when the toxic was first applied to the connection. `None`: never.
+        /// The time until the close, counted from when the toxic was first applied to the
+        /// connection. `None`: the toxic never closes it.
         after_us: Option<u64>,
     },
     /// Resets the connection (RST).
@@ -96,8 +97,9 @@ pub enum Effect {
         /// The number of bytes that pass.
         bytes: u64,
     },
-    /// Loses packets. TCP repeats them, so its data waits until the toxic is removed, as in a
-    /// network that is cut in one direction. On UDP, each datagram is lost with this probability.
+    /// Simulates packet loss. TCP would retransmit lost packets, so TCP data is held back until the
+    /// toxic is removed, as in a network that is cut in one direction. On UDP, each datagram is
+    /// lost with the probability `ppm`.
     Loss {
         /// Parts per million.
         ppm: u32,

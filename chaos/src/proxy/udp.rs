@@ -22,13 +22,13 @@ use super::dice::Dice;
 use super::link::{Link, Toxics};
 use super::toxic::Stream;
 
-/// Clients served at the same time. Datagrams of further ones are lost.
+/// Limit for concurrent clients. Datagrams of further clients are dropped.
 const CLIENTS_MAX: usize = 1_024;
 /// A client that neither sends nor receives for this long is forgotten, as in most firewalls.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(60);
-/// Datagrams of one client that wait for its task. Further ones are lost.
+/// Limit for the datagrams of one client that wait for its task. Further ones are dropped.
 const INBOX: usize = 256;
-/// Datagrams of one client that toxics hold back. Further ones are lost.
+/// Limit for the datagrams of one client that toxics hold back. Further ones are dropped.
 const HELD_MAX: usize = 4_096;
 
 /// Forwards datagrams until the proxy stops.
@@ -105,8 +105,8 @@ async fn connect(upstream: &str) -> io::Result<UdpSocket> {
     Ok(socket)
 }
 
-/// A datagram that leaves later: its time, its number, and whether it goes to the upstream. The
-/// earliest one comes first.
+/// A delayed datagram: (due time, sequence number, whether it goes to the upstream, data).
+/// `Reverse` puts the earliest one at the top of the heap.
 type Held = Reverse<(u64, u64, bool, Bytes)>;
 
 struct Client {
@@ -117,7 +117,8 @@ struct Client {
     dice: Dice,
     active: [DatagramToxics; 2],
     held: BinaryHeap<Held>,
-    /// How many datagrams toxics have held back.
+    /// How many datagrams toxics have held back in total. It is also the next one's sequence
+    /// number.
     held_ever: u64,
 }
 

@@ -22,11 +22,12 @@ const LOOKUP_TIMEOUT: Duration = Duration::from_millis(500);
 /// program uses the proxy's port.
 const ENABLE_RETRY_DELAY: Duration = Duration::from_secs(1);
 
-/// What all proxies of a server have in common.
+/// The settings that all proxies of a server share.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Settings {
     pub(crate) seed: u64,
-    /// Every disturbance by a client ends after this time, unless the client renews it.
+    /// A client's disturbance (a toxic, or a disabled proxy) ends after this time. Changing a toxic
+    /// restarts its time.
     pub(crate) age_max: Duration,
 }
 
@@ -50,13 +51,14 @@ pub(crate) struct ManagedProxy {
     /// When a proxy that a client has disabled is enabled again.
     enable_at: Option<Instant>,
     toxics: Vec<HeldToxic>,
-    /// How many toxics it has had.
+    /// The number of toxics added so far, which is also the id of the next toxic.
     toxics_ever: u64,
-    /// How many times it has started.
+    /// The number of attempts to start the proxy. Each start derives its random seed from this.
     starts: u64,
     /// The bytes that it had moved when it was last stopped, for each direction.
     earlier: [Traffic; 2],
-    /// It belongs to the configuration of a prober, so clients cannot move or delete it.
+    /// Whether a prober's configuration defines the proxy. If so, clients cannot change its
+    /// addresses or delete it.
     is_configured: bool,
     /// A game day's fault is active on the proxy, so clients cannot change it.
     has_fault: bool,
@@ -198,7 +200,7 @@ impl ManagedProxy {
             || listen_address(listen).await.is_ok_and(|found| found.to_string() == self.listen)
     }
 
-    /// What the proxy forwards.
+    /// The protocol that the proxy forwards: TCP or UDP.
     pub(crate) fn protocol(&self) -> Protocol {
         Protocol::split(&self.listen).0
     }
@@ -282,7 +284,7 @@ impl ManagedProxy {
         Ok(())
     }
 
-    /// Removes all toxics, and enables the proxy. The fault of a game day stays.
+    /// Removes all toxics, and enables the proxy. Does nothing while a game day's fault is active.
     pub(super) async fn reset(&mut self) -> Result<(), ApiError> {
         if self.has_fault {
             return Ok(());
@@ -343,7 +345,7 @@ impl ManagedProxy {
         problem.map_or(Ok(()), |why| Err(format!("fault proxy {name:?}: {why}")))
     }
 
-    /// Adds the toxics of a game day. Clients cannot change the proxy until they are removed.
+    /// Adds the toxics of a game day. Clients cannot change the proxy until the fault ends.
     pub(crate) fn begin_fault(&mut self, toxics: Vec<Toxic>) {
         self.has_fault = true;
         if let Some(proxy) = &self.running {
@@ -357,7 +359,7 @@ impl ManagedProxy {
         self.apply_toxics();
     }
 
-    /// The bytes that the proxy has moved in a direction, also before it was disabled.
+    /// The bytes that the proxy has moved in a direction. Disabling the proxy does not reset them.
     pub(super) fn traffic(&self, stream: Stream) -> Traffic {
         let earlier = self.earlier[stream as usize];
         let now = self.running.as_ref().map(|proxy| proxy.traffic(stream)).unwrap_or_default();

@@ -93,7 +93,7 @@ pub(super) struct NamedToxic {
 }
 
 impl NamedToxic {
-    /// Creates a toxic. It disturbs all data to the client, unless the input says otherwise.
+    /// Creates a toxic. By default, it applies to the downstream direction, with a toxicity of 1.
     pub(super) fn new(input: ToxicInput) -> Result<NamedToxic, ApiError> {
         let stream = match input.stream.map(|stream| stream.to_ascii_lowercase()).as_deref() {
             Some("upstream") => Stream::Upstream,

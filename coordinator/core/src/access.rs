@@ -8,14 +8,15 @@ use crate::audit;
 use crate::refusal::refused;
 use crate::state::State;
 
-/// The most tokens that are kept: one for each host that is being added, plus those for reading and
-/// annotating.
+/// Maximum number of stored tokens. Each host that is being added needs one, and there are also
+/// tokens for reading and annotating.
 pub const TOKENS_KEPT: usize = 10_000;
 /// The most revocations that are kept. A revocation is never dropped.
 pub const REVOCATIONS_KEPT: usize = 10_000;
 /// How long a used or expired token is kept, so that an error can say why it is rejected.
 const TOKEN_KEPT_US: i64 = 30 * 86_400 * 1_000_000;
-/// How long the key that used a token may use it again: the first answer may have been lost.
+/// How long a join token can be used again with the same public key. The client may have to retry
+/// because the first response was lost.
 const RETRY_US: i64 = 15 * 60 * 1_000_000;
 
 /// Adds a new token.
@@ -172,8 +173,8 @@ pub(crate) fn use_token(
     Ok(used)
 }
 
-/// Whether `what` looks like a serial number: at least 16 hexadecimal digits. Few names look like
-/// this; to revoke one, the operator sets `Revoke.kind`.
+/// Whether `what` looks like a serial number: at least 16 hexadecimal digits. To revoke a name that
+/// happens to look like this, the operator sets `Revoke.kind`.
 fn is_serial(what: &str) -> bool {
     what.len() >= 16 && what.bytes().all(|b| b.is_ascii_digit() || (b'a'..=b'f').contains(&b))
 }

@@ -14,7 +14,7 @@ use crate::closing::{fold_if_done, merge_counts};
 use crate::state::State;
 use crate::{assign, checks, number_key, rows};
 
-/// The sums of an account, and the difference if they do not add up.
+/// The slot counts of an account. If they do not add up, `unexplained` has the difference.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct AccountView {
     /// Slots that were due.
@@ -23,7 +23,7 @@ pub struct AccountView {
     pub good: u64,
     /// Runs that failed.
     pub bad: u64,
-    /// Slots without a run that counts, by the number of their [`Reason`].
+    /// Slots that are neither good nor bad, keyed by the numeric value of their [`Reason`].
     pub missed: BTreeMap<u32, u64>,
     /// Slots that were due but are not reported yet.
     pub pending: u64,
@@ -31,9 +31,9 @@ pub struct AccountView {
     pub extra: u64,
     /// Good runs that needed more than one attempt.
     pub retried: u64,
-    /// Bad runs, by the number of their [`Reason`].
+    /// Bad runs, keyed by the numeric value of their [`Reason`].
     pub bad_by_reason: BTreeMap<u32, u64>,
-    /// `planned` minus all other sums. Anything but 0 is a bug.
+    /// `planned` minus the good, bad, missed and pending slots. Anything but 0 is a bug.
     pub unexplained: i64,
 }
 
@@ -103,7 +103,7 @@ pub fn of_check(state: &State, check: &str, t: i64) -> AccountView {
     view.finish()
 }
 
-/// The account of a probe, as of time `t`: its checks, and those whose target is gone.
+/// The account of a probe, as of time `t`. It includes the checks whose target no longer exists.
 pub fn of_probe(state: &State, namespace: &str, probe: &str, t: i64) -> AccountView {
     let mut view = AccountView::default();
     for check in checks::of_probe(state, namespace, probe) {

@@ -50,7 +50,8 @@ pub fn put_problems(
     found.chain(policy_problems(change, resource)).collect()
 }
 
-/// Finds the rules of a policy in the change that can never fire for this SLO.
+/// Finds the rules of the SLO's burn rate policy that can never fire for this SLO. Finds none
+/// unless the change puts that policy.
 ///
 /// The search starts from the SLO. A search from each policy through all SLOs would take (policies
 /// x SLOs) steps.
@@ -75,8 +76,9 @@ fn policy_problems(change: &Change<'_>, slo: &Resource) -> Vec<AdmissionProblem>
     rules.rules.iter().enumerate().filter_map(never_fires).collect()
 }
 
-/// Finds the problems that a change causes for a resource that stays in the state. The resource
-/// must not lose what it refers to, and a new policy must work for it.
+/// Finds the problems that a change causes for a stored resource that it neither puts nor deletes.
+/// The change must not delete anything that the resource refers to. For an SLO, the rules of a
+/// changed policy must still be able to fire.
 pub fn stay_problems(
     state: &State,
     change: &Change<'_>,

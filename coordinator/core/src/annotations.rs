@@ -8,8 +8,8 @@ use probity_proto::v1::*;
 use crate::state::State;
 use crate::{audit, events, number_key};
 
-/// How many annotations are kept. When there are more, the namespace with the most annotations
-/// loses its oldest one. So a busy namespace cannot remove those of another.
+/// Maximum number of annotations. When there are more, the namespace with the most annotations
+/// loses its oldest one. So a busy namespace cannot push out the annotations of a quiet one.
 pub const ANNOTATIONS_KEPT: usize = 2_000;
 
 /// The kinds of objects that an annotation can be about.
@@ -59,7 +59,7 @@ fn remove_oldest_of_largest(state: &mut State) {
         let first = (0, annotation.sequence);
         namespaces.entry(&annotation.namespace).or_insert(first).0 += 1;
     }
-    // Of equally large namespaces, the one with the oldest annotation loses it.
+    // If several namespaces have the highest count, the oldest annotation among them is removed.
     let largest = namespaces.values().max_by_key(|(count, first)| (*count, u64::MAX - *first));
     if let Some((_, oldest)) = largest.copied() {
         state.annotations.remove(&number_key(oldest));

@@ -21,8 +21,8 @@ pub const COMMAND_VERSION: u32 = 1;
 
 /// Applies the command at `index` of the log. It never fails: a refusal is a result, too.
 pub fn apply(state: &mut State, index: u64, command: &Command) -> CommandResult {
-    // A command that is too new is refused before it can change the state. Members that know the
-    // newer version refuse it with the same words, so all replicas stay equal.
+    // A command with a newer version than the cluster's is refused without changing the state.
+    // Members that understand that version return the same refusal, so all replicas stay equal.
     if let Some(refused) = refuse_newer_version(state, command) {
         return CommandResult { result: Some(command_result::Result::Refused(refused)) };
     }
@@ -142,7 +142,8 @@ fn abort_game_day(state: &mut State, command: &Command, op: &AbortGameDay) -> Re
     Ok(())
 }
 
-/// Runs the rules that depend on the time that has passed and on what the command changed.
+/// Runs the rules that react to the elapsed time and to the command's changes. `before` is the
+/// state's time before the command.
 fn follow_up(state: &mut State, before: i64) {
     fleet::apply_due_changes(state, before);
     rebalance::continue_rebalance(state);

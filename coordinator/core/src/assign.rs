@@ -67,8 +67,8 @@ pub(crate) fn next_action_at(a: &AssignmentRecord) -> i64 {
     }
 }
 
-/// When the first run with details in the slots `from..to` ended, by the prober's clock. If the row
-/// has no such run, returns when slot `from` was due.
+/// Returns the end time, by the prober's clock, of the first run in the slots `from..to` for which
+/// `row` has details. If there is none, returns when slot `from` was due.
 pub(crate) fn ended_at(a: &AssignmentRecord, row: Option<&ReportRow>, from: u64, to: u64) -> i64 {
     let detail = row.and_then(|r| r.details.iter().find(|d| d.n >= from && d.n < to));
     detail.map_or_else(
@@ -153,7 +153,8 @@ pub fn of_prober<'a>(state: &'a State, prober: &str) -> impl Iterator<Item = &'a
     ids(state, state.index.by_prober.get(prober))
 }
 
-/// Like [`of_prober`], but starts after the assignment `id`, for callers that count in pieces.
+/// Like [`of_prober`], but starts after the assignment `id`, so that a caller can read the
+/// assignments in batches.
 pub fn of_prober_after<'a>(
     state: &'a State,
     prober: &str,

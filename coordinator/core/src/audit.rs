@@ -70,12 +70,12 @@ fn push_kept(field: &mut String, text: &str) {
     }
 }
 
-/// The sequence numbers of all records, grouped into shares: one per namespace, and one each for
-/// cluster-wide records, halts and renewals.
+/// The sequence numbers of all records, in groups (shares) that compete for the limit. There is one
+/// share per namespace, and one each for halts, renewals and other cluster-wide records.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Shares {
     records: BTreeMap<Key, BTreeSet<u64>>,
-    /// The shares by their number of records.
+    /// The size and key of each share, ordered by size.
     sizes: BTreeSet<(usize, Key)>,
 }
 
@@ -84,7 +84,8 @@ impl Shares {
         self.change(&share(record), |records| records.insert(record.sequence));
     }
 
-    /// Among equally large shares, the last one by name loses a record.
+    /// Removes the oldest record of the largest share, and returns its sequence number. Among
+    /// equally large shares, the last one by name is chosen.
     fn take_oldest_of_largest(&mut self) -> Option<u64> {
         let (_, largest) = self.sizes.last()?.clone();
         self.change(&largest, BTreeSet::pop_first)
@@ -103,9 +104,10 @@ impl Shares {
     }
 }
 
-/// The share that a record belongs to: its namespace, or the cluster. Halts and renewals have
-/// shares of their own, because users with a role in one namespace can cause them, too. No
-/// namespace has a name with a slash.
+/// The key of a record's share: its namespace, which is empty for the cluster. Halts and renewals
+/// have their own shares, because a user with a role in only one namespace can cause them, and must
+/// not push out other cluster-wide records. Their keys begin with a slash, so they cannot collide
+/// with a namespace.
 fn share(record: &AuditRecord) -> Key {
     match record.action.as_str() {
         own @ ("halt" | "renew") if record.namespace.is_empty() => Key::from("/") + own,

@@ -1,10 +1,10 @@
 //! Checks everything that a command brings into the replicated state: the rules for names, and size
 //! limits (rule R12).
 //!
-//! Each member keeps the whole state in memory and on disk, so no field may be as long as a
-//! message. A name, an id or a list that is too long is refused, and the sender reads why. Text for
-//! people (a reason, an error) is cut instead: a halt must never fail because its reason is too
-//! long.
+//! Each member keeps the whole state in memory and on disk, so the size limit of a message is too
+//! high for a single field. A name, an id or a list that is too long is refused, with the reason.
+//! Text for people (a reason, an error) is cut instead: a halt must never fail because its reason
+//! is too long.
 //!
 //! The leader calls [`fit`] before it proposes a command, which keeps large commands out of the
 //! log. Apply calls `fit_borrowed` with the same limits: the leader may run another build. Names
@@ -24,39 +24,40 @@ use prost::Message;
 use crate::refusal::refused;
 pub(crate) use crate::shortening::shortened;
 
-/// Names of clusters, and names that a command looks up. A DNS name has the same limit.
+/// Limit for cluster names, and for names that a command looks up. DNS names have the same limit.
 pub const NAME_BYTES_MAX: usize = 253;
-/// Ids of requests, spools, tokens, certificates and traces. Probity's own ids have up to 40 bytes.
+/// Limit for ids of requests, spools, tokens, certificates and traces. Probity's own ids have up to
+/// 40 bytes.
 pub const ID_BYTES_MAX: usize = 128;
-/// Actors, credentials and addresses. An OpenID Connect subject has up to 255 bytes, and its issuer
-/// is stored with it.
+/// Limit for actors, credentials and addresses. An OpenID Connect subject has up to 255 bytes, and
+/// its issuer is stored with it.
 pub const ACTOR_BYTES_MAX: usize = 1_024;
-/// Ids of episodes, which contain the key of a target with escapes.
+/// Limit for the id of an episode, which can contain the escaped key of a target.
 pub const EPISODE_BYTES_MAX: usize = 4_096;
-/// Text for people: reasons, errors, details. Longer text is cut.
+/// Limit for text that people read: reasons, errors, details. Longer text is cut.
 pub const TEXT_BYTES_MAX: usize = 4_096;
-/// Capabilities of a prober. It has one for each kind of probe and fault, which are about fifty.
+/// Maximum number of capabilities of a prober. There is one per kind of probe or fault, about 50.
 pub const CAPABILITIES_MAX: usize = 256;
-/// Fault proxies of a prober.
+/// Maximum number of fault proxies of a prober.
 pub const PROXIES_MAX: usize = 256;
-/// Voters and learners of a cluster.
+/// Maximum number of members (voters and learners) of a cluster.
 pub const MEMBERS_MAX: usize = 64;
 /// The most receivers that a coordinator may report as impossible to notify.
 pub const UNUSABLE_RECEIVERS_MAX: usize = 100;
-/// Roles of a token, and host names in a certificate.
+/// Maximum number of roles of a token. It also limits a token's hosts and a certificate's issuers.
 pub const GRANTS_MAX: usize = 64;
 /// The most targets that a probe may have, even if its `max` is higher.
 pub const TARGETS_MAX: usize = 10_000;
-/// Maintenances of one namespace. Each reported row is compared with the running ones.
+/// Maximum number of maintenances in a namespace. Each reported row is compared with those running.
 pub const NAMESPACE_MAINTENANCES_MAX: usize = 500;
-/// Future windows of one maintenance.
+/// Maximum number of future windows of one maintenance.
 pub const PLANNED_MAX: usize = 16;
 /// Maximum size of each text of an annotation, so that the texts fit into a notification.
 pub const ANNOTATION_BYTES_MAX: usize = 1_000;
-/// The plan of a game day. This is enough for 1,000 faults with some parameters each.
+/// Limit for the encoded plan of a game day: enough for 1,000 faults with some parameters each.
 pub const PLAN_BYTES_MAX: usize = 1 << 20;
 
-/// Names in the selector of a maintenance.
+/// Maximum number of names in the selector of a maintenance.
 pub const SELECTED_NAMES_MAX: usize = 50;
 
 /// Checks one field after the other, and keeps the first problem.
@@ -265,7 +266,7 @@ impl FieldChecks {
     fn plan_maintenance(&mut self, op: &PlanMaintenance) {
         self.at_most("the plan", op.plans.len(), NAMESPACE_MAINTENANCES_MAX, "maintenances");
         for plan in &op.plans {
-            // The present window comes before the planned ones.
+            // The plan can also contain the current window, hence one more than `PLANNED_MAX`.
             self.resource(&plan.namespace, &plan.name).at_most(
                 "the plan of a maintenance",
                 plan.windows.len(),
@@ -472,7 +473,7 @@ pub fn fit(mut command: Command) -> Result<Command, Refused> {
     Ok(command)
 }
 
-/// Does the same as [`fit`], but clones only commands that have texts to cut.
+/// Does the same as [`fit`], but clones the command only if it has texts that may need cutting.
 pub(crate) fn fit_borrowed(command: &Command) -> Result<Cow<'_, Command>, Refused> {
     if command.op.as_ref().is_some_and(has_text) {
         return fit(command.clone()).map(Cow::Owned);

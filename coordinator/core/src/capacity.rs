@@ -13,13 +13,14 @@ use crate::resource_change::{AdmissionProblem, Change, resource_key_of};
 use crate::state::State;
 use crate::table::Key;
 
-/// Resources of one namespace. One apply has at most 10,000.
+/// Maximum number of resources in one namespace. A single apply can contain at most 10,000.
 pub const NAMESPACE_RESOURCES_MAX: usize = 20_000;
-/// Resources of the cluster. One namespace can use only a part of it.
+/// Maximum number of resources in the cluster. One namespace can use only a part of this limit.
 pub const CLUSTER_RESOURCES_MAX: usize = 100_000;
-/// Bytes of the resources of one namespace. One apply creates checks of at most 128 MiB.
+/// Maximum total size of the resources in one namespace. For comparison, a single apply can create
+/// at most 128 MiB of checks.
 pub const NAMESPACE_BYTES_MAX: usize = 256 << 20;
-/// Bytes of all resources.
+/// Maximum total size of all resources in the cluster.
 pub const CLUSTER_BYTES_MAX: usize = 512 << 20;
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -89,8 +90,8 @@ fn bytes(resource: &Resource) -> usize {
     resource.document_json.len() + options
 }
 
-/// Whether these resources fit in any case: the whole cluster stays within the limits of one
-/// namespace. Most changes need only this check, which looks up nothing.
+/// A quick test without lookups: whether the whole cluster, with `puts` added, is still within the
+/// limits for one namespace. If so, no limit can be exceeded. Most changes need only this test.
 fn surely_fit(state: &State, puts: &[Resource]) -> bool {
     let mut size = state.index.sizes.cluster;
     puts.iter().for_each(|new| size.add(bytes(new)));

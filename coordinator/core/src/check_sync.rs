@@ -11,8 +11,8 @@ use probity_proto::v1::*;
 use crate::state::{State, resource_key};
 use crate::{checks, closing, placement, probe_alerts, rebalance, votes};
 
-/// How many checks of removed targets are kept. Beyond that, the oldest are added to the cluster's
-/// account and forgotten.
+/// Maximum number of retired checks, which are the checks of removed targets. Beyond that, the
+/// oldest are deleted, and their counts move to the cluster's account.
 pub(crate) const RETIRED_KEPT: usize = 20_000;
 
 /// Updates the checks of a probe after its resource changed. Removes them if the resource is gone.
@@ -105,8 +105,8 @@ fn remove(state: &mut State, check: &str) {
     probe_alerts::forget(state, check);
 }
 
-/// Keeps the record of a removed target, which may come back and continue its account. If the whole
-/// probe is gone, the account ends.
+/// Keeps the account of a removed target's check, because the target may come back. If the whole
+/// probe is gone, the counts move to the cluster's account instead.
 fn retire(state: &mut State, record: CheckRecord) {
     if state.resources.get(&resource_key("Probe", &record.namespace, &record.probe)).is_none() {
         record.closed.iter().for_each(|closed| closing::fold_closed(state, closed));

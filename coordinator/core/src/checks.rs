@@ -1,7 +1,7 @@
 //! Checks: the pairs of a probe and one of its targets.
 //!
 //! This module finds the checks that exist, and computes those that a probe should have.
-//! `check_sync.rs` makes the two equal.
+//! `check_sync.rs` then creates, changes and removes checks to match.
 
 use probity_proto::check::CheckName;
 use probity_proto::v1::probe_alert::Condition;

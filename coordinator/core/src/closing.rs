@@ -18,8 +18,8 @@ pub(crate) fn end(state: &mut State, id: u64) {
     desired_log::changed(state, &prober, id);
     assign::update(state, id, |a| {
         if a.until_us == 0 {
-            // An assignment that has not begun never gets a slot. Slots that were reported ahead of
-            // log time count as planned.
+            // If the assignment has not begun, it ends at its start and has no slots. Slots that
+            // were already reported ahead of log time stay inside it, so they count as planned.
             let reported =
                 if a.next_n > a.first_n { assign::schedule(a).due(a.next_n - 1) + 1 } else { 0 };
             a.until_us = now.max(a.from_us).max(reported);
@@ -87,7 +87,7 @@ fn merge(into: &mut Account, from: &Account) {
     merge_counts(&mut into.bad_by_reason, &from.bad_by_reason);
 }
 
-/// Adds the counts of reasons.
+/// Adds each reason's count in `from` to `into`.
 pub(crate) fn merge_counts(into: &mut BTreeMap<u32, u64>, from: &BTreeMap<u32, u64>) {
     for (reason, count) in from {
         *into.entry(*reason).or_default() += count;

@@ -5,7 +5,7 @@
 use crate::state::State;
 use crate::{account, alerting, fleet, gameday, maintenance, probe_alerts, rebalance, slo};
 
-/// The next such time, in log time.
+/// The log time at which the leader must propose the next tick, if any.
 pub fn next_deadline(state: &State) -> Option<i64> {
     [
         rebalance::next_deadline(state),

@@ -1,8 +1,8 @@
 //! The desired set of a prober (its assignments and faults), and how it changes.
 //!
-//! A revision identifies one state of all desired sets. It is counted in the replicated state, so
-//! it means the same on every member. A prober can therefore continue at another member from the
-//! revision that it has.
+//! A revision identifies one state of all desired sets. The revision counter is part of the
+//! replicated state, so it means the same on every member. A prober that reconnects to another
+//! member can therefore continue from the revision that it has.
 //!
 //! The changes since a revision come from a log that is not replicated (`desired_log.rs`).
 
@@ -20,8 +20,8 @@ use crate::{assign, checks, gameday, number_key};
 /// The share of good runs that are traced, in parts per million.
 pub const TRACE_PPM: u32 = 10_000;
 
-/// Records that a game day began or ended. The probers that run checks of these probes start or
-/// stop linking its trace.
+/// Records that a game day began or ended. The assignments of these probes count as changed, so
+/// that their probers start or stop linking their runs to the game day's trace.
 pub(crate) fn traces_changed(state: &mut State, namespace: &str, probes: &BTreeSet<String>) {
     let pairs: Vec<(String, u64)> = probes
         .iter()
@@ -62,15 +62,15 @@ pub fn desired_since(state: &State, prober: &str, revision: u64, trace_ppm: u32)
     set
 }
 
-/// The whole set of a prober. It is built in pieces, because it may have tens of thousands of
-/// assignments.
+/// Builds the whole desired set of a prober in batches, because the set may have tens of thousands
+/// of assignments.
 ///
-/// The set has the revision of its first piece. Changes during the later pieces are sent again as
-/// changes since that revision, so the prober misses nothing.
+/// The set has the revision at which the first batch was read. Any later change is sent again as a
+/// change since that revision, so the prober misses nothing.
 #[derive(Debug, Default)]
 pub struct WholeSet {
     set: DesiredSet,
-    /// The last assignment in the set.
+    /// The id of the last assignment that was added.
     after: u64,
 }
 

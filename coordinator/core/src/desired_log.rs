@@ -7,8 +7,8 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use crate::state::State;
 
-/// Number of assignment changes that are remembered per prober. A prober that missed more gets the
-/// whole set, which is about as long.
+/// Maximum number of assignment changes that are remembered per prober. A prober that missed more
+/// gets the whole set, which is then about as large as the list of changes.
 pub const CHANGES_KEPT: usize = 1_024;
 
 /// The recent changes of each prober.
@@ -16,10 +16,10 @@ pub const CHANGES_KEPT: usize = 1_024;
 pub(crate) struct Log {
     /// Changes up to this revision are forgotten.
     floor: u64,
-    /// The newest change that concerns all probers: a new leader, a halt, a game day.
+    /// The revision of the newest change for all probers: a new leader, a halt, a game day.
     everybody: u64,
     probers: BTreeMap<String, Changes>,
-    /// The probers, sorted by their newest change.
+    /// (revision of its newest change, prober), for each prober.
     newest: BTreeSet<(u64, String)>,
 }
 

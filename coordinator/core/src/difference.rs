@@ -8,27 +8,28 @@ use std::borrow::Cow;
 
 use smallvec::SmallVec;
 
-/// Objects inside objects are compared up to this depth; a deeper one is a value like any other.
-/// The limit bounds how many times each byte is read.
+/// Nested objects are compared field by field up to this depth. Deeper objects are compared as a
+/// whole. The limit bounds how many times each byte is read.
 const DEPTH_MAX: usize = 8;
-/// The longest value that is shown in full. A longer one is shown by its beginning and its length.
+/// Maximum size of a value that is shown in full. Longer values show their beginning and length.
 const VALUE_BYTES_MAX: usize = 512;
-/// Length of the part that is shown of a longer value, enough to recognise the value.
+/// How many bytes of a longer value are shown: enough to recognise the value.
 const VALUE_BYTES_SHOWN: usize = 120;
-/// Approximate limit for both sides together. Further fields are only counted.
+/// Approximate size limit for the old and the new side together. Further fields are only counted.
 const BYTES_MAX: usize = 4 * 1024;
-/// Estimated size of a field besides its name and value, and of the length that is shown for a long
-/// value.
+/// Estimated overhead per field, besides its name and value: the punctuation, and the length that
+/// is appended to a shortened value.
 const FIELD_BYTES: usize = 32;
 
-/// Each side begins with this much memory, which is enough for most changes.
+/// Initial capacity of each side's buffer, which is enough for most changes.
 const SIDE_BYTES: usize = 384;
 
 /// The names and values of an object, sorted by name. Most objects need no allocation.
 type Fields<'t> = SmallVec<[(&'t str, &'t str); 8]>;
 
-/// Returns the fields that differ, as the old side and the new side. A missing document is an empty
-/// text, and so is its side. Texts that are not compact JSON objects are compared as one value.
+/// Returns the fields that differ, as two documents: the old side and the new side. Pass an empty
+/// string for a missing document; its side is then empty too. Texts that are not compact JSON
+/// objects are compared as one value.
 pub(crate) fn difference(old: &str, new: &str) -> (String, String) {
     let side = || String::with_capacity(SIDE_BYTES);
     let mut found = Difference { before: side(), after: side(), room: BYTES_MAX, left_out: 0 };
@@ -55,7 +56,7 @@ fn or_empty(document: &str) -> &str {
 struct Difference {
     before: String,
     after: String,
-    /// How many more bytes both sides can get.
+    /// How many more bytes may be added to both sides together.
     room: usize,
     /// How many fields did not fit.
     left_out: usize,
@@ -111,7 +112,7 @@ impl Difference {
         }
     }
 
-    /// Compares two lists without their common beginning and end.
+    /// Adds both lists, without the leading and trailing elements that they have in common.
     fn compare_lists(&mut self, old: &[&str], new: &[&str]) {
         let same = |pairs: &mut dyn Iterator<Item = (&&str, &&str)>| {
             pairs.take_while(|(old, new)| old == new).count()
@@ -134,7 +135,8 @@ fn nothing_like(value: &str) -> &'static str {
     if value.starts_with('{') { "{}" } else { "null" }
 }
 
-/// The value itself, or the beginning of a long value as text.
+/// Returns `value` if it fits, or else a JSON string with its beginning and its length. Subtracts
+/// the bytes that are shown from `room`.
 fn shorten<'v>(value: &'v str, room: &mut usize) -> Cow<'v, str> {
     if value.len() <= VALUE_BYTES_MAX.min(*room) {
         *room -= value.len();
@@ -171,7 +173,7 @@ fn fields(object: &str) -> Option<Fields<'_>> {
     }
     // Documents are sorted already, unless their names have escapes.
     if !fields.is_sorted_by(|a, b| a.0 < b.0) {
-        // Of two fields with one name, the last one counts.
+        // If two fields have the same name, the last one wins.
         fields.reverse();
         fields.sort_by_key(|(name, _)| *name);
         fields.dedup_by_key(|(name, _)| *name);
@@ -211,7 +213,7 @@ fn end_of_value(text: &str, mut at: usize) -> Option<usize> {
     (open == 0).then_some(at)
 }
 
-/// The position after the closing quote of the text that begins at `at`.
+/// The position after the closing quote of the JSON string that begins at `at`.
 fn end_of_text(text: &str, at: usize) -> Option<usize> {
     let bytes = text.as_bytes();
     if bytes.get(at) != Some(&b'"') {

@@ -2,8 +2,8 @@
 //!
 //! The leader queries the source outside the log, and proposes the answer if it differs from the
 //! known set. If the query fails or finds nothing, the known targets stay. If the new set is much
-//! smaller than the present one, it is held until a person accepts it, because an inventory that
-//! lost half of its entries looks the same.
+//! smaller than the present one, it is held until a person accepts it. Probity cannot tell an
+//! intended removal from a broken inventory that lost half of its entries.
 //!
 //! These rules are part of apply, so they are the same on every member and after every change of
 //! leader.
@@ -196,8 +196,8 @@ pub(crate) fn accept(
     Ok(())
 }
 
-/// Makes `targets` the probe's targets. New ones get checks, removed ones lose theirs, and no set
-/// waits any more.
+/// Makes `targets` the probe's targets. New targets get checks, the checks of removed targets are
+/// removed, and any held set is discarded.
 fn take(state: &mut State, mut record: DiscoveryRecord, targets: Vec<Target>) {
     let old: BTreeMap<String, Target> = std::mem::replace(&mut record.targets, targets)
         .into_iter()

@@ -1,4 +1,4 @@
-//! Facts: what a command caused, for parts of the core that only watch.
+//! Facts: the things that happened during a command, recorded for modules that only observe them.
 //!
 //! Rows, verdicts, alerts and the outbox record facts while a command is applied. At the end of the
 //! command, game days read them (see [`crate::gameday`]). So the parts that record facts do not
@@ -14,7 +14,7 @@ use crate::state::State;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Moment {
     pub(crate) at_us: i64,
-    /// How wrong that clock may be.
+    /// The maximum error of that clock.
     pub(crate) clock_error_us: u64,
 }
 
@@ -59,7 +59,7 @@ pub(crate) struct LateSlots {
     count: u64,
     reason: Reason,
     slower_than: u32,
-    /// Whether the outcome was counted before, and is missed(prober_sick) now.
+    /// Whether these slots were already counted, and are now reclassified as missed(prober_sick).
     pub(crate) became_missed: bool,
 }
 
@@ -81,8 +81,8 @@ pub(crate) fn record(state: &mut State, fact: Fact) {
     state.current.facts.push(fact);
 }
 
-/// Records the outcome of slots if it changes the numbers of a game day. Almost no outcome does,
-/// because most arrive on time.
+/// Records a fact for slots that were due before the latest start or end of a game day, because
+/// they can change its numbers. This is rare, because most outcomes arrive on time.
 pub(crate) fn record_late_slots(state: &mut State, span: &SlotSpan<'_>, became_missed: bool) {
     let SlotSpan { assignment, first_n, count, reason, slower_than } = *span;
     if assign::schedule(assignment).due(first_n) < state.index.game_days_until_us {

@@ -28,18 +28,18 @@ use crate::{
 /// How long a returned prober must stay alive before it gets checks again: two leases. Each flap
 /// doubles the time.
 const RETURN_US: i64 = 30 * 1_000_000;
-/// The upper limit of that time.
+/// The upper limit of the wait that starts at `RETURN_US` and doubles with each flap.
 const RETURN_MAX_US: i64 = 600 * 1_000_000;
 /// A prober that stayed alive this long starts again with zero flaps.
 const FLAPS_RESET_US: i64 = 600 * 1_000_000;
-/// How many forgotten probers the state keeps a small record of, with their last accepted row. A
-/// prober that returns may have missed the acknowledgement of that row, and would send it again.
+/// Maximum number of removed probers for which the state remembers the last accepted row. A prober
+/// that returns may have missed the acknowledgement of that row, and would send it again.
 pub const DEPARTED_KEPT: usize = 1_000;
 /// How long to wait before trying again to drop a prober that still has open slots.
 const FORGET_RETRY_US: i64 = 24 * 3_600 * 1_000_000;
 
-/// Applies the changes that became due between `before` and now: probers become eligible or lose
-/// their kept checks, silent probers cause an alert, and old records are dropped.
+/// Applies the changes that became due between `before` and now. Returned probers become eligible.
+/// Silent probers lose the checks that were kept for them, cause an alert, or are forgotten.
 pub(crate) fn apply_due_changes(state: &mut State, before: i64) {
     let now = state.now();
     let turns = state
@@ -279,7 +279,7 @@ fn join(state: &mut State, hello: &ProberHello) {
         Some(old) if old.alive => None,
         Some(old) => {
             prober.since_us = now;
-            // A waiting time makes no sense when no other prober can run the checks.
+            // No wait if the prober has kept its checks, or if no other prober can run them.
             if others && !keeps_checks(&old, now) {
                 prober.flaps = old.flaps.saturating_add(1);
                 let wait =

@@ -22,7 +22,7 @@ use crate::{Key, Record, assign, presence};
 pub(crate) struct Index {
     pub(crate) by_check: BTreeMap<String, BTreeSet<u64>>,
     pub(crate) by_prober: BTreeMap<String, BTreeSet<u64>>,
-    /// Assignments by the time at which they must be looked at, if no row comes before.
+    /// Assignments by their next deadline (`assign::next_action_at`). A new row postpones it.
     pub(crate) attention: BTreeSet<(i64, u64)>,
     /// Probers by the times at which their state changes without a command.
     pub(crate) turns: BTreeSet<(i64, String)>,
@@ -111,8 +111,8 @@ impl Index {
                 )
     }
 
-    /// Adds a game day that has started or ended. Nothing is removed: only the oldest game days
-    /// leave the state.
+    /// Records the start or end of a game day. Nothing needs to be removed later: the index has
+    /// only the latest time, and only the oldest game days leave the state.
     pub(crate) fn add_game_day(&mut self, day: &GameDayRecord) {
         self.game_days_until_us =
             self.game_days_until_us.max(day.started_at_us).max(day.ended_at_us);
@@ -140,12 +140,12 @@ impl Index {
         self.evaluations_due.remove(&(ledger::due_at(ledger), ledger.key()));
     }
 
-    /// Adds the data behind the alerts of a check.
+    /// Adds the time at which the alerts of a check must be evaluated.
     pub(crate) fn add_check_alerts(&mut self, record: &CheckAlertsRecord) {
         self.move_check_alerts(&record.check, NEVER, record.evaluate_at_us);
     }
 
-    /// Removes the data behind the alerts of a check.
+    /// Removes the time at which the alerts of a check must be evaluated.
     pub(crate) fn remove_check_alerts(&mut self, record: &CheckAlertsRecord) {
         self.move_check_alerts(&record.check, record.evaluate_at_us, NEVER);
     }

@@ -1,12 +1,12 @@
-//! Checks that a state fulfils the rules of the design (R1 to R14). Tests and the simulation run
-//! them, and production counts the violations.
+//! Checks that a state satisfies the rules of the design (R1 to R14). Tests and the simulation run
+//! these checks, and production counts the violations.
 //!
 //! Only rules that one state can show are checked here. Other rules need several observations:
 //! replicas agree (R3), acknowledged changes stay (R2), and a host is restored after a fault (R5,
 //! R6). The simulation and the tests on real hosts check these.
 //!
-//! Production checks 200 rows per tick. A check of a large state at once would take as long as an
-//! election.
+//! Production checks 200 table rows per tick. Checking a large state all at once would take as long
+//! as an election.
 
 use probity_proto::check::CheckName;
 use probity_proto::v1::resource::Spec;
@@ -39,7 +39,8 @@ pub fn check(state: &State) -> Vec<Violation> {
     patrol.last_round.into_iter().map(|(_, violation)| violation).collect()
 }
 
-/// How many violations of one round are kept. This is enough to see what is wrong.
+/// Maximum number of violations that are kept from one round (one pass over the whole state). This
+/// is enough to see what is wrong.
 const FOUND_KEPT: usize = 100;
 
 /// Checks a state in small steps while the state changes. Records that are compared with each other
@@ -127,8 +128,8 @@ impl Patrol {
     }
 }
 
-/// Visits records after a key until `look` has counted `rows` rows. Returns the key of the last
-/// record, or `None` at the end of the table.
+/// Calls `look` for the records after the key `after`, until its return values add up to `rows`.
+/// Returns the key of the last visited record, or `None` at the end of the table.
 fn visit_after<R: Record>(
     table: &Table<R>,
     after: Key,
@@ -164,7 +165,7 @@ fn check_small_tables(state: &State, found: &mut Found) {
 struct Found(Vec<(Place, Violation)>);
 
 impl Found {
-    /// Checks one position in a large table, and stores the violations with it.
+    /// Runs the checks in `look`, and tags the violations that they find with `place`.
     fn at(&mut self, place: impl FnOnce() -> Place, look: impl FnOnce(&mut Found)) {
         let before = self.0.len();
         look(self);

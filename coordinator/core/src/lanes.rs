@@ -13,9 +13,9 @@ use crate::slo;
 use crate::state::State;
 use crate::table::{Key, Record, path_key};
 
-/// The most probes, and the most alerts, of one game day that get a lane.
+/// Maximum number of probe lanes of one game day. The same limit applies to its alert lanes.
 const LANES_MAX: usize = 8;
-/// The most entries of a lane: changes of the outcome, or samples of the burn rate.
+/// Maximum number of entries in a lane: changes of the outcome, or samples of the burn rate.
 const ENTRIES_MAX: usize = 200;
 const SAMPLE_PAUSE_US: i64 = 500_000;
 
@@ -64,7 +64,7 @@ pub(crate) fn remove(state: &mut State, plan: &GameDayPlan) {
     }
 }
 
-/// Adds slots to the lanes of the game days in whose time they were due.
+/// Adds slots to the lanes of the game days that were running when the slots were due.
 pub(crate) fn on_slots(state: &mut State, span: &SlotSpan<'_>) {
     if state.game_day_lanes.is_empty() {
         return;

@@ -1,7 +1,7 @@
 //! Records of the coordinators in the cluster: addresses, versions, roles.
 //!
-//! Raft's configuration decides which members vote. Each change of it travels together with one of
-//! these commands.
+//! Raft's configuration decides which members vote. Each change of that configuration is committed
+//! together with one of the commands in this module.
 
 use probity_proto::v1::*;
 
@@ -87,7 +87,7 @@ pub(crate) fn add(state: &mut State, command: &Command, op: &AddMember) -> Resul
     Ok(())
 }
 
-/// The error for a name that is taken, with the command that replaces a lost member.
+/// The error message for a member name that is taken. It shows how to replace a lost member.
 pub fn name_taken(holder: &MemberRecord) -> String {
     format!(
         "the name {:?} belongs to member {:x} at {} (if that one is lost: `probity cluster replace \
@@ -125,7 +125,7 @@ fn retire(state: &mut State, command: &Command, id: u64) {
     if retired.len() > RETIRED_KEPT {
         retired.remove(0);
     }
-    // A member that was to replace the removed one now replaces no member.
+    // If a learner was going to replace the removed member, it has nothing left to replace.
     for key in state.members.keys() {
         if state.members.get(&key).is_some_and(|m| m.replaces == id)
             && let Some(m) = state.members.get_mut(&key)

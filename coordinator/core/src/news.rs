@@ -15,7 +15,7 @@ use crate::{audit, slo};
 /// How many news items are kept. Beyond that, the publishing namespace loses its oldest item. If it
 /// has none, the oldest item of the cluster is removed.
 pub const NEWS_KEPT: usize = 1_000;
-/// How many of them one namespace can have.
+/// Maximum number of news items in one namespace.
 pub const NAMESPACE_NEWS_KEPT: usize = 200;
 
 /// The news of a namespace, oldest first.

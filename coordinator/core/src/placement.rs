@@ -2,9 +2,9 @@
 //! best (`ranking.rs`).
 //!
 //! The cost of a command depends on how many checks move, not on how many exist. When a prober
-//! leaves, only its own checks are placed again. When a prober joins, each check compares it with
-//! the cached scores of its present probers (`CachedScores`), and only checks that want the new
-//! prober are placed again.
+//! leaves, only its own checks are placed again. When a prober joins, its score for each check is
+//! compared with the cached scores of the check's present probers (`CachedScores`). A check is
+//! placed again only if the new prober could be chosen for it.
 
 use std::ops::Bound;
 
@@ -132,9 +132,9 @@ pub(crate) fn place(state: &mut State, fleet: &Fleet, check: &str) {
 /// as it asks for.
 ///
 /// The candidates are the eligible probers, and absent ones that still keep their checks. If none
-/// is suitable, returned probers that still have to wait are used. If those are missing too, the
-/// check stays with its absent probers: they may still be running it (rule R9), or will report that
-/// they were not running.
+/// is suitable, returned probers that still have to wait are used. If none of these is suitable
+/// either, the check stays with its absent probers: they may still be running it (rule R9), or will
+/// report that they were not running.
 fn choose_probers(
     state: &State,
     fleet: &Fleet,
@@ -173,8 +173,8 @@ pub(crate) fn scores_after<'a>(state: &'a State, check: &str) -> ScoreCursor<'a>
 }
 
 impl ScoreCursor<'_> {
-    /// Whether a check may want one of the newcomers. `false` is certain; `true` needs a full
-    /// placement.
+    /// Whether placement might choose one of the newcomers for a check. If not, the check can be
+    /// skipped. Otherwise the caller must place it again to find out.
     pub(crate) fn may_want(&mut self, check: &str, newcomers: &[&Candidate]) -> bool {
         while self.0.next_if(|(other, _)| other.as_str() < check).is_some() {}
         let numbers = self.0.next_if(|(other, _)| *other == check);

@@ -10,7 +10,8 @@ pub(crate) const SILENT_ALERT_AFTER_US: i64 = 600 * 1_000_000;
 /// How long a prober must be silent before its record is dropped, if all its slots are accounted
 /// for. Short-lived probers therefore leave no records behind.
 pub(crate) const FORGET_AFTER_US: i64 = 7 * 24 * 3_600 * 1_000_000;
-/// The value of `kept_until_us` of absent probers while no prober is alive.
+/// A value of `kept_until_us` without an end: while no prober is alive, all absent probers keep
+/// their checks.
 pub(crate) const UNTIL_ANY_RETURNS: i64 = i64::MAX;
 
 /// Whether the prober may be given checks at `now`.

@@ -2,12 +2,13 @@
 //! targets.
 //!
 //! A prober is sick while its own self-check fails. It is also sick while most of its checks fail
-//! on this prober alone. Only checks with at least three probers are compared. One failing check is
-//! a broken path, not a sickness. If all probers of a zone fail alike, the path of the zone is
-//! broken. Users in that zone notice it too, so these runs count.
+//! on this prober alone. Only checks with at least three probers are compared. A single failing
+//! check suggests a broken path to that target, not a sick prober. If all probers of a zone fail
+//! alike, the path of the zone is broken. Users in that zone notice it too, so these runs count.
 //! From the onset of the sickness, runs become missed(prober_sick) (rule R10). This includes runs
-//! that were counted before the sickness was noticed, as far back as the newest outcomes are kept.
-//! A sick prober keeps its checks, because otherwise its recovery could not be noticed.
+//! that were counted before the sickness was noticed, if they are still among the recent outcomes
+//! that each vote keeps. A sick prober keeps its checks, because otherwise its recovery could not
+//! be noticed.
 
 use std::collections::BTreeSet;
 
@@ -19,7 +20,8 @@ use crate::assign::SlotSpan;
 use crate::state::State;
 use crate::{assign, events, facts, history, pair_key, presence, probe_alerts, slo, verdict};
 
-/// How many checks must fail on this prober alone. A single one could be a broken path.
+/// Minimum number of checks that must fail only on one prober before it counts as sick. A single
+/// failing check could be a broken path.
 const ALONE_MIN: usize = 2;
 /// How many other probers must have a vote on a check before it is compared.
 const OTHERS_MIN: usize = 2;
@@ -56,7 +58,7 @@ struct Compared {
     /// When each check that is up elsewhere began to fail here, including those with too few
     /// failures for a vote.
     failing_since: Vec<i64>,
-    /// The longest interval of these checks.
+    /// The longest interval of the checks in `failing_since`.
     interval_us: i64,
 }
 
@@ -116,8 +118,8 @@ fn compare_votes(state: &State, prober: &str) -> Compared {
     found
 }
 
-/// Compares suspicious probers with the others again, after votes on the checks in `turned`
-/// changed.
+/// Compares suspects with the other probers again, after votes on the checks in `turned` changed. A
+/// suspect votes down on one of these checks, or is already sick because it fails alone.
 pub(crate) fn compare_suspects(state: &mut State, turned: &BTreeSet<String>) {
     if turned.is_empty() {
         return;
@@ -153,7 +155,8 @@ pub(crate) fn compare_suspects(state: &mut State, turned: &BTreeSet<String>) {
     }
 }
 
-/// Whether the zone has other probers, and all of them fail alone too.
+/// Whether the prober's zone has other probers, and each of them also fails on most checks while
+/// these are up elsewhere.
 fn whole_zone_fails(state: &State, prober: &ProberRecord) -> bool {
     let zone = prober.labels.get("zone");
     let others = state.probers.iter().filter(|p| {

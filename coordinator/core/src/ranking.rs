@@ -45,11 +45,11 @@ pub(crate) fn prober_count(placement: &Placement) -> usize {
     }
 }
 
-/// The capability for HTTP/3. A prober that does not know HTTP/3 would probe over TCP and report
-/// success.
+/// The capability for HTTP/3. Checks must require it, because a prober that does not know HTTP/3
+/// would probe over TCP and report success.
 const HTTP3: &str = "probe/http3";
-/// Capabilities that a check may require. Options that every older prober rejects by itself are not
-/// listed.
+/// Capabilities that a check may require. An option needs an entry only if an older prober would
+/// silently ignore it instead of rejecting the check.
 const NEEDED: [&str; 1] = [HTTP3];
 
 /// The capabilities that a prober must have to run a check.
@@ -180,8 +180,8 @@ pub(crate) fn selects(placement: &Placement, labels: &BTreeMap<String, String>) 
         .is_none_or(|s| s.match_labels.iter().all(|(k, v)| labels.get(k) == Some(v)))
 }
 
-/// The scores of a check's present probers, to compare a new prober with. Derived and never stored:
-/// a check without them is placed in full.
+/// The scores of a check's present probers, for a quick comparison with a new prober. They are
+/// derived and never stored. If they are missing, the check is placed again from scratch.
 #[derive(Debug, Clone)]
 pub(crate) struct CachedScores {
     hash: u64,
@@ -202,8 +202,9 @@ impl CachedScores {
             return false;
         }
         let (zone, score) = (new.zone_by(spread_by(&self.placement)), mix(self.hash, new.hash));
-        // A prober's rank is the number of better probers in its zone, then its score. The newcomer
-        // is wanted if it ranks before any present prober, whose rank may drop because of it.
+        // Probers are ranked by the number of better probers in their zone, then by score. The
+        // newcomer is wanted if it outranks at least one present prober. The newcomer itself counts
+        // as a better prober for those in its zone with a lower score.
         let better_in_zone = |zone: u64, score: u64, with_new: bool| {
             self.chosen.iter().filter(|(z, s)| *z == zone && *s > score).count()
                 + usize::from(with_new)

@@ -1,12 +1,13 @@
-//! The placement pass: moves checks in pieces after a large change of the fleet.
+//! The placement pass: moves checks in batches after a large change of the fleet.
 //!
 //! One such change can move many thousand checks, and one raft step can contain hundreds of
 //! commands. The command that starts a pass therefore places a limited number of checks. The ticks
 //! after it go once through all other checks, so that no step delays the other members for too
 //! long.
 //!
-//! Architecture invariant: how far a command gets follows from the replicated state alone. The
-//! scores in `state.placed` exist on some replicas only. They save work and never change a result.
+//! Architecture invariant: a command's progress through the pass depends on the replicated state
+//! alone. The scores in `state.placed` exist on some replicas only. They save work and never change
+//! a result.
 //!
 //! One command for all checks of a large fleet would take 0.8 to 4 s, longer than an election.
 
@@ -18,9 +19,10 @@ use crate::ranking::Candidate;
 use crate::state::State;
 use crate::verdict;
 
-/// How many checks one command places: about 50 ms of work.
+/// Maximum number of checks that one command places: about 50 ms of work.
 const PLACED_PER_COMMAND: usize = 1_000;
-/// How many checks one command examines. A replica without cached scores places all of them.
+/// Maximum number of checks that one command examines. A replica without cached scores has to place
+/// each check that it examines.
 const EXAMINED_PER_COMMAND: usize = 2_000;
 /// With more newcomers than this, every check is placed again. Comparing each check with each
 /// newcomer would cost more.
@@ -71,7 +73,7 @@ fn extend_pass(state: &mut State, add_work: impl FnOnce(&mut PlacementPassRecord
     state.passes.put(pass);
 }
 
-/// Does the next piece of the pass, if this command is a tick or has added work to the pass.
+/// Runs the next batch of the pass, if this command is a tick or has added work to the pass.
 pub(crate) fn continue_rebalance(state: &mut State) {
     let Some(mut pass) = state.passes.get("").filter(|_| state.current.pass_goes_on).cloned()
     else {

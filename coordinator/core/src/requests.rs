@@ -47,7 +47,8 @@ pub(crate) fn remember(state: &mut State, command: &Command, result: &CommandRes
     // A `Vec` has no size limit, so the encoding cannot fail.
     let _ = result.encode(&mut request.result);
     state.index.add_request(&request);
-    // An older request with the same time has the same entry in the index.
+    // Remove the index entry of a replaced request, unless it has the same time: then it is the
+    // entry that was just added.
     if let Some(old) = state.requests.put(request).filter(|old| old.at_us != now) {
         state.index.requests.remove(&(old.at_us, old.key()));
     }

@@ -25,7 +25,7 @@ pub struct AdmissionProblem {
     pub hint: String,
 }
 
-/// A change with its keys, which are computed once for all checks.
+/// The puts and deletes of one change, with their keys indexed once for all validations.
 #[derive(Debug, Default)]
 pub struct Change<'a> {
     /// The resources to create or replace.
@@ -38,7 +38,7 @@ pub struct Change<'a> {
 }
 
 impl<'a> Change<'a> {
-    /// If a key is put twice, the last one counts, as in apply.
+    /// Creates a change. If a key is put twice, the last resource wins, as in apply.
     pub fn new(puts: impl Into<Cow<'a, [Resource]>>, deletes: Vec<ResourceKey>) -> Change<'a> {
         let puts = puts.into();
         let mut put_at = BTreeMap::new();

@@ -29,8 +29,9 @@ pub(crate) fn apply(
         let message = format!("{} ({})", problem.message, problem.hint);
         return Err(refused(RefusalCode::Invalid, message));
     }
-    // The change was validated at `base_revision`. At another revision its references are checked
-    // again. If that fails, the retry validates it anew and reports the problems to its author.
+    // The change was validated at `base_revision`. If the resources have changed since then, its
+    // references are checked again. If that fails, the change is refused as a conflict. The retry
+    // then validates it anew, and reports the problems to its author.
     let judged = op.base_revision == state.meta().resource_revision;
     if !judged && !admission::reference_problems(state, &change).is_empty() {
         return Err(refused(RefusalCode::Conflict, "the resources changed meanwhile; try again"));

@@ -14,8 +14,8 @@ use crate::refusal::refused;
 use crate::state::State;
 use crate::{audit, events, gameday};
 
-/// How far log indexes, and so fences and revisions, jump ahead of the backup. It must exceed all
-/// numbers that the old cluster used after the backup.
+/// How far log indexes, and so fences and revisions, jump ahead of the backup. The jump must be
+/// larger than the old cluster's progress after the backup, so that no number is used twice.
 pub const INDEX_JUMP: u64 = 1_000_000_000;
 /// How far the numbers of alert episodes jump ahead of the backup, for the same reason.
 const EPISODE_JUMP: u64 = 1_000_000;

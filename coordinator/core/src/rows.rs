@@ -22,9 +22,9 @@ const ROW_SLOTS_MAX: u64 = 1_000_000;
 /// A row with more entries in `outcomes` is invalid. Each entry covers consecutive slots with the
 /// same outcome.
 const ROW_RUNS_MAX: usize = 10_000;
-/// The most details in one row.
+/// Maximum number of run details in one row.
 const DETAILS_MAX: usize = 16;
-/// The largest size of one detail.
+/// Maximum encoded size of one run detail.
 const DETAIL_BYTES_MAX: usize = 4_096;
 /// How many old spool ids of a prober are kept, so that rows of an old spool are never counted as
 /// new ones.
@@ -59,8 +59,8 @@ fn slots(row: &ReportRow) -> u64 {
     row.outcomes.iter().map(|o| u64::from(o.count)).sum()
 }
 
-/// Answers a prober's hello with the last row that was accepted from its spool. If the prober's
-/// store cannot continue after that row, the store is an outdated copy, such as a restored backup.
+/// Returns the last row that was accepted from a spool, for the answer to a prober's hello. If the
+/// prober's store cannot continue after that row, the store is outdated, such as a restored backup.
 ///
 /// A spool that was replaced by a newer one gets `u64::MAX`: its rows are never accepted again, so
 /// the prober must begin a new one.
@@ -161,8 +161,8 @@ fn runs(reason: Reason, count: u64) -> u64 {
     if reason.class() == Class::Missed { 0 } else { count }
 }
 
-/// Counts the slots between the previous row and this one as missed. The reason depends on whether
-/// the old spool held them or the present one dropped them.
+/// Counts the slots between the previous row and this one as missed. Slots that were due before the
+/// prober replaced its spool get `SpoolReplaced`, and later ones get `SpoolDropped`.
 fn count_gap(state: &mut State, a: &AssignmentRecord, row: &ReportRow) {
     let spool = state.probers.get(&row.prober);
     let spool_since_us =
@@ -201,7 +201,7 @@ fn numbered_outcomes(row: &ReportRow) -> impl Iterator<Item = (Range<u64>, &Outc
     })
 }
 
-/// Counts slots without a run. `slots` must be unknown so far.
+/// Counts `slots` as missed. They must not have been counted before.
 pub(crate) fn count_missed(
     state: &mut State,
     a: &AssignmentRecord,
@@ -211,7 +211,7 @@ pub(crate) fn count_missed(
     count_slots(state, a, slots, Outcome { reason, slower_than: 0, row: None });
 }
 
-/// What was reported for several consecutive slots.
+/// The outcome that several consecutive slots share.
 #[derive(Clone, Copy)]
 struct Outcome<'a> {
     reason: Reason,

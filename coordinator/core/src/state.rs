@@ -26,25 +26,26 @@ pub enum LoadError {
     },
 }
 
-/// What the steps of one command leave for its later steps. It is empty between commands, and never
-/// stored.
+/// Working data that the early steps of a command pass to its later steps. It is empty between
+/// commands, and never stored.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct CurrentCommand {
     /// Number of checks that the command has placed.
     pub(crate) placed_now: usize,
-    /// Whether the command does a piece of the placement pass.
+    /// Whether this command continues the placement pass, which moves checks after a change of the
+    /// fleet (`rebalance.rs`).
     pub(crate) pass_goes_on: bool,
     /// Checks on which a prober's vote changed.
     pub(crate) turned: BTreeSet<String>,
-    /// What happened, for the game days.
+    /// Events of this command that running game days need to know.
     pub(crate) facts: Vec<Fact>,
     /// Prefixes of the ids of episodes whose notifications may now be held back, or released.
     pub(crate) held_alerts: BTreeSet<String>,
 }
 
 impl CurrentCommand {
-    /// Schedules a new check of the holds on the firing alerts of a namespace (`[namespace]`), or
-    /// of one SLO or another source (`[namespace, source]`).
+    /// Marks firing alerts so that their holds are evaluated again. `alerts` selects a namespace
+    /// (`[namespace]`), or one alert source such as an SLO (`[namespace, source]`).
     pub(crate) fn recheck_holds(&mut self, alerts: &[&str]) {
         self.held_alerts.insert(probity_proto::key::prefix(alerts));
     }
@@ -64,7 +65,8 @@ macro_rules! state {
             /// New segments of the history, until the replica takes them. They are not replicated.
             pub(crate) sealed: Vec<SegmentData>,
             hash: u64,
-            /// The change of the hash by the tables that the current round has written completely.
+            /// The amount to add to `hash` for the tables that the current round of writing has
+            /// finished.
             round_sum: u64,
         }
 
@@ -80,17 +82,17 @@ macro_rules! state {
         })*
 
         impl State {
-            /// Begins a round of writing: the changes since the last round began, or every row.
-            /// [`State::drain`] then returns the rows as of now, in pieces. The previous round must
-            /// have been drained completely.
+            /// Begins a round of writing. It covers every row if `all` is set, and otherwise the
+            /// rows that changed since the last round began. [`State::drain`] then returns the rows
+            /// as of now, in pieces. The previous round must have been drained completely.
             pub fn freeze(&mut self, all: bool) {
                 $(self.$field.freeze(all);)*
                 self.round_sum = 0;
             }
 
-            /// The next piece of the round, of about `bytes`, and whether it is the last one. Rows
-            /// are in (table, key) order, except those that have changed since. The last piece
-            /// brings [`State::hash`] up to date.
+            /// Returns the next piece of the round, of about `bytes`, and whether it is the last
+            /// one. Tables come in order. A round of all rows is sorted by key, except for rows
+            /// that changed after the freeze. The last piece brings [`State::hash`] up to date.
             pub fn drain(&mut self, bytes: usize) -> (Vec<Change>, bool) {
                 let (mut left, mut out) = (bytes, Vec::new());
                 $(match self.$field.drain(&mut left, &mut out) {
@@ -182,13 +184,13 @@ state! {
     audit: AuditRecord = 15, key |r| number_key(r.sequence);
     /// The answers to earlier requests, by request id.
     requests: RequestRecord = 16, key |r| Key::from(&r.id);
-    /// Tokens that admit their holders.
+    /// Tokens that give their holders access to the cluster.
     tokens: TokenRecord = 40, key |r| Key::from(&r.id);
     /// Credentials that are rejected.
     revocations: RevocationRecord = 41, key |r| Key::from(&r.subject);
     /// The targets that were discovered for a probe.
     discoveries: DiscoveryRecord = 70, key |r| path_key([&r.namespace, &r.probe]);
-    /// Accounts of targets that are gone from their probes.
+    /// The run counts of targets that were removed from their probes.
     retired_checks: RetiredCheckRecord = 71, key |r| Key::from(&r.check);
     /// Probers that are gone. Only the newest are kept.
     departed: DepartedProberRecord = 73, key |r| Key::from(&r.name);
@@ -196,7 +198,7 @@ state! {
     annotations: AnnotationRecord = 98, key |r| number_key(r.sequence);
     /// News items for the status page. Only the newest are kept.
     news: NewsRecord = 99, key |r| path_key([r.namespace.as_str(), &number_key(r.number)]);
-    /// The windows of maintenances, and for some time those that are over.
+    /// The windows of maintenances. A window stays here for some time after it has ended.
     maintenance_windows: MaintenanceWindowRecord = 95, key |r| crate::maintenance::index::key_of(r);
     /// At most one row: the moves of checks that are still to be done after a change of the fleet.
     passes: PlacementPassRecord = 72, key |_| Key::default();
@@ -211,7 +213,7 @@ state! {
     /// The files of the history, by tier and age.
     history_segments: HistorySegmentRecord = 121,
         key |r| path_key([r.tier().as_str_name(), &number_key(r.number)]);
-    /// One per tier of the history.
+    /// For each tier of the history, the progress of moving closed buckets into segments.
     history_sweeps: HistorySweepRecord = 122, key |r| Key::from(r.tier().as_str_name());
     /// Maintenance windows that have ended. Only the newest are kept.
     past_maintenance: PastMaintenanceRecord = 123,
@@ -287,8 +289,8 @@ impl State {
         }
     }
 
-    /// The state hash as of the last completed round of writing. At equal index it is equal on
-    /// every replica.
+    /// The state hash as of the last completed round of writing. All replicas have the same hash at
+    /// the same log index.
     pub fn hash(&self) -> u64 {
         self.hash
     }

@@ -1,11 +1,13 @@
 //! Sorted tables of records, with a log of changes and a state hash.
 //!
-//! Every change is remembered until it is written. The hash is a sum over the records. So an update
-//! costs only what changed, and the order of changes does not matter.
+//! A table tracks each changed row until the row is written to disk. The state hash is the sum of
+//! the hashes of all rows. So updating it costs time only for the changed rows, and the order of
+//! changes does not matter.
 //!
-//! A large table is written in pieces while it continues to change. A round of writing begins with
-//! a freeze. If a row changes before its turn, its old value is encoded first. So the pieces
-//! together are the rows as of the freeze, and no step waits for all of them.
+//! A large table is written in pieces while it continues to change. Such a *round of writing*
+//! begins with a *freeze*, which fixes the moment that the round describes. If a row is about to
+//! change before the round has reached it, its old value is encoded first. So the pieces together
+//! are the rows as of the freeze, and no single step has to encode the whole table.
 //!
 //! The pieces are needed because writing a table of 200,000 checks at once took longer than an
 //! election.
@@ -48,8 +50,8 @@ pub fn number_key(n: u64) -> Key {
     Key::from_utf8_lossy(&digits)
 }
 
-/// The key of a row that is identified by several names, for example `shop/web`. The parts cannot
-/// run into each other (see [`probity_proto::key`]).
+/// The key of a row that is identified by several names, for example `shop/web`. Different lists of
+/// names always give different keys (see [`probity_proto::key`]).
 pub fn path_key<const N: usize>(parts: [&str; N]) -> Key {
     join(parts, key::SLASH)
 }
@@ -85,7 +87,7 @@ pub struct Change {
 #[derive(Debug, Clone)]
 struct Row<R> {
     record: R,
-    /// The part of this row in the hash when it was last encoded; 0 before the first time.
+    /// The row's contribution to the state hash when it was last encoded; 0 before the first time.
     hash: u64,
     /// The round of its last change; 0 if it has not changed since it was loaded.
     changed: u32,
@@ -97,7 +99,8 @@ struct Row<R> {
 /// The remaining work of a round of writing.
 #[derive(Debug, Clone)]
 enum Rest {
-    /// The ids of the changed rows. Some may be unused or have a newer row, and some occur twice.
+    /// The ids of the changed rows. An id can occur twice. If its row was removed, the id is now
+    /// unused or belongs to a newer row.
     Changed(std::vec::IntoIter<RowId>),
     /// Every row from this bound on.
     All(Bound<Key>),
@@ -138,7 +141,8 @@ pub struct Table<R> {
     removed: Vec<(Key, u64)>,
     /// The round that new changes belong to.
     round: u32,
-    /// The previous round, until it is written completely.
+    /// The round that is being written, which is the one before `round`. `None` once it is
+    /// complete.
     frozen: Option<Frozen>,
     /// Grows with each change.
     revision: u64,
@@ -250,9 +254,9 @@ impl<R: Record> Table<R> {
 
     /// Removes a record, and keeps its memory for the next [`Table::blank`].
     ///
-    /// A full log, such as the audit, removes its oldest record for each new one. If that memory
-    /// were freed, the allocator would use it next, although the processor no longer has it in its
-    /// cache.
+    /// A table at its size limit, such as the audit log, removes its oldest record for each new
+    /// one. If that memory were freed, the allocator would hand it out for the next allocation.
+    /// That is slow, because such old memory has left the processor's cache.
     pub(crate) fn recycle(&mut self, key: &str) {
         self.spare = self.remove(key);
     }
@@ -308,8 +312,9 @@ impl<R: Record> Table<R> {
         self.rows.find(key).is_some()
     }
 
-    /// Begins a round of writing: the changes since the last round, or every row. The last round
-    /// must be complete. A key that was removed and added again occurs twice, first as removed.
+    /// Begins a round of writing. It covers every row if `all` is set, and otherwise the changes
+    /// since the last round, which must be complete. A key that was removed and added again occurs
+    /// twice, first as removed.
     pub(crate) fn freeze(&mut self, all: bool) {
         self.round += 1;
         let changed = std::mem::take(&mut self.dirty);

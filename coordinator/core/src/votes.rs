@@ -24,8 +24,8 @@ pub const DETAILS_KEPT: usize = 4;
 /// the verdict.
 pub(crate) fn on_slots(state: &mut State, span: &SlotSpan<'_>, row: Option<&ReportRow>) {
     let a = span.assignment;
-    // Most rows belong to open assignments. Rows of an ended one count only if the prober runs the
-    // check again.
+    // Most rows belong to open assignments. Rows of an ended assignment affect the vote only if the
+    // prober has a new assignment for the same check.
     if a.until_us != 0 && !assigned(state, &a.check, &a.prober) {
         return;
     }
@@ -65,8 +65,8 @@ pub(crate) fn on_slots(state: &mut State, span: &SlotSpan<'_>, row: Option<&Repo
     verdict::update(state, &a.check, seen_at_us, row.map_or(0, |r| r.clock_error_us));
 }
 
-/// Updates the streaks. Returns the vote that they lead to, and after how many of these slots it
-/// changed.
+/// Updates the voter's counts of consecutive good, bad and missed runs. Returns the resulting vote,
+/// and how many of these slots it takes to reach that vote.
 fn count_streak(
     voter: &mut VoterRecord,
     span: &SlotSpan<'_>,
@@ -125,7 +125,8 @@ pub(crate) fn drop_unassigned(state: &mut State, check: &str) {
     }
 }
 
-/// Keeps the newest outcomes. Operators read them, and a later sickness recounts them.
+/// Keeps the newest outcomes, for operators to read. If the prober later turns out to be sick, they
+/// are also needed to recount its runs as missed.
 fn keep_outcome(voter: &mut VoterRecord, span: &SlotSpan<'_>) {
     let count = u32::try_from(span.count).unwrap_or(u32::MAX);
     match voter.recent.last_mut() {

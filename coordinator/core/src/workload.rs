@@ -1,8 +1,8 @@
 //! Estimates how much work a command is.
 //!
 //! A member applies most commands in less than a millisecond. An `apply` of 10,000 resources takes
-//! as long as an election, so the member must know this before it begins
-//! (`replica/src/apply_job.rs`).
+//! as long as an election. The member must recognise such a command in advance, to apply it on
+//! another thread (`replica/src/apply_job.rs`).
 
 use probity_proto::v1::command::Op;
 use probity_proto::v1::resource::Spec;

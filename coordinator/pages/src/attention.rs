@@ -20,7 +20,7 @@ pub(crate) fn source(alert: &Metadata) -> (AlertSource<'_>, &str) {
     (AlertSource::parse(source), rule)
 }
 
-/// What an alert is about, in words.
+/// Names the subject of an alert for display, such as `checkout` or `prober fra-1`.
 pub(crate) fn subject(source: AlertSource<'_>) -> String {
     match source {
         AlertSource::Slo(name) | AlertSource::Probe { probe: name, .. } => text(name),
@@ -152,7 +152,8 @@ pub(crate) fn outage(probe: &Object<Probe>, now: Now<'_>) -> String {
     format!("{} has been down for {since}{space}{place}.", capitalized(&name))
 }
 
-/// From where a probe is down: `in all 5 zones`, `in fra and ams`. Empty if there is one zone.
+/// Says from where a probe is down: `in all 5 zones`, `in fra and ams`, or `from fra only` if its
+/// verdict is still up. Empty if the probe runs in only one zone.
 pub(crate) fn place(probe: &Probe) -> String {
     let cut_off = probe.cut_off().map(|v| if v.zone.is_empty() { &*v.prober } else { &*v.zone });
     let cut_off: BTreeSet<&str> = cut_off.collect();

@@ -1,7 +1,7 @@
 //! Buttons that change something, for the viewers who may use them.
 //!
-//! The script sends a form with `data-post` as JSON to that address, after it has asked the
-//! question in `data-ask`. The server checks the roles again.
+//! If a form has `data-post`, the page's script sends it as JSON to that address. If the form also
+//! has `data-ask`, the viewer must first confirm that question. The server checks the roles again.
 
 use std::collections::BTreeSet;
 
@@ -11,7 +11,8 @@ use probity_core::alerting::AlertSource;
 use crate::view::{Episode, GameDay, Object};
 use crate::words::text;
 
-/// The namespaces in which a viewer has a role. `None` means all. The default is empty.
+/// The namespaces in which a viewer has a role. `None` means all namespaces. The default is the
+/// empty set.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct Namespaces(pub Option<BTreeSet<String>>);
 
@@ -39,7 +40,8 @@ pub struct Permissions {
     pub publish: Namespaces,
     /// Where the viewer may write notes.
     pub annotate: Namespaces,
-    /// Where the viewer may abort a game day. This role in any one namespace allows a halt.
+    /// Where the viewer may abort a game day. A viewer with this role in at least one namespace may
+    /// also halt all faults of the cluster.
     pub end_faults: Namespaces,
 }
 

@@ -15,7 +15,7 @@ type Rows = Vec<Vec<String>>;
 /// The overview without markup.
 #[derive(Debug, Clone)]
 pub struct Digest {
-    /// How much attention it needs.
+    /// How much attention the overall state needs.
     pub tone: Tone,
     /// The headline: the overall state in one sentence.
     pub sentence: String,

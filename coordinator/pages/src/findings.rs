@@ -15,7 +15,7 @@ use crate::trends::Trend;
 use crate::view::{Alert, Annotation, Episode, GameDay, List, Maintenance, Object, Probe, Slo};
 use crate::words::{capitalized, text};
 
-/// What the first page shows.
+/// The data of the overview page.
 #[derive(Debug, Clone, Default)]
 pub struct Overview {
     /// The viewer's search.
@@ -24,9 +24,10 @@ pub struct Overview {
     pub total: usize,
     /// How many of them are down.
     pub down: usize,
-    /// The first probes that are not up. Those that are down come first.
+    /// The probes in trouble, up to a limit: down, unknown, or unreachable from some places. Those
+    /// that are down come first.
     pub troubled: Vec<Object<Probe>>,
-    /// How many more of them there are.
+    /// The number of probes in trouble that did not fit into `troubled`.
     pub troubled_more: usize,
     /// The probes that are up, by the name of their group.
     pub groups: BTreeMap<String, Group>,
@@ -127,9 +128,9 @@ pub(crate) struct Findings<'a> {
     /// The alerts that need a person at once, one for each probe. Unhandled alerts come first, then
     /// those whose probe is down, then the oldest.
     pub(crate) urgent: Vec<Firing<'a>>,
-    /// The other alerts.
+    /// The firing alerts that are not urgent.
     pub(crate) tickets: Vec<Firing<'a>>,
-    /// Urgent alerts that do not match the search.
+    /// The number of urgent alerts that do not match the search.
     pub(crate) elsewhere: usize,
     /// Probes in trouble without an urgent alert.
     pub(crate) probes: Vec<&'a Object<Probe>>,
@@ -157,8 +158,8 @@ impl<'a> Findings<'a> {
         Findings { urgent, tickets, elsewhere, probes }
     }
 
-    /// The other urgent alerts, if only the first one is about a probe that is down. The head
-    /// mentions them in its second line.
+    /// Returns the urgent alerts after the first, if only the first is about a probe that is down.
+    /// Otherwise returns none. The page's head mentions these alerts in its second line.
     pub(crate) fn beside_the_outage(&self) -> &[Firing<'a>] {
         match &self.urgent[..] {
             [first, rest @ ..] if first.is_down() && !rest.iter().any(Firing::is_down) => rest,

@@ -17,7 +17,7 @@ use crate::words::{between, count, names, text, thousands};
 /// With more probers than this, the zones are collapsed at first.
 const UNFOLDED_MAX: usize = 20;
 /// With more probers than this, each zone links to its probers instead of listing them, which keeps
-/// the page small. Also the most zones that are shown.
+/// the page small. This is also the maximum number of zones on the page.
 const LISTED_MAX: usize = 200;
 const PROBERS: Columns =
     Columns("of-probers", &["Prober", "Health", "Version", "Checks", "Lag", "May inject"]);

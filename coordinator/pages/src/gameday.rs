@@ -1,4 +1,4 @@
-//! The pages of game days: would we have known in time?
+//! The page and the report of a game day. They show whether an alert reached its receivers in time.
 
 mod chart;
 
@@ -60,8 +60,8 @@ pub fn gameday(site: &Site, day: &Object<GameDay>, all: &List<GameDay>) -> Strin
     document(site, &head, &main)
 }
 
-/// Shows the command that runs the scenario again. Pages can only end faults, not start them,
-/// because the command shows its plan first.
+/// Shows the CLI command that runs the scenario again. Pages can only end faults. Starting them
+/// needs the CLI, which first shows the plan to the operator.
 fn again(day: &Object<GameDay>) -> Markup {
     let (scenario, namespace) = (text(&day.status.scenario), text(&day.metadata.namespace));
     html! {
@@ -138,7 +138,8 @@ fn body(day: &GameDay, trend: &Markup, now: Now<'_>) -> Markup {
     }
 }
 
-/// The time until the notification in the newest runs of the same scenario.
+/// A table that compares the newest game days of the same scenario by their time from the fault to
+/// the notification.
 fn trend(day: &GameDay, all: &List<GameDay>, now: Now<'_>) -> Markup {
     const SHOWN: usize = 8;
     let same = all.items.iter().filter(|other| other.status.scenario == day.scenario);
@@ -265,7 +266,7 @@ fn how_to_page_sooner(day: &GameDay) -> Markup {
 }
 
 fn expected(day: &GameDay) -> Markup {
-    // Only a game day that passed or failed has its expectations judged.
+    // In a game day that neither passed nor failed, an unmet expectation is shown as unknown.
     let is_judged = matches!(day.result.as_str(), "passed" | "failed");
     let limit = |m: &Measured| m.within_seconds.map_or_else(|| text(&m.limit), duration);
     let value = |m: &Measured| m.measured_seconds.map_or_else(|| text(&m.text), duration);

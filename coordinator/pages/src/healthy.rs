@@ -12,18 +12,18 @@ use crate::words::{count, text, thousands};
 
 /// If at most this many probes are up, the overview shows the last 24 hours of each.
 pub const TRENDS_MAX: usize = 100;
-/// How many names all groups show together, so that the page stays small.
+/// Maximum number of probe names in all groups together, so that the page stays small.
 const NAMES_MAX: usize = 400;
 /// A group is drawn as at most this many columns of 8 dots. If the largest group does not fit, each
 /// dot stands for several probes.
 const COLUMNS_MAX: usize = 110;
 
-/// Probes that belong together.
+/// The probes of one namespace, service, team or zone on the overview.
 #[derive(Debug, Clone, Default)]
 pub struct Group {
     /// How many are up.
     pub count: usize,
-    /// The first of them: namespace and name.
+    /// The namespaces and names of the first probes that are up.
     pub first: Vec<(String, String)>,
     /// How many are down.
     pub down: usize,
@@ -37,7 +37,7 @@ impl Group {
     }
 }
 
-/// Draws the groups of `up` probes.
+/// Draws the groups of healthy probes. `up` is the total number of these probes.
 pub(crate) fn healthy(
     up: usize,
     groups: &BTreeMap<String, Group>,

@@ -1,6 +1,7 @@
 //! The answer of `/api/v1/history`: columns of equal length, with one value for each step of time.
 //!
-//! The coordinator fills these types, so a page gets thousands of numbers without JSON in between.
+//! The coordinator fills these types directly, so a page gets its thousands of numbers without
+//! encoding and parsing JSON.
 
 use std::collections::BTreeMap;
 
@@ -21,11 +22,11 @@ pub struct History {
     pub zones: Vec<Series>,
     /// How many targets of the probe are not included, because it has too many.
     pub targets_left_out: usize,
-    /// How many of the needed files this coordinator does not have.
+    /// How many of the segment files for this period are missing on this coordinator.
     pub missing_files: usize,
 }
 
-/// Durations in seconds. A step without a good run has none.
+/// A duration in seconds for each step. `None` for a step without a good run.
 pub type Durations = Vec<Option<f64>>;
 
 /// The runs from one zone, or from all.
@@ -38,17 +39,17 @@ pub struct Series {
     pub good: Vec<u64>,
     /// Runs that failed, without the excused ones.
     pub bad: Vec<u64>,
-    /// Slots without a run that counts.
+    /// Missed slots: there was no run, or its outcome does not count.
     pub missed: Vec<u64>,
     /// Runs that failed during a maintenance that is excluded from budgets.
     pub excused: Vec<u64>,
-    /// The median of the good runs.
+    /// The median duration of the good runs.
     pub p50_seconds: Durations,
     /// Their 95th percentile.
     pub p95_seconds: Durations,
     /// Their 99th percentile.
     pub p99_seconds: Durations,
-    /// The mean of each phase that occurs.
+    /// The mean duration of each phase of a run, such as `connect`. Unused phases are left out.
     pub phase_seconds: BTreeMap<&'static str, Durations>,
 }
 

@@ -34,13 +34,13 @@ pub struct Incident {
     pub probe: Option<Object<Probe>>,
     /// The events of this probe.
     pub around: Surroundings,
-    /// Its runs from before the incident until after it.
+    /// The history of that probe, from before the incident until after it.
     pub history: History,
-    /// The SLO that it is about, and when its budget was spent.
+    /// The SLO that the incident is about, and the history of its budget.
     pub slo: Option<(Object<Slo>, Spending)>,
-    /// The annotations `steps` of the probe, the SLO and the policy.
+    /// The instructions in the `steps` annotation of the probe, the SLO and the policy.
     pub steps: Vec<String>,
-    /// The notes of the people who work on it.
+    /// The notes of the people who work on the incident.
     pub notes: Vec<Object<Annotation>>,
     /// Links to further information.
     pub links: Vec<Link>,
@@ -93,7 +93,8 @@ pub fn incident(site: &Site, view: &Incident) -> String {
     let main = html! {
         div.inc {
             div {
-                // Updates match by position: the empty section keeps forms and typed text in place.
+                // Live updates match elements by position. The hidden placeholder keeps the later
+                // sections in place, so text typed into their forms is not lost.
                 @if episode.resolved_at.is_none() { (advice.draw()) } @else { section hidden {} }
                 (why(view, now))
                 (timeline(view, &note_form(&site.may, &view.episode), now))
@@ -114,7 +115,8 @@ pub fn incident(site: &Site, view: &Incident) -> String {
     document(site, &head, &main)
 }
 
-/// The newest runs of each prober. After the incident, the history of each zone.
+/// Shows from where the probe fails: the newest runs of each prober while the incident is open, and
+/// the history of each zone afterwards.
 fn for_whom(view: &Incident, now: Now<'_>) -> Markup {
     let mut axis = Axis::of(&view.history);
     axis.add_events(&view.around.events, now);

@@ -4,8 +4,8 @@
 //! a thin flat line, and problems stand out. Colour is never the only signal: a shape or a word
 //! says the same.
 //!
-//! All texts come from people, probers and targets, so templates escape them. The pages need no
-//! `style` attribute and no script in the document, so their policy allows neither
+//! All texts come from people, probers and targets, so templates escape them. The pages use neither
+//! `style` attributes nor inline scripts, so their content security policy forbids both
 //! ([`CONTENT_POLICY`]). Without the script, each page still shows everything.
 
 mod attention;
@@ -62,7 +62,8 @@ pub const STYLE: &str =
     concat!(include_str!("style.css"), include_str!("charts.css"), include_str!("site.css"));
 /// The script of all pages. It adds live updates, keyboard shortcuts, and the sending of forms.
 pub const SCRIPT: &str = concat!(include_str!("live.js"), include_str!("charts.js"));
-/// Allows only [`STYLE`] and [`SCRIPT`], from the server itself.
+/// The `Content-Security-Policy` header. It allows only [`STYLE`] and [`SCRIPT`], from the server
+/// itself.
 pub const CONTENT_POLICY: &str = "default-src 'none'; style-src 'self'; script-src 'self'; \
                                   connect-src 'self'; img-src data:; form-action 'self'; \
                                   base-uri 'none'; frame-ancestors 'none'";

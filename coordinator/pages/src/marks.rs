@@ -1,5 +1,5 @@
-//! Drawings that several pages use. SVG marks stretch with the page, text does not: positions are
-//! percentages.
+//! Drawings that several pages use. Their positions are percentages, so shapes stretch with the
+//! page while text keeps its size.
 
 use jiff::Timestamp;
 use maud::{Markup, html};
@@ -10,7 +10,8 @@ use crate::times::Now;
 use crate::view::{Outcomes, Voter};
 use crate::words::{reason, text};
 
-/// A sentence in which text between backticks is a command. Commands keep their plain spaces.
+/// Renders a sentence, with the text between backticks as code. Code gets no non-breaking spaces,
+/// so that a copied command works.
 pub(crate) fn with_commands(line: &str) -> Markup {
     html! {
         @for (i, part) in line.split('`').enumerate() {
@@ -30,7 +31,7 @@ pub(crate) enum Mark {
     Soon,
     /// Too little data.
     Unknown,
-    /// Over.
+    /// A problem that has ended.
     Past,
     /// Caused by a game day.
     Made,
@@ -62,7 +63,8 @@ fn newest(voter: &Voter) -> Vec<&str> {
     all[all.len().saturating_sub(RUNS_SHOWN)..].to_vec()
 }
 
-/// The newest runs of a prober, one stroke each: short is good, tall is bad, and a gap is missed.
+/// Draws the newest runs of a prober: a short stroke for a good run, a tall one for a bad run, and
+/// a gap for a missed run.
 pub(crate) fn ticks(voter: &Voter) -> Markup {
     let shown = newest(voter);
     let (mut good, mut bad) = (String::new(), String::new());
@@ -136,7 +138,7 @@ pub(crate) const HORIZON_S: i64 = 12 * HOUR_S;
 
 /// The height of a bar's row, in pixels.
 const ROW: usize = 17;
-/// How many characters of a name are beside its bar.
+/// Maximum number of characters in the label of a bar.
 const NAME_MAX: usize = 32;
 
 /// The last 12 hours: a row for each problem, maintenance and game day, and a mark for each change.

@@ -99,7 +99,8 @@ fn calm(now: Now<'_>, view: &Overview, found: &Findings<'_>) -> (Tone, String, S
             say(Tone::Finding, &title, format!("{title} can wait until tomorrow."))
         }
         (_, _, [_, ..]) => {
-            // Down probes are listed first, so the probes that were left out are unknown, too.
+            // The list has the down probes first, and shows none here. So the probes that did not
+            // fit into it are counted as unknown, too.
             let count = unknown.len() + view.troubled_more;
             let who = names_of(&unknown, count);
             let verb = if count == 1 { "is" } else { "are" };

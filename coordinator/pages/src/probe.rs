@@ -41,7 +41,7 @@ pub struct ProbePage {
     pub hours: History,
     /// The range that the viewer has chosen.
     pub chosen: History,
-    /// The key of this range in [`RANGES`]. Empty if the viewer has selected the range in a chart.
+    /// The key of the chosen range in [`RANGES`]. Empty if the viewer selected it in a chart.
     pub range: &'static str,
 }
 
@@ -96,7 +96,8 @@ pub fn probe(site: &Site, view: &ProbePage) -> String {
     document(site, &head(view, now), &main)
 }
 
-/// A part of the page that an update can leave out.
+/// Wraps a part of the page that is drawn from the history. With `keeps_history`, the part is left
+/// empty and marked so that the browser keeps its old content.
 fn of_history(view: &ProbePage, id: &str, draw: impl FnOnce() -> Markup) -> Markup {
     html! { div id=(id) data-keep[view.keeps_history] { @if !view.keeps_history { (draw()) } } }
 }
@@ -184,7 +185,7 @@ fn check_mark(check: &Check) -> Mark {
     }
 }
 
-/// What each prober saw last.
+/// A table of the probers, each with its newest runs.
 fn probers(checks: &[Check], now: Now<'_>) -> Markup {
     const SHOWN: usize = 12;
     let voters = || checks.iter().flat_map(|check| &check.probers);

@@ -105,7 +105,7 @@ pub(crate) fn newest_bad_runs(
 ) -> Markup {
     const SHOWN: usize = 8;
     let mut bad = bad_runs(checks);
-    // Only the first run of an outage traces the path, so it must not fall off the list.
+    // Only the first run of an outage traces the network path, so keep that run in the list.
     if let Some(traced) = bad.iter().position(|(_, run)| !run.path.is_empty()) {
         bad.swap(traced.min(SHOWN - 1), traced);
     }
@@ -150,14 +150,14 @@ fn bar(run: &Run, longest: f64) -> Markup {
     }
 }
 
-/// The class of a phase. It has the same colour in all drawings.
+/// The CSS class of a phase, which gives the phase the same colour in all drawings.
 fn phase_class(name: &str) -> String {
     let known = probity_core::history::PHASES.iter().position(|phase| *phase == name);
     format!("ph{}", known.unwrap_or(3))
 }
 
 fn details(run: &Run, trace_url: &str, now: Now<'_>) -> Markup {
-    // A prober sends the id, so it may be any text.
+    // The trace id comes from a prober and could be any text, so only hex digits go into a link.
     let has_link = !trace_url.is_empty() && run.trace_id.bytes().all(|b| b.is_ascii_hexdigit());
     html! {
         div.detail {

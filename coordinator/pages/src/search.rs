@@ -12,7 +12,7 @@ pub enum Grouping {
     Service,
     /// The label `team`.
     Team,
-    /// The zones of its probers.
+    /// The zones of the probers that run a probe.
     Zone,
 }
 
@@ -67,7 +67,7 @@ impl Search {
         format!("/probes{}", &Search { words, by: self.by }.path()[1..])
     }
 
-    /// The address of the first page with this search.
+    /// The address of the overview with this search.
     pub(crate) fn path(&self) -> String {
         let mut path = format!("/?by={}", self.by.word());
         if !self.words.is_empty() {

@@ -9,7 +9,7 @@ use crate::times::{Now, Zone, clock};
 use crate::view::{Member, Metadata, Status};
 use crate::words::{capitalized, count, duration, text, thousands};
 
-/// What every page needs to know.
+/// The data that all pages share: the cluster's status and the viewer's settings.
 #[derive(Debug, Clone, Default)]
 pub struct Site {
     /// The state of the cluster.
@@ -115,7 +115,7 @@ pub(crate) struct Head {
     pub(crate) actions: Markup,
     /// What the search field contains.
     pub(crate) search: Search,
-    /// Whether the page stays as it is, without updates.
+    /// Whether live updates are turned off for this page.
     pub(crate) is_still: bool,
 }
 
@@ -173,7 +173,8 @@ pub(crate) fn skeleton(title: &str, tone: Tone, links: &Markup, body: &Markup) -
             (body)
         }
     };
-    // Texts are free of control characters already. This also cleans URLs and form fields.
+    // Control characters in displayed texts are already escaped. This also covers URLs and form
+    // fields.
     printable_lines(&page.into_string())
 }
 

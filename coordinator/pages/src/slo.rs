@@ -41,7 +41,7 @@ pub struct SloPage {
     pub slo: Object<Slo>,
     /// The alerts of its namespace that are not inactive.
     pub alerts: List<Alert>,
-    /// When its budget was spent.
+    /// The history of its budget: the bad runs in each hour.
     pub spending: Spending,
     /// The events of its probe.
     pub around: Surroundings,
@@ -116,7 +116,7 @@ fn head(view: &SloPage, now: Now<'_>) -> Head {
     head
 }
 
-/// Burn rates beside their limits. The limit is always in the middle.
+/// A table of each rule's burn rates. They are drawn as bars, with the rule's limit in the middle.
 fn burn_rates(site: &Site, slo: &Slo) -> Markup {
     html! {
         section {

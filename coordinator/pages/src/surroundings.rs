@@ -13,11 +13,11 @@ pub struct Surroundings {
     pub failing_since: Option<Timestamp>,
     /// Other probes of its namespace that are up at the same address.
     pub fine_neighbours: Vec<String>,
-    /// The address of a trace, with `{traceId}` for its id. Empty if there is none.
+    /// The URL template for traces, with `{traceId}` in place of the id. Empty if not configured.
     pub trace_url: String,
 }
 
-/// Something that has a place on a time axis.
+/// An incident, warning, game day, maintenance or change, with its time.
 #[derive(Debug, Clone, Default)]
 pub struct Event {
     /// What it is.
@@ -34,7 +34,7 @@ pub struct Event {
     pub fired_at: Option<Timestamp>,
     /// When a person acknowledged an alert.
     pub acknowledged_at: Option<Timestamp>,
-    /// How to undo a change.
+    /// For a change, the command that undoes it.
     pub rollback: String,
     /// The sender of a change. A rollback command is only as trustworthy as its sender.
     pub sender: String,
@@ -46,7 +46,7 @@ pub enum EventKind {
     /// One or several alerts about the same failure.
     #[default]
     Incident,
-    /// An alert without bad runs, such as that about a certificate.
+    /// An alert without bad runs, for example about a certificate that expires soon.
     Warning,
     /// A game day, with the alerts that it caused.
     GameDay,
@@ -83,7 +83,7 @@ impl Surroundings {
     }
 }
 
-/// When the budget of an SLO was spent.
+/// The history of an SLO's budget: how many bad runs spent it in each hour.
 #[derive(Debug, Clone, Default)]
 pub struct Spending {
     /// When the SLO began to count runs.
@@ -99,7 +99,7 @@ pub struct Spending {
 }
 
 impl Spending {
-    /// The hours with bad runs in the window that ends at a time, in seconds since 1970.
+    /// The hours with bad runs in the window that ends at `at_s`, which is in seconds since 1970.
     fn window_at(&self, at_s: f64) -> impl Iterator<Item = &(i64, u64)> {
         let newest = at_s as i64 / 3_600;
         self.hours.iter().filter(move |(hour, _)| (0..self.window_hours).contains(&(newest - hour)))

@@ -53,7 +53,7 @@ impl Now<'_> {
         at.to_zoned(self.zone.0.clone())
     }
 
-    /// Writes a time by a pattern of `strftime`.
+    /// Formats a time in the viewer's time zone, with a `strftime` pattern.
     pub(crate) fn format(self, at: Timestamp, pattern: &str) -> Time {
         Time { at, text: self.local(at).strftime(pattern).to_string() }
     }
@@ -83,7 +83,7 @@ impl Render for Time {
     }
 }
 
-/// `8 min ago`, `in 47 min`, `now`, or a date after two days.
+/// A relative time: `8 min ago`, `in 47 min` or `now`. A time over two days away is a date.
 pub(crate) fn ago(at: Timestamp, now: Now<'_>) -> Time {
     let text = match now.at.as_millisecond() - at.as_millisecond() {
         _ if now.is_far(at) => return date(at, now),

@@ -1,4 +1,5 @@
-//! The probes that are up, while they are few enough to show the last day of each.
+//! Draws the healthy probes on the overview, each with its last 24 hours. This is used only if
+//! there are few enough probes.
 
 use std::collections::BTreeMap;
 
@@ -16,7 +17,7 @@ use crate::words::{duration, names, percent, text};
 /// Up to this number of probes, the overview has room for their uptime and their alerts.
 pub const FEW_PROBES: usize = 8;
 
-/// A probe with its last day.
+/// A probe with the history of its last 24 hours.
 #[derive(Debug, Clone, Default)]
 pub struct Trend {
     /// Its namespace.
@@ -25,15 +26,17 @@ pub struct Trend {
     pub name: String,
     /// Its kind and its first target.
     pub target: String,
-    /// The smallest share that is left of the budgets of its SLOs.
+    /// The remaining share of the budget of its worst SLO. `None` without an SLO.
     pub budget_left: Option<f64>,
-    /// The share of good runs in 30 days. It is read only for [`FEW_PROBES`].
+    /// The share of good runs in 30 days. Set only if there are at most [`FEW_PROBES`] probes.
     pub uptime: Option<f64>,
-    /// Whether one of its urgent alerts can reach a receiver. It is read only for [`FEW_PROBES`].
+    /// Whether one of its urgent alerts can reach a receiver. Set only if there are at most
+    /// [`FEW_PROBES`] probes.
     pub can_page: bool,
     /// The last 24 hours.
     pub day: Series,
-    /// The groups that it is in, with the last 24 hours as each group sees them.
+    /// The groups that the probe is in, each with the last 24 hours. A group that is a zone has
+    /// only the runs from that zone.
     pub groups: Vec<(String, Series)>,
 }
 
@@ -110,7 +113,7 @@ pub(crate) fn folded(trends: &[Trend], by: Grouping) -> Markup {
     }
 }
 
-/// Which of a few probes can page, and whether a game day has tested the alerts.
+/// Shows which probes can page a person, and whether a game day has tested the alerts.
 pub(crate) fn coverage(trends: &[Trend], game_days: &List<GameDay>, now: Now<'_>) -> Markup {
     let (with, without): (Vec<_>, Vec<_>) = trends.iter().partition(|probe| probe.can_page);
     let named = |probes: &[&Trend]| names(probes.iter().map(|probe| probe.name.as_str()));

@@ -1,4 +1,5 @@
-//! What needs a person: the alerts that page, in detail, and a table of what can wait.
+//! The problem sections of the overview: urgent alerts in detail, and a table of the problems that
+//! can wait.
 
 use std::collections::BTreeSet;
 
@@ -18,7 +19,7 @@ use crate::words::{between, names, text};
 /// How many alerts are described in detail. The others are in a list.
 const IN_DETAIL: usize = 5;
 
-/// What a person can do about an alert.
+/// The buttons of an alert: acknowledge it, and open its incident.
 pub(crate) fn actions(firing: &Firing<'_>, is_one_of_several: bool) -> Markup {
     let Object { metadata, status } = firing.alert;
     let (source, rule) = source(metadata);
@@ -85,7 +86,8 @@ pub(crate) fn failing_check(checks: &[Check]) -> &[crate::view::Voter] {
     down.or(checks.first()).map_or(&[], |check| &check.probers)
 }
 
-/// The facts of a firing alert, as its notification says them.
+/// The facts of a firing alert: its deliveries, some lines of its notification, the affected zones,
+/// and the remaining budget.
 fn facts(now: Now<'_>, firing: &Firing<'_>) -> Markup {
     const WANTED: [&str; 2] = ["Changed", "Meanwhile"];
     const RECEIVERS: usize = 2;

@@ -70,7 +70,7 @@ views! {
         members: Vec<Member>,
         /// How many probers there are.
         probers: ProberCounts,
-        /// The account of all runs.
+        /// The counts of all runs in the cluster.
         runs: Runs,
         /// Set while all faults are forbidden.
         halt: Option<Halt>,
@@ -94,7 +94,7 @@ views! {
         total: u64,
     }
 
-    /// An account of runs.
+    /// The counts of planned runs, by outcome.
     Runs {
         /// Slots that were due.
         planned: u64,
@@ -102,11 +102,11 @@ views! {
         good: u64,
         /// Runs that failed.
         bad: u64,
-        /// Slots without a run that counts, by reason.
+        /// Missed slots, by reason: there was no run, or its outcome does not count.
         missed: BTreeMap<String, u64>,
         /// Slots that are not reported yet.
         pending: u64,
-        /// Slots without an explanation: 0, or a bug.
+        /// Planned slots that are in none of the other counts. Any value but 0 is a bug.
         unexplained: i64,
     }
 
@@ -128,11 +128,11 @@ views! {
         since: Timestamp,
         /// The outcome of the newest run.
         last_reason: String,
-        /// Its message.
+        /// The message of the newest run.
         last_message: String,
-        /// Its duration.
+        /// The duration of the newest run.
         last_duration_seconds: Option<f64>,
-        /// All its runs.
+        /// The counts of all runs of the probe.
         runs: Runs,
         /// How many targets it has.
         check_count: u64,
@@ -142,7 +142,7 @@ views! {
         checks: Vec<Check>,
         /// Why no prober runs it.
         nobody: Option<String>,
-        /// The maintenances that run for it.
+        /// The running maintenances that cover the probe.
         maintenance: Vec<RunningMaintenance>,
     }
 
@@ -156,7 +156,7 @@ views! {
         since: Timestamp,
         /// The probers that run it.
         probers: Vec<Voter>,
-        /// What the votes mean.
+        /// The problems that follow from the votes, such as a broken path.
         findings: Vec<Finding>,
     }
 
@@ -164,17 +164,17 @@ views! {
     Finding {
         /// `target_down`, `path_broken` or `prober_sick`.
         what: String,
-        /// From where a path is broken.
+        /// For `path_broken`, the zones that cannot reach the target.
         zones: Vec<String>,
     }
 
-    /// What one prober says about a target.
+    /// One prober's vote on a target, and its newest runs.
     Voter {
         /// Its name.
         prober: String,
         /// Where it is.
         zone: String,
-        /// `up` or `down`.
+        /// Its vote: `up`, `down` or `unknown`.
         voice: String,
         /// The outcome of its newest run.
         last_reason: String,
@@ -208,7 +208,7 @@ views! {
         message: String,
         /// The address that was probed.
         peer: String,
-        /// Its trace.
+        /// The id of its trace.
         trace_id: String,
         /// When the certificate that it saw expires.
         certificate_expires_at: Option<Timestamp>,
@@ -256,7 +256,7 @@ views! {
         acknowledged: Option<Acknowledged>,
         /// The holds that delay its notifications.
         held_by: Vec<Hold>,
-        /// The receivers that were notified.
+        /// The state of the delivery to each receiver.
         receivers: Vec<Delivery>,
         /// Labels, such as `service`.
         labels: BTreeMap<String, String>,
@@ -264,13 +264,13 @@ views! {
 
     /// An incident: an alert from its first notification to its end.
     Episode {
-        /// The number in its address.
+        /// The number of the incident, as in the URL of its page.
         number: u64,
         /// `firing`, `cooling down` or `resolved`.
         state: String,
         /// Such as `page`.
         severity: String,
-        /// What the alert is about.
+        /// The source of the alert. Despite the name, it can also be a probe or a prober.
         slo: String,
         /// The name of its rule.
         rule: String,
@@ -286,7 +286,7 @@ views! {
         annotations: BTreeMap<String, String>,
         /// The acknowledgement, if a person is handling the alert.
         acknowledged: Option<Acknowledged>,
-        /// The receivers that were notified.
+        /// The state of the delivery to each receiver.
         receivers: Vec<Delivery>,
     }
 
@@ -294,7 +294,7 @@ views! {
     Acknowledged {
         /// The person.
         by: String,
-        /// Since when.
+        /// When the person acknowledged the alert.
         at: Timestamp,
     }
 
@@ -308,11 +308,11 @@ views! {
     Delivery {
         /// The name of the receiver.
         receiver: String,
-        /// Whether it accepted the newest state.
+        /// Whether the receiver accepted the newest notification.
         delivered: bool,
-        /// When it did.
+        /// When the receiver accepted it.
         delivered_at: Option<Timestamp>,
-        /// Why it did not.
+        /// The error of the last failed attempt.
         last_error: String,
         /// Whether the notification is held back.
         suppressed: bool,
@@ -332,7 +332,7 @@ views! {
         window: Window,
         /// Its burn-rate rules.
         rules: Vec<Rule>,
-        /// Whether too much data is missing to judge.
+        /// Whether too much data is missing to evaluate the SLO.
         no_data: bool,
     }
 
@@ -366,7 +366,7 @@ views! {
         severity: String,
         /// Its state.
         state: String,
-        /// Since when.
+        /// When the rule entered this state.
         since: Timestamp,
         /// The burn rate at which the rule fires.
         burn_rate: f64,
@@ -414,7 +414,8 @@ impl Probe {
 }
 
 impl Slo {
-    /// While an alert fires: when the budget will run out at the burn rate of the shortest window.
+    /// Returns when the budget will run out at the burn rate of the shortest window. Returns `None`
+    /// unless an alert fires and the remaining budget is shrinking.
     pub(crate) fn gone_at(&self, now: Timestamp) -> Option<Timestamp> {
         self.rules.iter().find(|rule| rule.state == "firing")?;
         let fastest = self.rules.iter().min_by_key(|rule| rule.short_seconds as u64)?;

@@ -5,13 +5,13 @@ use probity_proto::text::printable;
 use probity_proto::times;
 use probity_proto::v1::Reason;
 
-/// Keeps a number on the line of its unit.
+/// A non-breaking space. It prevents a line break between a number and its unit.
 const NO_BREAK: &str = "\u{a0}";
 const SECOND_US: i64 = 1_000_000;
 const UNITS: [&str; 9] = ["ms", "s", "min", "h", "d", "%", "µs", "probers", "zones"];
 
-/// Prepares an external text for display. It has no control characters afterwards, a number stays
-/// on the line of its unit, and `connect_refused` becomes `connect refused`.
+/// Prepares an external text for display. Escapes control characters, joins a number and its unit
+/// with a non-breaking space, and turns a reason like `connect_refused` into `connect refused`.
 pub(crate) fn text(text: &str) -> String {
     let mut out = String::with_capacity(text.len());
     for (i, word) in printable(text).split(' ').enumerate() {
@@ -43,7 +43,7 @@ pub(crate) fn duration(seconds: f64) -> String {
     }
 }
 
-/// The time between two moments, at least a second. A moment in the future counts as now.
+/// Formats the time between two moments. The minimum is 1 s, even if `from` is after `to`.
 pub(crate) fn between(from: Timestamp, to: impl Into<Timestamp>) -> String {
     let us = to.into().as_microsecond().saturating_sub(from.as_microsecond()).max(SECOND_US);
     text(&times::duration(us.cast_unsigned()))
@@ -55,7 +55,7 @@ pub(crate) fn names<'a>(all: impl IntoIterator<Item = &'a str>) -> String {
     names_of(&all, all.len())
 }
 
-/// The same for `total` things, of which only the first names are known.
+/// Like `names`, for `total` things of which only the first names are known.
 pub(crate) fn names_of(first: &[&str], total: usize) -> String {
     match first {
         [] => String::new(),

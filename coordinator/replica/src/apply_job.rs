@@ -1,12 +1,13 @@
 //! Long commands, which are applied on another thread, so that ticks and messages do not wait.
 //!
 //! An `apply` of 10,000 resources can take longer than an election. The member moves its state into
-//! an [`ApplyJob`], which the driver runs on another thread, and gets both back as
-//! [`Input::Applied`](crate::Input::Applied). Until then it votes, sends heartbeats and stores
-//! entries. It applies no other entry, confirms no read, and writes no state to the disk.
+//! an [`ApplyJob`], which the driver runs on another thread. The state and the command's result
+//! come back as [`Input::Applied`](crate::Input::Applied). Until then the member still votes, sends
+//! heartbeats and stores entries. It applies no other entry, confirms no read, and writes no state
+//! to the disk.
 //!
 //! So the state has one owner at each moment, apply stays one pure function, and no reader sees
-//! half of a change. Without a driver that runs jobs, commands are applied in place.
+//! half of a change. If the driver cannot run jobs, the member applies commands on its own thread.
 
 use bytes::Bytes;
 use probity_core::State;
@@ -16,7 +17,8 @@ use prost::Message as _;
 /// A long command, and the state that it changes.
 #[derive(Debug)]
 pub struct ApplyJob {
-    /// Identifies the job. An entry can have two jobs if the disk was full in between.
+    /// Identifies the job. The log index is not enough: after a full disk, the member can apply the
+    /// same entry again in a second job.
     pub(crate) number: u64,
     pub(crate) index: u64,
     pub(crate) data: Bytes,

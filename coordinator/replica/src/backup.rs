@@ -1,5 +1,5 @@
-//! Backups: every row as of one index. They come from an MVCC read, so the member continues to work
-//! meanwhile. A backup can be restored as a new cluster.
+//! Backups: every row of the state as of one log index. A backup reads a snapshot of the store
+//! (MVCC), so the member continues to work meanwhile. It can be restored as a new cluster.
 
 use probity_core::restore::{INDEX_JUMP, into_new_cluster};
 use std::ops::Range;
@@ -21,7 +21,7 @@ use crate::store::{OpenError, Store, read_piece};
 pub struct Backup {
     read: ReadTransaction,
     header: Option<BackupHeader>,
-    /// The remaining pieces. The newest one is read first.
+    /// The numbers of the stored pieces of the state that are still to be read, newest first.
     pieces: Range<u64>,
     rows: u64,
     done: bool,
@@ -125,7 +125,7 @@ pub enum BackupError {
     Redb(#[from] redb::Error),
 }
 
-/// Takes the parts of a backup, and checks each one.
+/// Collects and validates the parts of a backup, so that it can be restored.
 #[derive(Debug, Default)]
 pub struct Checked {
     header: Option<BackupHeader>,

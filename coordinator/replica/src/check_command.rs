@@ -1,4 +1,4 @@
-//! Checks that bytes are a command, without building it in memory.
+//! Checks that bytes are a valid command, without keeping the whole decoded command in memory.
 //!
 //! A follower checks each entry on the replica's thread, and answers no heartbeat meanwhile. A
 //! large `apply` has 10,000 resources. As one list they take tens of megabytes, and allocating that

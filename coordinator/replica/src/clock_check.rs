@@ -19,7 +19,7 @@ use crate::node::Replica;
 const AGREE_US: u64 = 1_000_000;
 /// An answer with a longer round trip is too inaccurate and is ignored.
 const ROUND_TRIP_MAX_US: u64 = 1_000_000;
-/// Each voter is asked again after this many ticks.
+/// The number of ticks after which the leader asks the voters for their clocks again.
 const ASK_TICKS: u64 = 2;
 
 /// The clocks of this host at one moment.
@@ -43,12 +43,13 @@ impl HostTime {
 #[derive(Debug, Default)]
 pub(crate) struct ClockQuorum {
     term: u64,
-    /// Both clocks at the moment when a quorum agreed. The wall clock may be changed before the
-    /// leader starts to propose.
+    /// This host's clocks at the moment when a quorum agreed. They are saved because the wall clock
+    /// may be changed before the leader starts to propose.
     agreed: Option<HostTime>,
     asked_at: u64,
-    /// For each voter, its wall clock at the time when our monotonic clock was 0. Our wall clock
-    /// may be changed between two answers, our monotonic clock cannot.
+    /// For each voter, its wall clock at the time when this host's monotonic clock was 0. The
+    /// monotonic clock is the reference because this host's wall clock may be changed between two
+    /// answers.
     wall_at_0_us: BTreeMap<u64, i64>,
 }
 

@@ -29,9 +29,9 @@ pub(crate) enum BadMessage {
 
 fn message_type(number: u32) -> Option<eraftpb::MessageType> {
     use eraftpb::MessageType::*;
-    // Three kinds are missing on purpose. Followers forward writes by Probity's own RPC, so no peer
-    // sends MsgPropose. Only the leader itself may begin a transfer, and a follower would forward
-    // MsgTransferLeader. Local types never leave a member.
+    // These types are missing on purpose. MsgPropose: followers forward writes by Probity's own
+    // RPC. MsgTransferLeader: only the leader may begin a transfer, but a follower would forward
+    // this message to the leader. Local types: they never leave a member.
     let known = [
         MsgAppend,
         MsgAppendResponse,

@@ -1,15 +1,15 @@
 //! Handles a full disk, and shrinks a store file that is mostly empty.
 //!
 //! A full disk is the only store error that a member survives. After any error redb refuses to use
-//! its open file again. The member therefore does in place what a crash and a restart would do: it
-//! drops everything but the data for reads, transfers leadership, and opens its file again once
-//! there is space. Everything that the member has acknowledged is on disk, and unwritten changes
-//! have no effect. A failed sync always stops the member, whatever its error code: earlier writes
-//! may be lost although they can still be read.
+//! its open file again. So the member behaves as if it had crashed and restarted: it drops
+//! everything but the data for reads, transfers leadership, and opens its file again once there is
+//! space. This is safe because everything that the member has acknowledged is on disk, and
+//! unwritten changes have no effect. A failed sync always stops the member, whatever its error
+//! code: earlier writes may be lost although they can still be read.
 //!
-//! redb returns space only by a compaction, which blocks the member. So the file is compacted
-//! before the member takes part in the group, and later by one follower at a time, each in its own
-//! minute of log time.
+//! redb shrinks its file only by a compaction, which blocks the member. So a member compacts its
+//! file at start-up, before it takes part in the group. Later the followers take turns, each in its
+//! own minute of log time.
 
 use crate::Fatal;
 use crate::interface::{Input, Outputs, Reply, Role, Status};
@@ -27,14 +27,14 @@ pub trait StoreFile: Send {
 
 /// How many ticks to wait before checking a full disk again.
 const RETRY_TICKS: u64 = 20;
-/// The disk counts as free again when this much can be written. This is enough for several seconds,
-/// so the member does not switch back and forth.
+/// The disk counts as free again when this many bytes can be written. They last for several
+/// seconds, so the member does not switch back and forth between full and free.
 const FREE_BYTES_MIN: usize = 1 << 20;
 /// A file is compacted when the used part is smaller than its size divided by this.
 const COMPACT_RATIO: u64 = 2;
 /// Followers take turns to compact their files. This is the length of one turn, in log time.
 const TURN_US: i64 = 60_000_000;
-/// How often a follower checks whether it is its turn.
+/// The number of ticks between two checks whether it is this follower's turn to compact.
 const CHECK_TURN_TICKS: u64 = 100;
 
 /// The state that a member keeps while its disk is full.
@@ -51,8 +51,8 @@ pub(crate) fn is_full(error: &Fatal) -> bool {
 }
 
 impl Replica {
-    /// Opens a member on a file that it may open again. Such a member survives a full disk and
-    /// compacts its file.
+    /// Opens a member with a `medium` through which it can reopen its store file. Such a member
+    /// survives a full disk and compacts its file.
     pub fn open_on(
         config: crate::Config,
         db: redb::Database,
@@ -82,7 +82,8 @@ impl Replica {
         self.full.is_some()
     }
 
-    /// Drops everything but the data for reads.
+    /// Enters the disk-full mode: hands leadership over, stops raft, and keeps only the data for
+    /// reads.
     pub(crate) fn enter_disk_full(&mut self, out: &mut Outputs) {
         self.hand_over_without_raft(out);
         let mut status = self.status();
@@ -181,8 +182,8 @@ impl Replica {
         Ok(())
     }
 
-    /// Whether this member may pause to compact its file: a pause delays no request, and it is this
-    /// member's turn, so no other member pauses.
+    /// Whether this member may pause to compact its file. It must be a follower, so that the pause
+    /// delays no request. It must also have its turn, so that no other member pauses.
     fn may_pause(&self) -> bool {
         let status = self.status();
         let followed =

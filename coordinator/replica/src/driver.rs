@@ -9,7 +9,8 @@
 //! sets the cluster's time, and commits `LeaderStarted`. From then on it proposes a `Tick` whenever
 //! a deadline in the state has passed.
 //!
-//! While a long command is applied on another thread, the state is there too. Proposals wait then.
+//! While a long command is applied on another thread, that thread owns the state, and proposals
+//! wait.
 
 use std::collections::BTreeMap;
 
@@ -37,7 +38,7 @@ const CLOCKS_PATIENCE_US: u64 = 5_000_000;
 #[derive(Debug)]
 #[allow(clippy::large_enum_variant, reason = "most events are messages, and a box costs time")]
 pub enum DriverEvent<C> {
-    /// A tick has passed.
+    /// One tick interval has passed.
     Tick,
     /// The 99th percentile of the commit times of this member's disk. See [`Input::Persistence`].
     Persistence {
@@ -118,7 +119,7 @@ pub enum Notice {
     },
 }
 
-/// What the host has to do after a step, in the order of the fields.
+/// The actions that the host must carry out after a step, in the order of the fields.
 #[derive(Debug)]
 pub struct Actions<C> {
     /// What happened.
@@ -147,7 +148,7 @@ enum Waiter<C> {
     Tick,
 }
 
-/// How far this member is on its way to lead.
+/// The progress of this member from following to acting as the leader.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Phase {
     /// Another member leads, or none does.
@@ -155,7 +156,7 @@ enum Phase {
     /// It was elected at `since_us` of the monotonic clock. It waits until its wall clock agrees
     /// with a quorum's.
     Elected { since_us: u64, reported: bool },
-    /// Its `LeaderStarted` is in progress.
+    /// It has proposed `LeaderStarted`, and waits for the result.
     Starting,
     /// It leads.
     Leading(TickCommand),
@@ -166,9 +167,9 @@ enum Phase {
 enum TickCommand {
     /// At the next tick, the driver checks whether a deadline has passed.
     Idle,
-    /// The driver checks at the next step, because the last command has left work to do.
+    /// The driver checks already at the next step, because the last `Tick` has left work to do.
     Due,
-    /// A command is in progress.
+    /// A `Tick` command was proposed, and is not answered yet.
     Proposed,
 }
 
@@ -195,8 +196,8 @@ pub struct Driver<C> {
     /// Per tag: the recipient of the reply.
     waiting: BTreeMap<u64, Waiter<C>>,
     next_tag: u64,
-    /// Proposals of an earlier leadership may never be answered, so only tags from here on count as
-    /// in progress.
+    /// The first tag since the term or the leader changed. Proposals with earlier tags may never be
+    /// answered, so they do not count as in progress.
     first_tag_of_term: u64,
 }
 
@@ -239,8 +240,8 @@ impl<C> Driver<C> {
 
     /// Takes the events since the last step, and runs one step of the replica.
     ///
-    /// Closures of callers read the state only while `has_time` returns true. The others run in the
-    /// next step.
+    /// The closures of `Proposal::FromState` can be slow. So proposals are processed only while
+    /// `has_time` returns true, and the rest wait for the next step.
     pub fn step(
         &mut self,
         now: HostTime,
@@ -265,7 +266,8 @@ impl<C> Driver<C> {
             messages: outputs.messages,
             replies,
             leadership: None,
-            // If raft rejects the start below, this member must not try again at once.
+            // Computed before the replies are handled: if raft has rejected `LeaderStarted`, this
+            // member must not try again at once.
             more: outputs.more || self.may_start(),
         };
         actions.notices.extend(outputs.handovers.into_iter().map(Notice::HandsOver));
@@ -473,7 +475,7 @@ impl<C> Driver<C> {
             }
             Some(Waiter::Tick) => {
                 let applied = matches!(reply, Reply::Applied { .. });
-                // If the command has left checks to move, the next `Tick` follows at once.
+                // If the placement pass still has checks to move, the next `Tick` follows at once.
                 let unfinished = applied && !self.replica.state().passes.is_empty();
                 let tick = if unfinished { TickCommand::Due } else { TickCommand::Idle };
                 self.phase = Phase::Leading(tick);

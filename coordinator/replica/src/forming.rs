@@ -1,16 +1,17 @@
 //! Forms a group from its first members, and lets `cluster init` be repeated until it succeeds.
 //!
-//! `cluster init` stores the same [`Formation`] on all first members, and then commits
-//! `InitCluster`. The group accepts no data before this command. If `cluster init` is interrupted,
-//! the next one continues the formation. But a member that lost its data has a new id, and the old
-//! formation may have no quorum without it. So [`next_attempt`] then replaces the formation.
+//! `cluster init` stores the same [`Formation`] (the cluster id, the first members and an attempt
+//! number) on all first members, and then commits `InitCluster`. The group accepts no data before
+//! this command. If `cluster init` is interrupted, the next call continues the formation. But a
+//! member that lost its data has a new id, and the old formation may have no quorum without it. In
+//! that case [`next_attempt`] replaces the formation.
 //!
 //! Two rules prevent a second cluster from forming while one with data exists:
-//! - A member with `InitCluster` in its log stays, because a majority may have committed it. The
-//!   command is proposed only when all first members have joined, and the next attempt needs all of
-//!   them, too. So one of the two never completes.
-//! - A member only leaves for an attempt with a greater number. So it never returns to a group in
-//!   which it has forgotten its votes.
+//! - A member with `InitCluster` in its log never leaves its group, because a majority may have
+//!   committed the command. It is proposed only when all first members have joined, and the next
+//!   attempt needs all of them, too. So at most one of two attempts completes.
+//! - A member forgets its votes when it leaves a group. It only leaves for an attempt with a
+//!   greater number, so it never returns to that group.
 
 use std::collections::BTreeSet;
 
@@ -32,7 +33,8 @@ pub struct Founder {
     pub record: MemberRecord,
     /// The cluster that it belongs to, or an empty text.
     pub cluster_id: String,
-    /// The formation that it may leave. See [`Replica::formation`].
+    /// The member's current formation, if the member may still leave it. See
+    /// [`Replica::formation`].
     pub formation: Option<Formation>,
 }
 

@@ -63,8 +63,9 @@ impl Replica {
         }
     }
 
-    /// Hands leadership over while raft cannot run, because the disk is full. The message makes the
-    /// successor start an election at once. It is safe at any time, from any leader.
+    /// Hands leadership over while raft cannot run, because the disk is full. It sends
+    /// `MsgTimeoutNow`, which makes the successor start an election at once. Any leader can safely
+    /// send this message at any time.
     pub(crate) fn hand_over_without_raft(&self, out: &mut Outputs) {
         let reason = HandoverReason::FullDisk;
         let Some(to) = self.successor(reason) else { return };

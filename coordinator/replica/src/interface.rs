@@ -33,7 +33,8 @@ pub struct Config {
     /// About how many bytes of the state are written with each tick. Other inputs wait for this
     /// write.
     pub piece_bytes: usize,
-    /// The state is not rewritten as a whole while the changes have fewer bytes than this.
+    /// The whole state is rewritten once the changes on disk have grown large, but their size does
+    /// not trigger a rewrite below this many bytes.
     pub changes_bytes_min: u64,
     /// The log is truncated when it has more entries than this. A quarter of them is kept for
     /// followers that lag a little.
@@ -81,8 +82,8 @@ impl Default for Config {
 pub enum Input {
     /// A tick has passed.
     Tick,
-    /// The clocks of this host. The driver sends them at the start of each step if the members have
-    /// to compare their wall clocks.
+    /// The clocks of this host. The driver sends them at the start of each step. Without this
+    /// input, a new leader does not compare its wall clock with those of the other members.
     Clock {
         /// The monotonic clock. It never goes back.
         mono_us: u64,
@@ -220,8 +221,8 @@ pub struct Handover {
     pub reason: HandoverReason,
 }
 
-/// What the driver has to do after a step. It may send the messages at once, because everything
-/// that they promise is already on the disk.
+/// The results of a step, for the driver to carry out. The driver may send the messages at once,
+/// because everything that they promise is already on the disk.
 #[derive(Debug, Default)]
 pub struct Outputs {
     /// Messages to other members.
@@ -229,7 +230,8 @@ pub struct Outputs {
     /// Replies to callers, as (tag, reply).
     pub replies: Vec<(u64, Reply)>,
     /// Whether a command was applied or the state was replaced. This is false while a long command
-    /// is applied on another thread. The step that completes it reports the earlier commands, too.
+    /// is applied on another thread. It is true in the step that completes the long command, which
+    /// also covers the commands applied before it.
     pub applied: bool,
     /// Whether another step is needed at once, even without new inputs.
     pub more: bool,

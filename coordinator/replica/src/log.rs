@@ -15,7 +15,7 @@ use raft::eraftpb::Entry;
 
 use crate::convert;
 
-/// The approximate size of the entries in one row.
+/// A new row begins once the entries in a row have this many bytes.
 const ROW_BYTES: usize = 1 << 20;
 
 #[derive(Debug, Default)]
@@ -57,7 +57,7 @@ impl Log {
         Log { truncated, ..Log::default() }
     }
 
-    /// Adds the next row of the store.
+    /// Loads the next row from the store. `begin` is the index of its first entry.
     pub(crate) fn load(&mut self, begin: u64, value: &[u8]) -> Result<(), RowError> {
         let mut records = RaftEntries::decode(value).map_err(|_| RowError::Decode)?.entries;
         if records.is_empty() {
@@ -97,7 +97,7 @@ impl Log {
         self.entries.get(offset as usize).map(|e| e.term)
     }
 
-    /// The entries from `low` to before `high`, or `None` if some of them are missing.
+    /// The entries with indexes in `low..high`, or `None` if some of them are missing.
     pub(crate) fn range(&self, low: u64, high: u64) -> Option<Vec<Entry>> {
         let offset = |index: u64| {
             index
@@ -108,9 +108,9 @@ impl Log {
         Some(self.entries.range(offset(low)?..offset(high)?).cloned().collect())
     }
 
-    /// Plans the row changes that write `entries` and replace all entries from their first index
-    /// on. If that index is in the middle of a row, the row's earlier entries are written again
-    /// with them.
+    /// Plans the row changes that store `entries`. They replace all old entries from the first new
+    /// index on. If that index is in the middle of a row, the earlier entries of that row are
+    /// written again, together with the new ones.
     pub(crate) fn plan_write(&self, entries: &[Entry]) -> RowChanges {
         let Some(first) = entries.first().map(|e| e.index) else { return RowChanges::default() };
         let first_removed = self.rows.partition_point(|row| *row < first);

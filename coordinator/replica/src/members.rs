@@ -4,8 +4,8 @@
 //! raft's configuration, or neither changes.
 //!
 //! A change first enters the joint configuration. On a later tick the leader, which may be a new
-//! one by then, proposes to leave it. raft can leave it automatically, but that is lost when the
-//! leader changes, so it is not used.
+//! one by then, proposes to leave that configuration. raft's automatic leave is not used, because
+//! it gets lost when the leader changes.
 
 use probity_core::{number_key, requests};
 use probity_proto::v1::command::Op;
@@ -25,11 +25,12 @@ use crate::validate_message::{Claim, NUMBER_MAX};
 /// of the removal yet, and their elections still need its vote. Without this delay, the loss of one
 /// more member could leave them without a quorum for ever.
 const LINGER_TICKS: u64 = 200;
-/// A member believes that it was removed if others say so for this many election time-outs. A
-/// member without a leader asks for votes every one to two time-outs.
+/// For how many election time-outs other members must say that this member was removed, before it
+/// believes them. A member without a leader asks for votes, and so gets this reply, every one to
+/// two time-outs.
 const REMOVED_ELECTIONS: u64 = 5;
-/// A claim of another member about this one is forgotten if it is not repeated within this many
-/// election time-outs.
+/// After how many election time-outs without a repetition this member forgets a claim about itself:
+/// that it was removed, or that it has lost entries.
 const FORGOTTEN_ELECTIONS: u64 = 4;
 
 impl Replica {
@@ -70,8 +71,8 @@ impl Replica {
         let store = raft.store();
         let identity = store.identity.clone();
         if store.joining() {
-            // Only a snapshot contains the voters. So this member must not build a log from the
-            // first entry on.
+            // A new member learns the voters only from a snapshot. So it must not accept a log that
+            // starts at the first entry.
             return Ok(is(MsgHeartbeat) || is(MsgSnapshot) || is(MsgAppend) && m.index != 0);
         }
         if store.is_member(from) {
@@ -79,8 +80,8 @@ impl Replica {
                 let last = raft.raft.raft_log.last_index();
                 return self.check_claimed_commit(from, m, last);
             }
-            // The leader says that this member has lost acknowledged entries. If that is true, its
-            // vote could lose them for the whole group.
+            // The leader says that this member has lost acknowledged entries. If that is true, this
+            // member's vote could elect a leader that lacks those entries.
             let asks = is(MsgRequestVote) || is(MsgRequestPreVote) || is(MsgTimeoutNow);
             if asks && self.said_lost.1.is_recent(self.ticks, self.claim_ticks()) {
                 return Ok(false);
@@ -101,9 +102,10 @@ impl Replica {
             .any(is))
     }
 
-    /// Compares the commit index in a leader's heartbeat with this member's log. If the leader
-    /// counts on entries that are missing here, the heartbeat must not reach raft. If the leader
-    /// repeats this claim, this disk has lost acknowledged entries, and the member stops.
+    /// Compares the commit index in a leader's heartbeat with this member's log. Returns false if
+    /// the index is beyond the end of the log, because such a heartbeat must not reach raft. If the
+    /// leader repeats such an index, this member's disk has lost acknowledged entries, and the
+    /// member stops.
     fn check_claimed_commit(
         &mut self,
         leader: u64,
@@ -125,7 +127,7 @@ impl Replica {
         Ok(false)
     }
 
-    /// How long a claim of another member is valid if it is not repeated.
+    /// For how many ticks a `Claim` of another member stays valid without being repeated.
     fn claim_ticks(&self) -> u64 {
         FORGOTTEN_ELECTIONS * self.config.election_ticks as u64
     }
@@ -262,8 +264,8 @@ impl Replica {
             return;
         }
         if !conf.voters_outgoing.is_empty() {
-            // raft refuses this only while leadership is handed over. Then the next leader proposes
-            // it.
+            // Propose to leave the joint configuration. raft refuses only during a handover of
+            // leadership, and then the next leader proposes it.
             let _ = raft.propose_conf_change(Vec::new(), eraftpb::ConfChangeV2::default());
             return;
         }
@@ -284,8 +286,9 @@ impl Replica {
         }
     }
 
-    /// Whether this member has heard from `id` within two election time-outs. raft has a flag for
-    /// this, but clears it at every check of the quorum, so for a moment every member looks silent.
+    /// Whether this member has heard from `id` within two election time-outs. raft's own flag for
+    /// this is not used: raft clears it at every quorum check, so for a moment every member looks
+    /// silent.
     pub(crate) fn answers(&self, id: u64) -> bool {
         let lately = 2 * self.config.election_ticks as u64;
         self.heard.get(&id).is_some_and(|at| self.ticks.saturating_sub(*at) <= lately)

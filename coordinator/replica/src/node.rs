@@ -26,14 +26,14 @@ use crate::validate_message::{Claim, TermLimiter};
 
 /// Approximate size limit for the entries in one message.
 pub(crate) const MESSAGE_BYTES: usize = 1 << 20;
-/// A follower that waits for a snapshot gets a new offer after this many ticks, because the first
-/// offer may be lost.
+/// Interval at which the leader offers a snapshot again to followers that still wait for one,
+/// because an offer may be lost.
 const SNAPSHOT_RETRY_TICKS: u64 = 100;
 
-/// A leader is busy after it has committed this many entries within one tick.
+/// A leader counts as busy once it has applied this many entries within one tick.
 const BUSY_ENTRIES: u64 = 4;
 
-/// Receives messages that need not wait for the disk.
+/// A callback that sends messages which need not wait for the disk write.
 struct Early(Box<dyn FnMut(PeerMessage) + Send>);
 
 /// Receives the index, the term and the data of each applied entry.
@@ -46,7 +46,7 @@ struct Round {
     conf_state: ConfStateRecord,
     /// Whether every row is written, not only the changes.
     whole: bool,
-    /// Whether a follower will start from the result.
+    /// Whether the written state also becomes a snapshot for followers.
     snapshot: bool,
 }
 
@@ -60,18 +60,20 @@ pub struct Replica {
     pub(crate) raft: Option<RawNode<Store>>,
     pub(crate) state: State,
     pub(crate) applied: u64,
-    /// Committed entries that wait for a long command before them.
+    /// Committed entries that are not applied yet, for example because an earlier, slow command is
+    /// still being applied on another thread.
     waiting: VecDeque<eraftpb::Entry>,
-    /// Applies long commands.
+    /// Applies slow ("long") commands on another thread.
     pub(crate) beside: Beside,
-    /// Distinguishes the proposals of this run from those before a restart.
+    /// A number that is new at each start. It distinguishes new proposals from those before a
+    /// restart.
     pub(crate) incarnation: u64,
     ticks_since_flush: u64,
     /// The applied index at the last tick.
     applied_at_tick: u64,
     /// The round of writing in progress.
     round: Option<Round>,
-    /// Whether a snapshot is requested, of the state as it is now or later.
+    /// Whether raft has requested a snapshot, which the next round of writing must produce.
     snapshot_due: bool,
     /// Whether the state must be written before its regular time.
     write_due: bool,
@@ -83,13 +85,14 @@ pub struct Replica {
     snapshots_made: u64,
     /// The files of the history.
     segments: Option<Segments>,
-    /// Opens the file again after the disk was full. Without it, a full disk stops the member like
-    /// any other error.
+    /// The store's file, which is opened again after the disk was full. If this is `None`, a full
+    /// disk stops the member like any other error.
     pub(crate) medium: Option<Box<dyn StoreFile>>,
     /// Set while the disk is full. Raft does not run then.
     pub(crate) full: Option<Full>,
     pub(crate) compactions: u64,
-    /// The last compaction turn in which the size of the file was checked.
+    /// The number of the last turn in which this member checked whether to compact its file.
+    /// Members take turns, so that only one pauses at a time.
     pub(crate) looked_in_turn: i64,
     pub(crate) disks: Disks,
     /// When this member last heard from each other member, in ticks.
@@ -170,9 +173,10 @@ impl Replica {
         Ok(replica)
     }
 
-    /// Passes messages that promise nothing about this member's disk (a leader's entries for its
-    /// followers) to `tell` while the disk still writes. Without this call they are in [`Outputs`].
-    /// The disks of a group can then work at the same time.
+    /// Sets a callback for messages that do not depend on this member's disk write, such as a
+    /// leader's entries for its followers. `tell` gets them before the write, so the disks of a
+    /// group can work at the same time. Without this call, these messages are returned in
+    /// [`Outputs`].
     pub fn send_early(&mut self, tell: impl FnMut(PeerMessage) + Send + 'static) {
         self.early = Some(Early(Box::new(tell)));
     }
@@ -295,8 +299,8 @@ impl Replica {
     }
 
     /// Whether this member could win an election before its entries are on the disk, which makes
-    /// raft panic. This is possible for the only voter while it follows another member and has not
-    /// persisted all entries from it. Any input may then start an election.
+    /// raft panic. This is possible if it is the only voter, still follows another member, and has
+    /// not persisted all entries from that member. Any input may then start an election.
     fn may_win_alone(&self) -> bool {
         self.raft.as_ref().is_some_and(|raft| {
             let (log, conf) = (&raft.raft.raft_log, &raft.store().conf_state);

@@ -1,9 +1,9 @@
 //! A queue that batches proposals.
 //!
-//! A step that proposes costs each member a disk write and a message or two, however many proposals
-//! it contains, so callers should share steps. New proposals wait until their number reaches the
-//! number of proposals in progress, or until those are answered. A single caller never waits, and
-//! no caller waits longer than a tick.
+//! A step with proposals costs each member a disk write and a message or two, however many
+//! proposals it contains. So proposals are batched: new ones wait until there are as many of them
+//! as proposals in progress, or until the proposals in progress are answered. A single caller never
+//! waits, and no caller waits longer than a tick.
 
 /// A batch of this size is sent without further waiting.
 const BATCH_MAX: usize = 512;
@@ -34,7 +34,7 @@ impl<T> ProposalBatcher<T> {
         if at_once || self.is_due(in_progress) { std::mem::take(&mut self.0) } else { Vec::new() }
     }
 
-    /// Puts back proposals for which there was no time, ahead of newer ones.
+    /// Puts proposals that were taken but not sent back at the front of the queue.
     pub(crate) fn put_back(&mut self, rest: impl Iterator<Item = T>) {
         self.0.splice(..0, rest);
     }

@@ -52,8 +52,8 @@ impl Draft {
         self.body.len() + self.more.len()
     }
 
-    /// The command for [`Input::Propose`](crate::Input::Propose), with the leader's time. It has
-    /// the version that it needs, which is at least 1 and at most `newest`.
+    /// Encodes the command for [`Input::Propose`](crate::Input::Propose), with the leader's time.
+    /// Its version is the one that the command needs, clamped to `1..=newest`.
     pub fn stamped(&self, newest: u32, time_us: i64) -> Vec<u8> {
         let stamp =
             Command { version: self.version.clamp(1, newest), time_us, ..Command::default() };

@@ -1,9 +1,10 @@
 //! Keeps the files of the history equal to the list of segments in the state.
 //!
-//! A member writes each segment that apply makes. A snapshot contains only the list, because the
-//! files can add up to a gigabyte. The member takes part in the group at once, and fetches the
-//! files from the others, newest first. It replaces a lost or damaged file in the same way. Each
-//! file is verified against its hash in the list. An error with these files never stops a member.
+//! A member writes each segment that the apply step produces. A snapshot contains only the list,
+//! because the files can add up to a gigabyte. A member that starts from a snapshot takes part in
+//! the group at once, and fetches the files from other members, newest first. It replaces a lost or
+//! damaged file in the same way. Each file is verified against its hash in the list. An error with
+//! these files never stops a member.
 
 use std::collections::{BTreeSet, VecDeque};
 
@@ -14,7 +15,7 @@ use probity_proto::v1::*;
 const COMPARE_TICKS: u64 = 600;
 /// How long a member waits for a segment before it asks the next member.
 const PULL_TICKS: u64 = 100;
-/// How many segments stay in memory while they cannot be written.
+/// Maximum number of segments that are kept in memory for a retry after a failed write.
 const UNWRITTEN_MAX: usize = 32;
 
 /// The files of the history, by the hash of their content.
@@ -68,7 +69,8 @@ impl Segments {
         }
     }
 
-    /// Compares the files with the list at the next tick, because a snapshot has replaced it.
+    /// Makes the next tick compare the files with the list, because a snapshot has replaced the
+    /// list.
     pub(crate) fn compare_soon(&mut self) {
         self.ticks_to_compare = 0;
     }
@@ -107,7 +109,8 @@ impl Segments {
         let stored = self.files.list();
         let listed = state.history_segments.iter().map(|segment| segment.hash).collect();
         self.obsolete = stored.difference(&listed).copied().collect();
-        // Finish the old list first, so segments that no member has do not block the older ones.
+        // Refill `missing` only when it is empty. Otherwise, new segments that no member has would
+        // be tried again and again, and block the older ones.
         if self.missing.is_empty() {
             let mut missing: Vec<&HistorySegmentRecord> =
                 state.history_segments.iter().filter(|s| !stored.contains(&s.hash)).collect();

@@ -33,8 +33,8 @@ impl Disks {
 }
 
 impl Replica {
-    /// Takes the time that commits need on this member's disk. A follower reports it to the leader,
-    /// a leader compares it with the reports.
+    /// Handles a new commit time of this member's disk. A follower reports the time to the leader.
+    /// A leader hands leadership over if its disk stays slow and another member's is much faster.
     pub(crate) fn on_persistence(&mut self, p99_us: u64, out: &mut Outputs) {
         match (self.role(), self.leader()) {
             (Role::Follower, Some(leader)) => {
@@ -76,8 +76,8 @@ impl Replica {
         }
     }
 
-    /// Whether another member's disk is below the threshold for slow disks, and at least twice as
-    /// fast as this leader's. Otherwise leadership would move back and forth.
+    /// Whether another member's commit time is below the threshold for slow disks, and less than
+    /// half of this leader's. Without this margin, leadership would move back and forth.
     pub(crate) fn has_much_faster_disk(&self, id: u64) -> bool {
         self.disks.commit_us(id, self.ticks).is_some_and(|p99_us| {
             p99_us < self.config.slow_persist_us && p99_us.saturating_mul(2) < self.disks.own_us

@@ -19,15 +19,15 @@ use crate::store::read_piece;
 const PULLS: usize = 4;
 /// A chunk is requested again if it has not arrived after this many ticks.
 const PULL_TICKS: u32 = 20;
-/// A source is dropped if no follower has pulled from it for this many ticks. While it exists, the
-/// file has to keep all pages that its view reads.
+/// The leader drops its snapshot if no follower has pulled from it for this many ticks. While the
+/// snapshot exists, the store cannot free the pages that the snapshot's read transaction uses.
 const IDLE_TICKS: u32 = 1_200;
 
 /// The snapshot on the leader that followers pull.
 pub(crate) struct SnapshotSource {
     pub(crate) manifest: SnapshotManifest,
     read: ReadTransaction,
-    /// The number of the first chunk's piece on the disk.
+    /// The number of the piece on the disk that is sent as chunk 0.
     first: u64,
     idle: u32,
 }

@@ -4,8 +4,8 @@
 //! were written. If a row occurs several times, the newest one is valid. From time to time all rows
 //! are written again, and older pieces are deleted.
 //!
-//! A write appends only the changed rows as one value. A tree of rows would need a search and a
-//! page write for each row.
+//! A write appends only the changed rows, as one value. Storing each row under its own key would
+//! need a tree search and a page write for each row.
 
 use std::collections::HashSet;
 use std::ops::Range;

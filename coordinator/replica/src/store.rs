@@ -2,9 +2,9 @@
 //! in memory.
 //!
 //! Every value carries a crc32c, because redb checks its pages on repair but not on reads. A
-//! damaged page could also hide whole rows without a wrong checksum. So the store keeps the state
-//! hash beside the index that the rows belong to, and compares the number of rows in the log. It
-//! also checks that every piece of the state exists.
+//! damaged page could also make whole rows disappear, which no checksum would show. So loading also
+//! verifies the stored state hash, compares the number of log rows with redb's own count, and
+//! checks that every piece of the state exists.
 
 mod errors;
 mod load;
@@ -29,7 +29,7 @@ use crate::log::Log;
 use crate::snapshot::SnapshotSource;
 use crate::state_chunks::Pieces;
 
-/// How many obsolete pieces are deleted in one step.
+/// Maximum number of obsolete pieces that one write deletes.
 const DROPPED_AT_ONCE: u64 = 16;
 
 /// Index and term of the position at which every log begins. Because it is not 0, new members have
@@ -47,7 +47,7 @@ pub(crate) struct RoundEnd {
     pub(crate) state_hash: u64,
     /// Whether the round holds every row, not only the changed ones.
     pub(crate) whole: bool,
-    /// Older log entries are deleted.
+    /// The first log index to keep. Older entries are deleted.
     pub(crate) keep_from: u64,
 }
 
@@ -198,8 +198,8 @@ impl Store {
         Ok(())
     }
 
-    /// Stores the group that this member belongs to. The field changes only after the write: if the
-    /// write fails, the caller can try again.
+    /// Stores the id of this member's cluster. `self.identity` changes only after the write has
+    /// succeeded, so the caller can try again after a failure.
     fn store_cluster_id(&mut self, cluster_id: &str) -> Result<(), redb::Error> {
         self.commit(|txn| self.put_identity(txn, cluster_id))?;
         self.identity.cluster_id = cluster_id.to_owned();
@@ -217,7 +217,8 @@ impl Store {
         &mut self.db
     }
 
-    /// Whether the disk has space for `bytes` more. It writes them and removes them again.
+    /// Whether the disk has space for `bytes` more bytes. To find out, this function writes that
+    /// many bytes and removes them again.
     pub(crate) fn has_room(db: &Database, bytes: usize) -> bool {
         let write = |value: Option<Vec<u8>>| -> Result<(), redb::Error> {
             let mut txn = db.begin_write().map_err(error)?;
@@ -235,7 +236,7 @@ impl Store {
         write(Some(vec![0xa5; bytes])).and_then(|()| write(None)).is_ok()
     }
 
-    /// Begins a view of what is on the disk now.
+    /// Begins a read transaction, which sees the store as it is now.
     pub(crate) fn read(&self) -> Result<redb::ReadTransaction, redb::Error> {
         self.db.begin_read().map_err(error)
     }
@@ -280,9 +281,10 @@ impl Store {
 
     /// Writes the entries and the hard state of one `Ready` in one transaction.
     ///
-    /// A new commit index alone is not written, because the logs of a majority contain it. But it
-    /// is written together with entries. A member must know which changes of the group in its log
-    /// are committed. Otherwise it would stand for election in the old group.
+    /// If only the commit index has changed, nothing is written, because the index can be recovered
+    /// from the logs of a majority. The index is written together with entries, though. After a
+    /// restart, a member must know which changes of members in its log are committed, or it would
+    /// stand for election in the old group.
     pub(crate) fn append(
         &mut self,
         entries: Vec<eraftpb::Entry>,
@@ -320,9 +322,9 @@ impl Store {
         self.hard_state.commit = commit;
     }
 
-    /// Writes a piece of a round if it has any rows. With the last piece, it also writes the
-    /// metadata that makes the round valid, and truncates the log. Each call deletes some obsolete
-    /// pieces.
+    /// Writes one piece of a round, unless the piece is empty. For the last piece, `end` is set:
+    /// the call then also writes the metadata that makes the round valid, and truncates the log.
+    /// Each call deletes some obsolete pieces.
     pub(crate) fn write_piece(
         &mut self,
         piece: Vec<u8>,

@@ -3,9 +3,8 @@
 //! raft-rs treats an invalid message as a bug of its own, and panics. A member whose memory or disk
 //! is damaged may send such messages, so [`check`] looks at every field of every message type
 //! before raft does. The rules follow the code of raft-rs 0.7, so compare them again when the crate
-//! changes. [`conf_problem`] does the same for the voters in a snapshot. [`TermLimiter`] does it
-//! for terms: a message with a term far ahead of ours must not use up the numbers that later
-//! elections need.
+//! changes. [`conf_problem`] checks the voters in a snapshot. [`TermLimiter`] checks terms: a
+//! message with a term far ahead of ours must not use up the numbers that later elections need.
 //!
 //! Raft trusts its members. One member that lies on purpose, in valid messages, can still:
 //! - take leadership, or cause endless elections, with growing terms;
@@ -29,8 +28,8 @@ use raft::{Raft, StateRole, Storage};
 /// Terms and indexes from this number on are invalid. Raft adds small numbers to both, which cannot
 /// overflow below this limit.
 pub(crate) const NUMBER_MAX: u64 = u64::MAX / 2;
-/// The largest context. This build uses 16 bytes: the run of a member and the tag of a request.
-/// raft uses "CampaignTransfer", which is as long.
+/// Size limit for the context of a message. This build uses 16 bytes: the incarnation of a member
+/// and the tag of a request. raft's own context, "CampaignTransfer", also has 16 bytes.
 const CONTEXT_BYTES_MAX: usize = 16;
 /// The most pieces in a snapshot. At 512 KiB each this is 32 GiB, far more than fits into a
 /// coordinator's memory.
@@ -38,10 +37,10 @@ const SNAPSHOT_PIECES_MAX: usize = 65_536;
 /// The most members in one configuration. Real clusters have at most nine voters.
 pub(crate) const MEMBERS_MAX: usize = 64;
 
-/// Terms grow by one with each election. A message that is further ahead than this counts as a
-/// leap.
+/// A message whose term is more than this far ahead of ours counts as a leap. Normally, terms grow
+/// by one with each election.
 const LEAP_FROM: u64 = 1_024;
-/// A leap goes no further than this at a time...
+/// One leap raises this member's term by at most this much...
 const LEAP_MAX: u64 = 1 << 32;
 /// ...and the next leap has to wait for this many ticks (half a second). So it takes 30 years of
 /// false messages to use up all terms.
@@ -222,7 +221,7 @@ pub(crate) enum Term {
     /// Drop the message, but adopt this term. The sender repeats the message, and after some
     /// repetitions both members have the same term.
     Leap(u64),
-    /// Drop the message, because it is too early for another leap.
+    /// Drop the message, because it is too early for another leap, or the message asks for a vote.
     Far,
 }
 
@@ -260,7 +259,8 @@ const CLAIM_TIMES: u32 = 3;
 
 impl Claim {
     /// Records that the claim was heard in tick `now`, and returns whether the member believes it.
-    /// The claim must have lasted for `ticks`. After `forgotten` ticks of silence it starts again.
+    /// The claim must have been repeated over at least `ticks` ticks. If it was not heard for more
+    /// than `forgotten` ticks, the count starts again.
     pub(crate) fn record(&mut self, now: u64, ticks: u64, forgotten: u64) -> bool {
         match &mut self.heard {
             Some((_, last)) if now.saturating_sub(*last) <= forgotten => {

@@ -9,7 +9,7 @@ use probity_proto::v1::resource::Spec;
 /// The labels that are examined. Their values are the same for all alerts of one SLO or probe.
 const LABELS: [&str; 3] = ["service", "slo", "probe"];
 
-/// The labels of all alerts, and the routes. They show which routes match no alert.
+/// Collects the labels of all alerts, and the routes, in order to find routes that match no alert.
 #[derive(Debug, Default)]
 pub(super) struct AlertLabels {
     /// Namespace, label and value.
@@ -18,7 +18,7 @@ pub(super) struct AlertLabels {
 }
 
 impl AlertLabels {
-    /// How many routes are examined.
+    /// Maximum number of routes that are examined.
     const ROUTES_MAX: usize = 1_000;
 
     pub(super) fn add(&mut self, resource: &Resource, rules: &[RuleReach]) {

@@ -1,5 +1,5 @@
-//! Answers read requests: finds the function that reads what a path asks for, and turns its result
-//! into text. Long reads wait for a slot.
+//! Answers read requests: calls the read function for the request's path, and turns the result into
+//! text. Long reads first wait for a slot (a permit, see `read_slots.rs`).
 
 use std::sync::Arc;
 
@@ -54,7 +54,7 @@ impl Answer {
     }
 }
 
-/// Answers `/api/v1/status` with a survey that the caller has already.
+/// Answers `/api/v1/status`, but takes its slow part from `survey` instead of reading it again.
 pub(crate) async fn status_with(
     node: &impl StateReader,
     scope: &Scope,

@@ -19,7 +19,7 @@ fn verdict_word(verdict: Verdict) -> &'static str {
     }
 }
 
-/// Sums up the checks of a probe, one after the other.
+/// The summary of a probe, to which its checks are added one by one.
 pub(super) struct ProbeSum {
     /// Kind and target of the probe, used if it has no check.
     of_probe: (String, String),
@@ -28,7 +28,7 @@ pub(super) struct ProbeSum {
     checks: usize,
     /// Number of probers that run the checks, summed over all checks.
     probers: usize,
-    /// The worst verdict, and when the first check with this verdict got it.
+    /// The worst verdict of the checks, and since when the first such check has had it.
     worst: Option<(Verdict, i64)>,
     account: AccountView,
     /// The newest run of all probers.
@@ -136,7 +136,8 @@ impl ProbeSum {
     }
 }
 
-/// The discovered targets: how many are checked, the last error, and a held change.
+/// The status of a probe's discovery: the number of checked targets, the last error, and a change
+/// of targets that is held until a person accepts it.
 fn discovered(state: &State, r: &Resource) -> Value {
     let Some(d) = discovery::of_probe(state, &r.namespace, &r.name) else {
         return json!({"targets": 0, "pending": true});

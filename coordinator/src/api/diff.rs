@@ -3,9 +3,9 @@
 use probity_proto::v1::ResourceKey;
 use serde_json::Value;
 
-/// The largest table for a line-by-line comparison: changed lines of the old document times those
-/// of the new one. A document may have 100,000 lines, and their square would fill the memory.
-/// Beyond this limit all changed lines are shown as removed and added.
+/// Size limit for the comparison table, which has a cell for each pair of a changed old line and a
+/// changed new line. A document may have 100,000 lines, so the table could fill the memory. Beyond
+/// this limit all changed lines are shown as removed and added.
 const CELLS_MAX: usize = 1_000_000;
 
 /// The line diff of two JSON documents, formatted with one value per line.

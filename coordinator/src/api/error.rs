@@ -11,7 +11,8 @@ pub(crate) struct ViewError {
     pub message: String,
 }
 
-/// Limit for a message, which can repeat what the reader asked for. A gRPC header contains it.
+/// Size limit for an error message. A message can quote the request, and must fit into a gRPC
+/// header.
 const MESSAGE_BYTES_MAX: usize = 1_024;
 
 impl ViewError {

@@ -13,7 +13,7 @@ use super::scope::Scope;
 use crate::node::query_times::{QueryTimes, thread_time};
 use crate::node::{Live, ProposeError};
 
-/// The state of a member that is a follower.
+/// A fixed state, which is read as if it belonged to a follower.
 pub(crate) struct FixedState {
     pub(crate) state: State,
     pub(crate) status: Status,
@@ -44,7 +44,8 @@ pub(super) fn follower() -> Status {
     }
 }
 
-/// Reads the state like a member that has no heartbeats and no conditions of other members.
+/// Calls `look` with live data that is empty: no heartbeats of probers, and no reported problems of
+/// other members.
 pub(super) fn with_live<T>(
     state: &State,
     status: &Status,

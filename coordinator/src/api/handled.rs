@@ -53,7 +53,7 @@ pub(super) struct AlertCounts {
 }
 
 impl AlertCounts {
-    /// Counts an alert. Describes it if it fires.
+    /// Counts an alert. If the alert fires, returns a line for the list of problems.
     pub(super) fn add(&mut self, state: &State, alert: &AlertRecord) -> Option<String> {
         match alert.state() {
             AlertState::Inactive => return None,

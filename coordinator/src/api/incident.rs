@@ -11,7 +11,7 @@ use super::json::compact;
 use super::scope::Scope;
 use crate::node::{Live, Node, ProposeError};
 
-/// How many notes the timeline shows.
+/// Maximum number of notes in the timeline.
 const NOTES_MAX: usize = 100;
 
 /// An episode, and the state of its notifications.

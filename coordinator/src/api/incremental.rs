@@ -1,7 +1,7 @@
 //! Reads the state in short pieces. The state belongs to the replica's thread, and Raft's ticks
-//! wait while a read runs there: reading 100,000 checks at once would take longer than an election.
-//! So a read runs for some milliseconds, lets Raft work, and then continues. Work that does not
-//! need the state, such as building JSON, runs on other threads.
+//! wait while a read runs there: reading 100,000 checks at once would take longer than the election
+//! time-out. So a read runs for a few milliseconds, lets Raft work, and then continues. Work that
+//! does not need the state, such as building JSON, runs on other threads.
 //!
 //! No row in an answer is older than its `asOf.index`, the index of the first piece. The answer may
 //! include later changes. Each row is read at one moment, so the account of a check still adds up.
@@ -19,13 +19,15 @@ use crate::node::history_files::HistoryFiles;
 use crate::node::query_times::function_name;
 use crate::node::{Live, Node, ProposeError};
 
-/// Time limit for one piece, chosen so that its last row still ends within 5 ms.
+/// Time limit for one piece. It is checked after each row, and leaves room for the last row to
+/// finish within a total of 5 ms.
 const PIECE: Duration = Duration::from_millis(3);
 /// Maximum number of bytes that one piece copies. One document can have up to a megabyte.
 const PIECE_BYTES: usize = 1 << 20;
 /// A source of the state that can be read one piece at a time.
 pub(crate) trait StateReader: Sync {
-    /// Runs `look` on the thread that owns the state. The guard in `query_times.rs` uses the name.
+    /// Runs `look` on the thread that owns the state. `query_times.rs` reports a slow read under
+    /// `name`.
     fn read_state<T: Send + 'static>(
         &self,
         name: &'static str,
@@ -98,7 +100,7 @@ pub(crate) trait IncrementalRead: Send + Sized + 'static {
     /// Whether [`IncrementalRead::digest`] has work to do.
     const DIGESTS: bool = false;
 
-    /// The name for the guard in `query_times.rs`.
+    /// The name under which `query_times.rs` reports this read if it is slow.
     fn name(&self) -> &'static str {
         std::any::type_name::<Self>()
     }

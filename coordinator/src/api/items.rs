@@ -96,8 +96,8 @@ pub(super) fn member(live: &Live<'_>, m: &MemberRecord) -> Value {
     item("Member", "", &m.name, status::member(live, m))
 }
 
-/// Copies a resource with its status, but without its specification, which its document also
-/// contains.
+/// Copies a resource and computes its status. The copy omits the parsed `spec`, because
+/// `document_json` has the same content.
 pub(super) fn pick_resource(state: &State, r: &Resource) -> Picked {
     let status = match &r.spec {
         Some(Spec::Slo(_)) => slo_status(state, &r.namespace, &r.name).unwrap_or_default(),
@@ -151,7 +151,7 @@ fn alert_word(state: AlertState) -> &'static str {
     }
 }
 
-/// The numbers of an SLO, for notifications.
+/// The status of an SLO without null fields, for notifications.
 pub(crate) fn slo_summary(state: &State, namespace: &str, name: &str) -> Option<Value> {
     slo_status(state, namespace, name).map(compact)
 }
@@ -261,7 +261,7 @@ pub(super) fn alert(state: &State, a: &AlertRecord) -> Value {
     item("Alert", &a.namespace, &format!("{}/{}", a.slo, a.rule), status)
 }
 
-/// The state of an episode, as its receivers should understand it.
+/// The word for the state of an episode: "firing", "cooling down" or "resolved".
 pub(crate) fn episode_word(e: &EpisodeRecord) -> &'static str {
     if e.resolved_at_us != 0 {
         "resolved"

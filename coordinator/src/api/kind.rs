@@ -65,8 +65,8 @@ impl Kind {
         matches!(self, Kind::Tokens | Kind::Revocations)
     }
 
-    /// The tables that a list shows. `None` if the list also shows data that is not in a table:
-    /// time, heartbeats, or Raft's status.
+    /// The tables that a list of this kind is read from. `None` if the list also depends on data
+    /// that is not in a table: the time, heartbeats, or Raft's status.
     pub(super) fn tables(self) -> Option<&'static [u32]> {
         match self {
             Kind::Resources("SLO") | Kind::Probes | Kind::Probers | Kind::Members => None,

@@ -1,4 +1,4 @@
-//! Lists of probes and probers. Both need more than one row of a table. A probe is summed up over
+//! Lists of probes and probers. Each of their items is built from many rows. A probe's item sums up
 //! its checks, which may not fit on one page. A prober's item needs the number of its checks.
 
 use std::collections::VecDeque;
@@ -39,7 +39,7 @@ pub(super) async fn probers(
 /// thousands of them, so its count can span several pieces.
 struct Probers {
     query: Query,
-    /// The last prober that was completed.
+    /// The name of the last prober whose assignments are all counted.
     after: String,
     /// The current prober: its name, the last assignment that was read, and the number of checks it
     /// runs.
@@ -152,9 +152,10 @@ struct Probes {
     only: Option<Key>,
     with_checks: bool,
     page: Page,
-    /// The last probe that was started.
+    /// The key of the last probe whose reading has begun.
     after: Key,
-    /// If this page continues inside that probe: the check after which it continues.
+    /// Set if the previous page ended within the checks of the probe `after`: the last check on
+    /// that page.
     inside: Option<String>,
     current: Option<Current>,
     /// Probes that were read, but are not yet items.
@@ -170,12 +171,12 @@ struct Current {
     /// The last check that was read.
     after: String,
     checks: Vec<Value>,
-    /// The number of checks whose length is known, and their total length.
+    /// How many of `checks` have been measured. `bytes` is their total length as JSON.
     measured: usize,
     bytes: usize,
-    /// An earlier page has the summary of this probe.
+    /// Whether this page continues the probe, whose summary is on an earlier page.
     goes_on: bool,
-    /// The last check that fits on this page, and whether another one follows it.
+    /// Set once the page is full: the last check on the page, and whether more checks follow.
     cut: Option<(String, bool)>,
 }
 
@@ -279,8 +280,8 @@ impl Current {
         for check in single.into_iter().chain(rest) {
             if let Some((_, more)) = &mut self.cut {
                 *more = true;
-                // The next page shows the remaining checks. Read them now only if this page has the
-                // probe's summary.
+                // The next page shows the remaining checks. This page still has to read them if it
+                // has the probe's summary, which counts all checks.
                 if self.goes_on {
                     return true;
                 }
@@ -303,7 +304,7 @@ impl Current {
         true
     }
 
-    /// Adds the length of the new checks.
+    /// Adds the JSON length of the checks that are not measured yet to `bytes`.
     fn measure(&mut self) {
         self.bytes += self.checks[self.measured..].iter().map(length).sum::<usize>();
         self.measured = self.checks.len();

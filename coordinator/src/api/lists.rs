@@ -30,7 +30,7 @@ struct List {
     after: Key,
     /// For lists that begin with the newest item: the rows that are left. These tables are small.
     newest: Option<VecDeque<(i64, Key)>>,
-    /// Rows that are not yet items, each with its place in the list.
+    /// Rows that are not converted to JSON yet, each with its `continue` value.
     picked: Vec<(String, Picked)>,
     page: Page,
     as_of: Option<AsOf>,
@@ -59,7 +59,8 @@ pub(super) async fn list(
     Ok(Ok((page.finish(), as_of.unwrap_or_default())))
 }
 
-/// A place in a list that begins with the newest: `1780000000000000 shop/outage-1`.
+/// Parses the `continue` value of a list that begins with the newest item, for example
+/// `1780000000000000 shop/outage-1`.
 fn newest_place(place: &str) -> Option<(i64, Key)> {
     let (order, key) = place.split_once(' ')?;
     Some((order.parse().ok()?, Key::from(key)))
@@ -166,7 +167,8 @@ impl List {
     }
 
     fn pick_annotations(&mut self, state: &State, query: &Query, turn: &mut TimeSlice) -> bool {
-        // Notes are listed only for their incident, so that they do not crowd out the changes.
+        // Notes on an incident are listed only if the request names that incident. Otherwise they
+        // would crowd out the annotations about changes, such as deploys.
         let is_seen = |a: &&AnnotationRecord| {
             query.includes(&a.namespace)
                 && query.concerns(&a.subject)
@@ -206,7 +208,8 @@ impl List {
         true
     }
 
-    /// Picks rows, newest first. `all` returns the time or sequence number, and the key, of each.
+    /// Picks rows, newest first. `all` returns two values for each row: its time or sequence
+    /// number, and its key.
     fn newest(
         &mut self,
         all: impl FnOnce() -> Vec<(i64, Key)>,

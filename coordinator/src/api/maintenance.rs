@@ -9,7 +9,8 @@ use serde_json::{Value, json};
 
 use super::json::{rfc3339, text, time};
 
-/// The status of a maintenance: its running window or else the next one, and those after it.
+/// The status of a maintenance: its phase, the times of its running or else its next window, and
+/// the list of its planned windows.
 pub(super) fn status(state: &State, resource: &Resource) -> Value {
     let of_maintenance = key::prefix(&[&resource.namespace, &resource.name]);
     let windows: Vec<&MaintenanceWindowRecord> =

@@ -19,7 +19,7 @@ use crate::node::{Live, ProposeError};
 const TROUBLED_MAX: usize = 20;
 /// Maximum number of healthy probes that a group lists by name.
 const NAMES_MAX: usize = 24;
-/// Votes are read for at most this many targets of a probe.
+/// Maximum number of targets per probe whose votes are read.
 const VOTED_MAX: usize = 50;
 /// Maximum number of named groups. Further groups are merged into one without a name.
 const GROUPS_MAX: usize = 200;
@@ -33,8 +33,8 @@ pub(crate) struct Wall {
     pub(crate) troubled: Vec<Troubled>,
     pub(crate) troubled_more: usize,
     pub(crate) groups: BTreeMap<String, Group>,
-    /// The names of the probes whose last day is shown: the troubled ones, and the others if they
-    /// are few.
+    /// The probes whose last 24 hours are shown: the troubled ones, and also the healthy ones if
+    /// there are at most `TRENDS_MAX`.
     pub(crate) trends: Vec<Trend>,
     pub(crate) windows: Vec<Event>,
 }

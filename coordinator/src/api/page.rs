@@ -15,9 +15,9 @@ pub(super) struct Page {
     pub(super) limit: usize,
     pub(super) items: Vec<Value>,
     bytes: usize,
-    /// The place of the last item, from which the next page continues.
+    /// The `continue` value of the last item: its position in the list.
     last: String,
-    /// If there is another page, the place after which it begins.
+    /// The `continue` value for the next page, if there is one.
     pub(super) next: Option<String>,
 }
 

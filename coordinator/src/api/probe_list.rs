@@ -115,8 +115,8 @@ fn time(us: i64) -> Option<Timestamp> {
     Timestamp::from_microsecond(us).ok().filter(|_| us != 0)
 }
 
-/// Reads when the newest run of each prober was planned. Every member knows these times, but only
-/// the leader knows the heartbeats.
+/// Reads the planned time of each prober's newest run. Unlike heartbeats, which only the leader
+/// has, these times are known to every member.
 pub(crate) async fn newest_runs(node: &Node) -> Result<BTreeMap<String, Timestamp>, ProposeError> {
     let see = |all: &mut BTreeMap<String, i64>, _: &State, _: &Live<'_>, voter: &VoterRecord| {
         if all.get(&voter.prober).is_none_or(|newest| *newest < voter.last_at_us) {

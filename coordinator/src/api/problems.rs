@@ -1,7 +1,7 @@
 //! The list of problems in the status, with a limited number of lines for each kind.
 
-/// Maximum number of lines for one kind of problem. If a whole fleet or site fails, each prober or
-/// check would have a line.
+/// Maximum number of lines for one kind of problem. Without it, the failure of a whole fleet or
+/// site would add a line for each prober or check.
 pub(super) const TOLD: usize = 20;
 
 /// The first distinct lines of one kind of problem, and how many more there are.
@@ -40,7 +40,7 @@ impl Found {
         }
     }
 
-    /// Adds the first problems of a kind, and a line for the `left` others that are not in `first`.
+    /// Adds a line for each problem in `first`, and one line that says that there are `left` more.
     pub(super) fn counted<T>(
         &mut self,
         first: Vec<T>,
@@ -54,8 +54,8 @@ impl Found {
         }
     }
 
-    /// Adds the first problems of a kind, and a line for the number of others. Equal lines are
-    /// added once.
+    /// Adds a line for each of the first `TOLD` distinct problems, and one line that counts the
+    /// rest.
     pub(super) fn some<T>(
         &mut self,
         all: impl IntoIterator<Item = T>,

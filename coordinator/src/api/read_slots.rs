@@ -1,7 +1,7 @@
 //! Slots for long reads, shared fairly among callers.
 //!
-//! Each long read takes time on the replica's thread, so only a few run at once. A free slot goes
-//! to the next caller in turn, not to the next read. So a caller that sends many reads delays
+//! Each long read takes time on the replica's thread, so only a few run at once. Callers take turns
+//! for a free slot, however many reads each has queued. So a caller that sends many reads delays
 //! another caller by at most one read.
 
 use std::collections::VecDeque;

@@ -143,7 +143,8 @@ fn parse_history(names: &str, query: &str, scope: &Scope) -> Result<ReadRequest,
     Ok(ReadRequest::History(of, period))
 }
 
-/// Whether the answer for `path` can differ between two moments with these revisions.
+/// Whether the answer for `path` may have changed, given the revisions of the tables `before` and
+/// `now`.
 pub(crate) fn may_differ(path: &str, before: &Revisions, now: &Revisions) -> bool {
     let word = path.strip_prefix("/api/v1/").unwrap_or_default();
     let word = word.split(['/', '?']).next().unwrap_or_default();

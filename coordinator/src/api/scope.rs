@@ -13,7 +13,7 @@ pub(crate) struct Scope {
     rights: Rights,
     /// Name and roles, for error messages.
     pub(super) who: String,
-    /// The key under which this reader waits for its turn.
+    /// The name of the queue in which this reader's long reads wait for a slot.
     pub(super) queue: String,
 }
 
@@ -36,13 +36,14 @@ impl Scope {
         Scope { rights, who: caller.described(), queue: caller.name.clone() }
     }
 
-    /// The same scope for the reads of watches. These reads wait in a separate queue, because
-    /// several callers share them.
+    /// A copy of this scope for the reads of watches. Several callers share such a read, so it
+    /// waits in a separate queue and not in the caller's own.
     pub(crate) fn for_watches(&self) -> Scope {
         Scope { queue: format!("{} (watches)", self.queue), ..self.clone() }
     }
 
-    /// The same scope for a page that viewers share. Its error messages do not name the caller.
+    /// This scope without the caller's name in its error messages, for a page that several viewers
+    /// share.
     pub(crate) fn nameless(self) -> Scope {
         Scope { who: "your login".to_owned(), ..self }
     }

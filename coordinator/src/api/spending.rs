@@ -1,8 +1,8 @@
 //! Reads when the budget of an SLO was spent.
 //!
-//! The current window comes from the SLO's ledger, so the chart ends at the same budget that is
-//! shown everywhere else. The budget of a past day also depends on the window before it, which only
-//! the history of the probe still has.
+//! The data for the current window comes from the SLO's ledger, so the chart ends at the same
+//! budget that is shown everywhere else. The budget on a past day depends on a whole window before
+//! that day. Only the history of the probe still has those older hours.
 
 use probity_core::{State, path_key, slo};
 use probity_pages::history::History;
@@ -32,7 +32,8 @@ pub(crate) fn of_slo(state: &State, namespace: &str, name: &str) -> Option<Spend
     })
 }
 
-/// Adds the hours before the present window. `hours` ends now, and has steps of an hour.
+/// Adds the bad runs of the hours before the current window. `hours` is the probe's history until
+/// now, in steps of one hour.
 pub(crate) fn add_earlier(spending: &mut Spending, hours: &History) {
     let first = hours.from.as_second() / 3_600;
     let window_start = first + hours.total.bad.len() as i64 - spending.window_hours;

@@ -135,7 +135,8 @@ impl Overview {
         }
     }
 
-    /// Finds the receivers whose newest answer is a failed test. The outbox must be read first.
+    /// Adds a problem for each receiver that failed a test notification and has not answered since.
+    /// The outbox must be read first, because it may have newer answers.
     pub(super) fn add_failed_tests(&mut self, state: &State) {
         state.receiver_tests.iter().for_each(|test| self.answers.add_test(test));
         for test in state.receiver_tests.iter().filter(|t| self.scope.may_read(&t.namespace)) {
@@ -189,9 +190,9 @@ pub(super) struct Seen {
     /// Checks that maintenance pauses.
     pub(super) paused: usize,
     pub(super) broken: usize,
-    /// Check, and whether an alert covers it.
+    /// The first checks that are down, each with whether an alert covers it.
     pub(super) first_down: Vec<(String, bool)>,
-    /// Check, zones, probers.
+    /// The first checks with a broken path, each with the zones and probers that cannot reach it.
     pub(super) first_broken: Vec<(String, Vec<String>, Vec<String>)>,
     /// Probe, the number of its checks that no prober runs, and the reason for the first of them.
     pub(super) unwatched: Vec<(String, usize, String)>,
@@ -281,8 +282,8 @@ fn unusable_receivers(state: &State, scope: &Scope) -> Vec<String> {
     found.into_iter().map(line).collect()
 }
 
-/// Builds the whole status. Every reader sees the account of all runs in the cluster, because the
-/// account names no object.
+/// Builds the whole status. Every reader sees the run counts of the whole cluster, because the
+/// counts reveal no names.
 pub(super) fn to_json(head: Head, overview: Overview, seen: Seen, survey: Survey) -> Value {
     let Head { mut value, members: mut found, halt } = head;
     let (o, total) = (overview, &survey.runs);

@@ -13,12 +13,12 @@ use probity_proto::key;
 use probity_proto::v1::*;
 use prost::Message;
 
-/// How many events of each kind are read, newest first.
+/// Maximum number of events of each kind. The newest ones are read.
 const EVENTS_MAX: usize = 100;
-/// How many checks are searched, so that the read stays short.
+/// Maximum number of checks that are searched, so that the read stays short.
 const CHECKS_MAX: usize = 200;
-/// An alert takes the start of a failure from a time bucket, which can begin this many seconds
-/// before the real failure.
+/// How many seconds too early an alert can date the start of a failure. The alert uses the start of
+/// a time bucket, not the time of the first bad run.
 const EARLY_S: i64 = 30;
 
 pub(crate) fn timestamp(us: i64) -> Timestamp {
@@ -137,7 +137,7 @@ fn incident(episode: &EpisodeRecord) -> Event {
     let of_policy = episode.annotations.get("summary").filter(|_| episode.summary.is_empty());
     let to = optional(episode.cooling_since_us).or(optional(episode.resolved_at_us));
     let summary = of_policy.unwrap_or(&episode.summary);
-    // Drop the numbers between the problem and its reason: they were true only at the firing.
+    // A summary is "problem: numbers (reason)". Drop the numbers, which are outdated by now.
     let name = match (summary.split_once(": "), summary.rsplit_once(" (")) {
         (Some((problem, _)), Some((_, reason))) => format!("{problem} ({reason}"),
         _ => summary.clone(),
@@ -199,7 +199,8 @@ fn changes(state: &State, probe: &Resource) -> Vec<Event> {
         .collect()
 }
 
-/// The documents that can have steps for an alert: those of its probe, its SLO and its policy.
+/// The documents that can have an annotation `steps`, with instructions for handling an alert:
+/// those of the alert's probe, SLO and policy.
 pub(crate) fn documents(state: &State, episode: &EpisodeRecord, probe: &str) -> Vec<String> {
     let namespace = &episode.namespace;
     let policy = slo::find(state, namespace, &episode.slo).map_or("", |(_, spec)| &spec.policy);

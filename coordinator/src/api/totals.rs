@@ -95,7 +95,7 @@ impl IncrementalRead for Seen {
 
 impl Seen {
     fn look_at(&mut self, state: &State, check: &CheckRecord) {
-        // A verdict needs the vote of an assigned prober. This saves a search for most checks.
+        // A check that is up must have an assigned prober, so most checks need no search for one.
         let is_watched = check.verdict() == Verdict::Up
             || assign::of_check(state, &check.check).any(|a| a.until_us == 0);
         if !is_watched && maintenance::pause_of(state, &check.namespace, &check.probe).is_some() {
@@ -191,8 +191,8 @@ impl IncrementalRead for Total {
     }
 }
 
-/// The names of checks after `after`, in order. They include checks whose target is gone, and
-/// checks that only have assignments left.
+/// The names of checks after `after`, in order. They include retired checks, whose target is gone,
+/// and deleted checks that still have assignments.
 fn names_after<'a>(state: &'a State, after: &str) -> impl Iterator<Item = &'a String> + use<'a> {
     let mut checks = state.checks.after(after).map(|c| &c.check).peekable();
     let mut retired = state.retired_checks.after(after).map(|c| &c.check).peekable();

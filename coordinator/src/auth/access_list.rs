@@ -36,8 +36,8 @@ pub(super) struct AccessList {
 }
 
 impl AccessList {
-    /// Returns a copy that follows the state until `stop`. Connections are closed when their
-    /// certificate is rejected.
+    /// Returns a list that is kept up to date with the state until `stop`. A connection is closed
+    /// as soon as the list rejects its certificate.
     pub(super) async fn follow(
         node: Node,
         connections: Arc<Connections>,
@@ -105,7 +105,7 @@ impl AccessList {
         })
     }
 
-    /// The caller that a token for reading or annotating belongs to.
+    /// Returns the caller that owns a bearer token, or why the token is rejected.
     pub(super) fn bearer(
         &self,
         token: &str,
@@ -141,7 +141,7 @@ pub(super) fn bearer_grants(grants: impl IntoIterator<Item = Grant>) -> Vec<Gran
     held.collect()
 }
 
-/// The time of this host, as certificates use it.
+/// This host's wall clock in Unix seconds, for checking the validity of certificates.
 pub(super) fn wall_s() -> i64 {
     jiff::Timestamp::now().as_second()
 }

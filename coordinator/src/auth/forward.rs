@@ -8,9 +8,10 @@
 //! A forwarded request is not forwarded again. The leader accepts the header from coordinators
 //! only, and checks itself whether the client's certificate was revoked (see `access_list`).
 //!
-//! A follower does not send a finished command, because only the leader's state shows whether a
-//! change is valid. With a stolen coordinator certificate, the header can be forged. But such a
-//! thief can also issue certificates, so the certificate must be revoked in any case.
+//! A follower forwards the request and not a finished command, because only the leader's state
+//! shows whether a change is valid. A thief with a coordinator's certificate can forge the header.
+//! That adds no risk: such a thief can also issue certificates, so the stolen certificate must be
+//! revoked in any case.
 
 use std::collections::HashMap;
 use std::net::SocketAddr;
@@ -44,16 +45,17 @@ use crate::node::Node;
 /// is in base64 and its name ends with `-bin`.
 pub(crate) const ON_BEHALF_OF: &str = "probity-on-behalf-of-bin";
 /// How long to wait for the leader's answer. The leader may have to parse large files, wait for
-/// other applies, and commit. A leader that does not react is noticed earlier, by its connection.
+/// other applies, and commit. An unresponsive leader is noticed sooner, because its connection
+/// fails.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(60);
-/// The same limit for an event from a receiver's webhook. PagerDuty waits for 5 s, and then tries
-/// again.
+/// How long to wait for the leader after forwarding an event from a receiver's webhook. PagerDuty
+/// itself waits only 5 s, and then tries again.
 const WEBHOOK_TIMEOUT: Duration = Duration::from_secs(4);
 /// How many channels to recent leaders are kept.
 const CHANNELS_MAX: usize = 8;
 
-/// Maximum number of concurrent requests from enrolling clients, which have no certificate yet. If
-/// they keep requests open, clients with a certificate are not affected.
+/// Maximum number of concurrent requests from enrolling clients, which have no certificate yet. The
+/// limit keeps their open requests from blocking clients that have a certificate.
 const ENROLMENTS_MAX: usize = 32;
 
 /// The original sender of a forwarded request.
@@ -107,7 +109,7 @@ pub(crate) fn read(header: &[u8]) -> Result<Sender, String> {
     Ok(Sender { link: Link::forwarded(address, certified), authorization })
 }
 
-/// A channel, and the stamp of the TLS files that it was made with.
+/// A channel, and the modification times and sizes of the TLS files that it was made with.
 type Dialled = (Option<Stamp>, Channel);
 
 /// Forwards requests to the leader.
@@ -164,8 +166,9 @@ impl Forward {
         Ok(fresh)
     }
 
-    /// Forwards a request of `link`, and returns the leader's answer. If the request did not reach
-    /// the leader, or may not have, the error says so. A retry is safe.
+    /// Forwards a request that arrived on `link`, and returns the leader's answer. After a
+    /// connection failure, the error says that the leader was not reached, or that the outcome is
+    /// unknown. A retry is safe in both cases.
     pub(crate) async fn forward(
         &self,
         leader: &str,
@@ -234,7 +237,8 @@ impl Forward {
         reply_of(leader, client.halt(request)).await
     }
 
-    /// Forwards a person's action on an alert at a receiver, such as an acknowledgement.
+    /// Forwards an event from a receiver's webhook, for example that a person has acknowledged an
+    /// alert there.
     pub(crate) async fn receiver_event(
         &self,
         leader: &str,

@@ -6,8 +6,8 @@ use probity_rpc::client::describe;
 use probity_rpc::pki::Authority;
 use probity_rpc::tls::TlsFiles;
 
-/// A coordinator asks for a new issuing certificate this long before the old one expires, because a
-/// person with the root key has to sign it.
+/// How long before its issuing certificate expires a coordinator starts to warn about it. The
+/// renewal takes time, because a person with the root key has to sign the new certificate.
 const ISSUER_ENDS_SOON: Duration = Duration::from_secs(7 * 86_400);
 
 /// Returns why this coordinator could not issue certificates as the leader, and how to fix it. The

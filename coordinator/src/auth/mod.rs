@@ -1,9 +1,9 @@
 //! Identifies the caller of every request and stream, after the TLS handshake, and decides whether
 //! the caller may send it (rule R13).
 //!
-//! If only the leader can do what a request asks for, and this member does not lead, the authorizer
-//! forwards the request to the leader (see `forward`). A request that another member forwarded is
-//! checked as if its sender had connected directly.
+//! If only the leader can handle a request, and this member does not lead, the authorizer forwards
+//! the request to the leader (see `forward`). A request that another member forwarded is checked as
+//! if its original sender had connected directly.
 
 mod access_list;
 pub(crate) mod forward;
@@ -34,8 +34,9 @@ use access_list::{AccessList, LOOK_EVERY, bearer_grants, wall_s};
 use openid::{OpenId, looks_like_jwt};
 pub(crate) use services::AuthorizedServices;
 
-/// The methods behind the buttons of the pages. For these, a user who logs in at the identity
-/// provider has all configured roles. With other methods, the user can only read and annotate.
+/// The methods that the buttons of the web pages call. A user who logs in at the identity provider
+/// has all configured roles for these methods. For all other methods, that user can only read and
+/// annotate.
 const PAGE_METHODS: [&str; 5] = [
     "Operator/AcknowledgeAlert",
     "Operator/SilenceAlerts",
@@ -91,7 +92,8 @@ impl Authorizer {
         self.openid.as_ref().filter(|openid| openid.offers_login())
     }
 
-    /// Identifies the caller, with the roles that it has for the buttons of the pages.
+    /// Like `caller`, but a user who logs in at the identity provider keeps all configured roles,
+    /// as the buttons of the web pages need.
     pub(crate) async fn page_caller(
         &self,
         link: &Link,
@@ -133,8 +135,8 @@ impl Authorizer {
     }
 
     /// Identifies the original sender of a request that another member forwarded. Only a
-    /// coordinator may forward requests. A coordinator whose certificate was revoked is rejected
-    /// here, even if that member does not know of the revocation yet.
+    /// coordinator may forward requests. A coordinator whose certificate was revoked is rejected,
+    /// even if that coordinator does not know of the revocation yet.
     async fn sender(
         &self,
         link: &Link,
@@ -157,7 +159,8 @@ impl Authorizer {
         Ok((sender, by.name))
     }
 
-    /// Whether a gRPC request is admitted, and the connection of its original sender.
+    /// Checks whether a gRPC request is allowed. Returns the admitted caller, and the connection of
+    /// the original sender.
     pub(crate) async fn admit(
         &self,
         path: &str,
@@ -248,7 +251,7 @@ impl Admitted {
         request.extensions_mut().remove().ok_or_else(not_admitted)
     }
 
-    /// This coordinator itself, for requests that `up` makes.
+    /// A caller that stands for this coordinator itself. `probity up` uses it to form the cluster.
     pub(crate) fn local() -> Admitted {
         let rule = rule_of("/probity.v1.Operator/InitCluster").expect("the table has it");
         Admitted { caller: Caller::local(String::new()), rule, forwarded: false }
@@ -260,8 +263,8 @@ impl Admitted {
         self.caller.credential == "local" || self.caller.name == name
     }
 
-    /// Checks that the namespace in a message is a valid name, because a client may send anything,
-    /// and that the caller may use the method there.
+    /// Checks that the caller may use the method in `namespace`. Also checks that `namespace` is a
+    /// valid name, because a client may send anything.
     pub(crate) fn in_namespace(&self, namespace: &str) -> Result<(), Status> {
         Name::check(namespace)
             .map_err(|message| Status::invalid_argument(format!("namespace: {message}")))?;

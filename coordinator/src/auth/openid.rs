@@ -3,12 +3,11 @@
 //!
 //! Only JWTs (RFC 7519) signed by RS256 or ES256 (RFC 7518, sections 3.3 and 3.4) are accepted,
 //! from the configured issuer and for the configured audience. The algorithm comes from the key,
-//! never from the token alone. One claim and a map in `coordinator.yaml` decide what the bearer may
-//! read.
-//! A proxy or a program obtains the token, or a browser logs in (`attempt.rs`).
+//! never from the token alone. One claim lists the user's groups, and `coordinator.yaml` maps the
+//! groups to roles. A proxy or a program obtains the token, or a browser logs in (`attempt.rs`).
 //!
-//! Signatures are verified with ring. The crates for JWTs need another implementation of RSA with
-//! an open security advisory, or a build with cmake.
+//! Signatures are verified with ring directly. The available JWT crates need either an RSA
+//! implementation that has an open security advisory, or a build with cmake.
 
 mod attempt;
 mod config;
@@ -37,8 +36,8 @@ const DOCUMENT_BYTES_MAX: usize = 256 * 1024;
 const KEYS_MAX: usize = 64;
 /// How long keys are used before they are fetched again.
 const KEYS_KEPT: Duration = Duration::from_secs(3_600);
-/// An unknown key id causes a new fetch, but not more often than this, because anyone can send
-/// invented key ids.
+/// Minimum time between two fetches of the keys. An unknown key id causes a fetch, and anyone can
+/// send invented key ids.
 const FETCH_INTERVAL_MIN: Duration = Duration::from_secs(30);
 /// The time-out of a request to the provider.
 const TIMEOUT: Duration = Duration::from_secs(5);
@@ -195,8 +194,8 @@ impl OpenId {
             (None, _) => self.fetching.clone().lock_owned().await,
         };
         let openid = self.clone();
-        // The fetch goes on if its caller disconnects. Otherwise, a client without a credential
-        // could cause an endless series of requests to the provider.
+        // The fetch goes on if its caller disconnects. A cancelled fetch would not set `tried_at`,
+        // so any client could cause an endless series of requests to the provider.
         let refresh = tokio::spawn(async move {
             openid.refresh().await;
             drop(fetching);

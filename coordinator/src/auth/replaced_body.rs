@@ -1,5 +1,6 @@
-//! Replaces the body of a gRPC response. A handler of tonic can only return messages, which tonic
-//! encodes for each client. With this module it returns a body with bytes that clients share.
+//! Replaces the body of a gRPC response. A tonic handler can only return messages, which tonic
+//! encodes again for each client. With this module, a handler can return bytes that are encoded
+//! once and shared by all clients.
 
 use std::sync::{Arc, Mutex, PoisonError};
 
@@ -12,7 +13,8 @@ use tonic::{Response, Status};
 #[derive(Clone)]
 struct OwnBody(Arc<Mutex<Option<Body>>>);
 
-/// Makes a response whose body [`replaced`] sets later, because a handler of tonic cannot.
+/// Makes a response that carries `body` in an extension, because a tonic handler cannot set the
+/// body. [`replaced`] later puts `body` in the place of `placeholder`.
 pub(crate) fn response<T, B>(placeholder: T, body: B) -> Response<T>
 where
     B: HttpBody<Data = Bytes, Error = Status> + Send + 'static,

@@ -1,10 +1,10 @@
 //! Limits for the message of a request: how long it may take to arrive, and how large it may be.
 //!
 //! HTTP/2 keep-alive does not notice a client that opens a call and never sends the message,
-//! because it answers every ping. And tonic reserves memory for the length that a message
-//! announces. So without these limits, hundreds of calls that never end would use up the memory
-//! with a few bytes.
-//! The limits apply to calls with one message, not to those with a stream of messages.
+//! because the client still answers every ping. And tonic reserves memory for the length that a
+//! message announces. So without these limits, a client could use up the memory by sending a few
+//! bytes on each of hundreds of calls. The limits apply to calls with one message, not to those
+//! with a stream of messages.
 
 use std::pin::Pin;
 use std::sync::{Arc, LazyLock};

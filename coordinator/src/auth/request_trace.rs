@@ -10,8 +10,9 @@ use tracing::{Span, info_span};
 
 use super::Admitted;
 
-/// Begins the span of an admitted request, and puts it into the headers, so that it is the parent
-/// if this member forwards the request. Requests that only read are not traced.
+/// Begins the span of an admitted request, and writes its id into the headers. If this member
+/// forwards the request, the leader's span then becomes a child of this span. Requests that only
+/// read are not traced.
 pub(super) fn begin(admitted: &Admitted, headers: &mut HeaderMap) -> Span {
     let rule = admitted.rule;
     if admitted.caller.credential.is_empty() {

@@ -1,10 +1,11 @@
 //! Closes the connection of a client that does not read a large answer.
 //!
 //! In HTTP/2 the client decides how much it receives of each call. A client that requests much and
-//! reads nothing leaves the answers in this process, up to 16 MiB for each of its calls. The
-//! transport frees the memory of a part when the client has read it, and this module measures the
-//! time until then. There is also a limit for the unread bytes of all readers together. Above it,
-//! the reader with the most bytes loses the connection that has its oldest part.
+//! reads nothing leaves the answers in this process, up to 16 MiB for each of its calls. A response
+//! is sent in parts (data frames). The transport frees a part when the client has read it, and this
+//! module limits the time until then. There is also a limit for the unread bytes of all readers
+//! together. Above that limit, the reader with the most unread bytes loses the connection that has
+//! its oldest part.
 
 use std::collections::BTreeMap;
 use std::pin::Pin;
@@ -19,8 +20,8 @@ use tokio_util::sync::{CancellationToken, DropGuard};
 use tonic::Status;
 use tonic::body::Body;
 
-/// Smaller parts may wait without a limit. The 256 calls of a connection hold at most 16 MiB of
-/// them.
+/// The size from which a part has a time limit. Smaller parts need none: with 256 calls on a
+/// connection, they add up to at most 16 MiB.
 const LARGE_BYTES: usize = 64 * 1024;
 /// A client has to read a part within this time, which is enough for 16 MiB at 2 Mbit/s.
 const TAKE_TIMEOUT: Duration = Duration::from_secs(60);
@@ -39,7 +40,8 @@ struct WatchedBody {
     reader: Option<String>,
 }
 
-/// Watches a response on its way to the client. The parts for a `reader` are counted.
+/// Wraps a response so that the client has to read its large parts in time. If `reader` is set,
+/// these parts also count towards `UNREAD_BYTES_MAX`.
 pub(crate) fn watched(
     response: http::Response<Body>,
     link: &Link,

@@ -1,9 +1,9 @@
 //! Treats a silence in Alertmanager as an acknowledgement.
 //!
 //! Alertmanager does not announce silences, so the leader polls it for each delivered alert.
-//! Alertmanager itself decides which silences match. The acknowledgement ends when Alertmanager has
-//! the alert without a silence. While Alertmanager does not answer or has lost the alert, nothing
-//! changes.
+//! Alertmanager itself decides which silences match. The acknowledgement ends when Alertmanager
+//! lists the alert without a silence. If Alertmanager does not answer or does not list the alert,
+//! the acknowledgement stays as it is.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -24,7 +24,8 @@ use crate::egress::encode;
 use crate::node::{Live, Node};
 
 const ROUND_INTERVAL: Duration = Duration::from_secs(5);
-/// How many alerts one round asks about, all at the same time. The next round continues after them.
+/// Maximum number of alerts that one round polls, all at the same time. The next round continues
+/// with the following alerts.
 const PER_ROUND_MAX: usize = 32;
 /// The longest name of the author of a silence.
 const AUTHOR_CHARS_MAX: usize = 100;
@@ -36,7 +37,7 @@ struct Accepted {
     event: ReceiverEvent,
     receiver: Receiver,
     labels: BTreeMap<String, String>,
-    /// Whether a silence of this receiver has acknowledged it.
+    /// Whether the alert is already acknowledged through a silence at this receiver.
     is_silenced: bool,
 }
 
@@ -100,7 +101,8 @@ impl Accepted {
         let _ = node.propose(Command { actor, credential, op, ..Command::default() }).await;
     }
 
-    /// Asks the replicas. A silence at one of them is enough. Returns the change and its author.
+    /// Asks the Alertmanager replicas whether a silence has begun or ended. A silence at one
+    /// replica is enough. Returns the change and its author.
     async fn find_change(&self, endpoints: &Endpoints) -> Option<(ReceiverEventKind, String)> {
         let hidden = Redactor::default();
         let replicas =

@@ -65,7 +65,7 @@ impl DeliveriesInProgress {
         Some(InProgress { all: self.clone(), key })
     }
 
-    /// Begins no other delivery to the same receiver for some time.
+    /// Pauses new deliveries to the receiver of `row` for `time`.
     pub(super) fn pause(&self, row: &OutboxRecord, time: Duration) {
         if !time.is_zero() {
             let until = Instant::now() + time;

@@ -195,8 +195,8 @@ impl Endpoints {
         Endpoints { secrets, policy, clients: Arc::default() }
     }
 
-    /// Returns the endpoints of a receiver, or why it cannot be notified from this host. `hidden`
-    /// then hides the secrets.
+    /// Returns the endpoints of a receiver, or why it cannot be notified from this host. The
+    /// receiver's secrets are added to `hidden`, so that the caller can redact them.
     pub(super) async fn resolve(
         &self,
         namespace: &str,
@@ -271,7 +271,8 @@ impl Endpoints {
         self.clients.get(&format!("{}\n{}", tls.ca, tls.identity), build).await
     }
 
-    /// Sends a message. If only some recipients of an e-mail are accepted, the result says why.
+    /// Sends a message, and returns the status code. If the mail server accepts only some
+    /// recipients of an e-mail, the result also has the reason.
     pub(super) async fn send(
         &self,
         endpoint: &Endpoint,

@@ -33,7 +33,7 @@ const CALL_TIMEOUT: Duration = Duration::from_secs(10);
 /// When this member calls the URL of a dead man's switch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum NextCall {
-    /// Another member leads, and calls.
+    /// This member does not lead, so it does not call.
     Never,
     At(Instant),
 }
@@ -102,7 +102,7 @@ fn log_change(config: &HeartbeatConfig, problem: Option<&str>) {
     }
 }
 
-/// Makes one call, or returns why it does not.
+/// Calls the switch's URL once. The error says why the call was skipped or has failed.
 async fn send_heartbeat(
     node: &Node,
     client: &reqwest::Client,

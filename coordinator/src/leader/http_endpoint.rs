@@ -6,7 +6,7 @@ use super::failure::Failure;
 use super::signature::SigningKeys;
 use crate::egress::cause;
 
-/// Limit for the part of a receiver's answer that an error repeats.
+/// Maximum number of bytes of a receiver's answer that an error message quotes.
 const ANSWER_BYTES_MAX: usize = 512;
 /// Limit for an answer that is read as JSON.
 const JSON_BYTES_MAX: usize = 256 * 1_024;

@@ -25,13 +25,13 @@ pub(super) const OPSGENIE_DETAILS_MAX: usize = 8_000;
 /// Slack recommends 4,000 characters, and cuts a message after 40,000.
 pub(super) const SLACK_TEXT_MAX: usize = 4_000;
 
-/// Teams accepts messages of 28 KB. A character has up to four bytes, each line needs 100 more, and
-/// the rest of a card less than 1 KB.
+/// Teams accepts messages of 28 KB. The three limits below keep a card within that size. They allow
+/// four bytes per character, 100 bytes of markup per line, and 1 KB for the rest of the card.
 pub(super) const TEAMS_TITLE_MAX: usize = 500;
 pub(super) const TEAMS_TEXT_MAX: usize = 4_500;
 pub(super) const TEAMS_LINES_MAX: usize = 40;
 
-/// Mail programs show about 70 characters of a subject.
+/// Length limit for a subject. Mail programs show only about 70 characters of it anyway.
 pub(super) const EMAIL_SUBJECT_MAX: usize = 200;
 pub(super) const EMAIL_TEXT_MAX: usize = 64_000;
 

@@ -29,7 +29,8 @@ impl Links {
         if episode.resolved_at_us != 0 {
             return Links { incident, ..Links::default() };
         }
-        // A prober sends the id, so it may be any text.
+        // The trace id comes from a prober and may be any text, so check it before it goes into a
+        // URL.
         let is_id =
             !episode.trace_id.is_empty() && episode.trace_id.bytes().all(|b| b.is_ascii_hexdigit());
         let trace = match is_id {

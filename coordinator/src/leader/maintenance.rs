@@ -1,7 +1,7 @@
 //! Plans the windows of recurring maintenances while this member leads.
 //!
-//! The state holds the next windows as integers, some of them far ahead. So a cluster that was
-//! without a leader for hours still knows the windows of that time.
+//! The state holds the start and end times of the next windows, some of them far ahead. So a
+//! cluster that was without a leader for hours still knows the windows of those hours.
 
 use std::time::Duration;
 
@@ -68,7 +68,7 @@ async fn plan_next(node: &Node) -> Result<bool, ProposeError> {
 
 fn plan(next: Unplanned, now: Timestamp) -> Option<MaintenancePlan> {
     let Unplanned { maintenance, generation, spec, new_schedule } = next;
-    // The present window is planned only once. A person may have ended it since.
+    // A window that has begun is planned only for a new schedule: a person may have ended it.
     let windows = windows(&spec, now, PLANNED_MAX + 1);
     let is_wanted = |start_us: i64| new_schedule || start_us > now.as_microsecond();
     let windows: Vec<_> = windows.into_iter().filter(|w| is_wanted(w.start_us)).collect();

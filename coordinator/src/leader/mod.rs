@@ -42,15 +42,15 @@ const LOOK_EVERY: Duration = Duration::from_millis(190);
 /// The pause after each iteration of the loop. Without it, a busy leader would read its outbox
 /// after each commit.
 const REST: Duration = Duration::from_millis(10);
-/// The shortest pause between two passes over the fleet. A commit cannot make a prober silent, so a
-/// pass after each one is not needed.
+/// The shortest pause between two passes over all probers. A commit cannot make a prober silent, so
+/// the leader does not need a pass after each commit.
 const FLEET_REST: Duration = Duration::from_millis(50);
 /// Probers that fall silent within this time are reported in one command.
 const DEPARTURES_WITHIN: Duration = Duration::from_millis(500);
 /// Maximum number of silent probers per command. Further ones go into the next commands.
 const DEPARTURES_AT_ONCE: usize = 64;
-/// If the leader's own reads take longer than this, heartbeats may be delayed too. The leader then
-/// cannot tell which probers are silent.
+/// A pass over the probers that takes longer than this means that the leader is overloaded.
+/// Heartbeats may then be delayed too, so the leader cannot tell which probers are silent.
 const LATE: Duration = Duration::from_millis(500);
 /// A slow leader waits at most this long before it reports silent probers. Otherwise probers that
 /// are really gone would keep their checks for as long as the leader is slow.
@@ -125,11 +125,11 @@ impl FleetDuties {
         let Ok(Seen { silent: mut left, sickness }) = seen else { return };
         self.late_since = (asked.elapsed() > LATE).then(|| self.late_since.unwrap_or(asked));
         let late = self.late_since.is_some_and(|since| since.elapsed() < LATE_MAX);
-        // The cause that stops one prober often stops others, so wait for them briefly.
+        // Probers often fail together, so wait briefly for more of them to fall silent.
         match self.silent_since {
             _ if left.is_empty() => self.silent_since = None,
-            // Their heartbeats may still be queued here. Moving their checks would add work to a
-            // member that is already overloaded.
+            // The leader is slow, so the probers' heartbeats may still be queued here. Moving their
+            // checks would add to the overload.
             _ if late => left.clear(),
             Some(since) if since.elapsed() >= DEPARTURES_WITHIN => self.silent_since = None,
             since => {

@@ -1,8 +1,8 @@
 //! Traces notifications: from the change of an alert until the receiver accepted its notification.
 //!
-//! The attempts of one notification may come from several leaders. So the ids of its trace are a
-//! hash of what identifies the notification, and each leader adds its attempts to the same trace.
-//! The root span is exported after the delivery.
+//! The attempts to deliver one notification may come from several leaders. So the trace ids are a
+//! hash of the episode, the receiver and the revision, and each leader adds its attempts to the
+//! same trace. The root span is exported after the delivery.
 
 use opentelemetry::KeyValue;
 use probity_otel::work::{WORK, exported_ids, fail, join};
@@ -15,13 +15,13 @@ use tracing::info_span;
 #[derive(Debug)]
 pub(super) struct Attempt {
     pub(super) span: tracing::Span,
-    /// The root span of the notification. `None` if it was delivered before: a firing alert is sent
-    /// again regularly, and each repetition has its own trace.
+    /// The ids of the notification's root span. `None` if tracing is off, or if the notification
+    /// was delivered before: a firing alert is resent regularly, and each resend has its own trace.
     notification: Option<SpanIds>,
 }
 
-/// The ids of a notification's root span. Other clusters can have an episode with the same id, but
-/// it fired at another time.
+/// Derives the ids of a notification's root span. The hash includes `fired_at_us`, because another
+/// cluster can have an episode with the same id.
 fn ids_of(row: &OutboxRecord, fired_at_us: i64) -> SpanIds {
     let name = format!("{}\n{fired_at_us}\n{}\n{}", row.episode, row.receiver, row.revision);
     let hash = digest(&SHA256, name.as_bytes());

@@ -36,13 +36,13 @@ const SECOND_US: i64 = 1_000_000;
 /// Interval at which an alert is sent again. Alertmanager drops an alert that is not sent again
 /// within its resolve_timeout (5 min by default).
 const RESEND_US: i64 = 60 * SECOND_US;
-/// A resolved alert is sent to Alertmanager again for this long, because one replica may have been
+/// How long a resolved alert keeps being resent to Alertmanager, in case one of its replicas was
 /// unreachable.
 const RESEND_RESOLVED_FOR_US: i64 = 300 * SECOND_US;
 /// If only some Alertmanager replicas accepted an alert, it is sent again after this long.
 const RETRY_REPLICA_US: i64 = 15 * SECOND_US;
-/// The longest pause that a receiver can ask for. A wrong `Retry-After` must not silence it for
-/// days.
+/// The longest pause that a receiver can ask for. A wrong `Retry-After` must not stop its
+/// notifications for days.
 const RETRY_AFTER_MAX: Duration = Duration::from_secs(600);
 /// The leader tries for this long to tell a receiver that an alert has ended.
 const RESOLVE_FOR_US: i64 = 3 * 24 * 3_600 * SECOND_US;
@@ -52,7 +52,7 @@ const RETRY_MAX_US: i64 = 60 * SECOND_US;
 /// The outcome for a receiver that accepted a notification.
 struct Accepted {
     status: u16,
-    /// Why an Alertmanager replica, or a recipient of an e-mail, did not get it.
+    /// The error, if some Alertmanager replicas or e-mail recipients did not get the notification.
     partial_error: Option<String>,
 }
 
@@ -81,7 +81,8 @@ impl Notifier {
     pub(crate) async fn deliver_due(&self, node: &Node) {
         let now = node.now_us();
         let due = move |due: &mut Vec<_>, state: &State, _: &Live<'_>, row: &OutboxRecord| {
-            // Rows of a deleted receiver stay due, but must not take up a slot.
+            // Skip the rows of a deleted receiver. They stay due, but must not count against the
+            // limit for deliveries in progress.
             if outbox::due(row, now)
                 && let Some((receiver, _)) = receiver(state, row)
             {
@@ -134,8 +135,8 @@ impl Notifier {
 
     async fn deliver(&self, node: &Node, delivery: &Delivery) -> EffectDone {
         let sent = self.send(node, delivery).await;
-        // A receiver can send its secrets back. Every error passes here before it reaches the log
-        // and the state.
+        // A receiver's error response can contain its secrets. So every error is redacted here,
+        // before it reaches the log and the state.
         let sent = match sent {
             Ok(Accepted { status, partial_error }) => Ok(Accepted {
                 status,
@@ -200,7 +201,7 @@ impl Notifier {
         }
     }
 
-    /// Sends a notification to every endpoint of its receiver, at the same time, because one may
+    /// Sends a notification to all endpoints of its receiver concurrently, because one endpoint may
     /// hang.
     async fn send(&self, node: &Node, delivery: &Delivery) -> Result<Accepted, Failure> {
         let namespace = &delivery.row.namespace;

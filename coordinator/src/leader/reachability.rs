@@ -1,4 +1,5 @@
-//! Connects to a receiver without sending a request, because a request could have side effects.
+//! Tests whether a receiver is reachable. The test only connects and sends no request, because a
+//! request could have side effects.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -20,7 +21,7 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Namespace and name of a receiver.
 pub(super) type ReceiverName = (String, String);
-/// Why receivers cannot be reached from this host.
+/// The receivers that this host cannot reach, each with its error.
 pub(crate) type Unreachable = BTreeMap<ReceiverName, String>;
 
 /// Connects to the host of a URL, with TLS if the URL asks for it.
@@ -72,7 +73,8 @@ pub(super) async fn secure(
     secured.map_err(|e| format!("the TLS handshake with {host}:{port} fails: {e}"))
 }
 
-/// Trusts the same authorities as a real delivery: those of this host and those of the receiver.
+/// Builds a TLS configuration that trusts the same certificate authorities as a real delivery:
+/// those of this host, and those in the receiver's settings.
 async fn client_config(tls: &TlsTexts) -> Result<ClientConfig, String> {
     /// The host's authorities. Reading them takes about 10 ms of processor time.
     static HOST: OnceCell<RootCertStore> = OnceCell::const_new();

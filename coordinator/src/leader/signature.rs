@@ -1,9 +1,9 @@
-//! Signs requests to webhooks, so that their receiver knows the sender, as described by Standard
-//! Webhooks (<https://www.standardwebhooks.com>).
+//! Signs webhook requests, so that the receiver can verify the sender. The format is that of
+//! Standard Webhooks (<https://www.standardwebhooks.com>).
 //!
-//! The signature covers the id, the time and the body. So a copied request is not valid for long,
-//! which a signature of only the body (`X-Hub-Signature-256`) cannot ensure. Libraries for most
-//! languages verify it.
+//! The signature covers the id, the time and the body, so an attacker cannot replay a request much
+//! later. A signature of only the body (`X-Hub-Signature-256`) does not prevent that. Most
+//! languages have a library that verifies Standard Webhooks signatures.
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;

@@ -1,7 +1,8 @@
 //! Sends notifications by e-mail, with SMTP.
 //!
-//! This module opens and encrypts the connections, and the library only speaks SMTP on them. So
-//! the addresses follow the address policy, and the decrypted answers have a limit.
+//! This module opens and encrypts the connections itself, and the library (lettre) only speaks SMTP
+//! on them. The module can thus enforce the address policy, and limit the size of the server's
+//! answers after decryption.
 
 use std::time::Duration;
 
@@ -23,7 +24,8 @@ use crate::egress::Policy;
 
 /// The time limit for one message. Some servers answer slowly on purpose, to annoy senders of spam.
 const TIMEOUT: Duration = Duration::from_secs(30);
-/// The time limit for a connection without a message. Checks of other receivers wait for it.
+/// The time limit for a connection test, which sends no message. A slow test delays the tests of
+/// other receivers.
 const CHECK_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// A mail server, with everything that a message to it needs.
@@ -47,8 +49,8 @@ struct Recipients {
 }
 
 impl MailServer {
-    /// Sends a message, and returns the status. It is enough if the server accepts one of the
-    /// recipients. In that case, the result also names those that it refused.
+    /// Sends a message, and returns the SMTP status. The delivery succeeds if the server accepts at
+    /// least one recipient. The second value then lists the refused recipients, if any.
     pub(super) async fn send(
         &self,
         policy: Policy,
@@ -112,7 +114,8 @@ impl MailServer {
         let (stream, greeting) = match self.tls {
             EmailTls::None => return self.greet(LimitedStream::new(stream, peer)).await,
             EmailTls::Implicit => (stream, ""),
-            // The library waits for a greeting, which a server does not repeat after STARTTLS.
+            // The library waits for a greeting, but a server does not repeat it after STARTTLS. So
+            // give the library a made-up one.
             EmailTls::Starttls => (self.ask_for_tls(stream).await?, "220 encrypted\r\n"),
         };
         let tls = TlsTexts { ca: self.ca.clone(), identity: String::new() };
@@ -135,7 +138,7 @@ impl MailServer {
     /// Sends STARTTLS, and returns the connection when the server waits for the handshake.
     async fn ask_for_tls(&self, stream: TcpStream) -> Result<TcpStream, Failure> {
         let peer = stream.peer_addr().map_err(unusable)?;
-        // The library does not return its stream, so it gets a second handle.
+        // The library never gives a stream back, so it gets a duplicate of the socket.
         let stream = stream.into_std().map_err(unusable)?;
         let handle = stream.try_clone().and_then(TcpStream::from_std).map_err(unusable)?;
         let mut plain = self.greet(LimitedStream::new(handle, peer)).await?;

@@ -13,7 +13,8 @@ use std::task::{Context, Poll, ready};
 use lettre::transport::smtp::client::AsyncTokioStream;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
-/// Limits for all answers together. A server can refuse 50 recipients with several lines each.
+/// Limits for all answers on one connection together. They leave room for a server that refuses 50
+/// recipients with several lines each.
 const BYTES_MAX: usize = 64 << 10;
 const LINES_MAX: usize = 500;
 

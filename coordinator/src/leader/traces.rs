@@ -16,7 +16,8 @@ use crate::node::{Live, Node};
 #[derive(Debug)]
 pub(crate) struct GameDayTraces {
     otel: Otel,
-    /// `None` before the first read. Game days that had ended by then belong to an earlier leader.
+    /// The ended game days that need no further export. `None` before the first read of the state.
+    /// Game days that had ended by then are skipped: an earlier leader was responsible for them.
     done: Option<HashSet<Key>>,
 }
 
@@ -73,12 +74,13 @@ fn export(otel: &Otel, day: &GameDayRecord, faults: &[FaultRecord]) {
     otel.export(whole(day, plan));
 }
 
-/// The id of the game day's own span. Runs link to it: it is the first half of the trace id.
+/// The id of the game day's root span, to which the spans of runs link. The id is the first half of
+/// the trace id.
 fn root_id(day: &GameDayRecord) -> &str {
     day.trace_id.get(..16).unwrap_or_default()
 }
 
-/// A span below that of the game day, with its start and end.
+/// Builds a child span of the game day's root span, with the given start and end.
 fn part(
     day: &GameDayRecord,
     name: String,

@@ -13,12 +13,13 @@ use tokio_util::sync::CancellationToken;
 use super::records;
 use crate::node::{Node, Peers};
 
-/// Finds the other initial members. A restarted member may get messages from them before its state
-/// contains their addresses.
+/// Asks each of the other initial members for its id, so that this member can reply to it. After a
+/// restart, messages from them can arrive before the state contains their addresses.
 ///
 /// A member without a group also learns here whether its name already belongs to another member. In
-/// that case its data directory was lost, and an operator must replace it. It keeps asking until it
-/// has a group, because the answers can change: a member of an old cluster may be gone later.
+/// that case this member has lost its data directory, and an operator must run `cluster replace`.
+/// The member keeps asking until it has a group, because the answers can change: a member of an old
+/// cluster may be gone later.
 pub(crate) async fn find_members(
     addresses: Vec<String>,
     tls: Option<TlsFiles>,

@@ -12,9 +12,9 @@ use tonic::Status;
 
 use crate::node::{Node, ProposeError};
 
-/// The formation of a cluster with these members. The cluster's id depends only on the attempt and
-/// on the ids of the members, which are random. So if two operators run `cluster init` at the same
-/// time, both form the same cluster.
+/// Builds the `Formation` that describes a new cluster with these members. The cluster's id depends
+/// only on the attempt number and on the members' random ids. So if two operators run
+/// `cluster init` at the same time, both form the same cluster.
 pub(crate) fn formation_of(attempt: u32, members: Vec<MemberRecord>) -> Formation {
     let mut numbers: Vec<u64> = members.iter().map(|m| m.id).collect();
     numbers.sort_unstable();
@@ -25,7 +25,8 @@ pub(crate) fn formation_of(attempt: u32, members: Vec<MemberRecord>) -> Formatio
     Formation { cluster_id, attempt, members }
 }
 
-/// Forms the group: first all other members, then this one, which then asks for votes.
+/// Sends the formation to all other members, then applies it on this member, and then starts an
+/// election.
 pub(crate) async fn form_group(
     node: &Node,
     tls: Option<&TlsFiles>,

@@ -19,14 +19,14 @@ pub(crate) struct Group {
     pub(crate) voters: Vec<u64>,
     pub(crate) learners: Vec<u64>,
     pub(crate) progress: BTreeMap<u64, Progress>,
-    /// The voter that would take over, if one could do so at once.
+    /// The voter that would become leader in a handover. `None` if no voter can take over at once.
     pub(crate) successor: Option<u64>,
     pub(crate) members: Vec<MemberRecord>,
 }
 
 impl Group {
-    /// Reads the group from the leader. A member that no longer leads does not know which members
-    /// answer.
+    /// Reads the group from this member. Fails unless this member leads, because only the leader
+    /// knows which members answer.
     pub(crate) async fn of(node: &Node) -> Result<Group, ProposeError> {
         let look = |state: &State, live: &Live<'_>| Group {
             own: live.status.identity.id,

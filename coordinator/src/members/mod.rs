@@ -1,4 +1,5 @@
-//! What coordinators tell each other: how a group forms, how members join it, and their records.
+//! Cluster membership: how coordinators form a group, how new members join it, and how the members'
+//! records stay up to date.
 
 use std::time::Duration;
 

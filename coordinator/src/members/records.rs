@@ -21,8 +21,8 @@ use crate::node::{Node, ProposeError};
 /// How often a member compares its record in the state with its own settings.
 const RECORD_CHECK_INTERVAL: Duration = Duration::from_secs(5);
 
-/// The error for a coordinator without a group whose name belongs to another member. It has lost
-/// its data directory, and must not return as if nothing had happened.
+/// The error for a coordinator that has no group, and whose name belongs to an existing member.
+/// Such a coordinator has lost its data directory, and must not rejoin as the old member.
 pub(crate) fn name_is_taken(own: &MemberRecord, cluster_id: &str, holder: &MemberRecord) -> String {
     format!(
         "in cluster {cluster_id} the name {:?} belongs to member {:x}, but this data directory \
@@ -49,8 +49,8 @@ pub(crate) async fn put_record(node: &Node, member: MemberRecord) -> Result<(), 
     Ok(())
 }
 
-/// Reports this member's addresses, its version and the receivers that it cannot notify to each new
-/// leader, until the state contains them.
+/// Keeps this member's record in the state up to date: its addresses, its version, and the
+/// receivers that it cannot notify. Sends the record to the leader whenever the stored one differs.
 pub(crate) async fn keep_own_record(
     node: Node,
     own: MemberRecord,

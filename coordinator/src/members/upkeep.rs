@@ -19,9 +19,9 @@ use crate::node::{Node, ProposeError};
 /// How often the leader checks its members.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
-/// The leader's regular work for its members. It invites learners until they answer, and asks
-/// silent members why they do not take part. It raises the cluster's command version when every
-/// member understands the next one.
+/// Runs the leader's regular work for its members. The leader invites learners (new members that do
+/// not vote yet) until they answer, and asks silent members why they do not take part. It raises
+/// the cluster's command version when every member understands a newer one.
 pub(crate) async fn look_after(node: Node, tls: Option<TlsFiles>, stop: CancellationToken) {
     loop {
         tokio::select! {

@@ -35,7 +35,7 @@ impl ClusterClock {
         HostTime { mono_us: self.mono_us(), wall_us: wall_us() }
     }
 
-    /// Copies the driver's cluster clock.
+    /// Replaces this clock with a copy of the driver's cluster clock.
     pub(crate) fn set(&self, clock: probity_replica::ClusterClock) {
         if let Ok(mut inner) = self.inner.lock() {
             *inner = clock;

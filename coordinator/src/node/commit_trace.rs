@@ -14,7 +14,8 @@ use probity_replica::Replica;
 use crate::node::ProposeError;
 use crate::node::clock::wall_us;
 
-/// Number of commands that are remembered. A caller gets its answer right after the apply.
+/// Maximum number of remembered apply times. Only recent ones are needed, because a caller gets its
+/// answer right after the apply.
 const REMEMBERED: usize = 4_096;
 
 /// When the replica began to apply the newest commands.
@@ -33,7 +34,7 @@ pub(crate) struct Committing {
 }
 
 impl Committing {
-    /// Begins the span of a proposal for `work`. Work that is not traced has none.
+    /// Begins the span of a proposal, as a child of `work`. Returns `None` if `work` is not traced.
     pub(crate) fn begin(work: &tracing::Span) -> Option<Committing> {
         if work.is_disabled() {
             return None;
@@ -74,7 +75,8 @@ impl ApplyTimes {
         };
         let began = self.began.lock().unwrap_or_else(PoisonError::into_inner);
         let found = began.binary_search_by_key(&applied.index, |(index, _)| *index);
-        // The answer to a repeated request has the index of the first one.
+        // Ignore an apply from before this proposal: the answer to a repeated request has the log
+        // index of the original request.
         let began_us = found.ok().map(|i| began[i].1).filter(|began_us| *began_us >= since_us);
         drop(began);
         if let (Some(start_us), Some(ids)) = (began_us, exported_ids(&span)) {

@@ -1,6 +1,7 @@
 //! The store file of a coordinator.
 //!
-//! It measures how long syncs take, tells a failed sync from a full disk, and can be opened again.
+//! This module measures how long syncs take, and distinguishes a failed sync from a full disk. It
+//! also lets the replica reopen the file.
 
 use std::collections::VecDeque;
 use std::io;
@@ -14,14 +15,14 @@ use probity_replica::StoreFile;
 use redb::backends::FileBackend;
 use redb::{BackendError, Database, DatabaseError, StorageBackend};
 
-/// The percentile covers the syncs of this period.
+/// The time window over which the 99th percentile of the sync times is computed.
 const WINDOW: Duration = Duration::from_secs(10);
 /// The most syncs that are kept; the oldest are dropped first.
 const SAMPLES_MAX: usize = 4_096;
 /// How much of the file redb caches. The state is in memory anyway, so only writes read these
 /// pages. A larger cache fills with rows of the log that are never read. redb's default is 1 GiB.
 const CACHE_BYTES: usize = 8 << 20;
-/// With fewer syncs there is no percentile.
+/// Minimum number of syncs for computing the percentile.
 const SAMPLES_MIN: usize = 5;
 
 /// How long the newest syncs took.
@@ -80,8 +81,8 @@ impl StorageBackend for TimedFile {
         let began = Instant::now();
         let result = self.file.sync_data();
         self.times.record(began);
-        // Hides the kind of the error. After a failed sync earlier writes may be lost, and a second
-        // sync would not report that.
+        // Hide the error kind, so that a failed sync is never treated as a mere full disk. Earlier
+        // writes may be lost, and a second sync would not report that.
         result.map_err(|e| {
             io::Error::other(format!("a sync failed, so what was written may be lost: {e}"))
         })

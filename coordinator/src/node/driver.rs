@@ -1,8 +1,9 @@
 //! The thread that owns the replica. It is a separate thread because redb blocks.
 //!
-//! [`Driver`] decides what the replica does. This module is its host: it collects messages and
-//! requests while a step runs, and carries out the actions after it. It also answers queries, makes
-//! backups, and checks the state against the design rules, because only this thread has the state.
+//! [`Driver`] decides what the replica does, and this module does the I/O for it. The module
+//! collects messages and requests as input for the driver's next step, and carries out the actions
+//! that the step returns. It also answers queries, makes backups, and checks the state against the
+//! design rules, because only this thread has the state.
 //!
 //! A slow command is applied on a second thread, which owns the state during that time.
 
@@ -29,14 +30,14 @@ const TICK: Duration = Duration::from_millis(50);
 /// How often the disk's p99 sync time is read and passed to the replica, which reports it to the
 /// leader.
 const REPORT_EVERY: Duration = Duration::from_secs(1);
-/// A step that takes longer than this is logged. The other members wait for this one meanwhile, and
-/// elect a new leader after twice as long.
+/// A step that takes longer than this is logged. This member sends no heartbeats during a step, and
+/// the other members elect a new leader after twice this time.
 const SLOW_STEP: Duration = Duration::from_millis(250);
 /// Warnings that could repeat endlessly are logged at most once per interval.
 const WARN_EVERY: Duration = Duration::from_secs(10);
 
-/// Time limit for closures that read the state between two steps, however many callers wait. It
-/// applies to proposals and to queries separately. The rest waits for the next step.
+/// Time limit for running the closures that read the state, per iteration of the main loop.
+/// Proposals and queries each get this much time. The remaining closures wait for the next step.
 const LOOKS: Duration = Duration::from_millis(10);
 
 /// Number of rows that the patrol, a background check of the design rules, reads in each tick.
@@ -54,7 +55,7 @@ pub(crate) struct Channels {
     pub(crate) peers: Peers,
 }
 
-/// Starts the thread that applies large changes, and returns the function that gives them to it.
+/// Starts the thread that applies large changes. Returns a function that sends a job to the thread.
 fn start_applier(messages: mpsc::Sender<Event>) -> std::io::Result<impl FnMut(ApplyJob) + Send> {
     let (jobs, todo) = std::sync::mpsc::channel::<ApplyJob>();
     std::thread::Builder::new().name("apply".to_owned()).spawn(move || {
@@ -94,17 +95,17 @@ pub(crate) struct ReplicaThread {
     node: Node,
     channels: Channels,
     sync_times: SyncTimes,
-    /// When the commit time of the disk was last reported.
+    /// When the disk's sync time was last reported to the replica.
     reported_at: Instant,
     address_of: BTreeMap<u64, String>,
-    /// The revision of the desired sets up to which probers were woken.
+    /// The newest revision of the desired sets for which the probers' streams were woken.
     woken_for: u64,
     /// The state contains everything that was committed before this time.
     current_at: Instant,
     /// Checks the state against the design rules continuously, some rows in each tick.
     patrol: Patrol,
     patrol_from: Instant,
-    /// Backups that wait until the state is written to the disk up to an index.
+    /// Pending backups. Each waits until the state on disk has reached the given log index.
     backups: Vec<(u64, oneshot::Sender<Result<Backup, Fatal>>)>,
     /// Queries that wait for their turn to read the state.
     queries: VecDeque<Query>,
@@ -375,8 +376,9 @@ impl ReplicaThread {
         }
     }
 
-    /// Answers backups whose index is written to the disk, or all of them if the disk is full.
-    /// Backups wait because writing a large state at once would take longer than an election.
+    /// Answers the backups whose log index has reached the disk, or all of them if the disk is
+    /// full. A backup waits for the gradual write, because writing a large state at once would
+    /// block this thread for longer than an election timeout.
     fn answer_backups(&mut self) {
         if self.backups.is_empty() || self.driver.replica().is_applying() {
             return;

@@ -31,12 +31,12 @@ pub struct LastHeartbeat {
 pub(crate) struct FleetMemory {
     heard: Mutex<HashMap<String, LastHeartbeat>>,
     grace_from: Mutex<Option<Instant>>,
-    /// Notifiers of each prober's streams, for changes of its desired set. There is one per stream,
-    /// so the number of streams limits them.
+    /// For each prober, the handles that wake its streams when its desired set changes. Each stream
+    /// has one handle, so the limit on streams also limits this map.
     listeners: Mutex<HashMap<String, Vec<Arc<Notify>>>>,
 }
 
-/// Woken when the desired set of its prober may have changed.
+/// A subscription that wakes when the desired set of its prober may have changed.
 #[derive(Debug)]
 pub(crate) struct Listener<'a> {
     memory: &'a FleetMemory,
@@ -84,8 +84,8 @@ impl FleetMemory {
         heard.insert(prober.to_owned(), LastHeartbeat { at: Instant::now(), heartbeat, pods });
     }
 
-    /// Acts as if a heartbeat of the prober had just arrived. Used while the coordinator, not the
-    /// prober, delays its heartbeats.
+    /// Acts as if a heartbeat of the prober had just arrived. The coordinator calls this while it
+    /// is not reading the prober's stream, so that the prober does not count as silent.
     pub(crate) fn mark_alive(&self, prober: &str) {
         if let Some(heard) = self.lock().get_mut(prober) {
             heard.at = Instant::now();
@@ -100,13 +100,14 @@ impl FleetMemory {
         }
     }
 
-    /// When this leader began to listen. No prober can have been silent for longer.
+    /// When this member became leader. A prober's silence is counted from this time at the
+    /// earliest.
     pub(crate) fn grace_from(&self) -> Option<Instant> {
         self.grace_from.lock().ok().and_then(|grace| *grace)
     }
 
-    /// Returns a listener that wakes with each change that concerns the prober. The caller's first
-    /// read covers earlier changes.
+    /// Returns a listener that wakes whenever the prober's desired set may have changed. To see
+    /// earlier changes, the caller must read the state after this call.
     pub(crate) fn listen(&self, prober: &str) -> Listener<'_> {
         let notify = Arc::new(Notify::new());
         if let Ok(mut listeners) = self.listeners.lock() {

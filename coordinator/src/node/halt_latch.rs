@@ -1,13 +1,13 @@
 //! The halts that this member has accepted and that are not committed yet.
 //!
-//! Each waiting halt is independent: if the leader refuses one, or a lift fails, the others stay in
-//! force.
+//! Each waiting halt is independent: if the leader refuses one, the others stay in force. If a
+//! request to lift the halts fails, all of them stay.
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-/// The most halts that wait to be committed. The oldest is dropped for a new one, because either of
-/// them halts the cluster.
+/// Maximum number of halts that wait to be committed. At the limit, a new halt replaces the oldest.
+/// This is safe, because any one of them halts the cluster.
 const WAITING_MAX: usize = 64;
 
 /// The halts that this member has accepted and that are not committed yet. While there is one, this
@@ -51,8 +51,8 @@ impl HaltLatch {
         self.lock().0
     }
 
-    /// Removes the halts that a committed lift covers: all up to `up_to`, the newest one when the
-    /// lift was requested.
+    /// Removes the halts with numbers up to `up_to`, after a lift was committed. `up_to` is the
+    /// number of the newest halt at the time when the lift was requested.
     pub(crate) fn lift(&self, up_to: u64) {
         self.lock().1.retain(|id, _| *id > up_to);
     }

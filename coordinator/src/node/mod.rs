@@ -3,9 +3,9 @@
 //! All requests go through one bounded channel to the driver, which owns the replica. Messages from
 //! other members have a channel of their own, so that they never wait behind requests.
 //!
-//! Reports of probers wait here when too many bytes of them are in progress (`REPORTED_BYTES`).
-//! Without this limit, raft refused them, and 1,000 probers that tried again used two thirds of the
-//! leader's time.
+//! Reports of probers wait here while too many bytes of reports are uncommitted (`REPORTED_BYTES`).
+//! Without this limit, raft rejected the reports, and the retries of 1,000 probers used two thirds
+//! of the leader's time.
 
 pub(crate) mod clock;
 pub(crate) mod commit_trace;
@@ -49,11 +49,11 @@ pub(crate) const REQUESTS: usize = 1_024;
 /// Capacity of the channel for messages from other members. It is separate from the requests
 /// because a heartbeat that is answered late causes an election.
 pub(crate) const MESSAGES: usize = 256;
-/// A proposal without a result after this time has an unknown outcome. Time in which this member
-/// applies a large change does not count, because all other work waits for it.
+/// Timeout for a proposal, after which its outcome counts as unknown. The timer does not run while
+/// this member applies a large change, because all other work waits for that change.
 const PROPOSE_TIMEOUT: Duration = Duration::from_secs(5);
-/// Limit for the bytes of rows that are proposed and not yet committed. Raft accepts eight times as
-/// many. Above its own limit it rejects proposals, which are then retried in vain.
+/// Limit for the bytes of rows that are proposed and not yet committed. Raft's own limit is eight
+/// times as high. Above that limit raft rejects proposals, and retrying them only wastes time.
 pub(crate) const REPORTED_BYTES: u32 = 8 << 20;
 /// Delay before a proposal that raft did not accept is retried.
 const BUSY_RETRY: Duration = Duration::from_millis(200);
@@ -133,7 +133,7 @@ pub(crate) struct Shared {
     pub(crate) halt_latch: HaltLatch,
     /// Permits for [`REPORTED_BYTES`], one per byte.
     pub(crate) reported: Semaphore,
-    /// Set if this member does not belong to the cluster that it was started for: the reason.
+    /// The reason why this member does not belong to the cluster that it was started for, if any.
     pub(crate) stranger: Mutex<Option<String>>,
     /// Per member id: why that member cannot take part, as the leader found out.
     pub(crate) conditions: Mutex<BTreeMap<u64, String>>,
@@ -271,9 +271,9 @@ impl Node {
         self.send(request).await?.await.map_err(|_| ProposeError::Stopping)
     }
 
-    /// Reads the leader's state and proposes the command that `look` returns, if any, in one visit
-    /// to the replica. Returns what `look` found, and the outcome of the proposal. On a member that
-    /// does not lead, `look` does not run.
+    /// Runs `look` on the leader's state, and proposes the command that `look` returns, if any.
+    /// Both happen in one request to the replica's thread. Returns the other result of `look`, and
+    /// the outcome of the proposal. On a member that does not lead, `look` does not run.
     pub(crate) async fn propose_from_state<T: Send + 'static>(
         &self,
         look: impl FnOnce(&State) -> (T, Option<Draft>) + Send + 'static,
@@ -335,7 +335,7 @@ impl Node {
         self.run_query(Query { name, look }, found).await.map(typed)
     }
 
-    /// The part of a query that is not generic, so that all its callers share one copy.
+    /// The non-generic part of a query. It is a separate function so that it is compiled only once.
     async fn run_query(
         &self,
         query: Query,
@@ -438,8 +438,8 @@ impl Node {
     }
 }
 
-/// The span of a visit to the replica's thread, as a part of `work`. Work that is not traced has
-/// none.
+/// Creates a child span of `work` for a closure that runs on the replica's thread. The span is
+/// disabled if `work` is not traced.
 fn part_of(work: &Span) -> Span {
     if work.is_disabled() {
         return Span::none();

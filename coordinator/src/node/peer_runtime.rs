@@ -1,8 +1,8 @@
 //! A dedicated thread for the traffic between members.
 //!
-//! Thousands of requests of clients can occupy all workers of the main runtime. Raft's heartbeats
-//! would be late, and the members would elect a new leader, again and again. With a separate
-//! thread, the operating system divides the processor between them.
+//! Thousands of client requests can occupy all workers of the main runtime. Raft's heartbeats would
+//! be late, and the members would elect a new leader, again and again. A separate thread gets its
+//! own share of processor time from the operating system.
 
 use std::sync::OnceLock;
 

@@ -5,9 +5,9 @@
 //! problem. Slow closures are therefore counted in `/metrics` and logged. In debug builds they
 //! panic, so that the test fails.
 //!
-//! The time is the thread's processor time, because on a busy host the wall clock also includes the
-//! work of other processes. Reading it is a system call, which takes longer than most closures. So
-//! closures that begin close together share one reading.
+//! The module measures the thread's processor time, because on a busy host the wall clock also
+//! includes the work of other processes. Reading the processor time is a system call, which takes
+//! longer than most closures. So closures that begin close together share one reading.
 
 use std::cell::Cell;
 use std::collections::BTreeMap;
@@ -23,7 +23,8 @@ pub(crate) const QUERY_TIME_MAX: Duration =
 /// At most one slow closure is logged per interval.
 const LOGGED_EVERY: Duration = Duration::from_secs(10);
 
-/// How long a reading of the processor time is used. A closure's time can be this much too low.
+/// How long a reading of the processor time is reused. So the measured time of a closure can be too
+/// low by up to this much.
 const READING_AGE_MAX: Duration = Duration::from_micros(500);
 
 thread_local! {

@@ -31,7 +31,7 @@ use crate::node::ProposeError;
 const ENROL_VALID_MAX: Duration = Duration::from_secs(7 * 86_400);
 /// The longest validity of a token for reading or annotating: a bit more than a year.
 const BEARER_VALID_MAX: Duration = Duration::from_secs(400 * 86_400);
-/// The most roles of a token, and the most hosts of a certificate.
+/// Maximum number of roles in a token, and of hosts in a certificate.
 const LIST_MAX: usize = 16;
 
 #[derive(Debug, Clone)]
@@ -103,8 +103,8 @@ fn is_bearer(token_use: TokenUse) -> bool {
     matches!(token_use, TokenUse::Read | TokenUse::Annotate)
 }
 
-/// Converts an error of the log for a client that enrols or renews. A refusal becomes "permission
-/// denied".
+/// Converts the error of a proposal to a status for a client that enrols or renews. A refused
+/// command becomes "permission denied".
 fn refused_as_stranger(error: ProposeError) -> Status {
     match error {
         ProposeError::Refused(refused) => Status::permission_denied(refused.message),
@@ -184,8 +184,8 @@ fn commit_and_revocation_s(applied: &Applied) -> (i64, i64) {
     (applied.owed_since_us / 1_000_000, applied.name_revoked_us / 1_000_000)
 }
 
-/// Whether a renewed certificate would hardly last longer, because the issuing certificate expires
-/// soon. Otherwise the client would renew again and again.
+/// Whether a renewed certificate would hardly outlast the current one, because the issuing
+/// certificate expires soon. Such a renewal is refused, or the client would renew again and again.
 fn would_not_last_longer(own: &Certified, issuer_not_after_s: i64, now_s: i64) -> bool {
     issuer_not_after_s < now_s.saturating_add(own.lifetime_s)
         && issuer_not_after_s - own.not_after_s < own.lifetime_s / 10
@@ -346,7 +346,7 @@ impl Access for AccessService {
         let asked = request.into_inner();
         let grants = check_token_request(&asked)?;
         if !is_bearer(asked.r#use()) {
-            // Check this now, not when the token is used.
+            // Fail now if this coordinator cannot issue certificates, not when the token is used.
             self.authority()?;
         }
         let token = TokenRecord {

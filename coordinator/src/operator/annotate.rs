@@ -47,7 +47,7 @@ impl OperatorService {
     }
 }
 
-/// Checks a request, and fills in its namespace. The error has all problems.
+/// Validates a request, and fills in its namespace. The error lists all problems.
 fn checked(asked: AnnotateRequest, admitted: &Admitted) -> Result<Annotate, Status> {
     let mut problems = Vec::new();
     let text = one_line(&asked.text);
@@ -78,7 +78,7 @@ fn only_namespace(admitted: &Admitted) -> Option<String> {
     namespaces.pop_first().filter(|_| namespaces.is_empty())
 }
 
-/// The longest name of a changed object.
+/// Length limit for the name of the object that an annotation refers to.
 const NAME_BYTES_MAX: usize = 253;
 
 pub(super) fn one_line(text: &str) -> String {

@@ -23,8 +23,8 @@ pub(super) fn to_applied_change(change: ResourceChange) -> AppliedChange {
     }
 }
 
-/// Adds the position in its file to a problem. If the resource is not in a file, the problem gets
-/// the name of the resource.
+/// Adds the file, line and column of the resource to a problem. If the resource is not in one of
+/// the applied files, `KIND/NAME` takes the place of the file name.
 pub(super) fn placed(found: AdmissionProblem, places: &BTreeMap<Key, &ParsedResource>) -> Problem {
     let key = &found.key;
     match places.get(&resource_key(&key.kind, &key.namespace, &key.name)) {
@@ -51,7 +51,8 @@ pub(super) fn problem_message(p: &Problem) -> ProblemMessage {
     }
 }
 
-/// The change that putting a resource would make, and the document that it would replace.
+/// Returns the change that applying `new` would make, and the document that `new` would replace.
+/// The document is empty for a new resource, and `None` for an unchanged one.
 pub(super) fn would_change(state: &State, new: &Resource) -> (AppliedChange, Option<String>) {
     let old = state.resources.get(&new.key());
     let (action, generation) = match old {

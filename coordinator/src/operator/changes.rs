@@ -64,7 +64,8 @@ impl OperatorService {
         Ok(reviewed.reply())
     }
 
-    /// Reviews a change in pieces. The last piece also proposes the change if no problem was found.
+    /// Reviews a change in short pieces on the replica's thread. The last piece also proposes the
+    /// change if no problem was found.
     #[instrument(target = WORK, name = "review", skip_all)]
     async fn decide(&self, mut review: Box<Review>) -> Result<Box<Review>, Status> {
         for _ in 0..CONFLICT_TRIES {
@@ -115,7 +116,7 @@ fn parse_request(mut asked: ApplyRequest, admitted: &Admitted) -> Result<Box<Rev
     Review::of_apply(parsed, asked, admitted).map_err(Status::from)
 }
 
-/// Says that the resources do not exist. The text stays short enough for a gRPC header.
+/// Builds the error text for resources that do not exist. It stays short enough for a gRPC header.
 fn unknown_keys(keys: &[ResourceKey]) -> String {
     const NAMED_MAX: usize = 10;
     let name = |key: &ResourceKey| {

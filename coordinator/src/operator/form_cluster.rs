@@ -51,16 +51,17 @@ impl OperatorService {
         let founders = self.identify_founders().await?;
         let attempt = next_attempt(&founders).map_err(cannot_form)?;
         let replaces = |f: &Founder| f.formation.as_ref().is_some_and(|f| f.attempt < attempt);
-        // The answers come from different moments. If a second round gives the same answers, all of
-        // them were true at one moment in between, so no cluster existed then.
+        // Replace an earlier attempt only if it did not produce a cluster. The members answered at
+        // different moments, so ask again. If the answers are the same, all of them were true at
+        // one moment between the two rounds, and no cluster existed then.
         if founders.iter().any(replaces) && self.identify_founders().await? != founders {
             return Err(cannot_form(vec!["a member has changed meanwhile: try again".to_owned()]));
         }
         Ok(form::formation_of(attempt, founders.into_iter().map(|f| f.record).collect()))
     }
 
-    /// Asks all initial members for their identity. Returns all reasons if some do not answer as
-    /// expected.
+    /// Asks all initial members for their identity. The error lists each member that does not
+    /// answer as expected.
     async fn identify_founders(&self) -> Result<Vec<Founder>, Status> {
         let look = |_: &State, live: &Live<'_>| {
             (live.status.identity.cluster_id.clone(), live.status.formation.clone())

@@ -1,5 +1,5 @@
-//! Handles the buttons of the web pages. Each does what its method of the gRPC API does.
-//! A member that does not lead forwards the change, and the leader checks the credential again.
+//! Handles the buttons of the web pages. Each button calls a method of the gRPC API. A member that
+//! does not lead forwards the change, and the leader checks the credential again.
 
 use probity_rpc::v1::operator_client::OperatorClient;
 use tonic::transport::Channel;

@@ -1,8 +1,8 @@
 //! Handles `halt`. Any coordinator accepts a halt, even without a quorum, and tells its probers at
 //! once. It commits the halt as soon as possible.
 //!
-//! Each waiting halt is independent: if the leader refuses one, or a lift fails, the others stay in
-//! force.
+//! Each waiting halt is independent: if the leader refuses one, the others stay in force. If a
+//! request to lift the halts fails, all of them stay.
 
 use std::time::Duration;
 

@@ -23,7 +23,7 @@ use crate::node::Node;
 /// How long to wait for the new leader after a transfer.
 const TRANSFER_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// A change of voters completes within this time if a quorum answers.
+/// How long to wait for a change of voters. This is enough if a quorum answers.
 const CHANGE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// How many parts of a backup may wait for a slow reader.
@@ -175,8 +175,8 @@ impl OperatorService {
     /// member may be switched off, and the cluster survives the loss of another one. `as_intended`
     /// checks whether the voters are the expected ones.
     ///
-    /// Members learn the end of a change together with the next entry. So this function proposes an
-    /// entry after it, and waits for the commit.
+    /// Members learn that the change is complete only with the next log entry. So this function
+    /// proposes one more entry, and waits for its commit.
     async fn wait_until_known(
         &self,
         as_intended: impl Fn(&crate::node::Live<'_>) -> bool + Copy + Send + 'static,

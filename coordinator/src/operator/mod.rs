@@ -1,5 +1,5 @@
 //! The gRPC services for operators: changes of resources, game days, halts, the read API, and
-//! access. Short requests are handled here, the others in a file for each subject.
+//! access. Short handlers are in this file. Longer ones have a file for each subject.
 
 mod access_service;
 mod alerts;

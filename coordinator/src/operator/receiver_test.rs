@@ -1,5 +1,5 @@
-//! Handles `receiver test`: sends a test notification to a receiver, and returns its answer. A
-//! receiver that accepts it also gets the notifications that it did not accept before.
+//! Handles `receiver test`: sends a test notification to a receiver, and returns its answer. If the
+//! receiver accepts the test, its earlier failed notifications are retried.
 
 use probity_proto::v1::command::Op;
 use probity_proto::v1::{ReceiverAnswer, ResourceKey, RetryNotifications, TestReceiver};
@@ -27,7 +27,7 @@ impl OperatorService {
         let key = ResourceKey { kind: "Receiver".to_owned(), namespace, name };
         let (namespace, receiver) = (key.namespace.clone(), key.name.clone());
         let reply = self.notifier.test(&self.node, key, &asked.request_id).await?;
-        // `status` and `alert explain` remember the answer until the receiver changes.
+        // Store the answer. `status` and `alert explain` use it until the receiver changes.
         let (at_us, status) = (self.node.now_us(), reply.status);
         let answer = Some(ReceiverAnswer { at_us, status, error: reply.error.clone() });
         let op = Op::TestReceiver(TestReceiver { answer, ..begin });

@@ -2,8 +2,9 @@
 //!
 //! The state belongs to the replica's thread, and both the change and the state can be large. So
 //! the review reads the state in pieces. Work that does not need the state is done before the first
-//! piece or after the last. A small change is reviewed and proposed in one visit to the replica. If
-//! other changes are committed in between, apply checks the command again.
+//! piece or after the last. A small change is reviewed and proposed in a single piece. If other
+//! changes are committed between the review and the commit, the state machine checks the command
+//! again when it applies it.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -38,7 +39,7 @@ enum Stage {
     Request,
     /// Find the resources to prune.
     Prune,
-    /// Check each resource that is put.
+    /// Check each resource that the change creates or updates (a "put").
     Puts,
     /// Check whether there are probers that can run the probes.
     Placements,
@@ -47,7 +48,8 @@ enum Stage {
     Over,
 }
 
-/// Limit for the notes about alerts that cannot notify anybody. One route can serve thousands.
+/// Maximum number of notes about existing alerts that can no longer notify anybody. A change of one
+/// route can affect thousands of alerts.
 const SILENT_MAX: usize = 100;
 
 /// Selects the resources to prune: each is deleted unless one of the files contains it.
@@ -64,7 +66,8 @@ pub(crate) struct Review {
     dry_run: bool,
     diff: bool,
     prune: Option<Prune>,
-    /// The source of each put, for the positions of problems. Its resource is in `change`.
+    /// Where each put stands in its file, for the positions of problems. The resources themselves
+    /// were moved to `change`.
     sources: Vec<ParsedResource>,
     /// Problems that were found in the files, without the state.
     file_problems: Vec<Problem>,
@@ -90,7 +93,7 @@ pub(crate) struct Review {
     notes: BTreeMap<usize, String>,
     /// For maintenances among the puts: their present or next window.
     windows: BTreeMap<usize, String>,
-    /// Alerts, routes and receivers that cannot notify anybody.
+    /// Notes about alerts, routes and receivers that cannot notify anybody.
     silent: Vec<String>,
     /// Probes that no alert covers.
     unnotified: Unnotified,
@@ -192,7 +195,7 @@ impl Review {
         Review::new(admitted, &asked.request_id, asked.purge, Vec::new(), deletes).map(Box::new)
     }
 
-    /// Whether [`Review::reply`] has no differences to compute, and little memory to free.
+    /// Whether [`Review::reply`] is fast: it has no diffs to compute, and little memory to free.
     pub(crate) fn has_quick_reply(&self) -> bool {
         const QUICK_BYTES_MAX: usize = 16 << 10;
         let bytes: usize = self.change.puts.iter().map(|r| r.document_json.len()).sum();
@@ -211,8 +214,8 @@ impl Review {
         self.unnotified = Unnotified::default();
     }
 
-    /// Continues the review until the turn is over. Returns the command when the review is complete
-    /// and found no problem.
+    /// Continues the review until the time slice `turn` is used up. Returns the command when the
+    /// review is complete and found no problem.
     pub(crate) fn continue_review(&mut self, state: &State, turn: &mut TimeSlice) -> Option<Draft> {
         let revision = state.meta().resource_revision;
         if self.part == Stage::Request {
@@ -232,13 +235,13 @@ impl Review {
             (self.after, self.next) = (Key::default(), 0);
         }
         let refused = !self.found.is_empty() || !self.file_problems.is_empty();
-        // The pieces may have read different revisions, so a problem may not be real. A command
-        // needs no such check, because apply checks it again.
+        // If the pieces read different revisions, a problem may not be real. A review without
+        // problems needs no such check, because the state machine checks the command again.
         self.torn = refused && revision != self.revision;
         (!refused && !self.dry_run && self.missing.is_empty()).then(|| self.command())
     }
 
-    /// Continues the current stage. Returns the next stage, or `None` if the turn ended first.
+    /// Continues the current stage. Returns the next stage, or `None` if `turn` is used up first.
     fn read_stage(&mut self, state: &State, turn: &mut TimeSlice) -> Option<Stage> {
         match self.part {
             Stage::Request | Stage::Prune => {
@@ -293,7 +296,7 @@ impl Review {
                 let answers = self.answers.get_or_insert_with(|| Answers::of(state));
                 self.silent.extend(silent_notes(state, &self.change, new, answers));
             }
-            // Without a dry run, apply itself reports the changes.
+            // Without a dry run, the changes come from the result of the committed command.
             if self.dry_run {
                 let (change, old) = would_change(state, new);
                 let old = old.filter(|_| self.diff);

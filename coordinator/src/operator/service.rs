@@ -1,4 +1,4 @@
-//! What all requests of operators share: the service itself, and the rule that only the leader
+//! The state that all handlers of operator requests share, and the check that only the leader
 //! accepts changes.
 
 use probity_proto::v1::MemberRecord;

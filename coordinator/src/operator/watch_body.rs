@@ -16,7 +16,8 @@ use tonic::Status;
 
 use super::watches::Latest;
 
-/// What the task of a watch reports: there is a new result, or the watch ends with an error.
+/// A message from the task of a watch to its body. `Ok` announces a new result, and `Err` ends the
+/// watch with that error.
 pub(crate) type News = Result<(), Status>;
 
 pub(crate) struct WatchBody {

@@ -21,19 +21,19 @@ use crate::api::{self, Answer, Rights, Scope};
 use crate::keyed_limit::{KeyedLimit, LimitReached, Permit};
 use crate::node::Node;
 
-/// Watches per caller. A console that watches everything has about ten.
+/// Maximum number of watches per caller. A console that watches everything has about ten.
 const CALLER_MAX: usize = 32;
-/// Watches in total.
+/// Maximum number of watches of all callers together.
 const ALL_MAX: usize = 512;
 /// Minimum interval between two reads for a watch.
 const WATCH_EVERY: Duration = Duration::from_millis(200);
-/// After a slow read, the next one waits this many times as long as the read took. So watches are
+/// The pause after a read is at least this many times as long as the read took. So watches are
 /// never most of a coordinator's work.
 const WATCH_REST: u32 = 4;
 /// Limit for the bytes per second that all watches of one read send together. So large results are
 /// sent less often.
 const SENT_BYTES: f64 = 32e6;
-/// Limit for the newest results of all reads together. A page has about 1 MiB.
+/// Limit for the total size of the newest results of all reads. One page of a list has about 1 MiB.
 const RESULTS_BYTES_MAX: usize = 128 << 20;
 
 /// A result of a read. All watches send the same bytes.
@@ -41,7 +41,7 @@ const RESULTS_BYTES_MAX: usize = 128 << 20;
 pub(crate) struct WatchResult {
     /// The encoded reply.
     pub(crate) message: Bytes,
-    /// The hash of everything except the moment that the result describes.
+    /// The hash of the answer's body, without `asOf`. It shows whether the result has changed.
     pub(crate) digest: u64,
 }
 
@@ -114,7 +114,7 @@ impl Watches {
     ) -> watch::Receiver<Latest> {
         let key = (path.to_owned(), scope.rights().clone());
         let mut readings = self.lock();
-        // A failed read is about to be removed.
+        // Do not join a read that has failed: it is about to be removed.
         let usable =
             |latest: &&Arc<watch::Sender<Latest>>| !matches!(*latest.borrow(), Some(Err(_)));
         if let Some(latest) = readings.get(&key).filter(usable) {

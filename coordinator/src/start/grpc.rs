@@ -81,7 +81,8 @@ impl Member {
     }
 }
 
-/// Separates the connections of other members, which have a runtime of their own, from all others.
+/// Splits incoming connections into those of other members and all the rest. The connections of
+/// members are served on a runtime of their own.
 fn separate_members(
     mut incoming: mpsc::Receiver<Conn>,
 ) -> (mpsc::Receiver<Conn>, mpsc::Receiver<Conn>) {

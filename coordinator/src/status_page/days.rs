@@ -1,8 +1,8 @@
 //! Uses the history to estimate how long a service was down on each of the last 90 days.
 //!
 //! In each hour, the outage of a probe is its share of bad runs, and the outage of a service is
-//! that of its worst probe. Runs that failed because of a game day count like all others. Runs that
-//! a maintenance excuses do not.
+//! that of its worst probe. Runs that failed because of a game day count as bad. Runs that a
+//! maintenance excuses do not count as bad.
 
 use jiff::tz::TimeZone;
 use jiff::{Timestamp, ToSpan};
@@ -20,7 +20,7 @@ const HOUR_S: i64 = 3_600;
 /// An hour needs this many bad runs to count as an outage: a prober needs two to vote "down".
 const BAD_RUNS_MIN: u64 = 2;
 
-/// Reads the days of a service, oldest first.
+/// Reads the downtime of a service for each day, oldest first.
 pub(super) async fn read(
     node: &Node,
     service: &ServiceConfig,
@@ -80,7 +80,7 @@ fn sum_days(probes: &[History], created_s: &[i64], now: Timestamp, zone: &TimeZo
         let from_s = first.from.as_second() + hour as i64 * HOUR_S;
         let until_s = now.as_second().min(from_s + HOUR_S);
         let outages = probes.iter().zip(created_s).filter_map(|(probe, created_s)| {
-            // The first hour of a probe, and the present one, are shorter.
+            // The hour in which the probe was created, and the current hour, count only in part.
             let from_s = if (from_s..until_s).contains(created_s) { *created_s } else { from_s };
             outage_s(probe, hour, u64::try_from(until_s - from_s).ok()?)
         });

@@ -1,4 +1,4 @@
-//! Reads what the public status page says. The owner of the host chooses the services in
+//! Reads the content of the public status page. The owner of the host chooses the services in
 //! `coordinator.yaml`, so no resource can make itself public. `web/public.rs` serves the page.
 
 mod config;

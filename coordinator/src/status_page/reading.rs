@@ -1,4 +1,4 @@
-//! Turns the state into what users may know: the services, the news, and planned work.
+//! Extracts the public information from the state: the services, the news, and planned work.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -53,8 +53,8 @@ pub(crate) async fn read(
     Ok(PublicStatus { title, home_url, as_of, is_live, services, news, planned })
 }
 
-/// A service is as bad as its worst probe. The cause does not matter to users, so the faults of a
-/// game day count too.
+/// Reads the current state of a service, which is that of its worst probe. The cause does not
+/// matter to users, so the faults of a game day count too.
 fn service(state: &State, config: &StatusPageConfig, service: &ServiceConfig) -> Service {
     let mut zones = BTreeSet::new();
     let worst = service.probes().map(|probe| probe_state(state, probe, &mut zones)).max();

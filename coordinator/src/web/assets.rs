@@ -38,7 +38,7 @@ fn asset<S: Clone + Send + Sync + 'static>(
     get(move |request: HeaderMap| async move { (headers, packed.response(&request)) })
 }
 
-/// A page, with the policy that allows only these assets.
+/// Builds the response for a page, with a content security policy that allows only these assets.
 pub(super) fn document(html: String) -> impl IntoResponse {
     ([(header::CONTENT_SECURITY_POLICY, CONTENT_POLICY)], Html(html))
 }

@@ -1,8 +1,9 @@
 //! The changes that are possible over HTTP: programs such as CI announce a deploy with `curl`, and
 //! people press the buttons of the pages. Other changes need gRPC.
 //!
-//! Another site cannot make a browser send these requests. The guard accepts only JSON, which a
-//! foreign page cannot send without permission. [`refuse_foreign`] is a second defence.
+//! Another site cannot make a browser send these requests. The server's `Guard` accepts only JSON,
+//! which a page of another origin cannot send without CORS permission. [`refuse_foreign`] is a
+//! second defence.
 
 use axum::extract::{Extension, Request, State};
 use axum::http::{HeaderMap, Method, StatusCode};
@@ -65,9 +66,9 @@ type Author = (Admitted, Sender);
 
 /// The body of a request that changes something.
 trait Change: DeserializeOwned {
-    /// The method of the gRPC API whose roles it needs.
+    /// The equivalent method of the gRPC API. The sender needs the same roles as for that method.
     const METHOD: &str;
-    /// Its name, and an example, for error messages.
+    /// The name of this kind of change, and an example body, for error messages.
     const EXAMPLE: (&str, &str);
     /// The error message for a sender without a credential.
     const CREDENTIAL: &str = "a client certificate or a login at the identity provider is required";

@@ -10,7 +10,8 @@ use probity_server::web::authorization;
 
 /// Browsers accept a cookie with this prefix only from the host itself, and only over TLS.
 const SESSION: &str = "__Host-probity-session";
-/// A browser keeps 4,096 bytes of a cookie. The token of an identity provider can have 16 KiB.
+/// A token is split over several cookies of at most this size. A browser keeps only 4,096 bytes of
+/// a cookie, and the token of an identity provider can have 16 KiB.
 const PART_BYTES_MAX: usize = 3_500;
 const PARTS_MAX: usize = 5;
 /// How long a browser keeps a session: 30 days.
@@ -50,13 +51,13 @@ pub(super) fn store_session(token: &str) -> HeaderMap {
     response
 }
 
-/// The Authorization header of a request, or else its session in the same form.
+/// The Authorization header of a request, or else its session token as `Bearer TOKEN`.
 pub(super) fn credential(request: &HeaderMap) -> Option<String> {
     let of_session = || session(request).map(|token| format!("Bearer {token}"));
     authorization(request).map(str::to_owned).or_else(of_session)
 }
 
-/// The time zone that the script has stored. It is UTC at the first visit.
+/// The browser's time zone, which the page's script stores in a cookie. UTC at the first visit.
 pub(super) fn zone(request: &HeaderMap) -> Zone {
     let zone = cookie(request, "probity-zone").and_then(|name| TimeZone::get(name).ok());
     zone.map(Zone::from).unwrap_or_default()

@@ -34,7 +34,7 @@ const PERIOD: Duration = Duration::from_secs(2);
 /// Only one in this many updates includes the history.
 const HISTORY_PERIODS: u64 = 15;
 const EVENT_STREAM: &str = "text/event-stream";
-/// The largest page. Its lists are limited, so a page is far smaller.
+/// Size limit for a page. Real pages are far smaller, because their lists are limited.
 const PAGE_BYTES_MAX: usize = 4 << 20;
 
 /// A request for a page, which can be repeated.
@@ -54,7 +54,7 @@ pub(super) async fn deliver(
     handler: Next,
 ) -> Response {
     let (mut request, _) = request.into_parts();
-    // The drawing for a HEAD request is shared too, so it needs its body.
+    // Treat HEAD as GET: other requests may share this drawing, so it needs a body.
     request.method = Method::GET;
     let page = Page { shared, viewer, request, handler };
     if accepts(&page.request.headers, header::ACCEPT, EVENT_STREAM) {
@@ -112,7 +112,7 @@ impl Page {
         Arc::new(Drawing { status, headers: head.headers, html, event })
     }
 
-    /// Sends the page in each period, until its credential expires or is revoked.
+    /// Sends the page in each period, until the viewer's credential expires or is revoked.
     async fn send_updates(
         &mut self,
         link: &Link,
@@ -121,7 +121,8 @@ impl Page {
     ) -> Result<(), mpsc::error::SendError<Bytes>> {
         let (credential, mut sum) = (credential(&self.request.headers), Crc::new());
         let began = self.shared.viewers.began;
-        // Viewers of one page get the history together, and those of other pages at other times.
+        // The hash of the path staggers the updates that include the history. All viewers of one
+        // page get the history in the same period, and viewers of other pages in other periods.
         let hash = BuildHasherDefault::<DefaultHasher>::new().hash_one(self.request.uri.path());
         let round_of = |period: u64| (period + hash % HISTORY_PERIODS) / HISTORY_PERIODS;
         let present_period = || began.elapsed().as_secs() / PERIOD.as_secs();
@@ -154,7 +155,8 @@ impl Page {
     }
 }
 
-/// A text as one event. No line of the text can end the event or begin another field.
+/// Encodes a text as one server-sent event. Each line gets the prefix `data: `, so that the text
+/// cannot end the event or begin another field.
 fn event(text: &[u8]) -> Vec<u8> {
     let mut event = Vec::with_capacity(text.len() + 64);
     for line in text.split(|byte| matches!(byte, b'\n' | b'\r')) {

@@ -93,8 +93,8 @@ pub(super) fn ask(
     if !accepts(request, header::ACCEPT, "text/html") {
         return refuse(request, why.unwrap_or(WANTED));
     }
-    // A token of the provider expires soon. The provider renews it without asking while the person
-    // is logged in there.
+    // Tokens of the identity provider are short-lived, so send the browser there for a new one.
+    // While the person is still logged in at the provider, this needs no input.
     let has_expired = session(request).is_some_and(|token| looks_like_jwt(&token))
         && !request.contains_key(header::AUTHORIZATION);
     match provider_link(shared, address) {

@@ -13,7 +13,7 @@ use tokio::time::Instant;
 
 /// How many results are kept. Work for further keys is done, but not shared.
 const KEYS_MAX: usize = 512;
-/// A new key removes the keys that no caller has wanted for this long.
+/// A key that no caller has requested for this long is removed when the next new key is added.
 const UNUSED_MAX: Duration = Duration::from_secs(5);
 
 /// A result, and when its work began.

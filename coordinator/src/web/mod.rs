@@ -77,8 +77,8 @@ pub(crate) fn router(
         .route(changes::ANNOTATIONS, get(api))
         .route(changes::SILENCES, get(api))
         .layer(middleware::from_fn_with_state(shared.clone(), admit))
-        // These two need no credential. They reveal only that a coordinator is here, and whether it
-        // is ready.
+        // `/healthz` and `/readyz` need no credential. They reveal only that a coordinator is here,
+        // and whether it is ready.
         .route("/healthz", get(|| async { "ok\n" }))
         .route("/readyz", get(ready))
         .merge(assets::router())

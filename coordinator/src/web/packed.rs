@@ -1,7 +1,7 @@
 //! Texts that are compressed once, and sent to many clients as gzip (RFC 1952).
 //!
-//! Each text is compressed by itself, and ends at a byte boundary. So a stream of updates can join
-//! texts that other streams send too, without compressing anything for its own client.
+//! Each text is compressed independently, and ends at a byte boundary. So a client's gzip stream is
+//! a concatenation of shared compressed texts, and nothing is compressed per client.
 
 use std::io::Write;
 use std::sync::OnceLock;

@@ -28,7 +28,8 @@ pub(super) fn router() -> Router<Shared> {
         .route("/gamedays/{*name}", get(game_day))
 }
 
-/// The path of an object in the read API. The names come from an address, so they can be any text.
+/// The path of an object in the read API. The names are percent-encoded, because they come from the
+/// request's URL and can contain any text.
 fn path_of(kind: &str, namespace: &str, name: &str) -> String {
     format!("{kind}/{}/{}", encode(namespace), encode(name))
 }
@@ -123,7 +124,7 @@ page!(slo(reader, Path((namespace, name)) => Path<(String, String)>) {
 });
 
 page!(incident(reader, Path((namespace, number)) => Path<(String, String)>) {
-    // Numbers begin with 1, so an invalid one is not found.
+    // Incident numbers begin with 1, so an invalid number becomes 0 and is not found.
     let number = number.parse().unwrap_or(0);
     let Reader { shared, scope, .. } = &reader;
     let found = api::incident(&shared.node, scope, namespace.clone(), number).await??;
@@ -169,7 +170,7 @@ async fn about_probe(reader: &Reader, episode: &EpisodeRecord) -> Result<Inciden
 #[derive(Debug, Default, Deserialize)]
 #[serde(default)]
 struct ReportQuery {
-    /// Asks for the file that the browser saves, instead of the page.
+    /// Requests the report as a file to save, instead of the page.
     report: bool,
 }
 

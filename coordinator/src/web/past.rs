@@ -1,4 +1,4 @@
-//! Reads the past for the pages: histories, events and budgets.
+//! Reads historical data for the pages: histories, events and budgets.
 //!
 //! These functions do not check roles. A handler calls them after it has read the probe, the SLO
 //! or the incident through the read API.
@@ -33,7 +33,8 @@ pub(super) struct RangeQuery {
 }
 
 impl RangeQuery {
-    /// The name of the range, and its period. The default is a day, and 3 hours for a new probe.
+    /// Returns the name of the requested range, and its period. The default is a day, or 3 hours if
+    /// the hourly history `hours` shows that the probe is new.
     pub(super) fn period(&self, hours: &History) -> (&'static str, Period) {
         if let (Some(from), Some(to)) = (self.from, self.to) {
             return ("", period_between(from.into(), to.into()));
@@ -112,7 +113,8 @@ impl Reader {
             (probes, state.checks.len())
         });
         let (mut probes, checks) = described.await?;
-        // A large cluster has different files for each probe. Hourly steps read 1/24 as many files.
+        // In a large cluster, each probe's history is in different segment files. So use hourly
+        // steps there, whose tier has 1/24 as many files per day.
         let period = Period::newest(24 * HOUR_S, if checks > 64 { HOUR_S } else { HOUR_S / 4 });
         let of = |p: &Trend| HistoryOf {
             namespace: p.namespace.clone(),

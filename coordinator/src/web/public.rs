@@ -28,9 +28,9 @@ use super::reader::is_live;
 use crate::node::Node;
 use crate::status_page::{self, StatusPageConfig};
 
-/// How long a rendered page is reused: `REST_FACTOR` times as long as reading its data took, within
-/// these limits. So a long history of many probes takes only a small part of the coordinator's
-/// time.
+/// Limits for how long a rendered page is reused. Within them, the time is `REST_FACTOR` times as
+/// long as reading the page's data took. So even a long history of many probes takes only a small
+/// part of the coordinator's time.
 const AGE_MIN: Duration = Duration::from_secs(5);
 const AGE_MAX: Duration = Duration::from_secs(30);
 const REST_FACTOR: u32 = 20;
@@ -105,7 +105,7 @@ impl Public {
         let began = Instant::now();
         let status = status_page::read(&self.node, &self.config, is_live).await.ok()?;
         self.age.send_replace((began.elapsed() * REST_FACTOR).clamp(AGE_MIN, AGE_MAX));
-        // A relative address also works below a path of another site.
+        // Use a relative address, which also works if a proxy serves the page below a path prefix.
         let style = ASSETS[0].trim_start_matches('/');
         let page = status_page(&status, &self.config.zone.clone().into(), style);
         let texts = [page, status_feed(&status), serde_json::to_string(&status).ok()?];

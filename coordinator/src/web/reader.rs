@@ -1,5 +1,5 @@
-//! What the handlers of all pages share: they read answers of the read API for their viewer, and
-//! answer with a page or with the reason why there is none.
+//! Common code of all page handlers. A handler reads from the read API with its viewer's rights,
+//! and responds with a page or with an error page.
 
 use std::pin::Pin;
 use std::time::Duration;
@@ -24,13 +24,14 @@ use crate::status_page;
 
 /// How long to wait for the newest state. Without a quorum, a page shows what this member knows.
 const FRESH_TIMEOUT: Duration = Duration::from_secs(1);
-/// How many pages of a list of the read API are read. Each has up to 1,000 objects.
+/// Maximum number of requests for one paginated list of the read API. Each returns up to 1,000
+/// objects.
 const LIST_PAGES_MAX: usize = 32;
 
-/// With more resources and checks than this, a page does not wait for the survey, which is the slow
-/// part of the status.
+/// Maximum number of resources and checks for which a page waits for the survey, the slow part of
+/// the status. In a larger cluster, the survey runs in the background.
 const SURVEYED_AT_ONCE_MAX: usize = 1_000;
-/// A survey in the background begins after this time, so that it does not delay its own page.
+/// Delay before a background survey starts, so that it does not slow down the page that caused it.
 const SURVEY_DELAY: Duration = Duration::from_millis(500);
 
 /// Waits for the newest state. Returns whether a quorum has confirmed it.
@@ -50,7 +51,7 @@ impl From<crate::node::ProposeError> for Problem {
     }
 }
 
-/// Reads what one page needs.
+/// Reads the data for one page, with the rights of its viewer.
 pub(super) struct Reader {
     pub(super) shared: Shared,
     pub(super) scope: Scope,
@@ -99,7 +100,7 @@ impl Reader {
         parse(path, &self.read_json(path).await?)
     }
 
-    /// Reads an answer that the pages of other viewers need at the same time.
+    /// Like `read`, but shares the answer with concurrent pages of viewers with the same rights.
     pub(super) async fn read_shared<T: DeserializeOwned>(&self, path: &str) -> Result<T, Problem> {
         let key = (self.scope.rights().clone(), path.to_owned());
         let read = async { Ok(self.read_json(path).await?.into()) };
@@ -188,7 +189,8 @@ pub(super) fn unreadable(path: &str, e: &serde_json::Error) -> Problem {
     Problem { status: StatusCode::INTERNAL_SERVER_ERROR, message }
 }
 
-/// Declares a handler: it begins a page, and answers with the result of the body.
+/// Declares a page handler. The handler creates a `Reader`, runs `$body`, and responds with the
+/// resulting page or error.
 macro_rules! page {
     ($name:ident($reader:ident $(, $pattern:pat_param => $extractor:ty)*) $body:block) => {
         async fn $name(

@@ -2,7 +2,7 @@
 //! cluster.
 //!
 //! A page never waits for the survey. So its warnings about routes and its counts of runs are a few
-//! seconds old. The first page after an idle period gets them with its first update.
+//! seconds old. After an idle period, the first page lacks them until its first live update.
 
 use std::collections::HashMap;
 use std::hash::Hash;
@@ -12,7 +12,7 @@ use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
-/// The work is repeated after this time, if a page wants its result.
+/// Minimum time between two surveys for a key. A survey is repeated only if a page asks for it.
 const REPEAT_AFTER: Duration = Duration::from_secs(10);
 /// Maximum age of a result that is still shown.
 const AGE_MAX: Duration = Duration::from_secs(60);

@@ -15,10 +15,11 @@ use crate::api::{Rights, Scope, Survey};
 
 /// How many pages can get updates at the same time.
 pub(super) const STREAMS_MAX: usize = 1_000;
-/// How many different updates are drawn at the same time. This leaves slots for other reads.
+/// Maximum number of live updates that are rendered at the same time. The limit leaves some of the
+/// slots for long reads to other requests.
 const DRAWINGS_MAX: usize = 2;
 
-/// Everything about a request on which its page may depend, besides the address.
+/// All properties of a request that can affect the content of its page, except the address.
 #[derive(Debug, Clone)]
 pub(super) struct Viewer {
     pub(super) scope: Scope,
@@ -26,7 +27,7 @@ pub(super) struct Viewer {
     pub(super) zone: Zone,
     /// The page must contain all that was committed before this time.
     pub(super) since: Instant,
-    /// The browser keeps the charts of the history, so an update leaves them out.
+    /// Whether the browser keeps its current history charts, so that this update leaves them out.
     pub(super) keeps_history: bool,
 }
 
@@ -35,7 +36,8 @@ pub(super) struct Viewer {
 pub(super) type PageKey = (String, Rights, Permissions, String, bool);
 
 impl Viewer {
-    /// `reader` has the roles for reading and annotating, and `actor` those for the buttons.
+    /// Creates a viewer. Both arguments describe the same caller: `reader` with its roles for
+    /// reading and annotating, and `actor` with its roles for the buttons of the pages.
     pub(super) fn new(reader: &Caller, actor: &Caller, zone: Zone) -> Viewer {
         let may = Permissions {
             publish: Namespaces(actor.namespaces(CHANGE)),
@@ -81,7 +83,7 @@ pub(super) struct Viewers {
     /// The state of the cluster, which each page shows, and whether a quorum confirms it.
     pub(super) statuses: Memo<Rights, Result<(view::Status, bool), Problem>>,
     pub(super) surveys: Surveys<Rights, Survey>,
-    /// The lists that the pages of all probes of a namespace need, by their paths.
+    /// The lists that every probe page of a namespace needs (SLOs, alerts), by rights and API path.
     pub(super) lists: Memo<(Rights, String), Result<Arc<str>, Problem>>,
     pub(super) streams: Arc<Semaphore>,
     pub(super) drawings: Semaphore,

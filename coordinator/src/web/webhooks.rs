@@ -46,7 +46,7 @@ const SECRET_CHARS_MIN: usize = 16;
 /// Length limit for the name of a person.
 const PERSON_CHARS_MAX: usize = 100;
 
-/// What the handler needs.
+/// The state of the webhook handler.
 #[derive(Debug, Clone)]
 pub(crate) struct Webhooks {
     node: Node,
@@ -134,7 +134,8 @@ async fn receive(
     let Ok(body) = serde_json::from_slice::<Value>(&body) else {
         return error(StatusCode::BAD_REQUEST, "bad_request", "the body is not JSON".to_owned());
     };
-    // The service sends other events, too. An error would make it stop sending.
+    // Ignore other kinds of events, but answer with success: after errors, the service would stop
+    // sending webhooks.
     let Some(news) = service.parse(&body, webhooks.node.now_us()) else {
         return "ignored: not about the state of an alert\n".into_response();
     };
@@ -209,7 +210,8 @@ impl Service {
                     // PagerDuty also reports Probity's own actions. Only those of a person count.
                     "incident.acknowledged" if by_person => ReceiverEventKind::Acknowledged,
                     "incident.resolved" if by_person => ReceiverEventKind::Closed,
-                    // A time-out of PagerDuty also does this.
+                    // Counts without a person too: PagerDuty sends it when an acknowledgement times
+                    // out.
                     "incident.unacknowledged" => ReceiverEventKind::Unacknowledged,
                     _ => return None,
                 };
@@ -240,7 +242,7 @@ impl Service {
     }
 }
 
-/// Compares two texts. The time does not depend on where they differ.
+/// Compares two texts in a time that does not reveal where they differ.
 fn are_equal(key: &hmac::Key, a: &str, b: &str) -> bool {
     hmac::verify(key, a.as_bytes(), hmac::sign(key, b.as_bytes()).as_ref()).is_ok()
 }

@@ -1,16 +1,16 @@
-//! Checks documents against a JSON Schema. A target chooses the document, so the time of a check is
-//! limited.
+//! Validates documents against a JSON Schema. The document comes from a probe's target and is not
+//! trusted, so the work for one validation is limited.
 //!
-//! Most of `jsonschema` is generic. This crate and `jsonschema` are both optimised for size, so
-//! this crate reuses the compiled code. Inside the prober, a release build would compile that code
-//! a second time.
+//! This is a separate crate because most of `jsonschema` is generic. Both crates are optimised for
+//! size, so this one reuses the code that was compiled for `jsonschema`. Inside the prober's crate,
+//! a release build would compile that code a second time.
 
 use jsonschema::{PatternOptions, Validator};
 use probity_resources::json::path::Size;
 use probity_resources::json::schema::evaluations;
 use serde_json::Value;
 
-/// Maximum number of evaluations of a JSON Schema on one body. They take a few seconds in the worst
+/// Maximum number of schema evaluations for one body. That many take a few seconds in the worst
 /// case.
 const EVALUATIONS_MAX: u64 = 100_000_000;
 
@@ -27,7 +27,7 @@ pub struct Schema {
 pub struct Mismatch {
     /// A JSON pointer into the document.
     pub path: String,
-    /// What is wrong there. It can quote any amount of the document.
+    /// A description of the mismatch. Its length is not limited, because it can quote the document.
     pub message: String,
 }
 
@@ -45,7 +45,8 @@ impl Schema {
         Ok(Schema { validator, evaluations })
     }
 
-    /// Checks a document. The error says that the document is too large, in a message for people.
+    /// Returns the first mismatch in a document, if any. Fails with a message for people if the
+    /// document is too large to validate.
     pub fn find_mismatch(&self, document: &Value) -> Result<Option<Mismatch>, String> {
         let values = Size::of(document).values;
         if values.saturating_mul(self.evaluations) <= EVALUATIONS_MAX {

@@ -13,8 +13,8 @@ use crate::deadlines::Deadline;
 use crate::row::OpenRow;
 use crate::run::{RunDone, SlotStart};
 
-/// A slot that is overdue by more than this is missed, not run. So after a pause the prober does
-/// not start more runs at once than were planned in this time.
+/// How late a slot may start. A later slot counts as missed. So after a pause, the prober starts at
+/// most the runs that were planned within this time.
 const LATENESS_MAX_US: i64 = 1_000_000;
 
 /// Consecutive slots with the same outcome that wait for the outcomes of earlier slots.
@@ -65,9 +65,10 @@ pub(crate) struct Assignment {
     /// Outcomes that wait for those of earlier slots, by their first slot. Usually empty.
     pub(crate) finished: BTreeMap<u64, PendingOutcome>,
     pub(crate) row: OpenRow,
-    /// Slots due before this time must not run here, and are missed for this reason.
+    /// A time and a reason. Slots that were due before the time do not run, and count as missed
+    /// with that reason.
     not_before: (i64, Reason),
-    /// Its deadlines in the two agendas of the session.
+    /// The assignment's deadlines in the session's two agendas: for its next slot, and for its row.
     pub(crate) slot_at: Deadline,
     pub(crate) row_at: Deadline,
 }
@@ -114,7 +115,7 @@ impl Assignment {
         pack(&AssignmentSpec { next_n: self.row.first_n().unwrap_or(self.row_n), ..spec })
     }
 
-    /// The encoding of the current assignment for an empty store.
+    /// Encodes the assignment with its current progress, to fill a new, empty store.
     pub(crate) fn encode_for_new_store(&self) -> Result<Packed, prost::DecodeError> {
         Ok(self.stored(AssignmentSpec::decode(&*self.packed)?))
     }

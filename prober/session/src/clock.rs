@@ -14,8 +14,8 @@ pub struct Clock {
 }
 
 impl Clock {
-    /// Before the first sample, cluster time is the host's wall clock, which is `offset_us` ahead
-    /// of its monotonic clock.
+    /// Creates a clock that follows the host's wall clock until the first sample. `offset_us` is
+    /// the wall clock minus the monotonic clock.
     pub fn new(offset_us: i64) -> Clock {
         Clock { offset_us, error_us: 1_000_000, samples: Vec::new() }
     }

@@ -11,8 +11,8 @@ pub(crate) struct Agenda(BTreeSet<(i64, u64)>);
 pub(crate) type Deadline = Option<i64>;
 
 impl Agenda {
-    /// Lists an assignment at another time, or removes it. `place` holds its current deadline, and
-    /// is set to `at`.
+    /// Moves the deadline of an assignment to `at`, or removes it if `at` is `None`. `place` holds
+    /// the assignment's current deadline, and is set to `at`.
     pub(crate) fn set(&mut self, id: u64, place: &mut Deadline, at: Deadline) {
         if *place == at {
             return;

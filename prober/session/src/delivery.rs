@@ -1,9 +1,10 @@
 //! Sends the rows of the spool, and removes them when the coordinators have committed them.
 //!
-//! The first acknowledgement on a stream names the last row that the coordinators have of this
-//! spool. If the store cannot continue from there, it is an older copy, for example from a backup
-//! or a snapshot of the host. The coordinators would drop its new rows as repeated ones. So no row
-//! is sent before that acknowledgement, and an older copy continues with a new spool.
+//! The first acknowledgement on a stream names the last row of this spool that the coordinators
+//! have. If that number does not fit the prober's store, the store is an older copy, for example
+//! from a backup or a snapshot of the host. Such a store would reuse sequence numbers, and the
+//! coordinators would drop its new rows as duplicates. So no row is sent before that
+//! acknowledgement, and an older copy continues with a new spool.
 
 use probity_proto::v1::{ReportRow, RowsAck};
 
@@ -37,16 +38,16 @@ impl Delivery {
 pub struct OldCopy {
     /// The id of the spool that has ended.
     pub spool_id: String,
-    /// The last sequence number that the coordinators have of it, or `u64::MAX` if another spool
-    /// has already replaced it.
+    /// The last sequence number of that spool that the coordinators have, or `u64::MAX` if another
+    /// spool has already replaced it.
     pub committed: u64,
     /// The last committed and the last sent sequence number, according to the store.
     pub known: (u64, u64),
 }
 
 impl Session {
-    /// The next rows to send on the current stream. Only rows on the disk are sent, because a crash
-    /// must not give their sequence numbers to other outcomes.
+    /// The next rows to send on the current stream. Only rows that are on disk are sent. Otherwise,
+    /// after a crash, the prober could reuse a sent sequence number for other outcomes.
     pub fn rows_to_send(&mut self) -> Vec<ReportRow> {
         if self.delivery.awaits_first_ack {
             return Vec::new();
@@ -102,8 +103,8 @@ impl Session {
             sequence: self.sequence,
             fence: self.fence,
         });
-        // The next hello asks for the whole desired set, which has all faults that the copy may
-        // have forgotten.
+        // The old copy may lack the ids of faults that already ran. So the next hello asks for the
+        // whole desired set, and all faults in it count as used.
         self.revision = 0;
         self.writes.push(Change::FaultIdsLost(true));
         self.faults.on_ids_lost();

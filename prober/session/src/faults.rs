@@ -69,7 +69,7 @@ pub struct FaultBook {
     inherited_ids: BTreeSet<String>,
     /// The store may lack used ids, because it is an older copy or replaces a damaged store.
     ids_are_incomplete: bool,
-    /// The ids became complete, and the store does not know it yet.
+    /// Whether `ids_are_incomplete` was cleared, and that change is not queued for the store yet.
     ids_completed: bool,
     actions: Vec<FaultAction>,
     pending_starts: Vec<PendingStart>,
@@ -187,7 +187,7 @@ impl FaultBook {
         self.sent = 0;
     }
 
-    /// Distrusts the used ids until the next desired set, because the store may lack some of them.
+    /// Marks `used_ids` as incomplete until the next desired set, because the store may lack some.
     pub(crate) fn on_ids_lost(&mut self) {
         (self.ids_are_incomplete, self.ids_completed) = (true, false);
     }
@@ -201,10 +201,10 @@ impl FaultBook {
         std::mem::take(&mut self.ids_completed)
     }
 
-    /// Treats all faults of the first desired set after a loss of ids as used. Neither the fence
-    /// nor `notAfter` prevents a second start: the cluster repeats a wanted fault with its newest
-    /// fence until it knows the end. A fault that is really new is lost too, and its game day gets
-    /// the state `Unknown`.
+    /// After a loss of ids, marks all faults of the first desired set as used, because they may
+    /// have run here already. Neither the fence nor `notAfter` would prevent a second start: the
+    /// cluster repeats a wanted fault with its newest fence until it learns that the fault has
+    /// ended. As a result, a really new fault does not start either, and is reported as `Unknown`.
     fn complete_ids(&mut self, wishes: &[FaultWish]) {
         if !std::mem::take(&mut self.ids_are_incomplete) {
             return;
@@ -329,8 +329,8 @@ impl FaultBook {
     }
 
     /// Reports a fault of an earlier process as `Unknown`, because the cluster waits for its end.
-    /// Its report may be lost, or the engine never got the order. Faults in the journal of the
-    /// engine need no such report: the engine sends events for them.
+    /// Either the original report was lost, or the engine never got the order. Faults in the
+    /// engine's journal need no such report: the engine sends events for them.
     fn report_unknown_end(&mut self, wish: &FaultWish, now_us: i64) {
         if self.inherited_ids.remove(&wish.fault_id) {
             let detail =

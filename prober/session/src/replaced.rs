@@ -48,8 +48,8 @@ impl Session {
             Change::UsedFaultIds { ids, before: 0 },
             Change::FaultIdsLost(self.faults.ids_are_incomplete()),
             Change::FaultReports { added: reports, confirmed: Vec::new() },
-            // After the rows: writing them sets the sequence to that of the last row, but newer
-            // rows may have been acknowledged.
+            // This must come after `AddRows`, which stores the sequence number of its last row. The
+            // real number can be higher, because newer rows may have been acknowledged and removed.
             Change::Begin {
                 spool_id: self.spool_id.clone(),
                 cluster_id: self.cluster_id.clone(),

@@ -10,7 +10,8 @@ use crate::run::{self, RunDone};
 
 /// How many runs of a row are reported in detail.
 const DETAILS_MAX: usize = 4;
-/// How much of a traced path is reported, so that the details of a run stay below 4 KiB.
+/// Size limit for the reported network path (the hops to the target), so that the details of a run
+/// stay below 4 KiB.
 const PATH_BYTES_MAX: usize = 768;
 /// An assignment is unsteady until this many consecutive runs were good. Its rows are then sent
 /// sooner.
@@ -76,8 +77,8 @@ impl OpenRow {
         if !good {
             row.details.push(detail(n, run));
             if row.details.len() > DETAILS_MAX {
-                // Keeps the first bad run, which people ask for, and the newest ones, so that the
-                // run that changes a verdict is among them.
+                // Keep the first bad run, because people want to see how a failure began. Also keep
+                // the newest ones, so that the run that changes a verdict is among them.
                 row.details.remove(1);
             }
             return;

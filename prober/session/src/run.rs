@@ -28,7 +28,7 @@ impl SlotStart {
 /// A phase of a run, such as `connect`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Phase {
-    /// The name, as phase limits use it.
+    /// The name by which a probe's time limits refer to the phase.
     pub name: &'static str,
     /// The start of the phase, from the start of the run.
     pub start_us: u64,

@@ -179,17 +179,17 @@ impl Store {
 /// A change of the stored state.
 #[derive(Debug)]
 pub(crate) enum Change {
-    /// New rows. The sequence number of the last one becomes that of the spool. The position of
-    /// each assignment moves to the end of its row.
+    /// New rows. Also stores the last row's sequence number as the spool's, and sets the position
+    /// (the next slot) of each assignment to the slot after its row.
     AddRows(Vec<Arc<ReportRow>>),
-    /// Rows that have lost their content.
+    /// New versions of stored rows, which have lost their content or were renumbered.
     ReplaceRows(Vec<Arc<ReportRow>>),
     /// The sequence numbers of committed rows, which are removed.
     RemoveRows(RangeInclusive<u64>),
-    /// The changes of one revision of the desired set. Both are written together, so that after a
-    /// crash the assignments match the stored revision.
+    /// A revision of the desired set, and its changes of assignments. Both are written together, so
+    /// that after a crash the assignments match the stored revision.
     Assignments { revision: u64, changed: Vec<(u64, Packed)>, removed: Vec<u64> },
-    /// The first cluster of this store.
+    /// The id of the first cluster that the prober joins with this store.
     Cluster(String),
     /// The prober joins another cluster and drops the assignments, rows and fence of the old one,
     /// because they have no meaning across clusters.

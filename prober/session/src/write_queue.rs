@@ -2,9 +2,9 @@
 //! to it, so it never waits for a disk.
 //!
 //! The driver takes a [`Batch`], commits it on a thread that may block, reports that to the
-//! session, and takes the next one. The disk gets all changes in order, so a crash leaves a state
-//! that existed. [`Writes`] tells which changes are on the disk: rows are sent, and faults start,
-//! only after that.
+//! session, and takes the next one. The disk gets all changes in order, so after a crash it holds a
+//! consistent earlier state. [`Writes`] tracks which changes are on the disk: a row is sent, and a
+//! fault starts, only after its change is written.
 
 use std::sync::Arc;
 
@@ -49,8 +49,8 @@ pub(crate) struct Writes {
     written: u64,
     /// The last batch that contains a fence or a fault id. Faults start when it is on the disk.
     faults: u64,
-    /// The number of earlier spools of this process, and the last sequence number of the current
-    /// one that is on the disk.
+    /// `spool` counts the earlier spools of this process. `sequence` is the last sequence number of
+    /// the current spool that is on the disk.
     spool: u32,
     sequence: u64,
 }

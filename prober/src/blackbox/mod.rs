@@ -32,8 +32,8 @@ pub(crate) use serve::fuzz;
 pub(crate) use serve::probe_router;
 pub use serve::{router, serve};
 
-/// Maximum number of concurrent probes. Prometheus scrapes each target once per interval, so more
-/// is a flood.
+/// Maximum number of concurrent probes. Prometheus scrapes each target only once per interval, so
+/// normal use stays below this limit.
 const PROBES_MAX: usize = 4_096;
 /// Maximum size of the configuration. A real one has a few kilobytes.
 const CONFIG_BYTES_MAX: u64 = 16 << 20;

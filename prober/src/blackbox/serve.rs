@@ -30,7 +30,7 @@ const TIMEOUT_DEFAULT_S: f64 = 120.0;
 const TIMEOUT_MAX_S: f64 = 86_400.0;
 const METRICS_TYPE: &str = "text/plain; version=0.0.4; charset=utf-8";
 
-/// All paths, for an exporter with its own server.
+/// The router with all paths, for an exporter with its own server.
 pub fn router(exporter: Arc<Exporter>) -> Router {
     let own = exporter.clone();
     probe_router(exporter).route(
@@ -51,8 +51,8 @@ pub fn serve(
     web::serve(incoming(listener, None, connections, stop.clone()), router, stop)
 }
 
-/// Marks a connection as used when it sends a request. There is no authentication here, so at the
-/// limit, idle connections are closed first.
+/// Treats a connection as authenticated once it sends a request, because this server has no
+/// credentials. At the connection limit, connections that never sent a request are closed first.
 async fn keep_used(Extension(link): Extension<Link>, request: Request, next: Next) -> Response {
     link.on_admitted(|| Owner::Anybody);
     next.run(request).await

@@ -5,7 +5,7 @@ use probity_chaos::Announcement;
 use probity_proto::v1::*;
 use tokio::sync::watch;
 
-/// What the current stream has announced.
+/// The capabilities and pods that the prober has announced on the current stream.
 pub(super) struct Announced {
     newest: watch::Receiver<Announcement>,
     capabilities: Vec<Capability>,
@@ -17,7 +17,8 @@ impl Announced {
         Announced { newest, capabilities: Vec::new(), pods: Vec::new() }
     }
 
-    /// Returns the capabilities for a hello. The hello makes the leader forget the pods.
+    /// Returns the capabilities for a hello. A hello makes the leader forget this prober's pods, so
+    /// they are sent again with the next heartbeat.
     pub(super) fn start_stream(&mut self) -> Vec<Capability> {
         self.capabilities.clone_from(&self.newest.borrow().capabilities);
         self.pods.clear();

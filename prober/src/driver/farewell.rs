@@ -1,5 +1,5 @@
-//! The orderly shutdown of a prober. It undoes its faults, verifies that, reports the results to
-//! the coordinators, and writes everything else to its disk.
+//! The orderly shutdown of a prober. The prober undoes its faults, verifies that they are undone,
+//! and reports this to the coordinators. It writes all unsent results to its disk.
 
 use std::time::Duration;
 
@@ -10,7 +10,7 @@ use super::{Driver, Error, Inbox};
 /// How long a prober takes at most to end its faults and to report how they ended. Service managers
 /// wait for 10 s or more before they kill a process.
 const FAREWELL: Duration = Duration::from_secs(3);
-/// How long the prober waits for active runs after that.
+/// How long the prober waits for active runs after it has ended its faults.
 const RUNS_WAIT_MAX: Duration = Duration::from_secs(1);
 
 impl Driver {
@@ -46,8 +46,8 @@ impl Driver {
         if self.session.faults.is_busy() {
             self.engine.shutdown().await;
         }
-        // Runs end by their own time-outs, which can be long. They may use a fault proxy of this
-        // prober, so the proxies stop after them.
+        // Limit the wait, because the time-outs of runs can be long. Runs may use a fault proxy of
+        // this prober, so the engine stops the proxies only afterwards.
         let _ = tokio::time::timeout(RUNS_WAIT_MAX, self.runs.wait()).await;
         self.engine.shutdown().await;
         self.take_fault_events(&mut inbox);
@@ -57,7 +57,7 @@ impl Driver {
         }
         self.session.close_everything(now);
         if let Err(error) = self.disk.write_all(&mut self.session).await {
-            // If the file is damaged, a new one gets everything.
+            // If the store's file is damaged, replace it and write everything again.
             self.on_written(Err(error))?;
             self.disk.write_all(&mut self.session).await?;
         }

@@ -1,5 +1,5 @@
-//! The first message that a prober sends to a coordinator: its name, its capabilities, and how far
-//! its reports and assignments have come.
+//! The first message that a prober sends to a coordinator: its name, its capabilities, the revision
+//! of its desired set, and how much of its spool has been acknowledged.
 
 use probity_proto::v1::*;
 

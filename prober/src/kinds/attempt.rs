@@ -41,7 +41,8 @@ pub(crate) struct Attempt<'c> {
     pub(crate) own_work: OwnWork,
     /// Hides the secrets of this attempt in its messages.
     pub(crate) hidden: Redactor,
-    /// The span of the run, and whether it is exported whatever the result.
+    /// The ids of the run's span, and whether the run is sampled. A sampled run is exported even if
+    /// it is good.
     pub(super) span: (SpanIds, bool),
 }
 
@@ -51,7 +52,7 @@ impl Attempt<'_> {
         probity_otel::traceparent(self.span.0, self.span.1)
     }
 
-    /// Reads a secret of this host. `to` is the host that gets it.
+    /// Reads a secret of this host. `to` is the host that the secret will be sent to.
     pub(crate) async fn secret(&self, name: &str, to: &str) -> Result<String, Failure> {
         let secret = self.context.secrets.read_for(name, self.namespace, to).await;
         let secret = secret.map_err(|m| Failure::new(Reason::SecretMissing, m))?;
@@ -78,8 +79,8 @@ impl Attempt<'_> {
             Err(failure) => (failure.reason, failure.message),
         };
         for (_, fact) in &mut self.facts {
-            // A measured number is not text of the target, and may contain the digits of a secret
-            // by chance.
+            // Do not redact plain numbers. They are measurements, not text from the target, and may
+            // contain the digits of a secret by chance.
             if !fact.bytes().all(|b| b.is_ascii_digit()) {
                 *fact = self.hidden.text(std::mem::take(fact));
             }
@@ -96,7 +97,8 @@ impl Attempt<'_> {
         }
     }
 
-    /// Adds a fact, or replaces an earlier one with the same name.
+    /// Adds a fact: a named value for the run's result and trace, such as a status code. It
+    /// replaces an earlier fact with the same name.
     pub(crate) fn fact(&mut self, name: &'static str, value: impl Into<String>) {
         match self.facts.iter_mut().find(|(known, _)| *known == name) {
             Some((_, old)) => *old = value.into(),

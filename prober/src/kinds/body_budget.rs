@@ -17,11 +17,11 @@ use tokio::sync::Semaphore;
 
 use super::Failure;
 
-/// The first bytes of each run are not counted, so that a few runs with large bodies do not stop
-/// the many with small ones. The number of runs bounds their total.
+/// How many bytes each run may hold outside the budget, so that a few runs with large bodies cannot
+/// block the many runs with small ones. The limit on runs bounds the total of these bytes.
 pub(super) const FREE_BYTES: u64 = 64 << 10;
-/// The default of `bodies.maxBytes`: as much as the uncounted bytes of the 4,096 runs that may be
-/// under way.
+/// The default of `bodies.maxBytes`. It equals the memory that 4,096 concurrent runs (the maximum)
+/// may hold outside the budget.
 pub const BODIES_BYTES_MAX: u64 = 4_096 * FREE_BYTES;
 
 /// The budget that all runs share.
@@ -29,8 +29,8 @@ pub const BODIES_BYTES_MAX: u64 = 4_096 * FREE_BYTES;
 pub(crate) struct BodyBudget {
     max: u64,
     held: AtomicU64,
-    /// Permits to process large bodies, one for each processor. More would need memory for their
-    /// windows and documents, without being faster.
+    /// Permits to process large bodies, one for each processor. Processing more bodies at once
+    /// would not be faster, and would need more memory for decompression and parsed documents.
     pub(super) permits: Arc<Semaphore>,
 }
 
@@ -44,7 +44,7 @@ impl BodyBudget {
         })
     }
 
-    /// Counted bytes that runs hold now.
+    /// How many bytes of the budget are in use.
     pub(crate) fn reserved_bytes(&self) -> u64 {
         self.held.load(Ordering::Relaxed)
     }
@@ -72,8 +72,8 @@ impl Reservation {
     pub(crate) fn reserve(&mut self, bytes: usize) -> Result<(), Failure> {
         let (bytes, max) = (self.bytes + bytes as u64, self.bodies.max);
         let counted = counted_bytes(bytes) - counted_bytes(self.bytes);
-        // A failed reservation takes nothing. Of two runs that want the last free bytes, one gets
-        // them.
+        // A failed reservation leaves the budget unchanged. So if two runs compete for the last
+        // free bytes, one of them succeeds.
         let room = |held: u64| held.checked_add(counted).filter(|held| *held <= max);
         if self.bodies.held.fetch_update(Ordering::Relaxed, Ordering::Relaxed, room).is_err() {
             let free = FREE_BYTES >> 10;

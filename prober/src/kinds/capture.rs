@@ -8,8 +8,8 @@ use serde_json::Value;
 
 use super::Failure;
 
-/// Size limit of one captured value, in JSON unless it is a string. Captures are for tokens and
-/// ids, not for whole pages.
+/// Size limit of one captured value. A value that is not a string is measured as JSON text.
+/// Captures are for tokens and ids, not for whole pages.
 const VALUE_BYTES_MAX: usize = 16 * 1024;
 
 /// The values that a run has captured so far.
@@ -51,8 +51,8 @@ impl Captures {
         substitute(text, lookup).map_or(Cow::Borrowed(text), Cow::Owned)
     }
 
-    /// Replaces the references in a JSON document. A string that is only one reference becomes the
-    /// captured value with its type.
+    /// Replaces the references in a JSON document. A string that consists of a single reference is
+    /// replaced by the captured value, which keeps its JSON type.
     pub(crate) fn json<'t>(&self, text: &'t str) -> Cow<'t, str> {
         if self.0.is_empty() || !text.contains("$(captures.") {
             return Cow::Borrowed(text);

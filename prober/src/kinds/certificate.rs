@@ -38,7 +38,8 @@ pub(super) struct Chain {
     /// The earliest expiry in the chain.
     pub(super) not_after_us: i64,
     /// SHA-256 of the public keys (SPKI) in base64: the server's own, and those of its issuers.
-    /// Other certificates that the server sent do not count, because anybody can send them.
+    /// Other certificates that the server sent are left out, because a server can send any
+    /// certificate without having its private key.
     pub(super) pins: Vec<String>,
     /// Further facts, in the format of blackbox_exporter.
     blackbox_facts: Vec<(&'static str, String)>,

@@ -29,7 +29,7 @@ pub struct ProbeContext {
     pub(super) bad_checks: BadChecks,
     pub(crate) bodies: Arc<BodyBudget>,
     pub(crate) otel: Otel,
-    /// How to get the permission to ping. Empty if this process has it.
+    /// A hint that tells the user how to allow pings. Empty if this process may already ping.
     pub(crate) ping_hint: String,
 }
 
@@ -98,11 +98,12 @@ impl ProbeContext {
 pub(super) struct BadChecks(Mutex<BTreeSet<String>>);
 
 impl BadChecks {
-    /// Maximum number of checks to remember. The paths of further ones are not traced.
+    /// Maximum number of checks to remember. If more checks turn bad, the network paths to their
+    /// targets are not traced.
     const MAX: usize = 10_000;
 
-    /// Records a run. Returns whether it is the first bad one. A manual run has no check, so each
-    /// bad one counts as the first.
+    /// Records a run. Returns whether the check has just turned bad. A manual run has no check
+    /// name, so every bad manual run returns true.
     pub(super) fn turned(&self, check: &str, bad: bool) -> bool {
         let mut known = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         match (bad, check.is_empty()) {

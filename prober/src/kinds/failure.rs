@@ -5,7 +5,8 @@ use std::io;
 use probity_proto::names::LABELS_MAX;
 use probity_proto::v1::Reason;
 
-/// The reason why the default build does not run a probe over HTTP/3.
+/// The error message for an HTTP/3 probe in a build without the feature `http3`, which is off by
+/// default.
 pub(crate) const NO_HTTP3: &str = "this build has no HTTP/3: build it with --features http3";
 
 /// The reason why an attempt failed.
@@ -21,7 +22,7 @@ impl Failure {
     }
 }
 
-/// Formats an error with its causes, because many libraries have the details there.
+/// Formats an error with its causes, because many libraries put the details into the causes.
 pub(crate) fn error_with_causes(error: &(dyn std::error::Error + 'static)) -> String {
     let mut text = error.to_string();
     let mut cause = error.source();
@@ -48,15 +49,16 @@ pub(crate) fn io_reason(error: &io::Error, otherwise: Reason) -> Reason {
         HostUnreachable | NetworkUnreachable | NetworkDown => Reason::ConnectUnreachable,
         TimedOut => Reason::ConnectTimeout,
         PermissionDenied => Reason::NoPermission,
-        // This error comes from the prober. Errors of the system have a number and were handled
-        // above.
+        // The prober creates this error when its memory budget for bodies is exhausted. The
+        // system's ENOMEM was handled above.
         OutOfMemory => Reason::Overloaded,
         _ => otherwise,
     }
 }
 
-/// Checks the number of a probe's own headers. Applying a probe enforces the same limit, but a
-/// probe can come from an older state, and the header map panics above about 24,000 names.
+/// Checks the number of headers that a probe sets. The coordinators enforce the same limit when a
+/// probe is applied, but an older stored probe may exceed it. `HeaderMap` panics above about 24,000
+/// names.
 pub(super) fn check_header_count(count: usize) -> Result<(), Failure> {
     if count <= LABELS_MAX {
         return Ok(());

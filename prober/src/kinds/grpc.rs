@@ -72,8 +72,8 @@ fn insert(headers: &mut HeaderMap, name: &str, value: &str) -> Result<(), Failur
 }
 
 impl Attempt<'_> {
-    /// Adds headers with secrets of this host. `to` is the host that gets them, because a secret
-    /// can be restricted to some hosts.
+    /// Adds headers whose values are secrets of this host. `to` is the host that they will be sent
+    /// to. It is needed because a secret can be restricted to certain hosts.
     pub(super) async fn secret_headers(
         &self,
         wanted: &[SecretHeader],

@@ -2,8 +2,8 @@
 //! them from the input queue of the host in time.
 //!
 //! Such a loss is not the target's failure (rule R10). The kernel counts drops for the whole host,
-//! not for a socket. So each drop explains one missing answer at most: a host that drops a few
-//! packets must not hide a target that is down.
+//! not for a socket. So each drop may excuse at most one missing answer. Otherwise, a few drops on
+//! this host could hide that a target is down.
 
 use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
@@ -14,8 +14,8 @@ const COUNTERS: &str = "/proc/net/softnet_stat";
 /// How long a reading of the counters is used for new runs.
 const FRESH: Duration = Duration::from_secs(1);
 
-/// The drops of this host since the first reading, and how many of them have explained a missing
-/// answer.
+/// Counts the packets that this host has dropped since the first reading, and how many of these
+/// drops have already been used to excuse a missing answer.
 #[derive(Debug, Default)]
 pub(crate) struct HostDrops(Mutex<Drops>);
 
@@ -47,7 +47,8 @@ impl Drops {
 }
 
 impl HostDrops {
-    /// The present count, to compare with at the end of a run.
+    /// Returns the host's count of dropped packets, for `explain` to compare with at the end of a
+    /// run.
     pub(crate) fn mark(&self) -> u64 {
         let mut drops = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         if drops.read_at.is_none_or(|at| at.elapsed() >= FRESH) {
@@ -56,7 +57,8 @@ impl HostDrops {
         drops.last
     }
 
-    /// Whether this host dropped enough packets since `since` to explain `missing` answers.
+    /// Whether this host dropped enough packets to explain `missing` answers. `since` is an earlier
+    /// result of `mark`. If the result is true, these drops cannot explain other missing answers.
     pub(crate) fn explain(&self, since: u64, missing: u64) -> bool {
         let mut drops = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         drops.update(dropped());

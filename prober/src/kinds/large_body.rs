@@ -17,8 +17,8 @@ const TIMEOUT_MARGIN: Duration = Duration::from_millis(5);
 
 impl Attempt<'_> {
     /// Processes a large body on another thread. Decoding and checking take milliseconds, which
-    /// would delay other runs on this thread. The wait for a permit is the prober's fault, so it
-    /// counts in no phase.
+    /// would delay other runs on this thread. The target does not cause the wait for a permit, so
+    /// that time is excluded from the phases.
     pub(crate) async fn process_large_body<T: Send + 'static>(
         &mut self,
         work: impl FnOnce() -> T + Send + 'static,
@@ -59,8 +59,8 @@ impl Attempt<'_> {
         done.map_err(failed)
     }
 
-    /// The failure to report for a timeout, if the run lost time by waiting for a permit: it had
-    /// less time for its target than configured.
+    /// Returns the failure to report instead of a timeout if the run had to wait for a permit. The
+    /// target then had less time to answer than the probe allows.
     pub(super) fn overloaded_by_waiting(&self) -> Option<Failure> {
         let waited = self.phases.excluded_waits();
         let message = || {

@@ -12,7 +12,7 @@ use super::{Attempt, Failure, net};
 
 /// The longest line. A server that sends more does not speak a line-based protocol.
 const LINE_BYTES_MAX: usize = 64 * 1_024;
-/// Lines that one step may skip before its pattern matches.
+/// How many lines one step reads at most while it looks for a match.
 const LINES_MAX: usize = 10_000;
 /// Size limit of a label's value, which is meant for a version or a name.
 const LABEL_BYTES_MAX: usize = 1_024;

@@ -61,7 +61,8 @@ use stalls::Stalls;
 pub(crate) use tls::add_pem;
 use work::OwnWork;
 
-/// Like [`run`], for other crates. With the box, they do not compile all kinds of probes again.
+/// Like [`run`], for other crates. Boxing the future keeps those crates from compiling the code of
+/// all probe kinds again.
 pub fn run_boxed<'a>(
     context: &'a ProbeContext,
     spec: &'a CheckSpec,
@@ -104,7 +105,8 @@ pub async fn run(context: &ProbeContext, spec: &CheckSpec, info: &RunInfo<'_>) -
     result
 }
 
-/// Traces the path of a check that has just turned bad. This does not add to the times of the run.
+/// Traces the network path to the target of an ICMP check that has just turned bad. The time for
+/// this is not part of the run's duration.
 async fn trace_path(
     context: &ProbeContext,
     spec: &CheckSpec,
@@ -140,8 +142,8 @@ struct RunScope<'r> {
     span: (SpanIds, bool),
 }
 
-/// Makes one attempt. A probe of both address families makes one in each, IPv6 first with half of
-/// the time.
+/// Makes one attempt. If the probe tests both address families, makes one attempt for each. IPv6
+/// comes first, and may use half of the remaining time.
 async fn attempt_families(
     context: &ProbeContext,
     spec: &CheckSpec,
@@ -245,7 +247,8 @@ async fn run_kind(attempt: &mut Attempt<'_>, kind: Option<&Kind>) -> Result<(), 
     }
 }
 
-/// Whether a probe sends datagrams, so that no connection shows that the target is reachable.
+/// Whether a probe uses UDP. Such a probe has no connection that would show whether the target is
+/// reachable.
 fn uses_datagrams(kind: &Kind) -> bool {
     match kind {
         Kind::Udp(_) => true,

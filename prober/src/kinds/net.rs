@@ -156,8 +156,8 @@ impl Attempt<'_> {
         self.fact("network.type", if address.is_ipv4() { "ipv4" } else { "ipv6" });
     }
 
-    /// Picks one address for datagrams, which cannot race: the first one with a route (RFC 6724,
-    /// section 6, rule 1), or else the first one.
+    /// Picks one address for a protocol without connections, which cannot use Happy Eyeballs. This
+    /// is the first address with a route (RFC 6724, section 6, rule 1), or else the first address.
     pub(crate) async fn one_address(&mut self, host: &str) -> Result<IpAddr, Failure> {
         let addresses = self.resolve(host).await?;
         let first = addresses
@@ -188,11 +188,12 @@ pub(crate) struct UdpExchange {
 }
 
 impl UdpExchange {
-    /// The failure if this host may have lost the answer, because its kernel dropped packets.
+    /// Returns an `Overloaded` failure if this host's kernel dropped packets, and so may have lost
+    /// the answer.
     ///
-    /// `received` is the number of datagrams that the run has read. If that is more than the queue
-    /// of the socket can hold, the run was reading while the target sent more than any prober could
-    /// read. Then the drops are the target's fault.
+    /// `received` is the number of datagrams that the run has read. If that is more than the
+    /// socket's queue can hold, the run kept reading, and the target sent faster than any prober
+    /// could read. The drops are then the target's fault, and the result is `None`.
     pub(crate) fn overload_failure(
         &self,
         context: &ProbeContext,

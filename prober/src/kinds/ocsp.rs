@@ -5,8 +5,8 @@
 //! certificate's issuer or by a delegate that the issuer certified for OCSP (section 4.2.2.2). The
 //! prober never queries an OCSP responder: without a stapled response the status is unknown.
 //!
-//! Crates for OCSP only decode responses, and would add a second decoder for ASN.1. The checks,
-//! which are most of this module, would remain.
+//! This module does not use an OCSP crate. Those crates only decode responses, so the checks, which
+//! are most of this module, would still be needed. They would also add a second ASN.1 decoder.
 
 use ring::digest;
 use rustls::pki_types::CertificateDer;

@@ -9,12 +9,12 @@ use probity_session::Phase;
 use super::Failure;
 
 /// Inverts the outcome of a probe with `invert`. The run is good if the target cannot be reached,
-/// and bad if it can. Failures that say nothing about that, such as a name that does not resolve,
-/// stay as they are. Failures after a connection, such as an untrusted certificate, show that the
-/// target was reached.
+/// and bad if it can. Failures that say nothing about reachability, such as a name that does not
+/// resolve, stay as they are. Failures after connecting, such as an untrusted certificate, show
+/// that the target was reached.
 ///
-/// `datagrams`: the probe uses datagrams, so an unreachable target can only be silent. `answered`:
-/// a DNS server answered, which shows that it was reached, whatever its response code.
+/// `datagrams`: the probe uses UDP, so a response time-out counts as unreachable. `answered`: a DNS
+/// server answered, which shows that it was reached, whatever its response code.
 pub(super) fn apply_invert(
     invert: bool,
     peer: &str,
@@ -62,8 +62,8 @@ pub(super) fn apply_invert(
     }
 }
 
-/// Checks the limits on phases. Phases with the same name are added up, because a redirect connects
-/// twice.
+/// Checks the limits on phases. Phases with the same name are added up, because a phase can occur
+/// several times, for example after a redirect.
 pub(super) fn check_phase_limits(
     limits: &[PhaseLimit],
     duration: Duration,

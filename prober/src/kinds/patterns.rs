@@ -14,12 +14,14 @@ use serde_json_path::JsonPath;
 use super::Failure;
 use crate::cache::Cache;
 
-/// Maximum number of cached patterns of each kind. Probes from one template share theirs.
+/// Maximum number of patterns in each of a cache's two generations. Probes from the same template
+/// share their patterns.
 const COMPILED_MAX: usize = 4_096;
-/// Maximum memory of a compiled regular expression, the same as when the resource is read.
+/// Maximum memory of a compiled regular expression. The same limit applies when a resource is
+/// parsed.
 const REGEX_BYTES_MAX: usize = 1 << 20;
 
-/// A JSONPath. It rejects documents for which it would take too long.
+/// A compiled JSONPath. It rejects documents on which the query would take too long.
 #[derive(Debug)]
 pub(crate) struct Path {
     path: JsonPath,
@@ -79,8 +81,8 @@ impl Patterns {
     }
 }
 
-/// Prepares a body for regular expressions. In them, `.` and `[^x]` match only valid UTF-8. So each
-/// other byte becomes the character that it has in Latin-1, an older encoding of many pages.
+/// Converts a body to valid UTF-8, because `.` and `[^x]` in regular expressions match only valid
+/// UTF-8. Each invalid byte is decoded as Latin-1, an older encoding that many pages use.
 pub(crate) fn to_utf8(bytes: &[u8]) -> Cow<'_, [u8]> {
     if std::str::from_utf8(bytes).is_ok() {
         return Cow::Borrowed(bytes);
@@ -93,13 +95,13 @@ pub(crate) fn to_utf8(bytes: &[u8]) -> Cow<'_, [u8]> {
     Cow::Owned(text.into_bytes())
 }
 
-/// Whether a regular expression matches a text in UTF-8 or Latin-1, or the bytes as they are.
+/// Whether a regular expression matches the bytes, either as they are or after `to_utf8`.
 pub(crate) fn is_match(regex: &Regex, bytes: &[u8]) -> bool {
     regex.is_match(bytes) || matches!(to_utf8(bytes), Cow::Owned(text) if regex.is_match(&text))
 }
 
-/// A failure for a pattern that this prober cannot compile. The coordinator checked the pattern
-/// when the resource was applied, so this prober has another version.
+/// The failure for a pattern that this prober cannot compile. The coordinator accepted the pattern
+/// when the resource was applied, so the prober and the coordinator must have different versions.
 fn unusable(error: impl ToString) -> Failure {
     Failure::new(Reason::Unsupported, error.to_string())
 }

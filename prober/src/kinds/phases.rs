@@ -12,8 +12,8 @@ pub(crate) struct Phases {
     start: Instant,
     current: Option<(&'static str, Instant)>,
     done: Vec<Phase>,
-    /// If set, all phases count as this one: `proxy` while connecting to a proxy, `auth` while
-    /// fetching a token.
+    /// If set, all phases are recorded under this name: `proxy` while connecting to a proxy, `auth`
+    /// while fetching a token.
     alias: Option<&'static str>,
     /// Total waiting time that was excluded from the phases.
     waits: Duration,

@@ -5,8 +5,8 @@
 //! because they are not the target's fault. Failures of the target that the proxy reports keep
 //! their own reason.
 //!
-//! The proxy connectors of hyper-util are not used, because they hide the proxy's status code,
-//! which tells these failures apart.
+//! The proxy connectors of hyper-util are not used, because they hide the proxy's status code. That
+//! code tells whether the proxy or the target failed.
 
 use std::net::IpAddr;
 
@@ -64,7 +64,7 @@ pub(super) async fn connect(
     connected
 }
 
-/// The proxy's host, to which its secret may be sent.
+/// The proxy's host name. The proxy's password may be sent to this host.
 pub(super) fn host(proxy: &HttpProxy) -> &str {
     let address = proxy.url.split_once("://").map_or(proxy.url.as_str(), |(_, address)| address);
     net::host_port(address).map_or("", |(host, _)| host)

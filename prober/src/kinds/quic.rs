@@ -2,9 +2,9 @@
 //! phases of the handshake are measured, and the data that a target can make the prober hold is
 //! limited.
 //!
-//! `connect` ends with the first datagram from the target, `tls` with the end of the handshake.
-//! curl measures `time_connect` and `time_appconnect` at the same points. Addresses are tried as
-//! with TCP (RFC 8305), and the first one that answers is used.
+//! The phase `connect` ends with the first datagram from the target, and the phase `tls` ends when
+//! the handshake is complete. curl measures `time_connect` and `time_appconnect` at the same
+//! points. Addresses are tried as with TCP (RFC 8305), and the first one that answers is used.
 //!
 //! The module has its own UDP socket instead of quinn's for three reasons. It is connected, so the
 //! kernel reports closed ports. It counts received bytes. And it has buffers for one datagram,
@@ -32,15 +32,17 @@ use super::tls::quic::{QuicTls, ServerIdentity};
 use super::work::WorkClock;
 use super::{Attempt, Failure};
 
-/// Receive window: unread bytes that a connection, and therefore a run, may hold.
+/// The receive window: how many unread bytes a connection, and therefore a run, may hold.
 const WINDOW_BYTES: u32 = 1 << 20;
-/// Bytes that may arrive without progress: one window, and as much again for retransmissions. A
-/// target that sends more is only filling memory, with a head, setting or frame that does not end.
+/// How many bytes may arrive without completing a response head or a chunk of its body: one receive
+/// window, and as much again for retransmissions. A target that sends more is only filling memory,
+/// with a head, setting or frame that does not end.
 const IDLE_BYTES_MAX: u64 = 2 * WINDOW_BYTES as u64;
-/// Minimum overhead of useful data: the header of a frame, and its share of a datagram's header.
+/// Extra bytes that are allowed for each piece of useful data. They cover the header of its frame,
+/// and its share of a datagram's header.
 const FRAME_BYTES: u64 = 16;
-/// Streams that a server may open: the control stream, QPACK's two, and reserved ones that are
-/// ignored (RFC 9114, section 6.2).
+/// How many streams a server may open. It needs one control stream and two for QPACK, and may open
+/// reserved streams, which are ignored (RFC 9114, section 6.2).
 const SERVER_STREAMS_MAX: u32 = 16;
 /// The TLS alert `no_application_protocol` (RFC 7301) as a QUIC error code (RFC 9001, section 4.8).
 const NO_ALPN: u64 = 0x100 + 120;
@@ -100,8 +102,8 @@ pub(super) struct ProbeSocket {
 struct State {
     received_bytes: u64,
     allowed_bytes: u64,
-    /// Whether more bytes arrived than allowed. This is final, because no data is passed on
-    /// afterwards.
+    /// Whether more bytes arrived than allowed. The flag is never cleared, because the socket then
+    /// stops passing data to quinn.
     too_much: bool,
     error: Option<io::Error>,
 }
@@ -123,9 +125,9 @@ impl ProbeSocket {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Reports that `bytes` of the received data were useful. The same number of new bytes may then
-    /// arrive, plus their overhead. So h3 never holds more than [`IDLE_BYTES_MAX`] of incomplete
-    /// frames, however long the connection lives.
+    /// Records that `bytes` of the received data were delivered as a response head or body. The
+    /// same number of new bytes may then arrive, plus their overhead. So h3 never holds more than
+    /// [`IDLE_BYTES_MAX`] of incomplete frames, however long the connection lives.
     pub(super) fn on_useful_bytes(&self, bytes: usize) {
         let bytes = bytes as u64;
         self.state().allowed_bytes += bytes + bytes / 8 + FRAME_BYTES;

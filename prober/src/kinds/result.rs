@@ -19,7 +19,7 @@ pub struct RunInfo<'r> {
     pub prober: &'r str,
     /// The number of the slot.
     pub n: u64,
-    /// The trace of the game day that affects the check.
+    /// The trace id of the game day that affects the check.
     pub game_day_trace: &'r str,
     /// The share of good runs that are traced, in parts per million.
     pub trace_ppm: u32,
@@ -27,7 +27,7 @@ pub struct RunInfo<'r> {
     pub started_at_us: i64,
     /// How late the slot started.
     pub lag_us: u64,
-    /// The series that counts good runs, for a check that is kept between runs.
+    /// Caches the metric series of good runs, if the caller keeps the check between runs.
     pub good: Option<&'r OnceLock<Series>>,
     /// Further secrets to hide in messages, besides those that the check names.
     pub hidden: Option<&'r Redactor>,
@@ -46,9 +46,10 @@ pub struct RunResult {
     pub message: String,
     /// The address of the target.
     pub peer: String,
-    /// The run's trace: it exists whether or not it is exported.
+    /// The id of the run's trace. It is set even if the trace is not exported.
     pub trace_id: u128,
-    /// Attributes, such as `http.response.status_code` and `tls.certificate.not_after`.
+    /// Named values that the run found, such as `http.response.status_code` and
+    /// `tls.server.not_after`.
     pub facts: Vec<(&'static str, String)>,
     /// When the attempt began, from the start of the run.
     pub offset: Duration,

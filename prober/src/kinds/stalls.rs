@@ -1,7 +1,8 @@
-//! Decides whether a failure is the target's, or whether the run lost too much time to others: the
-//! process was stopped, the host had no free processor, or other runs used the thread.
+//! Decides whether the target caused a failure, or whether the run was stalled on this host for too
+//! long. A run is stalled while the process is stopped, the host has no free processor, or other
+//! runs use its thread.
 //!
-//! The clock of a time-out continues during that time. If it explains the failure, the run is
+//! The time-out keeps running during a stall. If the lost time explains the failure, the run is
 //! missed(overloaded), not bad (rule R10).
 //!
 //! Work that the target causes, for example by a flood of data, must not excuse its failure. So the
@@ -23,23 +24,23 @@ use super::work::{OwnWork, read_thread_time};
 const MEASUREMENTS: u32 = 10;
 /// The shortest pause between two measurements.
 const PAUSE_MIN: Duration = Duration::from_millis(10);
-/// Shorter delays do not count as lost time. They are usual on a busy host, and a response is late
-/// by one of them, not by their sum.
+/// The shortest delay of a wake-up that counts as lost time. Shorter delays are common on a busy
+/// host, and they do not add up: only one of them delays the handling of a response.
 const LATE_MIN: Duration = Duration::from_millis(100);
 /// A failure can only be excused if at least 1/4 of the time was lost.
 const LOST_PART: u32 = 4;
 /// A failure is not excused if the run computed for at least 1/50 of the lost time.
 ///
-/// A normal exchange needs about 1 ms, and the shortest loss that counts is 100 ms. A flooded run
-/// computes whenever it can. It stays above this fraction as long as fewer than 50 other threads
-/// and runs compete for its processor.
+/// A normal exchange computes for about 1 ms, which is 1/100 of the shortest loss that counts
+/// (100 ms). A run that its target floods with data computes whenever it can. Such a run stays
+/// above 1/50 as long as fewer than 50 other threads and runs compete for its processor.
 const WORKED_PART: u32 = 50;
 
 /// How an attempt spent its time.
 #[derive(Debug, Clone, Copy)]
 struct TimeSpent {
     elapsed: Duration,
-    /// The time in which the attempt could not run because of others.
+    /// The time in which the attempt was stalled and could not run.
     lost: Duration,
     /// The processor time of the attempt's own work.
     worked: Duration,
@@ -81,7 +82,8 @@ impl Stalls {
         let mut future = std::pin::pin!(future);
         loop {
             let next = deadline.min(Instant::now() + pause);
-            // The first long poll counts its processor time from here.
+            // Take a reading now, so that the first long poll does not count earlier processor
+            // time.
             read_thread_time();
             let worked_before = self.work.total();
             let done = timeout_at(next, self.work.clock.measure(future.as_mut())).await;
@@ -125,8 +127,8 @@ impl Stalls {
     }
 }
 
-/// Whether lost time can cause this reason. That includes closed connections, because servers close
-/// idle ones.
+/// Whether lost time can cause a failure with this reason. That includes closed connections,
+/// because servers close idle ones.
 fn is_caused_by_delay(reason: Reason, timed_out: bool) -> bool {
     const CAUSED_BY_DELAY: [Reason; 14] = [
         Reason::DnsTimeout,
@@ -144,7 +146,7 @@ fn is_caused_by_delay(reason: Reason, timed_out: bool) -> bool {
         Reason::IcmpJitter,
         Reason::TooSlow,
     ];
-    // A proxy or token server has the same reason for wrong answers and for time-outs.
+    // These two reasons cover both wrong answers and time-outs. Only a time-out can be excused.
     if matches!(reason, Reason::ProxyError | Reason::AuthError) {
         return timed_out;
     }

@@ -1,7 +1,8 @@
 //! Switches a connection from plain text to TLS, with the command of each protocol.
 //!
-//! The server's consent must be the last plain text that it sends. More bytes would not be
-//! protected by TLS, so an attacker on the path could have injected them (CVE-2011-0411).
+//! The reply in which the server agrees to TLS must be the last plain text that it sends. More
+//! bytes would not be protected by TLS, so an attacker on the path could have injected them
+//! (CVE-2011-0411).
 
 use probity_proto::v1::Reason;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -93,9 +94,9 @@ async fn smtp(stream: &mut TcpStream, command: &str, code: &str) -> Result<Strin
     }
 }
 
-/// Finds the end of a reply that begins with a number. It ends with its first line, unless a `-`
-/// follows the number. Then it ends with the next line that has the same number without a `-`, and
-/// lines in between are text (RFC 959, section 4.2).
+/// Finds the end of a reply that begins with a status code (RFC 959, section 4.2). The reply is a
+/// single line, unless a `-` follows the code. In that case it ends with the next line that has the
+/// same code without a `-`. The lines in between can be any text.
 fn reply_end(text: &str) -> Option<usize> {
     let (mut end, mut first) = (0, None);
     for line in text.split_inclusive('\n') {

@@ -1,5 +1,5 @@
-//! TCP probes: connect, then optionally STARTTLS, TLS and a dialogue. Also contains the certificate
-//! watch, which connects in the same way but has no dialogue.
+//! TCP probes: connect, then optionally STARTTLS, TLS and a dialogue. Also contains `tls` probes
+//! (the "certificate watch"), which connect in the same way but have no dialogue.
 
 use probity_proto::v1::{Reason, TcpCheck, TcpStep, TlsCheck, TlsOptions, tcp_step::Step};
 use serde_json::Value;
@@ -46,7 +46,7 @@ pub(crate) async fn run(attempt: &mut Attempt<'_>, check: &TcpCheck) -> Result<(
     Ok(())
 }
 
-/// The certificate watch: completes a handshake, and checks the server's certificate.
+/// Runs a `tls` probe: completes a handshake, and checks the server's certificate.
 pub(crate) async fn run_certificate_watch(
     attempt: &mut Attempt<'_>,
     check: &TlsCheck,

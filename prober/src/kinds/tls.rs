@@ -39,8 +39,8 @@ impl ExtraTls {
             TlsConnector::from(self.config.clone()).connect(self.server_name.clone(), stream);
         poll_fn(|context| {
             let polled = Pin::new(&mut connecting).poll(context);
-            // This server is not reported. Without this line, the next handshake on this thread
-            // would take its data.
+            // Discard the certificates that the verifier recorded. Otherwise, the next handshake on
+            // this thread would report them as its own.
             LAST_SEEN.take();
             polled
         })
@@ -147,7 +147,7 @@ impl Attempt<'_> {
         options: &TlsOptions,
     ) -> (Arc<certificate::Chain>, ocsp::Stapled) {
         if options.skip_verify {
-            // A run that accepts any certificate must say so.
+            // Report that verification was skipped, and the error that it would have found.
             let found = seen
                 .verified
                 .as_ref()

@@ -55,7 +55,7 @@ pub(crate) async fn run(attempt: &mut Attempt<'_>, check: &UdpCheck) -> Result<(
             Reason::ExpectMismatch,
             format!("{mismatches} answers, none of which matches {:?}", check.expect),
         )),
-        // Wait for the time-out of the attempt, because its message states the duration.
+        // Let the attempt time out, because its error message states how long it waited.
         Err(_) => std::future::pending().await,
     }
 }

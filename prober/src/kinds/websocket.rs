@@ -23,7 +23,7 @@ const READ_BYTES: usize = 16 << 10;
 /// Size of the header of a ping or pong (RFC 6455, section 5.2). Frames of a server are not masked,
 /// and control frames have at most 125 bytes of data.
 const CONTROL_HEADER_BYTES: usize = 2;
-/// Maximum size of the quote of an unexpected message.
+/// How many bytes of an unexpected message are quoted in the run's facts.
 const QUOTE_BYTES_MAX: usize = 80;
 
 pub(crate) async fn run(attempt: &mut Attempt<'_>, check: &WebSocketCheck) -> Result<(), Failure> {
@@ -149,7 +149,7 @@ async fn expect(
             return Ok(());
         }
         mismatches += 1;
-        // The time-out of the attempt shows this fact if no message matches.
+        // If no message matches before the time-out, this fact shows what the server sent instead.
         let quote =
             String::from_utf8_lossy(&bytes[..bytes.len().min(QUOTE_BYTES_MAX)]).into_owned();
         attempt.fact("websocket.unexpected", format!("{mismatches}, the last one {quote:?}"));

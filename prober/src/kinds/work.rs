@@ -15,8 +15,9 @@ use std::time::{Duration, Instant};
 use nix::time::{ClockId, clock_gettime};
 use tokio::task::JoinHandle;
 
-/// A poll shorter than this counts with its whole duration. During a longer one the thread may have
-/// been interrupted, so its processor time is read, which needs a system call.
+/// The duration from which a poll is measured by the thread's processor time, because the thread
+/// may have been interrupted. Shorter polls are measured by elapsed time, which needs no system
+/// call.
 const LONG_POLL: Duration = Duration::from_millis(1);
 
 thread_local! {
@@ -97,10 +98,10 @@ where
 /// The work of one attempt.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct OwnWork {
-    /// Counts the future of the attempt and the tasks of its new connections.
+    /// Counts the processor time of the attempt's future, and of the tasks of its new connections.
     pub(crate) clock: WorkClock,
-    /// The clocks of connections from earlier runs, and what they showed when this attempt began
-    /// to use them.
+    /// The clocks of reused connections, each with its total at the time when this attempt began to
+    /// use the connection.
     reused: Arc<Mutex<Vec<(WorkClock, Duration)>>>,
 }
 

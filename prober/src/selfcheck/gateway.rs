@@ -1,7 +1,7 @@
 //! Reads the default routes of this host, and pings the gateway.
 //!
 //! The pings use the crate surge-ping. Its time stamps are less exact than those of the ICMP probes
-//! (see `kinds/icmp`), but the self-check only needs to know whether an answer arrives. They need
+//! (see `kinds/icmp`), but the self-check only needs to know whether an answer arrives. Pings need
 //! no root rights if `net.ipv4.ping_group_range` includes this process. If this process may not
 //! ping, the log says so once, and the gateway is not checked.
 
@@ -74,14 +74,15 @@ pub(super) struct Ping {
 pub(super) struct Gateway {
     address: Option<IpAddr>,
     has_answered: bool,
-    /// Pings without an answer, before the first answer.
+    /// How many pings went unanswered before the gateway's first answer.
     silent_pings: u32,
     /// This process may not ping.
     is_forbidden: bool,
 }
 
 impl Gateway {
-    /// Pings the gateway, unless this process may not ping or the gateway has never answered.
+    /// Pings the gateway. Returns `None` if the host has no gateway, if this process may not ping,
+    /// or if the gateway answered none of its first `SILENT_PINGS_MAX` pings.
     pub(super) fn ping(&mut self, root: &Path, timeout: Duration) -> Option<Ping> {
         let with_gateway = |route: DefaultRoute| route.gateway.map(|g| (g, route.interface));
         let (gateway, interface) = default_routes(root).into_iter().find_map(with_gateway)?;

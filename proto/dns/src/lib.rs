@@ -22,7 +22,7 @@ use probity_proto::v1::{ResolverServer, ResolverTransport};
 pub struct Options {
     /// How many times a failed query is retried. `None` keeps the host's or hickory's default.
     pub retries: Option<usize>,
-    /// Ask the servers also for names that the hosts file has.
+    /// Whether to ask the servers even for names that are in the hosts file.
     pub ignores_hosts_file: bool,
     /// The configuration for DNS over TLS and over HTTPS.
     pub tls: Option<rustls::ClientConfig>,

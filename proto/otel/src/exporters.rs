@@ -90,8 +90,8 @@ impl Signal {
         }))
     }
 
-    /// An HTTP client that trusts the configured certificate authorities. `None` if there are none,
-    /// and the default client is used.
+    /// An HTTP client that trusts the configured certificate authorities. `None` if none are
+    /// configured; the exporter then uses its default client.
     fn http_client(self) -> Result<Option<reqwest::blocking::Client>, OtelError> {
         let Some(pem) = self.certificate()? else { return Ok(None) };
         let timeout = self.setting("TIMEOUT").and_then(|text| text.parse().ok());

@@ -66,7 +66,8 @@ pub fn new_trace_id() -> String {
     format!("{:032x}", rand::random::<u128>().max(1))
 }
 
-/// The ids of a span that might never be exported. They stay numbers until text is needed.
+/// The ids of a span, as numbers. They are formatted only when needed, because the span might never
+/// be exported.
 #[derive(Debug, Clone, Copy)]
 pub struct SpanIds {
     /// The id of the trace.
@@ -86,7 +87,7 @@ impl SpanIds {
         SpanIds { span: rand::random::<u64>().max(1), ..self }
     }
 
-    /// Reads a `traceparent` header, and whether its trace is sampled.
+    /// Parses a `traceparent` header. Returns its ids, and whether its trace is sampled.
     pub fn parse(header: &str) -> Option<(SpanIds, bool)> {
         let mut parts = header.split('-');
         let mut part = |digits| parts.next().filter(|p| p.len() == digits);
@@ -179,12 +180,12 @@ impl Instruments {
     }
 }
 
-/// The metrics of runs with the same attributes. Looking them up costs more than counting, so
-/// callers keep this value.
+/// The run counter and the duration histogram for one set of attributes. Looking them up by their
+/// attributes costs more than counting a run, so callers keep this value.
 ///
-/// Both instruments are exported as soon as the series exists, even with a count of 0. So use a
-/// series only for runs that have a duration. The SDK's bound instruments are experimental, and
-/// this type is the only place that uses them.
+/// Both metrics are exported as soon as the series exists, even with a count of 0. So create a
+/// series only for runs that have a duration; otherwise an empty histogram is exported. This type
+/// is the only user of the SDK's bound instruments, which are experimental.
 #[derive(Debug)]
 pub struct Series(Option<(BoundCounter<u64>, BoundHistogram<f64>)>);
 
@@ -298,7 +299,8 @@ impl Otel {
         }
     }
 
-    /// The series for these attributes, for a caller that keeps it.
+    /// Looks up the series for these attributes. Keep the result to count many runs without further
+    /// lookups.
     pub fn series(&self, attributes: &[KeyValue]) -> Series {
         self.inner.as_ref().map_or(Series(None), |inner| inner.metrics.series(attributes))
     }

@@ -1,9 +1,9 @@
-//! Traces Probity's own work: changes, notifications, discoveries and orders of faults.
+//! Traces Probity's own work: changes, notifications, discoveries and orders to inject faults.
 //!
 //! Code marks its work with `tracing` spans of the target [`WORK`], and `tracing-opentelemetry`
 //! exports them. The header `traceparent` (W3C Trace Context) joins the spans of several processes.
-//! Without an endpoint no subscriber wants these spans: creating one costs a comparison, and no
-//! allocation or lock. The log ignores them.
+//! Without an OTLP endpoint these spans are disabled: creating one costs a comparison, and no
+//! allocation or lock. They never appear in the log.
 //!
 //! A span must not contain secrets or text from other systems (rule R11). Only counts, names of
 //! resources and texts that passed a `Redactor` may be attributes.
@@ -27,7 +27,7 @@ use tracing_subscriber::{Layer, Registry, registry};
 
 use crate::{Inner, Otel, SpanIds, traceparent};
 
-/// The target of the spans of Probity's own work.
+/// The `tracing` target of the spans that record Probity's own work.
 pub const WORK: &str = "probity::work";
 /// The header that names the span that a request belongs to.
 pub const TRACEPARENT: &str = "traceparent";
@@ -86,8 +86,8 @@ impl Otel {
     }
 }
 
-/// Makes a new span a part of the work that a `traceparent` header names. An invalid header is
-/// ignored. Call this before the span gets children.
+/// Makes `span` a child of the span that a `traceparent` header names. An invalid header is
+/// ignored. Call this before `span` gets children of its own.
 pub fn join(span: &tracing::Span, header: &str) {
     if span.is_disabled() {
         return;

@@ -8,7 +8,8 @@ use super::read::{At, Fields};
 
 /// The minimum for a rule's short window: twelve buckets of 100 ms. Narrower buckets are useless.
 const SHORT_MIN_US: u64 = 1_200_000;
-/// Limit for the buckets that one rule keeps: long / (short / 12).
+/// Limit for the number of time buckets that one rule keeps. A bucket is a twelfth of the short
+/// window, and the buckets must cover the long window.
 const BUCKETS_MAX: u64 = 10_000;
 /// Limit for the rules of one policy. Each objective that uses the policy evaluates all of them.
 const RULES_MAX: usize = 100;
@@ -76,7 +77,7 @@ pub(super) fn policy(mut f: Fields<'_>, mistakes: &mut Mistakes) -> BurnRatePoli
     }
 }
 
-/// Reads the severity of an alert, or returns its default.
+/// Reads the `severity` of an alert. Returns `default` if it is missing or invalid.
 pub(super) fn severity_or(f: &mut Fields<'_>, default: &str, mistakes: &mut Mistakes) -> String {
     let given = f.get("severity").and_then(|at| at.parsed(mistakes, severity::parse));
     given.unwrap_or_else(|| default.to_owned())

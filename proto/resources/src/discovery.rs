@@ -1,7 +1,7 @@
 //! Converts the results of a discovery to the targets of a probe: labels, keys and limits.
 //!
-//! Labels that begin with `__` can be used in the target's key. They are dropped unless `labels`
-//! names them.
+//! Labels that begin with `__` can be used in the target's key. They are then dropped, unless
+//! `spec.targets.labels` lists them.
 
 use std::collections::BTreeMap;
 
@@ -14,9 +14,9 @@ pub use crate::inventory::{
 
 /// Limit for the bytes of a label's value or an address.
 const VALUE_BYTES_MAX: usize = 1_024;
-/// Limit for the bytes of a set of targets, which is one entry of the log.
+/// Limit for the bytes of all targets of a probe, because they go into one entry of the Raft log.
 const SET_BYTES_MAX: usize = 2 * 1024 * 1024;
-/// Limit for the notes about targets that were left out.
+/// How many of the targets that were left out get a note. The others are only counted.
 const NOTES_MAX: usize = 5;
 
 /// The targets of a probe that can be checked, and notes about the others.

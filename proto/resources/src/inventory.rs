@@ -1,4 +1,4 @@
-//! Targets as a source returns them, with all their labels.
+//! The targets that a discovery source returns, with all their labels.
 //!
 //! The format is that of Prometheus' target groups (file_sd and http_sd):
 //! <https://prometheus.io/docs/prometheus/latest/http_sd/>. A target has the labels of its group,
@@ -12,7 +12,8 @@ use super::plain::{Plain, parse_plain};
 pub const TARGETS_MAX: usize = 10_000;
 /// Limit for the labels of one target, before any are dropped.
 const LABELS_MAX: usize = 200;
-/// Limit for the memory of all targets as they were found. Each has a copy of its group's labels.
+/// Limit for the memory of all discovered targets, before any labels are dropped. Each target has a
+/// copy of its group's labels.
 const FOUND_BYTES_MAX: usize = 64 << 20;
 /// The memory that a label takes in addition to its text.
 const LABEL_BYTES: usize = 64;
@@ -38,8 +39,8 @@ impl Inventory {
             return Err(format!("more than {TARGETS_MAX} targets"));
         }
         let own: Vec<(String, String)> = own.into_iter().collect();
-        // This check comes before the copy: a group can have megabytes of labels and thousands of
-        // targets.
+        // Check the limit before the labels are copied: a group can have megabytes of labels and
+        // thousands of targets.
         self.take_room(shared.iter().chain(own.iter().map(|(name, value)| (name, value))))?;
         let mut target = shared.clone();
         target.extend(own);

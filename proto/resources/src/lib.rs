@@ -1,8 +1,9 @@
 //! Parses the text that people write: resources, `blackbox.yml` and inventories of targets.
 //!
-//! Resources are the YAML documents that operators apply. They are checked as a whole, and lowered
-//! to messages in which every default is filled in. All problems of all documents are reported at
-//! once, each with its file, line and column, what is wrong, and what is expected.
+//! Resources are the YAML documents that operators apply. They are checked as a whole, and
+//! converted ("lowered") to protobuf messages in which every default is filled in. All problems of
+//! all documents are reported at once, each with its file, line and column, what is wrong, and what
+//! is expected.
 //!
 //! Architecture invariant: this crate is pure, and the crates that apply log commands do not depend
 //! on it. So the compiler ensures that applying a command never parses these texts.
@@ -72,7 +73,8 @@ pub struct ParsedResource {
 }
 
 impl ParsedResource {
-    /// Creates a problem that was found after parsing, at the position of its path.
+    /// Creates a problem for a mistake that was found after parsing. The problem gets the line and
+    /// column of the field at `path`.
     pub fn problem(
         &self,
         path: &str,
@@ -151,7 +153,8 @@ impl<'f> Reader<'f> {
     }
 }
 
-/// Reads one document. If it adds mistakes, only the name of the returned resource is usable.
+/// Reads one document. If the document has mistakes, only the name of the returned resource is
+/// usable.
 fn read(tree: &Node, default_namespace: &str, mistakes: &mut Mistakes) -> Option<Resource> {
     let mut top = At { path: String::new(), node: tree }.fields(mistakes)?;
     let api = top.need_text("apiVersion", mistakes);

@@ -11,7 +11,7 @@ use super::read::{At, Fields};
 
 /// Limit for the names in a selector.
 const NAMES_MAX: usize = 50;
-/// Limit for the bytes of a reason. Events and notifications contain it.
+/// Limit for the bytes of a reason, because events and notifications quote the reason.
 const REASON_BYTES_MAX: usize = 500;
 /// The longest window. For a longer pause, delete the probe.
 const WINDOW_MAX_US: u64 = 31 * 24 * 3_600 * 1_000_000;

@@ -31,7 +31,7 @@ pub(super) struct Mistakes {
 }
 
 impl Mistakes {
-    /// Begins a document.
+    /// Starts collecting the mistakes of the next document, which is in `file`.
     pub(super) fn begin(&mut self, file: &str) {
         file.clone_into(&mut self.file);
         self.in_document = 0;

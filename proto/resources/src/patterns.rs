@@ -1,9 +1,9 @@
 //! Checks that the regular expressions of resources compile, within limits of memory and work.
 //!
 //! The time to compile an expression grows with the size of the result, up to 20 ms for the
-//! largest. So all expressions that are read together share one limit. An expression that appears
-//! again, as in copies of a template, costs nothing. A class such as `\pL` is large before anything
-//! is compiled, above all if case is ignored.
+//! largest. To bound the total time, all expressions that are read together share one size limit. A
+//! repeated expression, as in copies of a template, counts only once. Character classes such as
+//! `\pL` count extra, because they are expensive to parse, especially if case is ignored.
 
 use std::collections::BTreeMap;
 
@@ -37,8 +37,8 @@ pub(super) struct Compiled {
 }
 
 impl Patterns {
-    /// Compiles an expression, unless it is known. `written` is its text in the document, for the
-    /// error.
+    /// Compiles an expression, unless it was compiled before. `written` is the expression as the
+    /// document has it, before any translation. Errors quote that text.
     pub(super) fn check(&mut self, pattern: &str, written: &str) -> Result<(), String> {
         if self.known.contains_key(pattern) {
             return Ok(());
@@ -51,7 +51,8 @@ impl Patterns {
             ));
         }
         let compiled = compile(pattern, written);
-        // An expression above the limit takes as much work as the largest allowed one.
+        // An expression that fails counts as the largest allowed size, because it may have taken as
+        // much work.
         self.bytes += compiled.as_ref().map_or(SIZES[2], |c| c.size) + class_bytes(pattern);
         self.known.insert(pattern.to_owned(), compiled?.group_names);
         Ok(())
@@ -76,7 +77,7 @@ pub(super) fn check_length(written: &str) -> Result<(), String> {
 pub(super) fn compile(pattern: &str, written: &str) -> Result<Compiled, String> {
     check_length(written)?;
     let mut too_large = String::new();
-    // An expression with many classes takes long to parse, so it is parsed only once.
+    // An expression with many classes takes long to parse, so only the largest limit is tried.
     let sizes = if class_bytes(pattern) > SIZES[2] { &SIZES[2..] } else { &SIZES };
     for size in sizes.iter().copied() {
         match RegexBuilder::new(pattern).size_limit(size).build() {

@@ -38,7 +38,8 @@ pub(super) struct At<'t> {
 }
 
 impl<'t> At<'t> {
-    /// Checks the size of a mapping whose keys are the user's own names.
+    /// Whether a mapping with user-chosen keys has at most `ENTRIES_MAX` entries. Reports a mistake
+    /// if it has more.
     pub(super) fn has_few_entries(&self, mistakes: &mut Mistakes) -> bool {
         let Value::Mapping(entries) = &*self.node.value else { return true };
         let few = entries.len() <= ENTRIES_MAX;
@@ -335,8 +336,8 @@ impl<'t> Fields<'t> {
 
 /// The known word that is closest to `word`, at most two edits away.
 pub(super) fn suggest<'w>(word: &str, known: &[&'w str]) -> Option<&'w str> {
-    // The lengths can differ by two edits at most. The filter also avoids comparing very long
-    // words.
+    // Words whose lengths differ by more than two cannot be within two edits. Skipping them also
+    // avoids comparing very long words.
     let length = word.chars().count();
     let alike = known.iter().filter(|k| k.chars().count().abs_diff(length) <= 2);
     alike.map(|k| (edits(word, k), *k)).filter(|(d, _)| *d <= 2).min().map(|(_, k)| k)
@@ -360,7 +361,7 @@ fn edits(a: &str, b: &str) -> usize {
 }
 
 impl<'t> Fields<'t> {
-    /// The entries of the mapping under `key`, if the user chooses its keys.
+    /// Returns the entries of the mapping under `key`. For mappings whose keys the user chooses.
     pub(super) fn children(&self, key: &str) -> Vec<(String, At<'t>)> {
         let Some((.., node)) = self.entries.iter().find(|(k, ..)| k == key) else {
             return Vec::new();

@@ -155,8 +155,8 @@ fn message_template(mut f: Fields<'_>, mistakes: &mut Mistakes) -> MessageTempla
     MessageTemplate { title, text }
 }
 
-/// Checks a URL to which Probity adds the path of the API. It may contain a path before that, as
-/// set by Alertmanager's `--web.route-prefix`.
+/// Checks a base URL, to which Probity appends the path of the receiver's API. The URL may have a
+/// path prefix, such as the one set by Alertmanager's `--web.route-prefix`.
 fn url_without_api(text: &str) -> Result<String, String> {
     let url = http_url(text)?;
     if let Some(at) = url.find(['?', '#']) {
@@ -256,7 +256,7 @@ fn receiver_tls(f: &mut Fields<'_>, mistakes: &mut Mistakes) -> Option<ReceiverT
     Some(tls)
 }
 
-/// Reads `KEY: {secretRef: NAME}`, and reports it if the key is missing.
+/// Reads `KEY: {secretRef: NAME}`, and reports a mistake if the key is missing.
 fn needed_secret(f: &mut Fields<'_>, key: &'static str, mistakes: &mut Mistakes) -> String {
     f.required(key, mistakes);
     secret_field(f, key, mistakes)

@@ -77,7 +77,7 @@ fn indicator(at: &At<'_>, spec: &mut SloSpec, mistakes: &mut Mistakes) {
     }
 }
 
-/// Returns the inner spec of `good` or `total`.
+/// Returns the `metricSource.spec` under `key`, which is `good` or `total`.
 fn source<'t>(
     ratio: &mut Fields<'t>,
     key: &'static str,

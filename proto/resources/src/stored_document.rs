@@ -1,7 +1,7 @@
 //! Writes the document that is stored with a resource: what its author wrote, as compact JSON.
 //!
-//! The keys that the server sets are left out, and so is the namespace. The resource itself has the
-//! namespace, which can also come from the command line.
+//! The keys that the server sets are left out, and so is the namespace. The namespace is stored in
+//! a field of the resource instead, and can also come from the command line.
 
 use serde::ser::{Serialize, SerializeMap, Serializer};
 
@@ -12,7 +12,7 @@ use crate::tree::{Node, Value};
 pub(super) const SERVER_KEYS: &[&str] = &["status", "asOf"];
 pub(super) const SERVER_METADATA: &[&str] = &["generation", "createdAt", "updatedAt", "createdBy"];
 
-/// The stored document of a tree that is a mapping.
+/// Converts a resource's YAML tree, which must be a mapping, to the JSON that is stored.
 pub(super) fn json(tree: &Node) -> String {
     // All keys are text, so writing cannot fail.
     serde_json::to_string(&Document(tree)).unwrap_or_default()

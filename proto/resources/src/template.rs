@@ -3,9 +3,9 @@
 //! People write them in a `Receiver`. `check` finds their mistakes when the resource is applied,
 //! and [`render`] fills in the values when an alert is sent.
 //!
-//! A template must not be able to stop the leader. So it can print values, choose with `if`, and
-//! loop over a value, but not build new texts from others: a few lines that double a text would
-//! fill the memory. Each rendering has a limit for its steps and for its output.
+//! A template must not be able to hang or crash the leader. So it can print values, choose with
+//! `if`, and loop over a value, but not build new texts from others: a few lines that double a text
+//! would fill the memory. Each rendering has a limit for its steps and for its output.
 
 use std::io::{self, Write};
 
@@ -22,7 +22,7 @@ const TEMPLATE_BYTES_MAX: usize = 8_192;
 /// recurses for each of them, so a long chain such as `a.b.c...` would overflow the stack.
 const TAG_TOKENS_MAX: usize = 48;
 const BRANCHES_MAX: usize = 32;
-/// Limit for the steps of one rendering. A loop over the labels takes about ten for each.
+/// Limit for the steps of one rendering. A loop over the labels takes about ten steps per label.
 const FUEL: u64 = 20_000;
 /// Limit for the output of one rendering. No receiver shows more.
 const OUTPUT_BYTES_MAX: usize = 64 << 10;
@@ -103,7 +103,8 @@ impl<'t> Checker<'t> {
         });
     }
 
-    /// Reports a template that is too deep to be parsed. The parser reports invalid tokens.
+    /// Reports a template that is nested too deeply to be parsed safely. Invalid tokens are left
+    /// for the parser to report.
     fn limit_depth(&mut self) {
         let (mut in_tag, mut branches) = (0, 0);
         let tokens = tokenize(self.template, false, Default::default(), Default::default());
@@ -321,7 +322,7 @@ fn environment() -> Environment<'static> {
     environment
 }
 
-/// A text that refuses to grow beyond its limit.
+/// An output buffer. A write fails if it would exceed `OUTPUT_BYTES_MAX`.
 #[derive(Default)]
 struct Output(Vec<u8>);
 
@@ -342,7 +343,8 @@ impl Write for Output {
 /// Fills in the values of a template. `values` is an object with the [`VARIABLES`]. The error says
 /// why there is no text, and on which line.
 pub fn render(template: &str, values: &serde_json::Value) -> Result<String, String> {
-    // A template that was stored by another version is checked again, because it may be dangerous.
+    // Check the template again: another version of Probity may have stored it, and may have
+    // accepted a dangerous one.
     if let Some(problem) = check(template).first() {
         return Err(format!("line {}: {}", problem.line, problem.message));
     }

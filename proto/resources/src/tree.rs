@@ -1,9 +1,9 @@
 //! Parses YAML into a tree. Each node has its line and column, so that problems that are found
 //! later have a position too.
 //!
-//! An alias shares the node that it refers to. But code that reads the tree copies the node. So the
-//! values and bytes that aliases repeat are counted as if they were written out, and too many are
-//! rejected before any copy exists.
+//! In the tree, a YAML alias shares the node that it refers to. But code that reads the tree makes
+//! a copy for each alias. So the values and bytes that aliases repeat are counted as if they were
+//! written out, and a text that exceeds a limit is rejected before any copy exists.
 //!
 //! serde-saphyr reads the configuration files, but not resources: it stops at the first mistake,
 //! and `probity apply` reports all of them.
@@ -53,7 +53,8 @@ pub(super) struct Broken {
     pub(super) message: String,
 }
 
-/// The remaining limits for texts that are read together, such as the files of one apply.
+/// How many more values and repeated bytes are allowed in texts that are read together, such as the
+/// files of one apply.
 #[derive(Debug)]
 pub(super) struct Remaining {
     values: usize,
@@ -330,8 +331,8 @@ impl Node {
     }
 }
 
-/// Plain scalars follow YAML's core schema. Keys are sorted, so their order in a file is not a
-/// change.
+/// Unquoted scalars get their types from YAML's core schema. Keys are sorted, so reordering them in
+/// a file does not change the resource.
 impl Serialize for Node {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         let text = match &*self.value {

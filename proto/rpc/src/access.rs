@@ -58,7 +58,7 @@ impl Role {
         ROLES.into_iter().find(|r| r.as_str() == word)
     }
 
-    /// Whether the role is for a part of the system, not for a person.
+    /// Whether the role is for a component of Probity (coordinator or prober), not for a person.
     pub fn is_part(self) -> bool {
         matches!(self, Role::Coordinator | Role::Prober)
     }
@@ -73,8 +73,8 @@ pub struct Grant {
     pub namespace: Option<Name>,
 }
 
-/// The prefix of each role in a certificate. Authorities also use organisational units for their
-/// own purposes: `Database admin` is not a role.
+/// The prefix of each role in a certificate. It is needed because certificate authorities also use
+/// organisational units for their own purposes: `Database admin` is not a role.
 const CERTIFICATE_PREFIX: &str = "probity:";
 
 impl Grant {
@@ -264,7 +264,7 @@ pub const START_FAULTS: &[Role] = &[Role::Chaos, Role::Admin];
 pub const END_FAULTS: &[Role] = &[Role::Operator, Role::Chaos, Role::Admin];
 /// The roles that can change credentials and the members of the cluster.
 pub const ADMINISTER: &[Role] = &[Role::Admin];
-/// The roles that announce changes.
+/// The roles that can add annotations, which announce changes such as deploys.
 pub const ANNOTATE: &[Role] = &[Role::Annotator, Role::Operator, Role::Chaos, Role::Admin];
 
 const fn rule(method: &'static str, roles: &'static [Role], scope: Scope) -> Rule {
@@ -276,8 +276,9 @@ const fn write(method: &'static str, roles: &'static [Role], scope: Scope) -> Ru
 }
 
 /// The rules of all methods of all services. A new method needs a row here. Methods that change the
-/// state use [`write`], except for those that each member handles by itself: any coordinator can
-/// form the first group, and any coordinator accepts a halt before it forwards the halt.
+/// state use [`write`], so they are forwarded to the leader. There are two exceptions: any
+/// coordinator can form the first Raft group, and any coordinator puts a halt into effect before it
+/// forwards the halt.
 pub const RULES: &[Rule] = &[
     rule("Fleet/Session", &[Role::Prober], Scope::Cluster),
     rule("Peer/Deliver", &[Role::Coordinator], Scope::Cluster),

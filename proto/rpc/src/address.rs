@@ -1,11 +1,12 @@
 //! Decides which addresses a server of a cluster can connect to. Probers use it for probes,
 //! coordinators for receivers and discovery.
 //!
-//! Any user who can apply a resource chooses where these hosts connect. An address is "near" if it
-//! belongs to the host itself, to its link, or to its cloud's metadata service, which returns
-//! credentials. Services at near addresses trust the host, so these addresses are refused unless
-//! the owner of the host allows them. Private networks are allowed, because most targets are there.
-//! Callers check an address after name resolution and before each connection, including redirects.
+//! Any user who can apply a resource chooses where probers and coordinators connect. An address is
+//! "near" if it belongs to the host itself, to its link, or to its cloud's metadata service, which
+//! returns credentials. Services at near addresses trust the host, so these addresses are refused
+//! unless the owner of the host allows them. Private networks are allowed, because most targets are
+//! there. Callers check an address after name resolution and before each connection, including
+//! redirects.
 
 use std::collections::BTreeSet;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
@@ -15,8 +16,8 @@ use std::time::{Duration, Instant};
 /// The addresses that a server can connect to.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum AddressPolicy {
-    /// All addresses. Used for one-shot probes and `up`, and if the owner allows both kinds of near
-    /// addresses.
+    /// All addresses. Used for one-shot probes and `probity up`, and if the configuration sets both
+    /// `allowLoopback` and `allowLinkLocal`.
     Anywhere,
     /// Remote addresses and this host, but not link-local addresses or metadata services.
     LoopbackToo,
@@ -38,9 +39,9 @@ enum Near {
     Metadata,
 }
 
-/// The metadata services of clouds outside 169.254.0.0/16. All of that network is link-local, and
-/// it contains the services of AWS (EC2, ECS, EKS), Google Cloud, Azure, OpenStack, DigitalOcean,
-/// Hetzner, Oracle, Scaleway and Tencent.
+/// The cloud metadata services whose addresses are outside 169.254.0.0/16. That network needs no
+/// entries, because all of it is link-local. It contains the services of AWS (EC2, ECS, EKS),
+/// Google Cloud, Azure, OpenStack, DigitalOcean, Hetzner, Oracle, Scaleway and Tencent.
 const METADATA_V4: [Ipv4Addr; 3] = [
     // Alibaba Cloud.
     Ipv4Addr::new(100, 100, 100, 200),
@@ -193,8 +194,8 @@ const SERVICES_INTERFACE: &str = "kube-ipvs0";
 /// The addresses of this host's interfaces, and when they were read.
 static HOST_ADDRESSES: RwLock<Option<(Instant, BTreeSet<IpAddr>)>> = RwLock::new(None);
 
-/// Whether an address belongs to an interface of this host. Services there are as near as on
-/// loopback.
+/// Whether an address belongs to an interface of this host. Such an address is treated like a
+/// loopback address, because it also reaches the host's own services.
 fn is_host_address(address: IpAddr) -> bool {
     let known = |own: &Option<(Instant, BTreeSet<IpAddr>)>| {
         let (at, all) = own.as_ref()?;

@@ -1,6 +1,6 @@
 //! Collects the answers of several coordinators to one call that found no leader, and picks the one
-//! to report. An answer such as "no quorum" says more than the last address that refused the
-//! connection.
+//! to report. An answer such as "no quorum" tells the user more than a "connection refused" from
+//! the last address that was tried.
 
 use std::collections::BTreeMap;
 
@@ -70,13 +70,14 @@ impl Attempts {
         }
     }
 
-    /// Whether none of the `addresses` belongs to a cluster, so that waiting does not help.
+    /// Whether all `addresses` have answered that they belong to no cluster. A retry does not help
+    /// then.
     pub(crate) fn all_outside(&self, addresses: &[String]) -> bool {
         addresses.iter().all(|a| matches!(self.answers.get(a), Some(Answer::Outside(_))))
     }
 
-    /// The error to report when the retries end. An unknown outcome comes first, then the answer of
-    /// a member, then that of a coordinator outside the cluster.
+    /// The error to report when the retries end. In order of preference: an unknown outcome, the
+    /// answer of a member, the answer of a coordinator outside the cluster, a connection error.
     pub(crate) fn final_error(self) -> Status {
         let unreachable = self.unreachable();
         let Attempts { unknown, mut answers, newest, .. } = self;
@@ -101,7 +102,7 @@ impl Attempts {
         with_note(&Refusal::Unknown.status(), &format!("; then: {after}"))
     }
 
-    /// Lists the addresses that do not answer, to add to another answer.
+    /// Formats a note that lists the unreachable addresses. It is appended to the reported error.
     fn unreachable(&self) -> String {
         let unreachable = self.answers.iter().filter_map(|(address, answer)| match answer {
             Answer::Silent(status) => Some((address, cause(status))),

@@ -47,8 +47,8 @@ const SORTABLE_BASE64: GeneralPurpose = GeneralPurpose::new(
 /// A new request id. A coordinator applies retries with the same id only once.
 ///
 /// The id has 48 bits of this host's time in milliseconds and 80 random bits, as in a UUID of
-/// version 7 (RFC 9562, section 5.7). New ids are therefore neighbours in a coordinator's table of
-/// requests, and its 22 characters fit into the table's key without an allocation.
+/// version 7 (RFC 9562, section 5.7). New ids therefore sort next to each other in a coordinator's
+/// table of requests. The 22 characters of an id fit into the table's key without an allocation.
 pub fn request_id() -> String {
     let ms = SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |d| d.as_millis() as u64);
     let mut id = [0; 16];
@@ -96,12 +96,11 @@ pub(crate) fn channel_with(address: &str, trust: Trust) -> Result<Channel, Addre
 
 /// A client for operators that knows several coordinators and follows the leader.
 ///
-/// It retries a call with the same request, and so the same request id, until `patience` has
-/// passed and each coordinator was asked. During an election there is no leader for a moment.
-/// If a coordinator fails while it works on a call, `patience` starts again once, because a large
-/// change can take longer.
-/// A coordinator that belongs to no cluster is skipped, and the others are asked. Such a
-/// coordinator lost its data, or waits to join.
+/// A leader can be missing for a moment, as in an election. So the client retries a call with the
+/// same request id, until `patience` has passed and each coordinator was asked. If a coordinator
+/// fails while it works on a call, the `patience` timer restarts once, because a large change can
+/// take longer. The client skips a coordinator that belongs to no cluster, because it lost its data
+/// or waits to join.
 #[derive(Debug, Clone)]
 pub struct Operator {
     addresses: Vec<String>,
@@ -176,9 +175,9 @@ impl Operator {
         Ok(InterceptedService::new(channel(address, self.tls.as_ref())?, headers))
     }
 
-    /// A connection to the leader that answered a forwarded call, so that the next call needs no
-    /// forwarding. Only configured addresses are used, because others may not be reachable from
-    /// here.
+    /// Connects to the leader that answered a forwarded call, so that the next call needs no
+    /// forwarding. Returns `None` unless `leader` is a configured address, because other addresses
+    /// may not be reachable from this host.
     fn dial_known(&self, leader: &str) -> Option<(String, OperatorChannel)> {
         let known = self.addresses.iter().find(|address| host_and_port(address) == leader)?;
         Some((known.clone(), self.dial(known).ok()?))
@@ -245,8 +244,8 @@ impl Operator {
                 deadline = Instant::now() + self.patience;
             }
             attempts.add(&address, status)?;
-            // Ask each coordinator once, even after the deadline: those that hang can use up the
-            // time before a healthy one is asked.
+            // Ask each coordinator once, even after the deadline: coordinators that hang can use up
+            // the time before a healthy one is asked.
             let late = Instant::now() >= deadline;
             if late && turn >= self.addresses.len() || attempts.all_outside(&self.addresses) {
                 return Err(attempts.final_error());
@@ -282,7 +281,7 @@ fn operator(via: OperatorChannel) -> OperatorClient<OperatorChannel> {
 /// A channel that adds the operator's headers to each call.
 pub type OperatorChannel = InterceptedService<Channel, Headers>;
 
-/// Adds the token and the trace to each call, if there are any.
+/// Adds the token and the `traceparent` header to each call, if they are set.
 #[derive(Debug, Clone)]
 pub struct Headers {
     token: Option<AsciiMetadataValue>,

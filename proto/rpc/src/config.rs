@@ -22,7 +22,7 @@ use serde::{Deserialize, Deserializer};
 pub trait ConfigValue: DeserializeOwned {
     /// The type's name in the documentation.
     const TYPE: &'static str;
-    /// What the documentation shows if the definition of a key has no default.
+    /// The text that the documentation shows as the default of a key that has none.
     const WITHOUT_DEFAULT: &'static str = REQUIRED;
 
     /// The keys of an object, with paths relative to it.
@@ -197,7 +197,7 @@ impl<T: ConfigValue> ConfigValue for OneOrMany<T> {
     }
 }
 
-/// Types that are parsed from one text.
+/// Defines wrapper types whose value is parsed from a string in the file.
 macro_rules! text_types {
     ($($(#[$about:meta])* $name:ident($type:ty): $kind:literal, $parse:expr;)+) => {$(
         $(#[$about])*
@@ -271,7 +271,7 @@ pub fn check_web_url(text: &str) -> Result<(), String> {
     if is_valid { Ok(()) } else { Err(format!("invalid URL {text:?}: {expected}")) }
 }
 
-/// The place of the trace id in a [`TraceUrl`].
+/// The placeholder for the trace id in a [`TraceUrl`].
 pub const TRACE_ID_MARK: &str = "{traceId}";
 
 config_object! {

@@ -15,14 +15,14 @@ use tower::Service;
 
 use crate::tls::{TlsFiles, pinned_client};
 
-/// How the coordinator is trusted.
+/// How the client verifies the identity of the coordinator.
 #[derive(Debug, Clone)]
 pub(crate) enum Trust {
-    /// The coordinator is on this host, in plain text.
+    /// No verification: the coordinator is on this host, and the connection is plain text.
     Loopback,
-    /// The authority in these files signed its certificate.
+    /// The coordinator's certificate must be signed by the authority in these files.
     Files(TlsFiles),
-    /// The coordinator shows the root certificate with this fingerprint.
+    /// The coordinator's certificate chain must lead to the root with this fingerprint.
     Pinned(String),
 }
 
@@ -59,9 +59,10 @@ async fn dial(address: String, trust: Trust) -> Result<Connection, Failure> {
     stream.set_nodelay(true)?;
     let Some(config) = config else { return Ok(TokioIo::new(Box::new(stream))) };
     let mut stream = BufReader::new(start_tls(&address, stream, config, &authority).await?);
-    // In TLS 1.3 the server checks our certificate after our side of the handshake has finished.
-    // Its first bytes, which HTTP/2 sends without being asked, show that it accepted us. By waiting
-    // for them here, we learn the reason of a rejection. Later it would look like a broken stream.
+    // In TLS 1.3 the server checks our certificate after our side of the handshake has finished. An
+    // HTTP/2 server sends its first bytes without being asked, so they show that it accepted us. By
+    // waiting for them here, we learn the reason for a rejection. A rejection that is noticed later
+    // would look like a broken stream.
     match stream.fill_buf().await {
         Ok([]) => Err(format!(
             "{address} closed the connection after the handshake; it may have reached its limit of \

@@ -24,15 +24,15 @@ use crate::v1::{EnrolReply, EnrolRequest, RenewRequest};
 
 /// The prefix of a join token.
 const PREFIX: &str = "probity-join-";
-/// The prefix of a token for reading.
+/// The prefix of a token that gives read access.
 pub const READ_PREFIX: &str = "probity-read-";
 /// The prefix of a token for annotations.
 pub const ANNOTATE_PREFIX: &str = "probity-annotate-";
 /// How often this host checks the age of its certificate. The interval matters only for very
 /// short-lived certificates, as in tests and at very strict sites.
 const CHECK_EVERY: Duration = Duration::from_secs(5);
-/// Limit for the attempts of one request. The coordinators are asked in turn, and the attempts
-/// together outlast an election.
+/// Limit for the attempts of one request. The coordinators are asked in turn. All attempts together
+/// take longer than a leader election.
 const ATTEMPTS_MAX: usize = 10;
 /// The time limit of one attempt.
 const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(10);
@@ -82,7 +82,7 @@ impl JoinToken {
         })
     }
 
-    /// The token as one word.
+    /// Formats the token as the single string that an operator copies, including the secret.
     pub fn describe(&self) -> String {
         format!("{PREFIX}{}.{}", self.token, self.root_fingerprint)
     }
@@ -146,7 +146,8 @@ pub async fn enrol(
     files: &TlsFiles,
 ) -> Result<EnrolReply, EnrolError> {
     let request = pki::request("enrols")?;
-    // The key is written first. If that failed after the reply, the token would be wasted.
+    // Write the key before the token is used. If writing failed after the reply, the single-use
+    // token would be wasted.
     write(&files.path("tls.key.new"), &request.key_pem, 0o600)?;
     let access_request =
         AccessRequest::Enrol(EnrolRequest { token: token.token.clone(), csr_pem: request.csr_pem });
@@ -287,7 +288,7 @@ pub async fn renew(addresses: &[String], files: &TlsFiles) -> Result<Certified, 
         return Err(EnrolError::Other(reply.name));
     }
     write(&files.path("tls.key.new"), &request.key_pem, 0o600)?;
-    // Keep the current authority: a renewal must not introduce another one.
+    // Keep the current `ca.crt`: a renewal must not change which authority this host trusts.
     let reply = EnrolReply {
         ca_pem: std::fs::read_to_string(files.path("ca.crt")).unwrap_or(reply.ca_pem),
         ..reply
@@ -301,8 +302,8 @@ pub fn renewal_is_due(own: &Certified, now_s: i64) -> bool {
     now_s >= own.renew_at_s()
 }
 
-/// Renews the certificate in `files` whenever it is [`renewal_is_due`], for ever. `report` receives
-/// each result, for the log.
+/// Renews the certificate in `files` each time [`renewal_is_due`] is true, and never returns.
+/// `report` receives each result, for the log.
 pub async fn keep_renewed(
     addresses: Vec<String>,
     files: TlsFiles,

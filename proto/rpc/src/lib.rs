@@ -23,5 +23,5 @@ pub mod v1 {
     tonic::include_proto!("probity.v1");
 }
 
-/// The largest gRPC message that any part accepts, in bytes.
+/// The largest gRPC message that any component of Probity accepts, in bytes.
 pub const MESSAGE_BYTES_MAX: usize = 16 * 1024 * 1024;

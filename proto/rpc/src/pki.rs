@@ -1,12 +1,12 @@
-//! Creates certificates: a root that stays with the operator, issuing certificates for
-//! coordinators, and the certificates that coordinators issue.
+//! Creates certificates: a root that stays with the operator, an intermediate ("issuing")
+//! certificate for each coordinator, and the certificates that coordinators issue.
 //!
 //! A private key is created on the host that uses it, and never leaves the host: only signing
 //! requests are sent. A request does not decide the name, roles and hosts in its certificate. They
 //! come from the token, or from the certificate that is renewed.
 //!
-//! The root key is never on a server. If an issuing key is stolen, the revocation of one serial
-//! number therefore ends every certificate that it issued.
+//! The root key is never on a server, so only a coordinator's issuing key can be stolen there.
+//! Revoking that one issuing certificate then invalidates every certificate that the key signed.
 
 #[cfg(test)]
 mod tests;
@@ -82,8 +82,8 @@ pub fn request(name: &str) -> Result<KeyRequest, PkiError> {
 pub struct Subject {
     /// Common name.
     pub name: String,
-    /// The roles. Each becomes a URI, because a subject that is created here can only contain one
-    /// organisational unit.
+    /// The roles. Each becomes a URI in the subjectAltName, because rcgen can put only one
+    /// organisational unit into a subject.
     pub grants: Vec<Grant>,
     /// The host names of a server. Empty for clients.
     pub hosts: Vec<String>,
@@ -92,8 +92,9 @@ pub struct Subject {
     /// When the name was last revoked, in seconds since the epoch. The validity begins after this
     /// time.
     pub after_s: i64,
-    /// The validity begins at this time at the latest, so that any later revocation applies to this
-    /// certificate too.
+    /// The latest allowed start of the validity, in seconds since the epoch. Revoking a name
+    /// affects the certificates whose validity began earlier, so any revocation after this time
+    /// covers this certificate.
     pub valid_from_s: i64,
 }
 
@@ -133,8 +134,8 @@ impl Checked {
     }
 }
 
-/// Creates a random serial number, hexadecimal. It is known before the certificate is created, so
-/// that the log can store it first.
+/// Creates a random serial number, hexadecimal. It is created separately from the certificate, so
+/// that it can be committed to the Raft log before the certificate is issued.
 pub fn new_serial() -> String {
     let mut bytes: [u8; 16] = rand::random();
     // The number is positive, and always has the full length.

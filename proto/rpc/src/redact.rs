@@ -5,12 +5,12 @@
 //! secrets that it uses to a [`Redactor`], which hides them in its messages. [`LogWriter`] hides
 //! all secrets that the process used recently, because libraries log whole requests.
 //!
-//! A secret is found in all common encodings (see `forms`), also if any of its characters are
-//! escaped (see `unescape`). Parts of `PART_BYTES` or more are found too, because messages cut
-//! long values.
+//! A secret is found in all common encodings (see `forms`), even if some of its characters are
+//! escaped (see `unescape`). Fragments ("parts") of at least `PART_BYTES` bytes are found too,
+//! because messages truncate long values.
 //!
-//! Crates such as secrecy keep a program from printing a secret by mistake. They do not find
-//! secrets in text that comes from other systems.
+//! Crates such as `secrecy` do not solve this problem. They keep a program from printing a secret
+//! by mistake, but do not find secrets in text that comes from other systems.
 //!
 //! Each run hides only its own secrets. With one list for all runs, a target could find out whether
 //! a guess is the secret of another namespace.
@@ -31,8 +31,9 @@ pub const HIDDEN: &str = "[secret]";
 /// A secret of at most this length can be part of ordinary words. It is hidden only as the last
 /// word of a quoted text, or as the whole text.
 const SHORT_BYTES_MAX: usize = 3;
-/// Limits for the secrets that are hidden in the log: their number, and their parts, which take up
-/// to 16 MiB. The least recently used secrets are removed first.
+/// Limits for the secrets that are hidden in the log: the number of secrets, and the total number
+/// of their part hashes, which take up to 16 MiB. The least recently used secrets are removed
+/// first.
 const KNOWN_MAX: usize = 1_024;
 const KNOWN_PARTS_MAX: usize = 4 << 20;
 /// The markers at the end of a truncated text.
@@ -108,14 +109,14 @@ impl Secret {
     }
 }
 
-/// Whether a place is the last word of a quoted text, or the whole text.
+/// Whether the range `place` is the last word of a quoted text, or the whole text.
 fn ends_a_quotation(text: &[u8], place: &Range<usize>) -> bool {
     let before = place.start.checked_sub(1).map(|i| text[i]);
     let begins = before.is_none_or(|b| !b.is_ascii_alphanumeric());
     begins && (text.get(place.end) == Some(&b'"') || place.len() == text.len())
 }
 
-/// The places where a text was cut.
+/// The positions of the truncation markers (`CUTS`) in a text.
 fn cuts(text: &[u8]) -> impl Iterator<Item = usize> {
     CUTS.iter().flat_map(|mark| {
         text.windows(mark.len()).enumerate().filter(move |(_, w)| w == mark).map(|(at, _)| at)
@@ -185,7 +186,7 @@ impl Redactor {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Hides a value from now on, in these texts and in the log.
+    /// Hides a value from now on, in the texts that pass through this `Redactor` and in the log.
     pub fn add(&self, value: &str) {
         if value.is_empty() {
             return;

@@ -1,5 +1,5 @@
-//! Refusals of a coordinator in gRPC replies. A code in the metadata lets clients react without
-//! parsing the message.
+//! The reasons why a coordinator refuses a gRPC call. A code in the reply's metadata lets clients
+//! react without parsing the message.
 
 use tonic::{Code, Status};
 

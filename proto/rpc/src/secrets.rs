@@ -1,11 +1,11 @@
 //! Reads the files of `secretsDir`, and decides which resources may use a secret of this host. The
 //! rules for the secret `NAME` are in the file `NAME.allow` in the same directory.
 //!
-//! Any user who may apply a resource can name any secret in it. Therefore the host with the secret
-//! limits its use: `namespaces` lists the namespaces whose resources may name it, and `hosts` lists
-//! where it may be sent (`*.example.com` covers all subdomains).
-//! Without such a file every resource may use the secret, unless the host sets `secretsNeedAllow`:
-//! then none may. Secrets in the host's own configuration are not limited.
+//! Any user who may apply a resource can refer to any secret in that resource. Therefore the host
+//! with the secret limits its use. In the allow file, `namespaces` lists the namespaces whose
+//! resources may use the secret, and `hosts` lists where it may be sent (`*.example.com` covers all
+//! subdomains). Without an allow file every resource may use the secret, unless the host sets
+//! `secretsNeedAllow`: then none may. Secrets in the host's own configuration are not limited.
 
 use std::fs::File;
 use std::io::{self, ErrorKind, Read};
@@ -14,7 +14,8 @@ use std::path::Path;
 
 use serde::Deserialize;
 
-/// The extension of an allow file. The names of secrets contain no dot.
+/// The extension of an allow file. The names of secrets contain no dot, so an allow file cannot be
+/// mistaken for a secret.
 const ALLOW: &str = "allow";
 
 /// Why a file of `secretsDir` could not be read. The message never quotes the file's content.
@@ -74,7 +75,8 @@ struct Allowed {
     hosts: Option<Vec<String>>,
 }
 
-/// A key without a value allows nothing. Otherwise commenting out its lines would remove the limit.
+/// Reads a key without a value as an empty list, which allows nothing. Otherwise commenting out all
+/// entries of a list would remove the limit.
 fn present<'de, D: serde::Deserializer<'de>>(
     deserializer: D,
 ) -> Result<Option<Vec<String>>, D::Error> {
@@ -108,8 +110,9 @@ fn matches(pattern: &str, host: &str) -> bool {
     }
 }
 
-/// Checks whether a resource of `namespace` may use a secret of `dir` and send it to `host`. `host`
-/// is `None` if the secret is itself the destination. The error is for a person.
+/// Checks whether a resource of `namespace` may use the secret `name` in `dir` and send it to
+/// `host`. `host` is `None` if the secret is itself the destination, such as a webhook URL. The
+/// error is for a person.
 pub async fn allowed(
     dir: &Path,
     need_allow: bool,

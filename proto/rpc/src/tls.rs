@@ -197,8 +197,8 @@ impl TlsFiles {
         self.path("tls.crt").exists()
     }
 
-    /// The configuration of a server. Clients without a certificate can connect. Each request then
-    /// decides what they can do.
+    /// The TLS configuration of a server. Clients without a certificate can connect, because their
+    /// permissions are checked for each request.
     pub fn server(&self, protocols: &[&str]) -> Result<ServerConfig, TlsError> {
         self.own()?;
         let verifier = WebPkiClientVerifier::builder(self.roots()?)
@@ -220,7 +220,8 @@ impl TlsFiles {
                 message: format!("does not match tls.crt: {e}"),
             })?;
         config.alpn_protocols = protocols.iter().map(|p| p.as_bytes().to_vec()).collect();
-        // A resumed session would use the certificate that was checked when the session began.
+        // Disable session resumption: a resumed session would skip the check of the client's
+        // certificate.
         config.session_storage = Arc::new(rustls::server::NoServerSessionStorage {});
         config.send_tls13_tickets = 0;
         Ok(config)
@@ -363,8 +364,7 @@ pub struct Certified {
 impl Certified {
     /// Reads a chain that begins with the certificate of its holder. The error is for people. An
     /// organisational unit or URI grants a role only if the whole value matches. Authorities also
-    /// use these units for their own purposes, and `Database admin` must not administer this
-    /// cluster.
+    /// use these units for their own purposes, so a unit `Database admin` must not grant `admin`.
     pub fn of_chain(chain: &[CertificateDer<'_>]) -> Result<Certified, String> {
         let (leaf, issuers) = chain.split_first().ok_or("there is no certificate")?;
         let (_, leaf) = x509_parser::parse_x509_certificate(leaf)

@@ -1,5 +1,5 @@
-//! Reads the YAML files of a host's owner: configurations, contexts, and the permissions to use
-//! secrets.
+//! Reads the YAML files that the owner of a host writes: configurations, the CLI's contexts, and
+//! the allow files of secrets.
 //!
 //! The limits are far above the needs of such files. They prevent a wrong file from using all
 //! memory of the host.

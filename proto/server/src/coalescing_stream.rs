@@ -1,9 +1,9 @@
 //! A byte stream that combines many small writes into one system call.
 //!
 //! When one commit answers twenty requests, twenty tasks become ready at once. The runtime would
-//! poll the connection's task right after the first of them, so each answer would be a system call
-//! of its own. A flush therefore lets the other ready tasks write first. No timer is involved:
-//! without other ready tasks the flush continues at once.
+//! poll the connection's task right after the first of them, so each answer would need its own
+//! system call. A flush therefore yields once, so that the other ready tasks can write first. No
+//! timer is involved: without other ready tasks, the flush continues at once.
 
 use std::io;
 use std::pin::Pin;
@@ -28,7 +28,7 @@ pub(crate) struct CoalescingStream<S> {
 }
 
 impl<S> CoalescingStream<S> {
-    /// Wraps a stream. The bytes stay the same, but a flush takes one more turn of the tasks.
+    /// Wraps a stream. The bytes stay the same, but a flush first yields once to the other tasks.
     pub(crate) fn new(stream: S) -> CoalescingStream<S> {
         CoalescingStream { stream, buffer: Vec::new(), written: 0, yielded: false }
     }

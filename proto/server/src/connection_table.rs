@@ -1,10 +1,10 @@
 //! Decides which connections a server keeps, and which it closes if there is no room.
 //!
-//! A new connection is an outsider. It becomes known by a client certificate, or by its first
-//! request with a valid credential. Outsiders share a small number of places. If all of them are
-//! taken, a new connection replaces the oldest idle outsider, from the address with the most
-//! connections. So idle connections do not block new clients, and one address cannot displace the
-//! others.
+//! A new connection is an "outsider": it has not authenticated yet. It becomes "known" when it
+//! presents a client certificate, or sends a request with a valid credential. The number of
+//! outsiders has a low limit. At the limit, a new connection replaces the outsider that has been
+//! idle longest, preferably from the address with the most outsiders. So idle connections do not
+//! block new clients, and one address cannot displace the others.
 //!
 //! The table does not use sockets or clocks: [`crate::connections`] does.
 
@@ -19,8 +19,8 @@ use tokio_util::sync::CancellationToken;
 
 use crate::descriptors::ConnectionLimits;
 
-/// How long a client can take for its first request. For an outsider, this also limits the time
-/// between requests. The longest request of an outsider, enrolling, takes less.
+/// How long a client can wait before its first request. For an outsider, this also limits the time
+/// between requests. Enrolment, the slowest request of an outsider, takes less than this.
 const IDLE_MAX: Duration = Duration::from_secs(20);
 /// A connection younger than this may still be in its handshake, so a new connection from the same
 /// address does not replace it. Otherwise, no handshake would succeed when a whole fleet reconnects
@@ -47,8 +47,8 @@ struct Outsider {
 /// The owner of a known connection.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Owner {
-    /// Any client that uses plain text on loopback, if the server allows this, and any client of an
-    /// open exporter.
+    /// A client of a server that requires no credential: plain text on loopback (if the server
+    /// allows it), or an open exporter.
     Anybody,
     /// The holder of a token, by name.
     Bearer(String),
@@ -103,7 +103,7 @@ pub(crate) struct Table {
     known: BTreeMap<u64, Known>,
     /// The number of known connections of each kind.
     known_by_kind: BTreeMap<Kind, usize>,
-    /// Connections that were told to close, but still have their file descriptor.
+    /// The number of connections that were told to close, but still have their file descriptor.
     pub(crate) closing: usize,
 }
 
@@ -123,8 +123,8 @@ impl Table {
         self.outsiders.len() + self.known.len() + self.closing
     }
 
-    /// Adds a new connection. The flag says whether another one was closed for it. Returns `None`
-    /// if there is no room.
+    /// Adds a new connection. Returns its id, the token that closes it, and whether another
+    /// connection was closed to make room. Returns `None` if no room can be made.
     pub(crate) fn add(
         &mut self,
         host: IpAddr,
@@ -173,8 +173,8 @@ impl Table {
         }
     }
 
-    /// Makes an outsider known. Returns false if there is no room for another connection of its
-    /// owner's kind. It then stays an outsider.
+    /// Marks an outsider as known. If the limit for connections of its owner's kind is reached, the
+    /// connection stays an outsider, and this returns false.
     pub(crate) fn make_known(&mut self, id: u64, owner: Owner) -> bool {
         let kind = owner.kind();
         if !self.outsiders.contains_key(&id) {

@@ -32,13 +32,13 @@ pub struct Connections {
     gone: Notify,
     /// When the newest log line about too many connections was written.
     last_logged: Mutex<Option<Instant>>,
-    /// Connections that were refused because there was no room.
+    /// Counts the connections that were refused because there was no room.
     pub refused: AtomicU64,
-    /// Connections that were closed because they were idle for too long, or to make room for a new
-    /// one.
+    /// Counts the connections that were closed because they were idle for too long, or to make room
+    /// for a new one.
     pub closed_idle: AtomicU64,
-    /// Failed handshakes, for example because of invalid data or a certificate of another
-    /// authority.
+    /// Counts the handshakes that failed, for example because of invalid data or a certificate of
+    /// another authority.
     pub failed: AtomicU64,
 }
 
@@ -69,8 +69,8 @@ impl Connections {
         self.table().close_refused(refused);
     }
 
-    /// Waits while too many connections are closing, because they still have their file
-    /// descriptors.
+    /// Waits until fewer than `CLOSING_MAX` connections are closing. A closing connection still has
+    /// its file descriptor.
     pub(crate) async fn wait_for_room(&self) {
         loop {
             let gone = self.gone.notified();
@@ -140,10 +140,10 @@ pub(crate) struct Usage {
     id: u64,
     /// Closes the connection.
     pub(crate) close: CancellationToken,
-    /// Whether the connection is known and has sent a request. Then there is nothing more to
-    /// record.
+    /// Whether the connection has authenticated and sent a request. Later requests then need not
+    /// update the table.
     settled: Arc<AtomicBool>,
-    /// Requests without a valid credential.
+    /// The number of requests without a valid credential.
     refusals: Arc<AtomicU32>,
 }
 
@@ -162,7 +162,8 @@ impl Usage {
         }
     }
 
-    /// Returns false if there is no room for another connection of this owner.
+    /// Marks the connection as authenticated. Returns false if the limit for connections of this
+    /// owner is reached.
     pub(crate) fn make_known(&self, owner: Owner) -> bool {
         let known = self.connections.table().make_known(self.id, owner);
         if !known {

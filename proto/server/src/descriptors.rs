@@ -13,12 +13,12 @@ const UNKNOWN_LIMIT: u64 = 1_024;
 /// otherwise would, and logs a warning.
 const LOW_LIMIT: u64 = 16_384;
 
-/// The part of a low limit that a coordinator keeps for itself, in eighths: 384 of 1,024
-/// descriptors. It has at most 128 deliveries at once, each with a connection and a name to
-/// resolve.
+/// The share of the descriptors that a coordinator reserves for its own work, in eighths: 384 of
+/// 1,024. That is enough for its at most 128 concurrent deliveries, each of which needs a
+/// connection and a DNS lookup.
 const RESERVED_EIGHTHS: u64 = 3;
-/// The number of descriptors that a coordinator keeps for itself if the limit is high. A delivery
-/// to several replicas uses a connection for each.
+/// The maximum number of descriptors that a coordinator reserves for its own work. It is this high
+/// because a delivery to a receiver with several replicas uses one connection for each replica.
 const RESERVED_MAX: u64 = 2_048;
 /// Limit for the connections of a coordinator. It has room for 8,192 probers, plus 1,024
 /// connections of users, members and outsiders.
@@ -36,7 +36,8 @@ const EXPORTER_MAX: u64 = 8_192;
 
 /// Limit for all outsiders together: the connections without a valid credential so far.
 const OUTSIDERS_MAX: usize = 512;
-/// Limit for the connections between coordinators. Seven members have about ten.
+/// Limit for the connections from other coordinators. In a cluster of seven members, there are
+/// about ten.
 const MEMBERS_MAX: usize = 64;
 /// A server accepts at least this many connections, even if the limit is very low.
 const CONNECTIONS_MIN: u64 = 16;
@@ -44,13 +45,13 @@ const CONNECTIONS_MIN: u64 = 16;
 /// How many connections a server accepts at once, by their credentials.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ConnectionLimits {
-    /// Connections without a valid credential so far.
+    /// Limit for the connections that have not sent a valid credential yet.
     pub outsiders: usize,
-    /// Connections with a valid credential.
+    /// Limit for the connections with a valid credential, except those of coordinators.
     pub known: usize,
-    /// Known connections with certificates of the same name.
+    /// Limit for the `known` connections whose certificate or token has the same name.
     pub each_name: usize,
-    /// Connections with the certificate of a coordinator.
+    /// Limit for the connections with the certificate of a coordinator.
     pub members: usize,
 }
 
@@ -75,7 +76,7 @@ impl ConnectionLimits {
     }
 
     /// Divides `all` connections for a server that Prometheus scrapes. A single Prometheus can use
-    /// all places for known connections. Coordinators get none, because they do not connect here.
+    /// the whole `known` limit. `members` is 0, because coordinators do not connect here.
     fn of_scrapers(all: usize) -> ConnectionLimits {
         let outsiders = (all / 4).min(OUTSIDERS_MAX);
         let known = all - outsiders;

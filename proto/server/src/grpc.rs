@@ -20,7 +20,8 @@ use tower::Service;
 
 use crate::listen::Conn;
 
-/// Concurrent calls per connection. A console that watches everything needs a few dozen.
+/// Limit for the concurrent calls on one connection. A client that watches everything needs a few
+/// dozen.
 const STREAMS_MAX: u32 = 100;
 /// Limit for the headers of a call, which contain a token and little else.
 const HEADER_BYTES_MAX: u32 = 16 * 1024;

@@ -12,7 +12,7 @@ use tokio::runtime::{Builder, Handle, Runtime};
 /// The runtime for handshakes, or `None` if its threads could not be started.
 static THREADS: OnceLock<Option<Runtime>> = OnceLock::new();
 
-/// Handshakes use up to half of the processors.
+/// Starts the runtime for handshakes, with half as many threads as there are processors.
 fn start() -> Option<Runtime> {
     let processors = std::thread::available_parallelism().map_or(1, |n| n.get());
     Builder::new_multi_thread()

@@ -1,7 +1,7 @@
-//! Accepts connections for a server: within limits, and with TLS files that can change. Each
-//! connection can be closed by a token.
+//! Accepts connections for a server, within limits. The TLS files are reloaded when they change.
+//! Each connection has a cancellation token that closes it.
 //!
-//! Clients without a certificate can connect. Each request then decides what they can do.
+//! Clients without a certificate can connect, because access is checked for each request.
 //! [`crate::connections`] decides how many connections there can be, and which are closed to make
 //! room. This module closes clients that stall: in the handshake, or because they do not read the
 //! response.
@@ -34,7 +34,7 @@ const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long a write can stay blocked because the client does not read. A write only blocks when the
 /// buffers of the client and of the kernel are full.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(30);
-/// Limit for the accepted connections that wait for the server.
+/// Limit for the queue of accepted connections that the server has not begun to serve.
 const READY_MAX: usize = 64;
 /// How often idle connections are closed.
 const CLOSE_IDLE_INTERVAL: Duration = Duration::from_secs(1);
@@ -42,7 +42,7 @@ const CLOSE_IDLE_INTERVAL: Duration = Duration::from_secs(1);
 /// are left.
 const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(100);
 
-/// The other end of a connection. Each request on the connection contains it.
+/// Identifies the client of a connection. A copy is attached to each request on the connection.
 #[derive(Debug, Clone)]
 pub struct Link {
     /// The address of the client.
@@ -271,7 +271,8 @@ impl tonic::transport::server::Connected for Conn {
     }
 }
 
-/// Accepts connections until `stop`. The channel returns those that are ready.
+/// Accepts connections until `stop`. The returned channel yields each connection when it is ready
+/// to be served, after its TLS handshake if there is one.
 pub fn incoming(
     listener: TcpListener,
     tls: Option<ServerTls>,

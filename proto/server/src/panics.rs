@@ -13,8 +13,8 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 /// EX_SOFTWARE of sysexits.h: an internal error.
 pub const EXIT_CODE: i32 = 70;
 
-/// Limit for the time to end the process. Writing the message can block on a full pipe, and an exit
-/// handler can wait for a lock. Then SIGALRM ends the process after this many seconds.
+/// How many seconds the process has to exit after a panic, before SIGALRM ends it. The exit can
+/// hang: writing the message can block on a full pipe, and an exit handler can wait for a lock.
 const EXIT_TIMEOUT_S: u32 = 5;
 
 thread_local! {
@@ -41,8 +41,9 @@ pub fn end_the_process() {
     }));
 }
 
-/// Runs third-party code that is known to panic on bad input, and has no alternative: redb, when it
-/// opens a damaged file. Returns `None` if it panicked. Nothing is printed.
+/// Runs `work`, and returns `None` if it panics. The process continues, and nothing is printed. Use
+/// this only for third-party code that panics on bad input and has no alternative: redb, when it
+/// opens a damaged file.
 #[allow(clippy::disallowed_methods, reason = "the hook knows of this one")]
 pub fn expected<T>(work: impl FnOnce() -> T) -> Option<T> {
     let before = EXPECTED.replace(true);

@@ -1,9 +1,9 @@
 //! HTTP/1 for all servers: one loop that serves connections, one check before the routes, and one
 //! format for errors.
 //!
-//! The check only accepts requests for names of this server. So another web page cannot make its
-//! own name resolve to this server and read from it (DNS rebinding). The check also adds the
-//! security headers. The routes of each server decide who can read.
+//! The check only accepts requests whose `Host` header names this server. This prevents DNS
+//! rebinding, in which a foreign web page makes its own name resolve to this server and reads from
+//! it. The check also adds the security headers. The routes of each server decide who can read.
 
 use std::pin::Pin;
 use std::sync::Arc;
@@ -101,7 +101,8 @@ async fn serve_until(mut conns: mpsc::Receiver<Conn>, router: Router, stop: Canc
 /// Checks whether a request is for this server.
 #[derive(Debug, Clone)]
 pub struct Guard {
-    /// The names of the server in lower case, without addresses and localhost.
+    /// The host names of the server, in lower case. IP addresses and localhost are always accepted,
+    /// and need not be listed.
     names: Arc<[String]>,
     /// Whether only GET and HEAD are allowed, except for `writable` paths.
     read_only: bool,
@@ -119,8 +120,8 @@ impl Guard {
     }
 
     /// Accepts POST for these paths. Such a request must have the content type `application/json`.
-    /// Other web pages cannot send this type to this server, so they cannot change anything on
-    /// behalf of a browser's user.
+    /// Browsers do not let foreign web pages send this type here, so such pages cannot change
+    /// anything on behalf of the browser's user.
     pub fn with_writable(self, paths: &'static [&'static str]) -> Guard {
         Guard { writable: paths, ..self }
     }

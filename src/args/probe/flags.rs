@@ -144,7 +144,7 @@ fn starttls(text: &str) -> Result<String, String> {
     }
 }
 
-/// Reads a local file, whose content a prober would read from its secrets directory.
+/// Reads a file that a flag names, such as a certificate or a request body.
 fn read_file(path: &PathBuf) -> Result<String, String> {
     std::fs::read_to_string(path).map_err(|e| format!("cannot read {}: {e}", path.display()))
 }

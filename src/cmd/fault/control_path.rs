@@ -7,8 +7,8 @@ use probity_prober::ProberConfig;
 
 const CONFIG_BYTES_MAX: u64 = 1 << 20;
 
-/// Returns `servers` (the addresses from `--server`), and the coordinators of all probers that run
-/// on this host.
+/// Returns `servers` (the addresses from `--server`), and the coordinators and OTLP collectors of
+/// all probers that run on this host.
 pub(super) fn coordinators(servers: &[String]) -> Vec<String> {
     let mut found = servers.to_vec();
     for entry in std::fs::read_dir("/proc").into_iter().flatten().flatten() {
@@ -19,7 +19,8 @@ pub(super) fn coordinators(servers: &[String]) -> Vec<String> {
     found
 }
 
-/// The coordinators of a process, if it is a prober: they are in the file after `--config`.
+/// If the process is a prober, returns the addresses of its coordinators and OTLP collectors. They
+/// come from the file after `--config`, and from the environment of the process.
 fn coordinators_of(process: &Path) -> Option<Vec<String>> {
     let arguments = std::fs::read(process.join("cmdline")).ok()?;
     let arguments: Vec<&str> =

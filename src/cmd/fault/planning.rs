@@ -21,7 +21,8 @@ use crate::output::{Line, seconds};
 pub(super) enum Place {
     /// A child of this process.
     Worker,
-    /// The injector at this socket. The `Wish` that was planned is sent to it again for injection.
+    /// The injector at this socket. The `Wish` (the requested fault) is sent to the injector twice:
+    /// first to plan the fault, and then to inject it.
     Injector(PathBuf, Box<Wish>),
 }
 
@@ -111,13 +112,13 @@ pub(super) fn look() -> Result<Host, Fail> {
     Host::look().map_err(|error| Fail::no(format!("cannot inspect this host: {error}")))
 }
 
-/// The undo class with this name. The parser of the arguments has checked it.
+/// The undo class with this name. Clap has already checked that the name is valid.
 fn undo_class(word: &str) -> UndoClass {
     let classes = [UndoClass::Automatic, UndoClass::Supervised, UndoClass::Permanent];
     classes.into_iter().find(|class| undo_word(*class) == word).unwrap_or_default()
 }
 
-/// What an undo class promises.
+/// Describes the guarantee of an undo class for people.
 fn promise(undo: UndoClass) -> &'static str {
     match undo {
         UndoClass::Automatic => "the kernel ends it even if every Probity process is killed",

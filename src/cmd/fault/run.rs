@@ -1,8 +1,9 @@
 //! The command `fault run`: injects a fault, renews its lease, shows its effect, and undoes it at
 //! its end or on a signal.
 //!
-//! Everything happens in the main thread, because the kernel ends the fault when the thread that
-//! started its worker exits. Other threads wait for signals and make connections.
+//! The fault is injected, renewed and undone in the main thread, because the kernel ends the fault
+//! when the thread that started its worker process exits. Other threads only wait for signals, and
+//! make the connections for `--watch`.
 
 use std::process::ExitCode;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
@@ -26,7 +27,7 @@ const RENEWAL: Duration = Duration::from_secs(1);
 const LINE: Duration = Duration::from_secs(5);
 
 enum Event {
-    /// The name of the signal as people see it.
+    /// A signal has arrived. The text is printed as the reason why the fault ended.
     Signal(&'static str),
     Watched(Attempt),
 }
@@ -190,7 +191,7 @@ fn hold(
                 observed.during = Some(attempt);
             }
             Err(RecvTimeoutError::Timeout) => {}
-            // No signal can arrive, and nothing is watched.
+            // All senders are gone: no signal handler is running, and `--watch` is not set.
             Err(RecvTimeoutError::Disconnected) => {
                 std::thread::sleep(next.saturating_duration_since(Instant::now()));
             }

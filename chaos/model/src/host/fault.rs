@@ -58,7 +58,7 @@ pub enum Protocol {
 /// The packets that a fault disturbs.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Traffic {
-    /// The other ends.
+    /// The hosts or networks at the other end of the traffic.
     pub peers: Vec<Peer>,
     /// The direction of the packets.
     pub direction: Direction,
@@ -70,16 +70,16 @@ pub struct Traffic {
     pub cgroup: Option<Cgroup>,
 }
 
-/// Names whose answers a fault disturbs.
+/// The domain names whose DNS answers a fault disturbs.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Names {
-    /// Names such as `db.example.com`, or `*.example.com` for all names below one, in lower case.
+    /// Lower-case names such as `db.example.com`, or `*.example.com` for all its subdomains.
     pub patterns: Vec<String>,
     /// Names that are never disturbed.
     pub exempt: Vec<String>,
 }
 
-/// What happens to an answer.
+/// How a fault changes a DNS answer.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum DnsEffect {
     /// The name does not exist.
@@ -151,7 +151,7 @@ pub enum Effect {
     },
     /// Connections pass a proxy, which disturbs HTTP or TLS.
     Proxy(Proxied),
-    /// Answers about some names are changed.
+    /// DNS answers for some names are changed.
     Dns {
         /// The names.
         names: Names,

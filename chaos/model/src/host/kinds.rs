@@ -17,7 +17,7 @@ pub struct Kind {
     pub name: &'static str,
     /// Its own parameters, without those that its scope adds, such as `pod`.
     parameters: &'static [Parameter],
-    /// What it can disturb, besides the whole host.
+    /// The targets that a fault of this kind can be restricted to, such as a container.
     pub scope: Scope,
     /// How reliably it is undone.
     pub undo: UndoClass,
@@ -26,10 +26,10 @@ pub struct Kind {
     build: fn(&mut Reader<'_>) -> Fault,
 }
 
-/// What a kind of fault can disturb, besides the whole host.
+/// The targets that a kind of fault can be restricted to, instead of the whole host.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Scope {
-    /// Nothing else.
+    /// None: the fault always applies to the host.
     Host,
     /// A container or a pod.
     Container,

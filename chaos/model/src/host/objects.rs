@@ -1,5 +1,5 @@
-//! The objects on a host that parameters name: processes, containers, cgroups and space. Only the
-//! host can find them, so the parser asks a [`Lookup`].
+//! The objects on a host that a fault's parameters refer to: processes, containers, cgroups, memory
+//! and disks. Only the host can find them, so the parser asks a [`Lookup`].
 
 use std::io;
 use std::net::IpAddr;
@@ -19,7 +19,7 @@ pub struct Target {
     pub name: String,
 }
 
-/// What is filled.
+/// The memory or disk space that a fill fault uses up.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Space {
     /// The memory of the host.
@@ -47,13 +47,15 @@ pub struct Cgroup {
 pub struct Container {
     /// Its name for people, such as `pod shop/checkout-1`.
     pub name: String,
-    /// The process that holds its network. In a pod, this process outlives the containers.
+    /// The process that keeps its network namespace alive. In a pod, this process outlives the
+    /// containers.
     pub sandbox: Process,
     /// The oldest process of its containers. Load and fill faults join this process's cgroups.
     pub main: Process,
     /// The ids of its containers.
     pub ids: Vec<String>,
-    /// The pods that get the fault when this one ends. `None`: the fault ends with it.
+    /// The pods that can inherit the fault when this pod ends. `None`: the fault ends with this
+    /// container or pod.
     pub successors: Option<Successors>,
 }
 
@@ -62,7 +64,8 @@ pub struct Container {
 pub struct Successors {
     /// A successor matches this selector.
     pub selector: PodSelector,
-    /// The ids of the pods that ran when the fault began. They are neighbours, not successors.
+    /// The ids of the pods that were already running when the fault was planned. They never count
+    /// as successors.
     pub neighbours: Vec<String>,
 }
 
@@ -74,7 +77,7 @@ pub trait Lookup {
     fn find_container(&self, id: &str) -> Result<Container, String>;
     /// Finds the only pod that matches, and describes its successors.
     fn find_pod(&self, selector: &PodSelector) -> Result<Container, String>;
-    /// Finds at most `max` processes, on the host or in a container.
+    /// Finds the matching processes, on the host or in a container. Fails if more than `max` match.
     fn find_processes(
         &self,
         wanted: &str,

@@ -13,10 +13,12 @@ use super::objects::{Cgroup, Container, Lookup, Space, Target};
 use super::peer::{Peer, parse_peer};
 use super::pod::PodSelector;
 
-/// Limit for the peers of a fault. Each needs a rule, and the kernel compares each packet with all.
+/// Limit for the peers of a fault. Each peer needs a rule, and the kernel checks each packet
+/// against all rules.
 const PEERS_MAX: usize = 64;
 const DNS_PORT: u16 = 53;
-/// The shortest container id. `docker ps` shows this many digits, and `crictl ps` one more.
+/// The minimum length of a container id. `docker ps` shows this many digits, and `crictl ps` one
+/// more.
 const ID_DIGITS_MIN: usize = 12;
 /// Limit for the parameter `max`. More processes probably mean a whole host, or a mistake.
 const PROCESSES_MAX: usize = 100;
@@ -68,7 +70,7 @@ pub(crate) const fn optional(name: &'static str, default: &'static str) -> Param
     Parameter { name, default: Some(default), example: default }
 }
 
-/// Parses the name of a host, or a pattern for all names below one.
+/// Parses a host name, or a pattern such as `*.example.com` for all subdomains.
 fn parse_name(text: &str) -> Result<String, String> {
     let name = text.trim().trim_end_matches('.').to_ascii_lowercase();
     let rest = name.strip_prefix("*.").unwrap_or(&name);
@@ -106,7 +108,8 @@ pub(crate) struct Reader<'g> {
 }
 
 impl<'g> Reader<'g> {
-    /// Begins to read. A parameter that the kind does not have is a problem.
+    /// Creates a reader, and records a problem for each given parameter that the kind does not
+    /// have.
     pub(crate) fn new(
         kind: &'static str,
         parameters: Vec<Parameter>,
@@ -278,7 +281,8 @@ impl<'g> Reader<'g> {
         };
     }
 
-    /// The cgroup of `process`, for a fault on packets.
+    /// Finds the cgroup of the processes that the parameter `process` names. A network fault then
+    /// disturbs only this cgroup's packets.
     pub(crate) fn cgroup(&mut self) -> Option<Cgroup> {
         let wanted = self.given.get("process")?;
         if self.given.contains_key("pod") || self.given.contains_key("container") {

@@ -1,5 +1,5 @@
-//! The peers whose traffic a fault disturbs: a host, a network, or a port of them. Parses them from
-//! the text that people write, and finds the addresses of names.
+//! The peers whose traffic a fault disturbs. A peer is a host or a network, with an optional port.
+//! This module parses peers from text, and resolves host names.
 
 use std::fmt;
 use std::io;
@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 pub struct Peer {
     /// An address of the network.
     pub address: IpAddr,
-    /// The leading bits that all addresses of the network share.
+    /// The prefix length: the number of leading bits that all addresses of the network share.
     pub prefix: u8,
     /// The peer's port. `None` means all ports.
     pub port: Option<u16>,

@@ -6,7 +6,7 @@ use std::fmt;
 use probity_proto::v1::Pod;
 use serde::{Deserialize, Serialize};
 
-/// What a pod must have, written as `app=checkout,tier=web`, `checkout-1` or `shop/checkout-1`.
+/// Selects pods by labels or by name: `app=checkout,tier=web`, `checkout-1` or `shop/checkout-1`.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PodSelector {
     /// Its namespace in Kubernetes.
@@ -53,8 +53,8 @@ impl PodSelector {
             && self.labels.iter().all(|(key, value)| pod.labels.get(key) == Some(value))
     }
 
-    /// The selector for the successors of a pod that matches. A Deployment gives each pod a new
-    /// name, so the name counts only if there are no labels.
+    /// Returns the selector for the pods that can replace `pod`. A Deployment gives each new pod a
+    /// new name, so the name is kept only if this selector has no labels.
     pub fn for_successors(&self, pod: &Pod) -> PodSelector {
         PodSelector {
             namespace: Some(pod.namespace.clone()),

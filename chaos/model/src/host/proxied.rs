@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 pub enum Proxied {
     /// It disturbs some requests over HTTP.
     Http(HttpFault),
-    /// It answers instead of a TLS server.
+    /// The proxy poses as the TLS server.
     Tls(TlsFault),
 }
 
@@ -47,9 +47,9 @@ pub enum HttpEffect {
 pub enum TlsFault {
     /// The server has a certificate for its name from an unknown authority.
     Untrusted,
-    /// The server has a certificate from the host's test authority that expired yesterday.
+    /// The server has a certificate that expired yesterday, signed by the host's test authority.
     Expired,
-    /// The server has a certificate from the host's test authority for another name.
+    /// The server has a certificate for another name, signed by the host's test authority.
     WrongName,
     /// The server never answers the first message.
     Stalled,

@@ -78,8 +78,9 @@ pub(crate) fn on_event(
     Ok(())
 }
 
-/// Finds the id of the episode that a receiver names. If the id is too long for a receiver, the
-/// receiver gets a shorter key, which also ends with the number of the episode.
+/// Finds the id of the episode that a receiver's event refers to. A receiver that cannot store the
+/// full id knows the episode by a shorter key. Both end with the episode's number, so such a key is
+/// looked up by that number.
 fn episode_id(state: &State, op: &ReceiverEvent) -> String {
     let number = || op.episode.rsplit_once('#')?.1.parse::<u64>().ok();
     let prefix = key::prefix(&[&op.namespace]);

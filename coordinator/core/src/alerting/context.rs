@@ -19,9 +19,9 @@ const MINUTE_US: i64 = 60 * 1_000_000;
 const CHANGED_BEFORE_US: i64 = 30 * MINUTE_US;
 /// An earlier alert is mentioned if it ended at most this long ago.
 const AGAIN_WITHIN_US: i64 = 24 * 60 * MINUTE_US;
-/// How many changes are mentioned, the most relevant ones first.
+/// Maximum number of changes that are mentioned. The most relevant ones come first.
 const CHANGES_MAX: usize = 2;
-/// How many game days are mentioned.
+/// Maximum number of game days that are mentioned.
 const GAME_DAYS_MAX: usize = 2;
 
 /// Other events around the beginning of a failure: deploys, game days and earlier alerts.
@@ -34,7 +34,7 @@ pub(crate) struct Context {
     pub(crate) rollback: Option<String>,
 }
 
-/// What an alert is about. Names that it does not have are empty.
+/// The names that an alert refers to. A name that does not apply to the alert is empty.
 #[derive(Debug, Clone, Copy, Default)]
 pub(crate) struct Subject<'a> {
     pub(crate) namespace: &'a str,
@@ -100,7 +100,8 @@ enum Relation {
 }
 
 impl Subject<'_> {
-    /// `of` has the form `KIND/NAME`, or is empty if the change concerns the whole namespace.
+    /// How closely a change is related to the alert. `of` is the subject of the change:
+    /// `KIND/NAME`, or empty for the whole namespace.
     fn relation(&self, of: &str) -> Relation {
         let is_same = match of.split_once('/') {
             None => return Relation::Namespace,
@@ -115,7 +116,8 @@ impl Subject<'_> {
 
 impl Beginning {
     fn relative(&self, at_us: i64) -> String {
-        // The start of the failure is not exact. Within 25 s, "1 s before" could really be 26 s.
+        // The start of the failure is only known as an interval. If that is 25 s long, "1 s before"
+        // could really be 26 s, so such a short distance is not given as a number.
         if at_us < self.from_us && self.from_us - at_us < self.to_us - self.from_us {
             "shortly before it began".to_owned()
         } else if at_us < self.from_us {

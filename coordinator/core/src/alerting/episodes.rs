@@ -33,7 +33,7 @@ pub(crate) fn open(
     let number = meta.next_episode;
     let id = format!("{}#{number}", path_key([&alert.namespace, &alert.slo, &alert.rule]));
     add_labels(&mut labels, &alert.namespace, alert.severity_text());
-    // A policy can replace each text.
+    // The given `annotations`, such as those of a policy, take precedence over the generated texts.
     let summary =
         if annotations.contains_key("summary") { String::new() } else { text.summary.clone() };
     let own =

@@ -1,9 +1,9 @@
 //! Holds: reasons why receivers are not notified of a firing alert for now.
 //!
 //! Each new notification is held back at first. At the end of the command, `update` releases it
-//! unless something holds the alert. When the last hold ends and the alert still fires, the
-//! notification is released, too. A receiver that got a notification is not held back any more: it
-//! gets all further updates, including the resolve (rule R4).
+//! unless a hold applies to the alert. When the last hold ends and the alert still fires, the
+//! notification is released, too. Once a receiver has been notified, holds no longer apply to that
+//! receiver: it gets all further updates, including the resolve (rule R4).
 //!
 //! To add a source of holds: add a variant to [`Hold`], a line to [`of_episode`], and one to
 //! `next_change_us` if holds begin or end at a certain time. When something else changes the
@@ -78,12 +78,12 @@ impl fmt::Display for Hold {
     }
 }
 
-/// Something that holds back notifications, whether an alert fires or not.
+/// An active silence or maintenance, and the alerts that it applies to. These need not be firing.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Mute {
     /// The namespace of the alerts.
     pub namespace: String,
-    /// What holds them back.
+    /// The silence or the maintenance.
     pub hold: Hold,
     /// The labels or names that select the muted alerts. Empty: everything in the namespace.
     pub of: String,
@@ -144,8 +144,8 @@ pub fn of_episode(state: &State, episode: &EpisodeRecord) -> Vec<Hold> {
     holds
 }
 
-/// Returns the holds that keep a receiver from hearing of an episode now. There are none if all
-/// receivers know of it.
+/// Returns the holds that currently delay a notification of an episode. The list is empty if the
+/// episode has resolved, or none of its notifications is held back.
 pub fn in_effect(state: &State, episode: &EpisodeRecord) -> Vec<Hold> {
     let is_held = episode.resolved_at_us == 0 && outbox::is_held(state, &episode.id);
     if is_held { of_episode(state, episode) } else { Vec::new() }
@@ -161,7 +161,8 @@ pub(crate) fn next_deadline(state: &State) -> Option<i64> {
     Some(state.meta().holds_due_at_us).filter(|at| *at != 0)
 }
 
-/// Holds back and releases notifications. The cost depends on the alerts that are concerned.
+/// Holds back or releases the notifications of the alerts that this command marked with
+/// `recheck_holds`. When a silence has expired, checks all firing alerts.
 pub(crate) fn update(state: &mut State) {
     let mut changed = std::mem::take(&mut state.current.held_alerts);
     if next_deadline(state).is_some_and(|at| at <= state.now()) {
@@ -196,7 +197,8 @@ fn is_urgent(episode: &EpisodeRecord) -> bool {
     severity::is_urgent(episode.severity_text())
 }
 
-/// An urgent alert holds back the other alerts of its SLO, if a receiver gets it.
+/// Returns the hold that an urgent alert of the same SLO puts on a non-urgent `episode`. The urgent
+/// alert counts only if it reaches a receiver.
 fn page(state: &State, episode: &EpisodeRecord) -> Option<Hold> {
     if is_urgent(episode) {
         return None;

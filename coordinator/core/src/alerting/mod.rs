@@ -31,7 +31,8 @@ pub use source::AlertSource;
 pub(crate) use text::AlertText;
 pub use unnotified::{ADD_ALERT, Unnotified, is_unnotified};
 
-/// Records that a person sends a test notification to a receiver, and later its answer.
+/// Records a test notification to a receiver. The first command adds the audit record, and a second
+/// command stores the receiver's answer.
 pub(crate) fn record_test(
     state: &mut State,
     command: &Command,

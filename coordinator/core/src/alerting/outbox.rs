@@ -69,7 +69,7 @@ pub(super) fn matches(route: &RouteSpec, labels: &BTreeMap<String, String>) -> b
     has_labels(labels, &route.r#match)
 }
 
-/// Whether an alert with these labels has all wanted ones.
+/// Whether `labels` contains each `wanted` label with the same value.
 pub(super) fn has_labels(
     labels: &BTreeMap<String, String>,
     wanted: &BTreeMap<String, String>,
@@ -162,8 +162,8 @@ pub fn due(row: &OutboxRecord, now: i64) -> bool {
     !row.suppressed && row.next_attempt_at_us != 0 && row.next_attempt_at_us <= now
 }
 
-/// Sends an acknowledgement, or its end, to the receivers that know of an episode. Skips the
-/// receiver `from`, where the person acted, and receivers that do not support the notice.
+/// Notifies the receivers that know of an episode that it was acknowledged or unacknowledged. Skips
+/// the receiver `from`, where the person acted, and receivers that do not support the notice.
 pub(super) fn tell_acknowledged(state: &mut State, episode: &str, notice: Notice, from: &str) {
     for key in of_episode(state, episode) {
         let is_told = state.outbox.get(&key).is_some_and(|row| {
@@ -195,7 +195,7 @@ fn understands(state: &State, row: &OutboxRecord, notice: Notice) -> bool {
         // PagerDuty's Events API cannot end an acknowledgement.
         Some(Receiver::Pagerduty(_)) => notice == Notice::Acknowledged,
         Some(Receiver::Opsgenie(_)) => true,
-        // Alertmanager gets the state with its next repeat, and people need no extra message.
+        // Alertmanager gets the state with the next repeat. The others need no extra message.
         Some(
             Receiver::Alertmanager(_)
             | Receiver::Webhook(_)
@@ -240,7 +240,8 @@ pub(crate) fn on_effects_done(state: &mut State, done: &[EffectDone]) {
         if row.given_up {
             undelivered::record_given_up(state, &row);
         }
-        // Other alerts are held back only while a receiver gets this one.
+        // An urgent alert holds back other alerts only while it reaches a receiver. If that has
+        // changed, the holds are checked again.
         if is_accepted_or_promising(&row) != was_promising
             && let Some(episode) = state.episodes.get(&row.episode)
         {
@@ -249,7 +250,8 @@ pub(crate) fn on_effects_done(state: &mut State, done: &[EffectDone]) {
     }
 }
 
-/// Follows up when a receiver has learnt that an alert fires, or is resolved.
+/// Records that a receiver has learnt that an alert fires or is resolved. Also queues an earlier
+/// acknowledgement of the alert for this receiver.
 fn on_state_known(state: &mut State, row: &OutboxRecord) {
     let Some(episode) = state.episodes.get(&row.episode) else { return };
     // A person may have acknowledged the alert before this receiver knew of it.

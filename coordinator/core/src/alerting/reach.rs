@@ -34,7 +34,7 @@ pub struct Answer {
 pub struct Answers(BTreeMap<Key, Answer>);
 
 impl Answers {
-    /// Collects the answers of all receivers. The time depends on the length of the outbox.
+    /// Collects the answers of all receivers. This scans the whole outbox.
     pub fn of(state: &State) -> Answers {
         let mut answers = Answers::default();
         state.outbox.iter().for_each(|row| answers.add(row));
@@ -90,7 +90,7 @@ impl Answers {
 pub struct ReceiverReach {
     /// The name of the receiver.
     pub name: String,
-    /// Whether a Receiver with this name exists.
+    /// Whether a `Receiver` resource with this name exists.
     pub exists: bool,
     /// Its newest answer; `None` if it was never notified.
     pub last: Option<Answer>,
@@ -111,8 +111,7 @@ pub fn is_unusable(state: &State, namespace: &str, receiver: &str) -> bool {
     problem_of(state, namespace, receiver).is_some()
 }
 
-/// Returns why no coordinator can notify a receiver. Each coordinator reports the receivers that it
-/// cannot use.
+/// Returns the first coordinator's error if every coordinator reports the receiver as unusable.
 fn problem_of(state: &State, namespace: &str, receiver: &str) -> Option<String> {
     let mut errors = state.members.iter().map(|member| {
         let is_it = |u: &&UnusableReceiver| u.receiver == receiver && u.namespace == namespace;
@@ -181,7 +180,8 @@ fn of_probe(
     let blind = (!after.change.puts(resource)).then(|| blind_probe(after.state, resource));
     let blind = blind.flatten();
     let reach = |alert: &ProbeAlert| {
-        // The alerts of all targets have these labels. A route for a single target does not count.
+        // Use only the labels that the alerts of all targets share. So a route that matches only a
+        // single target is ignored.
         let mut labels = probe_alerts::labels_of(probe, "", &alert.name, alert.condition.as_ref()?);
         episodes::add_labels(&mut labels, namespace, &alert.severity);
         let mut reach = of_alert(after, namespace, &alert.name, labels, answers);
@@ -193,8 +193,8 @@ fn of_probe(
 
 /// Returns why a probe can never fail: each run is missed, for example because a secret is missing.
 fn blind_probe(state: &State, probe: &Resource) -> Option<Obstacle> {
-    /// How many checks are examined. A probe can have thousands, but all of them need the same
-    /// secrets and rights.
+    /// Maximum number of checks that are examined. A probe can have thousands, but a few are
+    /// enough, because all of them need the same secrets and rights.
     const CHECKS: usize = 3;
     /// How many runs in a row each prober must have missed. A prober that has just started may miss
     /// a run or two.
@@ -212,7 +212,8 @@ fn blind_probe(state: &State, probe: &Resource) -> Option<Obstacle> {
     })
 }
 
-/// An SLO without alerts has no rules.
+/// Returns the routes and receivers of each alert rule of an SLO. The list is empty for an SLO
+/// without alerts.
 fn of_slo(
     after: &After<'_>,
     resource: &Resource,
@@ -348,7 +349,8 @@ pub fn silenced_rules(
     silent_rules(resource, &after)
 }
 
-/// Returns why a route matches no alert after a change: it asks for a value that no alert has.
+/// Returns a warning if a route can match no alert after a change, because it requires a `severity`
+/// or `namespace` that no alert can have.
 pub fn dead_route(state: &State, change: &Change<'_>, resource: &Resource) -> Option<String> {
     let Some(Spec::Route(route)) = &resource.spec else { return None };
     let (name, namespace) = (&resource.name, resource.namespace.as_str());
@@ -416,7 +418,7 @@ pub fn silent_prober_alerts(state: &State, answers: &Answers) -> Option<String> 
     Some(format!("alerts about probers cannot notify anybody: {obstacle}"))
 }
 
-/// Returns a text if no route names this receiver after a change.
+/// Returns a warning if no route names this receiver after a change.
 pub fn unused_receiver(state: &State, change: &Change<'_>, resource: &Resource) -> Option<String> {
     let (name, namespace) = (&resource.name, &resource.namespace);
     let after = After { state, change };

@@ -1,8 +1,8 @@
 //! Silences: a person holds back the notifications of some alerts for some time.
 //!
-//! A silence matches alerts by their labels, like a route. It ends by itself, so no alert stays
-//! silent because a person forgot it. The state has only silences that are in force; the audit log
-//! and the events have the others.
+//! A silence matches alerts by their labels, like a route. It always expires, so a forgotten
+//! silence cannot mute an alert for ever. The state has only the active silences. Past silences
+//! appear in the audit log and the events.
 
 use std::collections::BTreeMap;
 
@@ -17,11 +17,11 @@ use crate::state::State;
 use crate::table::path_key;
 use crate::{audit, events, probe_alerts};
 
-/// The most silences of one namespace.
+/// Maximum number of silences in one namespace.
 pub const NAMESPACE_SILENCES_MAX: usize = 100;
-/// The most silences of all namespaces together.
+/// Maximum number of silences in all namespaces together.
 pub const SILENCES_MAX: usize = 2_000;
-/// The longest silence. To silence an alert for longer, change its route instead.
+/// Maximum duration of a silence. To silence an alert for longer, change its route instead.
 pub const SILENCE_US_MAX: u64 = 30 * 86_400 * 1_000_000;
 
 /// Adds a silence, and returns its id.

@@ -1,4 +1,4 @@
-//! Writes what an alert says to the person who is notified, from the evidence at that moment.
+//! Writes the texts of an alert from the evidence that exists when the alert fires.
 //!
 //! The order is always the same: what is broken for users, since when, how bad, who sees it, why,
 //! what else happened, and what to do. Each source of alerts gathers its own [`Evidence`], for
@@ -19,7 +19,7 @@ pub(crate) struct AlertText {
     pub(crate) summary: String,
     /// The evidence, one fact per line.
     pub(crate) description: String,
-    /// What the receiver can do.
+    /// The action that is suggested to the notified person.
     pub(crate) next_step: String,
     /// The trace of a run that shows the problem.
     pub(crate) trace_id: String,
@@ -44,7 +44,7 @@ pub(crate) struct Evidence {
     pub(crate) why: String,
     /// What else happened at that time.
     pub(crate) context: Context,
-    /// What the receiver can do: see [`next_step`].
+    /// The action that is suggested to the notified person: see [`next_step`].
     pub(crate) next_step: String,
     /// The trace of a run that shows the problem.
     pub(crate) trace_id: String,

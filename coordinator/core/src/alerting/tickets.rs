@@ -19,7 +19,7 @@ pub(crate) enum Ticket<'a> {
     ProberSick { prober: &'a str },
     /// A prober has been silent for some time.
     ProberSilent { prober: &'a str },
-    /// A new set of discovered targets waits for a person.
+    /// A new set of discovered targets is held back until a person accepts it.
     TargetsHeld { namespace: &'a str, probe: &'a str },
 }
 
@@ -56,7 +56,7 @@ impl<'a> Ticket<'a> {
     }
 }
 
-/// The namespace and the labels of an alert about a prober, without its name.
+/// The namespace and the labels of an example alert about a prober, without the `prober` label.
 pub(super) fn example_about_probers() -> (&'static str, BTreeMap<String, String>) {
     let Identity { namespace, rule, alert_name, .. } =
         Ticket::ProberSilent { prober: "" }.identity();

@@ -17,8 +17,8 @@ pub fn is_undelivered(row: &OutboxRecord) -> bool {
     row.undelivered_since_us != 0
 }
 
-/// Whether people should see this row in the list of undelivered notifications. Those of a deleted
-/// receiver are never sent.
+/// Whether this row belongs in the list of undelivered notifications. The rows of a deleted
+/// receiver are left out, because they are never sent.
 pub fn is_listed(state: &State, row: &OutboxRecord) -> bool {
     let receiver = || resource_key("Receiver", &row.namespace, &row.receiver);
     is_undelivered(row) && state.resources.get(&receiver()).is_some()
@@ -62,11 +62,12 @@ pub(super) fn record_given_up(state: &mut State, row: &OutboxRecord) {
     events::record(state, "alert", &row.namespace, &subject, message);
 }
 
-/// Removes the notifications about earlier episodes of the same alert that a receiver could not
-/// get, and counts them in the row with this key.
+/// Lets the row with `key` replace the receiver's undelivered rows about earlier episodes of the
+/// same alert. These rows are removed, and counted in `replaced`.
 ///
-/// This is only for receivers that people read. A program may have stored an alert although its
-/// answer was lost, and then only the resolve of the same episode closes it.
+/// This applies only to Slack, Teams and email, which people read. Other receivers may have stored
+/// an alert even though their answer was lost. They need the resolve of that same episode to close
+/// the alert.
 pub(super) fn replace_earlier(state: &mut State, key: &str) {
     let Some(new) = state.outbox.get(key) else { return };
     let Some((alert, _)) = new.episode.rsplit_once('#') else { return };

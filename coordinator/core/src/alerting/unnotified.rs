@@ -12,7 +12,7 @@ use crate::state::State;
 
 /// The fix for a probe whose outages notify nobody.
 pub const ADD_ALERT: &str = "add `alerts: [{downFor: 5m}]` to the probe";
-/// How many probes a note names.
+/// Maximum number of probes that the note lists by name.
 const NAMED_MAX: usize = 2;
 
 /// Whether no alert covers a probe.

@@ -62,8 +62,8 @@ pub(crate) fn holds(
             format!("slo {} has {} of its budget left", condition.slo, percent(now)),
         );
     }
-    // A game day can take place in a maintenance that excludes it from the budget. Its limit still
-    // counts every bad run.
+    // A maintenance can exclude the bad runs of a game day from the budget. This condition still
+    // counts all of them.
     let spent = slo::budget_burnt_ppm(state, namespace, &condition.slo).unwrap_or(0);
     let here = spent.saturating_sub(spent_before_ppm(&condition.slo));
     let limit = u64::from(condition.budget_spent_ppm.unwrap_or(0));

@@ -159,7 +159,7 @@ pub(crate) fn on_halt(state: &mut State) {
     }
 }
 
-/// Gives the facts of the current command to the running game days, and moves each of them forward
+/// Gives the facts of the current command to the running game days, and moves each game day forward
 /// as far as the state allows.
 pub(crate) fn advance(state: &mut State) {
     observe(state);
@@ -272,7 +272,7 @@ fn end(state: &mut State, day: &mut GameDayRecord, result: GameDayResult, reason
     events::record(state, "gameday", &namespace, &subject, message);
 }
 
-/// Returns when time alone can move a running game day forward.
+/// Returns the next time at which a running game day must be advanced, even without a command.
 pub(crate) fn next_deadline(state: &State) -> Option<i64> {
     let now = state.now();
     state
@@ -281,7 +281,7 @@ pub(crate) fn next_deadline(state: &State) -> Option<i64> {
         .filter(|d| d.phase() != GameDayPhase::Ended)
         .map(|d| {
             let longest = d.started_at_us + d.plan.as_ref().map_or(0, |p| p.max_duration_us as i64);
-            // While a step is under way, the conditions are evaluated once a second.
+            // Wake up at least once a second, to evaluate the conditions.
             let wanted = if d.deadline_us > now { d.deadline_us } else { now + 1_000_000 };
             let longest = if longest > now { longest } else { wanted };
             wanted.min(longest).min(now + 1_000_000)

@@ -11,7 +11,7 @@ use crate::{desired, events};
 
 /// A prober must confirm a fault within this time after the order.
 pub(super) const CONFIRM_US: i64 = 15 * 1_000_000;
-/// A fault may last this much longer than its hold, because orders take time to arrive.
+/// A fault may outlast the hold time of its step by this much, because orders take time to arrive.
 const MARGIN_US: i64 = 5 * 1_000_000;
 
 /// Returns the faults of a game day.
@@ -67,8 +67,8 @@ pub(super) fn withdraw<'f>(state: &mut State, faults: impl IntoIterator<Item = &
     desired::mark_all_changed(state);
 }
 
-/// Ends the faults of probers that never reported how they ended. Their leases have ended them by
-/// now, but no prober verified it, so the fault counts as "unknown", never as "undone" (R6).
+/// Ends the overdue faults whose end was never reported. Their leases have expired by now, but no
+/// prober has verified the undo. So each counts as "unknown", never as "undone" (R6).
 pub(super) fn end_unreported(state: &mut State, faults: &[FaultRecord]) {
     let now = state.now();
     for fault in faults.iter().filter(|f| f.ended_at_us == 0) {

@@ -24,11 +24,12 @@ enum Change {
     BecameMissed,
 }
 
-/// What late slots change in one game day.
+/// The correction that late slots cause in the numbers of one game day.
 struct Correction {
     game_day: String,
     slots: u64,
-    /// For each budget: its bad runs among the slots, and their share in parts per million.
+    /// For each budget of the game day: the number of bad runs among the slots, and the share of
+    /// the budget that they spend, in parts per million.
     spent: Vec<(u64, u64)>,
 }
 

@@ -2,8 +2,9 @@
 //! state machine that depends on the replicated state only.
 //!
 //! The phases are: steady -> steps (wait, inject, hold, undo) -> settling -> ended. An abort, a
-//! halt or the longest duration leads from any phase to undoing. No fault is wanted after its game
-//! day. In addition, each fault has its own end by `notAfter` and by its lease (rules R4, R5).
+//! halt or reaching `maxDuration` leads from any phase to undoing. When a game day ends, all of its
+//! faults have been withdrawn. Each fault also ends by itself, at `notAfter` or when its lease
+//! expires (rules R4, R5).
 
 mod conditions;
 mod engine;

@@ -1,8 +1,7 @@
 //! Reads the facts that a command left behind: bad runs, verdicts, alerts and notifications. Each
 //! running game day records the facts that concern its plan in its timeline and its expectations.
 //!
-//! The times in the timeline are those of the origin (the prober or the leader), not those at which
-//! the news arrived.
+//! The timeline shows when the prober or the leader saw an event, not when the report arrived.
 
 use std::collections::BTreeSet;
 
@@ -57,7 +56,7 @@ struct Observer<'a> {
 impl Observer<'_> {
     fn observe(&mut self, fact: &Fact) {
         match fact {
-            // These also concern game days that have ended (see `late`).
+            // Already handled above, because late slots also concern ended game days (see `late`).
             Fact::LateSlots(_) => {}
             Fact::BadRun { check, prober, ended, reason } => {
                 if let Some(probe) = self.watched_probe(check) {

@@ -1,5 +1,5 @@
 //! The report of a game day: each expectation, its time limit and the measured value. Durations are
-//! computed from times at the origins (rule R14).
+//! computed from the times at which a prober or the leader saw the events (rule R14).
 
 use probity_proto::v1::expectation::Expect;
 use probity_proto::v1::*;
@@ -17,7 +17,8 @@ const SECOND_US: u64 = 1_000_000;
 /// A fault may end this much earlier than planned and still count as complete. The clock error is
 /// added, because two clocks are compared.
 const EARLY_TOLERANCE_US: u64 = SECOND_US / 2;
-/// The reason names at most this many faults that ended early. It only counts the others.
+/// The reason of an inconclusive result describes at most this many faults that ended early. The
+/// others are only counted.
 const EARLY_NAMED_MAX: usize = 3;
 
 /// The account of a probe now. `planned` contains slots whose outcomes are not known yet: when they

@@ -4,12 +4,12 @@ use probity_proto::v1::*;
 
 use crate::facts::Moment;
 
-/// What an entry of the timeline says.
+/// The kind of an entry in the timeline.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Event {
     /// The conditions of the steady state were met.
     SteadyStateMet,
-    /// The game day stops early, because of a condition, its longest duration or an operator.
+    /// The game day stops early, because of `abortIf`, `maxDuration`, a halt or an operator.
     Aborted,
     /// The game day stops early, because a fault did not begin.
     FaultMissing,

@@ -7,14 +7,15 @@ use super::{faults, key};
 use crate::facts::Moment;
 use crate::state::State;
 
-/// Withdraws all faults of a game day, and lets it wait for their end.
+/// Withdraws all faults of a game day, and moves it to the phase in which it waits for them to end.
 pub(super) fn begin(state: &mut State, day: &mut GameDayRecord) {
     let wanted: Vec<FaultRecord> = faults::of_game_day(state, &key(day)).cloned().collect();
     faults::withdraw(state, &wanted);
     day.phase = GameDayPhase::Undoing as i32;
 }
 
-/// Aborts a game day, in any phase. `event` says why in the timeline. The first reason is kept.
+/// Aborts a game day, in any phase. `event` and `reason` are added to the timeline, unless the game
+/// day was already aborted.
 pub(super) fn abort(state: &mut State, day: &mut GameDayRecord, event: Event, reason: &str) {
     if !day.abort_asked {
         day.abort_asked = true;

@@ -1,4 +1,4 @@
-//! What the plan of a game day names: its probes and its SLOs.
+//! Finds the probes and the SLOs that the plan of a game day refers to.
 
 use std::collections::BTreeSet;
 
@@ -32,7 +32,8 @@ pub(super) fn probes(state: &State, plan: &GameDayPlan) -> BTreeSet<String> {
     probes
 }
 
-/// Whether a plan is about a probe of its namespace.
+/// Whether a plan refers to `probe`, directly or through an SLO. The probe must be in the plan's
+/// namespace.
 pub(crate) fn concerns(state: &State, plan: &GameDayPlan, probe: &str) -> bool {
     probes(state, plan).contains(probe)
 }

@@ -1,5 +1,5 @@
-//! Closed buckets. A cell has exact counts, and durations on a logarithmic scale with steps of 3 to
-//! 6 %. A packed cell takes about 5 bytes.
+//! Cells: the compact form of closed buckets. A cell has exact counts, and stores each duration as
+//! a code on a logarithmic scale with steps of 3 to 6 %. A packed cell takes about 5 bytes.
 
 use super::coding::{BitReader, BitWriter};
 
@@ -9,22 +9,22 @@ pub const PHASES: [&str; 5] = ["resolve", "connect", "tls", "first_byte", "trans
 /// The largest code of a duration, about 38 hours.
 pub(super) const CODE_MAX: i64 = 16 * 37;
 
-/// The slots of a bucket by outcome. A part of a bucket can be negative: it corrects an earlier
-/// part, because a prober turned out to be sick.
+/// The number of slots in a bucket, by outcome. A bucket can be stored in several parts, which
+/// readers add up. A later part has negative counts if a prober turned out to be sick.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Counts {
     /// Runs that met the expectations.
     pub good: i64,
     /// Runs that failed, without the excused ones.
     pub bad: i64,
-    /// Slots without a run that counts.
+    /// Slots that are neither good nor bad.
     pub missed: i64,
     /// Runs that failed during a maintenance that is excluded from budgets.
     pub excused: i64,
 }
 
 impl Counts {
-    /// Adds other counts `times` times.
+    /// Adds `other`, multiplied by `times`.
     pub fn add(&mut self, other: Counts, times: i64) {
         for (sum, part) in self.fields().into_iter().zip({ other }.fields()) {
             *sum = sum.saturating_add(part.saturating_mul(times));

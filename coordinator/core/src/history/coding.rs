@@ -1,4 +1,4 @@
-//! Writes and reads the small numbers and the fields of which the history consists.
+//! Encodes and decodes the history's numbers and length-prefixed fields.
 //!
 //! Neighbouring buckets differ little, so their differences are written as exponential Golomb
 //! codes: an unchanged count takes one bit. Readers never panic, whatever the bytes are.
@@ -22,7 +22,7 @@ pub(super) fn take_number(bytes: &mut &[u8]) -> Option<i64> {
     decode_varint(bytes).ok().map(unzigzag)
 }
 
-/// Writes bytes after their length.
+/// Writes a field: its length, then its bytes.
 pub(super) fn put_field(out: &mut Vec<u8>, field: &[u8]) {
     encode_varint(field.len() as u64, out);
     out.extend_from_slice(field);

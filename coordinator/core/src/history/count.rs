@@ -1,7 +1,7 @@
 //! Adds the outcomes of slots to the open buckets of their check.
 //!
 //! Each slot counts in the bucket in which it was due. A row has one histogram for all its good
-//! runs, so their durations count in the bucket of the newest one.
+//! runs, so all their durations count in the bucket of the newest good run.
 
 use std::ops::Range;
 
@@ -17,15 +17,15 @@ use crate::assign::{self, SlotSpan};
 use crate::state::{State, resource_key};
 use crate::{checks, maintenance};
 
-/// The most zones of a check. Runs from further zones count in the zone without a name.
+/// Maximum number of zones of a check. Runs from further zones count under the empty zone name.
 const ZONES_MAX: usize = 16;
-/// How many checks that no longer exist can have open buckets. The daily sweep removes them.
+/// Maximum number of deleted checks that still have open buckets. The daily sweep removes them.
 const GONE_CHECKS_MAX: usize = 100_000;
 
 /// A range of slots, and the counts that each of these slots adds to its bucket.
 type Part = (Range<u64>, Counts);
 
-/// Counts slots with the same outcome. `row` has reported them.
+/// Counts slots that have the same outcome. `row` is the row that reported them, if any.
 pub(crate) fn on_slots(state: &mut State, span: &SlotSpan<'_>, row: Option<&ReportRow>) {
     let durations = row.filter(|_| span.reason == Reason::Good).and_then(|row| {
         let newest = row.details.iter().rfind(|run| run.reason == Reason::Good as i32);
@@ -94,7 +94,8 @@ fn add(
     record.zones = write_zones(&zones);
 }
 
-/// Creates the record of a check. Returns false if there is no room for it.
+/// Creates the open history record of a check if it has none. Returns false if the limit for these
+/// records is reached.
 fn ensure_record(state: &mut State, span: &SlotSpan<'_>) -> bool {
     let check = &span.assignment.check;
     if state.open_history.holds(check) {

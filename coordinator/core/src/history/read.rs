@@ -1,5 +1,6 @@
-//! Reads the history of some checks in two steps. The first one copies little from the state, at
-//! one index of the log. The second one reads files, so it can run on another thread.
+//! Reads the history of some checks in two steps. `Selection::of` copies a small amount of data
+//! from the state, at one index of the log. `Selection::read` then reads the files without the
+//! state, so it can run on another thread.
 
 use std::collections::BTreeSet;
 use std::ops::{Bound, Range};
@@ -13,7 +14,7 @@ use super::tally::Tally;
 use super::tier::Tier;
 use crate::state::State;
 
-/// Where the buckets of some checks are.
+/// The data needed to read some checks: their open buckets, and the hashes of their segments.
 #[derive(Debug)]
 pub struct Selection {
     tier: Tier,
@@ -42,7 +43,8 @@ impl Selection {
     }
 
     /// Calls `visit` with the check, the zone and some of its cells. A bucket can come in several
-    /// parts. `load` returns the content of a segment. Returns how many segments it did not have.
+    /// parts. `load` returns the content of the segment with a given hash. Returns the number of
+    /// segments that `load` could not provide.
     pub fn read(
         &self,
         mut load: impl FnMut(u64) -> Option<Vec<u8>>,

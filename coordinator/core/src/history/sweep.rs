@@ -4,7 +4,7 @@
 //! command. So a segment covers a range of names, and a reader opens one file for each sweep.
 //! Sweeps do not request ticks, because new buckets arise only from commands anyway.
 //!
-//! A segment is a sequence of two fields: the name of a check, and its zones. Each zone has two
+//! For each check, a segment has two fields: the check's name, and its zones. Each zone has two
 //! fields too: its name, and its packed cells.
 
 use std::hash::Hasher;
@@ -23,11 +23,11 @@ use crate::table::Record;
 const SEGMENT_BYTES: usize = 120 << 10;
 /// ...or after this many checks, so that a command stays short.
 const SEGMENT_CHECKS: usize = 512;
-/// The time between two segments of a sweep. Each costs the member a sync of its disk.
+/// The pause between two segments of a sweep, because each segment costs a disk sync.
 const PAUSE_US: i64 = 200_000;
 /// A sweep begins this long after the full hour, when the buckets before it are closed.
 const DELAY_US: i64 = 4 * GRACE_US;
-/// A file takes whole blocks of this size.
+/// The disk space of a segment is rounded up to a multiple of this size.
 const BLOCK_BYTES: u64 = 4_096;
 /// The most segments that can wait for [`take_sealed`]. The replica takes them after each command.
 const SEALED_MAX: usize = 16;

@@ -1,12 +1,12 @@
-//! Buckets that still get runs. A tally has the histogram of all its durations, so the percentiles
-//! of an hour are those of its runs, and not a mean of percentiles.
+//! Tallies: open buckets, to which runs are still added. A tally has the histogram of all its
+//! durations, so the percentiles of an hour are those of its runs, and not a mean of percentiles.
 
 use probity_proto::v1::{LatencySketch, RunDetail};
 
 use super::cell::{CODE_MAX, Cell, Counts, code_of};
 use super::coding::{put_number, take_number};
 
-/// The most that one report adds to a number, so that sums cannot overflow.
+/// Limit for each value that one report adds to a sum, so that the sums cannot overflow.
 const ADDED_MAX: u64 = u32::MAX as u64;
 
 #[derive(Debug, Default)]

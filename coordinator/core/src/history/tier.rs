@@ -9,7 +9,7 @@ const DAY_US: i64 = 24 * HOUR_US;
 /// A resolution of the history.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Tier {
-    /// Its name in records.
+    /// The value that identifies the tier in stored records.
     pub id: HistoryTier,
     /// The width of a bucket.
     pub width_us: i64,
@@ -22,7 +22,7 @@ pub struct Tier {
 }
 
 impl Tier {
-    /// 5 minutes for 2 days.
+    /// Buckets of 5 minutes, kept for 2 days.
     pub const MINUTES: Tier = Tier {
         id: HistoryTier::Minutes,
         width_us: 5 * MINUTE_US,
@@ -30,7 +30,7 @@ impl Tier {
         disk_bytes_max: 250 << 20,
         sweep_us: HOUR_US,
     };
-    /// An hour for 90 days.
+    /// Buckets of an hour, kept for 90 days.
     pub const HOURS: Tier = Tier {
         id: HistoryTier::Hours,
         width_us: HOUR_US,

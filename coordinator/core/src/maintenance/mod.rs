@@ -1,12 +1,12 @@
 //! Maintenance: planned work on some probes and SLOs of a namespace.
 //!
 //! While a window of a maintenance runs, it can hold back notifications, exclude runs from the
-//! budget report, and pause probing. The alerting, the ledgers and the placement ask this module
-//! whether any window concerns them. So maintenances that overlap need no rules of their own.
+//! budget report, and pause probing. The alerting, the ledgers and the placement only ask this
+//! module whether at least one window applies. So overlapping maintenances need no special rules.
 //!
-//! The windows are times since the Unix epoch. Apply knows neither time zones nor cron: the
-//! coordinators convert the times of a single window before they propose it, and the leader plans
-//! the next windows of a recurring maintenance ([`unplanned`]).
+//! The start and end of a window are times since the Unix epoch. Apply knows neither time zones nor
+//! cron: the coordinators convert the times of a single window before they propose it, and the
+//! leader plans the next windows of a recurring maintenance ([`unplanned`]).
 
 pub(crate) mod index;
 mod past;
@@ -74,7 +74,7 @@ pub struct Selected {
     pub slos: usize,
 }
 
-/// Counts what a maintenance selects after a change.
+/// Counts the probes and SLOs that a maintenance selects after a change.
 pub fn selected(state: &State, change: &Change<'_>, maintenance: &Resource) -> Selected {
     let Some(spec) = spec_of(maintenance) else { return Selected::default() };
     let (after, namespace) = (After { state, change }, &maintenance.namespace);

@@ -1,8 +1,8 @@
 //! The life cycle of maintenance windows: planned, running, over.
 //!
-//! A window takes the specification of its maintenance when it begins. If that changes later, a new
-//! record continues the window from then on. So what was counted before never changes, and a late
-//! report of an old slot is treated as if it had arrived in time.
+//! A window copies the specification of its maintenance when it begins. If a later change affects
+//! which runs are excluded from the budget, a new record continues the window from then on. So
+//! earlier counts never change, and a late report is treated as if it had arrived in time.
 
 use probity_proto::key;
 use probity_proto::times::duration;
@@ -24,9 +24,9 @@ const HOUR_US: i64 = 3_600 * 1_000_000;
 const LATE_US: i64 = SPOOL_AGE_US + 2 * HOUR_US;
 /// How long a maintenance with a single window is kept after its end.
 const SINGLE_KEPT_US: i64 = 7 * 24 * HOUR_US;
-/// How many windows are kept. Planned windows can take up about a third of this limit.
+/// Maximum number of stored windows. Planned windows can take up about a third of this limit.
 pub(crate) const WINDOWS_MAX: usize = 100_000;
-/// How many windows begin or end in one command.
+/// Maximum number of windows that begin, end or are forgotten in one command.
 const WINDOWS_PER_COMMAND: usize = 100;
 
 fn is_recurring(spec: &MaintenanceSpec) -> bool {
@@ -59,8 +59,8 @@ fn put(state: &mut State, window: MaintenanceWindowRecord) {
     }
     state.index.windows.add(&window);
     state.maintenance_windows.put(window);
-    // Only ended windows can push the table over its limit. Once such a record is removed, late
-    // reports for its window spend the budget.
+    // Only ended windows can push the table over its limit. Once such a record is removed, bad runs
+    // that are reported late for that window are no longer excluded from the budget.
     if state.maintenance_windows.len() > WINDOWS_MAX
         && let Some(oldest) = next_forgotten(state)
     {
@@ -95,8 +95,8 @@ fn note_event(state: &mut State, window: &MaintenanceWindowRecord, message: Stri
     events::record(state, "maintenance", &window.namespace, &subject, message);
 }
 
-/// Applies what a window does to the present state, after it has begun, changed or ended. Checks
-/// lose or get back their probers, and notifications are held back or released.
+/// Updates placement and holds after a window has begun, changed or ended. Paused checks lose or
+/// get back their probers, and notifications are held back or released.
 fn take_effect(state: &mut State, namespace: &str, specs: &[&MaintenanceSpec]) {
     if specs.iter().any(|spec| spec.suppress_notifications) {
         state.current.recheck_holds(&[namespace]);
@@ -254,8 +254,8 @@ fn remove_planned(state: &mut State, namespace: &str, name: &str) {
     }
 }
 
-/// Replaces the planned windows of a maintenance. With a new schedule, this also decides whether a
-/// window runs now. Nothing begins in the past.
+/// Replaces the planned windows of a maintenance. With `new_schedule`, it also begins, adjusts or
+/// ends the running window to match. A window whose start has already passed begins now.
 fn plan(
     state: &mut State,
     namespace: &str,
@@ -290,8 +290,8 @@ fn plan(
         (Some(running), None) => end(state, running, now),
         (None, Some(present)) => begin(state, window(present)),
         (None, None) => {
-            // The single window was over before the maintenance was created. An empty window stands
-            // for it, until the maintenance is forgotten.
+            // The single window was over before the maintenance was created. Store an empty ended
+            // window instead, so that the maintenance is removed when that window is forgotten.
             let spec = find(state, KIND, namespace, name).and_then(spec_of);
             let is_over = spec.is_some_and(|spec| !is_recurring(spec))
                 && of_maintenance(state, namespace, name).is_empty();
@@ -317,7 +317,8 @@ pub(crate) fn plan_all(state: &mut State, plans: &[MaintenancePlan]) {
     }
 }
 
-/// Ends the window of a deleted maintenance. What it has excluded from the budget stays excluded.
+/// Ends the running window of a deleted maintenance, and removes its planned ones. Runs that were
+/// excluded from the budget stay excluded.
 pub(crate) fn on_deleted(state: &mut State, old: &Resource) {
     if spec_of(old).is_none() {
         return;

@@ -1,4 +1,4 @@
-//! What the data of a check says about the conditions of its alerts. This file changes no state.
+//! Evaluates the conditions of a check's alerts against its data. This file changes no state.
 
 use probity_proto::check::CheckName;
 use probity_proto::v1::resource::Spec;
@@ -11,7 +11,7 @@ use crate::{assign, pair_key, verdict};
 /// The number of buckets in the window in which slow runs are counted.
 pub(super) const BUCKETS: u64 = 12;
 
-/// An alert about slow runs needs this many of them, so that a single one never fires.
+/// Minimum number of slow runs for a `slowerThan` alert, so that one slow run never fires it.
 const SLOW_RUNS_MIN: u64 = 2;
 
 /// A check whose alerts are evaluated.
@@ -22,7 +22,7 @@ pub(super) struct Subject<'a> {
     pub(super) source: String,
 }
 
-/// What the data says about the condition of a rule.
+/// The result of evaluating the condition of a rule.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Evidence {
     /// The condition holds, and the alert fires at `fires_at_us` if that lasts.
@@ -57,7 +57,7 @@ pub(super) fn down(state: &State, check: &str, for_us: u64, since: Option<i64>) 
 }
 
 /// When a check that is down began to fail for a quorum of its probers. This is earlier than the
-/// verdict, which needs several bad runs. With a long interval, these can take hours.
+/// verdict, which needs several bad runs in a row. With a long interval, the gap can be hours.
 fn failing_since_us(state: &State, check: &str) -> i64 {
     let mut first_failures: Vec<i64> = probers_down(state, check)
         .map(|(a, voter)| {
@@ -134,8 +134,8 @@ pub(super) fn slow_since_us(state: &State, check: &str, slow: &SlowerThan) -> Op
 /// Evaluates `slowerThan`. It needs half of the runs that the window should have: with fewer, the
 /// alert neither fires nor resolves.
 ///
-/// Each report changes the share a little. So an alert that fires ends only when clearly fewer runs
-/// are slow than the rule allows; otherwise it would start and end again and again near its limit.
+/// Each report changes the share of slow runs a little. So a firing alert ends only when the share
+/// drops to 3/4 of the allowed one. Otherwise the alert would flap near its limit.
 pub(super) fn slower(state: &State, check: &str, slow: &SlowerThan, fires: bool) -> Evidence {
     let counted = count_slow(state, check, slow);
     let open = assign::of_check(state, check).filter(|a| a.until_us == 0);
@@ -158,7 +158,7 @@ pub(super) fn bucket_width_us(slow: &SlowerThan) -> u64 {
     (slow.window_us / BUCKETS).max(1)
 }
 
-/// The counts that belong to a rule.
+/// The counts of slow and other good runs for a `slowerThan` rule.
 pub(super) fn runs_of<'a>(
     record: &'a CheckAlertsRecord,
     slow: &SlowerThan,

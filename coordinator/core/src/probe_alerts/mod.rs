@@ -2,10 +2,10 @@
 //!
 //! Each target has alerts of its own, so an alert about one target does not hide the next one.
 //!
-//! This file keeps the data behind the rules, one record for each check. It also schedules their
-//! evaluation: after a new verdict, another certificate or slow runs, and when a time limit is
-//! reached. So quiet probes cost nothing. The rules themselves are in `rules.rs`, and what they
-//! read in `evidence.rs`.
+//! This file keeps the data that the rules need, in one record per check. It also schedules their
+//! evaluation: after a new verdict, a changed certificate or slow runs, and when a time limit is
+//! reached. So a probe without such changes costs nothing. The rules are in `rules.rs`, and
+//! `evidence.rs` evaluates their conditions.
 
 mod description;
 mod evidence;
@@ -25,8 +25,8 @@ use evidence::{BUCKETS, bucket_width_us, rules_of, runs_of};
 pub(crate) use rules::labels_of;
 pub use rules::predicted_us;
 
-/// How many checks one command evaluates. If a whole site fails, thousands can be due at the same
-/// moment.
+/// Maximum number of checks that one command evaluates. If a whole site fails, thousands can be due
+/// at the same moment.
 const EVALUATED_PER_COMMAND: usize = 500;
 
 /// The names of a probe's alerts. `None` if there is no such probe.
@@ -96,7 +96,7 @@ pub(crate) fn on_slots(state: &mut State, span: &SlotSpan<'_>) {
     change_counts(state, span, |count, slots| *count += slots);
 }
 
-/// Takes back good runs that were counted, because their prober was sick.
+/// Subtracts good runs that were already counted, because their prober turned out to be sick.
 pub(crate) fn take_back(state: &mut State, span: &SlotSpan<'_>) {
     change_counts(state, span, |count, slots| *count = count.saturating_sub(slots));
 }
@@ -128,7 +128,7 @@ fn change_counts(state: &mut State, span: &SlotSpan<'_>, change: impl Fn(&mut u6
     });
 }
 
-/// Takes the expiry of the target's certificates from a row.
+/// Stores the newest certificate expiry in a row. If it has changed, schedules an evaluation.
 pub(crate) fn on_details(state: &mut State, a: &AssignmentRecord, row: &ReportRow) {
     let newest = row.details.iter().rev().find(|detail| detail.certificate_expires_s != 0);
     let (Some(newest), Some(record)) = (newest, state.check_alerts.get(&a.check)) else { return };

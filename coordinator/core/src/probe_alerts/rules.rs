@@ -115,7 +115,7 @@ fn end(state: &mut State, key: &Key) {
     }
 }
 
-/// Ends the alerts of a check whose rule is gone.
+/// Ends each alert of a check that belongs to none of `rules`.
 pub(super) fn drop_orphans(state: &mut State, check: &str, rules: &[ProbeAlert]) {
     let Some(name) = CheckName::parse(check) else { return };
     let prefix = key::prefix(&[name.namespace, &source_of(&name)]);

@@ -1,8 +1,8 @@
 //! Burn rates and error budgets, computed from the ledgers.
 //!
 //! The error ratio is bad / (planned - missed) over the whole window. Slots before the SLO existed
-//! count as good, and so do slots that are still pending. So neither a young SLO nor a slow report
-//! can page (rule R10).
+//! count as good, and so do slots that are still pending. Otherwise a few bad runs could page when
+//! the SLO is new or reports are slow (rule R10).
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -15,8 +15,8 @@ use crate::state::State;
 use crate::table::path_key;
 use crate::{assign, checks};
 
-/// The most votes that are searched for a traced run. A probe can have thousands of votes, and
-/// possibly no traced run at all.
+/// Maximum number of votes that are searched for a traced run. A probe can have thousands of votes,
+/// and possibly no traced run at all.
 const TRACED_VOTERS_MAX: usize = 100;
 const HOUR_US: u64 = 3_600 * 1_000_000;
 
@@ -42,9 +42,10 @@ impl Burn {
     }
 }
 
-/// Returns how many slots a window has at the average schedule so far, in thousandths. The present
-/// schedule would be wrong: after one of two probers is lost, a window has half the slots, so each
-/// bad run would weigh twice. A new SLO has no average yet, and uses the present schedule.
+/// Returns how many slots a window has at the average rate of slots so far, in thousandths. The
+/// present rate would be wrong: after one of two probers is lost, a window has half the slots, so
+/// each earlier bad run would count double. A new SLO has no average yet, so for it the present
+/// rate is used instead.
 fn slots_milli(state: &State, record: &LedgerRecord, slo: &SloSpec, window_us: u64) -> u64 {
     let average = ledger::average_schedule(state, record, &slo.probe);
     if average.time_us > 0 {
@@ -89,7 +90,7 @@ pub(crate) fn over(
     burn
 }
 
-/// Returns the counts over the objective's whole window, as of the last materialisation. They
+/// Returns the counts over the objective's whole window, as of the last `ledger::materialize`. They
 /// include the runs that maintenance excludes from the budget.
 pub fn window_counts(state: &State, namespace: &str, name: &str) -> Option<Burn> {
     let (_, slo) = find(state, namespace, name)?;
@@ -97,7 +98,7 @@ pub fn window_counts(state: &State, namespace: &str, name: &str) -> Option<Burn>
     Some(over(state, record, slo, HOUR_US, slo.window_us))
 }
 
-/// Returns the outcomes that maintenance excludes from the budget, over the same window.
+/// Returns the outcomes that maintenance excludes from the budget, over the objective's window.
 pub fn excluded_counts(state: &State, namespace: &str, name: &str) -> Option<Bucket> {
     let (_, slo) = find(state, namespace, name)?;
     let record = state.ledgers.get(&path_key([namespace, name]))?;
@@ -116,7 +117,7 @@ pub fn budget_spent_ppm(state: &State, namespace: &str, name: &str) -> Option<u6
 }
 
 /// Returns the share of the error budget that all bad runs would spend, even those that maintenance
-/// excludes. Game days use it, because their limits are about users.
+/// excludes. Game days use it, because their limits protect users, who notice every failure.
 pub(crate) fn budget_burnt_ppm(state: &State, namespace: &str, name: &str) -> Option<u64> {
     let bad = window_counts(state, namespace, name)?.bad;
     share_of_budget_ppm(state, namespace, name, bad)
@@ -134,9 +135,9 @@ pub fn share_of_budget_ppm(state: &State, namespace: &str, name: &str, bad: u64)
 /// The probers of an SLO's probe, and what they saw.
 #[derive(Debug, Default)]
 pub(crate) struct Witnesses {
-    /// Those that are assigned.
+    /// The probers that run a check of the probe.
     pub(crate) assigned: BTreeSet<String>,
-    /// Those with a bad run.
+    /// The assigned probers that had a bad run.
     pub(crate) bad: BTreeSet<String>,
     /// How many times each reason occurs among the newest runs of the failing probers. The keys are
     /// the numbers of [`Reason`].

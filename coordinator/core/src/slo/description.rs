@@ -1,4 +1,5 @@
-//! Gathers the evidence of a burning SLO for the person who is notified.
+//! Writes the alert text of an SLO that burns its budget too fast: what fails, since when, from
+//! where, and why.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -15,7 +16,7 @@ use crate::alerting::text::{Evidence, next_step};
 use crate::state::State;
 use crate::table::path_key;
 
-/// How many reasons are named.
+/// Maximum number of failure reasons that an alert text names.
 const REASONS_MAX: usize = 2;
 
 /// Describes the SLO when `rule` fires. `short` has the counts of its short window.
@@ -30,7 +31,7 @@ pub(super) fn describe(
     let witnesses = burn::witnesses(state, &slo.namespace, &slo.spec.probe, window_start);
     let service = if slo.service.is_empty() { &slo.name } else { &slo.service };
     let reasons = common_reasons(&witnesses.reasons);
-    // Without a bad run, the SLO's own limit for durations was exceeded.
+    // If no run failed, either runs were slower than the SLO allows, or the failure is over.
     let (problem, why) = match (reasons.is_empty(), slo.spec.max_duration_us) {
         (true, max) if max > 0 => ("slow", format!("took longer than {}", duration(max))),
         (true, _) => ("failing", "the runs are good again".to_owned()),
@@ -41,7 +42,8 @@ pub(super) fn describe(
         SliUnit::Round => "rounds",
     };
     let beginning = beginning(state, slo, rule);
-    // If every run has failed for one minute, "17 % in the last 5 min" would understate that.
+    // Prefer the counts since the failures began. After one minute of full outage, "17 % in the
+    // last 5 min" would understate the problem.
     let (recent, recent_us) =
         since_beginning(state, slo, rule, beginning).unwrap_or((*short, rule.short_us));
     let share = (recent.bad * 100 / recent.known().max(1)).clamp(1, 100);
@@ -78,7 +80,7 @@ pub(crate) fn common_reasons(counts: &BTreeMap<i32, u32>) -> String {
         .map(|(number, count)| (*count, probity_proto::reason::from_number(*number)))
         .filter(|(_, reason)| reason.class() == Class::Bad)
         .collect();
-    // The order of equally common reasons is that of their numbers.
+    // The sort is stable, so equally common reasons stay in the order of their enum numbers.
     reasons.sort_by_key(|(count, _)| std::cmp::Reverse(*count));
     let names: Vec<String> =
         reasons.iter().take(REASONS_MAX).map(|(_, reason)| reason.label()).collect();
@@ -112,8 +114,8 @@ fn beginning(state: &State, slo: &SloRules, rule: &BurnRateRule) -> Option<Begin
     Some(bad.find(within).unwrap_or(rough))
 }
 
-/// The counts since the failures began, and how long ago that is. `None` if they began before the
-/// short window.
+/// Returns the counts since the failures began, and the microseconds since then. Returns `None` if
+/// the failures began before the short window, or if the counts have no bad run.
 fn since_beginning(
     state: &State,
     slo: &SloRules,

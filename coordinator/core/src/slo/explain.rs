@@ -1,5 +1,5 @@
-//! Collects the numbers about one SLO: its objective, the rest of its budget, and when its rules
-//! alert.
+//! Collects the numbers about one SLO: its objective, its remaining budget, and when its rules
+//! fire.
 
 use probity_proto::v1::*;
 
@@ -25,7 +25,7 @@ pub struct Explain {
     pub excluded: u64,
     /// The alert rules.
     pub rules: Vec<RuleExplain>,
-    /// Whether the no-data rule holds now.
+    /// Whether the no-data alert is firing.
     pub no_data: bool,
 }
 

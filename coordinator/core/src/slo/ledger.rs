@@ -1,14 +1,15 @@
 //! Ledgers: per SLO, counts of slots in buckets of time.
 //!
-//! Each alert rule has buckets of a twelfth of its short window, which are kept for its long
-//! window. Hourly buckets are kept for the objective's window. Ledgers hold integers only, and
-//! ratios are computed when they are read (rule R14), so all replicas have equal ledgers.
+//! For each alert rule, a ledger has a series of buckets that covers the rule's long window. Each
+//! bucket is a twelfth of the short window wide. A series of hourly buckets covers the objective's
+//! window. Ledgers hold integers only, and ratios are computed when they are read (rule R14), so
+//! all replicas have equal ledgers.
 //!
-//! The outcomes that maintenance excludes from the budget are counted a second time, in buckets of
-//! their own. Alert rules never subtract them, so an outage during maintenance still burns.
+//! The outcomes that maintenance excludes from the budget are also counted in a separate series.
+//! Alert rules never subtract them, so an outage during maintenance still raises the burn rate.
 //!
-//! A ledger counts all checks of its probe, also those of removed targets, like the account
-//! ([`crate::account`]). So both always agree.
+//! A ledger counts all checks of its probe, including those of removed targets. The probe's account
+//! of runs ([`crate::account`]) does the same, so the two always agree.
 
 use std::ops::Range;
 
@@ -120,7 +121,7 @@ fn field(bucket: &mut Bucket, class: Class) -> &mut u64 {
     }
 }
 
-/// Returns the outcome as an SLO with this limit counts it: a good run that is too slow is bad.
+/// Classifies the slots for an SLO with this duration limit: a good run that is too slow is bad.
 pub(crate) fn class_for(span: &SlotSpan<'_>, max_duration_us: u64) -> Class {
     // `slower_than` says how many of the assignment's limits the run exceeded. Find the position of
     // this SLO's limit among them.
@@ -171,8 +172,8 @@ fn hours_kept(window_us: u64) -> u32 {
     u32::try_from(window_us.div_ceil(HOUR_US) + 2).unwrap_or(u32::MAX)
 }
 
-/// Counts the slots that were due until now as planned. Call this before an assignment of `check`
-/// is removed.
+/// Adds the slots that were due until now to `planned`, in the ledger of each SLO on the check's
+/// probe. Call this before an assignment of `check` is removed, or its slots are not counted.
 pub(crate) fn materialize_check(state: &mut State, check: &str) {
     let Some((namespace, probe)) = checks::probe_of(state, check) else { return };
     let (namespace, probe) = (namespace.to_owned(), probe.to_owned());
@@ -184,12 +185,12 @@ pub(crate) fn materialize_check(state: &mut State, check: &str) {
     }
 }
 
-/// The number of slots that a probe's assignments had, and the time that they covered.
+/// The average rate of a probe's slots, as a fraction: `slots_micro` per `time_us`.
 #[derive(Debug, Clone, Copy, Default)]
 pub(crate) struct AverageSchedule {
-    /// The slots, in millionths.
+    /// The number of slots of all assignments, in millionths of a slot.
     pub(crate) slots_micro: u64,
-    /// The time during which there was an assignment.
+    /// The total time during which the probe had an assignment.
     pub(crate) time_us: u64,
 }
 
@@ -216,7 +217,7 @@ pub(crate) fn average_schedule(
     AverageSchedule { slots_micro, time_us }
 }
 
-/// Counts the slots that became due since the last call as planned.
+/// Adds the slots that became due since the last call to the `planned` counts of a ledger.
 pub(crate) fn materialize(state: &mut State, key: &str, namespace: &str, probe: &str) {
     let now = state.now();
     let Some(ledger) = state.ledgers.get(key) else { return };
@@ -247,7 +248,8 @@ pub(crate) fn materialize(state: &mut State, key: &str, namespace: &str, probe: 
     ledger.excluded.iter_mut().for_each(|excluded| trim(excluded, now));
 }
 
-/// Calls `add` for each bucket that has some of the slots [first, end), with their number.
+/// Calls `add` for each bucket that has some of the slots [first, end), with the count of these
+/// slots.
 pub(crate) fn spread(
     series: &mut BucketSeries,
     schedule: Schedule,

@@ -1,5 +1,5 @@
 //! Service level objectives: ledgers of slots, error budgets, burn rates, and the rules that decide
-//! when an alert fires. What follows from an alert is in [`crate::alerting`].
+//! when an alert fires. [`crate::alerting`] handles the notifications of a firing alert.
 
 pub mod budget;
 mod burn;
@@ -23,8 +23,8 @@ use probity_proto::v1::*;
 use crate::state::State;
 use crate::table::path_key;
 
-/// How many SLOs one command evaluates. After an apply of 10,000 SLOs, all of them are due at the
-/// same moment.
+/// Maximum number of SLOs that one command evaluates. The limit is needed because after an apply of
+/// 10,000 SLOs, all of them are due at the same moment.
 const EVALUATED_PER_COMMAND: usize = 500;
 
 /// Returns all SLOs with their resources.
@@ -112,7 +112,8 @@ pub(crate) fn evaluate(state: &mut State) {
     }
 }
 
-/// Returns when an alert can change without another command.
+/// Returns when the next evaluation is due. At that time an alert can change even without new
+/// outcomes.
 pub(crate) fn next_deadline(state: &State) -> Option<i64> {
     state.index.evaluations_due.first().map(|(at, _)| *at).filter(|at| *at != ledger::NEVER)
 }

@@ -52,7 +52,8 @@ pub fn of(state: &State, namespace: &str, slo: &SloSpec) -> Option<BurnRatePolic
     in_force(slo, named)
 }
 
-/// The policy of an SLO, given the resource that it names; `None` if the SLO has alerts turned off.
+/// Returns `named`, the policy that the SLO refers to, or else the workbook's rules. Returns `None`
+/// if the SLO has alerts turned off.
 pub fn in_force(slo: &SloSpec, named: Option<&Resource>) -> Option<BurnRatePolicySpec> {
     if slo.no_alerts {
         return None;

@@ -1,13 +1,14 @@
 //! Evaluates the alert rules of SLOs.
 //!
-//! An alert is pending while only the long window burns too fast, and fires when the short one does
-//! too. When the short one is fine again, the alert cools down until the long one is fine. It never
-//! resolves because data is missing.
+//! A rule compares the burn rates of a long and a short window with its limit. The alert is pending
+//! while only the long window exceeds the limit, and fires when both do. When the short window
+//! recovers, the alert cools down until the long window recovers too. An alert never resolves
+//! because data is missing.
 //!
 //! A firing alert opens an episode ([`crate::alerting`]), which notifies the receivers. They get
-//! the resolve once the short window has stayed fine for the length of that window. So intermittent
-//! failures cause one page. A failure that returns later opens a new episode, because the receivers
-//! already got the resolve.
+//! the resolve once the short window has stayed below the limit for the length of that window. So
+//! intermittent failures cause only one page. A failure that returns later opens a new episode,
+//! because the receivers already got the resolve.
 //!
 //! An SLO is evaluated after new outcomes, or when its next evaluation is due. So the cost depends
 //! on the new outcomes, not on the number of SLOs.
@@ -24,12 +25,12 @@ use crate::state::State;
 use crate::table::{Key, path_key};
 use crate::{Record, assign, checks, events, maintenance};
 
-/// For the no-data rule, a slot is missing if no prober has reported it this long after its
-/// time-out.
+/// The grace period of the no-data rule. An unreported slot counts as missing after its time-out,
+/// two more intervals, and this time have passed.
 const OVERDUE_US: i64 = 30 * 1_000_000;
 
-/// How often a quiet SLO is evaluated, to notice overdue slots. All quiet SLOs use the same
-/// moments, so an idle cluster needs one tick for all of them.
+/// The time between two evaluations of a quiet SLO (see `is_quiet`), which notice overdue slots.
+/// All quiet SLOs are due at the same moments, so an idle cluster needs one tick for all of them.
 const QUIET_US: i64 = 10 * 1_000_000;
 
 /// One SLO with the policy that holds its rules.
@@ -137,7 +138,7 @@ fn missing_ppm(state: &State, slo: &SloRules) -> u32 {
     (missing * 1_000_000).checked_div(pairs).map_or(1_000_000, |ppm| ppm as u32)
 }
 
-/// Evaluates the no-data rule: it fires if too many pairs are missing for too long.
+/// Evaluates the no-data rule. It fires if `missing_ppm` stays above the rule's limit for `for_us`.
 fn evaluate_no_data(state: &mut State, slo: &SloRules, missing_ppm: u32) {
     let Some(rule) = slo.policy.no_data.as_ref().filter(|r| r.missing_ppm > 0) else { return };
     let now = state.now();
@@ -175,7 +176,8 @@ fn evaluate_burn_rate(state: &mut State, slo: &SloRules, rule: &BurnRateRule, da
     alert.short_burn_milli = short.burn_milli;
     let (long_over, short_over) =
         (long.burn_milli >= rule.burn_rate_milli, short.burn_milli >= rule.burn_rate_milli);
-    // The receivers know of the alert, and believe that it fires.
+    // With an open episode, the receivers have not got a resolve, so for them the alert still
+    // fires.
     let is_known = !alert.episode.is_empty();
     // After a pause, the short window is empty until the first run.
     let data_missing = data_missing || short.good + short.bad == 0;
@@ -207,7 +209,7 @@ fn evaluate_burn_rate(state: &mut State, slo: &SloRules, rule: &BurnRateRule, da
 }
 
 /// Whether there are enough bad runs from enough probers. If fewer probers are assigned than the
-/// policy asks for, all of them are enough.
+/// policy asks for, all assigned probers must have seen a bad run.
 fn enough_evidence(state: &State, slo: &SloRules, long: &burn::Burn, since: i64) -> bool {
     let evidence = slo.policy.evidence.unwrap_or_default();
     let found = burn::witnesses(state, &slo.namespace, &slo.spec.probe, since);
@@ -299,8 +301,8 @@ fn open_episode(state: &mut State, slo: &SloRules, alert: &AlertRecord, text: Al
     episodes::open(state, alert, labels, slo.policy.annotations.clone(), text)
 }
 
-/// Resolves and removes the alerts of an SLO whose rule is gone. If the SLO itself is gone, these
-/// are all of its alerts.
+/// Resolves and removes each alert of an SLO whose rule no longer exists. If the SLO itself is
+/// gone, all of its alerts are removed.
 pub(crate) fn drop_orphans(state: &mut State, namespace: &str, name: &str) {
     let policy = super::find(state, namespace, name)
         .and_then(|(_, spec)| policy::of(state, namespace, spec));

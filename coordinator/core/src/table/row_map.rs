@@ -1,11 +1,12 @@
 //! A sorted map in which each value keeps its id until it is removed.
 //!
-//! A search in a tree of 200,000 keys waits for memory on several levels, and each report of a
-//! prober needs about ten searches. This map avoids most of them. A caller can remember an id
-//! instead of a key. A large map also has *hints*: it stores the id of a key at that key's hash.
+//! A search in a tree of 200,000 keys has cache misses on several levels, and each report of a
+//! prober needs about ten searches. This map avoids most searches in two ways. A caller can
+//! remember an id instead of a key. A large map also has *hints*: a hash table from keys to ids.
 //!
-//! A hint is only a guess. If two keys need the same place, the older one is searched in the tree.
-//! So keys that an attacker chooses to collide are as fast as without hints.
+//! A hint is only a guess. If two keys hash to the same place, the newer hint replaces the older
+//! one, and the older key is searched in the tree. So an attacker who chooses colliding keys only
+//! makes the map as slow as it is without hints.
 
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
@@ -16,9 +17,9 @@ use siphasher::sip::SipHasher13;
 
 /// Values are stored in blocks of this many, so that a growing map copies no values.
 const BLOCK_ROWS: usize = 64;
-/// A smaller map has no hints, because its tree is in the processor's cache.
+/// The number of keys from which a map has hints. A smaller tree fits in the processor's cache.
 const HINTED_KEYS_MIN: usize = 256;
-/// There are at least this many places for hints per key. Then four of five keys have their hint.
+/// Minimum length of the hint table, per key. With 2, four of five keys have a valid hint.
 const PLACES_PER_KEY: usize = 2;
 
 /// Where a value is stored. After the value is removed, its id can be reused.
@@ -27,7 +28,7 @@ pub(super) struct RowId(u32);
 
 #[derive(Debug, Clone, Copy, Default)]
 struct Hint {
-    /// Other bits of the hash, which rule out most wrong ids without reading them.
+    /// The upper 32 bits of the key's hash. They rule out most wrong hints without reading the row.
     check: u32,
     id: RowId,
 }
@@ -74,7 +75,7 @@ impl<V> RowMap<V> {
         (found == key).then_some(hint.id)
     }
 
-    /// The key and the value that have an id now.
+    /// Returns the key and the value that are stored under `id`, or `None` if the id is unused.
     pub(super) fn at(&self, id: RowId) -> Option<(&Key, &V)> {
         let (block, position) = id.split();
         let (key, value) = self.blocks.get(block)?.get(position)?.as_ref()?;
@@ -115,7 +116,7 @@ impl<V> RowMap<V> {
         }
     }
 
-    /// Removes a key. Its id and its memory stay for the next one.
+    /// Removes a key. The next inserted key reuses its id and its memory.
     pub(super) fn remove(&mut self, key: &str) -> Option<(Key, V)> {
         let id = self.order.remove(key)?;
         let (block, position) = id.split();

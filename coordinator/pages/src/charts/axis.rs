@@ -1,4 +1,5 @@
-//! A time axis with lanes. Bands and marks go through all lanes.
+//! A time axis that several chart rows (lanes) share. Shaded periods (bands) and vertical lines
+//! (marks) cross all lanes.
 
 use jiff::{Span, Timestamp};
 use maud::{Markup, html};
@@ -10,11 +11,12 @@ use crate::surroundings::{Event, EventKind};
 use crate::times::{Now, date};
 use crate::words::{duration, text};
 
-/// The possible intervals between the ticks of an axis, in seconds. Longer ones are whole days.
+/// The possible intervals between the ticks of an axis, in seconds. An axis that needs a longer
+/// interval uses whole days.
 const TICKS_S: [i64; 14] =
     [1, 2, 5, 10, 30, 60, 120, 300, 600, 1_800, 3_600, 7_200, 14_400, 43_200];
 const TICKS_MAX: f64 = 9.0;
-/// How many events are drawn, newest first.
+/// Maximum number of events on an axis. The newest ones are drawn.
 const EVENTS_MAX: usize = 60;
 /// How many characters of an event's name are shown above the axis.
 const NAME_MAX: usize = 20;
@@ -65,7 +67,8 @@ impl Axis {
         self.words.push(Label { at: self.x(at), text, is_centred: false });
     }
 
-    /// Adds the events that lie on the axis: a mark for each change, and a band for the others.
+    /// Adds the events that lie on the axis: a mark for each change, and a band for each incident,
+    /// game day and maintenance.
     pub(crate) fn add_events(&mut self, events: &[Event], now: Now<'_>) {
         let (first, last) = (self.from, self.to);
         let timed = events.iter().map(|e| (e, seconds(e.from), seconds(e.to.unwrap_or(now.at))));
@@ -119,7 +122,8 @@ impl Axis {
             .collect()
     }
 
-    /// Draws the axis around its lanes. With the class `zoom`, the script can select a range.
+    /// Draws the axis around its lanes. If `class` is `zoom`, the viewer can drag to select a
+    /// range.
     pub(crate) fn draw(&self, now: Now<'_>, class: &str, lanes: &Markup) -> Markup {
         let line = |words: &[Label]| {
             let words = html! { svg.words height="16" aria-hidden="true" { (labels(words)) } };

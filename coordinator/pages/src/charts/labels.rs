@@ -1,5 +1,6 @@
-//! Words above and below an axis. The server does not know the width of the screen, so it lays them
-//! out twice: a word that would collide only on a phone is hidden there.
+//! Labels above and below an axis. The server does not know the width of the screen, so it computes
+//! the layout for two widths. A label that would overlap another only on a phone is hidden on
+//! phones.
 
 use std::ops::Range;
 
@@ -20,7 +21,8 @@ pub(crate) struct Label {
 }
 
 impl Label {
-    /// The SVG text anchor, the share of the text to the left of it, and the offset in pixels.
+    /// Returns the SVG text anchor, the share of the text that lies left of the label's position,
+    /// and the horizontal offset in pixels.
     fn anchor(&self) -> (&'static str, f64, i32) {
         match (self.is_centred, self.at > 0.6) {
             (true, _) => ("middle", 0.5, 0),

@@ -1,7 +1,7 @@
 //! The parts of all charts. On a page, everything that is drawn over time shares one axis.
 //!
-//! Marks stretch with the page, and text does not: positions are percentages, and strokes keep
-//! their width. So one drawing serves a phone, a wall display and the report file.
+//! Shapes stretch with the width of the page, because their positions are percentages. Text and
+//! strokes keep their size. So one drawing serves a phone, a wall display and the report file.
 
 mod axis;
 mod labels;

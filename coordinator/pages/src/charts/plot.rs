@@ -9,7 +9,8 @@ pub(crate) fn pc(share: f64) -> String {
     format!("{:.2}%", share * 100.0)
 }
 
-/// The index ranges of consecutive values that are present (`has_value`), or that are missing.
+/// Returns the index ranges of consecutive present values if `has_value` is true, and otherwise
+/// those of consecutive missing values.
 fn stretches(values: &[Option<f64>], has_value: bool) -> impl Iterator<Item = Range<usize>> {
     let mut end = 0;
     values.chunk_by(|a, b| a.is_some() == b.is_some()).filter_map(move |chunk| {
@@ -47,13 +48,14 @@ pub(crate) fn strip(shares: &[Option<f64>], loud_from: f64, height: u32, name: &
     }
 }
 
-/// A bar beside its number in a table.
+/// A small horizontal bar for a table cell. Its width is `share` of the cell.
 pub(crate) fn bar(share: f64, class: &str) -> Markup {
     let width = pc(share.clamp(0.01, 1.0));
     html! { svg height="12" aria-hidden="true" { rect.w.(class) width=(width) height="12" {} } }
 }
 
-/// A round number above nearly all values. One outlier must not flatten the others.
+/// Returns the top of a chart's scale: a round number above the 99th percentile of the values. The
+/// maximum is not used, because one outlier would flatten the rest of the line.
 pub(crate) fn round_top(values: &[Option<f64>]) -> f64 {
     let mut sorted: Vec<f64> = values.iter().flatten().copied().collect();
     sorted.sort_by(f64::total_cmp);
@@ -63,7 +65,7 @@ pub(crate) fn round_top(values: &[Option<f64>]) -> f64 {
     round.find(|top| *top >= high).unwrap_or(10.0 * decade)
 }
 
-/// A drawing of `steps` values from 0 to `top`.
+/// The size of a chart: `steps` values wide, with a vertical scale from 0 to `top`.
 pub(crate) struct Plot {
     pub(crate) steps: usize,
     pub(crate) top: f64,

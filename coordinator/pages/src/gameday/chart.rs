@@ -11,7 +11,7 @@ use crate::times::{Now, clock};
 use crate::view::{BurnSample, Fault, GameDay, Happening, Lane};
 use crate::words::{count, duration, text, thousands};
 
-/// How many faults, and how many probers of a probe, get a row.
+/// Maximum number of rows for the faults, and for the probers of each probe.
 const ROWS_MAX: usize = 8;
 /// The number of distinct positions on the axis. Runs at the same position share a stroke.
 const PLACES: usize = 500;
@@ -80,7 +80,7 @@ fn fault(axis: &Axis, fault: &Fault) -> Markup {
     lane(&name, &bars(axis, "The time of the fault", bar.as_slice()), &html! { (state) })
 }
 
-/// A stroke for each run, and a row for each prober: short is good, and tall is bad.
+/// Draws a row for each prober, with a short stroke for a good run and a tall one for a bad run.
 fn runs(axis: &Axis, probe: &Lane) -> Markup {
     let probers: BTreeSet<&str> = probe.runs.iter().map(|runs| runs.prober.as_str()).collect();
     let of_class = |wanted| probe.runs.iter().filter(move |runs| class(&runs.reason) == wanted);

@@ -1,5 +1,5 @@
-//! What to do in an incident. A rollback comes first, because it helps before the cause is
-//! understood. The steps that the owners wrote follow.
+//! The section "What to do" of an incident's page. A rollback comes first, because it helps even
+//! before the cause is understood. Then come the steps that the service's owners wrote.
 
 use jiff::Timestamp;
 use maud::{Markup, html};
@@ -9,16 +9,16 @@ use crate::marks::with_commands;
 use crate::surroundings::{EventKind, Surroundings};
 use crate::words::{between, capitalized, text};
 
-/// How many lines of the annotations `steps` are shown.
+/// Maximum number of lines that are shown from the `steps` annotations.
 const STEPS_MAX: usize = 12;
 
 /// The sources of the advice.
 pub(super) struct Advice<'a> {
     pub(super) around: &'a Surroundings,
     pub(super) first_bad: Timestamp,
-    /// The annotations `steps`.
+    /// The texts of the `steps` annotations, with one instruction per line.
     pub(super) steps: &'a [String],
-    /// What the notification advised.
+    /// The advice in the alert's notification.
     pub(super) next_step: &'a str,
     pub(super) runbook: Option<&'a str>,
 }

@@ -1,4 +1,4 @@
-//! The list of game days: the running ones, and the scenarios whose last run failed.
+//! The list of game days. Running ones come first, then the scenarios whose last run failed.
 
 use std::collections::BTreeSet;
 
@@ -14,7 +14,7 @@ use crate::words::{capitalized, names, text};
 
 const COLUMNS: Columns = Columns("of-game-days", &["Game day", "Result", "Answer", "Began", "By"]);
 
-/// Builds the list of the game days that contain `words`. `days` begin with the newest.
+/// Builds the list of the game days that contain `words`. `days` is sorted newest first.
 pub fn gamedays(site: &Site, days: &List<GameDay>, words: &str) -> String {
     let (mut running, mut failed, mut others) = (Vec::new(), Vec::new(), Vec::new());
     let mut judged = BTreeSet::new();

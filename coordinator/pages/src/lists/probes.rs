@@ -26,7 +26,7 @@ pub struct ProbeList {
     pub words: String,
     /// The number of the page, from 1.
     pub page: usize,
-    /// How many probes all pages have.
+    /// The number of matching probes on all pages together.
     pub total: usize,
     /// How many of them are up.
     pub up: usize,

@@ -11,7 +11,8 @@ use crate::words::{capitalized, duration, names, percent, text};
 
 const COLUMNS: Columns = Columns("of-slos", &["SLO", "Probe", "Objective", "Budget", "Left"]);
 
-/// The state of a budget: it burns, it cannot be judged, it is spent, or it is fine.
+/// The icon for an SLO. In order of priority: an alert fires, data is missing, the budget is spent,
+/// or all is fine.
 fn state(slo: &Slo) -> Mark {
     if slo.rules.iter().any(|rule| rule.state == "firing") {
         Mark::Down

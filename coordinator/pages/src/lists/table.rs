@@ -31,7 +31,7 @@ pub(crate) fn filter(things: &str, words: &str, found: usize) -> Markup {
     }
 }
 
-/// The columns of a table, and the class that gives them their widths.
+/// The CSS class that sets the column widths of a table, and the column headers.
 pub(crate) struct Columns(pub(crate) &'static str, pub(crate) &'static [&'static str]);
 
 impl Columns {

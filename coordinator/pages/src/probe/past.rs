@@ -49,9 +49,9 @@ pub(super) fn uptime(hours: &History, runs_per_second: f64, now: Now<'_>) -> Mar
     }
 }
 
-/// Converts the bad runs of the newest hours to the duration of a full outage. An hour may have
-/// only some of its runs, as the current one does. So its rate of runs is taken to be at least that
-/// of the hour before, and at least that of the current schedule.
+/// Converts the bad runs of the newest `steps` hours to seconds of full outage. Each hour's bad
+/// runs are divided by its rate of runs. An incomplete hour, such as the current one, has too low a
+/// rate. So the rate is raised to at least that of the hour before, and to `runs_per_second`.
 fn downtime_s(hours: &Series, steps: usize, runs_per_second: f64) -> f64 {
     let rate = |hour: usize| (hours.good[hour] + hours.bad[hour]).max(1) as f64 / 3_600.0;
     let of_hour = |hour: usize| {
@@ -100,7 +100,7 @@ pub(super) fn chart(history: &History, range: &str, events: &[Event], now: Now<'
     }
 }
 
-/// Says what a history lacks.
+/// Shows a note if targets or files are missing from a history.
 pub(super) fn gaps(history: &History) -> Markup {
     html! {
         @if history.targets_left_out > 0 {
@@ -134,7 +134,8 @@ fn bad_runs(history: &History) -> Markup {
     let [good, bad] = [&total.good, &total.bad].map(|counts| counts.iter().sum::<u64>());
     let (shares, sum) =
         (total.bad_shares(), format!("{} of {}", thousands(bad), thousands(good + bad)));
-    // 30 s of outage are red: a tenth of a 5-minute step, and a smaller share of a longer step.
+    // A step is red from 30 s of outage on, which is a tenth of a 5-minute step. For long steps,
+    // the threshold does not fall below `BAD_DAY`.
     let drawing = strip(&shares, (30.0 / step_s).max(BAD_DAY), 28, "All zones");
     let name = html! { "Bad runs " small { "share in " (duration(step_s)) } };
     lane(&name, &drawing, &readout(&sum, &shares, percent))

@@ -20,7 +20,7 @@ pub struct NewsEditor {
     pub is_resolved: bool,
     /// The name of its service on the status page.
     pub service: String,
-    /// What is published, newest first.
+    /// The news items that are already published, newest first.
     pub news: Vec<News>,
 }
 

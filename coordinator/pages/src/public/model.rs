@@ -3,7 +3,7 @@
 use jiff::Timestamp;
 use serde::Serialize;
 
-/// The state of the chosen services.
+/// The state of the services that are configured for the status page.
 #[derive(Debug, Clone, Default, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct PublicStatus {
@@ -19,7 +19,7 @@ pub struct PublicStatus {
     pub services: Vec<Service>,
     /// The news, newest first.
     pub news: Vec<News>,
-    /// Work that runs or is planned, earliest first.
+    /// Running and planned maintenance, earliest first.
     pub planned: Vec<PlannedWork>,
 }
 
@@ -40,18 +40,18 @@ pub enum ServiceState {
     Down,
 }
 
-/// Something that users know by name.
+/// A service on the status page.
 #[derive(Debug, Clone, Default, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Service {
-    /// That name.
+    /// The name by which users know the service.
     pub name: String,
     /// Whether it works.
     pub state: ServiceState,
     /// The headline of the page while only this service is down, or empty.
     #[serde(skip)]
     pub when_down: String,
-    /// From where it cannot be reached.
+    /// The regions from which the service cannot be reached.
     pub regions: Vec<String>,
     /// The last days, oldest first.
     pub days: Vec<Day>,
@@ -69,7 +69,7 @@ pub struct Day {
     pub had_game_day: bool,
 }
 
-/// What a person has told users about an incident.
+/// A news item about an incident, which a person wrote for the users.
 #[derive(Debug, Clone, Default, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct News {
@@ -82,7 +82,7 @@ pub struct News {
     pub at: Timestamp,
     /// The first sentence.
     pub headline: String,
-    /// The rest.
+    /// The text after the headline.
     pub text: String,
     /// Whether the incident is still open.
     pub is_current: bool,

@@ -10,9 +10,9 @@ use crate::times::{Now, moment};
 use crate::view::Slo;
 use crate::words::{count, duration, percent, thousands};
 
-/// The number of chart steps in the past window. The forecast has a tenth more.
+/// The number of chart steps for the past window. The forecast has this many steps plus a tenth.
 const STEPS: usize = 240;
-/// How many failures get a letter, the most expensive ones first.
+/// Maximum number of failures that are labelled with a letter. The most expensive ones are chosen.
 const SPENDERS_MAX: usize = 10;
 
 /// A failure that spent a part of the budget.
@@ -138,7 +138,7 @@ fn keys(axis: &Axis, plot: &Plot, spending: &Spending, spenders: &[Spender<'_>])
     }
 }
 
-/// The whole budget as one bar.
+/// Draws the whole budget as one bar, split into lettered failures, other bad runs, and the rest.
 fn shares(slo: &Slo, spenders: &[Spender<'_>]) -> Markup {
     let (spent, left) = (1.0 - slo.left(), slo.left().max(0.0));
     let named = spenders.iter().map(|s| (s.share, s.class(), s.letter.to_string()));

@@ -1,4 +1,4 @@
-//! When an SLO would notify: for each rule, and for several shares of bad runs.
+//! A table of how soon each rule of an SLO would fire, for several shares of bad runs.
 
 use maud::{Markup, html};
 use probity_proto::severity::is_urgent;
@@ -7,10 +7,11 @@ use crate::charts::bar;
 use crate::view::{Rule, Slo};
 use crate::words::{duration, text};
 
-/// Percentages of bad runs.
+/// The shares of bad runs, in percent, that get a row in the table.
 const PERCENTAGES: [f64; 8] = [100.0, 20.0, 5.0, 2.0, 1.0, 0.5, 0.2, 0.05];
 
-/// How long a steady share of bad runs lasts until a rule fires. `None` if it never does.
+/// Returns the seconds until a rule fires if `share` of the runs fail from now on. Returns `None`
+/// if that share never makes it fire.
 fn fires_after(rule: &Rule, share: f64) -> Option<f64> {
     let seconds = rule.full_outage_fires_after_seconds? / share;
     (seconds <= rule.long_seconds * (1.0 + 1e-9)).then_some(seconds)

@@ -8,9 +8,9 @@ views! {
     GameDay {
         /// The name of the scenario.
         scenario: String,
-        /// Who started it.
+        /// The person who started it.
         actor: String,
-        /// `ended`, or what it does now.
+        /// The current phase, or `ended`.
         phase: String,
         /// `passed`, `failed`, `aborted` or `inconclusive`.
         result: String,
@@ -20,15 +20,15 @@ views! {
         started_at: Timestamp,
         /// When it ended.
         ended_at: Option<Timestamp>,
-        /// What happened.
+        /// Its events.
         timeline: Vec<Happening>,
-        /// What was expected, and what happened.
+        /// The expectations of the scenario, with the measured values.
         measured: Vec<Measured>,
-        /// The runs while it lasted.
+        /// The run counts of each probe during the game day.
         accounts: Vec<Account>,
         /// Its faults.
         faults: Vec<Fault>,
-        /// What its probes and alerts did. Lists leave them out.
+        /// The runs of its probes and the burn rates of its alerts. Empty in a list of game days.
         lanes: Vec<Lane>,
     }
 
@@ -36,7 +36,7 @@ views! {
     Happening {
         /// When.
         at: Timestamp,
-        /// The same, counted from the beginning.
+        /// The same time, in seconds since the game day began.
         offset_seconds: f64,
         /// The kind, such as `first_bad`.
         what: String,
@@ -48,7 +48,7 @@ views! {
     Measured {
         /// What was expected.
         what: String,
-        /// Within which time.
+        /// The time limit of the expectation.
         within_seconds: Option<f64>,
         /// The limit, if it is not a duration.
         limit: String,
@@ -72,7 +72,7 @@ views! {
         good: u64,
         /// Bad runs.
         bad: u64,
-        /// Slots without a run that counts.
+        /// Missed slots: there was no run, or its outcome does not count.
         missed: u64,
     }
 
@@ -80,7 +80,7 @@ views! {
     Fault {
         /// Its kind.
         kind: String,
-        /// The host that has it.
+        /// The prober on whose host the fault is injected.
         prober: String,
         /// Its state, such as `undone`.
         state: String,
@@ -90,7 +90,7 @@ views! {
         ended_at: Option<Timestamp>,
     }
 
-    /// What one probe or alert did during a game day.
+    /// The runs of one probe, or the burn rates of one alert, during a game day.
     Lane {
         /// The name of the probe or the alert.
         subject: String,

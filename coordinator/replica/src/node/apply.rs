@@ -16,7 +16,8 @@ use crate::segments::Segments;
 use crate::{Fatal, convert};
 
 impl Replica {
-    /// Handles every `Ready`, until enough entries are applied for one step.
+    /// Handles each pending `Ready`, until none is left or the step has applied `apply_bytes` of
+    /// entries.
     pub(super) fn drain(&mut self, out: &mut Outputs) -> Result<(), Fatal> {
         let mut applied_bytes = self.apply_waiting(out)?;
         loop {
@@ -96,9 +97,9 @@ impl Replica {
         Ok(bytes)
     }
 
-    /// Applies committed entries, after those that wait already. Returns the size of those that
-    /// were applied. The rest waits while a long command is applied, or until the next step if
-    /// there are too many.
+    /// Adds committed entries to the waiting ones, and applies them in order. Returns the bytes
+    /// that were applied. Entries keep waiting while a long command runs on another thread, or once
+    /// `apply_bytes` is reached.
     fn apply(&mut self, entries: Vec<eraftpb::Entry>, out: &mut Outputs) -> Result<u64, Fatal> {
         self.waiting.extend(entries);
         let mut applied_bytes = 0;
@@ -171,7 +172,8 @@ impl Replica {
         });
     }
 
-    /// The tag of a proposal or a read, if it belongs to this run.
+    /// Returns the tag in the context of a proposal or a read. Returns `None` unless this member
+    /// created the context since its last start.
     pub(crate) fn own_tag(&self, context: &[u8]) -> Option<u64> {
         let (incarnation, tag) = context.split_first_chunk::<8>()?;
         (u64::from_le_bytes(*incarnation) == self.incarnation)
@@ -185,8 +187,8 @@ impl Replica {
         if cluster > build { Err(Fatal::Version { cluster, build }) } else { Ok(()) }
     }
 
-    /// Passes long commands to `run`, which must return at once. The result of each job has to come
-    /// back as [`Input::Applied`](crate::Input::Applied).
+    /// Sets a callback that applies long commands on another thread. `run` must return at once. The
+    /// caller must pass the result of each job back as [`Input::Applied`](crate::Input::Applied).
     pub fn apply_beside(&mut self, run: impl FnMut(ApplyJob) + Send + 'static) {
         self.beside.run = Some(Box::new(run));
     }
@@ -201,16 +203,16 @@ impl Replica {
         self.beside.run.is_some() && entry.data.len() > self.config.apply_in_place_bytes_max
     }
 
-    /// Whether a command takes so long that it should get a job.
+    /// Whether a command changes so many rows that another thread should apply it.
     pub(crate) fn is_long(&self, command: &Command) -> bool {
         self.beside.run.is_some()
             && probity_core::is_long(&self.state, command, self.config.apply_rows_max)
     }
 
-    /// Moves the state into a job for an entry.
+    /// Starts a job that applies `entry` on another thread. The state moves into the job.
     pub(crate) fn start_job(&mut self, entry: eraftpb::Entry) {
         let Some(run) = &mut self.beside.run else { return };
-        // Raft's configuration and the log time are still needed here.
+        // Keep a copy of the members and the log time, which this thread still needs.
         let mut outline = State::new();
         outline.meta.put(self.state.meta().clone());
         for member in self.state.members.iter() {

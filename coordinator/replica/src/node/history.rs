@@ -22,7 +22,7 @@ impl Replica {
     }
 
     pub(super) fn tick_segments(&mut self, out: &mut Outputs) {
-        // In both cases the state lacks the list, so all files would look obsolete.
+        // In both cases the state has no list of segments, so all files would look obsolete.
         if self.is_applying() || self.state.meta().cluster_id.is_empty() {
             return;
         }

@@ -126,8 +126,8 @@ impl Replica {
         }
     }
 
-    /// Upper limit for the ticks since this member heard from the leader, or since the leader heard
-    /// from a quorum. `None` while no leader is known.
+    /// At most this many ticks have passed since this follower heard from the leader, or since this
+    /// leader heard from a quorum. `None` while no leader is known.
     pub fn silent_ticks(&self) -> Option<u64> {
         let inner = &self.raft.as_ref()?.raft;
         (inner.leader_id != 0).then_some(inner.election_elapsed as u64)

@@ -27,17 +27,18 @@ impl Replica {
 
     /// Begins a round of writing when it is due, and writes one piece of it.
     ///
-    /// This happens with each tick and not with each step, because a busy member has many steps. In
-    /// a longer round, a row that changes several times is also written only once.
+    /// This normally runs once per tick and not once per step, because a busy member has many
+    /// steps. Fewer, longer rounds also save writes: a row that changes several times is written
+    /// only once.
     pub(super) fn maybe_flush(&mut self) -> Result<(), Fatal> {
         if self.is_applying() {
             return Ok(());
         }
         let Some(raft) = &self.raft else { return Ok(()) };
         let store = raft.store();
-        // A round in progress can serve this request only if it is still marked for a snapshot. A
-        // change of members clears the mark, because a new member would not find itself in that
-        // snapshot.
+        // A round in progress can serve raft's request for a snapshot only if its `snapshot` flag
+        // is still set. A change of members clears the flag, because that snapshot would not list a
+        // new member.
         self.snapshot_due |= store.snapshot_wanted.replace(false)
             && !self.round.as_ref().is_some_and(|r| r.snapshot);
         let behind = self.applied - store.flushed;
@@ -110,13 +111,13 @@ impl Replica {
         Ok(())
     }
 
-    /// Writes the current state with the next ticks, one piece per tick.
+    /// Requests a round of writing before its regular time. It writes one piece per tick.
     pub fn write_soon(&mut self) {
         self.write_due = true;
     }
 
-    /// Writes the whole current state to the disk immediately. Does nothing while a long command is
-    /// applied: a restart replays the log from the last state on the disk.
+    /// Brings the state on the disk up to date immediately. Does nothing while a long command is
+    /// applied, which is safe because a restart replays the log from the last state on the disk.
     pub fn flush(&mut self) -> Result<(), Fatal> {
         if self.is_applying() {
             return Ok(());
@@ -138,8 +139,8 @@ impl Replica {
         Ok(())
     }
 
-    /// Discards the snapshots from before a change of members. A new member cannot use them,
-    /// because they do not contain it.
+    /// Discards the snapshots from before a change of members. A new member cannot use a snapshot
+    /// that does not list it as a member.
     pub(crate) fn outdate_snapshots(&mut self) {
         if let Some(round) = &mut self.round {
             round.snapshot = false;

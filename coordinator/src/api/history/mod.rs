@@ -30,7 +30,7 @@ const CHECKS_MAX: usize = 500;
 pub(crate) struct HistoryOf {
     pub(crate) namespace: String,
     pub(crate) probe: String,
-    /// The key of the target. `None`: all present targets.
+    /// The key of the target. `None`: all current targets.
     pub(crate) target: Option<String>,
 }
 

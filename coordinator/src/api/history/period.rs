@@ -15,7 +15,8 @@ pub(crate) struct Period {
     pub(crate) step_us: Option<i64>,
 }
 
-/// Steps that begin at multiples of their length, so a step of a day is a day in UTC.
+/// A period that is divided into steps of equal length. Each step begins at a multiple of that
+/// length, so a step of one day is a calendar day in UTC.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Steps {
     pub(super) tier: Tier,

@@ -72,8 +72,8 @@ async fn matching(dir: &Path, patterns: &[String]) -> Result<Vec<String>, String
     }
 }
 
-/// Whether a name matches a pattern, in which `*` stands for any text. The time is linear in each
-/// part of the pattern.
+/// Whether a name matches a pattern, in which `*` stands for any text. Each part between two `*` is
+/// searched for only once, so no pattern can cause backtracking.
 fn matches(pattern: &str, name: &str) -> bool {
     let mut parts = pattern.split('*');
     let Some(mut rest) = parts.next().and_then(|first| name.strip_prefix(first)) else {

@@ -2,8 +2,8 @@
 //! of an Ingress.
 //!
 //! The `__meta_kubernetes_*` labels are those of Prometheus' kubernetes_sd, as far as a list call
-//! returns the values. The module does not watch the server: one list per refresh costs it little,
-//! and needs no rights besides `list`.
+//! returns the values. The module does not use watches: one list call per refresh puts little load
+//! on the server, and needs no rights besides `list`.
 
 use std::collections::BTreeSet;
 
@@ -87,7 +87,8 @@ fn read_page(
     Ok((found, next))
 }
 
-/// Returns server, token and authorities: those of the configuration, or those of the pod.
+/// Returns the API server's URL, the token and the CA certificates. They come from the probe if it
+/// sets `apiServer`, and otherwise from the service account of the coordinator's pod.
 async fn account(
     sources: &Sources,
     kubernetes: &KubernetesDiscovery,

@@ -177,9 +177,9 @@ fn plan(planned: &mut BTreeMap<(String, String), Planned>, jobs: Vec<Job>) {
     }
 }
 
-/// Leaves out the targets that contain a secret that was sent to the source, because keys,
-/// addresses and labels are visible to every reader. Hiding only the secret could make two keys
-/// equal.
+/// Drops each target that contains a secret which was sent to the source, because keys, addresses
+/// and labels are visible to every reader. Redacting the secret instead could give two targets the
+/// same key.
 fn without_secrets(
     hidden: &Redactor,
     mut targets: Vec<Target>,
@@ -223,8 +223,8 @@ async fn run_job(node: &Node, sources: &Sources, job: &Job, refresh: Duration) {
         Ok((targets, note)) => (targets, note, String::new()),
         Err(error) => (Vec::new(), String::new(), error),
     };
-    // The source can send a secret back. It is hidden before the text is cut, because a short part
-    // of it could not be recognised.
+    // The source can send a secret back. Redact before cutting the text, because the redactor would
+    // not recognise a secret that is cut in half.
     let cut =
         |text: String| sources.hidden.text(text).chars().take(ERROR_CHARS_MAX).collect::<String>();
     let op = DiscoverTargets {

@@ -22,7 +22,7 @@ pub(crate) struct Sources {
     pub(super) policy: Policy,
     pub(super) parsing: Parsing,
     pub(super) clients: Arc<Clients>,
-    /// Hides secrets in error messages: those that were sent to the source.
+    /// Redacts the secrets that were sent to the source, for example in error messages.
     pub(super) hidden: Redactor,
 }
 
@@ -38,7 +38,8 @@ impl Sources {
         Sources { secrets, namespace, targets_dir, policy, parsing, clients, hidden }
     }
 
-    /// Runs `parse` outside the async workers, in turn with the other inventories of the namespace.
+    /// Runs `parse` on a separate thread. The sources of one namespace share a queue, so their
+    /// answers are parsed one at a time.
     pub(super) async fn parse<T: Send + 'static>(
         &self,
         parse: impl FnOnce() -> Result<T, String> + Send + 'static,

@@ -14,7 +14,8 @@ use serde_json::json;
 use crate::api::rfc3339;
 use crate::leader::links::Links;
 
-/// A notification that arrives this long after the first attempt says that it is late.
+/// If a notification is still undelivered this long after the first attempt, its text gets a note
+/// that it is late.
 const LATE_US: i64 = 300 * 1_000_000;
 
 /// One notification to deliver.
@@ -26,7 +27,7 @@ pub(in crate::leader) struct Delivery {
     pub(in crate::leader) template: MessageTemplate,
     pub(in crate::leader) cluster: String,
     pub(in crate::leader) links: Links,
-    /// Hides secrets in error messages: those that were sent to the receiver.
+    /// Redacts the secrets that were sent to the receiver, for example in error messages.
     pub(in crate::leader) hidden: Redactor,
 }
 
@@ -68,8 +69,8 @@ impl Delivery {
         severity::is_urgent(self.episode.severity_text())
     }
 
-    /// An id for the notification about an event. It has no characters with a meaning in headers.
-    /// Another cluster can have an episode with the same name, but it fired at another time.
+    /// An id for the notification about an event. It is a hex string, so it is safe in headers. The
+    /// hash includes the firing time, because another cluster can have an episode with the same id.
     pub(super) fn id_of(&self, event: Event) -> String {
         let (episode, at) = (&self.episode.id, self.episode.fired_at_us);
         let mut name = format!("{}\n{episode}\n{at}\n{}", self.cluster, event.word());
@@ -102,7 +103,7 @@ impl Delivery {
 pub(super) struct Texts {
     /// What is broken, in one line.
     pub(super) title: String,
-    /// The same, beginning with `FIRING` or `RESOLVED`, for receivers that do not show the event.
+    /// The title with `FIRING` or `RESOLVED` in front, for receivers that do not show the event.
     pub(super) heading: String,
     /// The evidence and what to do, in several lines.
     pub(super) text: String,
@@ -112,8 +113,9 @@ pub(super) struct Texts {
 }
 
 impl Texts {
-    /// Writes the texts of a notification that is sent at `now_us`. A template of the receiver
-    /// replaces them. If it fails, the text says so: a broken template must not lose an alert.
+    /// Writes the texts of a notification that is sent at `now_us`. The receiver's templates
+    /// replace the default texts. If a template fails, the default text is used with a note,
+    /// because a broken template must not lose an alert.
     pub(super) fn of(delivery: &Delivery, now_us: i64) -> Texts {
         let episode = &delivery.episode;
         let annotations: BTreeMap<String, String> = episode

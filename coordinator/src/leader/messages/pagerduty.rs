@@ -24,7 +24,7 @@ pub(super) fn event(delivery: &Delivery, texts: &Texts) -> Value {
     let mut event = json!({
         "links": links,
         "event_action": match delivery.event() {
-            // PagerDuty's Events API cannot end an acknowledgement.
+            // PagerDuty's Events API has no action that withdraws an acknowledgement.
             Event::Firing | Event::Unacknowledged => "trigger",
             Event::Acknowledged => "acknowledge",
             Event::Resolved => "resolve",

@@ -1,10 +1,10 @@
-//! Finds the keys of a zone that its trust anchor proves (RFC 4035, section 5): those in a key set
-//! that the anchor has signed.
+//! Finds the keys of a zone that can be trusted because the zone's trust anchor has signed their
+//! key set (RFC 4035, section 5).
 //!
-//! The validator, which continues from here, accepts the keys of a zone in two cases: if each key
-//! is an anchor, or if the parent's DS record lists one. A zone that has a signing key in addition
-//! to its anchor key meets neither, because its server need not know the parent. So this module
-//! proves the keys, and the caller adds them as anchors.
+//! The DNSSEC validator accepts a zone's keys in only two cases: each key is an anchor, or the
+//! parent zone's DS record lists one of them. The first case fails if the zone has a signing key in
+//! addition to its anchor key. The second can fail because the zone's server need not know the
+//! parent zone. So this module verifies the keys, and the caller adds them as anchors.
 
 use hickory_proto::dnssec::rdata::{DNSKEY, DNSSECRData, RRSIG};
 use hickory_proto::dnssec::{TrustAnchors, Verifier};

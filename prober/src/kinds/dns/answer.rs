@@ -56,8 +56,9 @@ pub(super) fn read(bytes: &[u8], query: &Message) -> ReceivedMessage {
     }
 }
 
-/// The minimum length of a message with as many questions and records as its header says. The
-/// library allocates memory for them before it reads them: 6 MB for a message of 50 bytes.
+/// The minimum length of a message with as many questions and records as its header announces. The
+/// caller checks this first, because hickory allocates memory for all announced records before it
+/// reads them. A message of 50 bytes could otherwise take 6 MB.
 fn counted_bytes(header: &[u8]) -> usize {
     let count = |at: usize| usize::from(u16::from_be_bytes([header[at], header[at + 1]]));
     HEADER_BYTES + count(4) * QUESTION_BYTES + (count(6) + count(8) + count(10)) * RECORD_BYTES
@@ -94,8 +95,8 @@ pub(super) fn alias_loop(start: &Name, answers: &[Record]) -> bool {
     false
 }
 
-/// Entry point for tests/fuzz: reads the bytes as an answer to the query that the fuzzing seeds
-/// answer.
+/// Entry point for tests/fuzz: reads the bytes as the answer to a fixed query. The fuzzing seeds
+/// are answers to the same query.
 #[cfg(feature = "fuzz")]
 pub(super) fn fuzz(bytes: &[u8]) {
     let mut query = Message::query();

@@ -163,7 +163,7 @@ fn trust_rank(proof: Proof) -> u8 {
     }
 }
 
-/// Returns the trust anchors, together with the keys of their zones that they prove.
+/// Returns the trust anchors, extended by the zone keys that these anchors have signed.
 async fn with_zone_keys(
     querier: &Querier,
     configured: &[DnssecAnchor],

@@ -112,7 +112,7 @@ struct Section<'a> {
     records: &'a [Record],
     /// The data of each record as text. Empty if no expectation needs it.
     texts: Vec<String>,
-    /// The name of the section in messages. Empty for the answer section.
+    /// A phrase for messages, such as " in the authority section". Empty for the answer section.
     place: String,
 }
 

@@ -29,7 +29,7 @@ pub(super) const ALPN_HTTPS: &[&[u8]] = &[b"h2", b"http/1.1"];
 const DATAGRAM_BYTES_MIN: usize = 4_096;
 /// Maximum size of a message, set by its length field (RFC 1035, section 4.2.2).
 const MESSAGE_BYTES_MAX: usize = 65_535;
-/// Maximum size of the fact that lists the answers.
+/// Maximum size of the fact `dns.answers`, which lists the records of the answer.
 const FACT_BYTES_MAX: usize = 1_024;
 /// The query ends this long before its time-out, so that it can report a precise reason.
 const TIMEOUT_MARGIN: Duration = Duration::from_millis(5);
@@ -121,7 +121,7 @@ impl Attempt<'_> {
                 );
                 Err(Failure::new(Reason::DnsUnsolicited, message))
             }
-            // Wait for the time-out of the attempt, because its message states the duration.
+            // Let the attempt time out, because its error message states how long it waited.
             Err(_) => std::future::pending().await,
         }
     }
@@ -318,8 +318,8 @@ pub(super) async fn receive_framed(
     Ok(buffer)
 }
 
-/// Reads the answer on a connection that carried only this query. An answer to another query is an
-/// error there.
+/// Reads the answer from a connection that carried only this query. Unlike with UDP, an answer to
+/// another query is an error.
 fn read_only_answer(bytes: &[u8], query: &Message) -> Result<Answer, Failure> {
     match read(bytes, query) {
         ReceivedMessage::Ours(answer) => Ok(*answer),

@@ -166,9 +166,9 @@ async fn decode(
     Ok((decoded, held))
 }
 
-/// Decodes a body that is small before and after decoding on this thread, so that small bodies do
-/// not wait behind large ones. Returns `None` if the body is too large for this. Each thread
-/// decodes one such body at a time, so its memory needs no reservation.
+/// Decodes a small body on the current thread, so that it does not wait behind large ones. Returns
+/// `None` if the body is too large, before or after decoding. Each thread decodes one such body at
+/// a time, so its memory needs no reservation.
 fn decode_small(codings: &[String], bytes: &Bytes, max: u64) -> Option<Result<Bytes, Failure>> {
     let limit = max.min(FREE_BYTES);
     if bytes.len() as u64 > FREE_BYTES {

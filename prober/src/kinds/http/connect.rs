@@ -100,8 +100,8 @@ pub(super) async fn exchange(
             Err(Error::Unsent) => {}
             // The server closed the connection while the request was on its way. A client that
             // reuses connections must expect that (RFC 9110, section 9.2.2). Send the request again
-            // on a new connection, which shows whether the target fails. With HTTP/3, a server that
-            // has stopped refuses packets instead.
+            // on a new connection, which shows whether the target fails. With HTTP/3, a stopped
+            // server causes `ConnectRefused` instead of a closed connection.
             Err(Error::Unanswered(f))
                 if matches!(
                     f.reason,
@@ -188,7 +188,7 @@ impl Exchange<'_> {
         if let Some(length) = text(http::header::CONTENT_LENGTH) {
             attempt.fact("http.response.header.content-length", length);
         }
-        // Seconds since 1970, because metrics and comparisons need numbers.
+        // Report the date as Unix time, because metrics and comparisons need numbers.
         if let Some(at) =
             text(http::header::LAST_MODIFIED).and_then(|t| jiff::fmt::rfc2822::parse(t).ok())
         {
@@ -333,7 +333,7 @@ async fn open_connection(
     let alpn: &[&[u8]] = match version {
         HttpVersion::HttpVersion11 => &[b"http/1.1"],
         HttpVersion::HttpVersion2 => &[b"h2"],
-        // HTTP/3 has its own connections and does not come here.
+        // HTTP/3 cannot occur here, because it was handled at the top of this function.
         HttpVersion::Auto | HttpVersion::HttpVersion3 => &[b"h2", b"http/1.1"],
     };
     let stream = attempt.tls(stream, endpoint.host, shared.tls, alpn).await?;

@@ -4,14 +4,14 @@
 //! cookies end with the last redirect: neither the next request of a probe nor the next run gets
 //! them.
 //!
-//! No cookie crate is used: those also store cookies, and include a list of public suffixes. A
-//! chain of at most 20 redirects needs neither.
+//! This module does not use a cookie crate. Those crates also offer long-term storage and a list of
+//! public suffixes, and a chain of at most 20 redirects needs neither.
 
 use http::header::{HeaderMap, HeaderValue, SET_COOKIE};
 use http::{Uri, uri::Scheme};
 
-/// Limits for the cookies of one chain of redirects, and for the bytes of each. Browsers have the
-/// same limits, so servers expect them.
+/// Maximum number of cookies in one chain of redirects, and maximum size of each cookie. Browsers
+/// have the same limits, so servers expect them.
 const COOKIES_MAX: usize = 180;
 const COOKIE_BYTES_MAX: usize = 4_096;
 
@@ -87,8 +87,8 @@ fn is_below(host: &str, domain: &str) -> bool {
     is_name && host.strip_suffix(domain).is_some_and(|rest| rest.ends_with('.'))
 }
 
-/// Reads a `Set-Cookie` header, and whether it removes the cookie. `None` if the cookie is invalid,
-/// or if this host may not set it.
+/// Parses a `Set-Cookie` header. Returns the cookie, and whether the header removes it. Returns
+/// `None` if the cookie is invalid, or if the host of `uri` may not set it.
 fn parse(uri: &Uri, text: &str) -> Option<(Cookie, bool)> {
     if text.len() > COOKIE_BYTES_MAX {
         return None;
@@ -113,7 +113,7 @@ fn parse(uri: &Uri, text: &str) -> Option<(Cookie, bool)> {
         match key.trim().to_ascii_lowercase().as_str() {
             "domain" => {
                 let domain = value.trim_start_matches('.').to_ascii_lowercase();
-                // A domain without a dot, such as `com`, has hosts of many owners.
+                // Reject a parent domain without a dot, such as `com`: its hosts have many owners.
                 if domain != cookie.host
                     && !(domain.contains('.') && is_below(&cookie.host, &domain))
                 {
@@ -135,7 +135,8 @@ fn parse(uri: &Uri, text: &str) -> Option<(Cookie, bool)> {
     (!cookie.name.is_empty()).then_some((cookie, is_removed))
 }
 
-/// Whether a date is in the past: `Thu, 01 Jan 1970 00:00:00 GMT`, also with hyphens.
+/// Whether a date such as `Thu, 01 Jan 1970 00:00:00 GMT` is in the past. The form `01-Jan-1970` is
+/// accepted too.
 fn is_past(date: &str) -> bool {
     let date = jiff::fmt::rfc2822::parse(&date.replace('-', " "));
     date.is_ok_and(|date| date.timestamp() < jiff::Timestamp::now())

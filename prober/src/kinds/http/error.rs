@@ -36,8 +36,8 @@ impl From<Error> for Failure {
     }
 }
 
-/// The failure if the server ended a connection or a stream properly (RFC 9113, sections 6.8 and
-/// 6.4). That is not a protocol error.
+/// Returns a failure if the server ended the connection with GOAWAY, or the stream with RST_STREAM
+/// (RFC 9113, sections 6.8 and 6.4). These do not count as protocol errors.
 fn ended_by_server(error: &h2::Error) -> Option<Failure> {
     let code = error.reason().filter(|_| error.is_remote())?;
     if error.is_go_away() {

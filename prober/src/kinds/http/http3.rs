@@ -1,6 +1,6 @@
 //! HTTP/3 (RFC 9114) with the h3 crate, over a QUIC connection straight to the target. The probe
-//! neither needs nor follows `Alt-Svc`. It does not fall back to TCP either, because a run measures
-//! one thing.
+//! neither needs nor follows `Alt-Svc`. It does not fall back to TCP either, because the run would
+//! then measure another protocol.
 
 use std::sync::Arc;
 
@@ -61,7 +61,7 @@ impl Sender {
         self.quic.connection.close_reason().is_some() || self.quic.line.is_useless()
     }
 
-    /// Sends a request, and returns the answer with its head read.
+    /// Sends a request, and returns the answer as soon as its head has arrived.
     pub(super) async fn send(
         &mut self,
         attempt: &mut Attempt<'_>,

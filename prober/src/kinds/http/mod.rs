@@ -71,9 +71,9 @@ async fn run_step(
     Ok(())
 }
 
-/// Checks the body, and returns the response. A large body takes milliseconds or more, so it is
-/// checked on another thread: other runs on this thread must not be delayed, and the time-out of
-/// this run must work.
+/// Checks the body, and returns the response. A large body is checked on another thread, because
+/// that takes milliseconds or more. On this thread, it would delay other runs and this run's
+/// time-out.
 async fn check_body(
     attempt: &mut Attempt<'_>,
     expect: &HttpExpect,
@@ -138,7 +138,8 @@ async fn send_with_redirects(
     let mut uri = parsed(&url)?;
     let mut draft =
         Draft::new(attempt, shared, step, captures, uri.host().unwrap_or_default()).await?;
-    // The requests so far. A page may redirect to itself after it has set a cookie.
+    // The requests so far, to detect loops. Each includes its cookies, because a page may redirect
+    // to itself after it has set a cookie.
     let mut seen: Vec<(Method, String, Option<HeaderValue>)> = Vec::new();
     let mut first_host: Option<String> = None;
     let mut other_host_tls: Option<TlsOptions> = None;
@@ -185,8 +186,8 @@ async fn send_with_redirects(
     }
 }
 
-/// Encodes the characters of a URL that are not ASCII with percent signs, like browsers and curl.
-/// People write them in probes, and servers in `Location` headers.
+/// Percent-encodes the non-ASCII characters of a URL, as browsers and curl do. Such characters
+/// occur in the URLs of probes and in `Location` headers.
 pub(super) fn ascii_url(url: &[u8]) -> String {
     let encode = |byte: &u8| match byte {
         0..=0x7f => char::from(*byte).to_string(),

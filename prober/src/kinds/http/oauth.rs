@@ -4,8 +4,8 @@
 //! The token server is not the target. So its failures have the reason `auth_error`, in the phase
 //! `auth`.
 //!
-//! The crate oauth2 would save little: a token takes one request, and that uses the connections and
-//! limits of HTTP probes.
+//! The crate oauth2 is not used, because it would save little code. Fetching a token takes one
+//! request, which uses the connection code and the limits of HTTP probes.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -61,7 +61,7 @@ pub(super) async fn token(
     let before = attempt.phases.alias(Some("auth"));
     let (peer, facts) = (attempt.peer.clone(), attempt.facts.clone());
     let answered = fetch(attempt, shared, credentials, &secret).await;
-    // The new peer and facts belong to the token server, not to the target.
+    // Restore the peer and the facts: `fetch` has replaced them with those of the token server.
     (attempt.peer, attempt.facts) = (peer, facts);
     attempt.phases.alias(before);
     let token = answered.map_err(|f| match f.reason as i32 {

@@ -75,8 +75,8 @@ impl Sender {
         request: Request<Body>,
     ) -> Result<Response<Received>, Error> {
         self.ready().await?;
-        // Start the phase before the request is handed over. Another thread may write it and
-        // receive the response before this one continues.
+        // Start the phase before the request is handed over. Another thread may write the request
+        // and receive the response before this task continues.
         if self.version() != Version::HTTP_3 {
             attempt.phases.begin("first_byte");
         }

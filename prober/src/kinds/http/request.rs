@@ -19,8 +19,8 @@ use super::step::{Shared, Step};
 /// Characters that application/x-www-form-urlencoded does not encode (WHATWG URL, section 5.1).
 const FORM: &AsciiSet = &NON_ALPHANUMERIC.remove(b'*').remove(b'-').remove(b'.').remove(b'_');
 
-/// A request that does not depend on its connection yet, because the form of a request depends on
-/// the HTTP version.
+/// An HTTP request before its connection is chosen. The final request is built later, because its
+/// form depends on the connection's HTTP version.
 pub(super) struct Draft {
     pub(super) method: Method,
     headers: HeaderMap,
@@ -34,7 +34,7 @@ pub(super) struct Draft {
 }
 
 impl Draft {
-    /// Builds the request of a step. `host` gets its secrets.
+    /// Builds the request of a step. `host` is the host that the step's secrets will be sent to.
     pub(super) async fn new(
         attempt: &mut Attempt<'_>,
         shared: Shared<'_>,
@@ -98,8 +98,8 @@ impl Draft {
         Ok(())
     }
 
-    /// Adapts the request to a redirect (RFC 9110, section 15.4). Another origin does not get
-    /// credentials, cookies or a secret body.
+    /// Adapts the request to a redirect (RFC 9110, section 15.4). For another origin, it removes
+    /// the headers `Authorization`, `Cookie` and `Host`, and a body that is a secret.
     pub(super) fn redirected(&mut self, status: StatusCode, from: &Uri, to: &str) {
         let to_get = status == StatusCode::SEE_OTHER && self.method != Method::HEAD
             || matches!(status, StatusCode::MOVED_PERMANENTLY | StatusCode::FOUND)

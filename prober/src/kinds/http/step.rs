@@ -7,7 +7,7 @@ use probity_proto::v1::{Capture, Header, HttpAuth, HttpCheck, HttpExpect, HttpSt
 
 use super::super::body_budget::Reservation;
 
-/// One request, either the only one of a probe or an item of its list.
+/// One request of a probe: either its only request, or one of its `steps`.
 #[derive(Clone, Copy, Default)]
 pub(super) struct Step<'c> {
     pub(super) url: &'c str,

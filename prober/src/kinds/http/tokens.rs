@@ -8,7 +8,7 @@ use tokio::time::Instant;
 
 use crate::cache::Cache;
 
-/// Maximum number of cached tokens.
+/// Maximum number of tokens in each of the cache's two generations.
 const TOKENS_MAX: usize = 1_024;
 
 /// Cached tokens, by namespace and encoded credentials.

@@ -1,10 +1,10 @@
 //! The ICMP socket that all runs of a thread share. Each run sends its own packets. One reader task
 //! receives all answers and passes each to the run that it belongs to.
 //!
-//! Round trips are measured with the kernel's time stamps if possible. The stamps of sent packets
-//! arrive in the socket's error queue, those of received packets with the message. The kernel takes
-//! them from the wall clock. If the wall clock was set in between, the monotonic clock around the
-//! system calls is used instead.
+//! Round trips are measured with the kernel's time stamps if possible. The stamp of a sent packet
+//! arrives in the socket's error queue, and the stamp of a received packet arrives with that
+//! packet. The stamps use the wall clock. If the wall clock was set during a round trip, the engine
+//! uses its own readings of the monotonic clock instead.
 //!
 //! The crate surge-ping is not used here, because it takes its time stamps in the process and not
 //! in the kernel. Under load its median error was 1 ms, and it missed answers.
@@ -27,12 +27,12 @@ use super::packet::{Echo, IcmpError, IcmpMessage};
 use super::queue::{Queue, ReadResults};
 use super::socket::{IcmpSocket, PacketOptions};
 
-/// Batches that the reader processes before other tasks of the thread get their turn.
+/// How many batches the reader processes before it yields to other tasks of the thread.
 const BATCHES_PER_TURN: usize = 16;
-/// Events per sent packet that a run can queue. Further duplicates are dropped.
+/// How many events a run can queue for each packet that it sends. Further duplicates are dropped.
 pub(crate) const EVENTS_PER_PACKET: usize = 8;
-/// How many errors of earlier packets are skipped before a send counts as failed. The kernel
-/// reports such errors on a datagram socket to its next user.
+/// How many times a send is tried before it counts as failed. On a datagram socket, the kernel
+/// reports the error of an earlier packet as the result of the next call.
 const STALE_ERRORS_MAX: usize = 4;
 /// How many times a run checks whether the reader has caught up, with a pause in between.
 const CATCH_UP_TRIES: usize = 4;
@@ -81,8 +81,8 @@ struct Pending {
 #[derive(Debug)]
 struct Table {
     pending: HashMap<u64, Pending>,
-    /// The latest token of each sequence number. Some errors quote only the header of a packet, so
-    /// its token is looked up here.
+    /// The latest token of each sequence number. Some ICMP errors quote only the header of a
+    /// packet, which has the sequence number but not the token.
     tokens: Vec<u64>,
 }
 
@@ -93,7 +93,7 @@ struct Shared {
     sequence: AtomicU16,
     /// How many times the reader has emptied the socket.
     drained: AtomicU64,
-    /// The reader has taken messages from the kernel and not yet delivered them to their runs.
+    /// Whether the reader has taken messages from the kernel and not yet passed them to their runs.
     delivering: AtomicBool,
 }
 
@@ -210,12 +210,12 @@ impl Session {
             // Check the queue before the flag: the reader may still be delivering what it took.
             let nothing_left =
                 socket.unread() == 0 && !self.shared.delivering.load(Ordering::Acquire);
-            // The first pass to complete may have begun before this call. The second one has read
-            // everything that had arrived by then.
+            // Wait until the reader has emptied the socket twice. Its first pass may have begun
+            // before this call, but the second has read everything that arrived before this call.
             if nothing_left || self.shared.drained.load(Ordering::Acquire) >= before + 2 {
                 return false;
             }
-            // After `until`, the time-out of the attempt would blame the target.
+            // Do not wait past `until`: the attempt would time out and blame the target.
             let next = tokio::time::Instant::now() + CATCH_UP_PAUSE;
             if next >= until {
                 return true;
@@ -280,7 +280,7 @@ async fn run_reader(shared: Arc<Shared>) {
     }
 }
 
-/// Reads what is waiting, up to `BATCHES_PER_TURN`. Returns whether more may be waiting.
+/// Reads up to `BATCHES_PER_TURN` batches of messages. Returns whether more may be waiting.
 fn drain(
     shared: &Shared,
     incoming: &mut Queue,
@@ -323,8 +323,8 @@ fn deliver(shared: &Shared, results: &mut ReadResults, now: Instant, wall_now_ns
             }
         };
         let Some(echo) = echo.filter(|e| e.id == id) else { continue };
-        // The random token identifies the packet. A host off the path cannot know it, and address
-        // and sequence number must match too.
+        // The random token identifies the packet. A host that has not seen the packet cannot guess
+        // the token. The address and the sequence number must match too.
         let Some(pending) = table
             .pending
             .get(&echo.token)

@@ -7,8 +7,8 @@ use super::engine::Engine;
 use super::socket::{IcmpSocket, PERMISSION_HINT};
 
 /// The sockets that all runs share. They are opened when they are first needed. Each thread has its
-/// own sockets, up to the number of processors, because the kernel lets only one thread at a time
-/// send on a raw socket, and the others sleep.
+/// own set of sockets, because the kernel lets only one thread at a time send on a raw socket.
+/// There is at most one set per processor; further threads share them.
 #[derive(Debug)]
 pub(crate) struct Sockets {
     of_threads: Vec<Engines>,
@@ -28,12 +28,13 @@ impl Default for Sockets {
 static THREADS: AtomicUsize = AtomicUsize::new(0);
 
 thread_local! {
-    /// The number of this thread.
+    /// The index of this thread among those that have sent a ping. It selects the thread's sockets.
     static THREAD: usize = THREADS.fetch_add(1, Ordering::Relaxed);
 }
 
 impl Sockets {
-    /// How to get the permission to ping. Empty if this process has it.
+    /// Returns a hint that tells the user how to allow pings. Empty if this process may already
+    /// ping.
     pub(crate) fn hint() -> String {
         if IcmpSocket::open(false, false).is_ok() {
             String::new()

@@ -29,7 +29,8 @@ use stats::Stats;
 /// A run ends this long before its time-out, so that it can report a precise reason.
 const TIMEOUT_MARGIN: Duration = Duration::from_millis(10);
 
-/// The longest time that a report waits for the path to a target that has just turned bad.
+/// Time limit for tracing the path to a target that has just turned bad. The run's result is
+/// reported only after the trace.
 const PATH_TIME_MAX: Duration = Duration::from_secs(3);
 
 pub(crate) async fn run(attempt: &mut Attempt<'_>, check: &IcmpCheck) -> Result<(), Failure> {
@@ -210,7 +211,8 @@ async fn receive_until(
     Ok(())
 }
 
-/// For tests/fuzz: with and without an IP header, of both families.
+/// Entry point for tests/fuzz: parses the bytes as ICMP and as ICMPv6, with and without an IP
+/// header.
 #[cfg(feature = "fuzz")]
 pub(crate) fn fuzz(bytes: &[u8]) {
     for message in

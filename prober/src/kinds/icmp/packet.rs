@@ -1,10 +1,10 @@
 //! Encodes and parses echo messages: ICMP (RFC 792) and ICMPv6 (RFC 4443). This module is pure, and
 //! no received bytes can make it panic.
 //!
-//! The payload begins and ends with the packet's random 64-bit token. Routers quote the beginning
-//! of a packet in their errors, so the first token identifies it there. The kernel returns sent
-//! packets with their transmit stamps after a link header of unknown length, so there the last
-//! token identifies the packet.
+//! The payload begins and ends with the packet's random 64-bit token. The first copy identifies the
+//! packet in ICMP errors, because routers quote only the beginning of a packet. The last copy
+//! identifies a sent packet that the kernel returns with its transmit stamp, because the kernel
+//! puts a link header of unknown length in front.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
@@ -29,8 +29,8 @@ pub(crate) struct Echo {
 pub(crate) enum IcmpError {
     /// The destination is unreachable, with the meaning of the ICMP code.
     Unreachable(&'static str),
-    /// The packet is larger than the MTU of a link, which is given here (0: the router did not
-    /// report it).
+    /// The packet is larger than the MTU of a link. The value is that MTU, or 0 if the router did
+    /// not report it.
     TooBig(u32),
     /// The TTL of the packet reached zero.
     TtlExceeded,
@@ -111,7 +111,7 @@ pub(crate) fn inside_v4(packet: &[u8]) -> Option<(&[u8], u8)> {
     Some((packet.get(header..)?, *packet.get(8)?))
 }
 
-/// Parses an ICMP message. `check` verifies the checksum, for sockets where the kernel does not.
+/// Parses an ICMP message. Set `check` to verify the checksum if the kernel has not done so.
 pub(crate) fn parse_v4(message: &[u8], check: bool) -> Option<IcmpMessage> {
     let (kind, code) = (*message.first()?, *message.get(1)?);
     if check && checksum(message) != 0 {
@@ -151,7 +151,8 @@ fn reply(message: &[u8]) -> Option<Echo> {
     })
 }
 
-/// Builds an error about the echo request `inner`, which may be quoted only up to its header.
+/// Builds the message for an ICMP error. `inner` is the echo request that the error quotes. The
+/// quote may end after the request's header.
 pub(crate) fn error(
     trouble: IcmpError,
     to: IpAddr,

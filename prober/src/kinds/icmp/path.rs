@@ -1,9 +1,9 @@
 //! Traces the path to a target: it sends packets with increasing TTL, and the router where a TTL
 //! reaches zero reports itself (RFC 792, RFC 4443).
 //!
-//! Several hops are probed at once, so that a trace does not wait for each silent router in turn.
-//! The trace ends when the target answers, when a router reports another error, or when a whole
-//! window of hops is silent.
+//! Several hops (a "window") are probed at once, so that a trace does not wait for each silent
+//! router in turn. The trace ends when the target answers, when a router reports an error other
+//! than an exceeded TTL, or when no hop of a window answers.
 
 use std::net::IpAddr;
 use std::time::Duration;
@@ -19,7 +19,7 @@ use super::hop::{Hop, HopReply};
 use super::socket::{PERMISSION_HINT, PacketOptions, send_failure};
 use super::transport;
 
-/// Hops that are probed at once. If none of them answers, the trace ends.
+/// How many hops are probed at once. If none of them answers, the trace ends.
 const HOPS_AT_ONCE: u32 = 5;
 /// Pause between two packets to the same hop, because routers limit the rate of their errors.
 const QUERY_INTERVAL: Duration = Duration::from_millis(50);

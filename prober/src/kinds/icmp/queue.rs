@@ -29,7 +29,7 @@ pub(super) struct Message {
     pub(super) stamp_ns: Option<i64>,
 }
 
-/// The results of reading both queues.
+/// The results of reading a socket's receive queue and its error queue.
 #[derive(Default)]
 pub(super) struct ReadResults {
     pub(super) messages: Vec<Message>,
@@ -52,8 +52,8 @@ impl Queue {
 
     /// Reads one batch. Returns the number of messages, and whether more may be waiting.
     pub(super) fn read(&mut self, socket: &IcmpSocket, results: &mut ReadResults) -> (usize, bool) {
-        // The headers are new for each call, because the kernel shrinks the space for control
-        // messages in used ones.
+        // Create new headers for each call. In a used header, the kernel has reduced the space for
+        // control messages.
         let mut headers = MultiHeaders::<SockaddrStorage>::preallocate(
             BATCH_MAX,
             Some(Vec::with_capacity(CONTROL_BYTES)),
@@ -77,8 +77,8 @@ impl Queue {
                 (n, n == BATCH_MAX || !socket.raw)
             }
             Err(Errno::EAGAIN) => (0, false),
-            // The socket returned a pending error. The error queue has the message that belongs to
-            // it.
+            // The call returned the error of an earlier packet. The matching ICMP message is in the
+            // error queue.
             Err(_) => (0, !socket.raw),
         }
     }

@@ -58,8 +58,8 @@ sockopt_impl!(
 const QUEUE_BYTES: usize = 1;
 /// The index of the dropped packets in [`MemoryInfo`] (`SK_MEMINFO_DROPS`).
 const DROPS: usize = 8;
-/// A packet takes at least this much of the receive queue. Linux counts 768 bytes for a datagram of
-/// one byte.
+/// The minimum number of bytes that a packet occupies in the receive queue. Linux counts 768 bytes
+/// for a datagram of one byte.
 const QUEUED_BYTES_MIN: u32 = 512;
 /// The default time to live.
 const TTL: u8 = 64;

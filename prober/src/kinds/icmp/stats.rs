@@ -68,8 +68,8 @@ impl Stats {
         self.packets.iter().all(|p| p.rtt_ns.is_some() || p.failed)
     }
 
-    /// The reported error, as soon as failed packets alone exceed the allowed loss. The run can
-    /// then end early.
+    /// Returns a failure as soon as the packets with ICMP errors alone exceed the allowed loss. The
+    /// run can then end early.
     pub(super) fn early_failure(&self, check: &IcmpCheck) -> Option<Failure> {
         let failed = self.packets.iter().filter(|p| p.failed && p.rtt_ns.is_none()).count() as u64;
         let (trouble, from) = self.trouble?;
@@ -85,7 +85,7 @@ impl Stats {
         self.packets.iter().filter(|p| p.rtt_ns.is_some()).count() as u64
     }
 
-    /// Packets without a reply and without an error.
+    /// The number of packets that got neither a reply nor an ICMP error.
     pub(super) fn missing(&self) -> u64 {
         self.packets.iter().filter(|p| p.rtt_ns.is_none() && !p.failed).count() as u64
     }

@@ -56,7 +56,7 @@ pub(super) async fn udp(
     let rtt = sent.elapsed();
     match answered {
         Ok(_) => Ok(Some(HopReply { from: to, rtt, target: true, said: String::new() })),
-        // Without an ICMP error, the failure is this host's own.
+        // If the queue has no ICMP error, the failure comes from this host.
         Err(e) => take_icmp_error(&socket)?
             .map_or(Err(e), |(trouble, from)| Ok(Some(HopReply::error(trouble, from, to, rtt)))),
     }

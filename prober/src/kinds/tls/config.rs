@@ -24,7 +24,8 @@ const CHAINS_MAX: usize = 2_048;
 
 pub(super) type ConfigKey = (TlsOptions, Vec<Vec<u8>>, String);
 
-/// A rustls configuration with its verifier, which rustls does not give back.
+/// A rustls configuration and its verifier. The verifier is stored separately, because rustls has
+/// no way to get it from the configuration.
 #[derive(Debug, Clone)]
 pub(super) struct TlsConfig {
     pub(super) config: Arc<ClientConfig>,
@@ -128,8 +129,8 @@ thread_local! {
     pub(super) static LAST_SEEN: RefCell<Option<Seen>> = const { RefCell::new(None) };
 }
 
-/// What the server of one connection sent. Works if another thread drives the handshake, as with
-/// QUIC.
+/// Holds the certificates that the server of one connection sent. Unlike `LAST_SEEN`, this also
+/// works if another thread drives the handshake, as with QUIC.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct ServerIdentity(Arc<Mutex<Option<Seen>>>);
 
@@ -150,8 +151,8 @@ impl ServerIdentity {
 pub(super) struct RecordingVerifier {
     pub(super) inner: Arc<WebPkiServerVerifier>,
     pub(super) skip: bool,
-    /// Where to record for one connection. `None`: in `LAST_SEEN`, for the handshake that is being
-    /// polled on this thread.
+    /// Where the server's certificates are recorded, if this verifier serves a single connection.
+    /// `None`: in `LAST_SEEN`, for the handshake that is being polled on this thread.
     pub(super) recipient: Option<ServerIdentity>,
 }
 

@@ -19,8 +19,8 @@ pub(crate) struct QuicTls {
 }
 
 impl QuicTls {
-    /// Returns the configuration of one connection, and the place where its server's data is
-    /// recorded.
+    /// Returns the configuration for one connection, and the `ServerIdentity` in which the
+    /// handshake records the server's certificates.
     pub(crate) fn connection_config(&self) -> (ClientConfig, ServerIdentity) {
         let shown = ServerIdentity::default();
         let mut config = ClientConfig::clone(&self.made.config);

@@ -35,11 +35,11 @@ pub struct Http {
     pub fail_if_not_ssl: bool,
     /// The run is bad if one of these matches the body.
     pub fail_if_body_matches: Vec<String>,
-    /// The run is bad if one of these does not match the body.
+    /// The run is bad unless all of these match the body.
     pub fail_if_body_not_matches: Vec<String>,
     /// The run is bad if one of these matches.
     pub fail_if_header_matches: Vec<HeaderMatch>,
-    /// The run is bad if one of these does not match.
+    /// The run is bad unless all of these match.
     pub fail_if_header_not_matches: Vec<HeaderMatch>,
     /// TLS options.
     pub tls: Tls,

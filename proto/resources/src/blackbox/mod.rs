@@ -52,7 +52,7 @@ pub struct Module {
     pub timeout_us: u64,
     /// The type of probe, with its options.
     pub prober: Prober,
-    /// The module as written, with its secrets hidden.
+    /// The module's configuration as written, with its secrets hidden so that it can be displayed.
     pub shown: Arc<Value>,
 }
 
@@ -138,8 +138,8 @@ fn module(mut f: Fields<'_>, shown: Value, mistakes: &mut Mistakes) -> Option<Mo
         }
     };
     let timeout_us = f.duration("timeout", mistakes).unwrap_or(0);
-    // As in blackbox_exporter, the sections of other probers are checked just as strictly, although
-    // they are not used.
+    // As in blackbox_exporter, all sections are validated, including those that `prober:` does not
+    // select.
     let http = section(&mut f, "http", word, mistakes, http::http);
     let tcp = section(&mut f, "tcp", word, mistakes, net::tcp);
     let dns = section(&mut f, "dns", word, mistakes, net::dns);

@@ -24,12 +24,13 @@ pub struct Tcp {
 pub struct QueryResponse {
     /// Regular expression for a line. Empty: do not wait for a line.
     pub expect: String,
-    /// The text to send, without the end of the line. It can contain groups of the expected line,
+    /// The text to send, without the line ending. It can refer to the capture groups of `expect`,
     /// such as `${1}`.
     pub send: String,
     /// Whether TLS starts after this step.
     pub starttls: bool,
-    /// Labels of `probe_expect_info`. Their values can contain groups of the expected line.
+    /// Labels of the metric `probe_expect_info`. Their values can refer to the capture groups of
+    /// `expect`.
     pub labels: Vec<(String, String)>,
 }
 
@@ -151,17 +152,17 @@ pub struct Dns {
     pub additional: Section,
 }
 
-/// Rules for one section, such as `validate_answer_rrs`. The patterns match whole records, as dig
-/// prints them.
+/// Rules for one section of a DNS response, such as `validate_answer_rrs`. The patterns match whole
+/// records, as dig prints them.
 #[derive(Debug, Clone, Default)]
 pub struct Section {
     /// The run is bad if a record matches one of these.
     pub fail_if_matches: Vec<String>,
     /// The run is bad if every record matches all of these.
     pub fail_if_all_match: Vec<String>,
-    /// The run is bad if a record does not match one of these.
+    /// The run is bad unless there are records, and every record matches all of these.
     pub fail_if_not_matches: Vec<String>,
-    /// The run is bad if no record matches one of these.
+    /// The run is bad if no record matches any of these.
     pub fail_if_none_matches: Vec<String>,
 }
 
@@ -241,7 +242,7 @@ pub struct Icmp {
     pub source_address: String,
     /// Whether the don't-fragment bit is set.
     pub dont_fragment: bool,
-    /// Bytes after the header.
+    /// The number of bytes after the ICMP header.
     pub payload_bytes: u32,
     /// Time to live (IPv4) or hop limit (IPv6).
     pub ttl: u32,
@@ -249,7 +250,7 @@ pub struct Icmp {
 
 /// The length of blackbox_exporter's own payload, "Prometheus Blackbox Exporter".
 const PAYLOAD_BYTES: u32 = 28;
-/// The largest payload of an IPv4 packet.
+/// The largest ICMP payload that fits into an IPv4 packet.
 const PAYLOAD_BYTES_MAX: u64 = 65_507;
 
 impl Default for Icmp {

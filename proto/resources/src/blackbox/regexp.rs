@@ -1,9 +1,9 @@
 //! Translates Go's regular expressions (RE2 syntax) to the syntax of Rust's `regex` crate.
 //!
-//! Both use automata without backtracking and share almost all syntax. These differences are
-//! translated: a `{` that does not begin a repetition is literal; `\d`, `\w`, `\s` and `\b` only
-//! know ASCII; `\Q...\E` quotes; escapes can be octal; and inside a class, `[`, `&&`, `--` and `~~`
-//! are literal. `\C` (any byte) is rejected.
+//! Both use automata without backtracking and share almost all syntax. These rules of Go need a
+//! translation: a `{` that does not begin a repetition is literal; `\d`, `\w`, `\s` and `\b` only
+//! know ASCII; `\Q...\E` encloses literal text; escapes can be octal; and inside a class, `[`,
+//! `&&`, `--` and `~~` are literal. `\C` (any byte) is rejected.
 
 use std::iter::Peekable;
 use std::str::Chars;
@@ -58,8 +58,9 @@ fn translate(pattern: &str) -> Result<String, &'static str> {
                 out.push('\\');
                 out.push(c);
             }
-            // Two hyphens in a class. At its beginning, the first one is the start of a range.
-            // Elsewhere, the first one is the range operator, and the second one ends the range.
+            // Two hyphens in a class. At the beginning of the class, the first hyphen is the lower
+            // bound of a range. Elsewhere, it is the range operator, and the second hyphen is the
+            // upper bound.
             '-' if class
                 && rest.peek() == Some(&'-')
                 && (out.ends_with('[') || out.ends_with("[^")) =>

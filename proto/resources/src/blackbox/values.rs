@@ -24,7 +24,8 @@ impl fmt::Debug for Secret {
     }
 }
 
-/// Reads `key` or `key_file`. Giving both is a mistake.
+/// Reads a secret, given either as a value under `key` or as a path under `file_key`. Giving both
+/// is a mistake.
 pub(super) fn secret(
     f: &mut Fields<'_>,
     key: &'static str,

@@ -1,4 +1,4 @@
-//! Parses JSON from outside into a tree, within a memory limit.
+//! Parses untrusted JSON into a tree, within a memory limit.
 //!
 //! An object with one small member takes about 10 bytes as text and 700 bytes as a tree. So the
 //! size of the tree is estimated first, in one pass over the text.
@@ -10,9 +10,10 @@ use serde_json::Value;
 
 /// Limit for the memory of one tree.
 const TREE_BYTES_MAX: usize = 256 << 20;
-/// The memory of an object. The first node of its map has room for 11 members.
+/// The estimated memory of an object. Even the smallest map allocates room for 11 members.
 const OBJECT_BYTES: usize = 700;
-/// The memory of a value in a list. The list grows by doubling.
+/// The estimated memory of a value in a list, including the spare capacity of a list that grows by
+/// doubling.
 const VALUE_BYTES: usize = 64;
 
 /// Parses one JSON document.

@@ -8,7 +8,8 @@ use serde_json::Value;
 
 /// Limit for the steps of one evaluation: about a second.
 const STEPS_MAX: u64 = 20_000_000;
-/// The steps of one call of `match()` or `search()`, which compile their expression for each value.
+/// The estimated steps of one call of `match()` or `search()`. These functions compile their
+/// regular expression again for each value.
 const REGEX_STEPS: u64 = 1_000;
 
 /// The properties that make a path slow.
@@ -16,17 +17,18 @@ const REGEX_STEPS: u64 = 1_000;
 pub struct Effort {
     /// How many times lists of selectors, such as `[0,0]`, can select the same value.
     repeats: u64,
-    /// The number of `..`. Each one after the first finds a value once for each level above it.
+    /// The number of `..` (descendant segments). Each one after the first can visit a value again
+    /// for each level above that value.
     descents: u32,
-    /// The number of queries in filters that begin at the root. Each can visit the whole document
-    /// for each value.
+    /// The number of queries inside filters that begin at the root (`$`). Such a query can visit
+    /// the whole document for each value that is filtered.
     whole: u32,
     /// The number of calls to functions that compile a regular expression.
     regexes: u64,
 }
 
 impl Effort {
-    /// Reads a path. The result for an invalid path has no meaning.
+    /// Analyses the text of a path. The result for an invalid path has no meaning.
     pub fn of(path: &str) -> Effort {
         let mut effort = Effort { repeats: 1, descents: 0, whole: 0, regexes: 0 };
         let outside = without_strings(path);

@@ -9,14 +9,16 @@ use std::collections::BTreeMap;
 
 use serde_json::Value;
 
-/// Limit for the evaluations on one value and on the values that contain it, up to `LEVELS`.
+/// Limit for the number of evaluations on one value and on its ancestors in the document, over at
+/// most `LEVELS` levels.
 pub const EVALUATIONS_MAX: u64 = 10_000;
 /// Limit for the schemas in one JSON Schema.
 const SCHEMAS_MAX: usize = 10_000;
-/// Limit for nested schemas, including those of references. The validator recurses for each.
+/// Limit for the nesting depth of schemas, with references followed. The validator recurses for
+/// each level.
 const NESTED_MAX: usize = 200;
 /// How many levels of a document are considered. If the evaluations double with each level, they
-/// exceed the limit by then.
+/// exceed `EVALUATIONS_MAX` within this many levels.
 const LEVELS: usize = 16;
 
 /// How a keyword applies its schemas.
@@ -121,8 +123,8 @@ pub fn evaluations(schema: &Value) -> Result<u64, String> {
 struct Counter<'s> {
     root: &'s Value,
     anchors: BTreeMap<&'s str, &'s serde_json::Map<String, Value>>,
-    /// The counts by the schema's memory address and the remaining levels. `None` while a schema is
-    /// being counted.
+    /// Cached counts. The key is the schema's memory address and the number of remaining levels.
+    /// The value is `None` while the schema is being counted, which reveals a cycle of references.
     known: BTreeMap<(usize, usize), Option<u64>>,
     nested: usize,
 }

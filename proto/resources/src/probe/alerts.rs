@@ -16,14 +16,15 @@ const WINDOW_RUNS_MIN: u64 = 2;
 const DEFAULT_WINDOW_US: u64 = 10 * 60 * 1_000_000;
 const CONDITIONS: [&str; 3] = ["downFor", "certificateExpiresWithin", "slowerThan"];
 
-/// The times of a probe that its alerts depend on.
+/// The interval and timeout of a probe, which limit the values in its alerts.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Times {
     pub(super) interval_us: u64,
     pub(super) timeout_us: u64,
 }
 
-/// Reads the alerts. `kind` is the kind of the probe, before it is combined with its targets.
+/// Reads the alerts. `kind` is the kind of the probe, and can still contain `$(target...)`
+/// references.
 pub(super) fn alerts(
     at: &At<'_>,
     times: Times,
@@ -47,7 +48,8 @@ pub(super) fn alerts(
     found
 }
 
-/// Reports each `certificateExpiresWithin` alert if the target's check does not use TLS.
+/// Reports a mistake for each `certificateExpiresWithin` alert if the target's check does not use
+/// TLS.
 pub(super) fn check_target(
     at: &At<'_>,
     alerts: &[ProbeAlert],

@@ -9,7 +9,8 @@ use super::super::read::{At, Fields};
 use crate::json::path::{Effort, without_strings};
 use crate::json::schema::{each_schema, evaluations};
 
-/// Limits for a JSONPath: its bytes, its nesting of all brackets, and that of square brackets.
+/// Limits for a JSONPath: its length in bytes, the nesting depth of all brackets, and the nesting
+/// depth of square brackets alone.
 const JSON_PATH_BYTES_MAX: usize = 1_024;
 const JSON_PATH_DEPTH_MAX: usize = 8;
 const JSON_PATH_SQUARE_DEPTH_MAX: usize = 4;

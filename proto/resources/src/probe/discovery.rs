@@ -280,7 +280,8 @@ fn file_name(text: &str) -> Result<String, String> {
     }
 }
 
-/// Reports a probe's references to labels that its discovery drops.
+/// Reports a mistake for each `$(target.labels.NAME)` in a probe whose label the discovery does not
+/// keep.
 pub(super) fn dropped_labels(spec: &ProbeSpec, at: &At<'_>, mistakes: &mut Mistakes) {
     let Some(discovery) = &spec.discovery else { return };
     let kept = |name: &str| {

@@ -55,7 +55,7 @@ pub(in super::super) fn secret_field(
     name
 }
 
-/// Reports references to values that no earlier step captures.
+/// Reports a mistake for each `$(captures.NAME)` in `text` that no earlier step has captured.
 pub(super) fn undefined_captures(
     at: &At<'_>,
     text: &str,

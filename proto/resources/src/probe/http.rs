@@ -79,7 +79,7 @@ pub(super) fn http(f: &mut Fields<'_>, mistakes: &mut Mistakes) -> HttpCheck {
 
 fn body_size(text: &str) -> Result<u64, String> {
     let bytes = units::parse_bytes(text)?;
-    // Each concurrent run can hold this much in memory.
+    // The size is limited, because each concurrent run can hold a whole body in memory.
     if bytes <= 100 << 20 {
         Ok(bytes)
     } else {

@@ -98,7 +98,8 @@ fn tos(f: &mut Fields<'_>, mistakes: &mut Mistakes) -> u32 {
     at.parsed(mistakes, dscp).unwrap_or(0) << 2
 }
 
-/// Parses a code point, given by number or name (RFC 2474, 2597, 3246, 5865, 8622).
+/// Parses a DSCP (differentiated services code point), given by number or name (RFC 2474, 2597,
+/// 3246, 5865, 8622).
 fn dscp(text: &str) -> Result<u32, String> {
     let lower = text.to_ascii_lowercase();
     let digit = |byte: u8, low: u8, high: u8| {

@@ -149,7 +149,8 @@ fn check_inversion(spec: &ProbeSpec, invert_at: &At<'_>, mistakes: &mut Mistakes
     );
 }
 
-/// Checks each target with the options of the probe, and the size of all checks together.
+/// Builds and validates the check of each static target. Also enforces the limit for the total size
+/// of all checks.
 fn check_targets(
     spec: &ProbeSpec,
     alerts_at: Option<&At<'_>>,

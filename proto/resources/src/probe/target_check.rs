@@ -1,4 +1,5 @@
-//! Checks the values of a probe that are only known after references to the target are replaced.
+//! Validates the values of a probe that are only known after its `$(target...)` references are
+//! replaced, such as URLs and addresses.
 
 use probity_proto::lower;
 use probity_proto::v1::check_kind::Kind;
@@ -20,7 +21,8 @@ pub(super) fn lowered(spec: &CheckSpec) -> Result<(), String> {
         Some(Kind::Http(check)) if check.steps.is_empty() => {
             http::url(&check.url).and_then(|url| http::scheme_fits(check, &url))
         }
-        // The URL of a later request can contain a value that an earlier request captures.
+        // URLs that use a value captured by an earlier request are skipped, because they are only
+        // known during a run.
         Some(Kind::Http(check)) => {
             let known =
                 check.steps.iter().map(|s| &s.url).filter(|url| !url.contains("$(captures."));

@@ -1,4 +1,5 @@
-//! Reads `tls:` of a probe, as options of another kind or as a kind of its own.
+//! Reads `tls:` of a probe. The key either holds the TLS options of a probe kind such as `http`, or
+//! is itself the probe kind, which watches a certificate.
 
 use probity_proto::v1::*;
 
@@ -6,8 +7,7 @@ use super::super::mistakes::Mistakes;
 use super::super::read::Fields;
 use super::fields::{secret_field, target_or};
 
-/// The default for `minDays` of a certificate watch. It gives a person time to renew the
-/// certificate.
+/// The default for `minDays` of a `tls` probe. It gives a person time to renew the certificate.
 const WATCH_DAYS: u32 = 14;
 /// Limit for the public key pins of one probe.
 const PINS_MAX: usize = 16;
@@ -15,7 +15,7 @@ const PINS_MAX: usize = 16;
 /// The values of `starttls`.
 pub const STARTTLS: &[&str] = &["smtp", "imap", "pop3", "ftp", "ldap", "postgres"];
 
-/// Reads `tls:` as options of another kind.
+/// Reads the TLS options under `tls:` of a probe kind such as `http`.
 pub(super) fn tls(f: &mut Fields<'_>, mistakes: &mut Mistakes) -> Option<TlsOptions> {
     let mut tls = f.get("tls").and_then(|at| at.fields(mistakes))?;
     let options = options(&mut tls, mistakes);
@@ -23,7 +23,7 @@ pub(super) fn tls(f: &mut Fields<'_>, mistakes: &mut Mistakes) -> Option<TlsOpti
     Some(options)
 }
 
-/// Reads `tls:` as a kind of its own.
+/// Reads a probe of the kind `tls`, which watches a server's certificate.
 pub(super) fn watch(f: &mut Fields<'_>, mistakes: &mut Mistakes) -> TlsCheck {
     let address = target_or(f, "address", mistakes);
     let starttls = starttls(f, mistakes);

@@ -8,10 +8,10 @@ use serde_json::Value;
 
 /// A fragment of a secret is hidden too if it has at least this many bytes.
 pub(super) const PART_BYTES: usize = 8;
-/// Limit for the bytes of a value that are hidden. Longer values are files that a probe sends as a
-/// body.
+/// How many bytes at the beginning of a value are hidden. Longer values are files that a probe
+/// sends as a body.
 const VALUE_BYTES_MAX: usize = 64 << 10;
-/// Limit for the bytes of a secret that is searched for in all encodings. A longer one is only
+/// Secrets of up to this many bytes are searched for in all encodings. A longer secret is only
 /// found as plain text and in JSON, because each encoding takes memory.
 const ENCODED_BYTES_MAX: usize = 4 << 10;
 /// Limit for the number of inner values taken from one value, such as the fields of a JSON body.
@@ -43,7 +43,7 @@ pub(super) fn grams(folded: &[u8]) -> impl Iterator<Item = (usize, u32)> {
     })
 }
 
-/// All encodings of a value, folded and without duplicates.
+/// All encodings of a value, normalised by `fold` and without duplicates.
 pub(super) fn of(value: &str) -> Vec<Vec<u8>> {
     let end = value.len().min(VALUE_BYTES_MAX);
     let end = (0..=end).rev().find(|i| value.is_char_boundary(*i)).unwrap_or(0);
@@ -82,8 +82,8 @@ fn encodings(secret: &str) -> Vec<String> {
     encoded
 }
 
-/// The base64 of a value after `shift` other bytes, without the characters that depend on its
-/// neighbours.
+/// Encodes a secret as it appears inside a longer base64 text, when `shift` other bytes precede it.
+/// Leaves out the characters at both ends that also depend on the neighbouring bytes.
 fn base64_after(secret: &str, shift: usize) -> String {
     let bytes = [&[0; 2][..shift], secret.as_bytes()].concat();
     let text = STANDARD_NO_PAD.encode(&bytes);
@@ -91,8 +91,8 @@ fn base64_after(secret: &str, shift: usize) -> String {
     text[(shift * 8).div_ceil(6)..whole].to_owned()
 }
 
-/// The secret parts of a value. The armour of a PEM file, the keys of a JSON document and the host
-/// of a URL are not secret, and are needed in messages.
+/// The secret parts of a value. The BEGIN and END lines of a PEM file, the keys of a JSON document
+/// and the host of a URL are not secret, and are needed in messages.
 fn secrets_in(value: &str) -> Vec<String> {
     if value.contains("-----BEGIN ") {
         let lines: Vec<&str> = value.lines().filter(|line| !line.starts_with("-----")).collect();

@@ -13,7 +13,7 @@ const LAYERS_MAX: usize = 4;
 const ENTITIES: [(&[u8], u8); 5] =
     [(b"&amp;", b'&'), (b"&lt;", b'<'), (b"&gt;", b'>'), (b"&quot;", b'"'), (b"&apos;", b'\'')];
 
-/// A folded text without its escapes.
+/// A text that `fold` has normalised, with its escapes decoded.
 pub(super) struct Unescaped {
     pub(super) bytes: Vec<u8>,
     /// The place of each byte in the original text.
@@ -27,7 +27,8 @@ impl Unescaped {
     }
 }
 
-/// The text after each layer of escapes is undone. Empty if the text has no escapes.
+/// Yields one version of the text for each layer of escapes that is undone. Yields nothing if the
+/// text has no escapes.
 pub(super) fn layers(folded: &[u8]) -> impl Iterator<Item = Unescaped> {
     let first = unescape(folded, Range::clone);
     std::iter::successors(first, |last| unescape(&last.bytes, |part| last.original(part)))
