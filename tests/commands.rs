@@ -3,7 +3,7 @@
 
 mod common;
 
-use std::io::{BufRead, BufReader};
+use std::io::{BufRead, BufReader, Write};
 use std::process::{Command, Stdio};
 
 use common::group::Group;
@@ -56,6 +56,20 @@ spec: {receivers: [team]}
 "#;
 
 #[test]
+fn standard_input_that_is_too_large_is_rejected_instead_of_cut() {
+    let mut file = tempfile::NamedTempFile::new().expect("a file");
+    // The first 4 MiB are valid, but lack the last resources.
+    write!(file, "{RESOURCES}#{}\n---{RESOURCES}", "x".repeat(4 << 20)).expect("writes");
+    let mut command = probity(&["validate", "-f", "-"]);
+
+    let ended = command.stdin(file.reopen().expect("the file")).output().expect("it runs");
+
+    let error = String::from_utf8_lossy(&ended.stderr);
+    assert!(error.contains("standard input: expected at most 4194304 bytes"), "{error}");
+    assert_eq!(ended.status.code(), Some(2));
+}
+
+#[test]
 fn printed_resource_can_be_applied_and_files_can_be_deleted() {
     let dir = tempfile::tempdir().expect("a directory");
     let group = Group::start_in(dir.path(), 1, Vec::new());
@@ -63,7 +77,11 @@ fn printed_resource_can_be_applied_and_files_can_be_deleted() {
     let file = dir.path().join("resources.yaml");
     let file = file.to_str().expect("a path");
     std::fs::write(file, RESOURCES).expect("a file");
+    let diff =
+        || ["table", "json"].map(|format| client.run(&["diff", "-f", file, "-o", format]).code);
+    assert_eq!(diff(), [1, 1], "the resources differ");
     assert_eq!(client.run(&["apply", "-f", file]).code, 0);
+    assert_eq!(diff(), [0, 0]);
 
     let printed = client.run(&["get", "probe", "web", "-o", "yaml"]);
     let copy = dir.path().join("copy.yaml");

@@ -27,12 +27,7 @@ pub(super) fn read_files(paths: &[PathBuf]) -> Result<Vec<SourceFile>, Fail> {
     let mut files = Vec::new();
     for path in paths {
         if path.as_os_str() == "-" {
-            let mut text = String::new();
-            std::io::stdin()
-                .take(FILE_BYTES_MAX)
-                .read_to_string(&mut text)
-                .map_err(|e| Fail::misuse(format!("cannot read standard input: {e}")))?;
-            files.push(SourceFile { name: "<stdin>".to_owned(), text });
+            files.push(read_standard_input()?);
         } else if path.is_dir() {
             let mut found = Vec::new();
             collect(path, &mut found)?;
@@ -65,6 +60,17 @@ fn collect(dir: &Path, found: &mut Vec<PathBuf>) -> Result<(), Fail> {
         }
     }
     Ok(())
+}
+
+fn read_standard_input() -> Result<SourceFile, Fail> {
+    let unreadable = |why: String| Fail::misuse(format!("cannot read standard input: {why}"));
+    let mut bytes = Vec::new();
+    let read = std::io::stdin().take(FILE_BYTES_MAX + 1).read_to_end(&mut bytes);
+    if read.map_err(|e| unreadable(e.to_string()))? as u64 > FILE_BYTES_MAX {
+        return Err(unreadable(format!("expected at most {FILE_BYTES_MAX} bytes")));
+    }
+    let text = String::from_utf8(bytes).map_err(|e| unreadable(e.to_string()))?;
+    Ok(SourceFile { name: "<stdin>".to_owned(), text })
 }
 
 fn read_file(path: &Path) -> Result<SourceFile, Fail> {
@@ -122,12 +128,14 @@ pub(super) async fn diff(api: &mut Api, args: FilesArgs, format: Format) -> Outc
         ..ApplyRequest::default()
     };
     let reply = send(api, &request).await?;
-    if !reply.problems.is_empty() || format == Format::Json {
+    if !reply.problems.is_empty() {
         return report(&reply, format, true);
     }
     let differs: Vec<_> = reply.changes.iter().filter(|c| c.action != "unchanged").collect();
-    for change in &differs {
-        print_text(&change.diff);
+    if format == Format::Json {
+        report(&reply, format, true)?;
+    } else {
+        differs.iter().for_each(|change| print_text(&change.diff));
     }
     Ok(if differs.is_empty() { ExitCode::SUCCESS } else { ExitCode::from(exit::NO) })
 }

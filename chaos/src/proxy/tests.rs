@@ -365,6 +365,11 @@ async fn datagrams_find_their_way_back_and_suffer_toxics() {
     }
     assert!(start.elapsed() >= Duration::from_millis(150), "{:?}", start.elapsed());
 
+    proxy.set_toxics(vec![Toxic::always(3, Stream::Upstream, Effect::Loss { ppm: 0 })]);
+    client.send(b"kept").await.expect("sends");
+    client.recv(&mut buffer).await.expect("an answer");
+    assert_eq!(proxy.disturbed(), 0, "the toxic left the datagram alone");
+
     proxy.set_toxics(vec![Toxic::always(2, Stream::Upstream, Effect::Loss { ppm: 1_000_000 })]);
     client.send(b"lost").await.expect("sends");
     let lost = tokio::time::timeout(Duration::from_millis(200), client.recv(&mut buffer)).await;

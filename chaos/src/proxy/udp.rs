@@ -185,9 +185,11 @@ impl Client {
         if toxics.is_empty() {
             return self.send(upstream, stream, &data).await;
         }
-        self.link.disturbed.fetch_add(1, Ordering::Relaxed);
-        let now_us = self.link.now_us();
-        for delay_us in toxics.delays_us() {
+        let (now_us, delays_us) = (self.link.now_us(), toxics.delays_us());
+        if delays_us != [0] {
+            self.link.disturbed.fetch_add(1, Ordering::Relaxed);
+        }
+        for delay_us in delays_us {
             if delay_us == 0 {
                 self.send(upstream, stream, &data).await;
             } else if self.held.len() < HELD_MAX {

@@ -197,14 +197,14 @@ fn timeline(events: &[Happening], zero_s: f64) -> Markup {
 /// A bar that splits the time from the fault to the notification into its stages.
 fn went(day: &GameDay) -> Markup {
     let steps = [
-        ("injected", "first_bad", "until the next run"),
-        ("first_bad", "down", "until enough probers agree"),
-        ("down", "firing", "until the alert fires"),
-        ("firing", "delivered", "to deliver the notification"),
+        ("first_bad", "until the next run"),
+        ("down", "until enough probers agree"),
+        ("firing", "until the alert fires"),
+        ("delivered", "to deliver the notification"),
     ];
     let mut parts: Vec<(f64, &str)> = Vec::new();
     let mut from = at(day, "injected");
-    for (_, end, name) in steps {
+    for (end, name) in steps {
         if let (Some(begin), Some(end)) = (from, at(day, end))
             && end >= begin
             // The alert can fire before enough probers agree.

@@ -38,7 +38,8 @@ use crate::secrets::Secrets;
 pub(crate) const PATH: &str = "/webhooks/";
 /// Size limit for the body of a request. PagerDuty sends up to 256 KB.
 const BODY_BYTES_MAX: usize = 256 * 1024;
-/// Limit for concurrent requests. Any client can begin one, and each holds a body in memory.
+/// Limit for the requests that are checked at the same time. A request counts only once its body
+/// has arrived, so that slow clients cannot take all places.
 const REQUESTS_MAX: usize = 16;
 /// Minimum length of a secret. A shorter one could be guessed, and an empty one would admit
 /// everybody.

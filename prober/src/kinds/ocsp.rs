@@ -267,7 +267,7 @@ fn signed_by(basic: &Basic<'_>, key: &SubjectPublicKeyInfo<'_>) -> bool {
 pub(crate) fn fuzz(bytes: &[u8], certificate: &[u8]) {
     let chain = [CertificateDer::from(certificate), CertificateDer::from(certificate)];
     let _ = check_staple(bytes, &chain, 1_780_000_000).status.label();
-    let _ = || Der(bytes).next(0x30)?.1.inside(0x78)?.next(0x0a);
+    let _ = Der(bytes).next(0x30).and_then(|(_, rest)| rest.inside(0x78)?.next(0x0a));
 }
 
 #[cfg(test)]

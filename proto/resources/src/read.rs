@@ -361,6 +361,18 @@ fn edits(a: &str, b: &str) -> usize {
 }
 
 impl<'t> Fields<'t> {
+    /// Like [`Fields::children`], but reports a value that is not a mapping.
+    pub(super) fn checked_children(
+        &self,
+        key: &str,
+        mistakes: &mut Mistakes,
+    ) -> Vec<(String, At<'t>)> {
+        if let Some((.., node)) = self.entries.iter().find(|(k, _, v)| k == key && !v.is_null()) {
+            At { path: self.path_of(key), node }.fields(mistakes);
+        }
+        self.children(key)
+    }
+
     /// Returns the entries of the mapping under `key`. For mappings whose keys the user chooses.
     pub(super) fn children(&self, key: &str) -> Vec<(String, At<'t>)> {
         let Some((.., node)) = self.entries.iter().find(|(k, ..)| k == key) else {

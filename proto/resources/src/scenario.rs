@@ -60,7 +60,7 @@ pub(super) fn read(mut f: Fields<'_>, mistakes: &mut Mistakes) -> ScenarioSpec {
 
 /// The entries of a mapping whose keys the user chooses.
 fn children<'t>(f: &Fields<'t>, key: &str, mistakes: &mut Mistakes) -> Vec<(String, At<'t>)> {
-    let mut found = f.children(key);
+    let mut found = f.checked_children(key, mistakes);
     if found.len() > LIST_MAX {
         let message = format!("{} {key} are given", found.len());
         mistakes.add(&f.path_of(key), f.place(), message, format!("expected at most {LIST_MAX}"));

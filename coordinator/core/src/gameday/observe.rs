@@ -130,8 +130,9 @@ impl Observer<'_> {
         match verdict {
             Verdict::Down => self.note(Event::Down, seen, format!("{probe}: {votes}")),
             Verdict::Up => {
+                let named = format!("{probe}: ");
                 let was_down =
-                    timeline::entries(&self.day, Event::Down).any(|t| t.detail.starts_with(probe));
+                    timeline::entries(&self.day, Event::Down).any(|t| t.detail.starts_with(&named));
                 if !was_down {
                     return;
                 }
@@ -197,5 +198,23 @@ fn mark_recovered(progress: &mut ExpectationProgress, at: Moment) {
     if progress.fired_at_us != 0 {
         progress.recovered_at_us = at.at_us;
         progress.recovered_error_us = at.clock_error_us;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn probe_does_not_recover_from_the_outage_of_one_with_a_longer_name() {
+        let (plan, day) = Default::default();
+        let mut observer = Observer { now: 9, plan: &plan, probes: Default::default(), day };
+        observer.verdict("shop-api", Verdict::Down, Moment::exact(1), "2 of 3");
+
+        observer.verdict("shop", Verdict::Up, Moment::exact(2), "");
+        observer.verdict("shop-api", Verdict::Up, Moment::exact(3), "");
+
+        let recovered = timeline::entries(&observer.day, Event::Recovered).map(|t| &t.detail);
+        assert_eq!(recovered.collect::<Vec<_>>(), ["shop-api up"]);
     }
 }

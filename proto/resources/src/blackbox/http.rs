@@ -224,7 +224,7 @@ fn version(text: &str) -> Result<String, String> {
 fn http_headers(f: &mut Fields<'_>, mistakes: &mut Mistakes) -> Vec<(String, Secret)> {
     f.get("http_headers");
     let mut found = Vec::new();
-    for (name, at) in f.children("http_headers") {
+    for (name, at) in f.checked_children("http_headers", mistakes) {
         let Some(mut h) = at.fields(mistakes) else { continue };
         let given =
             [texts(&mut h, "values", mistakes), texts(&mut h, "secrets", mistakes)].concat();

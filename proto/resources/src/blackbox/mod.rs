@@ -106,7 +106,10 @@ fn config(documents: &[tree::Node], mistakes: &mut Mistakes) -> Config {
     }
     let Some(top) = documents.first() else { return config };
     if let Some(mut fields) = (At { path: String::new(), node: top }).fields(mistakes) {
-        let modules = fields.get("modules").map(|_| fields.children("modules")).unwrap_or_default();
+        let modules = fields
+            .get("modules")
+            .map(|_| fields.checked_children("modules", mistakes))
+            .unwrap_or_default();
         if modules.len() > MODULES_MAX {
             mistakes.add(
                 "modules",

@@ -192,8 +192,7 @@ pub(super) fn dns(f: &mut Fields<'_>, used: bool, mistakes: &mut Mistakes) -> Dn
     let tcp =
         f.choice("transport_protocol", &[("udp", false), ("tcp", true)], mistakes).unwrap_or(false);
     let over_tls = f.get("dns_over_tls");
-    let dns_over_tls =
-        over_tls.as_ref().is_some_and(|at| at.text(mistakes).as_deref() == Some("true"));
+    let dns_over_tls = over_tls.as_ref().and_then(|at| at.flag(mistakes)).unwrap_or(false);
     if let Some(at) = over_tls.filter(|_| dns_over_tls && !tcp) {
         mistakes.add(
             &at.path,

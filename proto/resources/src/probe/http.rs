@@ -210,7 +210,7 @@ fn texts(step: &HttpStep) -> impl Iterator<Item = &str> {
 
 fn captures(f: &mut Fields<'_>, at: &At<'_>, mistakes: &mut Mistakes) -> Vec<Capture> {
     let mut found = Vec::new();
-    let children = f.children("capture");
+    let children = f.checked_children("capture", mistakes);
     if children.len() > REQUESTS_MAX {
         mistakes.add(
             &at.path,

@@ -220,6 +220,10 @@ fn sequences() {
              header; or only matches, to search the body)"],
     );
     check(
+        &requests("  - {capture: [id]}"),
+        &["4:15: spec.http.requests[0].capture: is a list, expected a mapping"],
+    );
+    check(
         &requests("  - {capture: {a-b: {header: x}}}"),
         &["4:21: spec.http.requests[0].capture.a-b: invalid capture name \"a-b\" (expected \
              letters, digits and _)"],

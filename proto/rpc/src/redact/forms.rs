@@ -124,11 +124,14 @@ fn secrets_in(value: &str) -> Vec<String> {
 /// `services` in the path of a webhook, are left out. Otherwise they would be hidden everywhere in
 /// the log.
 fn of_url(rest: &str) -> Vec<String> {
-    let (authority, path) = rest.split_once('/').unwrap_or((rest, ""));
-    let user = authority.rsplit_once('@').map_or("", |(user, _)| user);
-    let parts = user.split(':').chain(path.split(['/', '?', '&', '=', '#']));
-    parts
-        .filter(|part| part.len() >= INNER_BYTES_MIN && !is_word(part))
+    let (authority, path) = rest.split_once(['/', '?', '#']).unwrap_or((rest, ""));
+    let credentials = authority.rsplit_once('@').map_or("", |(credentials, _)| credentials);
+    let (user, password) = credentials.split_once(':').unwrap_or((credentials, ""));
+    let others = std::iter::once(user).chain(path.split(['/', '?', '&', '=', '#']));
+    // A password is a secret even if it is a plain word.
+    std::iter::once(password)
+        .chain(others.filter(|part| !is_word(part)))
+        .filter(|part| part.len() >= INNER_BYTES_MIN)
         .take(INNER_MAX)
         .map(decoded)
         .collect()

@@ -141,6 +141,8 @@ fn parts_of_a_value_that_are_not_secret_stay() {
             "$.username is \"probe\", password: hunter2",
             "$.username is \"[secret]\", password: [secret]",
         ),
+        ("https://example.com?token=abc123XYZ", "bad token abc123XYZ", "bad token [secret]"),
+        ("http://probe:letmein@proxy:3128", "probe sent letmein", "probe sent [secret]"),
         ("session=deadbeef; theme=dark", "got deadbeef", "got [secret]"),
     ] {
         assert_eq!(hidden(secret, text), shown);
