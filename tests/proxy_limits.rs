@@ -2,7 +2,7 @@
 
 mod common;
 
-use std::io::{ErrorKind, Read, Write};
+use std::io::{self, ErrorKind, Read, Write};
 use std::net::{SocketAddr, TcpListener, TcpStream};
 
 use common::{Server, free_ports, probity, wait_for, with_open_files};
@@ -51,8 +51,11 @@ impl Setup {
     }
 
     /// Checks that a further client does not reach the upstream, while open connections work.
-    fn connect_beyond_the_limit(&self, (client, server): &mut (TcpStream, TcpStream)) -> TcpStream {
-        let late = TcpStream::connect(self.address).expect("the kernel accepts it");
+    fn connect_beyond_the_limit(
+        &self,
+        (client, server): &mut (TcpStream, TcpStream),
+    ) -> io::Result<TcpStream> {
+        let late = TcpStream::connect(self.address);
         // The proxy takes at least one turn for each exchange, so it has seen the new client.
         for _ in 0..3 {
             client.write_all(b"x").expect("writes");
@@ -87,7 +90,7 @@ fn client_waits_while_the_proxy_has_its_most_connections() {
     let late = setup.connect_beyond_the_limit(&mut open[0]);
     open.pop();
 
-    setup.assert_is_served(late);
+    setup.assert_is_served(late.expect("the kernel accepts it"));
 }
 
 #[test]
@@ -107,11 +110,13 @@ fn proxy_warns_and_recovers_when_it_has_too_few_file_descriptors() {
         drop(open);
 
         if is_one_free {
-            assert_eq!(late.read(&mut [0]).map_err(|e| e.kind()), Err(ErrorKind::ConnectionReset));
+            // The reset can arrive before `connect` returns.
+            let end = late.and_then(|mut late| late.read(&mut [0]));
+            assert_eq!(end.map_err(|e| e.kind()), Err(ErrorKind::ConnectionReset));
             wait_for("free descriptors", || (free() > 2).then_some(()));
-            late = TcpStream::connect(setup.address).expect("connects");
+            late = TcpStream::connect(setup.address);
         }
-        setup.assert_is_served(late);
+        setup.assert_is_served(late.expect("connects"));
         assert!(setup.proxy.log().contains("raise the limit of open"), "{}", setup.proxy.log());
     }
 }

@@ -102,7 +102,9 @@ fn fill_by_writing(file: File, bytes: u64) -> io::Result<Filled> {
         let ones = vec![1; WRITE_BYTES as usize];
         for done in (0..bytes).step_by(ones.len()) {
             let piece = &ones[..WRITE_BYTES.min(bytes - done) as usize];
-            if shared.upgrade().is_none_or(|file| file.write_all_at(piece, done).is_err()) {
+            let Some(file) = shared.upgrade() else { return };
+            if let Err(error) = file.write_all_at(piece, done) {
+                tracing::warn!(%error, written = done, asked = bytes, "stopped filling the disk");
                 return;
             }
         }

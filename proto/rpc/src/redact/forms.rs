@@ -124,8 +124,11 @@ fn secrets_in(value: &str) -> Vec<String> {
 /// `services` in the path of a webhook, are left out. Otherwise they would be hidden everywhere in
 /// the log.
 fn of_url(rest: &str) -> Vec<String> {
-    let (authority, path) = rest.split_once(['/', '?', '#']).unwrap_or((rest, ""));
-    let credentials = authority.rsplit_once('@').map_or("", |(credentials, _)| credentials);
+    // People write `?` and `#` in passwords without escaping them, and `@` in queries. So such text
+    // counts as both.
+    let before_path = rest.split_once('/').map_or(rest, |(before, _)| before);
+    let credentials = before_path.rsplit_once('@').map_or("", |(credentials, _)| credentials);
+    let path = rest.split_once(['/', '?', '#']).map_or("", |(_, path)| path);
     let (user, password) = credentials.split_once(':').unwrap_or((credentials, ""));
     let others = std::iter::once(user).chain(path.split(['/', '?', '&', '=', '#']));
     // A password is a secret even if it is a plain word.

@@ -143,6 +143,7 @@ fn parts_of_a_value_that_are_not_secret_stay() {
         ),
         ("https://example.com?token=abc123XYZ", "bad token abc123XYZ", "bad token [secret]"),
         ("http://probe:letmein@proxy:3128", "probe sent letmein", "probe sent [secret]"),
+        ("postgres://app:Winter24#x@db/main", "got Winter24#x", "got [secret]"),
         ("session=deadbeef; theme=dark", "got deadbeef", "got [secret]"),
     ] {
         assert_eq!(hidden(secret, text), shown);
