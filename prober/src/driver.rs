@@ -81,7 +81,7 @@ struct Driver {
     doubt: Arc<Notify>,
 }
 
-/// Runs a prober until `stop`. When this returns, all its results are on its disk.
+/// Runs a prober until `stop`. When this returns `Ok`, all of the prober's results are on disk.
 ///
 /// A thread of its own keeps the schedule. It hands out slots before they are due, so that runs
 /// start on time however busy the other threads are.

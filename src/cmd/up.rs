@@ -347,7 +347,7 @@ impl System {
     }
 }
 
-/// The window of a rule as it was written: "1m", not "60 s".
+/// Formats the window of a rule in the duration syntax of resources: "1m", not "60 s".
 fn window(rule: &Value, key: &str) -> String {
     probity_proto::units::format_duration((rule[key].as_f64().unwrap_or(0.0) * 1e6) as u64)
 }

@@ -36,7 +36,8 @@ use crate::worker::{LEASE, Order, Report, us};
 
 /// How often the thread of a connection checks whether its fault must end.
 const LOOK: Duration = Duration::from_millis(100);
-/// How long to wait for a client's question, or for a write to it. Clients ask at once.
+/// Timeout for each read from a client and each write to it. A client sends its request right after
+/// it connects.
 const QUESTION_TIMEOUT: Duration = Duration::from_secs(5);
 /// Limit for connected clients, whether they only ask or hold a fault. More are refused.
 const CLIENTS_MAX: usize = 64;

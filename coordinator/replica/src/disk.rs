@@ -30,7 +30,7 @@ const RETRY_TICKS: u64 = 20;
 /// The disk counts as free again when this many bytes can be written. They last for several
 /// seconds, so the member does not switch back and forth between full and free.
 const FREE_BYTES_MIN: usize = 1 << 20;
-/// A file is compacted when the used part is smaller than its size divided by this.
+/// A file is compacted only if it is at least this many times as large as the data in use.
 const COMPACT_RATIO: u64 = 2;
 /// Followers take turns to compact their files. This is the length of one turn, in log time.
 const TURN_US: i64 = 60_000_000;

@@ -268,8 +268,8 @@ impl IncrementalRead for Probes {
 }
 
 impl Current {
-    /// Continues with the probe's checks. Returns whether all of them were read, or enough for this
-    /// page.
+    /// Reads more of the probe's checks. Returns `true` once it has read all that this page needs,
+    /// and `false` if the time slice ends first.
     fn look(&mut self, state: &State, now_us: i64, with_checks: bool, turn: &TimeSlice) -> bool {
         let of_probe = [self.resource.namespace.as_str(), &self.resource.name];
         let (whole, prefix) = (key::joined(&of_probe), key::prefix(&of_probe));

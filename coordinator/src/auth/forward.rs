@@ -66,7 +66,7 @@ pub(crate) struct Sender {
     pub(crate) authorization: Option<String>,
 }
 
-/// Describes the client of a request for the leader.
+/// Collects the client's address and credentials, which are forwarded to the leader with a request.
 fn describe_client(link: &Link, authorization: Option<&str>) -> OnBehalfOf {
     let certificate = link.certified.as_ref().map(|c| ShownCertificate {
         name: c.name.clone(),

@@ -15,9 +15,9 @@ use std::time::{Duration, Instant};
 use nix::time::{ClockId, clock_gettime};
 use tokio::task::JoinHandle;
 
-/// The duration from which a poll is measured by the thread's processor time, because the thread
-/// may have been interrupted. Shorter polls are measured by elapsed time, which needs no system
-/// call.
+/// If a poll takes at least this long, the thread may have been interrupted. The elapsed time is
+/// then capped at the processor time that the thread used since the last reading. Shorter polls
+/// count their elapsed time, which needs no system call.
 const LONG_POLL: Duration = Duration::from_millis(1);
 
 thread_local! {
@@ -106,7 +106,7 @@ pub(crate) struct OwnWork {
 }
 
 impl OwnWork {
-    /// Counts the work of a connection that an earlier run opened, from now on.
+    /// Adds a reused connection to this attempt. Only its work after this call counts.
     pub(crate) fn include(&self, connection: &WorkClock) {
         let mut reused = self.reused.lock().unwrap_or_else(PoisonError::into_inner);
         let known = reused.iter().map(|(clock, _)| clock).chain([&self.clock]);

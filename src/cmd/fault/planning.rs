@@ -27,7 +27,7 @@ pub(super) enum Place {
 }
 
 impl Place {
-    /// Chooses the process. Only the injector can promise a supervised undo.
+    /// Chooses which process injects the fault. The undo class `supervised` requires the injector.
     fn choose(args: &FaultRunArgs, host: &Host, wish: &Wish) -> Result<Place, Problem> {
         let needs_injector =
             kind(&wish.kind).is_some_and(|kind| kind.undo == UndoClass::Supervised);

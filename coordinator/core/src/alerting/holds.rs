@@ -151,7 +151,7 @@ pub fn in_effect(state: &State, episode: &EpisodeRecord) -> Vec<Hold> {
     if is_held { of_episode(state, episode) } else { Vec::new() }
 }
 
-/// When the next hold begins or ends by itself.
+/// When the next silence ends. Maintenance windows call `recheck_holds` themselves.
 fn next_change_us(state: &State) -> Option<i64> {
     silences::next_end_us(state)
 }

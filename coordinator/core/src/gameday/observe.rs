@@ -44,7 +44,7 @@ pub(super) fn observe(state: &mut State) {
     }
 }
 
-/// A game day that reads facts.
+/// Records the facts of the current command in a copy of one running game day.
 struct Observer<'a> {
     now: i64,
     plan: &'a GameDayPlan,
