@@ -33,7 +33,7 @@ pub fn slos(site: &Site, slos: &List<Slo>, alerts: &List<Alert>, words: &str) ->
     let mut head = Head::new(Section::Slos, tone, "SLOs", sentence(&all));
     if all.is_empty() {
         head.more = html! {
-            "An SLO says how many runs may fail, and who is notified before too many do: "
+            "An SLO limits how many runs may fail, and alerts you before it is broken: "
             code { "probity explain slo" }
         };
     }
