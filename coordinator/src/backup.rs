@@ -8,11 +8,11 @@ use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 
 use probity_proto::v1::{BackupHeader, BackupPart, MemberRecord};
-use probity_replica::{BackupError, Checked, StoreFile};
+use probity_replica::{BackupError, Checked, Medium};
 use prost::Message;
 
 use crate::config::CoordinatorConfig;
-use crate::node::disk::DataFile;
+use crate::node::disk::DataFiles;
 
 const MAGIC: &[u8] = b"probity backup 1\n";
 /// The largest part that is read. A written part has half a MiB of rows, plus its last row.
@@ -211,11 +211,11 @@ pub fn restore(path: &Path, config: &CoordinatorConfig) -> Result<Restored, File
     // The store gets its final name only when it is complete. An interrupted restore therefore
     // leaves no store that a coordinator would start with.
     let (partial, store) = (dir.join("coordinator.redb.partial"), dir.join("coordinator.redb"));
-    let db = DataFile::new(&partial)
+    let files = DataFiles::new(&partial)
         .open()
         .map_err(|source| FileError::Store { path: dir.clone(), source })?;
     let header = checked
-        .restore(db, &cluster_id, member)
+        .restore(files, &cluster_id, member, rand::random())
         .map_err(|source| FileError::Content { path: path.to_owned(), source })?;
     std::fs::rename(&partial, &store).map_err(io)?;
     File::open(dir).and_then(|d| d.sync_all()).map_err(io)?;

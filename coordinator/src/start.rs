@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use probity_core::COMMAND_VERSION;
 use probity_proto::v1::*;
-use probity_replica::{Config, Fatal, OpenError, Replica, StoreFile};
+use probity_replica::{Config, Fatal, Medium, OpenError, Replica};
 use probity_rpc::access::Role;
 use probity_rpc::tls::TlsError;
 use probity_server::connections::Connections;
@@ -40,7 +40,7 @@ use crate::members::upkeep;
 use crate::node::Peers;
 use crate::node::clock::ClusterClock;
 use crate::node::commit_trace::ApplyTimes;
-use crate::node::disk::{DataFile, SyncTimes, create_store};
+use crate::node::disk::{DataFiles, SyncTimes, create_store};
 use crate::node::driver::{Channels, ReplicaThread};
 use crate::node::fleet_memory::FleetMemory;
 use crate::node::history_files::HistoryFiles;
@@ -65,6 +65,9 @@ pub enum StartError {
     /// Another process uses the data directory.
     #[error("the data directory {} is in use by another process", .0.display())]
     InUse(PathBuf),
+    /// The disk has no space for the writes of a start.
+    #[error("the disk of {} is full; free some space, and start again", .0.display())]
+    DiskFull(PathBuf),
     /// The file cannot be opened as a store.
     #[error(
         "cannot open {}; it is left as it is (with several members: start this one with an empty \
@@ -171,15 +174,18 @@ fn open(config: &CoordinatorConfig) -> Result<(Replica, SyncTimes), StartError> 
 }
 
 fn open_file(dir: &Path, path: &Path) -> Result<(Replica, SyncTimes), StartError> {
-    let mut file = DataFile::new(path);
-    let db = create_store(path).and_then(|()| file.open()).map_err(|source| match source {
+    let mut medium = DataFiles::new(path);
+    let files = create_store(path).and_then(|()| medium.open()).map_err(|source| match source {
         redb::DatabaseError::DatabaseAlreadyOpen => StartError::InUse(dir.to_owned()),
         source => StartError::Open { path: path.to_owned(), source },
     })?;
-    let times = file.times.clone();
+    let times = medium.times.clone();
     let replica_config =
         Config { new_id: new_member_id(), command_version: command_version(), ..Config::default() };
-    Ok((Replica::open_on(replica_config, db, Box::new(file), rand::random())?, times))
+    match Replica::open_on(replica_config, files, Box::new(medium), rand::random()) {
+        Err(error) if error.is_disk_full() => Err(StartError::DiskFull(dir.to_owned())),
+        opened => Ok((opened?, times)),
+    }
 }
 
 /// Starts a coordinator. It runs until `stop` is cancelled.

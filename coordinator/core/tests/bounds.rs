@@ -30,7 +30,7 @@ const ELSEWHERE: [(&str, &str); 8] = [
     ("fleet_change.left", "the probers that there are"),
     ("fleet_change.sickness", "the probers that there are"),
     ("fault_reports.reports", "a coordinator reports one at a time"),
-    ("effects_done.done", "the deliveries under path"),
+    ("effects_done.done", "the deliveries under way"),
 ];
 
 fn command_descriptor() -> MessageDescriptor {

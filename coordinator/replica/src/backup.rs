@@ -14,7 +14,7 @@ use crate::disk::is_full;
 use crate::interface::{Identity, Outputs};
 use crate::node::Replica;
 use crate::state_chunks::{self, Loader, PieceError};
-use crate::store::{OpenError, Store, read_piece};
+use crate::store::{OpenError, Store, StoreFiles, read_piece};
 
 /// A backup that is being read.
 #[derive(Debug)]
@@ -180,12 +180,14 @@ impl Checked {
         Ok((header, self.loader.rows()))
     }
 
-    /// Writes the backup to a new store, as a cluster whose only member is `member`.
+    /// Writes the backup to a new store, as a cluster whose only member is `member`. The new store
+    /// tags its log with the number `random`.
     pub fn restore(
         self,
-        db: redb::Database,
+        files: StoreFiles,
         cluster_id: &str,
         member: MemberRecord,
+        random: u64,
     ) -> Result<BackupHeader, BackupError> {
         let header = self.whole()?.0.clone();
         let id = member.id;
@@ -194,7 +196,7 @@ impl Checked {
             .map_err(|refused| BackupError::Refused(refused.message))?;
         let pieces = state_chunks::of_whole(&mut state);
         let position = (header.index + INDEX_JUMP, header.term + 1);
-        let (mut store, _) = Store::open(db, id)?;
+        let (mut store, _) = Store::open(files, id, random)?;
         if store.identity != (Identity { id, cluster_id: String::new() }) {
             return Err(BackupError::Refused("the store is not empty".to_owned()));
         }

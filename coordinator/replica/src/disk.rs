@@ -14,27 +14,27 @@
 use crate::Fatal;
 use crate::interface::{Input, Outputs, Reply, Role, Status};
 use crate::node::Replica;
-use crate::store::{OpenError, Store};
+use crate::store::{OpenError, Store, StoreFiles, is_disk_full};
 
-/// The store file of a member, which may have to be opened again.
-pub trait StoreFile: Send {
-    /// Opens the file. A failed sync must not return an error of kind `StorageFull` or
+/// The place where a member keeps its files, such as a data directory.
+pub trait Medium: Send {
+    /// Opens the files. A failed sync must not return an error of kind `StorageFull` or
     /// `QuotaExceeded`, because these kinds mean that nothing was written.
-    fn open(&mut self) -> Result<redb::Database, redb::DatabaseError>;
-    /// The size of the file in bytes.
+    fn open(&mut self) -> Result<StoreFiles, redb::DatabaseError>;
+    /// The size of the redb file in bytes.
     fn bytes(&self) -> u64;
 }
 
 /// How many ticks to wait before checking a full disk again.
 const RETRY_TICKS: u64 = 20;
-/// The disk counts as free again when this many bytes can be written. They last for several
-/// seconds, so the member does not switch back and forth between full and free.
+/// The disk counts as free again when this many bytes can be written. That is enough space for
+/// several seconds, so the member does not flap between full and free.
 const FREE_BYTES_MIN: usize = 1 << 20;
 /// A file is compacted only if it is at least this many times as large as the data in use.
 const COMPACT_RATIO: u64 = 2;
 /// Followers take turns to compact their files. This is the length of one turn, in log time.
 const TURN_US: i64 = 60_000_000;
-/// The number of ticks between two checks whether it is this follower's turn to compact.
+/// How often a follower checks whether it is its turn to compact, in ticks.
 const CHECK_TURN_TICKS: u64 = 100;
 
 /// The state that a member keeps while its disk is full.
@@ -45,34 +45,31 @@ pub(crate) struct Full {
 
 /// Whether the error means that nothing was written because the disk is full.
 pub(crate) fn is_full(error: &Fatal) -> bool {
-    use std::io::ErrorKind::{QuotaExceeded, StorageFull};
-    let Fatal::Store(redb::Error::Io(e)) = error else { return false };
-    matches!(e.kind(), StorageFull | QuotaExceeded)
+    matches!(error, Fatal::Store(error) if is_disk_full(error))
 }
 
 impl Replica {
-    /// Opens a member with a `medium` through which it can reopen its store file. Such a member
-    /// survives a full disk and compacts its file.
+    /// Opens a member with a `medium` through which it can reopen its files. Such a member
+    /// survives a full disk and compacts its redb file.
     pub fn open_on(
         config: crate::Config,
-        db: redb::Database,
-        medium: Box<dyn StoreFile>,
+        mut files: StoreFiles,
+        mut medium: Box<dyn Medium>,
         incarnation: u64,
     ) -> Result<Replica, OpenError> {
-        let mut db = db;
-        let mut medium = medium;
         if medium.bytes() >= config.compact_bytes_min
-            && let Err(error) = compact_if_wasteful(&mut db, medium.bytes()).map_err(Fatal::Store)
+            && let Err(error) =
+                compact_if_wasteful(&mut files.state, medium.bytes()).map_err(Fatal::Store)
         {
             // A full disk only postpones the compaction. redb does not use a file after an error,
             // so the file is opened again.
             if !is_full(&error) {
                 return Err(OpenError::Compaction(error.into()));
             }
-            drop(db);
-            db = medium.open().map_err(|e| OpenError::Store(e.into()))?;
+            drop(files);
+            files = medium.open().map_err(|e| OpenError::Store(e.into()))?;
         }
-        let mut replica = Replica::open(config, db, incarnation)?;
+        let mut replica = Replica::open(config, files, incarnation)?;
         replica.medium = Some(medium);
         Ok(replica)
     }
@@ -137,12 +134,12 @@ impl Replica {
         Ok(())
     }
 
-    /// Opens the file again if there is enough space.
+    /// Opens the files again if there is enough space.
     fn reopen_if_free(&mut self, out: &mut Outputs) -> Result<(), Fatal> {
         let Some(medium) = &mut self.medium else { return Ok(()) };
         // A backup that is still being read keeps the file open. The next check tries again.
-        let Ok(db) = medium.open() else { return Ok(()) };
-        if !Store::has_room(&db, FREE_BYTES_MIN) {
+        let Ok(files) = medium.open() else { return Ok(()) };
+        if !files.have_room(FREE_BYTES_MIN) {
             return Ok(());
         }
         let applied = self.applied;
@@ -153,7 +150,10 @@ impl Replica {
                 "the store cannot be opened again after the disk was full: {e}"
             )),
         };
-        let (store, state) = Store::open(db, self.config.new_id).map_err(fatal)?;
+        let (store, state) = match Store::open(files, self.config.new_id, self.incarnation) {
+            Err(error) if error.is_disk_full() => return Ok(()),
+            opened => opened.map_err(fatal)?,
+        };
         self.incarnation = self.incarnation.wrapping_add(1);
         self.unformed = Some(store);
         self.state = state;

@@ -16,12 +16,12 @@ use raft::{RawNode, StateRole, eraftpb};
 use crate::Fatal;
 use crate::apply_job::Beside;
 use crate::clock_check::{ClockQuorum, HostTime};
-use crate::disk::{Full, StoreFile, is_full};
+use crate::disk::{Full, Medium, is_full};
 use crate::interface::{Config, Input, Outputs, Reply};
 use crate::segments::Segments;
 use crate::slow_disk::Disks;
 use crate::snapshot::SnapshotDownload;
-use crate::store::{OpenError, Store};
+use crate::store::{OpenError, Store, StoreFiles};
 use crate::validate_message::{Claim, TermLimiter};
 
 /// Approximate size limit for the entries in one message.
@@ -85,9 +85,9 @@ pub struct Replica {
     snapshots_made: u64,
     /// The files of the history.
     segments: Option<Segments>,
-    /// The store's file, which is opened again after the disk was full. If this is `None`, a full
+    /// Opens the store's files again after the disk was full. If this is `None`, a full
     /// disk stops the member like any other error.
-    pub(crate) medium: Option<Box<dyn StoreFile>>,
+    pub(crate) medium: Option<Box<dyn Medium>>,
     /// Set while the disk is full. Raft does not run then.
     pub(crate) full: Option<Full>,
     pub(crate) compactions: u64,
@@ -121,13 +121,10 @@ impl std::fmt::Debug for Replica {
 
 impl Replica {
     /// Opens a member on its store. `incarnation` must be a number that no other run of any member
-    /// has used. It identifies the proposals of this run in the log.
-    pub fn open(
-        config: Config,
-        db: redb::Database,
-        incarnation: u64,
-    ) -> Result<Replica, OpenError> {
-        let (store, state) = Store::open(db, config.new_id)?;
+    /// has used. It identifies the proposals of this run in the log. In production it must be
+    /// random.
+    pub fn open(config: Config, files: StoreFiles, incarnation: u64) -> Result<Replica, OpenError> {
+        let (store, state) = Store::open(files, config.new_id, incarnation)?;
         let (cluster, build) = (state.meta().version, config.command_version);
         if cluster > build {
             return Err(OpenError::Version { cluster, build });

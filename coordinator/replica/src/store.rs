@@ -1,13 +1,15 @@
-//! The store of a member: log, vote and state in one redb file. The newest part of the log is also
-//! in memory.
+//! The store of a member: its state in a redb file, and its log and vote in two log files
+//! (`log_files.rs`). The log is also in memory.
 //!
 //! Every value carries a crc32c, because redb checks its pages on repair but not on reads. A
 //! damaged page could also make whole rows disappear, which no checksum would show. So loading also
-//! verifies the stored state hash, compares the number of log rows with redb's own count, and
-//! checks that every piece of the state exists.
+//! verifies the stored state hash, and checks that every piece of the state exists.
 
 mod errors;
+mod files;
 mod load;
+mod log_files;
+mod migrate;
 mod raft_storage;
 mod tables;
 
@@ -20,10 +22,15 @@ use prost::Message;
 use raft::eraftpb;
 use redb::{Database, ReadableDatabase};
 
+pub(crate) use errors::is_disk_full;
 pub use errors::{FormError, OpenError};
+pub use files::StoreFiles;
+use log_files::LogFiles;
+pub use log_files::{LOG_FILE_NAMES, LogFile};
 pub(crate) use tables::read_piece;
-use tables::{LOG, META, PIECES, error, seal};
+use tables::{LogPlace, META, PIECES, error, seal};
 
+use crate::convert;
 use crate::interface::Identity;
 use crate::log::Log;
 use crate::snapshot::SnapshotSource;
@@ -32,11 +39,12 @@ use crate::state_chunks::Pieces;
 /// Maximum number of obsolete pieces that one write deletes.
 const DROPPED_AT_ONCE: u64 = 16;
 
-/// Index and term of the position at which every log begins. Because it is not 0, new members have
-/// to start from a snapshot, and a snapshot is where they learn who votes.
+/// The index and term at which every log begins. Starting above index 0 forces a new member to
+/// fetch a snapshot first. The new member needs the snapshot to learn which members vote.
 const FORMED_AT: (u64, u64) = (1, 1);
 
-/// The metadata that completes a round of pieces.
+/// The metadata that completes a round (one write of the state). It is stored with the round's last
+/// piece. Without it, the round is not valid.
 #[derive(Debug)]
 pub(crate) struct RoundEnd {
     /// The index of the entry at which the round began. The pieces hold the state after this entry.
@@ -51,40 +59,49 @@ pub(crate) struct RoundEnd {
     pub(crate) keep_from: u64,
 }
 
-/// The open store: the file, and the newest part of the log in memory.
+/// The open store: its files, and the log in memory.
 #[derive(Debug)]
 pub(crate) struct Store {
     db: Database,
+    log_files: LogFiles,
     pub(crate) identity: Identity,
     hard_state: eraftpb::HardState,
     pub(crate) conf_state: ConfStateRecord,
     /// How this member's group was formed. `None` if the member joined later or was restored.
     pub(crate) formation: Option<Formation>,
     pub(crate) log: Log,
-    /// The index that the state rows on the disk belong to.
+    /// The index of the last log entry whose changes are in the state on the disk.
     pub(crate) flushed: u64,
-    /// The hash of those rows, or `None` in a new store that has not written its state yet.
+    /// The hash of the state rows on the disk, or `None` in a new store that has not written its
+    /// state yet.
     state_hash: Option<u64>,
     pub(crate) pieces: Pieces,
-    /// The number of the next piece. Pieces of an incomplete round count, too.
+    /// The number that the next written piece gets. Pieces of an incomplete round use up numbers,
+    /// too.
     next_piece: u64,
-    /// How many bytes the incomplete round has so far.
+    /// The number of bytes that the current round has written so far.
     round_bytes: u64,
     /// The number of the oldest piece that is still on the disk.
     first_piece: u64,
     /// The checksums of all pieces from the oldest valid one to the newest.
     crcs: VecDeque<u32>,
-    /// The snapshot that followers pull, while one of them needs it.
+    /// The snapshot that followers pull. It is kept only while a follower needs it.
     pub(crate) source: Option<SnapshotSource>,
     /// raft has asked for a snapshot that does not exist yet.
     pub(crate) snapshot_wanted: std::cell::Cell<bool>,
 }
 
 impl Store {
-    /// Opens a store. A new store gets the id `new_id`.
-    pub(crate) fn open(db: Database, new_id: u64) -> Result<(Store, State), OpenError> {
+    /// Opens a store. If the store is new, `new_id` becomes the member's id, and `random` becomes
+    /// the first of the tags that mark valid records in the log files.
+    pub(crate) fn open(
+        files: StoreFiles,
+        new_id: u64,
+        random: u64,
+    ) -> Result<(Store, State), OpenError> {
         let mut store = Store {
-            db,
+            db: files.state,
+            log_files: LogFiles::new(files.log, random),
             identity: Identity { id: new_id, cluster_id: String::new() },
             hard_state: eraftpb::HardState::default(),
             conf_state: ConfStateRecord::default(),
@@ -100,12 +117,15 @@ impl Store {
             source: None,
             snapshot_wanted: std::cell::Cell::new(false),
         };
-        let mut state = State::new();
-        if store.load_meta()? {
-            store.load_log()?;
-            state = store.load_state()?;
-        } else {
-            store.write_identity().map_err(OpenError::Store)?;
+        let Some(place) = store.load_meta()? else {
+            store.log_files.create().map_err(redb::Error::Io)?;
+            store.store_cluster_id("")?;
+            return Ok((store, State::new()));
+        };
+        store.load_log(place)?;
+        let state = store.load_state()?;
+        if place == LogPlace::Table {
+            store.move_log_to_files()?;
         }
         Ok((store, state))
     }
@@ -119,9 +139,9 @@ impl Store {
 
     /// Runs a write transaction.
     ///
-    /// With quick repair, a start after a crash does not have to scan the whole file, but each
-    /// commit needs a second sync. Callers wait for commits of the log, so those commits do not use
-    /// quick repair. redb is crash-safe either way.
+    /// With `quick_repair`, redb does not have to scan the whole file after a crash, but the commit
+    /// needs a second sync. So when the state is written in pieces, only the last piece uses quick
+    /// repair. redb is crash-safe either way.
     fn transaction(
         &self,
         quick_repair: bool,
@@ -129,9 +149,6 @@ impl Store {
     ) -> Result<(), redb::Error> {
         let mut txn = self.db.begin_write().map_err(error)?;
         txn.set_quick_repair(quick_repair);
-        if bugs::is_active(Bug::LogNotSynced) && !quick_repair {
-            let _ = txn.set_durability(redb::Durability::None);
-        }
         write(&txn)?;
         txn.commit().map_err(error)
     }
@@ -146,8 +163,18 @@ impl Store {
         Ok(())
     }
 
-    fn write_identity(&self) -> Result<(), redb::Error> {
-        self.commit(|txn| self.put_identity(txn, &self.identity.cluster_id))
+    /// Writes raft's hard state, the position after which the log begins, and `extent`, which says
+    /// how much of the log files is in use. These values must be written together. After a restart,
+    /// only log records beyond `extent` count as newer than this hard state and replace it.
+    fn put_log(
+        txn: &redb::WriteTransaction,
+        hard_state: &eraftpb::HardState,
+        (index, term): (u64, u64),
+        extent: LogFilesRecord,
+    ) -> Result<(), redb::Error> {
+        Self::put_meta(txn, "hard_state", hard_state_record(hard_state).encode_to_vec())?;
+        Self::put_meta(txn, "log_start", position(index, term))?;
+        Self::put_meta(txn, "log_files", extent.encode_to_vec())
     }
 
     /// Writes the identity and an empty state.
@@ -163,8 +190,7 @@ impl Store {
         };
         let (index, term) = self.log.truncated;
         Self::put_meta(txn, "identity", record.encode_to_vec())?;
-        Self::put_meta(txn, "hard_state", hard_state_record(&self.hard_state).encode_to_vec())?;
-        Self::put_meta(txn, "truncated", position(index, term))?;
+        Self::put_log(txn, &self.hard_state, self.log.truncated, self.log_files.extent())?;
         Self::put_meta(txn, "flushed", position(index, term))?;
         Self::put_meta(txn, "pieces", self.pieces.to_record().encode_to_vec())?;
         Self::put_meta(txn, "conf_state", self.conf_state.encode_to_vec())
@@ -186,9 +212,9 @@ impl Store {
         self.crcs.clear();
         self.source = None;
         self.snapshot_wanted.set(false);
+        self.log_files.set_extent(self.log_files.emptied());
         self.commit(|txn| {
             txn.delete_table(PIECES).map_err(error)?;
-            txn.delete_table(LOG).map_err(error)?;
             txn.open_table(META).map_err(error)?.remove("state_hash").map_err(error)?;
             Self::put_meta(txn, "formation", formation.encode_to_vec())?;
             self.put_identity(txn, &formation.cluster_id)
@@ -206,8 +232,8 @@ impl Store {
         Ok(())
     }
 
-    /// Prepares this member to join an existing group. The leader's snapshot brings everything
-    /// else.
+    /// Prepares this member to join an existing group. Stores only the cluster id, because all
+    /// other data arrives with the leader's snapshot.
     pub(crate) fn join(&mut self, cluster_id: &str) -> Result<(), redb::Error> {
         self.store_cluster_id(cluster_id)
     }
@@ -217,32 +243,13 @@ impl Store {
         &mut self.db
     }
 
-    /// Whether the disk has space for `bytes` more bytes. To find out, this function writes that
-    /// many bytes and removes them again.
-    pub(crate) fn has_room(db: &Database, bytes: usize) -> bool {
-        let write = |value: Option<Vec<u8>>| -> Result<(), redb::Error> {
-            let mut txn = db.begin_write().map_err(error)?;
-            txn.set_quick_repair(true);
-            {
-                let mut meta = txn.open_table(META).map_err(error)?;
-                match value {
-                    Some(value) => drop(meta.insert("room", value.as_slice()).map_err(error)?),
-                    None => drop(meta.remove("room").map_err(error)?),
-                }
-            }
-            txn.commit().map_err(error)
-        };
-        // Do not write zeros: some file systems store them without using space.
-        write(Some(vec![0xa5; bytes])).and_then(|()| write(None)).is_ok()
-    }
-
     /// Begins a read transaction, which sees the store as it is now.
     pub(crate) fn read(&self) -> Result<redb::ReadTransaction, redb::Error> {
         self.db.begin_read().map_err(error)
     }
 
-    /// Makes this member the only one of a new group, with the state in `pieces` and a log that
-    /// begins after `position`.
+    /// Creates a new group with this member as its only member. The state comes from `pieces`, and
+    /// the log begins after `position`.
     pub(crate) fn restore(
         &mut self,
         cluster_id: &str,
@@ -266,7 +273,8 @@ impl Store {
         self.store_cluster_id(cluster_id)
     }
 
-    /// Whether an id belongs to the group in any role, also during a change.
+    /// Whether `id` is a voter or a learner of the group. During a membership change, both the old
+    /// and the new voters count.
     pub(crate) fn is_member(&self, id: u64) -> bool {
         let c = &self.conf_state;
         [&c.voters, &c.learners, &c.voters_outgoing, &c.learners_next]
@@ -279,12 +287,12 @@ impl Store {
         self.conf_state.voters.is_empty()
     }
 
-    /// Writes the entries and the hard state of one `Ready` in one transaction.
+    /// Writes the entries and the hard state of one `Ready` as one record.
     ///
     /// If only the commit index has changed, nothing is written, because the index can be recovered
-    /// from the logs of a majority. The index is written together with entries, though. After a
-    /// restart, a member must know which changes of members in its log are committed, or it would
-    /// stand for election in the old group.
+    /// from the logs of a majority. But every record with entries includes the commit index, so
+    /// that a restarted member knows which membership changes in its log are committed. Otherwise
+    /// the member would stand for election with an outdated set of voters.
     pub(crate) fn append(
         &mut self,
         entries: Vec<eraftpb::Entry>,
@@ -297,27 +305,14 @@ impl Store {
             self.hard_state = hard_state;
             return Ok(());
         }
-        let mut writing = self.log.plan_write(&entries);
-        writing.inserted.iter_mut().for_each(|(_, bytes)| seal(bytes));
-        self.transaction(false, |txn| {
-            if !entries.is_empty() {
-                let mut log = txn.open_table(LOG).map_err(error)?;
-                for row in &writing.useless {
-                    log.remove(row).map_err(error)?;
-                }
-                for (row, bytes) in &writing.inserted {
-                    log.insert(row, bytes.as_slice()).map_err(error)?;
-                }
-            }
-            Self::put_meta(txn, "hard_state", hard_state_record(&hard_state).encode_to_vec())
-        })?;
-        self.log.apply_write(writing, entries);
+        self.log_files.append(&log_record(&entries, &hard_state))?;
+        self.log.append(entries);
         self.hard_state = hard_state;
         Ok(())
     }
 
-    /// Sets the commit index in memory. It reaches the disk with the next entries, or at the end of
-    /// a round of pieces.
+    /// Sets the commit index in memory. The index reaches the disk with the next log entries, or
+    /// when the next write of the state completes.
     pub(crate) fn set_commit(&mut self, commit: u64) {
         self.hard_state.commit = commit;
     }
@@ -340,6 +335,10 @@ impl Store {
         let cut = end.map_or(0, |end| end.keep_from.saturating_sub(1).min(end.index));
         let cut =
             self.log.term_of(cut).filter(|_| cut > self.log.truncated.0).map(|term| (cut, term));
+        let extent = match cut {
+            Some((cut, _)) => self.log_files.truncated(cut, self.log.last().0),
+            None => self.log_files.extent(),
+        };
         self.transaction(end.is_some(), |txn| {
             let mut table = txn.open_table(PIECES).map_err(error)?;
             if length > 0 {
@@ -351,19 +350,11 @@ impl Store {
                 table.remove(number).map_err(error)?;
             }
             let Some(end) = end else { return Ok(()) };
-            Self::put_meta(txn, "hard_state", hard_state_record(&self.hard_state).encode_to_vec())?;
             Self::put_meta(txn, "conf_state", end.conf_state.encode_to_vec())?;
             Self::put_meta(txn, "flushed", position(end.index, end.term))?;
             Self::put_meta(txn, "state_hash", end.state_hash.to_le_bytes().to_vec())?;
             Self::put_meta(txn, "pieces", pieces.to_record().encode_to_vec())?;
-            if let Some((cut, term)) = cut {
-                let mut log = txn.open_table(LOG).map_err(error)?;
-                for row in self.log.removed(cut) {
-                    log.remove(row).map_err(error)?;
-                }
-                Self::put_meta(txn, "truncated", position(cut, term))?;
-            }
-            Ok(())
+            Self::put_log(txn, &self.hard_state, cut.unwrap_or(self.log.truncated), extent)
         })?;
         self.next_piece = to;
         self.crcs.extend((length > 0).then_some(crc));
@@ -375,14 +366,15 @@ impl Store {
         self.pieces = pieces;
         self.flushed = end.index;
         self.state_hash = Some(end.state_hash);
+        self.log_files.set_extent(extent);
         if let Some(cut) = cut {
             self.log.truncate_front(cut);
         }
         Ok(())
     }
 
-    /// Returns the state hash as of `flushed`. Before the first round it is 0, which is the hash of
-    /// a new state.
+    /// Returns the hash of the state on the disk, as of the log index `flushed`. Before the state
+    /// is first written, returns 0, which is the hash of a new state.
     pub(crate) fn state_hash(&self) -> u64 {
         self.state_hash.unwrap_or_default()
     }
@@ -405,11 +397,9 @@ impl Store {
         pieces: Vec<Vec<u8>>,
         hard_state: &eraftpb::HardState,
     ) -> Result<(), redb::Error> {
-        let record = HardStateRecord {
-            term: hard_state.term,
-            vote: hard_state.vote,
-            commit: hard_state.commit.max(manifest.index),
-        };
+        let commit = hard_state.commit.max(manifest.index);
+        let hard_state = eraftpb::HardState { commit, ..hard_state.clone() };
+        let extent = self.log_files.emptied();
         let conf = if bugs::is_active(Bug::SnapshotWithoutConfState) {
             self.conf_state.clone()
         } else {
@@ -420,22 +410,19 @@ impl Store {
         let crcs = pieces.iter().map(|p| crc32c::crc32c(p)).collect();
         self.commit(|txn| {
             txn.delete_table(PIECES).map_err(error)?;
-            txn.delete_table(LOG).map_err(error)?;
             let mut table = txn.open_table(PIECES).map_err(error)?;
             for (number, mut piece) in (0..).zip(pieces) {
                 seal(&mut piece);
                 table.insert(number, piece.as_slice()).map_err(error)?;
             }
-            Self::put_meta(txn, "hard_state", record.encode_to_vec())?;
+            Self::put_log(txn, &hard_state, (manifest.index, manifest.term), extent)?;
             Self::put_meta(txn, "conf_state", conf.encode_to_vec())?;
-            Self::put_meta(txn, "truncated", position(manifest.index, manifest.term))?;
             Self::put_meta(txn, "flushed", position(manifest.index, manifest.term))?;
             Self::put_meta(txn, "pieces", live.to_record().encode_to_vec())?;
             Self::put_meta(txn, "state_hash", manifest.state_hash.to_le_bytes().to_vec())
         })?;
-        self.hard_state.term = record.term;
-        self.hard_state.vote = record.vote;
-        self.hard_state.commit = record.commit;
+        self.hard_state = hard_state;
+        self.log_files.set_extent(extent);
         self.conf_state = conf;
         self.log = Log::after((manifest.index, manifest.term));
         self.flushed = manifest.index;
@@ -454,6 +441,16 @@ impl Store {
 fn hard_state_record(hs: &eraftpb::HardState) -> HardStateRecord {
     let vote = if bugs::is_active(Bug::VoteNotPersisted) { 0 } else { hs.vote };
     HardStateRecord { term: hs.term, vote, commit: hs.commit }
+}
+
+fn log_record<'e>(
+    entries: impl IntoIterator<Item = &'e eraftpb::Entry>,
+    hard_state: &eraftpb::HardState,
+) -> RaftEntries {
+    RaftEntries {
+        entries: entries.into_iter().cloned().map(convert::from_entry).collect(),
+        hard_state: Some(hard_state_record(hard_state)),
+    }
 }
 
 fn position(index: u64, term: u64) -> Vec<u8> {

@@ -135,9 +135,8 @@ fn a_backup_becomes_another_cluster_that_begins_halted() {
     let at = net.member(leader).status().applied;
     let checked = check(parts(backup)).expect("whole");
     let disk = Disk::default();
-    let open =
-        |disk: &Disk| redb::Builder::new().create_with_backend(disk.clone()).expect("a store");
-    let header = checked.restore(open(&disk), "another", record(77, "n1")).expect("restored");
+    let open = |disk: &Disk| disk.files().expect("a store");
+    let header = checked.restore(open(&disk), "another", record(77, "n1"), 1).expect("restored");
     assert_eq!(header.index, at);
 
     let mut fresh = Net::empty(Config::default());
@@ -166,7 +165,7 @@ fn a_backup_becomes_another_cluster_that_begins_halted() {
             .expect("whole");
     assert!(
         again
-            .restore(open(&disk.copy()), "third", record(77, "n1"))
+            .restore(open(&disk.copy()), "third", record(77, "n1"), 1)
             .expect_err("not empty")
             .to_string()
             .contains("not empty")
@@ -175,8 +174,8 @@ fn a_backup_becomes_another_cluster_that_begins_halted() {
 
 #[test]
 fn a_member_without_a_cluster_has_nothing_to_back_up() {
-    let db = redb::Builder::new().create_with_backend(Disk::default()).expect("a store");
-    let mut replica = Replica::open(Config::default(), db, 1).expect("it opens");
+    let files = Disk::default().files().expect("a store");
+    let mut replica = Replica::open(Config::default(), files, 1).expect("it opens");
     assert!(replica.backup().is_err());
 }
 

@@ -1,11 +1,11 @@
-//! Tests members whose disk is full, broken or damaged, and the compaction of their files.
+//! Tests members whose disk is full or broken, and the compaction of their files.
 
 mod common;
 
 use common::*;
 use probity_proto::v1::command::Op;
 use probity_proto::v1::*;
-use probity_replica::{Config, Fatal, HandoverReason, Input, Reply, Role};
+use probity_replica::{Config, Fatal, HandoverReason, Input, Medium, Reply, Role};
 use prost::Message;
 
 fn reasons(net: &Net, id: u64) -> String {
@@ -64,6 +64,19 @@ fn follower_with_a_full_disk_does_not_disturb_the_others() {
         !net.member(follower).disk_full() && reasons(net, follower) == "299"
     });
     net.assert_equal();
+}
+
+#[test]
+fn member_stays_out_while_only_its_redb_file_has_free_space() {
+    let mut net = Net::on_media(&[1, 2, 3]);
+    fill_and_empty(&mut net);
+    let follower = (1..=3).find(|id| net.leader() != Some(*id)).expect("a follower");
+    // This entry is larger than the unused end of any log file.
+    net.disks[&follower].limit(net.disks[&follower].len());
+    net.write(&"x".repeat(3 << 20));
+    net.isolate(follower, true);
+    net.ticks(100);
+    assert!(net.member(follower).disk_full(), "the log still cannot grow");
 }
 
 #[test]
@@ -179,62 +192,6 @@ fn restarted_member_knows_its_commit_index() {
     assert!(status.commit >= committed - 1, "{} of {committed}", status.commit);
 }
 
-/// Changes the file of a member that does not run.
-fn tamper(net: &Net, id: u64, change: impl FnOnce(&redb::WriteTransaction)) {
-    let db = redb::Builder::new().create_with_backend(net.disks[&id].clone()).expect("it opens");
-    let txn = db.begin_write().expect("begun");
-    change(&txn);
-    txn.commit().expect("committed");
-}
-
-#[test]
-fn store_with_missing_data_is_refused_at_the_start() {
-    const PIECES: redb::TableDefinition<'_, u64, &[u8]> = redb::TableDefinition::new("pieces");
-    const LOG: redb::TableDefinition<'_, u64, &[u8]> = redb::TableDefinition::new("log");
-    const META: redb::TableDefinition<'_, &str, &[u8]> = redb::TableDefinition::new("meta");
-    type Change = fn(&redb::WriteTransaction);
-    let damages: [(&str, Change); 5] = [
-        ("of the state is missing", |txn| {
-            drop(txn.open_table(PIECES).expect("a table").pop_first().expect("a piece"))
-        }),
-        ("state hash", |txn| {
-            // The newest piece belongs to the last write, so no newer piece contains its rows.
-            let mut table = txn.open_table(PIECES).expect("a table");
-            let (number, bytes) = redb::ReadableTable::last(&table)
-                .expect("read")
-                .map(|(number, piece)| (number.value(), piece.value().to_vec()))
-                .expect("a piece");
-            let mut rows = StateRows::decode(&bytes[..bytes.len() - 4]).expect("rows");
-            rows.rows.pop();
-            let mut bytes = rows.encode_to_vec();
-            bytes.extend(crc32c::crc32c(&bytes).to_le_bytes());
-            table.insert(number, &bytes[..]).expect("written");
-        }),
-        ("the log ends", |txn| {
-            drop(txn.open_table(LOG).expect("a table").pop_last().expect("an entry"))
-        }),
-        ("hard_state is missing", |txn| {
-            drop(txn.open_table(META).expect("a table").remove("hard_state").expect("a row"))
-        }),
-        ("is missing", |txn| assert!(txn.delete_table(META).expect("a table"))),
-    ];
-    for (what, damage) in damages {
-        let mut net = Net::on_media(&[1, 2, 3]);
-        net.fill(60);
-        // A heartbeat tells the follower that the last entry is committed.
-        net.ticks(2);
-        let follower = (1..=3).find(|id| net.leader() != Some(*id)).expect("a follower");
-        net.members.get_mut(&follower).expect("it runs").flush().expect("written");
-        net.crash(follower);
-        tamper(&net, follower, damage);
-        let refused = net.start(follower).expect_err("it does not start").to_string();
-        assert!(
-            refused.contains(what) && refused.contains("probity cluster replace"),
-            "{what}: {refused}"
-        );
-    }
-}
-
 /// Writes 40 large resources, and removes them with their audit records. So most of each file is
 /// free.
 fn fill_and_empty(net: &mut Net) {
@@ -292,7 +249,7 @@ fn followers_compact_one_at_a_time_and_the_leader_at_its_next_start() {
     net.form(&[1, 2, 3]);
     fill_and_empty(&mut net);
     let leader = net.leader().expect("a leader");
-    let sizes = |net: &Net| net.disks.values().map(Disk::len).collect::<Vec<_>>();
+    let sizes = |net: &Net| net.disks.values().map(Disk::bytes).collect::<Vec<_>>();
     let before = sizes(&net);
     assert!(before.iter().all(|len| *len > 2 << 20), "{before:?}");
     let done = |net: &Net| net.members.values().map(|m| m.compactions()).collect::<Vec<_>>();
@@ -305,7 +262,7 @@ fn followers_compact_one_at_a_time_and_the_leader_at_its_next_start() {
         turns.push(done(&net).iter().zip(&was).filter(|(now, was)| now > was).count());
     }
     assert!(turns.iter().all(|n| *n <= 1), "one at a time: {turns:?}");
-    let smaller = |net: &Net, id: u64| net.disks[&id].len() * 2 < before[id as usize - 1];
+    let smaller = |net: &Net, id: u64| net.disks[&id].bytes() * 2 < before[id as usize - 1];
     for id in (1..=3).filter(|id| *id != leader) {
         assert!(smaller(&net, id), "{before:?} then {:?}", sizes(&net));
     }

@@ -38,9 +38,9 @@ impl Group {
             leaderships: Vec::new(),
         };
         for id in 1..=3 {
-            let db = redb::Builder::new().create_with_backend(Disk::default()).expect("a store");
+            let files = Disk::default().files().expect("a store");
             let config = Config { new_id: id, ..Config::default() };
-            let mut replica = Replica::open(config, db, id).expect("it opens");
+            let mut replica = Replica::open(config, files, id).expect("it opens");
             replica.form(&formation(CLUSTER, 1, &[1, 2, 3])).expect("it forms");
             group.drivers.insert(id, Driver::new(replica, group.host_time(id)));
         }

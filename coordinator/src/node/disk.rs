@@ -1,7 +1,7 @@
-//! The store file of a coordinator.
+//! The files of a coordinator's store.
 //!
 //! This module measures how long syncs take, and distinguishes a failed sync from a full disk. It
-//! also lets the replica reopen the file.
+//! also lets the replica reopen the files.
 
 use std::collections::VecDeque;
 use std::io;
@@ -11,16 +11,16 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
-use probity_replica::StoreFile;
+use probity_replica::{LOG_FILE_NAMES, LogFile, Medium, StoreFiles};
 use redb::backends::FileBackend;
-use redb::{BackendError, Database, DatabaseError, StorageBackend};
+use redb::{BackendError, DatabaseError, StorageBackend};
 
 /// The time window over which the 99th percentile of the sync times is computed.
 const WINDOW: Duration = Duration::from_secs(10);
 /// The most syncs that are kept; the oldest are dropped first.
 const SAMPLES_MAX: usize = 4_096;
-/// How much of the file redb caches. The state is in memory anyway, so only writes read these
-/// pages. A larger cache fills with rows of the log that are never read. redb's default is 1 GiB.
+/// Size of redb's page cache. A small cache is enough: the state is in memory anyway, so redb reads
+/// pages mainly during writes. redb's default is 1 GiB.
 const CACHE_BYTES: usize = 8 << 20;
 /// Minimum number of syncs for computing the percentile.
 const SAMPLES_MIN: usize = 5;
@@ -40,7 +40,7 @@ impl SyncTimes {
         }
     }
 
-    /// The 99th percentile of the last [`WINDOW`], in microseconds.
+    /// The 99th percentile of the sync times within the last [`WINDOW`], in microseconds.
     pub(crate) fn p99_us(&self) -> Option<u64> {
         let mut times = self.0.lock().ok()?;
         while times.front().is_some_and(|(at, _)| at.elapsed() > WINDOW) {
@@ -125,17 +125,37 @@ impl StorageBackend for TimedFile {
     }
 }
 
-/// The path of the store file, for opening it again.
+/// The paths of a store's files, for opening them again.
 #[derive(Debug, Clone)]
-pub(crate) struct DataFile {
+pub(crate) struct DataFiles {
+    /// The redb file. The log files are in the same directory.
     path: PathBuf,
     pub(crate) times: SyncTimes,
 }
 
-impl DataFile {
-    pub(crate) fn new(path: &Path) -> DataFile {
-        DataFile { path: path.to_owned(), times: SyncTimes::default() }
+impl DataFiles {
+    pub(crate) fn new(path: &Path) -> DataFiles {
+        DataFiles { path: path.to_owned(), times: SyncTimes::default() }
     }
+
+    fn open_log_file(&self, name: &str) -> io::Result<LogFile> {
+        match self.open_file(&self.path.with_file_name(name)) {
+            Ok(file) => Ok(Box::new(file)),
+            Err(error) => Err(io::Error::other(format!("its log file {name}: {error}"))),
+        }
+    }
+
+    fn open_file(&self, path: &Path) -> Result<TimedFile, DatabaseError> {
+        let mut options = std::fs::OpenOptions::new();
+        let file = options.read(true).write(true).create(true).mode(0o600).open(path)?;
+        Ok(TimedFile { file: FileBackend::new(file)?, times: self.times.clone() })
+    }
+}
+
+/// Syncs the directory of `file`. The names of new files must be on disk before the member votes or
+/// acknowledges an entry.
+fn sync_directory(file: &Path) -> io::Result<()> {
+    file.parent().map_or(Ok(()), |dir| std::fs::File::open(dir)?.sync_all())
 }
 
 /// Creates a new store under a temporary name, then renames it. An interrupted creation would
@@ -149,26 +169,21 @@ pub(crate) fn create_store(path: &Path) -> Result<(), DatabaseError> {
         Err(e) if e.kind() != io::ErrorKind::NotFound => return Err(e.into()),
         _ => {}
     }
-    drop(DataFile::new(&unfinished).open()?);
+    drop(DataFiles::new(&unfinished).open()?);
     std::fs::rename(&unfinished, path)?;
-    // The new name must be on disk before the member votes or acknowledges an entry.
-    path.parent().map_or(Ok(()), |dir| std::fs::File::open(dir)?.sync_all())?;
-    Ok(())
+    Ok(sync_directory(path)?)
 }
 
-impl StoreFile for DataFile {
-    fn open(&mut self) -> Result<Database, DatabaseError> {
-        let file = std::fs::OpenOptions::new()
-            .read(true)
-            .write(true)
-            .create(true)
-            .truncate(false)
-            .mode(0o600)
-            .open(&self.path)?;
-        redb::Builder::new().set_cache_size(CACHE_BYTES).create_with_backend(TimedFile {
-            file: FileBackend::new(file)?,
-            times: self.times.clone(),
-        })
+impl Medium for DataFiles {
+    fn open(&mut self) -> Result<StoreFiles, DatabaseError> {
+        // redb locks its file, so only one process gets to the log files.
+        let mut builder = redb::Builder::new();
+        let state =
+            builder.set_cache_size(CACHE_BYTES).create_with_backend(self.open_file(&self.path)?)?;
+        let [first, second] = LOG_FILE_NAMES.map(|name| self.open_log_file(name));
+        let log = [first?, second?];
+        sync_directory(&self.path)?;
+        Ok(StoreFiles { state, log })
     }
 
     fn bytes(&self) -> u64 {
@@ -197,9 +212,11 @@ mod tests {
         // The remains of a first start that a power failure interrupted.
         std::fs::write(dir.path().join("f.redb.new"), [0; 4_096]).expect("written");
         create_store(&path).expect("the store is created");
-        let mode = path.metadata().expect("it exists").permissions().mode();
-        assert_eq!(mode & 0o777, 0o600, "only the owner can read the store");
-        assert!(DataFile::new(&path).open().is_ok());
+        for name in ["f.redb", LOG_FILE_NAMES[0], LOG_FILE_NAMES[1]] {
+            let mode = dir.path().join(name).metadata().expect("it exists").permissions().mode();
+            assert_eq!(mode & 0o777, 0o600, "only the owner can read {name}");
+        }
+        assert!(DataFiles::new(&path).open().is_ok());
         assert!(!dir.path().join("f.redb.new").exists());
         std::fs::write(&path, b"another file").expect("written");
         create_store(&path).expect("an existing file is accepted");
@@ -213,14 +230,14 @@ mod tests {
     #[test]
     fn file_has_one_owner_and_its_syncs_are_timed() {
         let dir = tempfile::tempdir().expect("a directory");
-        let mut file = DataFile::new(&dir.path().join("f.redb"));
-        let db = file.open().expect("opened");
+        let mut file = DataFiles::new(&dir.path().join("f.redb"));
+        let files = file.open().expect("opened");
         assert!(matches!(file.open(), Err(DatabaseError::DatabaseAlreadyOpen)));
         for _ in 0..SAMPLES_MIN {
-            db.begin_write().expect("a transaction").commit().expect("committed");
+            files.log[0].sync_data().expect("synced");
         }
         assert!(file.times.p99_us().is_some());
-        drop(db);
+        drop(files);
         assert!(file.open().is_ok());
     }
 }

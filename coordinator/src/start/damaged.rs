@@ -54,3 +54,19 @@ async fn store_with_a_zeroed_page_is_refused_if_the_page_is_used() {
     std::fs::write(&path, &whole).expect("written");
     assert!(open(&config).is_ok(), "the undamaged file opens");
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn store_without_one_of_its_files_is_refused_and_works_again_with_the_file() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let config = config(dir.path());
+    store_with_changes(&config).await;
+    let aside = dir.path().join("aside");
+    for name in ["coordinator.redb", "raft-0.wal", "raft-1.wal"] {
+        let path = config.data_dir.join(name);
+        std::fs::rename(&path, &aside).expect("moved");
+        let error = open(&config).map(drop).expect_err(name).to_string();
+        assert!(error.contains("cluster replace"), "without {name}: {error}");
+        std::fs::rename(&aside, &path).expect("moved back");
+        assert!(open(&config).is_ok(), "the start without {name} changed the other files");
+    }
+}

@@ -1,4 +1,4 @@
-//! A simulated disk below redb. When the power fails, writes that were not synced can be lost, or
+//! A simulated disk with the files of a store. When the power fails, writes that were not synced can be lost, or
 //! torn into sectors.
 //!
 //! The simulation runs in one thread. The lock is only needed for redb's trait.
@@ -7,12 +7,14 @@ use std::collections::VecDeque;
 use std::io;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+use probity_replica::{LogFile, Medium, StoreFiles};
+
 use crate::rng::Rng;
 
 /// The unit that a disk writes completely or not at all.
 const SECTOR: usize = 512;
 
-/// How many of the latest syncs have their data spared by bit rot. A commit needs up to two.
+/// Bit rot spares the data of this many of a file's latest syncs. A commit needs up to two.
 const SYNCS_SPARED: usize = 4;
 
 /// Whether the host dies before or after the operation takes effect.
@@ -44,12 +46,20 @@ enum Pending {
 }
 
 #[derive(Debug, Default)]
-struct Inner {
+struct File {
     /// The content that the host sees.
     current: Vec<u8>,
     /// The content that survives a power failure.
     durable: Vec<u8>,
     pending: Vec<Pending>,
+    /// The ranges that the last syncs wrote, newest first.
+    recent: VecDeque<Vec<(u64, u64)>>,
+}
+
+#[derive(Debug, Default)]
+struct Inner {
+    /// The redb file, and the two log files of a member.
+    files: [File; 3],
     trap: Option<Trap>,
     /// The host died during an operation.
     dead: bool,
@@ -62,8 +72,6 @@ struct Inner {
     /// Whether the next sync fails.
     sync_fails: bool,
     sync_failed: bool,
-    /// The ranges that the last syncs wrote, newest first.
-    recent: VecDeque<Vec<(u64, u64)>>,
     /// Whether a bit was changed by bit rot.
     rotten: bool,
     /// Whether the disk contains a complete database.
@@ -74,10 +82,11 @@ struct Inner {
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Disk(Arc<Mutex<Inner>>);
 
-/// redb's handle of a disk.
+/// The handle of one file on a disk.
 #[derive(Debug)]
 struct Handle {
     disk: Disk,
+    file: usize,
     life: u64,
 }
 
@@ -97,10 +106,13 @@ fn apply(image: &mut Vec<u8>, op: &Pending) {
 /// Applies a write that a power failure interrupted: only some of its sectors arrive.
 fn tear(op: &Pending, rng: &mut Rng, image: &mut Vec<u8>) {
     let Pending::Write(offset, data) = op else { return };
-    for (i, sector) in data.chunks(SECTOR).enumerate() {
+    let (mut at, mut rest) = (*offset as usize, &data[..]);
+    while !rest.is_empty() {
+        let (in_sector, later) = rest.split_at(rest.len().min(SECTOR - at % SECTOR));
         if rng.percent(50) {
-            apply(image, &Pending::Write(offset + (i * SECTOR) as u64, sector.to_vec()));
+            apply(image, &Pending::Write(at as u64, in_sector.to_vec()));
         }
+        (at, rest) = (at + in_sector.len(), later);
     }
 }
 
@@ -115,15 +127,15 @@ impl Disk {
             let mut inner = self.inner();
             // An incomplete new store has a temporary name, so the next start creates a new one.
             if !inner.created {
-                inner.current.clear();
-                inner.durable.clear();
-                inner.pending.clear();
+                inner.files = Default::default();
             }
             inner.life
         };
-        let opened = redb::Builder::new()
-            .set_cache_size(8 << 20)
-            .create_with_backend(Handle { disk: self.clone(), life })?;
+        let opened = redb::Builder::new().set_cache_size(8 << 20).create_with_backend(Handle {
+            disk: self.clone(),
+            file: 0,
+            life,
+        })?;
         self.inner().created = true;
         Ok(opened)
     }
@@ -184,15 +196,17 @@ impl Disk {
         let mut inner = self.inner();
         let mut done = 0;
         for _ in 0..bits {
-            let len = inner.current.len() as u64;
+            // Half of the bits are in the redb file.
+            let file = &mut inner.files[*rng.pick(&[0, 0, 1, 2])];
+            let len = file.current.len() as u64;
             let at = rng.below(len);
             let bit = 1u8 << rng.below(8);
-            let spared = inner.recent.iter().flatten().any(|(from, to)| (*from..*to).contains(&at));
-            if len == 0 || spared || inner.current[at as usize] == 0 {
+            let spared = file.recent.iter().flatten().any(|(from, to)| (*from..*to).contains(&at));
+            if len == 0 || spared || file.current[at as usize] == 0 {
                 continue;
             }
-            inner.current[at as usize] ^= bit;
-            inner.durable[at as usize] ^= bit;
+            file.current[at as usize] ^= bit;
+            file.durable[at as usize] ^= bit;
             inner.rotten = true;
             done += 1;
         }
@@ -208,38 +222,58 @@ impl Disk {
     /// The process was killed. Its unsynced writes stay in the host's memory and reach the disk.
     pub(crate) fn kill(&self) {
         let mut inner = self.inner();
-        inner.durable = inner.current.clone();
+        inner.files.iter_mut().for_each(File::sync);
         inner.next_life();
     }
 
     /// The power failed. Returns how many unsynced operations were lost, and how many were torn.
     pub(crate) fn cut_power(&self, rng: &mut Rng) -> (u64, u64) {
         let mut inner = self.inner();
-        let pending = std::mem::take(&mut inner.pending);
-        let mut image = std::mem::take(&mut inner.durable);
         // Either no pending operation arrives, or any part of them in any order.
         let everything_lost = rng.percent(30);
         let (mut lost, mut torn) = (0, 0);
-        for op in &pending {
-            match if everything_lost { 0 } else { rng.below(3) } {
-                0 => lost += 1,
-                1 => apply(&mut image, op),
-                _ => {
-                    torn += 1;
-                    tear(op, rng, &mut image);
+        for file in &mut inner.files {
+            for op in file.take_pending() {
+                match if everything_lost { 0 } else { rng.below(3) } {
+                    0 => lost += 1,
+                    1 => apply(&mut file.durable, &op),
+                    _ => {
+                        torn += 1;
+                        tear(&op, rng, &mut file.durable);
+                    }
                 }
             }
+            file.current = file.durable.clone();
         }
-        inner.current = image.clone();
-        inner.durable = image;
         inner.next_life();
         (lost, torn)
     }
 }
 
+impl File {
+    /// Makes all pending operations durable.
+    fn sync(&mut self) {
+        self.take_pending().iter().for_each(|op| apply(&mut self.durable, op));
+    }
+
+    /// Takes the pending operations, and records their ranges as recent.
+    fn take_pending(&mut self) -> Vec<Pending> {
+        let pending = std::mem::take(&mut self.pending);
+        let range = |op: &Pending| match op {
+            Pending::Write(at, data) => Some((*at, at + data.len() as u64)),
+            Pending::Len(_) => None,
+        };
+        let written: Vec<(u64, u64)> = pending.iter().filter_map(range).collect();
+        if !written.is_empty() {
+            self.recent.push_front(written);
+            self.recent.truncate(SYNCS_SPARED);
+        }
+        pending
+    }
+}
+
 impl Inner {
     fn next_life(&mut self) {
-        self.pending.clear();
         self.trap = None;
         self.dead = false;
         self.sync_fails = false;
@@ -274,7 +308,7 @@ impl Handle {
         let mut inner = self.alive()?;
         let bytes = match &op {
             Pending::Write(_, data) => data.len() as u64,
-            Pending::Len(len) => len.saturating_sub(inner.current.len() as u64),
+            Pending::Len(len) => len.saturating_sub(inner.files[self.file].current.len() as u64),
         };
         match &mut inner.free_bytes {
             Some(free_bytes) if *free_bytes < bytes => {
@@ -286,8 +320,9 @@ impl Handle {
         let died = inner.check_trap(At::Write);
         if died != Some(When::Before) {
             inner.writes += 1;
-            apply(&mut inner.current, &op);
-            inner.pending.push(op);
+            let file = &mut inner.files[self.file];
+            apply(&mut file.current, &op);
+            file.pending.push(op);
         }
         if died.is_some() { Err(dead_host_error()) } else { Ok(()) }
     }
@@ -295,15 +330,14 @@ impl Handle {
 
 impl redb::StorageBackend for Handle {
     fn len(&self) -> io::Result<u64> {
-        Ok(self.alive()?.current.len() as u64)
+        Ok(self.alive()?.files[self.file].current.len() as u64)
     }
 
     fn read(&self, offset: u64, out: &mut [u8]) -> io::Result<()> {
         let inner = self.alive()?;
         let from = offset as usize;
-        let found =
-            inner.current.get(from..from + out.len()).ok_or(io::ErrorKind::UnexpectedEof)?;
-        out.copy_from_slice(found);
+        let found = inner.files[self.file].current.get(from..from + out.len());
+        out.copy_from_slice(found.ok_or(io::ErrorKind::UnexpectedEof)?);
         Ok(())
     }
 
@@ -320,19 +354,7 @@ impl redb::StorageBackend for Handle {
         let died = inner.check_trap(At::Sync);
         if died != Some(When::Before) {
             inner.syncs += 1;
-            let pending = std::mem::take(&mut inner.pending);
-            let mut image = std::mem::take(&mut inner.durable);
-            pending.iter().for_each(|op| apply(&mut image, op));
-            inner.durable = image;
-            let range = |op: &Pending| {
-                if let Pending::Write(at, data) = op {
-                    Some((*at, at + data.len() as u64))
-                } else {
-                    None
-                }
-            };
-            inner.recent.push_front(pending.iter().filter_map(range).collect());
-            inner.recent.truncate(SYNCS_SPARED);
+            inner.files[self.file].sync();
         }
         if died.is_some() { Err(dead_host_error()) } else { Ok(()) }
     }
@@ -342,13 +364,16 @@ impl redb::StorageBackend for Handle {
     }
 }
 
-impl probity_replica::StoreFile for Disk {
-    fn open(&mut self) -> Result<redb::Database, redb::DatabaseError> {
-        Disk::open(self)
+impl Medium for Disk {
+    fn open(&mut self) -> Result<StoreFiles, redb::DatabaseError> {
+        let state = Disk::open(self)?;
+        let life = self.inner().life;
+        let log_file = |file| -> LogFile { Box::new(Handle { disk: self.clone(), file, life }) };
+        Ok(StoreFiles { state, log: [log_file(1), log_file(2)] })
     }
 
     fn bytes(&self) -> u64 {
-        self.inner().current.len() as u64
+        self.inner().files[0].current.len() as u64
     }
 }
 

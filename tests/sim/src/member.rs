@@ -8,7 +8,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use probity_proto::v1::command::Op;
 use probity_proto::v1::*;
 use probity_replica::{
-    ClusterClock, Config, Driver, DriverEvent, HostTime, Leadership, OpenError, Replica,
+    ClusterClock, Config, Driver, DriverEvent, HostTime, Leadership, Medium, OpenError, Replica,
 };
 
 use crate::checks::Applied;
@@ -24,7 +24,7 @@ use crate::world::{Event, World};
 pub(crate) const TICK_US: u64 = 50_000;
 /// The duration of a step without its syncs.
 pub(crate) const STEP_US: u64 = 30;
-/// The receiver of the result of a proposal or a read.
+/// The caller that waits for the result of a proposal or a read.
 #[derive(Debug)]
 pub(crate) enum Waiter {
     Call {
@@ -36,8 +36,9 @@ pub(crate) enum Waiter {
         caller: Caller,
         key: String,
     },
-    /// A prober's hello or report. A fault report carries its acknowledgement. The result is
-    /// awaited as long as this member leads, and the command is proposed again if raft is busy.
+    /// A prober waits for the result of its hello or report. For a fault report, `said` holds the
+    /// acknowledgement to send back. The wait lasts as long as this member leads. If raft is busy,
+    /// the member proposes the command again.
     Prober {
         stream: u64,
         command: Box<Command>,
@@ -48,7 +49,8 @@ pub(crate) enum Waiter {
     Effect {
         key: (String, String, u32),
     },
-    /// A change by the simulation itself, which reads the result from the state.
+    /// The simulation itself proposed the change. It needs no reply, because it reads the result
+    /// from the state.
     Operator,
 }
 
@@ -78,18 +80,19 @@ enum OpenFailure {
 
 /// The process of a coordinator.
 pub(crate) struct Node {
-    /// Drives the replica. The number identifies the caller that waits for an answer.
+    /// Drives the replica. Each `u64` is a ticket number, which identifies a caller that waits for
+    /// an answer.
     pub(crate) driver: Driver<u64>,
     /// The cluster's time, as the other tasks of the process know it.
     pub(crate) clock: ClusterClock,
     /// The leadership, as the other tasks of the process know it.
     pub(crate) leadership: Leadership,
     pub(crate) ticks: u64,
-    /// Per ticket: the receiver of the reply.
+    /// The callers that wait for a reply, by the ticket number of their request.
     pub(crate) waiting: BTreeMap<u64, Waiter>,
     pub(crate) next_ticket: u64,
     pub(crate) inbox: VecDeque<DriverEvent<u64>>,
-    /// Whether an operator adds this member to the group.
+    /// Whether the member joins the group in its next step, because an operator has added it.
     pub(crate) joins: bool,
     pub(crate) busy_until: u64,
     pub(crate) step_planned: bool,
@@ -114,32 +117,32 @@ pub(crate) struct Member {
     pub(crate) id: u64,
     pub(crate) disk: Disk,
     pub(crate) clock: HostClock,
-    /// The number of its process. It grows when the process ends.
+    /// Identifies the host's current process. The number grows each time the process ends.
     pub(crate) life: u64,
     pub(crate) node: Option<Node>,
     pub(crate) paused_until: u64,
     /// Events that wait until the paused process continues.
     pub(crate) held: VecDeque<Event>,
-    /// If set, the process starts again this long after its next end.
+    /// If set: the next time the process ends, it restarts after this delay.
     pub(crate) restart_us: Option<u64>,
     pub(crate) sync_us: u64,
     /// How long a step takes without its syncs.
     pub(crate) step_us: u64,
-    /// Whether it accepts new connections.
+    /// Whether the member accepts new connections.
     pub(crate) accepts: bool,
     /// Whether the host is neither in the group nor running. Only such a host may join.
     pub(crate) gone: bool,
-    /// The newest command version that its build understands.
+    /// The newest command version that the member's build understands.
     pub(crate) build: u32,
     /// How many disks this host has had.
     disks: u64,
-    /// Whether its store was found to be damaged, so that the member has to be replaced.
+    /// Whether the member's store was found to be damaged. Such a member has to be replaced.
     pub(crate) damaged: bool,
-    /// When its wall clock was last set.
+    /// When the host's wall clock was last set.
     pub(crate) clock_set_at: u64,
-    /// Messages that are sent while the disk still writes.
+    /// Messages that the member sends early, before its disk write has finished.
     pub(crate) early: Arc<Mutex<Vec<PeerMessage>>>,
-    /// The commands that it applied in its last step.
+    /// The commands that the member applied in its last step.
     pub(crate) applied: Arc<Mutex<Vec<Applied>>>,
 }
 
@@ -167,12 +170,12 @@ impl Member {
         }
     }
 
-    /// Returns the times that its clocks show.
+    /// Returns the times that the host's clocks show.
     pub(crate) fn host_time(&self, now: u64) -> HostTime {
         HostTime { mono_us: self.clock.mono_us(now), wall_us: self.clock.wall_us(now) }
     }
 
-    /// Returns the record that it reports about itself.
+    /// Returns the record that the member reports about itself.
     pub(crate) fn record(&self, m: usize) -> MemberRecord {
         MemberRecord {
             id: self.id,
@@ -183,7 +186,8 @@ impl Member {
         }
     }
 
-    /// Gives the host a new disk. This makes it another member, and the old id is never used again.
+    /// Gives the host a new disk. The host becomes a new member with a new id, and the old id is
+    /// never used again.
     pub(crate) fn renew(&mut self, m: usize) {
         self.disks += 1;
         self.disk.wipe();
@@ -194,7 +198,7 @@ impl Member {
     }
 }
 
-/// Returns the id that a data directory got at its creation.
+/// Returns the member id for host `m` and its disk number `disk`. Each new disk gives a new id.
 fn member_id(m: usize, disk: u64) -> u64 {
     1_000 + 37 * (m as u64 + 1) + 10_000 * disk
 }
@@ -217,8 +221,8 @@ fn config(plan: &Plan, id: u64, build: u32) -> Config {
 }
 
 fn open(config: Config, disk: &Disk, incarnation: u64) -> Result<Replica, OpenFailure> {
-    let db = disk.open().map_err(|e| OpenFailure::Other(e.to_string()))?;
-    Replica::open_on(config, db, Box::new(disk.clone()), incarnation).map_err(|e| match e {
+    let files = Medium::open(&mut disk.clone()).map_err(|e| OpenFailure::Other(e.to_string()))?;
+    Replica::open_on(config, files, Box::new(disk.clone()), incarnation).map_err(|e| match e {
         OpenError::Version { .. } => OpenFailure::Version,
         OpenError::Removed { .. } => OpenFailure::Removed,
         e => OpenFailure::Other(format!("{e:?}")),
@@ -230,7 +234,8 @@ pub(crate) fn lock<T>(shared: &Mutex<T>) -> MutexGuard<'_, T> {
     shared.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// Runs a function. If the store is damaged, a panic must not end the simulation.
+/// Runs `f`. If the store is `damaged`, a panic in `f` does not end the simulation, and the result
+/// is `None`.
 #[allow(clippy::disallowed_methods, reason = "the simulator is not a server")]
 pub(crate) fn guarded<T>(damaged: bool, f: impl FnOnce() -> T) -> Option<T> {
     if damaged { crate::quietly(|| catch_unwind(AssertUnwindSafe(f)).ok()) } else { Some(f()) }
@@ -396,7 +401,9 @@ impl World {
             member.disk.kill();
             self.counts.add("member killed");
         }
-        drop(self.members[m].node.take());
+        // If redb has panicked over a damaged page, it can panic again when it is closed.
+        let node = member.node.take();
+        guarded(member.disk.is_rotten(), || drop(node));
         let streams: Vec<u64> =
             self.streams.iter().filter(|(_, s)| s.m == m).map(|(id, _)| *id).collect();
         for stream in streams {

@@ -1,6 +1,6 @@
 //! Why a store cannot be opened, or a group cannot be formed.
 
-/// Why a store cannot be opened. The file stays as it is.
+/// Why a store cannot be opened. Its data stays as it is.
 #[derive(Debug, thiserror::Error)]
 pub enum OpenError {
     /// redb or the disk below it failed.
@@ -28,7 +28,7 @@ pub enum OpenError {
          this member"
     )]
     StateHash {
-        /// The index that the rows belong to.
+        /// The log index as of which the state rows were written.
         index: u64,
         /// The hash of the rows that were found.
         found: u64,
@@ -71,6 +71,20 @@ pub enum OpenError {
     },
 }
 
+impl OpenError {
+    /// Whether the store could not be opened because the disk is full. Opening a store can write to
+    /// the disk. This error does not mean that the store is damaged.
+    pub fn is_disk_full(&self) -> bool {
+        matches!(self, OpenError::Store(error) if is_disk_full(error))
+    }
+}
+
+/// Whether the error means that nothing was written because the disk is full.
+pub(crate) fn is_disk_full(error: &redb::Error) -> bool {
+    use std::io::ErrorKind::{QuotaExceeded, StorageFull};
+    matches!(error, redb::Error::Io(e) if matches!(e.kind(), StorageFull | QuotaExceeded))
+}
+
 /// Why a group cannot be formed with this member.
 #[derive(Debug, thiserror::Error)]
 pub enum FormError {
@@ -80,7 +94,8 @@ pub enum FormError {
     /// The member is not one of the voters.
     #[error("this member, {0:x}, is not among the first voters")]
     NotAmong(u64),
-    /// raft could not start with these voters, now or after a restart.
+    /// The list of first voters is invalid: raft would fail to start with it, either now or after a
+    /// restart.
     #[error("the first voters {0:x?} cannot form a group: {1}")]
     Voters(Vec<u64>, String),
     /// The store failed.

@@ -1,26 +1,31 @@
-//! Loads a store from its file, and checks that it is whole.
+//! Loads a store from its files, and checks that it is whole.
 
 use probity_core::State;
 use probity_proto::v1::*;
-use redb::{ReadableDatabase, ReadableTable, ReadableTableMetadata};
+use raft::eraftpb::HardState;
+use redb::{ReadableDatabase, ReadableTable};
 
 use super::Store;
 use super::errors::OpenError;
-use super::tables::{LOG, META, PIECES, STATE, decode, error, existing, unseal};
+use super::tables::{LOG, LogPlace, META, PIECES, STATE, decode, error, existing, unseal};
+use crate::convert;
 use crate::interface::Identity;
-use crate::log::{Log, RowError};
+use crate::log::Log;
 use crate::state_chunks::{Loader, PieceError, Pieces};
 
 impl Store {
-    pub(super) fn load_meta(&mut self) -> Result<bool, OpenError> {
+    /// Loads the identity, the hard state and other metadata. Returns `None` for a new store.
+    pub(super) fn load_meta(&mut self) -> Result<Option<LogPlace>, OpenError> {
         let read = self.db.begin_read().map_err(error)?;
         let Some(meta) = existing(read.open_table(META))? else {
             let rows = existing(read.open_table(LOG))?.is_some()
-                || existing(read.open_table(STATE))?.is_some();
+                || existing(read.open_table(PIECES))?.is_some()
+                || existing(read.open_table(STATE))?.is_some()
+                || self.log_files.have_content().map_err(redb::Error::Io)?;
             return if rows {
                 Err(OpenError::Inconsistent("the identity of this member is missing".to_owned()))
             } else {
-                Ok(false)
+                Ok(None)
             };
         };
         let get = |key: &str| -> Result<Option<Vec<u8>>, OpenError> {
@@ -36,16 +41,20 @@ impl Store {
         let identity = required("identity")?;
         let member = decode::<MemberRecord>("identity", &identity)?;
         self.identity = Identity { id: member.id, cluster_id: member.name };
-        let record = decode::<HardStateRecord>("hard_state", &required("hard_state")?)?;
-        self.hard_state.term = record.term;
-        self.hard_state.vote = record.vote;
-        self.hard_state.commit = record.commit;
+        self.hard_state = to_hard_state(decode("hard_state", &required("hard_state")?)?);
         self.conf_state = decode("conf_state", &required("conf_state")?)?;
         let pair = |key: &str| -> Result<(u64, u64), OpenError> {
             let record = decode::<RaftEntry>(key, &required(key)?)?;
             Ok((record.index, record.term))
         };
-        self.log = Log::after(pair("truncated")?);
+        let place = if get("truncated")?.is_some() {
+            self.log = Log::after(pair("truncated")?);
+            LogPlace::Table
+        } else {
+            self.log = Log::after(pair("log_start")?);
+            self.log_files.set_extent(decode("log_files", &required("log_files")?)?);
+            LogPlace::Files
+        };
         self.flushed = pair("flushed")?.0;
         self.pieces = Pieces::of_record(&decode("pieces", &required("pieces")?)?);
         if let Some(bytes) = get("formation")? {
@@ -55,30 +64,22 @@ impl Store {
             let bytes = bytes.try_into().map_err(|_| OpenError::Decode("state_hash".to_owned()))?;
             self.state_hash = Some(u64::from_le_bytes(bytes));
         }
-        Ok(true)
+        Ok(Some(place))
     }
 
-    pub(super) fn load_log(&mut self) -> Result<(), OpenError> {
-        let read = self.db.begin_read().map_err(error)?;
-        let mut written = 0;
-        if let Some(log) = existing(read.open_table(LOG))? {
-            written = log.len().map_err(error)?;
-            for row in log.iter().map_err(error)? {
-                let (index, value) = row.map_err(error)?;
-                let begin = index.value();
-                let what = || format!("the log from entry {begin}");
-                self.log.load(begin, unseal(&what, value.value())?).map_err(|e| match e {
-                    RowError::Decode => OpenError::Decode(what()),
-                    RowError::Entry(text) => OpenError::Inconsistent(text),
-                    RowError::Missing(index) => {
-                        OpenError::Inconsistent(format!("log entry {index} is missing"))
-                    }
-                })?;
+    pub(super) fn load_log(&mut self, place: LogPlace) -> Result<(), OpenError> {
+        match place {
+            LogPlace::Files => {
+                let (log, hard_state) = (&mut self.log, &mut self.hard_state);
+                self.log_files.load(|record| replay(record, log, hard_state))?;
+            }
+            LogPlace::Table => {
+                for record in self.read_log_table()? {
+                    replay(record, &mut self.log, &mut self.hard_state)?;
+                }
             }
         }
-        if self.log.rows() as u64 != written
-            || self.log.last().0 < self.hard_state.commit.max(self.flushed)
-        {
+        if self.log.last().0 < self.hard_state.commit.max(self.flushed) {
             return Err(OpenError::Inconsistent(format!(
                 "the log ends at {}, but more entries were written",
                 self.log.last().0
@@ -139,4 +140,19 @@ impl Store {
             _ => Ok(loader.state()),
         }
     }
+}
+
+/// Repeats one stored write on the log and the hard state in memory.
+fn replay(record: RaftEntries, log: &mut Log, hard_state: &mut HardState) -> Result<(), OpenError> {
+    let entries = record.entries.into_iter().map(convert::to_entry).collect::<Result<_, _>>();
+    log.replay(entries.map_err(|e| OpenError::Inconsistent(e.to_string()))?)
+        .map_err(|index| OpenError::Inconsistent(format!("log entry {index} is missing")))?;
+    if let Some(newer) = record.hard_state {
+        *hard_state = to_hard_state(newer);
+    }
+    Ok(())
+}
+
+fn to_hard_state(HardStateRecord { term, vote, commit }: HardStateRecord) -> HardState {
+    HardState { term, vote, commit, ..HardState::default() }
 }

@@ -6,10 +6,20 @@ use redb::TableDefinition;
 use super::errors::OpenError;
 
 pub(super) const META: TableDefinition<'_, &str, &[u8]> = TableDefinition::new("meta");
+/// The table in which earlier builds kept the log.
 pub(super) const LOG: TableDefinition<'_, u64, &[u8]> = TableDefinition::new("log");
 pub(super) const PIECES: TableDefinition<'_, u64, &[u8]> = TableDefinition::new("pieces");
-/// The table in which builds before the first release kept the state.
+/// The table that held the state in pre-release builds.
 pub(super) const STATE: TableDefinition<'_, (u32, &str), &[u8]> = TableDefinition::new("state");
+
+/// Where a store keeps its log.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum LogPlace {
+    /// In the two log files.
+    Files,
+    /// In a redb table, which an earlier build wrote.
+    Table,
+}
 
 /// Appends the checksum of `bytes` to them.
 pub(super) fn seal(bytes: &mut Vec<u8>) {
@@ -33,8 +43,8 @@ pub(super) fn error(e: impl Into<redb::Error>) -> redb::Error {
     e.into()
 }
 
-/// Opens a table, or returns `None` if it was never created. An unreadable tree is an error, not a
-/// missing table.
+/// Returns the table in `opened`, or `None` if the table was never created. A table that exists but
+/// cannot be read is an error.
 pub(super) fn existing<T>(opened: Result<T, redb::TableError>) -> Result<Option<T>, OpenError> {
     match opened {
         Ok(table) => Ok(Some(table)),
@@ -47,7 +57,8 @@ pub(super) fn decode<M: Message + Default>(what: &str, bytes: &[u8]) -> Result<M
     M::decode(bytes).map_err(|_| OpenError::Decode(what.to_owned()))
 }
 
-/// Reads a piece as it was when `read` began.
+/// Reads one piece (up to about 512 KiB) of the stored state, as it was when the transaction `read`
+/// began.
 pub(crate) fn read_piece(
     read: &redb::ReadTransaction,
     number: u64,

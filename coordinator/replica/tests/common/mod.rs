@@ -8,8 +8,8 @@ use std::sync::{Arc, Mutex};
 use probity_proto::v1::command::Op;
 use probity_proto::v1::*;
 use probity_replica::{
-    Config, Fatal, Handover, HandoverReason, Input, OpenError, Outputs, Replica, Reply, Role,
-    StoreFile,
+    Config, Fatal, Handover, HandoverReason, Input, LogFile, Medium, OpenError, Outputs, Replica,
+    Reply, Role, StoreFiles,
 };
 use prost::Message as _;
 
@@ -20,7 +20,8 @@ pub struct Disk(Arc<Mutex<DiskState>>);
 
 #[derive(Debug, Default)]
 struct DiskState {
-    bytes: Vec<u8>,
+    /// The redb file, and the two log files.
+    files: [Vec<u8>; 3],
     /// The most bytes that the disk holds. 0 means no limit.
     limit: u64,
     sync_fails: bool,
@@ -48,37 +49,64 @@ impl Disk {
         self.0.lock().expect("not poisoned").full_after = None;
     }
 
+    /// The size of all files together.
     pub fn len(&self) -> u64 {
-        self.0.lock().expect("not poisoned").bytes.len() as u64
+        self.0.lock().expect("not poisoned").len()
     }
 
     /// Copies the present content to another disk.
     pub fn copy(&self) -> Disk {
-        let bytes = self.0.lock().expect("not poisoned").bytes.clone();
-        Disk(Arc::new(Mutex::new(DiskState { bytes, ..DiskState::default() })))
+        let files = self.0.lock().expect("not poisoned").files.clone();
+        Disk(Arc::new(Mutex::new(DiskState { files, ..DiskState::default() })))
+    }
+
+    pub fn files(&self) -> Result<StoreFiles, redb::DatabaseError> {
+        let state = redb::Builder::new().create_with_backend(File(self.0.clone(), 0))?;
+        let log_file = |number| -> LogFile { Box::new(File(self.0.clone(), number)) };
+        Ok(StoreFiles { state, log: [log_file(1), log_file(2)] })
     }
 }
 
-impl redb::StorageBackend for Disk {
+impl DiskState {
+    fn len(&self) -> u64 {
+        self.files.iter().map(|file| file.len() as u64).sum()
+    }
+}
+
+impl Medium for Disk {
+    fn open(&mut self) -> Result<StoreFiles, redb::DatabaseError> {
+        self.files()
+    }
+
+    fn bytes(&self) -> u64 {
+        self.0.lock().expect("not poisoned").files[0].len() as u64
+    }
+}
+
+/// A disk, and the number of one of its files.
+#[derive(Debug)]
+struct File(Arc<Mutex<DiskState>>, usize);
+
+impl redb::StorageBackend for File {
     fn len(&self) -> std::io::Result<u64> {
-        Ok(Disk::len(self))
+        Ok(self.0.lock().expect("not poisoned").files[self.1].len() as u64)
     }
 
     fn read(&self, offset: u64, out: &mut [u8]) -> std::io::Result<()> {
-        let disk = self.0.lock().expect("not poisoned");
+        let file = &self.0.lock().expect("not poisoned").files[self.1];
         let from = offset as usize;
-        let found =
-            disk.bytes.get(from..from + out.len()).ok_or(std::io::ErrorKind::UnexpectedEof)?;
+        let found = file.get(from..from + out.len()).ok_or(std::io::ErrorKind::UnexpectedEof)?;
         out.copy_from_slice(found);
         Ok(())
     }
 
     fn set_len(&self, len: u64) -> std::io::Result<()> {
         let mut disk = self.0.lock().expect("not poisoned");
-        if disk.limit != 0 && len > disk.limit && len > disk.bytes.len() as u64 {
+        let growth = len.saturating_sub(disk.files[self.1].len() as u64);
+        if disk.limit != 0 && growth > 0 && disk.len() + growth > disk.limit {
             return Err(std::io::ErrorKind::StorageFull.into());
         }
-        disk.bytes.resize(len as usize, 0);
+        disk.files[self.1].resize(len as usize, 0);
         Ok(())
     }
 
@@ -99,7 +127,7 @@ impl redb::StorageBackend for Disk {
             None => {}
         }
         let from = offset as usize;
-        disk.bytes
+        disk.files[self.1]
             .get_mut(from..from + data.len())
             .ok_or(std::io::ErrorKind::UnexpectedEof)?
             .copy_from_slice(data);
@@ -125,19 +153,6 @@ pub struct Net {
     pub time_us: i64,
     next_tag: u64,
     incarnation: u64,
-}
-
-/// Lets a member open its disk again.
-struct OnDisk(Disk);
-
-impl StoreFile for OnDisk {
-    fn open(&mut self) -> Result<redb::Database, redb::DatabaseError> {
-        redb::Builder::new().create_with_backend(self.0.clone())
-    }
-
-    fn bytes(&self) -> u64 {
-        self.0.len()
-    }
 }
 
 pub const CLUSTER: &str = "test";
@@ -213,14 +228,12 @@ impl Net {
     /// Starts a member on its disk. The disk is new at the first start.
     pub fn start(&mut self, id: u64) -> Result<(), OpenError> {
         let disk = self.disks.entry(id).or_default().clone();
-        let db = redb::Builder::new()
-            .create_with_backend(disk.clone())
-            .map_err(|e| OpenError::Store(e.into()))?;
+        let files = disk.files().map_err(|e| OpenError::Store(e.into()))?;
         self.incarnation += 1;
         let config = Config { new_id: id, ..self.config.clone() };
         let replica = match self.media {
-            true => Replica::open_on(config, db, Box::new(OnDisk(disk)), self.incarnation)?,
-            false => Replica::open(config, db, self.incarnation)?,
+            true => Replica::open_on(config, files, Box::new(disk), self.incarnation)?,
+            false => Replica::open(config, files, self.incarnation)?,
         };
         self.members.insert(id, replica);
         self.ended.remove(&id);

@@ -58,12 +58,10 @@ pub(crate) fn peer_seeds() -> Vec<Vec<u8>> {
 /// a member of the group, because messages from others are rejected at the connection.
 pub(crate) fn raft_step(bytes: &[u8]) {
     let Ok(mut peer) = PeerMessage::decode(bytes) else { return };
-    let db = redb::Builder::new()
-        .create_with_backend(redb::backends::InMemoryBackend::new())
-        .expect("a store in memory");
+    let files = probity_replica::StoreFiles::in_memory().expect("a store in memory");
     let mut replica = probity_replica::Replica::open(
         probity_replica::Config { new_id: 1, ..Default::default() },
-        db,
+        files,
         1,
     )
     .expect("it opens");
