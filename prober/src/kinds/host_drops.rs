@@ -1,9 +1,9 @@
-//! Counts packets that the kernel dropped before they reached a socket, because no processor took
-//! them from the input queue of the host in time.
+//! Counts packets that this host's kernel dropped before they reached a socket. This happens when
+//! the processors do not empty the input queue in time.
 //!
-//! Such a loss is not the target's failure (rule R10). The kernel counts drops for the whole host,
-//! not for a socket. So each drop may excuse at most one missing answer. Otherwise, a few drops on
-//! this host could hide that a target is down.
+//! Such a loss is not the target's failure (rule R10). But the kernel counts drops for the whole
+//! host, not for a socket. So each drop may excuse at most one missing answer. Otherwise, a few
+//! drops on this host could hide that a target is down.
 
 use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 /// The kernel's counters. The file has one line for each processor, in hexadecimal digits: packets
 /// processed, packets dropped, ... (`net/core/net-procfs.c` in Linux).
 const COUNTERS: &str = "/proc/net/softnet_stat";
-/// How long a reading of the counters is used for new runs.
+/// How long new runs reuse the cached counter values before the file is read again.
 const FRESH: Duration = Duration::from_secs(1);
 
 /// Counts the packets that this host has dropped since the first reading, and how many of these
@@ -28,7 +28,9 @@ struct Drops {
 }
 
 impl Drops {
-    fn update(&mut self, dropped: u64) {
+    /// Records a reading of the counters. A failed reading changes nothing.
+    fn update(&mut self, dropped: Option<u64>) {
+        let Some(dropped) = dropped else { return };
         if self.read_at.is_none() {
             self.first = dropped;
         }
@@ -37,7 +39,7 @@ impl Drops {
     }
 
     fn explain(&mut self, since: u64, missing: u64) -> bool {
-        let unused = (self.last - self.first).saturating_sub(self.used);
+        let unused = self.last.saturating_sub(self.first).saturating_sub(self.used);
         let explained = missing > 0 && unused.min(self.last.saturating_sub(since)) >= missing;
         if explained {
             self.used += missing;
@@ -57,8 +59,9 @@ impl HostDrops {
         drops.last
     }
 
-    /// Whether this host dropped enough packets to explain `missing` answers. `since` is an earlier
-    /// result of `mark`. If the result is true, these drops cannot explain other missing answers.
+    /// Whether this host dropped enough packets to explain the number of answers in `missing`. Only
+    /// drops after `since`, an earlier result of `mark`, count. Each drop can explain only one
+    /// answer, so a true result uses up these drops.
     pub(crate) fn explain(&self, since: u64, missing: u64) -> bool {
         let mut drops = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         drops.update(dropped());
@@ -66,9 +69,9 @@ impl HostDrops {
     }
 }
 
-/// The drops of all processors, or 0 if the kernel does not report them.
-fn dropped() -> u64 {
-    sum(&std::fs::read_to_string(COUNTERS).unwrap_or_default())
+/// The drops of all processors, or `None` if the counters cannot be read.
+fn dropped() -> Option<u64> {
+    std::fs::read_to_string(COUNTERS).ok().map(|counters| sum(&counters))
 }
 
 fn sum(counters: &str) -> u64 {
@@ -94,13 +97,22 @@ mod tests {
     #[test]
     fn each_drop_explains_one_missing_answer_of_its_time() {
         let mut drops = Drops::default();
-        drops.update(100);
+        drops.update(Some(100));
         assert!(!drops.explain(100, 1), "nothing was dropped since");
-        drops.update(103);
+        drops.update(Some(103));
         assert!(drops.explain(100, 2));
         assert!(!drops.explain(100, 2), "one is left");
         assert!(!drops.explain(103, 1), "the drop was before this run began");
         assert!(drops.explain(100, 1));
         assert!(!drops.explain(100, 1), "none is left");
+    }
+
+    #[test]
+    fn failed_reading_of_the_counters_explains_nothing() {
+        let mut drops = Drops::default();
+        for reading in [None, Some(100), None, Some(100)] {
+            drops.update(reading);
+            assert!(!drops.explain(0, 1), "no packet was dropped, but {drops:?}");
+        }
     }
 }

@@ -10,7 +10,7 @@ use std::cell::Cell;
 use std::io::Write;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
-/// EX_SOFTWARE of sysexits.h: an internal error.
+/// The exit code after a panic. It is EX_SOFTWARE from sysexits.h, which means an internal error.
 pub const EXIT_CODE: i32 = 70;
 
 /// How many seconds the process has to exit after a panic, before SIGALRM ends it. The exit can
@@ -33,17 +33,18 @@ pub fn end_the_process() {
         nix::unistd::alarm::set(EXIT_TIMEOUT_S);
         // The log is not used: it can be the cause of the panic, and `RUST_LOG` can disable it.
         print(panic);
-        let _ = writeln!(
-            std::io::stderr(),
-            "this is a bug in Probity; the process ends with exit code {EXIT_CODE}"
-        );
+        // Use a single write, so that a panic in another thread cannot split the line.
+        let line =
+            format!("this is a bug in Probity; the process ends with exit code {EXIT_CODE}\n");
+        let _ = std::io::stderr().write_all(line.as_bytes());
         std::process::exit(EXIT_CODE);
     }));
 }
 
-/// Runs `work`, and returns `None` if it panics. The process continues, and nothing is printed. Use
-/// this only for third-party code that panics on bad input and has no alternative: redb, when it
-/// opens a damaged file.
+/// Runs `work`, and returns `None` if it panics. The process continues, and nothing is printed.
+///
+/// Use this only for third-party code that panics on bad input and cannot be replaced. One such
+/// case is redb, which panics when it opens a damaged file.
 #[allow(clippy::disallowed_methods, reason = "the hook knows of this one")]
 pub fn expected<T>(work: impl FnOnce() -> T) -> Option<T> {
     let before = EXPECTED.replace(true);
