@@ -1,4 +1,5 @@
-//! The connection to the coordinators. Reads return JSON, and changes have a request id.
+//! The CLI's connection to the coordinators. A read returns JSON. A request that changes something
+//! carries a request id.
 
 use std::time::{Duration, Instant};
 
@@ -28,7 +29,8 @@ pub(crate) const WATCH_AGAIN: Duration = Duration::from_millis(200);
 pub(crate) struct Api {
     pub(crate) operator: Operator,
     pub(crate) namespace: String,
-    /// Whether `--namespace` or `PROBITY_NAMESPACE` set the namespace. A context does not count.
+    /// Whether `--namespace` or `PROBITY_NAMESPACE` set the namespace. False if the namespace only
+    /// comes from a context.
     pub(crate) namespace_given: bool,
     servers: String,
     stale: bool,
@@ -114,8 +116,8 @@ impl Api {
         self.watch_within(path, None).await
     }
 
-    /// Watches a path, and tries again while no leader answers. After `limit` it returns the last
-    /// error.
+    /// Watches a path, and retries while no leader answers. When the time `limit` has passed,
+    /// returns the last error.
     pub(crate) async fn watch_within(
         &mut self,
         path: &str,
@@ -206,7 +208,7 @@ fn append(value: &mut Value, mut more: Value) {
     }
 }
 
-/// Tells a person how old a result may be.
+/// Returns a note that tells the user how old the result of a stale read may be.
 fn staleness(as_of: &Value) -> String {
     let member = as_of["member"].as_str().unwrap_or("?");
     let seconds = as_of["ageSeconds"].as_f64().unwrap_or_default();
@@ -222,7 +224,7 @@ fn parse(reply: ReadReply) -> Result<Value, Fail> {
         .map_err(|e| Fail::no(format!("the coordinator's answer is not valid JSON: {e}")))
 }
 
-/// The answers of a watch: the present one, then a new one after each change.
+/// The stream of results from a watch: first the current result, then a new one after each change.
 pub(crate) struct Watch {
     stream: tonic::Streaming<ReadReply>,
 }

@@ -1,5 +1,6 @@
-//! The `probity` program. Its code is in `lib.rs`, because Cargo can compile a library while its
-//! dependencies are still being optimised. A binary has to wait for them.
+//! The `probity` program. Its code is in `lib.rs` to make builds faster: Cargo can compile a
+//! library while its dependencies are still being optimised. A binary has to wait for its
+//! dependencies.
 
 // A coordinator constantly allocates and frees small blocks on several threads. With glibc's
 // malloc, this took a third of its CPU time.

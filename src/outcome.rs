@@ -36,7 +36,7 @@ impl Fail {
         Fail::new(exit::MISUSE, message)
     }
 
-    /// An error with its causes, on one line.
+    /// Creates a `Fail` whose message has the error and its causes on one line.
     pub(crate) fn of(code: u8, error: &(dyn std::error::Error + 'static)) -> Self {
         let mut message = error.to_string();
         let mut cause = error.source();

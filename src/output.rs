@@ -74,7 +74,7 @@ pub(crate) fn paint(word: &str) -> Line {
     Line::from(word).coloured(code)
 }
 
-/// A bar with this many columns.
+/// A bar of `=` characters that is `columns` wide.
 pub(crate) fn bar(columns: usize) -> Line {
     Line::from("=".repeat(columns)).coloured("36")
 }
@@ -243,8 +243,8 @@ fn json_text(value: &Value) -> String {
     json_safe(&serde_json::to_string_pretty(value).unwrap_or_default())
 }
 
-/// Converts a value to YAML. Plain YAML scalars have no escapes, so a value that needs them is
-/// written as JSON, which is valid YAML too.
+/// Converts a value to YAML. If the value contains characters that must be escaped, it is written
+/// as JSON, because plain YAML scalars have no escapes. JSON is valid YAML too.
 pub(crate) fn yaml_text(value: &Value) -> String {
     let text = serde_saphyr::to_string(value).unwrap_or_default();
     if text.contains(|c| c != '\n' && is_active(c)) { json_text(value) } else { text }
@@ -278,7 +278,7 @@ pub(crate) fn print_result<L: Into<Line> + Clone>(
     }
 }
 
-/// The value at a path of keys. Null if a key is absent.
+/// Returns the value at a path of keys separated by dots, or null if a key is absent.
 pub(crate) fn at<'a>(value: &'a Value, path: &str) -> &'a Value {
     path.split('.').fold(value, |v, key| &v[key])
 }
@@ -376,8 +376,8 @@ pub(crate) fn date(time: jiff::Timestamp) -> String {
     time.strftime("%Y-%m-%d").to_string()
 }
 
-/// The time at a path to the second, in UTC: `2026-12-17 06:12:40`. For lists that people compare
-/// with logs, and for times in the future.
+/// Formats the time at a path in UTC, with seconds: `2026-12-17 06:12:40`. Used for lists that
+/// people compare with logs, and for times in the future.
 pub(crate) fn date_time(value: &Value, path: &str) -> String {
     let Some(text) = at(value, path).as_str() else { return "-".to_owned() };
     let Ok(time) = text.parse::<jiff::Timestamp>() else { return text.to_owned() };

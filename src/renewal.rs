@@ -17,13 +17,15 @@ use crate::settings::Settings;
 
 /// How long a command waits for the renewal.
 const RENEWAL_TIMEOUT: Duration = Duration::from_secs(5);
-/// A renewal locks this file. Otherwise, two renewals at once could store the key of one and the
-/// certificate of the other.
+/// The file that a renewal locks. Without the lock, two concurrent renewals could leave a key and a
+/// certificate that do not match.
 const LOCK: &str = "renewal.lock";
-/// Warn about a failed renewal when less than this fraction (1/6) of the lifetime is left.
+/// The user is warned about a failed renewal when less than this fraction (1/6) of the
+/// certificate's lifetime is left.
 const WARN_BELOW_FRACTION: i64 = 6;
 
-/// Takes the lock. Returns `None` if another command has it. The error says why it cannot be taken.
+/// Takes the renewal lock. Returns `None` if another command holds the lock, and an error with the
+/// reason if this user cannot take it.
 fn lock(files: &TlsFiles) -> Result<Option<File>, String> {
     let key = files.path("tls.key");
     let owner = std::fs::metadata(&key).map_err(|e| format!("{}: {e}", key.display()))?.uid();
@@ -41,7 +43,7 @@ fn lock(files: &TlsFiles) -> Result<Option<File>, String> {
     Ok(file.try_lock().is_ok().then_some(file))
 }
 
-/// Completes a renewal that a crash has interrupted. Called before the files are used.
+/// Completes a renewal that a crash has interrupted. Called before the command uses the TLS files.
 pub(crate) fn complete_renewal(settings: &Settings) {
     let Some(files) = settings.tls_dir.as_ref().map(TlsFiles::new) else { return };
     if files.path("tls.crt.new").exists()

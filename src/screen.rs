@@ -33,7 +33,8 @@ pub(crate) struct Screen {
 }
 
 impl Screen {
-    /// Returns `None` if the output is not a terminal that can move its cursor.
+    /// Creates a screen that draws below the shell prompt. Returns `None` if the output is not a
+    /// terminal that can move its cursor.
     pub(crate) fn below_prompt() -> Option<Screen> {
         let is_dumb = std::env::var_os("TERM").is_some_and(|term| term == "dumb");
         (std::io::stdout().is_terminal() && !is_dumb).then(Screen::default)
@@ -55,7 +56,7 @@ impl Screen {
         self.shown_at = Timestamp::now();
     }
 
-    /// Shows the last lines again, below a note that says since when they are stale.
+    /// Redraws the previous lines, below a note that says when they were last up to date.
     pub(crate) fn show_stale(&mut self, why: &str) {
         let note = format!("NOT LIVE since {}: {why}", self.shown_at.strftime("%T UTC"));
         self.draw(&[&[Line::from(note).coloured("7")], &self.lines[..]].concat());

@@ -29,7 +29,7 @@ pub(crate) struct Settings {
     pub(crate) token: Option<String>,
 }
 
-/// One context.
+/// A set of connection settings that is saved under a name in `contexts.yaml`.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub(crate) struct Context {
@@ -54,7 +54,7 @@ pub(crate) struct Contexts {
 }
 
 impl Contexts {
-    /// The path of the file.
+    /// The path of the user's `contexts.yaml`.
     pub(crate) fn path() -> Option<PathBuf> {
         let dir =
             |name: &str| std::env::var_os(name).map(PathBuf::from).filter(|p| p.is_absolute());

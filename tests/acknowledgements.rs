@@ -17,7 +17,8 @@ use serde_json::{Value, json};
 const ROUTING_KEY: &str = "0123456789abcdef0123456789abcdef";
 const WEBHOOK_SECRET: &str = "8f14e45fceea167a5a36dedd4bea2543";
 
-/// The accepted events: action and deduplication key, in order.
+/// A fake PagerDuty server. It stores the action and the deduplication key of each event that it
+/// accepts, in order.
 #[derive(Debug, Clone, Default)]
 struct PagerDuty(Arc<Mutex<Vec<(String, String)>>>);
 

@@ -1,5 +1,5 @@
-//! Announced changes with real processes: CI posts them with `curl`, and the next alert mentions
-//! them.
+//! Tests annotations, which announce changes, with real processes. CI posts an annotation with
+//! `curl`, and the next alert mentions it.
 
 mod common;
 

@@ -11,15 +11,15 @@ use common::{Server, answers_text, assert_account, free_ports, wait_for};
 use nix::sys::signal::Signal;
 
 const CHECKS: usize = 100;
-/// For how many rounds of one second the coordinator is slow. This is long enough to merge the
+/// The coordinator stays slow for this many rounds of one second. This is long enough to merge the
 /// reports of three flushes.
 const ROUNDS: usize = 30;
-/// How much more memory the coordinator may use while it is slow: for four messages of rows per
-/// prober, and for the log of accepted rows.
+/// How much more memory the coordinator may use while it is slow. The extra memory holds four
+/// messages of rows per prober, and the log of accepted rows.
 const EXTRA_KIB_MAX: u64 = 64 * 1024;
 
-/// The sum of a prober's metric over all series with one of the labels. Without labels it covers
-/// all series.
+/// Sums a prober's metric over the series that have any of `labels`. If `labels` is empty, sums all
+/// series.
 fn metric(port: u16, name: &str, labels: &[&str]) -> Option<u64> {
     let text = answers_text(port, "/metrics")?;
     let mut samples = text
@@ -67,7 +67,7 @@ fn probe_of_many(open_port: u16) -> String {
     )
 }
 
-/// Every run of the probers is in the account of the cluster, and none was lost.
+/// Checks that the cluster has accounted for every run of the probers, and that none was lost.
 fn check_account(group: &Group, ports: &[u16]) {
     let status =
         group.client.wait_json("nothing pending", &["status"], |s| s["runs"]["pending"] == 0);

@@ -18,7 +18,7 @@ struct Cluster {
     configs: Vec<String>,
     client: Client,
     viewer: Client,
-    /// The address of the shop behind the fault proxy of the first prober.
+    /// The address of the first prober's fault proxy, which forwards to the shop.
     proxy: SocketAddr,
     tcp: u16,
 }

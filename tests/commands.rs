@@ -1,5 +1,5 @@
-//! Commands do what users of shells and of kubectl expect: `up | head`, `get -o yaml | apply`,
-//! `delete -f`.
+//! Tests that commands behave as users of shells and kubectl expect: `up | head`, `get -o yaml |
+//! apply` and `delete -f`.
 
 mod common;
 

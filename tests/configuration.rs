@@ -1,7 +1,7 @@
-//! Configuration files: the documented keys, the examples and the errors.
+//! Tests configuration files: the documented keys, the examples and the errors.
 //!
-//! `PROBITY_WRITE=1 cargo test --test configuration` writes docs/configuration.md. Without it the
-//! test fails if the page is outdated.
+//! `PROBITY_WRITE=1 cargo test --test configuration` writes docs/configuration.md. Without
+//! `PROBITY_WRITE`, the test fails if that page is outdated.
 
 use std::fmt::Write;
 use std::path::{Path, PathBuf};

@@ -20,9 +20,11 @@ use nix::sys::resource::{Resource, getrlimit, setrlimit};
 use probity_rpc::v1::ReadRequest;
 use prost::Message;
 
-/// A limit so low that the outsiders of this test could use up all descriptors.
+/// The limit on open files. It is so low that the outsiders (clients without a credential) could
+/// use up all file descriptors.
 const OPEN_FILES_MAX: u32 = 512;
-/// How many addresses the outsiders have, and how many connections each address wants to each port.
+/// The number of source addresses that the outsiders use, and the number of connections that each
+/// address tries to open to each port.
 const ADDRESSES: u8 = 5;
 const CONNECTIONS_PER_ADDRESS: usize = 110;
 
@@ -34,7 +36,7 @@ fn local(port: u16) -> SocketAddr {
     SocketAddr::from(([127, 0, 0, 1], port))
 }
 
-/// Raises the limit of this process, which holds the other ends of the connections.
+/// Raises the open-file limit of the test process, which holds the client ends of the connections.
 fn allow_own_connections() {
     let (_, hard) = getrlimit(Resource::RLIMIT_NOFILE).expect("a limit");
     setrlimit(Resource::RLIMIT_NOFILE, hard, hard).expect("raised");
@@ -132,8 +134,8 @@ fn idle_outsiders_block_nothing() {
     }
 }
 
-/// An exporter accepts connections from everybody, as blackbox_exporter does. It must keep working
-/// anyway.
+/// An exporter accepts connections from any client, as blackbox_exporter does. Many idle
+/// connections must not stop the exporter from working.
 #[test]
 fn idle_connections_do_not_stop_an_exporter() {
     allow_own_connections();
@@ -204,11 +206,12 @@ fn answer_pings(held: &mut IdleConnection) {
     }
 }
 
-/// A name for the way to stall, and a function that returns when the server closes the connection.
+/// One way for a client to stall: its name, and a function that stalls until the server closes the
+/// connection.
 type Way = (&'static str, Box<dyn FnOnce() + Send>);
 
-/// Tries all ways to hold a connection without a credential at the same time. Each client returns
-/// only when the server closes its connection.
+/// Clients without a credential try to hold a connection open, each in a different way and all at
+/// once. Each client returns only when the server closes its connection.
 #[test]
 fn clients_that_stall_are_closed() {
     let dir = tempfile::tempdir().expect("a directory");
@@ -270,7 +273,8 @@ fn clients_that_stall_are_closed() {
     }
 }
 
-/// In HTTP/2 a client can leave one call unread while the connection itself looks healthy.
+/// An HTTP/2 client can leave the answer to one call unread, while its connection looks healthy.
+/// The server must still close that connection.
 #[test]
 fn call_that_is_never_read_ends_its_connection() {
     let dir = tempfile::tempdir().expect("a directory");

@@ -26,7 +26,7 @@ const ROWS: [(&str, &[&str]); 6] = [
     ("Coordinators", &["probity_"]),
 ];
 
-/// (name, expression, duration, severity, summary).
+/// The Prometheus alert rules, each as (name, expression, duration, severity, summary).
 const ALERTS: [(&str, &str, &str, &str, &str); 9] = [
     (
         "ProbityNoLeader",
@@ -103,8 +103,8 @@ fn root() -> PathBuf {
     PathBuf::from(env!("CARGO_MANIFEST_DIR"))
 }
 
-/// The metrics by name. The strings in these files contain no quotes, so every second part between
-/// quotes is a string literal.
+/// Reads the metrics from the source files, and returns them by name. The strings in these files
+/// contain no quotes. So when a file is split at its quotes, every second part is a string literal.
 fn metrics() -> BTreeMap<String, Metric> {
     let mut found = BTreeMap::new();
     for source in SOURCES {

@@ -1,5 +1,5 @@
-//! Uses `up --demo` like a new user: the first screen, a game day, Ctrl-C, and a restart that still
-//! knows everything.
+//! Uses `up --demo` like a new user: the first screen, a game day, Ctrl-C, and a restart that keeps
+//! all data.
 
 mod common;
 

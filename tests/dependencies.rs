@@ -1,11 +1,12 @@
-//! Checks that no declared dependency is unused: the sources of each crate name the crates that its
-//! `Cargo.toml` declares, and each dependency of the workspace belongs to one of its crates.
+//! Checks that no declared dependency is unused. A crate's sources must mention each dependency in
+//! its `Cargo.toml`. Each dependency of the workspace must be declared by at least one crate.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
-/// Dependencies that no source names: the folder of the crate, the dependency, and why it is
-/// needed. Remove the entry when a source names the dependency, or when it is not declared.
+/// Dependencies that are needed although no source file mentions them. Each entry has the crate's
+/// folder, the dependency and the reason. Remove an entry when a source file mentions the
+/// dependency, or when the crate no longer declares it.
 const NEEDED_ANYWAY: [(&str, &str, &str); 3] =
     [("", "memchr", SHARED), ("", "protobuf", SHARED), ("", "regex-automata", SHARED)];
 const SHARED: &str = "it gives build scripts and the program the same features";
@@ -38,7 +39,8 @@ fn crates() -> Vec<String> {
     members.filter(|member| !member.is_empty()).chain(others).collect()
 }
 
-/// The dependencies in a manifest: the name of their table without brackets, and their own name.
+/// Returns the dependencies in a manifest as (table, name), such as `("dev-dependencies",
+/// "tempfile")`.
 fn dependencies(manifest: &str) -> Vec<(String, String)> {
     let mut table = "";
     let mut found = Vec::new();

@@ -105,7 +105,7 @@ fn probe(name: &str, targets: &str) -> String {
     )
 }
 
-/// What a probe says about its discovery.
+/// Returns the discovery status of a probe.
 fn discovery(probe: &Value) -> &Value {
     &probe["status"]["discovery"]
 }
@@ -196,8 +196,9 @@ impl System {
         self.client.apply(self.dir.path(), &text);
     }
 
-    /// A build without the feature `kubernetes` reports that. With the feature the probe is
-    /// accepted, but finds no Kubernetes cluster.
+    /// Applies a probe that discovers its targets from Kubernetes. A build without the feature
+    /// `kubernetes` must report that the feature is missing. A build with the feature accepts the
+    /// probe, but finds no Kubernetes cluster.
     fn check_kubernetes(&self) {
         let kubernetes = self.dir.path().join("kubernetes.yaml");
         std::fs::write(&kubernetes, probe("k8s", "kubernetes: {role: service}")).expect("a file");
@@ -257,8 +258,8 @@ impl System {
         });
     }
 
-    /// Half of the targets are missing: the smaller set is held, with an alert, until an operator
-    /// accepts it.
+    /// Checks that losing half of the targets fires an alert. The smaller set is held back until an
+    /// operator accepts it.
     fn check_held_set(&self) {
         *self.answer.lock().expect("not poisoned") = (200, groups(&self.ports[..2]));
         let held = self.client.wait_json("a held set", &["get", "probe", "tills"], |v| {
@@ -292,7 +293,8 @@ impl System {
         }
     }
 
-    /// An operator accepts the smaller set. Returns the number of good runs before this step.
+    /// Accepts the smaller set of targets that was held back, as an operator would. Returns the
+    /// number of good runs before this step.
     fn accept_held_set(&self) -> u64 {
         let before = good(&self.client.json(&["get", "probe", "tills"]).expect("a probe"));
         let accepted = self.client.run(&["targets", "accept", "tills", "--yes"]);
@@ -308,7 +310,8 @@ impl System {
         before
     }
 
-    /// The targets return, and their accounts continue.
+    /// Checks that the missing targets come back, and that the probe still counts at least `before`
+    /// good runs.
     fn check_returned_targets(&self, before: u64) {
         *self.answer.lock().expect("not poisoned") = (200, groups(&self.ports));
         let back =
@@ -328,8 +331,8 @@ impl System {
         common::assert_account(&self.client.json(&["status"]).expect("a status"));
     }
 
-    /// A deleted file removes no target at once. Losing 1 of 2 targets is too much, so the set is
-    /// held.
+    /// Checks that deleting a file does not remove its target immediately. Losing 1 of 2 targets is
+    /// too much, so the smaller set is held back.
     fn check_files(&self) {
         std::fs::remove_file(self.data.join("targets/eu-1.json")).expect("removed");
         self.client.wait_json("a held set of files", &["get", "probe", "files"], |v| {

@@ -1,12 +1,12 @@
-//! Checks that the documentation is true where a program can check it: the files, functions and
-//! tests that ARCHITECTURE.md, CONTRIBUTING.md and docs/security.md name exist, and links lead to
-//! an existing section.
+//! Checks the documentation where a program can do so. ARCHITECTURE.md, CONTRIBUTING.md and
+//! docs/security.md may only mention files, functions and tests that exist. Links must lead to an
+//! existing section.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
-/// Files with these endings belong to the repository. Others, such as `prober.yaml`, are files of
-/// users.
+/// If a page mentions a file with one of these endings, the file must be in the repository. Other
+/// file names, such as `prober.yaml`, refer to files of users.
 const SOURCES: [&str; 2] = [".rs", ".proto"];
 /// Folders with files that are not part of the repository.
 const NOT_OURS: [&str; 2] = ["target", ".git"];
@@ -56,7 +56,8 @@ fn prose_and_blocks(page: &str) -> (String, String) {
     (prose, blocks)
 }
 
-/// A file or folder that a page names, with the function or type in it: `tests/cluster.rs: name`.
+/// A page's reference to a file or folder. It can also name a function or type in the file, as in
+/// `tests/cluster.rs: name`.
 #[derive(Debug, PartialEq, Eq)]
 struct Reference {
     path: String,
@@ -64,7 +65,8 @@ struct Reference {
 }
 
 impl Reference {
-    /// Reads a piece of code. None: it does not name a file of the repository.
+    /// Parses a code span, or a word of a code block. Returns `None` if the text does not name a
+    /// file or folder of the repository.
     fn read(code: &str, paths: &BTreeSet<String>) -> Option<Reference> {
         let (path, item) = match code.split_once(": ") {
             Some((path, item)) => (path, Some(item.trim().to_owned())),
@@ -95,7 +97,7 @@ impl Reference {
     }
 }
 
-/// What a page names in code spans and code blocks.
+/// Returns the references to files and folders in a page's code spans and code blocks.
 fn references(page: &str, paths: &BTreeSet<String>) -> Vec<Reference> {
     let (prose, blocks) = prose_and_blocks(page);
     let spans = prose.split('`').skip(1).step_by(2).map(|span| span.replace('\n', " "));

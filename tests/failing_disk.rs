@@ -10,7 +10,8 @@ use std::process::{Child, Command, Stdio};
 use common::group::Group;
 use common::{Server, wait_for};
 
-/// A strace process that changes the syncs of a server. Dropping it ends strace.
+/// A strace process that delays a server's disk syncs, or makes them fail. Dropping this value ends
+/// strace.
 struct SyncFault(Child);
 
 impl SyncFault {

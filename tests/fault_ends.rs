@@ -1,6 +1,6 @@
 //! Stops and kills probers that hold a fault. The coordinators must learn how the fault ended, at
-//! once or after the prober's next start. The game day must say how much was tested. Also stops
-//! coordinators while a command follows a game day.
+//! once or after the prober's next start. The game day must report how long the fault was in force.
+//! Other tests stop coordinators while a `probity` command shows the progress of a game day.
 
 mod common;
 

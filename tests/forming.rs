@@ -15,11 +15,12 @@ use probity_rpc::v1::peer_client::PeerClient;
 const PREFACE_BYTES: usize = 24;
 /// The type of HTTP/2 frames with the messages of a call.
 const DATA: u8 = 0;
-/// The size limit of an identity request. A request to form a cluster is longer.
+/// The largest size of a request for a coordinator's identity. The test treats any longer request
+/// as the request to form a cluster.
 const QUESTION_BYTES_MAX: usize = 100;
 
-/// Forwards connections to a coordinator, but never the request to form a cluster. Reports each
-/// such request.
+/// Starts a proxy in front of a coordinator. The proxy forwards everything except requests to form
+/// a cluster. It reports each of those requests on the returned channel.
 fn forward_all_but_formations(to: String) -> (SocketAddr, Receiver<()>) {
     let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
     let address = listener.local_addr().expect("its address");

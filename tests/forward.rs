@@ -185,8 +185,8 @@ fn forged_user_of_a_forwarded_request_is_rejected() {
     );
 }
 
-/// The reply to a forwarded request names the leader. A client that has the leader's address
-/// configured uses it from then on. Other clients stay with the follower.
+/// The reply to a forwarded request names the leader. If the leader's address is in the client's
+/// configuration, the client switches to the leader. Otherwise the client stays with the follower.
 #[test]
 fn client_switches_to_a_configured_leader() {
     let dir = tempfile::tempdir().expect("a directory");
@@ -237,8 +237,9 @@ fn missing_leader_is_reported() {
     assert_eq!(reply.changes.len(), 1);
 }
 
-/// A change that the dead leader had received may have been applied. The reply must say so, and a
-/// retry with the same request id must apply it only once.
+/// If the leader dies after it has received a change, the change may or may not be applied. The
+/// reply must say that the outcome is unknown. A retry with the same request id must not apply the
+/// change twice.
 #[test]
 fn outcome_is_unknown_if_the_leader_dies_during_a_change() {
     let dir = tempfile::tempdir().expect("a directory");
@@ -333,7 +334,7 @@ fn change_everything(anna: &Direct, me: &Direct) {
     assert_eq!((renewed.name.as_str(), renewed.grants.len()), ("anna", 2));
 }
 
-/// The audit names the user and the user's address, not those of the follower `at`.
+/// Checks that the audit log records the user's name and address, not those of the follower `at`.
 fn check_audit(group: &Group, at: usize) {
     let audit = group.client.json(&["audit"]).expect("the audit");
     let items: Vec<_> =

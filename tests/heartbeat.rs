@@ -66,7 +66,8 @@ impl Counter {
     }
 }
 
-/// A probe of a closed port, an SLO on it that fires within seconds, and a receiver.
+/// Returns the YAML of a probe of a closed port, an SLO for that probe, and a receiver with its
+/// route. The SLO's alert fires within seconds.
 fn outage(namespace: &str, closed: u16, receiver: &str) -> String {
     let meta = |name: &str| format!("metadata: {{name: {name}, namespace: {namespace}}}");
     format!(

@@ -1,5 +1,5 @@
-//! Members of a real cluster join, leave, hand over and are replaced. A member that lost its disk
-//! must not return unnoticed.
+//! Members of a real cluster join, leave, hand over leadership and are replaced. A member that lost
+//! its disk must not return unnoticed.
 
 mod common;
 

@@ -1,4 +1,4 @@
-//! Tests names and texts from outside with real processes and with clients that send any bytes. A
+//! Tests untrusted names and texts, using real processes and clients that send arbitrary bytes. A
 //! name must not reach into another namespace, and a text must not control the terminal of the user
 //! who reads it.
 
@@ -31,7 +31,8 @@ fn assert_refused<T>(what: &str, answer: Result<Response<T>, Status>) {
     assert!(status.message().len() < 1_000, "{what}: {} bytes", status.message().len());
 }
 
-/// Calls every method for operators that has a namespace, with an invalid one.
+/// Calls operator API methods with the invalid `namespace`, and checks that each method rejects it.
+/// Covers every method that takes a namespace, except `Annotate` and `PublishNews`.
 async fn call_all_methods_in(client: &mut OperatorClient<Channel>, namespace: &str) {
     let (namespace, shown) = (namespace.to_owned(), format!("{namespace:.20?}"));
     let files = vec![SourceFile { name: "c.yaml".to_owned(), text: PROBE.to_owned() }];

@@ -1,5 +1,5 @@
-//! The web pages of a real cluster: who may see them, their policy, and an acknowledgement by a
-//! person on a page. tests/pages/run opens them in a browser.
+//! Tests the web pages of a real cluster: who may see them, their Content Security Policy, and
+//! acknowledging an alert from a page. tests/pages/run opens the pages in a browser.
 
 mod common;
 

@@ -16,8 +16,8 @@ fn write(dir: &Path, name: &str, text: &str) -> String {
     path.display().to_string()
 }
 
-/// Starts a server, and waits for the log line `running`. Then makes a task of this kind panic, and
-/// checks how the server ends.
+/// Starts a server, and waits until its log contains the text in `running`. Then makes a task of
+/// the given `kind` panic, and checks how the server ends.
 fn assert_ends(dir: &Path, args: &[&str], running: &str, kind: &str) {
     let log = dir.join(format!("{}-{kind}.log", args[0]));
     let file = dir.join(format!("{}-{kind}.panic", args[0]));

@@ -67,8 +67,8 @@ fn run_reports_its_reason_and_phases() {
     }
 }
 
-/// Stops the process after it has connected, for longer than its time-out. The result must not
-/// blame the target.
+/// Pauses the probe process after it has connected, for longer than its time-out. The result must
+/// not blame the target.
 #[test]
 fn probe_that_was_stopped_blames_no_target() {
     let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");

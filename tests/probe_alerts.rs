@@ -1,5 +1,5 @@
-//! Alerts of probes with real processes: a server whose certificate expires soon, and which then
-//! fails.
+//! Tests the alerts of probes with real processes. First the certificate of the probed server is
+//! about to expire, and then the server fails.
 
 mod common;
 
@@ -84,7 +84,8 @@ fn start_prober(dir: &Path, group: &Group) -> Server {
     Server::start(&["prober", "--insecure", "--config", file], &dir.join("e1.log"))
 }
 
-/// Waits until the receiver has this message about an alert.
+/// Waits until the receiver has a notification with this alert name and status. Returns the
+/// notification's data.
 fn notified(pager: &Pager, alert_name: &str, status: &str) -> Value {
     wait_for(&format!("{alert_name} {status}"), || {
         pager

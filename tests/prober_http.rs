@@ -1,5 +1,5 @@
-//! Tests that a prober's HTTP port follows the same rules as those of the coordinators: TLS, a
-//! credential, its own host names, and no method that writes.
+//! Tests that a prober's HTTP port follows the same rules as a coordinator's. It requires TLS and a
+//! credential, accepts only its own host names, and rejects methods that write.
 
 mod common;
 

@@ -37,7 +37,7 @@ impl Setup {
         Setup { proxy, address, upstream, _dir: dir }
     }
 
-    /// Opens a connection through the proxy. Returns the ends of the client and of the server.
+    /// Opens a connection through the proxy. Returns the client's socket and the server's socket.
     fn connect(&self) -> (TcpStream, TcpStream) {
         let client = TcpStream::connect(self.address).expect("connects");
         (client, self.upstream.accept().expect("the proxy connects").0)
@@ -50,7 +50,8 @@ impl Setup {
         (0..limit).filter(is_free).count()
     }
 
-    /// Checks that a further client does not reach the upstream, while open connections work.
+    /// Connects one more client, and checks that it does not reach the upstream. Also checks that
+    /// the open connection still works.
     fn connect_beyond_the_limit(
         &self,
         (client, server): &mut (TcpStream, TcpStream),

@@ -1,5 +1,5 @@
-//! Checks with real processes that Probity says which alerts notify nobody, before and after an
-//! outage.
+//! Checks with real processes that Probity reports alerts that would reach no person. It must do so
+//! both before and after an outage.
 
 mod common;
 
@@ -127,7 +127,8 @@ fn alert_that_reaches_nobody_is_named_until_a_receiver_accepts_it() {
     assert!(deleted.code == 0 && deleted.out.contains(silent), "{deleted:?}");
 }
 
-/// Each link of the chain from a failure to a person is broken here, and nothing has failed yet.
+/// Every step that should turn a failure into a notification is misconfigured. Probity must report
+/// these problems before any probe fails.
 #[test]
 fn broken_links_are_named_before_the_outage() {
     let dir = tempfile::tempdir().expect("a directory");

@@ -17,7 +17,8 @@ use probity_rpc::client::Operator;
 use probity_rpc::tls::TlsFiles;
 use probity_rpc::v1::{ApplyRequest, ReadRequest, SourceFile};
 
-/// Number of identities that read, and number of watches of each.
+/// The number of identities that read (`READERS`), and the number of watches per identity
+/// (`WATCHES`).
 const READERS: usize = 8;
 const WATCHES: usize = 12;
 const RECEIVERS: usize = 1_500;
@@ -29,8 +30,8 @@ const WAIT: Duration = Duration::from_secs(120);
 /// Size limit for an answer. A page has about 1 MiB, and ends with a complete item.
 const ANSWER_BYTES: usize = 2 << 20;
 
-/// A client that follows the leader, as the command does. On a busy host there may be an election
-/// that no reader caused.
+/// Returns a client that follows the leader, as the `probity` command does. This is needed because
+/// on a busy host the leader can change even without load from readers.
 fn client(group: &Group, who: &str) -> Operator {
     let addresses = (0..3).map(|i| group.address(i)).collect();
     let tls = TlsFiles::new(group.tls.as_ref().expect("TLS").join(who));

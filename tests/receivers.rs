@@ -41,7 +41,8 @@ fn receiver(name: &str, spec: &str) -> String {
     )
 }
 
-/// The receivers pd, genie, slack and teams, which are services at the strict server.
+/// Returns the YAML of the receivers pd, genie, slack and teams. They all send to `server`, which
+/// enforces the rules of these services.
 fn services(server: SocketAddr) -> String {
     let key = "{secretRef: key}";
     [

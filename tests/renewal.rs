@@ -9,7 +9,8 @@ use common::group::Group;
 use common::{Server, assert_account, run, wait_for};
 use probity_rpc::tls::{Certified, TlsFiles};
 
-/// The lifetime of the certificates. Its last third fits an election, even on a busy machine.
+/// The lifetime of the certificates. Renewal is due at the latest when a third of the lifetime is
+/// left. That third is long enough for an election, even on a busy machine.
 const LIFETIME: &str = "36s";
 
 fn text(path: &Path) -> String {

@@ -12,12 +12,12 @@ use common::collector::Collector;
 use common::group::Group;
 use common::{Client, Server, answers_text, free_ports};
 
-/// This value is so long that messages truncate it.
+/// A secret token that is long enough to be truncated in messages.
 const TOKEN: &str =
     "tok-5f1d9c7e3b2a4860-91c4e7d20b6f35a8-c0ffee11deadbeef-7a6b5c4d3e2f1098-and-its-last-part";
 const PASSWORD: &str = "Zw0lf-Boxk\u{e4}mpfer+jagen/Viktor";
 const WEBHOOK: &str = "whsec-8c1f4ab09e7d5362";
-/// No part of a secret with this length may appear anywhere.
+/// If this many consecutive bytes of a secret appear anywhere, the test counts that as a leak.
 const PART_BYTES: usize = 10;
 
 /// Starts a server that sends the credentials of each request back, in a header and in the body.
@@ -55,7 +55,8 @@ fn send_back(mut stream: TcpStream) {
     );
 }
 
-/// Returns the parts of each secret, as plain text and in base64.
+/// Returns all substrings of `PART_BYTES` bytes of each secret, including the base64 form of the
+/// Basic credentials.
 fn parts() -> HashSet<Vec<u8>> {
     use base64::Engine;
     use base64::engine::general_purpose::STANDARD;

@@ -1,5 +1,5 @@
 //! Checks the style of the sources: width of lines, length of functions and files, phrases that
-//! make a sentence hard to read, and files that use each other in a circle.
+//! make a sentence hard to read, and dependency cycles between files.
 //!
 //! tests/tidy.txt lists how many times each file may break a rule. The numbers may only shrink.
 //! `PROBITY_WRITE=1 cargo test --test tidy` lowers them after an improvement.
@@ -17,9 +17,10 @@ use natural_circles::NATURAL_CIRCLES;
 const COLUMNS_MAX: usize = 100;
 const FUNCTION_LINES_MAX: usize = 70;
 const FILE_LINES_MAX: usize = 500;
-/// Phrases that CONTRIBUTING.md advises against. They are split, so that this file is clean.
+/// Phrases that CONTRIBUTING.md advises against. Each is written in two parts, so that the check
+/// does not find it in this file.
 const PHRASES: [&str; 2] = [concat!("is ", "no "), concat!("who", "ever")];
-/// Test programs may have circles of files. The simulator and the benchmarks have some.
+/// Files under this path may have dependency cycles. The simulator and the benchmarks have some.
 const MAY_HAVE_CIRCLES: &str = "tests/";
 const ALLOWED: &str = "tests/tidy.txt";
 
@@ -71,13 +72,15 @@ fn long_functions(lines: &[&str]) -> Vec<usize> {
     found
 }
 
-/// "There is no leader" and "is no longer valid" are fine.
+/// Whether the line contains one of `PHRASES`. The first phrase is allowed directly after "there"
+/// or directly before "longer", because those wordings are common.
 fn has_phrase(line: &str) -> bool {
     let line = line.to_lowercase().replace("there is no ", "").replace("is no longer", "");
     PHRASES.iter().any(|phrase| line.contains(phrase))
 }
 
-/// The uses that close a natural circle: (file, file that it uses).
+/// Returns the dependencies that are allowed to form a cycle, as pairs of (file, file that it
+/// uses).
 fn natural_circles() -> Vec<(&'static str, &'static str)> {
     let uses = |circle: &'static natural_circles::NaturalCircle| {
         circle.uses.iter().map(|used| (circle.file, *used))

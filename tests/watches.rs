@@ -1,5 +1,5 @@
-//! Limits of watches at a real coordinator. One identity cannot exceed its share by using more
-//! connections, and closing a watch allows a new one.
+//! Tests the limit on watches per identity at a real coordinator. An identity cannot exceed the
+//! limit by using more connections. Closing a watch makes room for a new one.
 
 mod common;
 

@@ -1,6 +1,6 @@
 //! The fault engine of a prober. One task owns the fault proxies, the active faults and the
 //! journal. The prober sends orders to the task and receives events from it. Clients of Toxiproxy's
-//! API can also disturb the proxies, but never one that has a fault.
+//! API can also disturb a proxy, but not while the engine has a fault on that proxy.
 //!
 //! The engine ends each fault when its lease expires, without an order from the prober.
 
@@ -89,8 +89,9 @@ async fn verify_leftover(
 }
 
 impl Engine {
-    /// Starts the proxies and the task. For each fault that an earlier process left open in the
-    /// journal, the engine checks whether it has ended, and reports the result.
+    /// Starts the proxies and the engine's task. The journal can still contain open faults from an
+    /// earlier process. The engine checks whether each of these faults has ended, and reports the
+    /// result.
     pub async fn open(
         config: EngineConfig,
     ) -> Result<(Engine, mpsc::Receiver<FaultEvent>), EngineError> {

@@ -17,8 +17,8 @@ pub(crate) struct Entry {
     pub(crate) fault: String,
     pub(crate) kind: String,
     pub(crate) step: Step,
-    /// The boot id of the kernel. After a reboot, everything that lived in the kernel or in a
-    /// process is gone.
+    /// The kernel's boot id when the line was written. A different id shows that the host has
+    /// rebooted, which ends every fault that lived in the kernel or in a process.
     pub(crate) boot: String,
     /// The process that injected the fault, and holds it.
     #[serde(default)]
@@ -47,8 +47,8 @@ pub(crate) struct Journal {
 }
 
 impl Journal {
-    /// Opens the journal. Returns the faults that an earlier process did not end, and how long ago
-    /// that process last recorded that it was alive.
+    /// Opens the journal. Also returns the faults that an earlier process did not end, and the time
+    /// since that process last updated the file.
     pub(crate) fn open(dir: &Path) -> io::Result<(Journal, Vec<Entry>, Duration)> {
         std::fs::create_dir_all(dir)?;
         let mut file = OpenOptions::new()
@@ -85,15 +85,15 @@ impl Journal {
         Ok((Journal { file, boot }, open.into_values().collect(), ago))
     }
 
-    /// Returns the process that injected a fault, if that is another process and still runs. It
-    /// could then still hold the fault.
+    /// Returns the process that injected a fault, unless it is the current process or no longer
+    /// runs. The returned process may still hold the fault.
     pub(crate) fn holder(&self, entry: &Entry) -> Option<Process> {
         let is_other = |process: &Process| process.pid != std::process::id() as i32;
         let is_alive = |process: &Process| find_process(process.pid) == Some(*process);
         entry.process.filter(|p| entry.boot == self.boot && is_other(p) && is_alive(p))
     }
 
-    /// Appends a step, and returns when it is on the disk.
+    /// Appends a step to the journal, and waits until the step is on the disk.
     pub(crate) fn write(&mut self, fault: &str, kind: &str, step: Step) -> io::Result<()> {
         let entry = Entry {
             fault: fault.to_owned(),

@@ -1,7 +1,7 @@
-//! The HTTP API of Toxiproxy, so that its clients can control the fault proxies of Probity.
+//! The HTTP API of Toxiproxy, so that Toxiproxy clients can control the fault proxies of Probity.
 //!
-//! One task owns all proxies, and answers one request after the other. Clients have no lease to
-//! renew, so every toxic has a maximum age (rule R5).
+//! One task owns all proxies, and answers one request after the other. Every fault must end (rule
+//! R5), but these clients do not use leases. So every toxic has a maximum age.
 
 mod kinds;
 mod managed_proxy;
@@ -37,7 +37,7 @@ const BODY_BYTES_MAX: usize = 1 << 20;
 /// further clients wait.
 const REQUESTS_MAX: usize = 64;
 
-/// An answer, or the reason why there is none.
+/// The result of an API request: an answer or an error.
 type Answered = Result<Answer, ApiError>;
 
 /// A request, for the task that owns the proxies.
@@ -64,7 +64,7 @@ impl Api {
         (Api(questions), inbox)
     }
 
-    /// Serves until `stop`.
+    /// Serves the API until `stop` is cancelled.
     pub fn serve(
         self,
         listener: TcpListener,
@@ -114,7 +114,8 @@ impl Proxies {
     }
 }
 
-/// Owns the proxies until the API has stopped.
+/// Runs the task that owns the proxies: answers requests and ends expired disturbances, until the
+/// API stops.
 async fn own(mut registry: Registry, mut inbox: mpsc::Receiver<Question>) {
     loop {
         let next_end = registry.next_end();

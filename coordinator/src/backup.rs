@@ -15,7 +15,8 @@ use crate::config::CoordinatorConfig;
 use crate::node::disk::DataFiles;
 
 const MAGIC: &[u8] = b"probity backup 1\n";
-/// The largest part that is read. A written part has half a MiB of rows, plus its last row.
+/// Size limit for one part when a backup file is read. Real parts are much smaller: each has up to
+/// half a MiB of rows, plus at most one more row.
 const PART_BYTES_MAX: usize = 64 * 1024 * 1024;
 
 /// Why a backup file could not be written, read or restored.
@@ -47,7 +48,7 @@ pub enum FileError {
         #[source]
         source: BackupError,
     },
-    /// The target exists already.
+    /// The backup file to create exists already, or the data directory for a restore is not empty.
     #[error(
         "{} exists already and was not changed: move it away, or set another dataDir",
         .0.display()

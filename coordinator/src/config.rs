@@ -37,8 +37,8 @@ pub struct CoordinatorConfig {
     pub http: SocketAddr,
     /// The address for probers, other members and operators.
     pub grpc: SocketAddr,
-    /// The `host:port` by which others reach `grpc`. If it is empty, they use the listening
-    /// address.
+    /// The `host:port` that probers, members and users connect to for gRPC. If it is empty, they
+    /// use the listening address in `grpc`.
     pub advertise: String,
     /// Names and addresses of the first members. They are used to form the cluster, and the members
     /// find each other by them.
@@ -50,13 +50,14 @@ pub struct CoordinatorConfig {
     pub secrets_dir: Option<PathBuf>,
     /// Whether resources may use a secret only if a file `NAME.allow` is next to it.
     pub secrets_need_allow: bool,
-    /// The directory with the files in which probes may discover targets.
+    /// The directory with target files. A probe can discover its targets from these files.
     pub targets_dir: Option<PathBuf>,
     /// The dead man's switches.
     pub heartbeats: Vec<HeartbeatConfig>,
-    /// Further names of the HTTP port, besides the name in `advertise` and the addresses.
+    /// Additional host names that the HTTP port accepts, besides IP addresses and the name in
+    /// `advertise`.
     pub http_names: Vec<String>,
-    /// Where notifications link to.
+    /// The base URLs for the links in notifications.
     pub links: LinkConfig,
     /// The identity provider whose users may read over HTTP.
     pub openid: Option<OpenIdConfig>,
@@ -66,8 +67,8 @@ pub struct CoordinatorConfig {
     pub auto_init: bool,
     /// The addresses that the coordinator may connect to, for receivers and discovery.
     pub address_policy: AddressPolicy,
-    /// How long probers collect the rows of steady checks (whose last runs were all good) before
-    /// they send them.
+    /// How long a prober collects the rows of a steady check before sending them. A check is steady
+    /// if its last runs were all good.
     pub flush: Duration,
     /// The share of good runs that are traced, in parts per million.
     pub trace_ppm: u32,
@@ -92,8 +93,9 @@ impl LinkConfig {
     }
 }
 
-/// A dead man's switch: a URL that the coordinator calls regularly, as long as the receivers that
-/// the switch covers can be notified.
+/// A dead man's switch: a URL that the coordinator calls regularly. The switch covers a set of
+/// receivers, and the calls stop when one of them cannot be notified. For a cluster-wide switch,
+/// the calls stop only when none of them can be notified.
 #[derive(Debug, Clone, Default)]
 pub struct HeartbeatConfig {
     /// The name of the secret that holds the URL.

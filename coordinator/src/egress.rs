@@ -26,15 +26,16 @@ impl Policy {
         self.0.check(address)
     }
 
-    /// Checks a URL whose host is an address. Names are checked when they are resolved.
+    /// Checks a URL against the policy if its host is an IP address. A host name passes here, and
+    /// is checked when it is resolved.
     pub(crate) fn check_url(self, url: &reqwest::Url) -> Result<(), String> {
         let host = url.host_str().unwrap_or_default().trim_matches(['[', ']']);
         host.parse().map_or(Ok(()), |ip| self.check(ip))
     }
 
-    /// Builds a client that follows the policy and at most `redirects` redirects. It uses no proxy,
-    /// because a proxy would hide the address of the target. It keeps no idle connections, because
-    /// thousands of receivers would use up all file descriptors.
+    /// Builds a client that obeys the address policy and follows at most `redirects` redirects. The
+    /// client uses no proxy, because a proxy would hide the address of the target. It keeps no idle
+    /// connections, because thousands of receivers would use up all file descriptors.
     pub(crate) fn client(self, redirects: usize) -> reqwest::ClientBuilder {
         let follow = redirect::Policy::custom(move |attempt| match self.check_url(attempt.url()) {
             Err(message) => attempt.error(message),
@@ -62,7 +63,8 @@ impl Resolve for Policy {
     }
 }
 
-/// How many clients are kept. Most sources and receivers trust the same authorities.
+/// Maximum number of cached HTTP clients. Few are needed, because most discovery sources and
+/// receivers trust the same certificate authorities.
 const CLIENTS_MAX: usize = 64;
 
 /// The clients, by their TLS settings.
@@ -106,8 +108,8 @@ pub(crate) fn encode(value: &str) -> String {
     utf8_percent_encode(value, RESERVED).to_string()
 }
 
-/// Returns the host of a URL, or an empty string if the URL has none. A secret that is limited to
-/// certain hosts is then refused.
+/// Returns the host of a URL, or an empty string if the URL has none. With an empty host, a secret
+/// that is limited to certain hosts cannot be used.
 pub(crate) fn host_of(url: &str) -> String {
     reqwest::Url::parse(url).ok().and_then(|u| u.host_str().map(str::to_owned)).unwrap_or_default()
 }

@@ -38,7 +38,7 @@ const OUTGOING: usize = 64;
 /// the prober's spool.
 const ROWS_WAITING: usize = 4;
 
-/// Maximum number of hellos in one command.
+/// Maximum number of hellos in one command. A hello is the first message of a prober that connects.
 const JOINED_AT_ONCE: usize = 64;
 /// Once the hellos of a command have this many bytes, no further hello is added.
 const JOINED_BYTES: usize = 64 << 10;
@@ -58,9 +58,11 @@ pub(crate) struct FleetService {
 /// A hello, and the channel for the outcome of its commit.
 type Joining = (ProberHello, oneshot::Sender<Result<(), ProposeError>>);
 
-/// Batches the hellos of probers: those that arrive while one command is being committed go
-/// together into the next command. When a site comes back, many probers say hello at once. Each
-/// command compares every check with its new probers, so one command per hello would be slow.
+/// Batches the hellos of probers. Hellos that arrive while one command is being committed go
+/// together into the next command.
+///
+/// When a site comes back online, many probers say hello at once. Applying a command compares every
+/// check with the probers that joined, so one command per hello would be slow.
 #[derive(Debug, Clone)]
 pub(crate) struct HelloBatcher(mpsc::Sender<Joining>);
 
@@ -105,7 +107,8 @@ impl HelloBatcher {
     }
 }
 
-/// The faults that were ordered on one stream, for their traces.
+/// The ids of the faults that were already ordered on one prober's stream. They are kept so that
+/// each order is traced only once.
 #[derive(Debug, Default)]
 struct FaultOrders(BTreeSet<String>);
 
@@ -395,7 +398,7 @@ impl FleetService {
         Ok(())
     }
 
-    /// Reads the whole desired set of a prober, in pieces.
+    /// Reads the whole desired set of a prober incrementally.
     async fn whole_set(&self, prober: &str, latched: bool) -> Result<DesiredSet, ProposeError> {
         let (mut whole, trace_ppm) = (WholeSet::default(), self.trace_ppm);
         loop {
@@ -415,8 +418,9 @@ impl FleetService {
         }
     }
 
-    /// Sends the changes of the desired set since revision `follows`, and then each further change.
-    /// Sends the whole set if the changes since a revision are not known.
+    /// Sends a prober the changes to its desired set: first those since revision `follows`, and
+    /// then each new change. If the changes since the prober's revision are not known, sends the
+    /// whole set.
     async fn tell_desired(&self, tx: &Outgoing, prober: &str, follows: u64) -> Result<(), Status> {
         let woken = self.node.shared.fleet.listen(prober);
         let mut leadership = self.node.leadership();

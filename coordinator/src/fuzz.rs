@@ -1,32 +1,32 @@
-//! Entry points for tests/fuzz: input from users, identity providers and API servers, made of any
-//! bytes. Each must return without a panic.
+//! Entry points for tests/fuzz. They pass arbitrary bytes to the code that reads input from users,
+//! identity providers and API servers. Each function must return without a panic.
 
 use probity_core::State;
 use probity_rpc::access::Caller;
 
 use crate::api;
 
-/// A list from a Kubernetes API server.
+/// Parses the input as a list response from a Kubernetes API server.
 pub fn kubernetes(bytes: &[u8]) {
     crate::leader::discovery::fuzz_kubernetes(bytes);
 }
 
-/// A token, a key or claims.
+/// Parses the input as a JWT, a JSON Web Key or a token's claims.
 pub fn jwt(bytes: &[u8]) {
     crate::auth::openid::fuzz(bytes);
 }
 
-/// The header in which a coordinator names the caller of a forwarded request.
+/// Parses the input as the header that names the caller of a forwarded request.
 pub fn forwarded(bytes: &[u8]) {
     let _ = crate::auth::forward::read(bytes);
 }
 
-/// An Authorization header.
+/// Parses the input as an Authorization header.
 pub fn authorization(text: &str) {
     crate::auth::fuzz_authorization(text);
 }
 
-/// A path of the read API, on an empty state.
+/// Requests the input as a path of the read API, on an empty state.
 pub fn read_path(bytes: &[u8]) {
     let path = String::from_utf8_lossy(bytes);
     let _ = api::FixedState::of(State::new())

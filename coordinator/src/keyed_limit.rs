@@ -16,7 +16,8 @@ pub(crate) struct KeyedLimit<K> {
 #[derive(Debug)]
 struct Taken<K> {
     total: usize,
-    /// Keys without a permit are removed, so the map cannot grow beyond the total limit.
+    /// The number of permits that each key holds. Keys without a permit are removed, so the map
+    /// cannot grow beyond the total limit.
     per_key: HashMap<K, usize>,
 }
 

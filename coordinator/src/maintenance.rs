@@ -23,8 +23,8 @@ use probity_resources::Parsed;
 /// Maximum number of occurrences of a cron pattern that are examined. If that many windows follow
 /// each other without a pause, the maintenance counts as endless.
 const OCCURRENCES_MAX: usize = 400;
-/// How far ahead the next occurrence of a cron pattern may be. The 29th of February occurs at least
-/// once in eight years.
+/// How many years ahead the search for the next occurrence of a cron pattern goes. This is enough
+/// for the 29th of February, which occurs at least once in eight years.
 const SEARCHED_YEARS: i32 = 10;
 /// After this many problems, further schedules are not examined.
 const PROBLEMS_MAX: usize = 100;
@@ -45,8 +45,8 @@ fn mistake(path: &'static str, message: impl Into<String>, hint: &'static str) -
     Mistake { path, message: message.into(), hint }
 }
 
-/// Converts the schedules of all maintenances among these resources, and adds their mistakes to the
-/// problems.
+/// Checks the schedule of each maintenance in `parsed`, and sets the start and end times of single
+/// windows. Adds each mistake to `parsed.problems`.
 pub fn resolve_all(parsed: &mut Parsed, now: Timestamp) {
     for resource in &mut parsed.resources {
         if parsed.problems.len() >= PROBLEMS_MAX {
@@ -126,8 +126,9 @@ fn time(text: &str, zone: Option<&TimeZone>, path: &'static str) -> Result<Times
     time.ok_or_else(|| mistake(path, format!("the time {text:?} is out of range"), ""))
 }
 
-/// A local time for croner's search for the next occurrence of a cron pattern. It stops the search
-/// after `year_max`. Otherwise croner would search until the year 5000, which takes seconds.
+/// The local time type with which the croner crate searches for a cron pattern's next occurrence.
+/// This type stops the search after `year_max`. Otherwise croner would search until the year 5000,
+/// which takes seconds.
 #[derive(Debug, Clone)]
 struct SearchTime {
     time: Zoned,
@@ -210,8 +211,9 @@ impl Recurring {
         Ok(Recurring { text, cron, zone, length: SignedDuration::from_micros(length_us) })
     }
 
-    /// Returns the windows that end after `from`, at most `max`. Windows that overlap or touch
-    /// become one. The second value tells whether the last window is complete.
+    /// Returns up to `max` windows that end after `from`. Windows that overlap or touch are merged.
+    /// The second value is `false` if the search stopped at `OCCURRENCES_MAX`, so the last window
+    /// may be incomplete.
     fn windows(&self, from: Timestamp, max: usize) -> (Vec<TimeWindow>, bool) {
         let mut found: Vec<TimeWindow> = Vec::new();
         let first = from.checked_sub(self.length).unwrap_or(from);

@@ -1,13 +1,13 @@
-//! Parses large texts from outside on separate threads: the files of an apply, and the inventories
-//! of a discovery.
+//! Parses large input texts on separate threads: the files of an apply, and the inventories of a
+//! discovery.
 //!
-//! A text of some megabytes can take seconds to parse. So a caller parses one text at a time, and
-//! all callers together only a few. The others wait in the order of their arrival. An apply is
-//! refused if too many are waiting.
+//! A text of several megabytes can take seconds to parse. So only one text per caller is parsed at
+//! a time, and only a few in total. The other texts wait in order of arrival. A large apply is
+//! refused if too many large applies are already waiting.
 //!
-//! Handing a short text to a thread takes longer than parsing it. So a caller gets a thread for one
-//! turn of a few milliseconds, in which the thread parses as many of the caller's waiting texts as
-//! it can.
+//! Handing a short text to a thread takes longer than parsing it. So a caller gets a thread for a
+//! few milliseconds, called a turn. In one turn, the thread parses as many of the caller's waiting
+//! texts as it can.
 
 use std::collections::{HashMap, VecDeque};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
@@ -20,16 +20,18 @@ use crate::keyed_limit::{KeyedLimit, LimitReached, Permit};
 
 /// How many texts are parsed at the same time. Each may need several hundred megabytes of memory.
 const PARSES_MAX: usize = 3;
-/// How many texts of one caller are parsed at the same time, so that it does not delay the others.
+/// How many texts of one caller are parsed at the same time. The limit keeps one caller from
+/// delaying other callers.
 const PARSES_PER_CALLER_MAX: usize = 1;
 /// Limit for one caller's large texts that are waiting or being parsed. Each has up to 16 MiB.
 const LARGE_TEXTS_PER_CALLER_MAX: usize = 8;
-/// The same limit for all callers together.
+/// Limit for the large texts that are waiting or being parsed, over all callers.
 const LARGE_TEXTS_MAX: usize = 32;
 /// A text above this size counts as large. Smaller texts have no limit on their number, because
 /// they use little memory while they wait.
 const LARGE_BYTES: usize = 64 << 10;
-/// Once a turn has lasted this long, it does not start another text.
+/// The length of a caller's turn on a thread. After this time, the thread does not start parsing
+/// another text.
 const TURN: Duration = Duration::from_millis(2);
 
 /// A closure that parses one text. It is `None` once a thread has taken it.
@@ -82,8 +84,8 @@ impl Default for Parsing {
 }
 
 impl Parsing {
-    /// Reserves a place for a large text, or refuses it. The caller keeps the place until the text
-    /// is parsed.
+    /// Reserves a place in the queue for a large text, or refuses the text if a limit is reached.
+    /// The caller keeps the place until the text is parsed.
     pub(crate) fn begin(
         &self,
         caller: &str,
@@ -127,7 +129,8 @@ impl Parsing {
         }
     }
 
-    /// Starts one turn after the other, until the future is dropped.
+    /// Repeatedly waits for a turn and parses the caller's queued texts in it, until the future is
+    /// dropped.
     async fn take_turns(&self, queue: &Arc<Queue>) -> Result<(), AcquireError> {
         loop {
             let own = queue.turns.clone().acquire_owned().await?;
@@ -161,7 +164,8 @@ mod tests {
 
     use super::*;
 
-    /// Begins a parse that lasts until the returned sender is used, and waits until it runs.
+    /// Starts a parse job, and waits until it is running. The job blocks until the test sends on
+    /// the returned channel.
     async fn begin(parsing: &Parsing, caller: &'static str) -> mpsc::Sender<()> {
         let (end, ended) = mpsc::channel();
         let (started, starts) = tokio::sync::oneshot::channel();

@@ -1,9 +1,9 @@
 //! Reads the secrets of this host from the files in `secretsDir`, at the moment of use (rule R11).
-//! Messages never contain their values.
+//! Messages never contain the value of a secret.
 //!
-//! The file `NAME.allow` next to a secret says which resources may use it (see
-//! [`probity_rpc::secrets`]). Resources never get the secrets that the coordinator's own
-//! configuration names.
+//! The file `NAME.allow` next to a secret says which resources may use the secret (see
+//! [`probity_rpc::secrets`]). If the coordinator's own configuration names a secret, resources
+//! never get that secret.
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
@@ -26,9 +26,9 @@ impl Secrets {
         Secrets { dir, own, need_allow }
     }
 
-    /// Reads a secret for a resource of `namespace`, which sends the secret to `host`. `host` is
-    /// `None` if the resource names no destination, for example because the secret contains the
-    /// URL.
+    /// Reads a secret for a resource in `namespace`. `host` is the destination to which the
+    /// resource sends the secret. `host` is `None` if the resource names no destination, for
+    /// example because the secret contains the URL.
     pub(crate) async fn read_for(
         &self,
         name: &str,

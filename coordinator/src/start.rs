@@ -65,7 +65,7 @@ pub enum StartError {
     /// Another process uses the data directory.
     #[error("the data directory {} is in use by another process", .0.display())]
     InUse(PathBuf),
-    /// The disk has no space for the writes of a start.
+    /// The disk is too full for the writes that the coordinator makes when it starts.
     #[error("the disk of {} is full; free some space, and start again", .0.display())]
     DiskFull(PathBuf),
     /// The file cannot be opened as a store.
@@ -81,8 +81,8 @@ pub enum StartError {
         #[source]
         source: redb::DatabaseError,
     },
-    /// The file is not a store of Probity, or it is damaged, and redb panicked instead of returning
-    /// an error.
+    /// The file is damaged or is not a Probity store. This is the case in which redb panics instead
+    /// of returning an error.
     #[error(
         "{} is not a store of probity, or it is damaged; it is left as it is (with several \
          members: start this one with an empty data directory and run `probity cluster replace`; \
@@ -229,7 +229,7 @@ struct Listeners {
     grpc: TcpListener,
     http_addr: SocketAddr,
     grpc_addr: SocketAddr,
-    /// `None` means plain text.
+    /// The TLS settings of the HTTP listener. `None` means plain text.
     http_tls: Option<ServerTls>,
     grpc_tls: Option<ServerTls>,
 }
@@ -363,7 +363,8 @@ impl Member {
         }
     }
 
-    /// Spawns the tasks that keep the group of members together.
+    /// Spawns the tasks that every member runs. They find the other members, look after the
+    /// membership, check the receivers, and keep this member's record up to date.
     fn spawn_member_tasks(&self, config: &CoordinatorConfig, common: &Common) {
         let (node, own, stop) = (&self.node, &self.own, &self.stop);
         let initial = config.initial_members.iter().filter(|(name, _)| **name != config.name);

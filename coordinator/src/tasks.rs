@@ -7,10 +7,11 @@ use std::pin::Pin;
 
 use tokio::task::JoinError;
 
-/// A value on its way from another thread. Only its receiver knows its type.
+/// A boxed value of any type, sent from another thread. The code that receives the value must know
+/// its type.
 pub(crate) type Untyped = Box<dyn Any + Send>;
 
-/// Restores the type that the sender of the value has erased.
+/// Converts an untyped value back to its original type.
 pub(crate) fn typed<T: 'static>(value: Untyped) -> T {
     *value.downcast().expect("the sender and the receiver use the same type")
 }

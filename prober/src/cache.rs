@@ -10,8 +10,8 @@ use std::collections::HashMap;
 use std::hash::Hash;
 use std::sync::Mutex;
 
-/// Values by key; values must be cheap to clone. Debug output shows no entries, because keys and
-/// values may hold secrets.
+/// A bounded key-value cache. Values must be cheap to clone. Debug output shows no entries, because
+/// keys and values may hold secrets.
 pub(crate) struct Cache<K, V> {
     generations: Mutex<Generations<K, V>>,
     young_max: usize,
@@ -29,7 +29,7 @@ impl<K, V> std::fmt::Debug for Cache<K, V> {
 }
 
 impl<K: Eq + Hash + Clone, V: Clone> Cache<K, V> {
-    /// At most `young_max` entries in each of two generations.
+    /// Creates a cache that holds at most `young_max` entries in each of its two generations.
     pub(crate) fn new(young_max: usize) -> Cache<K, V> {
         Cache {
             generations: Mutex::new(Generations { young: HashMap::new(), old: HashMap::new() }),

@@ -22,7 +22,7 @@ use crate::policy::AddressPolicy;
 use crate::scrape_token::ScrapeToken;
 use crate::selfcheck::SelfCheckConfig;
 
-/// Upper limit for `spool.maxAge`. Coordinators do not wait longer for a run.
+/// Upper limit for `spool.maxAge`. Coordinators wait at most this long for the outcome of a run.
 pub const SPOOL_AGE_MAX: Duration = Duration::from_secs(24 * 3_600);
 
 /// Lower limit for `bodies.maxBytes`. One body of the default `maxBodyBytes` must fit.
@@ -66,7 +66,7 @@ pub struct ProberConfig {
     pub injector: PathBuf,
     /// The fault proxies to run.
     pub proxies: Vec<ProxyConfig>,
-    /// Serves the API of Toxiproxy for the fault proxies.
+    /// If set, the prober serves the API of Toxiproxy for its fault proxies.
     pub toxiproxy: Option<ToxiproxyConfig>,
     /// Which addresses probes may connect to.
     pub address_policy: AddressPolicy,
@@ -81,7 +81,7 @@ pub struct ProberConfig {
 pub struct ToxiproxyConfig {
     /// The address of the API, on loopback.
     pub listen: SocketAddr,
-    /// A toxic ends after this time, unless a client changes it.
+    /// How long a toxic lasts if no client changes it.
     pub age_max: Duration,
 }
 
@@ -108,7 +108,7 @@ config_object! {
         data_dir: PathBuf,
         /// Addresses that the prober listens on.
         listen: Option<ListenAddresses>,
-        /// Further host names of the HTTP port.
+        /// Host names that requests to the HTTP port may use, besides IP addresses and localhost.
         http_names: Vec<String> = "[]",
         /// Secret that scrapers can send as a bearer token instead of a client certificate; at
         /// least 16 characters.
@@ -180,7 +180,8 @@ config_object! {
         route: bool = "true",
         /// Require an answer from a name server in `/etc/resolv.conf`.
         resolver: bool = "true",
-        /// Addresses of which at least one must accept or refuse a connection.
+        /// Addresses to test with a TCP connection.
+        /// At least one must answer; a refused connection counts as an answer.
         reach: Vec<HostPort> = "[]",
     }
 }
@@ -249,8 +250,9 @@ config_object! {
 }
 
 impl ProberConfig {
-    /// Reads a configuration file. The error has one line per problem, with its place if known.
-    /// Plain text needs `insecure` (`--insecure`).
+    /// Reads a configuration file. The error has one line per problem, with the problem's position
+    /// if known. A configuration without `tls` is accepted only if `insecure` (`--insecure`) is
+    /// set.
     #[inline]
     pub fn load(path: &Path, insecure: bool) -> Result<ProberConfig, String> {
         let text = std::fs::read_to_string(path)
@@ -273,8 +275,8 @@ impl ProberConfig {
         probity_rpc::yaml::parse(text).map(File::into_config).map_err(|e| e.to_string())
     }
 
-    /// HOST:PORT of the coordinators and OTLP collectors, which no fault may cut off (rule R8).
-    /// `variable` reads the environment of the prober.
+    /// Returns HOST:PORT of each coordinator and OTLP collector. No fault may cut the prober off
+    /// from these addresses (rule R8). `variable` looks up an environment variable of the prober.
     pub fn control_path(&self, variable: impl Fn(&str) -> Option<String>) -> Vec<String> {
         let collector = |signal| {
             let url: http::Uri =

@@ -7,8 +7,8 @@ use probity_session::{Session, StoreError, Written};
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
 
-/// Minimum time between the starts of two batches. Each batch costs a disk flush, however much it
-/// contains. Urgent changes, which faults wait for, skip this delay.
+/// Minimum time between the starts of two batches. Each batch costs one disk flush, whatever its
+/// size. A batch skips this delay if a fault is waiting for it to be written.
 const BATCH_GAP: Duration = Duration::from_millis(20);
 
 #[derive(Debug)]

@@ -43,11 +43,11 @@ use inbox::Inbox;
 const EVENTS: usize = 256;
 /// Interval of heartbeats until a coordinator's welcome sets another one.
 const HEARTBEAT: Duration = Duration::from_secs(1);
-/// The longest sleep without active runs. Messages, such as a new desired set, wake the driver
-/// earlier.
+/// The driver's longest sleep while no run is active. Messages, such as a new desired set, wake the
+/// driver earlier.
 const SLEEP_MAX: Duration = Duration::from_millis(500);
-/// The longest sleep with active runs, and so the longest time until an outcome is collected. This
-/// delay hardly matters, because rows are sent after 200 ms at the earliest.
+/// The driver's longest sleep while runs are active. An outcome therefore waits at most this long
+/// to be collected. This delay hardly matters, because rows are sent after 200 ms at the earliest.
 const OUTCOME_WAIT_MAX: Duration = Duration::from_millis(20);
 /// Minimum sleep between two timer wake-ups. Otherwise, ten thousand slots per second would cause
 /// as many wake-ups.
@@ -77,14 +77,16 @@ struct Driver {
     /// How long to wait before the next write to the disk, if one is pending.
     disk_wait: Option<Duration>,
     health: Health,
-    /// Requests a self-check.
+    /// Notifies the self-check task to check this host's network. The driver does so after a bad
+    /// run.
     doubt: Arc<Notify>,
 }
 
-/// Runs a prober until `stop`. When this returns `Ok`, all of the prober's results are on disk.
+/// Runs a prober until `stop` is cancelled. When this returns `Ok`, all of the prober's results are
+/// on disk.
 ///
-/// A thread of its own keeps the schedule. It hands out slots before they are due, so that runs
-/// start on time however busy the other threads are.
+/// A dedicated thread runs the schedule. It hands out slots before they are due, so that runs start
+/// on time even if the other threads are busy.
 pub fn run(config: ProberConfig, stop: CancellationToken) -> BoxFuture<'static, Result<(), Error>> {
     // Boxing the future keeps the caller's crate from compiling the prober's code again.
     Box::pin(run_on_thread(config, stop))

@@ -13,21 +13,24 @@ use tracing::{Span, info_span};
 /// The spans of an order to start a fault. Both are disabled if traces are not exported.
 #[derive(Debug)]
 struct OrderTrace {
-    /// From the arrival of the order until the fault is active or refused.
+    /// The span that lasts from the arrival of the order until the fault is active or refused.
     start: Span,
-    /// The part of that time that the fault engine takes.
+    /// The child span of `start` that covers the work of the fault engine.
     engine: Span,
 }
 
-/// Executes orders for faults, and keeps a trace for each wanted fault of the newest desired set.
+/// Executes orders to start, renew and end faults. Keeps a trace for each fault that the newest
+/// desired set marks as wanted.
 #[derive(Debug, Default)]
 pub(crate) struct FaultOrders {
-    /// By fault id. `None`: the engine has answered the order.
+    /// The trace of each order, by fault id. The value is `None` once the engine has answered the
+    /// order.
     traces: BTreeMap<String, Option<OrderTrace>>,
 }
 
 impl FaultOrders {
-    /// Handles the faults of a desired set, which repeats all faults that have not ended.
+    /// Starts a trace for each new wanted fault, and drops the traces of faults that are no longer
+    /// wanted. Each desired set lists all faults that have not ended.
     pub(crate) fn on_desired(&mut self, faults: &[FaultWish]) {
         let mut before = std::mem::take(&mut self.traces);
         for fault in faults.iter().filter(|fault| fault.wanted) {
@@ -47,8 +50,8 @@ impl FaultOrders {
         }
     }
 
-    /// Executes the session's decisions. The session has already stored the ids of the faults to
-    /// start on disk.
+    /// Executes the session's decisions. The session has already written the id of each new fault
+    /// to disk.
     pub(crate) async fn execute(&mut self, engine: &Engine, actions: Vec<FaultAction>) {
         for action in actions {
             match action {
@@ -70,7 +73,7 @@ impl FaultOrders {
         }
     }
 
-    /// Ends the trace of an order with the engine's first answer.
+    /// Ends the trace of an order when the engine sends its first event for that fault.
     pub(crate) fn on_event(&mut self, event: &FaultEvent) {
         let Some(trace) = self.traces.get_mut(&event.fault_id).and_then(Option::take) else {
             return;

@@ -18,8 +18,8 @@ const BUCKETS_US: [u64; 13] = [
     1_000, 2_500, 5_000, 10_000, 25_000, 50_000, 100_000, 250_000, 500_000, 1_000_000, 2_500_000,
     5_000_000, 10_000_000,
 ];
-/// Upper bounds of the buckets for the lag of slots, in microseconds. They are closely spaced
-/// around 0.2 ms and 2 ms, the lag of a prober that is not overloaded.
+/// Upper bounds of the histogram buckets for lag (how late a run starts), in microseconds. They are
+/// closely spaced around 0.2 ms and 2 ms, the lag of a prober that is not overloaded.
 const LAG_BUCKETS_US: [u64; 12] =
     [50, 100, 200, 500, 1_000, 2_000, 5_000, 10_000, 50_000, 100_000, 500_000, 1_000_000];
 /// Maximum number of probes with their own series. Later probes share the series `probe="other"`.
@@ -37,7 +37,7 @@ struct Shown {
     spool: (u64, u64, u64),
     assignments: usize,
     connected: bool,
-    /// Runs by lag bucket. The last bucket has no upper bound.
+    /// The number of runs in each lag bucket. The last bucket has no upper bound.
     lag: [u64; LAG_BUCKETS_US.len() + 1],
     lag_sum_us: u64,
     failed_attempts: u64,
@@ -46,9 +46,10 @@ struct Shown {
 /// Finished runs of one probe.
 #[derive(Debug, Clone, Default)]
 struct Runs {
-    /// Runs by reason number.
+    /// The number of runs for each reason. The key is the numeric value of the reason.
     reasons: BTreeMap<i32, u64>,
-    /// Durations of runs that were not missed. The last bucket has no upper bound.
+    /// The number of runs in each duration bucket, without missed runs. The last bucket has no
+    /// upper bound.
     buckets: [u64; BUCKETS_US.len() + 1],
     sum_us: u64,
 }
@@ -163,8 +164,8 @@ impl Health {
     }
 }
 
-/// Returns the samples of `probity_probe_runs_total`. Each has the text of the labels that follow
-/// `prober`, and the number of runs.
+/// Returns the samples of `probity_probe_runs_total`. Each sample is a pair: the formatted labels
+/// that come after the `prober` label, and the number of runs.
 fn run_counts(runs: &BTreeMap<String, Runs>) -> Vec<(String, u64)> {
     let mut samples = Vec::new();
     for (name, probe_runs) in runs {

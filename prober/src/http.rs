@@ -1,10 +1,10 @@
 //! The HTTP server of a prober. It serves metrics, a health check and, if configured, the paths of
 //! blackbox_exporter.
 //!
-//! It follows the rules of the coordinators' HTTP server, as far as a prober can check them alone.
-//! With `tls`, clients need a certificate of the cluster's authority, or the token that the
-//! prober's own configuration names. The prober does not know the cluster's tokens or revocations.
-//! Without `tls`, the server accepts loopback connections only.
+//! The access rules are those of the coordinators' HTTP server, except that the prober does not
+//! know the cluster's tokens or revocations. With `tls`, a client needs a certificate from the
+//! cluster's authority, or the token from the prober's `httpToken` setting. Only the health check
+//! needs no credential. Without `tls`, the server accepts loopback connections only.
 
 use std::sync::Arc;
 use std::time::{SystemTime, UNIX_EPOCH};
@@ -32,7 +32,7 @@ use crate::health::Health;
 use crate::kinds::ProbeContext;
 use crate::scrape_token::ScrapeToken;
 
-/// Which clients may read.
+/// Which clients may use the prober's HTTP server.
 #[derive(Debug, Clone)]
 enum Access {
     /// All clients. Only for plain text on loopback.

@@ -19,8 +19,8 @@ pub(crate) struct Alarm {
     timer: TimerFd,
     /// A duplicate of the timer's descriptor, registered with tokio.
     ready: AsyncFd<OwnedFd>,
-    /// Whether a failure was logged. It is logged only once, because the timer sleeps hundreds of
-    /// times a second.
+    /// Whether a failure of the timer was logged. Only the first failure is logged, because the
+    /// timer sleeps hundreds of times a second.
     failure_logged: AtomicBool,
 }
 

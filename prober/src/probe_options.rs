@@ -5,8 +5,9 @@ use probity_proto::v1::*;
 /// Options of one-shot probes.
 #[derive(Debug, Clone, Default)]
 pub struct ProbeOptions {
-    /// Further fields of HTTP requests: method, headers, body, authentication, version. Its URL,
-    /// TLS options and expectations are overwritten from the target and the other options.
+    /// The settings of the HTTP request, such as method, headers, body, authentication, version and
+    /// proxy. The URL, TLS options and expectations in this value are ignored, because they come
+    /// from the target and the other options.
     pub http: HttpCheck,
     /// Accepted statuses. Empty: 2xx and 3xx.
     pub status: Vec<StatusRange>,

@@ -1,8 +1,8 @@
-//! Resolves host names. If a DNS server fails, the run has a `dns_*` reason, because that is not
-//! the target's failure.
+//! Resolves host names. If a DNS server fails, the run gets a `dns_*` reason, because the target
+//! did not cause the failure.
 //!
-//! Answers are never cached, so that a probe sees the current addresses. Connections of DNS over
-//! TLS and HTTPS are kept between runs.
+//! Answers are never cached, so that a probe sees the current addresses. Connections for DNS over
+//! TLS and DNS over HTTPS stay open between runs.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::sync::Arc;
@@ -16,8 +16,8 @@ use probity_proto::v1::{NetOptions, Reason, ResolverServer, ResolverTransport};
 
 use crate::cache::Cache;
 
-/// Size of each of the two generations of the cache of resolvers, for probes with their own DNS
-/// servers. An evicted resolver is created again when a run needs it.
+/// Maximum number of resolvers in each of the cache's two generations. The cache is for probes that
+/// have their own DNS servers. An evicted resolver is created again when a run needs it.
 const RESOLVERS_MAX: usize = 256;
 /// How many times a failed query is retried within a run.
 const RETRIES: usize = 1;
@@ -35,7 +35,8 @@ pub(crate) enum Wanted {
 
 type Servers = (Vec<ResolverServer>, String);
 
-/// The resolver of this host, and those of probes with their own DNS servers.
+/// The DNS resolvers: one for this host, and a cache of resolvers for probes that name their own
+/// DNS servers.
 #[derive(Debug)]
 pub(crate) struct Resolvers {
     system: Result<Resolver, String>,

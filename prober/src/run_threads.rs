@@ -15,15 +15,16 @@ use tokio::sync::mpsc;
 
 use crate::precise_timer::Alarm;
 
-/// How many batches can wait for a lane. The scheduler sends at most one per iteration of its loop,
-/// so the queue lasts for more than a second.
+/// How many batches of slots can be queued for a lane. The scheduler sends at most one batch per
+/// iteration of its loop, so the queue takes more than a second to fill.
 const BATCHES_MAX: usize = 256;
-/// The length of a time slice. Slots that are due in the same slice go to the same lane, while the
-/// other lanes sleep. Their runs then share one wakeup and warm processor caches. If a slice has
-/// more work than one processor can do, the lane continues while the next slices go to other lanes.
+/// The length of the time slices that assign slots to lanes. Slots that are due in the same slice
+/// go to the same lane, while the other lanes sleep. These runs then share one wakeup and find the
+/// processor's caches warm. If a slice has too much work for one processor, its lane keeps working
+/// while other lanes take the next slices.
 const SLICE_US: i64 = 20_000;
-/// Minimum time between two wakeups in which a lane starts runs. Slots that become due in between
-/// start together.
+/// After any wakeup, a lane sets its alarm for the next slot at least this far ahead. Slots that
+/// become due in between start together. A new batch can still wake the lane earlier.
 const START_GAP: Duration = Duration::from_micros(200);
 /// Interval of a dummy timer that runs while a lane starts slots, to save system calls. tokio needs
 /// a system call whenever a new timer expires before all others of the runtime. The dummy timer
@@ -56,8 +57,8 @@ impl<T: Scheduled> Lanes<T> {
         self.queues.len()
     }
 
-    /// The lane for a slot that is due at this time. With two lanes, a check that runs every second
-    /// always gets the same one, because a second has an even number of slices.
+    /// Returns the lane for a slot that is due at `due_us`. With two lanes, a check that runs every
+    /// second always gets the same lane, because a second has an even number of time slices.
     pub(crate) fn thread_for(&self, due_us: i64) -> usize {
         (due_us.max(0) / SLICE_US) as usize % self.queues.len()
     }

@@ -19,14 +19,14 @@ use crate::health::Health;
 use crate::kinds::{self, ProbeContext, RunInfo, RunResult};
 use crate::run_threads::{Lanes, Scheduled};
 
-/// Maximum number of concurrent runs. Further slots count as missed(overloaded), so that no run
-/// starts late.
+/// Maximum number of concurrent runs. Further slots count as missed(overloaded). They are not
+/// queued, because their runs would start late.
 const RUNS_MAX: usize = 4_096;
-/// Maximum lag of a slot. A slot with more lag is missed(overloaded), so that a busy thread does
-/// not start old slots in a burst.
+/// How late a run may start after its slot was due. If the delay is longer, the slot counts as
+/// missed(overloaded). This keeps a busy thread from starting old slots in a burst.
 const LATENESS_MAX_US: u64 = 1_000_000;
 
-/// Checks with at most this interval are kept decoded between runs.
+/// A decoded check is cached between runs only if its interval is at most this long.
 const KEPT_INTERVAL_MAX_US: u64 = 2_000_000;
 /// Maximum number of decoded checks, about 2 KiB each, in each of the cache's two generations. This
 /// is enough for all checks with short intervals that one prober can run. With a smaller cache, the
@@ -36,7 +36,7 @@ const KEPT_MAX: usize = 16_384;
 /// A decoded check, ready to run.
 #[derive(Debug)]
 struct Prepared {
-    /// The encoded assignment that it was decoded from.
+    /// The encoded assignment from which this check was decoded.
     packed: Arc<[u8]>,
     spec: AssignmentSpec,
     /// The metric series that counts good runs of the check.
@@ -57,8 +57,8 @@ struct Shared {
     context: Arc<ProbeContext>,
     health: Health,
     prober: String,
-    /// Outcomes that the driver has not collected. Until it does, each of them still counts as an
-    /// active run.
+    /// Outcomes that the driver has not collected yet. A run counts as active until its outcome is
+    /// collected.
     outcomes: Mutex<Vec<Done>>,
     /// Decoded checks by assignment.
     prepared: Cache<u64, Arc<Prepared>>,
@@ -89,7 +89,7 @@ impl Shared {
     }
 }
 
-/// One moment, by the monotonic clock and in cluster time.
+/// A point in time, given both as a monotonic clock reading and in cluster time.
 #[derive(Debug, Clone, Copy)]
 struct Moment {
     at: Instant,
@@ -232,7 +232,8 @@ impl Scheduled for Start {
     }
 }
 
-/// Runs a check. The last argument is (start in cluster time, lag).
+/// Runs a check. The last argument holds the start of the run in cluster time, and its lag: how
+/// long after the due time it starts.
 async fn run(
     shared: &Shared,
     prepared: &Prepared,
@@ -278,8 +279,8 @@ fn failed_attempt(attempt: RunResult) -> FailedAttempt {
     }
 }
 
-/// Guarantees that each slot gets an outcome: when it is dropped without one, it reports
-/// `ProberError`.
+/// Guarantees that each slot gets an outcome. If this value is dropped before an outcome was sent,
+/// it reports `ProberError`.
 #[derive(Debug)]
 struct Report {
     shared: Arc<Shared>,

@@ -23,9 +23,9 @@ pub(crate) struct Secrets {
     dir: Option<PathBuf>,
     /// Whether a secret without `NAME.allow` is refused.
     need_allow: bool,
-    /// Names of secrets of the prober itself. No probe may use them.
+    /// The names of the prober's own secrets. No probe may use these secrets.
     own: BTreeSet<String>,
-    /// Secrets that were passed by the caller, by name.
+    /// Secrets that the user passed to a one-shot probe, by name.
     given: BTreeMap<String, String>,
     /// Temporary secrets by name.
     lent: Arc<Cache<String, Arc<str>>>,
@@ -52,9 +52,9 @@ impl Secrets {
         Secrets { own, ..self }
     }
 
-    /// Stores a value for a while and returns the name to read it by. Blackbox modules need this,
-    /// because their configuration contains the secrets. The same value always gets the same name,
-    /// and the name does not reveal the value.
+    /// Stores a secret value for a while, and returns a name under which it can be read. Blackbox
+    /// modules need this, because their configuration contains the secret values themselves. The
+    /// same value always gets the same name, and the name does not reveal the value.
     pub(crate) fn store_temporarily(&self, value: &str) -> String {
         let digest = ring::digest::digest(&ring::digest::SHA256, value.as_bytes());
         let name = format!(
@@ -65,8 +65,9 @@ impl Secrets {
         name
     }
 
-    /// Reads a secret for a probe of `namespace`, which sends it to `host`. A line break at the end
-    /// is removed. The error never contains the secret.
+    /// Reads a secret for a probe. `namespace` is the probe's namespace, and `host` is where the
+    /// probe will send the secret. A line break at the end of the secret is removed. The error
+    /// never contains the secret.
     pub(crate) async fn read_for(
         &self,
         name: &str,

@@ -80,7 +80,8 @@ pub(crate) struct SelfCheckResult {
     pub(crate) failed: Option<String>,
 }
 
-/// Which requirements have been met since the start.
+/// Records which requirements of the self-check have been met at least once since the prober
+/// started.
 #[derive(Debug, Default)]
 struct WorkedBefore {
     route: bool,

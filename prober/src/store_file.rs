@@ -21,7 +21,8 @@ const NAME: &str = "prober.redb";
 /// that damaged files cannot fill the disk.
 const DAMAGED: &str = "prober.redb.damaged";
 
-/// Opens the session of an earlier process, or starts a new one.
+/// Opens the store in `dir`, and restores the session that an earlier prober process saved there.
+/// Starts a new session if the store has none.
 pub(crate) fn open(dir: &Path, config: &Config, now_us: i64) -> Result<Session, Error> {
     private_dir::create(dir).map_err(|source| Error::DataDir { dir: dir.to_owned(), source })?;
     let open = || -> Result<Session, Error> {
@@ -113,8 +114,8 @@ fn open_file(dir: &Path) -> Result<Database, Error> {
     })
 }
 
-/// Creates the store if it does not exist: under a temporary name first, then renamed. Otherwise, a
-/// store whose creation was interrupted would look damaged.
+/// Creates the store's file if it does not exist. The file is created under a temporary name and
+/// then renamed, so that an interrupted creation does not leave a store that looks damaged.
 fn make_whole(path: &PathBuf) -> Result<(), DatabaseError> {
     if path.exists() {
         return Ok(());
@@ -165,7 +166,8 @@ mod tests {
         assert_eq!((mode(&dir), mode(&dir.join(NAME))), (0o700, 0o600));
     }
 
-    /// The store of a prober with assignments and rows, after an orderly end.
+    /// Returns the bytes of a store file that contains assignments and rows, and was closed
+    /// cleanly.
     fn filled() -> Vec<u8> {
         let dir = tempfile::tempdir().expect("a directory");
         let mut session = open(dir.path(), &config("old"), 0).expect("opens");
@@ -247,8 +249,8 @@ mod tests {
         }
     }
 
-    /// Gives the session a desired set with a fault. Returns the number of orders for the engine,
-    /// and the states that are reported.
+    /// Gives the session a desired set with one fault. Returns how many orders the session then has
+    /// for the fault engine, and the fault states that the session reports.
     fn order_fault(session: &mut Session, fault_id: &str) -> (usize, Vec<FaultState>) {
         let fault = FaultWish {
             fault_id: fault_id.to_owned(),

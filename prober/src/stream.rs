@@ -62,7 +62,7 @@ impl RejectionLog {
 /// Events of the stream, for the driver.
 #[derive(Debug)]
 pub(crate) enum StreamEvent {
-    /// A stream was opened. The sender takes messages for the coordinator.
+    /// A stream was opened. Use the sender to send messages to the coordinator.
     Connected(mpsc::Sender<ProberMessage>),
     /// The coordinator sent a message.
     Message(Box<CoordinatorMessage>),

@@ -95,7 +95,8 @@ fn tls_options<'k>(kind: &'k mut Kind, scheme: &str) -> Option<&'k mut TlsOption
     }
 }
 
-/// Fills the TLS options that this target does not set from `defaults`, the flags for all targets.
+/// Copies a TLS option from `defaults` if the target does not set it. `defaults` holds the flags
+/// that apply to all targets.
 fn apply_defaults(target_options: &mut TlsOptions, defaults: &TlsOptions) {
     target_options.skip_verify |= defaults.skip_verify;
     target_options.require_staple |= defaults.require_staple;

@@ -106,8 +106,8 @@ fn run_attributes(
     attributes
 }
 
-/// Counts a finished run. The metric series of good runs is cached with the check, because most
-/// runs are good.
+/// Records a finished run in the metrics. Most runs are good, so each check caches the metric
+/// series for its good runs.
 fn record_metrics(otel: &Otel, spec: &CheckSpec, info: &RunInfo<'_>, result: &RunResult) {
     otel.record_lag(info.lag_us as f64 / 1e6);
     let seconds = result.duration.as_secs_f64();
@@ -195,7 +195,8 @@ fn export_phases(otel: &Otel, info: &RunInfo<'_>, attempt: &RunResult, parent: S
     }
 }
 
-/// The name of the root span: the method for HTTP and gRPC, as the semantic conventions require.
+/// The name of the root span. For HTTP and gRPC probes it is the request's method, as
+/// OpenTelemetry's semantic conventions require.
 fn span_name(kind: &CheckKind) -> Cow<'static, str> {
     match &kind.kind {
         // The first of several requests represents the probe.
@@ -207,7 +208,7 @@ fn span_name(kind: &CheckKind) -> Cow<'static, str> {
     }
 }
 
-/// Attributes of the semantic conventions for this kind of probe.
+/// The span attributes that OpenTelemetry's semantic conventions define for this kind of probe.
 fn kind_attributes(kind: &CheckKind) -> Vec<KeyValue> {
     let transport = |word: &'static str| KeyValue::new("network.transport", word);
     match &kind.kind {
@@ -242,7 +243,8 @@ fn kind_attributes(kind: &CheckKind) -> Vec<KeyValue> {
     }
 }
 
-/// The attributes for the host and the port of a `host:port`. An empty text has none.
+/// Converts `host:port` into span attributes for the host and the port. Returns no attributes for
+/// an empty string.
 fn server(address: &str) -> Vec<KeyValue> {
     let (host, port) = match address.rsplit_once(':') {
         Some((host, port)) => (host, port.parse::<i64>().ok()),
@@ -265,7 +267,7 @@ fn url_attributes(url: &str) -> Vec<KeyValue> {
     attributes
 }
 
-/// Facts whose names and values follow the semantic conventions.
+/// The facts of a run whose names and values follow OpenTelemetry's semantic conventions.
 const CONVENTIONAL_FACTS: [&str; 10] = [
     "http.response.body.size",
     "http.response.status_code",

@@ -191,8 +191,8 @@ async fn grpc_health_over_tls_offers_http2() {
     );
 }
 
-/// A WebSocket server that answers text in capitals. The texts `bye` and `big` have special
-/// answers.
+/// A WebSocket server that echoes each text message in upper case. The messages `bye` and `big` get
+/// special answers.
 #[allow(clippy::result_large_err)]
 async fn serve_websocket(stream: impl AsyncRead + AsyncWrite + Unpin) {
     let choose =

@@ -8,7 +8,7 @@
 /// A plausible mistake that can be switched on.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Bug {
-    /// A crash loses a vote, so one term can have two leaders.
+    /// A member loses its Raft vote in a crash, so one term can have two leaders.
     VoteNotPersisted,
     /// The leader answers the client when the command is in its own log, before it is committed.
     AckBeforeCommit,
@@ -16,7 +16,8 @@ pub enum Bug {
     DuplicateRowApplied,
     /// Leases follow the host's wall clock, which can be set back.
     LeaseByWallClock,
-    /// Apply iterates over a hash map, whose order differs between processes.
+    /// The code that applies commands iterates over a hash map, whose order differs between
+    /// processes.
     HashMapOrder,
     /// After a restart, a prober has forgotten which faults it has started.
     EndedIdForgotten,
@@ -28,11 +29,13 @@ pub enum Bug {
     ReadWithoutQuorum,
     /// The log is written but not synced.
     LogNotSynced,
-    /// A new leader takes its own wall clock as cluster time, without comparing it with others.
+    /// A new leader uses its own wall clock as cluster time, without comparing it with the clocks
+    /// of the other members.
     WallClockUnchecked,
     /// A repeated request is executed again.
     RequestForgotten,
-    /// A discovered set of targets that shrank a lot is accepted without confirmation.
+    /// Discovery finds far fewer targets than before, and the smaller set is accepted without a
+    /// person's confirmation.
     SmallSetTaken,
 }
 
@@ -64,13 +67,13 @@ mod switch {
         static SMALL_BATCHES: Cell<bool> = const { Cell::new(false) };
     }
 
-    /// Makes work in this thread happen in batches of 2. A simulated cluster is too small to fill a
-    /// batch of the usual size.
+    /// Switches small batches on or off in this thread. While they are on, the batch size is 2,
+    /// because a simulated cluster is too small to fill a batch of the usual size.
     pub fn set_small_batches(on: bool) {
         SMALL_BATCHES.set(on);
     }
 
-    /// The batch size to use in place of `usual`.
+    /// Returns 2 if small batches are on in this thread, and `usual` otherwise.
     pub fn batch_size(usual: usize) -> usize {
         if SMALL_BATCHES.get() { 2 } else { usual }
     }
@@ -86,8 +89,8 @@ mod switch {
         ACTIVE.get() == Some(bug)
     }
 
-    /// Changes the order of `items` with each call, as a hash map would. Each run of a simulation
-    /// gets the same orders.
+    /// If `bug` is active, changes the order of `items` with each call, as a hash map would. The
+    /// sequence of orders is the same in each run of a simulation.
     pub fn shuffle<T>(bug: Bug, items: &mut [T]) {
         if is_active(bug) && !items.is_empty() {
             SALT.set(SALT.get() + 1);

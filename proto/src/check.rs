@@ -4,9 +4,9 @@ use std::fmt;
 
 use crate::key;
 
-/// The identity of a check, in parts. The target's key comes last and is not escaped, so it can
-/// contain slashes. Slashes in the namespace and the name of the probe are escaped. Valid names
-/// have none, but without escaping, an invalid one could name the check of another probe.
+/// The name of a check, split into its parts. The target's key comes last and is not escaped, so it
+/// can contain slashes. Slashes in the namespace and in the probe's name are escaped. Valid names
+/// contain no slashes, but without escaping, an invalid name could refer to another probe's check.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct CheckName<'a> {
     /// Namespace of the probe.

@@ -17,9 +17,9 @@ const ESCAPES: [(char, char); 7] = [
     ('\t', 't'),
 ];
 
-/// Returns the document with `change` applied to each string that contains `part`, except for keys.
-/// The document must be compact, without spaces between its tokens, like the documents in a parsed
-/// probe.
+/// Applies `change` to each string value that contains `part`, and returns the new JSON document.
+/// Object keys are not changed. `document` must be compact, with no spaces between its tokens. The
+/// documents in a parsed probe have this form.
 pub(crate) fn change_strings(
     document: &str,
     part: &str,

@@ -9,18 +9,19 @@ use crate::json_text;
 use crate::v1::check_kind::Kind;
 use crate::v1::*;
 
-/// Limit for the bytes that references add to one text.
+/// The maximum number of bytes that replacing `$(...)` references may add to one text.
 const ADDED_BYTES_MAX: usize = 1 << 20;
-/// Limit for the bytes of the checks that one change creates. Each target has a copy of its probe's
-/// options in the replicated state.
+/// Limit for the total size, in bytes, of all checks that one change of resources creates. The
+/// total can be large, because the replicated state holds a copy of a probe's options for each
+/// target.
 const CHECKS_BYTES_MAX: usize = 128 << 20;
 
-/// The size of the checks that one change creates.
+/// A running total of the bytes of the checks that one change of resources creates.
 #[derive(Debug, Default)]
 pub struct ChecksSize(usize);
 
 impl ChecksSize {
-    /// Adds a check. Fails if the checks are too large together.
+    /// Adds the size of `check` to the total. Fails if the total then exceeds `CHECKS_BYTES_MAX`.
     pub fn add(&mut self, check: &CheckSpec) -> Result<(), String> {
         self.0 += check.encoded_len();
         if self.0 <= CHECKS_BYTES_MAX {
@@ -36,7 +37,7 @@ impl ChecksSize {
     }
 }
 
-/// Returns the value for the name of a reference.
+/// A function that returns the value of a `$(name)` reference, given its name.
 type Lookup<'l> = &'l dyn Fn(&str) -> Option<String>;
 
 /// Returns the specification of one check. Fails if a reference names a value that the target does

@@ -20,10 +20,10 @@ pub const LABELS_MAX: usize = 200;
 pub const LABEL_BYTES_MAX: usize = 1_024;
 /// Limit for the bytes of a request id. A UUID has 36.
 pub const REQUEST_ID_BYTES_MAX: usize = 128;
-/// Limit for the characters of an invalid name that an error quotes.
+/// The maximum number of characters that an error message quotes from an invalid name.
 const SHOWN_CHARS: usize = 64;
 
-/// The name of a namespace, a resource, a rule of an alert or a step of a scenario.
+/// A valid name for a namespace, a resource, an alert rule or a scenario step.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Name(String);
 
@@ -124,7 +124,7 @@ pub fn request_id(text: &str) -> Result<(), String> {
     }
 }
 
-/// An invalid name for an error: quoted, escaped and shortened.
+/// Formats an invalid name for an error message: quoted, escaped and shortened.
 fn shown(text: &str) -> String {
     match text.char_indices().nth(SHOWN_CHARS) {
         None => format!("{text:?}"),

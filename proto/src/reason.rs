@@ -1,8 +1,9 @@
-//! Classes and labels of reasons. The set of reasons is [`Reason`] in `schema/report.proto`.
+//! Gives each reason (why a run was bad or missed) a class and a label. The reasons are defined by
+//! [`Reason`] in `schema/report.proto`.
 
 use crate::v1::Reason;
 
-/// How a slot counts. Missed is not bad: rule R10 keeps the two apart.
+/// Whether a slot counts as good, bad or missed. A missed slot does not count as bad (rule R10).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Class {
     /// The run found what the probe expects.
@@ -26,7 +27,8 @@ impl Class {
 }
 
 impl Reason {
-    /// The class, which follows from the range of the reason's number.
+    /// The class of this reason, by its number: 0 is good, 1 to 99 are bad, and all others are
+    /// missed.
     pub fn class(self) -> Class {
         match self as i32 {
             0 => Class::Good,

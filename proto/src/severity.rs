@@ -49,7 +49,8 @@ pub fn is_urgent(severity: &str) -> bool {
     !CAN_WAIT.iter().any(|word| word.eq_ignore_ascii_case(severity))
 }
 
-/// The severity of a PagerDuty event, which must be one of four words.
+/// Converts a severity to one of the four that PagerDuty accepts: `critical`, `error`, `warning` or
+/// `info`.
 pub fn for_pagerduty(severity: &str) -> &'static str {
     let same = ["critical", "error", "warning", "info"];
     match same.into_iter().find(|word| word.eq_ignore_ascii_case(severity)) {
@@ -59,12 +60,12 @@ pub fn for_pagerduty(severity: &str) -> &'static str {
     }
 }
 
-/// Adds the method `severity_text` to each record. It returns the severity whether the record
-/// stores it as text (newer data) or as a number (older data).
+/// Adds the method `severity_text` to each listed record type. The method returns the severity as
+/// text. It reads both newer data, which stores text, and older data, which stores a number.
 macro_rules! severity_text {
     ($($record:ident)*) => {$(
         impl $record {
-            /// The severity. Older data has it as a number.
+            /// The severity as text. Older data stores a number, which this method converts.
             #[allow(deprecated)]
             pub fn severity_text(&self) -> &str {
                 match (self.severity_text.as_str(), self.severity()) {

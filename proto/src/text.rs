@@ -1,7 +1,8 @@
-//! Makes text from targets, inventories, probers and files safe to display.
+//! Makes untrusted text safe to display. Such text comes from targets, inventories, probers and
+//! files.
 //!
-//! Terminals interpret control characters. All displays interpret characters that change the
-//! direction of text. [`printable`] shows both as escapes.
+//! Terminals act on control characters. In addition, some Unicode characters change the direction
+//! of text wherever it is displayed. [`printable`] replaces both kinds with escape sequences.
 
 use std::borrow::Cow;
 
@@ -83,8 +84,9 @@ fn is_joined(c: char) -> bool {
     )
 }
 
-/// Removes the last word of `kept`, a prefix of `text`, if that word is incomplete. A very long
-/// word is cut instead, but not between two characters that are displayed as one.
+/// Removes the last word of `kept` if that word is incomplete. `kept` is a prefix of `text`. A very
+/// long word is not removed, and stays cut off. The cut never separates two characters that are
+/// displayed as one.
 fn whole_words<'t>(kept: &'t str, text: &str) -> &'t str {
     let rest = &text[kept.len()..];
     if rest.starts_with(char::is_whitespace) {

@@ -7,7 +7,8 @@ const DATE_AFTER_US: u64 = 2 * DAY_US;
 const MONTHS: [&str; 12] =
     ["Jan", "Feb", "Mar", "Apr", "May", "Jun", "Jul", "Aug", "Sep", "Oct", "Nov", "Dec"];
 
-/// A time for people: the time of day, and the date if it is more than two days away.
+/// Formats a time for display as the time of day in UTC. Adds the date if the time is two days or
+/// more from `now`.
 pub fn moment(at_us: i64, now: i64) -> String {
     let at = at_us.max(0) as u64;
     let minutes = at / (60 * SECOND_US) % (24 * 60);
@@ -19,7 +20,8 @@ pub fn moment(at_us: i64, now: i64) -> String {
     format!("{day} {} {time}", MONTHS[month])
 }
 
-/// The month (0 to 11) and the day (from 1) of a day that is counted from 1 January 1970.
+/// Converts a number of days since 1 January 1970 to the month (0 to 11) and the day of the month
+/// (from 1).
 fn month_and_day(mut days: u64) -> (usize, u64) {
     let is_leap = |year: u64| {
         year.is_multiple_of(4) && (!year.is_multiple_of(100) || year.is_multiple_of(400))
@@ -39,8 +41,8 @@ fn month_and_day(mut days: u64) -> (usize, u64) {
     (month, days + 1)
 }
 
-/// A duration for people: its largest unit, and the next smaller one if the first number is below
-/// 10.
+/// Formats a duration for display in the largest unit that fits, such as `12 h`. Below 10 days,
+/// hours or minutes, the remainder follows in the next smaller unit, as in `3 h 20 min`.
 pub fn duration(us: u64) -> String {
     if us < SECOND_US {
         return format!("{} ms", us / 1_000);

@@ -37,8 +37,8 @@ pub fn parse_duration(text: &str) -> Result<u64, String> {
     Ok(total)
 }
 
-/// Multiplies `number` (decimal digits, perhaps with a fraction) by `scale`. The result is exact: a
-/// number with more decimals than the scale can hold is rejected.
+/// Multiplies `number` (decimal digits, perhaps with a fraction) by `scale`. Never rounds: returns
+/// `None` if the product is not a whole number.
 fn scaled(number: &str, scale: u64) -> Option<u64> {
     let (whole, fraction) = number.split_once('.').unwrap_or((number, ""));
     if whole.is_empty() && fraction.is_empty() || fraction.contains('.') || fraction.len() > 9 {

@@ -46,8 +46,8 @@ pub(crate) enum Level {
     Error,
 }
 
-/// Parses an address as Go does: without a host, it means all addresses of this host, IPv4 and
-/// IPv6.
+/// Parses a listen address as Go does. An address without a host, such as `:9115`, means all IPv4
+/// and IPv6 addresses of this host.
 pub(super) fn listen_address(text: &str) -> Result<SocketAddr, String> {
     if let Some(port) = text.strip_prefix(':') {
         let port = port

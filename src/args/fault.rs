@@ -46,7 +46,7 @@ pub(crate) enum FaultCommand {
         #[command(flatten)]
         files: HostFileArgs,
     },
-    /// Hold one fault; `run` starts this
+    /// Hold one fault in a worker process; `probity fault run` starts this command
     #[command(hide = true)]
     Worker,
 }
@@ -192,7 +192,7 @@ pub(crate) struct Parameters {
 }
 
 impl Parameters {
-    /// The parameters that were given, as in the step of a scenario.
+    /// Returns the given parameters by name, in the form that a scenario step uses.
     pub(crate) fn given(&self) -> BTreeMap<String, String> {
         let all = [
             ("to", &self.to),

@@ -13,8 +13,8 @@ use probity_proto::v1::{CheckSpec, PhaseLimit};
 
 use flags::{HttpArgs, NetArgs, TlsArgs, limit};
 
-/// Secrets by name. This command takes them from its flags, whereas a prober reads them from its
-/// secrets directory.
+/// Secrets by name. `probity probe` takes secrets from its flags, whereas a prober reads them from
+/// its secrets directory.
 type Secrets = BTreeMap<String, String>;
 
 #[derive(Debug, Args)]
@@ -118,7 +118,7 @@ pub(crate) struct ProbeArgs {
 }
 
 impl ProbeArgs {
-    /// Returns the options that all targets share, and the secrets that they refer to.
+    /// Returns the options that all targets share, and the secrets that these options refer to.
     fn options(&self) -> Result<(ProbeOptions, Secrets), String> {
         let mut secrets = BTreeMap::new();
         let (tls, tcp_tls, starttls) = self.tls.options(&mut secrets)?;

@@ -11,7 +11,7 @@ use crate::args::Format;
 use crate::output::{Column, Line, Table, age, cell, list, pairs, print_result, texts};
 use crate::{Fail, Outcome, exit};
 
-/// The columns of the receivers.
+/// The columns of the table of receivers.
 const RECEIVER_COLUMNS: &[Column] = &[
     Column::field("RECEIVER", cell, "name"),
     Column::computed("LAST NOTIFICATION", last_answer),

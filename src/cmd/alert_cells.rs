@@ -5,7 +5,7 @@ use serde_json::Value;
 
 use crate::output::{ago, at, cell, date_time, list, remaining};
 
-/// When a notification is sent again.
+/// The time of the next attempt to send a notification.
 pub(super) fn next_attempt(item: &Value) -> String {
     if at(item, "status.givenUp") == true {
         return "after `probity receiver test`".to_owned();

@@ -166,7 +166,7 @@ struct Shape {
     count: usize,
     /// The problems within single resources. References between resources are not checked.
     problems: Vec<probity_resources::Problem>,
-    /// The next window of each maintenance.
+    /// One note for each maintenance, which describes its next window.
     notes: Vec<String>,
 }
 

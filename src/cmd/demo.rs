@@ -25,10 +25,10 @@ const PROXY: &str = "shop-http";
 /// Limit for the bytes of a notification.
 const PAGE_BYTES_MAX: usize = 1 << 20;
 
-/// Finds free ports on loopback, and never returns a port twice.
+/// Finds free ports on loopback, and never returns the same port twice.
 ///
-/// A port is checked first and used later. In between, another `up` must not choose it too, so each
-/// port has a lock that the kernel releases at the end of the process.
+/// Time passes between finding a free port and using it, and another `up` must not choose that port
+/// meanwhile. So each port has a lock, which the kernel releases when the process ends.
 #[derive(Default)]
 pub(super) struct Ports(BTreeMap<u16, PortLock>);
 
@@ -97,7 +97,7 @@ impl Demo {
         })
     }
 
-    /// The configuration of the fault proxy in front of the shop. A prober runs it.
+    /// The configuration of the fault proxy in front of the shop. A prober runs this proxy.
     pub(super) fn proxy(&self) -> ProxyConfig {
         ProxyConfig {
             name: PROXY.to_owned(),

@@ -15,7 +15,7 @@ use crate::output::{
     print_yaml, texts,
 };
 
-/// Number of the newest events that a description ends with.
+/// How many recent events are shown at the end of a description.
 const EVENTS: usize = 10;
 
 const EVENT_COLUMNS: &[Column] = &[
@@ -24,7 +24,7 @@ const EVENT_COLUMNS: &[Column] = &[
     Column::field("MESSAGE", cell, "status.message"),
 ];
 
-/// The columns of the probers of a check.
+/// The columns of the table that lists a check's probers.
 const VOTER_COLUMNS: &[Column] = &[
     Column::field("PROBER", cell, "prober"),
     Column::field("ZONE", cell, "zone"),
@@ -157,7 +157,8 @@ fn probe(item: &Value) -> Vec<Line> {
     lines
 }
 
-/// Shows where the targets of a probe come from, if they are discovered.
+/// Describes the state of a probe's target discovery: the number of targets, the last change, and
+/// any problem. Empty if the probe does not discover its targets.
 pub(super) fn discovery(discovery: &Value, probe: &str) -> Vec<String> {
     if discovery["pending"] == true {
         return vec!["targets  discovered: none yet".to_owned()];
@@ -222,7 +223,8 @@ fn recent_outcomes(prober: &Value) -> String {
     if runs.is_empty() { "-".to_owned() } else { runs.join(", ") }
 }
 
-/// The newest detailed run, with its phases. A failed run is preferred to a good one.
+/// Describes one run of a check, with its phases. Among the runs that have details, it picks the
+/// newest failed run, or else the newest good run.
 fn sample(check: &Value) -> Vec<String> {
     let details = list(check, "probers").flat_map(|p| list(p, "details").map(move |run| (p, run)));
     let Some((prober, run)) = details.max_by_key(|(_, d)| {

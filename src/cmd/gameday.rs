@@ -17,8 +17,9 @@ use crate::output::{
 };
 use crate::{Fail, Outcome, exit};
 
-/// How long a command tries to reach a leader before it stops following a game day. If no
-/// coordinator is running, all faults have ended by then, because they end after 20 s.
+/// How long a command tries to reach a leader before it stops following a game day. Without a
+/// running coordinator, faults end after 20 s. So in that case, no fault is left when the command
+/// gives up.
 const RECONNECT_TIMEOUT: Duration = Duration::from_secs(30);
 
 fn parameters(args: &GameDayRunArgs) -> Result<BTreeMap<String, String>, Fail> {
@@ -271,8 +272,8 @@ fn time_limit(measurement: &Value) -> String {
     }
 }
 
-/// The measured time, with its uncertainty if that is at least 0.05 s. Without a time, the measured
-/// state.
+/// Formats a measured time, and adds its uncertainty if that is at least 0.05 s. If the measurement
+/// has no time, returns the text that describes the measured state.
 fn measured(measurement: &Value) -> String {
     let Some(time) = measurement["measuredSeconds"].as_f64().map(seconds) else {
         return cell(measurement, "text");

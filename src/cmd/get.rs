@@ -34,7 +34,7 @@ pub(super) async fn get(api: &mut Api, args: GetArgs, format: Format) -> Outcome
     super::watch::watch(api, &path, format, |value| view.lines(value)).await
 }
 
-/// The path and the query of the objects that the user asked for.
+/// The URL path and query with which the read API returns the objects that the user asked for.
 fn path(api: &Api, kind: Kind, args: &GetArgs, format: Format) -> Result<String, crate::Fail> {
     let mut query = Vec::new();
     // A table has one line per probe and does not show its checks, of which there may be 100,000.
@@ -77,8 +77,8 @@ pub(super) async fn list(
     Ok(ExitCode::SUCCESS)
 }
 
-/// Prints the audit log, oldest first. It covers all namespaces that the caller may see, unless one
-/// is given.
+/// Prints the audit log, oldest first. If the user gave no namespace, the output covers all
+/// namespaces that the user may see.
 pub(super) async fn audit(api: &mut Api, args: AuditArgs, format: Format) -> Outcome {
     let mut query = Vec::new();
     if api.namespace_given {
@@ -106,12 +106,12 @@ pub(super) async fn events(api: &mut Api, args: EventsArgs, format: Format) -> O
     follow(api, kinds::EVENTS, &path, &value, format).await
 }
 
-/// A watch of the events or the audit log is restarted after this many records. Otherwise its
-/// results would keep growing, because each contains all records since the watch began.
+/// The command restarts its watch of the events or the audit log after this many records. Each
+/// update contains all records since the watch began, so the updates would otherwise keep growing.
 const FOLLOWED_MAX: usize = 100;
 
-/// Prints each record that is added to the events or the audit log after those in `shown`, exactly
-/// once. A record is skipped only if the cluster has already deleted it.
+/// Prints each new event or audit record exactly once, starting after the last record in `shown`. A
+/// record is skipped only if the cluster has already deleted it.
 async fn follow(api: &mut Api, kind: Kind, path: &str, shown: &Value, format: Format) -> Outcome {
     let mut last = last_sequence(shown);
     // Each result contains every record since `after`.
@@ -155,7 +155,7 @@ fn last_sequence(value: &Value) -> Option<u64> {
     items(value).iter().filter_map(|item| at(item, "status.sequence").as_u64()).max()
 }
 
-/// The items of a list, or the single object.
+/// Returns the items if `value` is a list, and otherwise `value` itself as the only item.
 fn items(value: &Value) -> Vec<&Value> {
     match value["items"].as_array() {
         Some(items) => items.iter().collect(),
@@ -215,8 +215,8 @@ impl View {
         columns
     }
 
-    /// The hint under the table for a probe that no prober runs, or whose prober lacks a
-    /// permission.
+    /// Returns the hint that is printed under the table. A probe gets a hint if no prober runs it,
+    /// or if its prober lacks a permission.
     fn hint(&self, item: &Value) -> Option<String> {
         if self.kind.plural != "probes" {
             return None;

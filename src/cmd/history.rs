@@ -74,7 +74,8 @@ fn latency_row(series: &Value) -> [String; 4] {
     [cell(series, "zone"), line, text(lowest), text(highest)]
 }
 
-/// Draws values from 0 to 1. Only 0 gets the lowest bar, so a single bad run is visible.
+/// Draws one bar for each value from 0 to 1. Only exactly 0 gets the lowest bar, so even a single
+/// bad run shows as a higher bar.
 fn sparkline(values: impl Iterator<Item = Option<f64>>) -> String {
     values.map(|value| value.map_or('·', |v| BARS[((v * 7.0).ceil() as usize).min(7)])).collect()
 }

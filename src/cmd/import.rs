@@ -270,7 +270,8 @@ impl Import {
         }
     }
 
-    /// Notes the assertions that resources cannot express.
+    /// Adds a note for each HTTP assertion that cannot be converted, because resources have no
+    /// equivalent.
     fn note_http_assertions(&mut self, http: &Http) {
         for (wanted, key) in
             [(http.fail_if_ssl, "fail_if_ssl"), (http.fail_if_not_ssl, "fail_if_not_ssl")]

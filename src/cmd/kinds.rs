@@ -20,7 +20,7 @@ use crate::output::{
 pub(super) struct Kind {
     /// The plural, which is also the name in the read API.
     pub(super) plural: &'static str,
-    /// Other words that people use for it.
+    /// Other names for this kind that the command line accepts.
     aliases: &'static [&'static str],
     /// Whether each object belongs to a namespace.
     pub(super) namespaced: bool,
@@ -403,7 +403,8 @@ fn missed_runs(item: &Value) -> String {
     count.to_string()
 }
 
-/// The last run: its duration if it was good, otherwise the reason why it was not.
+/// The duration of the last run if that run was good. Otherwise, the reason why the run was not
+/// good.
 fn last_run(item: &Value) -> String {
     match at(item, "status.lastReason").as_str() {
         Some("good") => duration(item, "status.lastDurationSeconds"),
@@ -430,10 +431,11 @@ fn active_rules(item: &Value) -> String {
     if active.is_empty() { "inactive".to_owned() } else { active.join(", ") }
 }
 
-/// Length limit for a change in a table. `-o json` shows all of it.
+/// Length limit for the column CHANGE of the audit log. `-o json` shows the whole change.
 const CHANGE_CHARS_MAX: usize = 200;
 
-/// Shows a change on one line: `spec.interval: 30s -> 10s`, or the texts before and after.
+/// Shows the change of an audit record on one line, as old and new values: `spec.interval: 30s ->
+/// 10s`. If the values are plain text, the line has no field name.
 fn change(item: &Value) -> String {
     let (before, after) = (at(item, "status.before"), at(item, "status.after"));
     let text = match (before, after) {

@@ -15,7 +15,8 @@ use crate::args::{Format, MaintenanceCommand, MaintenanceStartArgs};
 use crate::output::{Line, Table, at, cell, list, print_out, print_result, time_at};
 use crate::{Fail, Outcome, exit};
 
-/// Limit for the characters of a selector that are used in the name of a maintenance.
+/// A new maintenance is named after its selector. The name uses at most this many characters of the
+/// selector.
 const NAME_CHARS_MAX: usize = 40;
 /// How many maintenances of the same selector can exist at a time.
 const SAME_NAME_MAX: usize = 100;
@@ -88,8 +89,8 @@ async fn start(api: &mut Api, args: MaintenanceStartArgs) -> Outcome {
     Ok(ExitCode::SUCCESS)
 }
 
-/// Fails if a selector matches neither a probe nor an SLO. Otherwise a user in a hurry would only
-/// notice a misspelled name when an alert pages them.
+/// Fails if a selector matches neither a probe nor an SLO. Without this check, a user in a hurry
+/// would not notice a misspelled name until an alert pages them.
 async fn must_select(api: &mut Api, selector: &str) -> Result<(), Fail> {
     let mut found = selector == "*";
     for kind in [PROBES, SLOS] {

@@ -1,5 +1,6 @@
-//! Runs the subcommands. Each group has its own file. Most commands that need no coordinator are
-//! dispatched before the user's context is loaded, so they work without one.
+//! Runs the subcommands. Each group of commands has its own file. Most commands that need no
+//! coordinator run before the user's context (the connection settings) is loaded, so they work
+//! without a context.
 
 mod alert;
 mod alert_cells;

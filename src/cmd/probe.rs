@@ -71,7 +71,7 @@ fn target(check: &CheckSpec) -> (&'static str, String) {
     check.kind.as_ref().map_or(("unknown", String::new()), lower::describe)
 }
 
-/// The summary, a bar for each phase, and the facts.
+/// Formats the result of a run: a summary, a bar for each phase, and the facts (`name=value`).
 fn lines(check: &CheckSpec, result: &RunResult) -> Vec<Line> {
     let (kind, text) = target(check);
     let took = seconds(result.duration.as_secs_f64());
@@ -116,7 +116,7 @@ fn lines(check: &CheckSpec, result: &RunResult) -> Vec<Line> {
     lines
 }
 
-/// The value of a fact for people: a date instead of seconds since 1970.
+/// Formats the value of a fact for display. A time in seconds since 1970 becomes a date.
 fn fact_text(name: &str, value: &str) -> String {
     let is_time = name.ends_with(".not_after") || name.ends_with(".not_before");
     let seconds = value.parse().ok().filter(|_| is_time);

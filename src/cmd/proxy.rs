@@ -1,4 +1,4 @@
-//! The command `proxy`: fault proxies that clients of Toxiproxy control.
+//! The command `proxy`: runs fault proxies, which Toxiproxy clients can control.
 
 use std::process::ExitCode;
 use std::time::Duration;

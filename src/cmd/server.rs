@@ -28,8 +28,8 @@ pub(super) async fn stop_signal() {
     }
 }
 
-/// Returns a token that the first signal cancels. A second signal ends the process immediately.
-/// This is safe, because all accepted data is on disk.
+/// Returns a token that is cancelled on the first Ctrl-C or SIGTERM. A second signal ends the
+/// process immediately. Ending immediately is safe, because all accepted data is on disk.
 pub(super) fn stop_on_signal() -> CancellationToken {
     let stop = CancellationToken::new();
     let cancelled = stop.clone();
@@ -123,7 +123,7 @@ pub(super) async fn coordinator(args: ServerArgs) -> Outcome {
     Ok(ExitCode::SUCCESS)
 }
 
-/// Completes a renewal that a crash has interrupted.
+/// Completes a certificate renewal that was interrupted by a crash.
 fn complete_renewal(tls: Option<&TlsFiles>) -> Result<(), Fail> {
     if let Some(files) = tls
         && probity_rpc::enrol::complete_renewal(files).map_err(|e| Fail::of(exit::NO, &e))?

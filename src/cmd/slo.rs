@@ -10,7 +10,7 @@ use crate::api::Api;
 use crate::args::Format;
 use crate::output::{Column, Line, Table, cell, duration, list, percent, print_result, texts};
 
-/// The columns of the alert rules.
+/// The columns of the table of alert rules.
 const RULE_COLUMNS: &[Column] = &[
     Column::field("RULE", cell, "name"),
     Column::field("SEVERITY", cell, "severity"),

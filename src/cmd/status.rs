@@ -11,7 +11,7 @@ use crate::output::{
     Column, Line, Table, ago, cell, duration, list, paint, print_result, remaining, texts,
 };
 
-/// The columns of the members.
+/// The columns of the table of cluster members.
 const MEMBER_COLUMNS: &[Column] = &[
     Column::field("MEMBER", cell, "name"),
     Column::field("ADDRESS", cell, "address"),

@@ -1,5 +1,5 @@
-//! The command `targets accept`: accepts a much smaller set of discovered targets, after a person
-//! has checked it.
+//! The command `targets accept`. If discovery finds far fewer targets than before, the cluster
+//! keeps the old targets. With this command, a person checks and accepts the smaller set.
 
 use std::process::ExitCode;
 

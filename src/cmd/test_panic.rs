@@ -1,14 +1,14 @@
 //! Panics on demand, for `tests/panics.rs`. Only debug builds have this module: a release cannot be
 //! made to panic.
 //!
-//! `PROBITY_TEST_PANIC` names a file. When a test writes the kind of a task into it, a task of that
-//! kind panics.
+//! `PROBITY_TEST_PANIC` names a file. A test writes `thread`, `task` or `blocking` into this file,
+//! to cause a panic in a thread, an async task or a blocking task.
 
 use std::time::Duration;
 
 use tokio::runtime::Handle;
 
-/// Watches the file, if the environment names one.
+/// If `PROBITY_TEST_PANIC` is set, starts a thread that watches the file with that name.
 pub(super) fn wait() {
     let Some(file) = std::env::var_os("PROBITY_TEST_PANIC") else { return };
     let tokio = Handle::current();

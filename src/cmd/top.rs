@@ -15,7 +15,7 @@ use crate::screen::Screen;
 use crate::{Fail, Outcome, exit};
 
 const PERIOD: Duration = Duration::from_secs(2);
-/// After this time without an answer, the screen says that it is not live.
+/// If the cluster does not answer for this long, `top` marks the data on the screen as not live.
 const SILENCE_MAX: Duration = Duration::from_secs(5);
 /// A probe with more targets than this is read without the details of its checks.
 const TARGETS_IN_DETAIL: u64 = 50;

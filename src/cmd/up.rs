@@ -91,8 +91,8 @@ pub(super) async fn run(args: UpArgs) -> Outcome {
     outcome
 }
 
-/// The name of the cluster. It cannot change for an existing data directory, because its probers
-/// and rows contain the name.
+/// The name of the cluster. An existing data directory keeps its cluster name, because the probers
+/// and rows stored there contain that name.
 fn cluster_name(args: &UpArgs) -> String {
     let kept =
         ["demo", "local"].into_iter().find(|name| args.data_dir.join(format!("{name}-a")).is_dir());
@@ -135,12 +135,13 @@ fn secrets_dir(data_dir: &Path) -> Option<PathBuf> {
     Some(data_dir.join("secrets"))
 }
 
-/// The tokens that stop the parts of the system. They are cancelled in the order of the fields.
-/// Otherwise the last runs would find closed ports, and count as bad.
+/// The tokens that stop the parts of the system. They are cancelled in the order of the fields, so
+/// the probers stop before the services that they probe. Otherwise the last runs would find closed
+/// ports, and count as bad.
 #[derive(Default)]
 struct Stops {
     probers: CancellationToken,
-    /// The prober that runs the fault proxies.
+    /// Stops the prober that runs the fault proxies.
     proxy: CancellationToken,
     shop: CancellationToken,
 }
@@ -184,7 +185,8 @@ impl System {
         }
     }
 
-    /// Waits until at most `left` probers run. Returns the error of a prober that failed.
+    /// Waits until no more than `left` probers are still running. If a prober failed, returns its
+    /// error.
     async fn join_probers(&mut self, left: usize) -> Option<Fail> {
         let mut failed = None;
         while self.probers.len() > left
@@ -352,7 +354,8 @@ fn window(rule: &Value, key: &str) -> String {
     probity_proto::units::format_duration((rule[key].as_f64().unwrap_or(0.0) * 1e6) as u64)
 }
 
-/// The command as it was typed, so that the printed examples can be pasted.
+/// The path of this program as the user typed it. Printed example commands start with this path, so
+/// that the user can paste them.
 fn invoked() -> String {
     let path = std::env::args().next().unwrap_or_else(|| "probity".to_owned());
     if path.contains('/') && !path.starts_with(['/', '.']) { format!("./{path}") } else { path }
@@ -399,8 +402,9 @@ async fn wait_until_probing(api: &mut Api) {
     }
 }
 
-/// Whether `up` can stop waiting for a probe. The probe either has a verdict, or will not get one
-/// soon because it missed a run or its interval is long.
+/// Whether `up` can stop waiting for the verdict of a probe. True if the probe has a verdict and at
+/// least 9 good or 9 bad runs, which is three for each zone. Also true if a verdict will not come
+/// soon, because the probe missed a run or has an interval of more than 3 s.
 fn settled(probe: &Value) -> bool {
     let status = &probe["status"];
     let missed = at(status, "runs.missed")

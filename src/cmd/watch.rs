@@ -47,7 +47,7 @@ pub(super) async fn watch(
     }
 }
 
-/// Waits for another leader. Meanwhile, the screen says that its table is old.
+/// Restarts the watch as soon as a leader answers. Meanwhile, the screen marks its table as stale.
 async fn watch_again(api: &mut Api, path: &str, screen: &mut Screen) -> Result<Watch, Fail> {
     screen.confirm();
     screen.show_stale("no leader answers");

@@ -28,7 +28,7 @@ impl Cluster {
         Cluster::start_with("")
     }
 
-    /// Starts a cluster whose configuration also has the lines `more`.
+    /// Starts a cluster, with the lines in `more` added to its configuration.
     pub(crate) fn start_with(more: &str) -> Cluster {
         let dir = tempfile::tempdir().expect("a directory");
         let ports = free_ports(2);
@@ -77,7 +77,7 @@ impl Cluster {
         Client { server: self.grpc.clone(), tls_dir: Some(self.path("tls").join(name)) }
     }
 
-    /// Creates a token and writes it to a file.
+    /// Creates a token and writes it to the file `name`. Returns the file's path.
     pub(crate) fn token(&self, name: &str, args: &[&str]) -> String {
         let said = self.admin.run(&[&["ca", "token"], args].concat());
         assert_eq!(said.code, 0, "{said:?}");

@@ -1,4 +1,4 @@
-//! How hosts and people get access by a token, and what those without access see.
+//! Tests how hosts and people get access with a token, and what clients without access see.
 
 use std::io::Write;
 use std::net::TcpStream;
@@ -69,7 +69,8 @@ fn prober_enrols_renews_is_revoked_and_returns() {
     assert!(!log.contains("panicked"), "{log}");
 }
 
-/// A second use of a token says that it is used up. The cluster never shows the token's secret.
+/// Checks that a second use of a token fails with "used already", and that the cluster never shows
+/// the token's secret.
 fn check_used_token(cluster: &Cluster, token: &str) {
     let secret = std::fs::read_to_string(token).expect("the token");
     let again = cluster.enrol(token, "tls-thief");

@@ -1,4 +1,4 @@
-//! What other users of a host, and clients that only connect, can reach.
+//! Tests what is exposed to other users of a host, and to clients that connect but send nothing.
 
 use std::io::Read;
 use std::net::TcpStream;

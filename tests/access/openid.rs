@@ -1,10 +1,10 @@
-//! People who read with a token of an identity provider.
+//! Tests read access with a token from an OpenID identity provider.
 
 use std::io::{Read, Write};
 
 use crate::cluster::Cluster;
 
-/// An identity provider with discovery, a key and tokens.
+/// A fake OpenID identity provider. It serves discovery, has one signing key, and issues tokens.
 struct Provider {
     issuer: String,
     key: ring::signature::EcdsaKeyPair,

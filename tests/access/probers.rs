@@ -15,7 +15,8 @@ use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use crate::cluster::{Cluster, ca_init, error_line};
 use crate::common::{self, Client};
 
-/// Sends messages of a prober with the key of `e9`, and returns the coordinator's first error.
+/// Sends messages to the coordinator with the key of the prober `e9`. Returns the coordinator's
+/// first error.
 fn as_e9(cluster: &Cluster, messages: Vec<prober_message::Message>) -> Option<tonic::Status> {
     let _ = rustls::crypto::ring::default_provider().install_default();
     let runtime =
@@ -96,7 +97,8 @@ fn prober_cannot_report_for_another_prober() {
     common::assert_account(&status);
 }
 
-/// Accepts TLS connections with the certificate of a prober, as a coordinator would.
+/// Starts a TLS server that poses as a coordinator, but has the certificate of a prober. Returns
+/// its address.
 fn listen_as_prober(tls: &Path) -> String {
     let certificates = CertificateDer::pem_file_iter(tls.join("tls.crt"))
         .and_then(Iterator::collect::<Result<Vec<_>, _>>)

@@ -10,7 +10,7 @@ fn bearer(token: &str) -> String {
     format!("authorization: Bearer {token}")
 }
 
-/// The id of a token for reading.
+/// Returns the id part of a read token.
 fn id_of(token: &str) -> &str {
     let id = token.split('.').next().and_then(|p| p.strip_prefix("probity-read-"));
     id.expect("an id")

@@ -42,7 +42,8 @@ fn roles_limit_users_and_the_audit_records_their_changes() {
     assert!(error_line(&refused).contains("was revoked"), "{refused:?}");
 }
 
-/// Anna and Otto have roles in `shop`. Each namespace has one probe.
+/// Checks what the users Anna and Otto can read, and which commands they can run. Both have roles
+/// in the namespace `shop`. The namespaces `shop` and `search` have one probe each.
 fn check_reads_and_commands(cluster: &Cluster) {
     let (admin, anna, otto) = (&cluster.admin, cluster.client("anna"), cluster.client("otto"));
     // Users see only the namespaces in which they have a role.
@@ -75,8 +76,8 @@ fn check_reads_and_commands(cluster: &Cluster) {
     assert!(error_line(&refused).contains("e9 (prober) may not do this"), "{refused:?}");
 }
 
-/// The audit has Anna's two changes of a probe, and the halt. Returns the serial number of her
-/// certificate.
+/// Checks that the audit log records Anna's two changes to a probe, and the halt. Returns the
+/// serial number of her certificate.
 fn check_audit(cluster: &Cluster) -> String {
     let (admin, otto) = (&cluster.admin, cluster.client("otto"));
     let audit = admin.json(&["audit", "-n", "shop", "--for", "Probe/till"]).expect("the audit");

@@ -119,13 +119,13 @@ impl Collector {
         self.spans.lock().expect("not poisoned").clone()
     }
 
-    /// Everything that arrived, undecoded. Texts are readable in it.
+    /// The raw bytes of everything that arrived. Strings appear in them as plain text.
     pub fn bytes(&self) -> Vec<u8> {
         self.bytes.lock().expect("not poisoned").clone()
     }
 
-    /// Finds the traces with a span of this name. Returns the path from the root to each of their
-    /// spans: `PROCESS:SPAN/PROCESS:SPAN`.
+    /// Finds the traces that contain a span called `name`. For every span in these traces, returns
+    /// its path from the root span: `PROCESS:SPAN/PROCESS:SPAN`.
     fn paths(&self, name: &str) -> BTreeSet<String> {
         let spans = self.spans();
         let traces: BTreeSet<&[u8]> =
@@ -152,7 +152,8 @@ impl Collector {
         wait_for(name, || self.spans().iter().any(|(_, s)| s.name == name).then_some(()));
     }
 
-    /// Waits until the traces with a span of this name have all these paths.
+    /// Waits until every span path in `wanted` appears in a trace that contains a span called
+    /// `name`.
     pub fn wait_for_paths(&self, name: &str, wanted: &[String]) {
         let deadline = Instant::now() + PATIENCE;
         loop {

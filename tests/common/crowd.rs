@@ -1,5 +1,5 @@
-//! Clients without a credential that hold connections from several addresses of this host and send
-//! nothing.
+//! Simulates clients that have no credential. They connect from several addresses of this host and
+//! complete the TLS handshake. Then they keep the connections open and send nothing more.
 
 use std::io::Read;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr, TcpStream};
@@ -16,11 +16,12 @@ use socket2::{Domain, Socket, Type};
 /// A client's TLS connection after the handshake.
 pub type IdleConnection = StreamOwned<ClientConnection, TcpStream>;
 
-/// The pause between two connections of one address to one port. The test is about held
-/// connections, not about processor time.
+/// How long a client pauses before it opens another connection to the same port. The pause keeps
+/// the load low, because the test is about idle connections, not about processor time.
 const PAUSE: Duration = Duration::from_millis(100);
 
-/// Returns a TLS configuration without a client certificate, for a server of this authority.
+/// Returns a TLS client configuration that trusts this certificate authority and has no client
+/// certificate.
 pub fn outsider(authority: &Path, protocols: &[&str]) -> Arc<ClientConfig> {
     let _ = rustls::crypto::ring::default_provider().install_default();
     let files = probity_rpc::tls::TlsFiles::new(authority);
@@ -62,7 +63,8 @@ pub struct Target {
     pub protocol: &'static str,
 }
 
-/// A group of such clients. It runs until it is dropped.
+/// A group of clients without a credential that hold idle connections open. The clients run until
+/// this value is dropped.
 #[derive(Debug)]
 pub struct Crowd {
     stop: Arc<AtomicBool>,
@@ -72,8 +74,8 @@ pub struct Crowd {
 }
 
 impl Crowd {
-    /// From each of `addresses` client addresses, keeps `each` connections to every target open.
-    /// Opens a new connection when the server closes one.
+    /// Starts clients on as many source addresses as `addresses` says. Every client keeps `each`
+    /// connections open to every target, and opens a new one when the server closes one.
     pub fn start(authority: &Path, targets: &[Target], addresses: u8, each: usize) -> Crowd {
         let (stop, tried) = (Arc::new(AtomicBool::new(false)), Arc::new(AtomicUsize::new(0)));
         let mut threads = Vec::new();

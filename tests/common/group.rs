@@ -22,7 +22,8 @@ pub struct Group {
 }
 
 impl Group {
-    /// Prepares `room` coordinators, and starts the first `first` of them as a cluster.
+    /// Prepares a group of `room` coordinators, and starts some of them as a cluster. `first` is
+    /// the number to start.
     pub fn start(dir: &Path, room: usize, first: usize) -> Group {
         Group::start_with(dir, room, first, None, Vec::new())
     }
@@ -155,8 +156,9 @@ impl Group {
         index(status["leader"]["name"].as_str().expect("a name"))
     }
 
-    /// Writes a halt, and waits until it is committed. The coordinator that accepts it may end
-    /// before the commit, so this retries.
+    /// Makes a write to the cluster by running `probity halt`, and waits until the write is
+    /// committed. Retries, because the coordinator that accepts the halt may exit before the
+    /// commit.
     pub fn write(&self, reason: &str) {
         wait_for("a halt that is committed", || {
             let said = self.client.run(&["halt", "--reason", reason]);
@@ -165,7 +167,8 @@ impl Group {
         });
     }
 
-    /// Waits until these are the members, and each of them votes and has the whole log.
+    /// Waits until the cluster has exactly the `wanted` members, and each of them is a voter that
+    /// lags by fewer than 10 log entries.
     pub fn wait_for_members(&self, wanted: &[&str]) -> Value {
         self.client.wait_json(&format!("members {wanted:?}"), &["cluster", "status"], |m| {
             let items = m["items"].as_array().cloned().unwrap_or_default();

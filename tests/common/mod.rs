@@ -47,8 +47,8 @@ pub fn probity(args: &[&str]) -> Command {
     command
 }
 
-/// Returns a command in which `outer`, such as `ip netns exec HOST`, runs `inner` with its
-/// environment.
+/// Returns a command in which `outer`, such as `ip netns exec HOST`, runs `inner`. The command
+/// keeps the environment of `inner`.
 pub fn inside(mut outer: Command, inner: &Command) -> Command {
     outer.arg(inner.get_program()).args(inner.get_args()).stdin(Stdio::null());
     for (key, value) in inner.get_envs() {
@@ -60,7 +60,8 @@ pub fn inside(mut outer: Command, inner: &Command) -> Command {
     outer
 }
 
-/// Returns the command with a limit on its open files. The process keeps its id.
+/// Wraps the command in a shell that limits its open files. The shell uses `exec`, so the command
+/// runs with the process id of the shell.
 pub fn with_open_files(max: u32, command: &Command) -> Command {
     let mut shell = Command::new("sh");
     let soft = max / 2;
@@ -96,7 +97,7 @@ pub fn run(args: &[&str]) -> CommandOutput {
 #[derive(Debug)]
 pub struct Server {
     child: Child,
-    /// The file with its standard output and error.
+    /// The file that receives the server's standard output and standard error.
     log: PathBuf,
 }
 
@@ -160,7 +161,8 @@ impl Server {
         self.stop_by(Signal::SIGTERM)
     }
 
-    /// Ends the process with one signal and waits. A second signal would end it at once.
+    /// Sends `signal` once, waits for the process to end, and returns its exit code. A second
+    /// signal would end the process immediately.
     pub fn stop_by(&mut self, signal: Signal) -> i32 {
         self.signal(signal);
         let ended = wait_for("the server to end", || self.child.try_wait().expect("its state"));
@@ -197,7 +199,7 @@ fn poll<T>(mut look: impl FnMut() -> Option<T>) -> Option<T> {
     }
 }
 
-/// How to reach a cluster.
+/// Runs `probity` commands against a cluster, with its server address and TLS files.
 #[derive(Debug, Clone)]
 pub struct Client {
     pub server: String,
@@ -236,7 +238,7 @@ impl Client {
         })
     }
 
-    /// Applies a text, which must be accepted.
+    /// Runs `probity apply` on the YAML in `text`, and asserts that it succeeds.
     pub fn apply(&self, dir: &Path, text: &str) {
         let file = dir.join("applied.yaml");
         std::fs::write(&file, text).expect("a file");

@@ -4,7 +4,7 @@
 use std::net::{IpAddr, Ipv4Addr};
 use std::process::{Command, Stdio};
 
-/// Packets that must get lost are sent to this address, which no host has.
+/// A MAC address that no host has. To cut a link, its packets are sent to this address.
 const NOWHERE: &str = "02:00:00:00:be:ef";
 
 /// A small network. It is removed when this is dropped.
@@ -85,7 +85,8 @@ impl Net {
         }
     }
 
-    /// Returns a command that runs on a host. The process keeps its id.
+    /// Wraps a command so that it runs on `host`. The wrapper and the command have the same process
+    /// id.
     pub fn on(&self, host: usize, command: Command) -> Command {
         let Some(name) = &self.names[host] else { return command };
         let mut ip = Command::new("ip");
@@ -93,7 +94,8 @@ impl Net {
         super::inside(ip, &command)
     }
 
-    /// Drops all packets from one host to another without an error, or stops doing so.
+    /// Cuts the link from host `from` to host `to`, or restores it if `on` is false. A cut link
+    /// drops all packets without an error.
     pub fn cut(&self, from: usize, to: usize, on: bool) {
         let Some(name) = &self.names[from] else { return };
         let to = self.address(to).to_string();

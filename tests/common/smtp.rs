@@ -11,7 +11,8 @@ use base64::engine::general_purpose::STANDARD;
 
 use super::strict::server_config;
 
-/// Limits for a command and for a line of a message, with their line ends.
+/// The longest allowed command (`COMMAND_BYTES_MAX`) and message line (`LINE_BYTES_MAX`). Both
+/// limits include the line end.
 const COMMAND_BYTES_MAX: usize = 512;
 const LINE_BYTES_MAX: usize = 1_000;
 
@@ -199,7 +200,8 @@ fn decoded(text: &str) -> String {
     String::from_utf8_lossy(&bytes).into_owned()
 }
 
-/// Starts the server, with the certificate of coordinator c1 in a directory of `probity ca init`.
+/// Starts the mail server with the certificate of coordinator c1. `tls` is a directory that
+/// `probity ca init` created.
 pub fn mail_server(tls: &Path) -> (SocketAddr, Mailbox) {
     let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
     let address = listener.local_addr().expect("its address");

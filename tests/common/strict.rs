@@ -27,9 +27,10 @@ struct Memory {
     accepted: Vec<Accepted>,
     /// The alerts that are open in Opsgenie, by alias.
     open: BTreeSet<String>,
-    /// When each path last accepted a message.
+    /// For each path: the time of the last accepted message.
     last: BTreeMap<String, Instant>,
-    /// How many requests are still answered with 429, and when the next one is allowed.
+    /// For each throttled path: how many more requests get a 429, and when the next request is
+    /// allowed.
     throttled: BTreeMap<String, (usize, Option<Instant>)>,
     violations: Vec<String>,
 }
@@ -49,7 +50,7 @@ impl Inbox {
         memory.throttled.insert(path.to_owned(), (requests, None));
     }
 
-    /// Requests that came earlier than the server had asked for.
+    /// Returns one message for each request that arrived during a `Retry-After` pause.
     pub fn violations(&self) -> Vec<String> {
         self.0.lock().expect("not poisoned").violations.clone()
     }
@@ -59,12 +60,14 @@ pub fn text<'v>(value: &'v Value, path: &str) -> &'v str {
     value.pointer(path).and_then(Value::as_str).unwrap_or_default()
 }
 
-/// Services count characters in different ways. UTF-16 units are the strictest.
+/// Returns the length of the text at `path`, in UTF-16 units. Services count characters in
+/// different ways, and this way is the strictest.
 fn length(value: &Value, path: &str) -> usize {
     text(value, path).encode_utf16().count()
 }
 
-/// Checks the lengths of texts: path, minimum and maximum.
+/// Checks the lengths of text fields in `body`. Each limit is a field's path, its minimum length
+/// and its maximum length.
 fn check_lengths(body: &Value, limits: &[(&str, usize, usize)]) -> Result<(), String> {
     match limits.iter().find(|(path, min, max)| !(*min..=*max).contains(&length(body, path))) {
         Some((path, min, max)) => {
@@ -193,7 +196,9 @@ fn shortest_pause(path: &str) -> Duration {
     }
 }
 
-/// Whether a request comes too early. The answer asks for a pause of 2 s.
+/// Whether the server must refuse a request with 429. It refuses a request that comes too soon
+/// after the last accepted message on `path`. It also refuses as many requests as the test has
+/// asked for. The refusal asks the client to wait 2 s.
 fn is_throttled(memory: &mut Memory, path: &str) -> bool {
     let now = Instant::now();
     if memory.last.get(path).is_some_and(|last| now - *last < shortest_pause(path)) {
@@ -212,8 +217,8 @@ fn is_throttled(memory: &mut Memory, path: &str) -> bool {
     true
 }
 
-/// Reads one request, and answers it. `credential` is the Authorization header that `/secured` and
-/// the Alertmanager demand.
+/// Reads one request, and answers it. Requests to `/secured` and to the Alertmanager path must have
+/// `credential` as their Authorization header.
 fn answer(mut stream: impl Read + Write, credential: &str, inbox: &Inbox) -> std::io::Result<()> {
     let mut reader = BufReader::new(&mut stream);
     let (mut head, mut headers) = (String::new(), BTreeMap::new());
@@ -273,8 +278,8 @@ fn answer(mut stream: impl Read + Write, credential: &str, inbox: &Inbox) -> std
     stream.flush()
 }
 
-/// Starts the strict server. With a directory of `probity ca init`, it demands TLS and a client
-/// certificate.
+/// Starts the strict server. If `tls` is set, the server requires TLS and a client certificate.
+/// `tls` is a directory that `probity ca init` created.
 pub fn strict_server(credential: &str, tls: Option<&Path>) -> (SocketAddr, Inbox) {
     let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
     let address = listener.local_addr().expect("its address");

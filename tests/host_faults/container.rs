@@ -20,7 +20,7 @@ struct Container {
 }
 
 impl Container {
-    /// `None` if this host has no cgroup that can be changed.
+    /// Starts the process. Returns `None` if this host has no cgroup that can be changed.
     fn start() -> Option<Container> {
         let mounts = std::fs::read_to_string("/proc/mounts").expect("the mounts");
         let cgroups = mounts.lines().filter(|line| line.contains(" cgroup"));

@@ -11,7 +11,7 @@ use crate::host::{sh, wait_until};
 pub(crate) const GATEWAY: &str = "10.88.0.1";
 /// `NamespaceOption` of the CRI: each container has its own process ids, as in Kubernetes.
 const OWN_PROCESS_IDS: [u8; 2] = [2 << 3, 1];
-/// `NamespaceOption`: the network of the node.
+/// The encoded `NamespaceOption` of the CRI that puts a pod on the host's network.
 const HOST_NETWORK: [u8; 2] = [1 << 3, 2];
 
 pub(crate) struct Containerd {
@@ -37,7 +37,7 @@ fn field(number: u32, value: impl AsRef<[u8]>) -> Vec<u8> {
 }
 
 impl Containerd {
-    /// `None` if a package is missing.
+    /// Starts containerd. Returns `None` if a required package is not installed.
     pub(crate) fn start() -> Option<Containerd> {
         let missing =
             sh("for p in containerd runc busybox curl; do command -v $p >&2 || echo; done");
@@ -100,7 +100,8 @@ impl Containerd {
         pod
     }
 
-    /// Starts a pod on the network of the host. It takes no address, so start it last.
+    /// Starts a pod on the network of the host. Start this pod last: it takes no address, so
+    /// `run_pod` would compute wrong addresses for later pods.
     pub(crate) fn run_pod_on_host(&mut self, name: &str, app: &str) {
         self.run_sandbox(name, app, &HOST_NETWORK);
     }

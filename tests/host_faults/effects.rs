@@ -150,7 +150,7 @@ fn rules_of_others_are_untouched() {
     });
 }
 
-/// A name server for every name, with one address.
+/// Starts a name server that resolves every name to 10.0.0.1.
 pub(crate) fn name_server(address: &str) -> UdpSocket {
     let server = UdpSocket::bind((address, 53)).expect("port 53 of the test's own host");
     let socket = server.try_clone().expect("a second handle");
@@ -170,7 +170,8 @@ pub(crate) fn name_server(address: &str) -> UdpSocket {
     server
 }
 
-/// Asks for the IPv4 address of a name: the code of the answer and its last four bytes.
+/// Sends a DNS query for the IPv4 address of a name. Returns the response code and the last four
+/// bytes of the answer.
 fn ask(name: &str) -> std::io::Result<(u8, [u8; 4])> {
     let mut query = vec![0, 7, 1, 0, 0, 1, 0, 0, 0, 0, 0, 0];
     for label in name.split('.') {

@@ -10,8 +10,8 @@ use crate::common::Server;
 use crate::host::{RunningFault, on_own_host, on_own_hosts};
 
 const PACKETS: u32 = 10_000;
-/// By how many standard deviations the measured loss may differ from the requested one. A correct
-/// fault fails the test about once in 20,000 runs.
+/// The measured packet loss may differ from the requested loss by this many standard deviations. A
+/// correct fault fails the test about once in 20,000 runs.
 const DEVIATIONS: f64 = 4.3;
 
 /// Sends all packets, and returns how many arrive.

@@ -80,7 +80,7 @@ impl FleetHost {
         FleetHost { prober, injector, network }
     }
 
-    /// Does some work on this host.
+    /// Runs `work` in this host's network namespace.
     pub(crate) fn inside<T: Send>(&mut self, work: impl FnOnce(&mut Self) -> T + Send) -> T {
         in_network_of(self.network.id(), || work(self))
     }
@@ -131,7 +131,7 @@ impl Fleet {
         });
     }
 
-    /// Applies a scenario with one step, whose target group is named `all`.
+    /// Applies a scenario with one step. The step targets `group`, which the scenario names `all`.
     pub(crate) fn apply_scenario(&self, name: &str, group: &str, step: &str) {
         let text = format!(
             "{{apiVersion: probity/v1, kind: Scenario, metadata: {{name: {name}, namespace: \

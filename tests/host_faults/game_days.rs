@@ -1,5 +1,6 @@
-//! Game days with faults on the hosts of a fleet: the examples pass, plans explain themselves, and
-//! faults end whichever process dies.
+//! Tests game days with faults on the hosts of a fleet. The example scenarios must pass. A game
+//! day's plan must say how each fault is injected, or why it is refused. A fault must end no matter
+//! which process dies.
 
 use nix::sys::signal::Signal::{SIGCONT, SIGKILL, SIGSTOP};
 use nix::sys::signal::kill;

@@ -1,4 +1,5 @@
-//! A host of its own: a network namespace with a loopback interface, and the faults in it.
+//! Gives a test its own host, which is a network namespace with a loopback interface. Also runs
+//! faults on that host.
 
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::{SocketAddr, TcpListener, TcpStream};
@@ -13,7 +14,8 @@ use nix::unistd::Pid;
 
 use crate::common::{PATIENCE, probity};
 
-/// A lock on the processors. A test with many hosts needs all of them, so it runs alone.
+/// A lock that lets a test run alone. A test with many hosts locks it exclusively, because that
+/// test needs all processors.
 static PROCESSORS: RwLock<()> = RwLock::new(());
 
 /// Runs a test on a host of its own. Commands that the test starts run there too.
@@ -54,7 +56,7 @@ pub(crate) fn sh(script: &str) -> String {
     String::from_utf8_lossy(&output.stdout).into_owned()
 }
 
-/// Does some work in the network of a process. Commands that the work starts run there too.
+/// Runs `work` in the network namespace of a process. Commands that `work` starts run there too.
 pub(crate) fn in_network_of<T: Send>(process: u32, work: impl FnOnce() -> T + Send) -> T {
     let enter_and_work = || {
         let namespace = std::fs::File::open(format!("/proc/{process}/ns/net")).expect("it runs");
@@ -89,7 +91,7 @@ pub(crate) fn echo_server(address: &str) -> SocketAddr {
     address
 }
 
-/// Connects, and waits at most this long.
+/// Connects to `address`, and gives up after `limit`.
 pub(crate) fn connect(address: SocketAddr, limit: Duration) -> std::io::Result<TcpStream> {
     TcpStream::connect_timeout(&address, limit)
 }

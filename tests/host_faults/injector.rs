@@ -37,7 +37,8 @@ impl RunningInjector {
         RunningInjector::with_crash(rules, "")
     }
 
-    /// Starts an injector that sends a signal to itself or its worker: `POINT:SIGNAL`.
+    /// Starts an injector that sends a signal to itself or its worker at a crash point. `crash` has
+    /// the form `POINT:SIGNAL`.
     pub(crate) fn with_crash(rules: &str, crash: &str) -> RunningInjector {
         let directory = tempfile::tempdir().expect("a directory");
         let config = directory.path().join("injector.yaml");

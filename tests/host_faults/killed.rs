@@ -1,5 +1,5 @@
-//! Kills and stops the processes of a fault. The host must be as before, within the lease and one
-//! second.
+//! Kills and stops the processes of a fault. The host must return to its original state. That
+//! should take at most the lease plus one second, but the tests wait up to `PATIENCE`.
 
 use std::net::SocketAddr;
 use std::path::Path;
@@ -17,7 +17,8 @@ use crate::host::{
 
 const SHORT: Duration = Duration::from_millis(300);
 
-/// What happens to the owner of the fault and to its worker, in this order.
+/// The test cases. Each has a name and a list of signals, which are sent in order. A signal goes
+/// either to the fault's owner or to the fault's worker.
 const CASES: [(&str, &[(Process, Signal)]); 8] = [
     ("owner killed", &[(Process::Owner, SIGKILL)]),
     ("worker killed", &[(Process::Worker, SIGKILL)]),

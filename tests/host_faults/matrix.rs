@@ -1,9 +1,10 @@
-//! The kill matrix of the injector. During each `automatic` fault, the client, the injector and the
-//! worker get SIGKILL and SIGSTOP, in every order and between any two steps. Afterwards the host
-//! must be as before.
+//! The kill matrix of the injector. During each `automatic` fault, the test sends SIGKILL and
+//! SIGSTOP to the client, the injector and the worker. It tries every order, and every point
+//! between two steps. Afterwards the host must be as before.
 //!
-//! The faults take turns, so each case runs once. With `PROBITY_KILL_MATRIX=full`, each case runs
-//! with each fault. The client is `probity fault run`, or a prober in a game day.
+//! By default each case runs once, with the next fault in the list. With
+//! `PROBITY_KILL_MATRIX=full`, each case runs with each fault. The client is `probity fault run`,
+//! or a prober in a game day.
 
 use std::io::Write;
 use std::panic::catch_unwind;
@@ -54,9 +55,9 @@ enum Process {
 
 #[derive(Debug, Clone)]
 enum Case {
-    /// These signals, in this order, while the fault is in force.
+    /// The processes get these signals, in this order, while the fault is active.
     Signals(Vec<(Process, Signal)>),
-    /// The same with a prober as the client.
+    /// Like `Signals`, but the client is a prober in a game day.
     InGameDay(Vec<(Process, Signal)>),
     /// A process gets this signal at a crash point.
     At(&'static str, Signal),
@@ -87,7 +88,8 @@ fn describe_host(victim: &Victim) -> String {
     ))
 }
 
-/// Returns the client that asks for the fault, and its coordinator if it is a prober.
+/// Starts the client that asks for the fault, and returns it. If the client is a prober, also
+/// returns the prober's coordinator.
 fn start_client(
     kind: &Kind,
     case: &Case,

@@ -1,4 +1,5 @@
-//! A fault disturbs only the object that it names, and two faults do not fight over one object.
+//! A fault disturbs only the object that it names, such as one cgroup or disk. A second fault on
+//! the same object is refused.
 
 use std::net::UdpSocket;
 use std::process::Command;

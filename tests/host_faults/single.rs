@@ -6,8 +6,8 @@ use crate::injector::RunningInjector;
 
 const COORDINATOR: &str = "127.0.0.1:7601";
 
-/// Starts a game day with one fault, and waits until it is injected. `variables` are those of the
-/// prober. Returns the coordinator and the prober.
+/// Starts a game day with one fault, and waits until the fault is injected. `variables` are the
+/// prober's environment variables. Returns the coordinator and the prober.
 pub(crate) fn inject_by_prober(
     injector: &RunningInjector,
     (fault, parameters): (&str, &[(&str, String)]),

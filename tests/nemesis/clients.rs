@@ -18,7 +18,8 @@ const KEYS: u64 = 5;
 #[derive(Debug, Default, Clone)]
 pub(crate) struct Key {
     pub(crate) acknowledged: u64,
-    /// Values that were written without an answer. They may be in the state, now or later.
+    /// Values whose writes were not acknowledged. Such a write may already be applied, or may be
+    /// applied later.
     pub(crate) unknown: BTreeSet<u64>,
 }
 
@@ -30,7 +31,8 @@ impl Key {
 
 pub(crate) type History = Arc<Mutex<BTreeMap<String, Key>>>;
 
-/// Everything that was acknowledged.
+/// The results of one writer: its acknowledged writes, and the number of writes with an unknown
+/// outcome.
 #[derive(Debug, Default)]
 pub(crate) struct Written {
     pub(crate) acknowledged: BTreeSet<(String, u64)>,

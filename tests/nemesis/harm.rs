@@ -51,8 +51,8 @@ impl Harm {
         HARMS.iter().find(|(harm, ..)| *harm == self).map_or("", |(_, name, _)| name)
     }
 
-    /// Whether the disturbance affects the process itself. A process has only one of these at a
-    /// time.
+    /// Whether the disturbance acts on a process directly, and not just through load from clients.
+    /// A process has only one direct disturbance at a time.
     fn affects_process(self) -> bool {
         !matches!(self, Harm::IdleConnections | Harm::Readers | Harm::Watchers)
     }

@@ -11,7 +11,8 @@ use nix::unistd::Pid;
 
 /// How much processor time a limited process keeps, in percent of one processor.
 const PROCESSOR_PERCENT: u64 = 10;
-/// The period to which that share applies.
+/// The length of one period of the processor limit. A limited process may run for
+/// `PROCESSOR_PERCENT` percent of each period.
 const PERIOD: Duration = Duration::from_millis(100);
 
 /// A lowered limit. [`Limit::lift`] restores the old one.
@@ -76,8 +77,8 @@ pub(crate) fn processor(pid: u32) -> Option<Limit> {
     })
 }
 
-/// Returns the control group that counts a process's processor time, and the file and text that
-/// limit a group below it.
+/// Returns the control group that accounts for a process's processor time. Also returns the file
+/// name and the value that set the processor limit of a child group.
 fn cpu_group(pid: u32) -> Option<(PathBuf, &'static str, String)> {
     let groups = std::fs::read_to_string(format!("/proc/{pid}/cgroup")).ok()?;
     let (quota, period) = (PERIOD.as_micros() as u64 * PROCESSOR_PERCENT / 100, PERIOD.as_micros());

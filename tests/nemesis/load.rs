@@ -24,7 +24,7 @@ const WATCHERS: usize = 20;
 const PATHS: [&str; 4] =
     ["/api/v1/status", "/api/v1/receivers", "/api/v1/probes", "/api/v1/events"];
 
-/// Creates clients with all rights for the coordinators.
+/// Creates clients that connect to the coordinators and have all permissions.
 pub(crate) struct Crowd {
     tls: TlsFiles,
     servers: Vec<String>,

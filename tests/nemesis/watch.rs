@@ -1,5 +1,5 @@
-//! Watches that run through all disturbances. The test compares them with the promises in
-//! docs/api.md. A separate task records which coordinator leads.
+//! Watches that stay open during all disturbances. The test checks their results against the
+//! guarantees in docs/api.md. A separate task records which coordinator leads.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -12,8 +12,9 @@ use serde_json::Value;
 use super::common::{Client, Server, wait_for};
 use super::load::{Burst, Crowd, Task, run};
 
-/// The watch of the audit restarts after this many records, with a newer `after`. This is because
-/// each reading (a message of the watch) contains all records since `after`.
+/// The audit watch restarts with a newer `after` once a message (a reading) has more than this many
+/// records. Otherwise the messages would keep growing, because each contains all records since
+/// `after`.
 const AUDIT_READING: usize = 100;
 
 /// What the watch of the audit has received.
@@ -130,8 +131,8 @@ impl Watches {
         self.audit.lock().expect("whole").readings + states.len() as u64
     }
 
-    /// The command prints the existing list, and then one event per line. No event since the first
-    /// one may be missing.
+    /// Checks that the event watch missed no event after the first one that it saw. The watch
+    /// command prints the existing list, and then one event per line.
     fn check_events(&self, client: &Client) {
         wait_for("the last event to reach its watch", || {
             let all = sequences(&client.json(&["events"])?);

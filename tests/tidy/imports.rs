@@ -1,5 +1,5 @@
-//! Finds circles of files: `a.rs` uses `b.rs`, which uses `a.rs`, perhaps by way of others. Such
-//! files can only be understood together.
+//! Finds dependency cycles ("circles") between files: `a.rs` uses `b.rs`, which uses `a.rs`,
+//! directly or through other files. Such files can only be understood together.
 //!
 //! A file uses another one if it has a path to an item that the other file defines. `mod`, `use` of
 //! a whole module, and re-exports do not count. Code that is only compiled for tests does not count
@@ -20,18 +20,18 @@ struct Module {
     paths: Vec<(usize, ItemPath)>,
 }
 
-/// The circles of files in some sources.
+/// The dependency cycles that were found among the source files.
 #[derive(Default)]
 pub(crate) struct Circles {
-    /// The files that belong to a circle. For each: the first line that uses another file of the
-    /// circle.
+    /// The files that are part of a cycle, each with its first line that uses another file of the
+    /// cycle.
     pub(crate) files: BTreeMap<String, usize>,
-    /// The allowed uses that close no circle: (file, file that it uses).
+    /// Allowed dependencies that are not part of any cycle, as pairs of (file, file that it uses).
     pub(crate) needlessly_allowed: Vec<(String, String)>,
 }
 
-/// Finds circles of files. `sources` has the names and the texts of all files. `allowed` has uses
-/// that do not count: (file, file that it uses).
+/// Finds dependency cycles between files. `sources` maps the name of each file to its text.
+/// `allowed` lists dependencies to ignore, as pairs of (file, file that it uses).
 pub(crate) fn circles(sources: &BTreeMap<String, String>, allowed: &[(&str, &str)]) -> Circles {
     let mut found = Circles::default();
     let roots = sources.keys().filter_map(|file| {
@@ -61,7 +61,7 @@ pub(crate) fn circles(sources: &BTreeMap<String, String>, allowed: &[(&str, &str
     found
 }
 
-/// The uses of other files in a module: the line and the file.
+/// Returns each place where a module uses another file, as (line number, used file).
 fn uses<'a>(
     modules: &'a BTreeMap<ItemPath, Module>,
     path: &ItemPath,
@@ -88,7 +88,7 @@ fn reaches(uses: &BTreeMap<&str, Vec<(usize, &str)>>, from: &str, to: &str) -> b
     false
 }
 
-/// Finds the file that defines an item which code in the module `within` names. Returns `None` for
+/// Finds the file that defines `item`, a path as written in the module `within`. Returns `None` for
 /// items of other crates, for modules, and for local names.
 fn defining_file<'a>(
     modules: &'a BTreeMap<ItemPath, Module>,
@@ -143,7 +143,8 @@ fn modules(sources: &BTreeMap<String, String>, folder: &str) -> BTreeMap<ItemPat
     modules
 }
 
-/// Blanks comments and the contents of strings, so that lines keep their numbers.
+/// Blanks comments and the contents of strings. Line breaks stay, so that line numbers do not
+/// change.
 fn without_texts(text: &str) -> String {
     let (mut code, mut rest) = (String::new(), text);
     let mut skip = |rest: &mut &str, length: usize, keep: &str| {
@@ -182,7 +183,8 @@ fn without_texts(text: &str) -> String {
     code
 }
 
-/// Blanks the items below `#[cfg(test)]`. Calls `test_module` for modules in files of their own.
+/// Blanks the items marked `#[cfg(test)]`. Calls `test_module` with the name of each test module
+/// that has its own file.
 fn without_tests(code: &str, mut test_module: impl FnMut(&str)) -> String {
     let mut out = String::new();
     let mut lines = code.lines();

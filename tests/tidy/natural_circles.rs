@@ -1,8 +1,9 @@
-//! Circles of files that are natural, with their reasons. This list may only shrink: the test fails
-//! for an entry that is not needed any more. Before you add one, look for the small type or
-//! function that is in the wrong file, and move it.
+//! The dependency cycles between files that are accepted, with their reasons. This list may only
+//! shrink: the test fails for an entry that is not needed any more. Before you add one, look for
+//! the small type or function that is in the wrong file, and move it.
 
-/// A file, and files that it may use although they use it, too.
+/// An accepted dependency cycle: `file` may use the files in `uses`, although they also depend on
+/// `file`.
 pub(crate) struct NaturalCircle {
     pub(crate) file: &'static str,
     pub(crate) uses: &'static [&'static str],

@@ -40,7 +40,8 @@ fn directory_of(path: &str, controller: &str) -> Option<PathBuf> {
     })
 }
 
-/// The v2 cgroup that contains all these processes. One of them must be directly in it.
+/// The v2 cgroup that contains all the target processes. At least one target must be directly in
+/// that cgroup, not in a cgroup below it.
 pub(crate) fn common_cgroup(targets: &[Target]) -> Result<Cgroup, String> {
     let paths: BTreeSet<String> =
         targets.iter().filter_map(|t| path_of(t.process, VERSION_2)).collect();

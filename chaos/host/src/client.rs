@@ -20,11 +20,11 @@ use crate::worker::Order;
 /// The usual socket of the injector.
 pub const SOCKET: &str = "/run/probity/injector.sock";
 
-/// How long to wait for a plan or an injection. Planning resolves names and tries the fault, and an
-/// injection can wait for a systemd unit to stop.
+/// How long to wait for a plan or an injection. Both can be slow: planning resolves names and tests
+/// whether the host supports the fault, and an injection can wait for a systemd unit to stop.
 const PLAN_TIMEOUT: Duration = Duration::from_secs(15);
-/// How long to wait for an offer or a check for leftovers. These are quick: at worst, the injector
-/// has to ask the container runtime.
+/// How long to wait for the list of supported faults (an `Offer`), or for a check for leftovers.
+/// Both are quick: at worst, the injector has to ask the container runtime.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(3);
 /// How long to wait for an undo. The injector starts a stopped unit again before it answers.
 const END_TIMEOUT: Duration = Duration::from_secs(25);
@@ -109,7 +109,8 @@ impl RemoteFault {
         Ok(RemoteFault { plan: *plan, injector, stream })
     }
 
-    /// Asks the injector to inject the fault. A plan expires after the duration of one lease.
+    /// Asks the injector to inject the planned fault. Call it soon after planning, because the
+    /// injector keeps a plan only for as long as one lease lasts.
     pub fn inject(&mut self) -> io::Result<()> {
         self.injector.send(&Order::Renew);
         self.injector.wait_for_injection(PLAN_TIMEOUT)

@@ -15,7 +15,8 @@ use crate::cgroup::cgroups_of;
 use crate::cri::{self, RuntimePod};
 use crate::host::{find_process, is_alive, process_ids};
 
-/// Whether a container's cgroup has this id. `cgroup` is the text of `/proc/PID/cgroup`.
+/// Whether a process belongs to the container with this id. `cgroup` is the text of the process's
+/// `/proc/PID/cgroup`.
 pub(crate) fn has_id(cgroup: &str, id: &str) -> bool {
     // conmon, the monitor process of CRI-O and Podman, also has the id in its cgroup, but runs
     // outside the container.

@@ -20,7 +20,8 @@ const SOCKETS: [&str; 4] = [
     "/run/containerd/containerd.sock",
     "/run/cri-dockerd.sock",
 ];
-/// How long to wait for the runtime. It is short, because a worker asks between two lease renewals.
+/// How long to wait for the container runtime. The timeout is short, because a worker may ask the
+/// runtime between two lease renewals, and must not miss the second one.
 const TIMEOUT: Duration = Duration::from_secs(2);
 const LIST_SANDBOXES: &str = "/runtime.v1.RuntimeService/ListPodSandbox";
 const LIST_CONTAINERS: &str = "/runtime.v1.RuntimeService/ListContainers";
@@ -81,7 +82,8 @@ pub(crate) struct RuntimePod {
     pub(crate) containers: Vec<String>,
 }
 
-/// The given socket, or the first usual one on which a runtime listens.
+/// Returns the container runtime's socket. Unless `given` names one, this is the first path in
+/// `SOCKETS` on which a runtime listens.
 pub(crate) fn find_socket(given: Option<&Path>) -> Result<PathBuf, String> {
     let usual = || SOCKETS.iter().map(Path::new).find(|path| UnixStream::connect(path).is_ok());
     given.or_else(usual).map(Path::to_owned).ok_or_else(|| {

@@ -17,14 +17,14 @@ use probity_scenario::host::Space;
 /// The highest `oom_score_adj`. With it, the kernel kills this process first when memory runs out.
 const END_ME_FIRST: &str = "1000";
 
-/// The unit in which the kernel reports the size of a file on its disk.
+/// The block size in bytes. The kernel reports the disk usage of a file in these blocks.
 const BLOCK_BYTES: u64 = 512;
 /// Memory is filled in pieces of this size.
 const PIECE_BYTES: u64 = 16 << 20;
 /// A disk is written in pieces of this size.
 const WRITE_BYTES: u64 = 256 << 10;
 
-/// Space that is used up until this is dropped.
+/// Memory or disk space that a fault occupies. Dropping this value frees it.
 #[derive(Debug)]
 pub(crate) enum Filled {
     Memory(Arc<Mutex<Vec<Vec<u8>>>>),
@@ -73,8 +73,8 @@ fn fill_memory(bytes: u64) -> io::Result<Filled> {
     Ok(Filled::Memory(memory))
 }
 
-/// Opens a directory. With `root`, symbolic links are resolved inside that directory, so that a
-/// container's `/var/run` does not lead to the host's `/run`.
+/// Opens the directory at `path`. If `root` is given, symbolic links are resolved inside `root`, so
+/// that a container's `/var/run` does not lead to the host's `/run`.
 fn find_directory(path: &Path, root: Option<&Path>) -> nix::Result<OwnedFd> {
     let flags = OFlag::O_PATH | OFlag::O_DIRECTORY | OFlag::O_CLOEXEC;
     let Some(root) = root else { return open(path, flags, Mode::empty()) };
@@ -113,7 +113,7 @@ fn fill_by_writing(file: File, bytes: u64) -> io::Result<Filled> {
 }
 
 impl Filled {
-    /// The bytes that are used up.
+    /// The number of bytes that the fault occupies so far.
     pub(crate) fn bytes(&self) -> u64 {
         match self {
             Filled::Memory(memory) => {

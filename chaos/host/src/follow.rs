@@ -18,12 +18,13 @@ use crate::plan::Plan;
 #[derive(Debug)]
 pub(crate) struct Placed {
     plan: Plan,
-    /// `None` after a pod has ended, until its successor is found.
+    /// The active fault. `None` after its pod has ended, until a successor pod is found.
     held: Option<Held>,
     /// The effect that the fault had in earlier pods.
     earlier: Option<Observation>,
-    /// A socket that acts as a lock: its name can be bound only once in the successor's network
-    /// namespace. So if two pods are replaced, their faults cannot both move to the same new pod.
+    /// A socket that reserves the successor pod for this fault. The socket's name can be bound only
+    /// once in that pod's network namespace. So if two pods with the same kind of fault are
+    /// replaced, the two faults cannot both move to the same new pod.
     reservation: Option<UnixDatagram>,
 }
 

@@ -1,5 +1,5 @@
-//! A fault that this process holds, of whatever kind: injects it, renews its lease in the kernel,
-//! observes it, and undoes it.
+//! Injects a fault of any kind and holds it in this process. Also renews the fault's lease in the
+//! kernel, observes its effect, and undoes it.
 
 use std::io;
 
@@ -35,7 +35,9 @@ pub(crate) enum Held {
 }
 
 impl Held {
-    /// Injects the fault. If a part of it fails, nothing of it remains, except killed processes.
+    /// Injects the fault. If one step fails, the earlier steps are undone, with two exceptions.
+    /// Killed processes stay dead, and the supervisor must start a systemd unit again after a
+    /// failed stop.
     pub(crate) fn inject(plan: &Plan, lease_ms: u64) -> io::Result<Held> {
         if let (Some(container), Fault::Load { .. } | Fault::Fill { .. }) =
             (&plan.container, &plan.fault)
@@ -69,8 +71,9 @@ impl Held {
         }
     }
 
-    /// Extends the fault to `lease_ms` from now. Only network faults have a lease in the kernel.
-    /// Other kinds need no renewal here, because they rely on the lease of this process.
+    /// Extends the fault's lease in the kernel to `lease_ms` from now. Only network faults have
+    /// such a lease. Other faults need no renewal here, because this process ends them when its own
+    /// lease expires.
     pub(crate) fn renew(&mut self, lease_ms: u64) -> io::Result<()> {
         match self {
             Held::Network(fault) => fault.renew(lease_ms),

@@ -50,7 +50,8 @@ const STOPS: &str = "the injector is stopping";
 pub struct Injector {
     /// What the owner of the host allows.
     pub config: InjectorConfig,
-    /// The directory of the records.
+    /// The directory in which the injector records each fault, so that its leftovers can be undone
+    /// after a crash.
     pub records: PathBuf,
     /// Finds the coordinators that this host must still reach.
     pub coordinators: Box<dyn Fn() -> Vec<String> + Send + Sync>,
@@ -87,7 +88,8 @@ fn listen(socket: &Path) -> io::Result<UnixListener> {
     Ok(listener)
 }
 
-/// Tells a new client why it is not served. One line fits into a new socket, so this never waits.
+/// Tells a new client why it is refused. The write never blocks, because one line fits into the
+/// empty buffer of a new socket.
 fn refuse(client: &mut UnixStream, message: String) {
     let _ = write_line(client, &Answer::Refused(vec![Problem::new("", message)]));
 }
@@ -133,7 +135,8 @@ impl Service {
         self.injector.stop.load(Ordering::Relaxed)
     }
 
-    /// Serves a client in a new thread. The worker of its fault dies when this thread ends.
+    /// Serves a client in a new thread. When that thread ends, the worker process that holds the
+    /// client's fault dies too.
     fn admit(self: &Arc<Self>, mut client: UnixStream) {
         // The user is checked first, so that rejected users do not count towards `CLIENTS_MAX`.
         let Some(uid) = self.check_user(&mut client) else { return };
@@ -204,8 +207,9 @@ impl Service {
         }
     }
 
-    /// Whether anything is left of the fault with this label. It is enough to check recorded
-    /// faults, because a record exists from before a fault is applied until its undo is verified.
+    /// Whether anything is left of the fault with this label. Only faults with a record need
+    /// checking: a record is written before the fault is injected, and is kept until the undo is
+    /// verified.
     fn is_left(&self, label: &str) -> io::Result<bool> {
         for record in Record::all(&self.injector.records)? {
             if record.label == label && record.state()? != State::Gone {
@@ -276,7 +280,8 @@ impl Service {
     }
 }
 
-/// Renews the fault whenever the client does. An error says why the fault ended too early.
+/// Renews the fault's lease each time the client sends a renewal. An error says why the fault ended
+/// too early.
 fn relay(
     fault: &mut Supervised,
     orders: &Receiver<Order>,

@@ -1,5 +1,5 @@
-//! The configuration of the injector, `injector.yaml`. It belongs to the owner of the host: no
-//! client and no coordinator can allow more than this file.
+//! The configuration of the injector, `injector.yaml`. The owner of the host controls this file.
+//! Clients and coordinators cannot allow anything that the file does not allow.
 
 use std::collections::BTreeSet;
 use std::os::unix::fs::MetadataExt;

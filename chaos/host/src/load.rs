@@ -10,8 +10,8 @@ use nix::time::{ClockId, clock_gettime};
 
 /// The length of one cycle of computing and sleeping.
 const PERIOD: Duration = Duration::from_millis(10);
-/// If other programs keep a thread from running, it makes up for the lost processor time later, but
-/// for at most this many periods.
+/// The most processor time that a thread catches up on, in multiples of `PERIOD`. A thread falls
+/// behind when other programs keep it from running, and then computes longer to catch up.
 const DEBT_PERIODS: u32 = 5;
 
 /// A load on the processors. It ends when this is dropped.

@@ -2,7 +2,8 @@
 //! the kernel applies atomically, and reads lists.
 //!
 //! A fault's table belongs to the socket that created it, and the kernel removes the table when
-//! that socket closes. So the `nft` program cannot be used: it exits at once.
+//! that socket closes. So Probity cannot use the `nft` program: `nft` exits at once, which would
+//! remove the table.
 
 use std::io::{self, Error, ErrorKind};
 use std::os::fd::{AsRawFd, OwnedFd};
@@ -28,7 +29,7 @@ const BATCH_END: u16 = 0x11;
 
 /// The request flag that creates an object.
 pub(crate) const CREATE: u16 = 0x400;
-/// With [`CREATE`]: add to the end of a chain.
+/// The request flag that adds a rule to the end of a chain. It is used together with [`CREATE`].
 pub(crate) const APPEND: u16 = 0x800;
 const REQUEST: u16 = 1;
 const ACK: u16 = 4;
@@ -99,7 +100,7 @@ pub(crate) struct Request {
     pub(crate) flags: u16,
     /// The family of addresses, or 0.
     pub(crate) family: u8,
-    /// The number of the object within the subsystem, such as a queue. Usually 0.
+    /// The number of the object that the request is about, such as a queue number. Usually 0.
     pub(crate) resource: u16,
     pub(crate) attributes: Attributes,
 }

@@ -16,10 +16,11 @@ use crate::redirect::Redirect;
 use crate::rules::{EFFECT_CHAINS, Handler, PEER_CHAINS, Queues, tables};
 use crate::treatment::Treatment;
 
-/// A fault on the network that is in force.
+/// An active network fault.
 #[derive(Debug)]
 pub(crate) struct NetworkFault {
-    /// The socket that owns the tables. The kernel removes them when it closes.
+    /// The socket that owns the fault's nftables tables. The kernel removes the tables when this
+    /// socket closes.
     netfilter: Netfilter,
     tables: Vec<Table>,
     queues: Vec<Queue>,
@@ -41,7 +42,7 @@ fn deed(effect: &Effect) -> Deed {
 }
 
 impl NetworkFault {
-    /// Injects the fault with a lease. If a part of it fails, nothing of it remains.
+    /// Injects the fault with a lease. If one step fails, the earlier steps are undone.
     pub(crate) fn inject(
         plan: &Plan,
         effect: &Effect,
@@ -75,7 +76,7 @@ impl NetworkFault {
         self.netfilter.change(&requests)
     }
 
-    /// Makes the fault last this long from now.
+    /// Extends the fault's lease to `lease_ms` from now.
     pub(crate) fn renew(&mut self, lease_ms: u64) -> io::Result<()> {
         let requests: Vec<Request> = self.tables.iter().flat_map(|t| t.renew(lease_ms)).collect();
         self.netfilter.change(&requests)

@@ -29,7 +29,8 @@ const DELETE_CONNECTION: u16 = 2;
 /// A table flag: the kernel removes the table when the socket that created it closes.
 const TABLE_HAS_OWNER: u32 = 2;
 const SET_HAS_TIMEOUTS: u32 = 0x10;
-/// The number of `nft`'s data type `ether_type`. `nft` needs a set's type to print the set.
+/// The numeric id of the data type `ether_type`. The lease set `alive` declares this type, because
+/// the `nft` program cannot print a set without knowing its type.
 const TYPE_ETHER_TYPE: u32 = 10;
 const ETHER_TYPES: [u16; 2] = [0x0800, 0x86dd];
 
@@ -47,7 +48,7 @@ pub(crate) enum Family {
 pub(crate) struct Hook {
     pub(crate) number: u32,
     pub(crate) priority: i32,
-    /// Only for [`Family::Netdev`].
+    /// The network devices that the chain is attached to. Only for [`Family::Netdev`].
     pub(crate) devices: Vec<String>,
     /// Whether the chain changes addresses. Then it only sees the first packet of a connection.
     pub(crate) is_nat: bool,
@@ -89,7 +90,7 @@ pub(crate) enum Header {
 pub(crate) enum Expression {
     /// Loads the type of the packet, such as 0x0800 for IPv4.
     LoadEtherType,
-    /// Loads the version of IP, as netfilter numbers it. Only for [`Family::Inet`].
+    /// Loads netfilter's number for the packet's IP version. Only for [`Family::Inet`].
     LoadFamily,
     /// Loads the protocol above IP, such as 6 for TCP.
     LoadProtocol,
@@ -101,7 +102,8 @@ pub(crate) enum Expression {
     LoadOutputInterface,
     /// Loads the mark of the packet's socket.
     LoadMark,
-    /// Loads the id of the cgroup at this depth that contains the packet's socket.
+    /// Loads the id of the cgroup that contains the packet's socket. Cgroups are nested, so the
+    /// number says at which depth of the cgroup tree to look.
     LoadCgroup(u32),
     /// Loads a port, for [`Expression::Redirect`].
     LoadPort(u16),
@@ -117,7 +119,8 @@ pub(crate) enum Expression {
     ToBigEndian,
     /// Keeps only these bits of the loaded value.
     Mask(Vec<u8>),
-    /// The rule goes on if this is true of the loaded value.
+    /// Compares the loaded value with these bytes. The rule continues only if the comparison is
+    /// true.
     Compare(Comparison, Vec<u8>),
     /// The rule goes on if the lease of the fault has not expired.
     Alive,
@@ -136,8 +139,8 @@ pub(crate) enum Expression {
     Queue(QueueTarget),
 }
 
-/// A queue to user space, and how this kernel sends packets to it. If no process reads the queue,
-/// packets pass.
+/// Describes how a rule sends packets to user space: the number of the queue, and the form of the
+/// rule that this kernel supports. If no process reads the queue, packets pass.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub(crate) struct QueueTarget {
     pub(crate) number: u16,
@@ -174,7 +177,7 @@ fn verdict(code: u32, chain: Option<&str>) -> (&'static str, Attributes) {
 }
 
 impl Expression {
-    /// Its name and attributes in the kernel's interface.
+    /// Returns the name and the attributes of this expression, as the kernel expects them.
     fn encode(&self) -> (&'static str, Attributes) {
         let meta = |key| ("meta", empty().number(1, REGISTER).number(2, key));
         match self {
@@ -329,8 +332,9 @@ impl Table {
         self.request(message, if timeout_ms.is_some() { CREATE } else { 0 }, attributes)
     }
 
-    /// The requests that extend the lease to `lease_ms` from now. Older kernels ignore a new
-    /// time-out for an existing element, so the elements are deleted and added again.
+    /// The requests that extend the lease to `lease_ms` from now. They delete the elements of the
+    /// set `alive` and add them again, because older kernels ignore a new time-out for an existing
+    /// element.
     pub(crate) fn renew(&self, lease_ms: u64) -> Vec<Request> {
         vec![
             self.elements(NEW_ELEMENT, Some(lease_ms)),
@@ -339,8 +343,8 @@ impl Table {
         ]
     }
 
-    /// The requests that end the lease. They first add the elements, because deleting an expired
-    /// element is an error.
+    /// The requests that end the lease by deleting the elements of the set `alive`. They add the
+    /// elements first, because deleting an expired element is an error.
     pub(crate) fn end_lease(&self) -> Vec<Request> {
         vec![self.elements(NEW_ELEMENT, Some(1_000)), self.elements(DELETE_ELEMENT, None)]
     }
@@ -362,8 +366,8 @@ impl Table {
     }
 }
 
-/// Whether a rule is in this table and chain. Older kernels ignore these names in a request for
-/// rules, and return the rules of all tables.
+/// Whether a rule is in this table and chain. The check is needed because older kernels return the
+/// rules of all tables, even if the request names one table and chain.
 fn is_in(rule: &[u8], table: &str, chain: &str) -> bool {
     text_of(rule, 1).as_deref() == Some(table) && text_of(rule, 2).as_deref() == Some(chain)
 }

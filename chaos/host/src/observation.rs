@@ -44,11 +44,12 @@ pub enum Observation {
     },
     /// A limit on the processor time of processes.
     Throttle {
-        /// The part of one processor that was asked for, in percent.
+        /// The requested limit, in percent of one processor.
         asked: f64,
         /// The measured use, in percent of one processor.
         measured: f64,
-        /// How many times they were paused because they had used their share.
+        /// How many times the processes were paused because they had used up their share of
+        /// processor time.
         pauses: u64,
     },
     /// A limit on the disk traffic of processes.
@@ -62,7 +63,7 @@ pub enum Observation {
     },
     /// A load on the processors.
     Load {
-        /// The part of all processors that was asked for, in percent.
+        /// The requested load, in percent of all processors.
         asked: f64,
         /// The measured load, in percent of all processors.
         measured: f64,
@@ -73,17 +74,17 @@ pub enum Observation {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Deed {
-    /// It waits for a delay.
+    /// The packet is delayed.
     Delayed,
-    /// It is dropped.
+    /// The packet is dropped.
     Lost,
-    /// It is answered with an error.
+    /// The packet is answered with an error.
     Rejected,
-    /// It waits until the rate allows it to pass.
+    /// The packet waits until the rate limit allows it to pass.
     Paced,
     /// The packet is corrupted, or the DNS answer in it is replaced, delayed or dropped.
     Changed,
-    /// It arrives twice.
+    /// The packet arrives twice.
     Duplicated,
     /// The process is paused.
     Paused,

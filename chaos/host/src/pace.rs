@@ -3,11 +3,11 @@
 //! Times are microseconds of one monotonic clock. The caller supplies times and random numbers, so
 //! tests need no real clock and no random generator.
 
-/// A packet may wait this long for the rate to allow it. If it would have to wait longer, it is
-/// dropped, as in a router with a full buffer.
+/// The longest time that a packet may wait for earlier packets to pass the rate limit. A packet
+/// that would have to wait longer is dropped, as in a router with a full buffer.
 const BACKLOG_US: u64 = 300_000;
 
-/// The rule by which packets wait.
+/// How packets are slowed down: by a delay or by a rate limit.
 #[derive(Debug, Clone)]
 pub(crate) enum Pace {
     Delay(Delay),
@@ -19,7 +19,7 @@ pub(crate) enum Pace {
 pub(crate) struct Delay {
     delay_us: u64,
     jitter_us: u64,
-    /// The current delay, and when it was chosen.
+    /// The current delay, including jitter. It was chosen at `chosen_at_us`.
     present_us: u64,
     chosen_at_us: Option<u64>,
     last_pass_us: u64,
@@ -47,7 +47,7 @@ impl Delay {
     }
 }
 
-/// Packets pass at this rate.
+/// A rate limit for packets, in bytes per second.
 #[derive(Debug, Clone)]
 pub(crate) struct Rate {
     bytes_per_s: u64,

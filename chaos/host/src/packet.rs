@@ -42,8 +42,9 @@ pub(crate) fn destination(packet: &[u8]) -> Option<IpAddr> {
     }
 }
 
-/// Swaps two adjacent 16-bit words of the payload. The checksum is a sum, so it stays valid, and
-/// the application gets wrong data. `None` if no pair has two different words.
+/// Returns a copy of the packet in which two adjacent 16-bit words of the payload are swapped. The
+/// application gets wrong data, but the checksum stays valid because it is a sum. `None` if the
+/// packet is not valid TCP or UDP, or if no 4-byte group of the payload has two different words.
 pub(crate) fn corrupt(packet: &[u8], random: f64) -> Option<Vec<u8>> {
     let layout = layout(packet)?;
     let pairs = (packet.len() - layout.payload) / 4;

@@ -14,11 +14,13 @@ use probity_scenario::host::Target;
 
 use crate::host::is_alive;
 
-/// Limit for the rounds of pausing one process. Each round pauses all threads that existed when it
-/// began. Threads that still run can create new ones, which need another round.
+/// Limit for the rounds that it takes to pause all threads of one process. Each round pauses the
+/// threads that exist at its start. A thread can create new threads before it is paused, and those
+/// need another round.
 const ROUNDS_MAX: usize = 100;
 
-/// Processes that are paused. Their threads continue when this is dropped or its thread ends.
+/// Paused processes. They continue when this value is dropped, or when the thread that paused them
+/// ends.
 #[derive(Debug, Default)]
 pub(crate) struct Paused {
     /// The paused threads by id, each with the signal to deliver when it continues, if any.
@@ -84,7 +86,7 @@ pub(crate) fn threads_of(pid: i32) -> io::Result<impl Iterator<Item = i32>> {
     Ok(threads.filter_map(|entry| entry.file_name().to_str()?.parse().ok()))
 }
 
-/// Pauses a thread. Returns a signal that it was about to receive.
+/// Pauses a thread. If the thread was about to receive a signal, returns that signal.
 fn pause_thread(id: Pid) -> nix::Result<Option<Signal>> {
     ptrace::seize(id, Options::empty())?;
     ptrace::interrupt(id)?;

@@ -42,11 +42,12 @@ pub struct Wish {
     /// Peers that no fault may disturb. Only the injector sets them.
     #[serde(skip)]
     pub protected_peers: Vec<String>,
-    /// The paths of the runtime socket and the test CA. The injector uses those in its own
-    /// configuration.
+    /// The paths of the runtime socket and the test CA. The injector always takes these paths from
+    /// its own configuration.
     #[serde(skip)]
     pub files: HostFiles,
-    /// The id of the fault in its game day. Empty if a person asks.
+    /// The id of the fault in its game day. Empty if a person requests the fault outside a game
+    /// day.
     pub label: String,
 }
 
@@ -67,14 +68,15 @@ pub struct Plan {
     pub kind: String,
     /// The fault with all its parameters.
     pub fault: Fault,
-    /// It ends after this time.
+    /// The duration of the fault.
     pub length_us: u64,
-    /// The container or pod that it disturbs.
+    /// The container or pod that the fault disturbs.
     pub container: Option<Container>,
     pub(crate) label: String,
     pub(crate) files: HostFiles,
     pub(crate) surroundings: Surroundings,
-    /// How this kernel hands packets to a process, if the fault needs that.
+    /// The form of rule with which this kernel sends packets to a queue in user space. `None` if
+    /// the fault does not need a queue.
     pub(crate) queue_form: Option<QueueForm>,
 }
 
@@ -175,7 +177,8 @@ impl Plan {
         format!("in {}{successors}: {}", container.name, self.fault)
     }
 
-    /// The objects that the fault cannot share with another one.
+    /// The objects on the host that this fault claims, such as the processes that it pauses. No
+    /// other fault can claim them while this fault lasts.
     pub(crate) fn claims(&self) -> Vec<Claim> {
         Claim::of(&self.fault, self.container.as_ref())
     }
@@ -246,9 +249,9 @@ fn interface_problem(traffic: &Traffic, host: &Host) -> Option<Problem> {
     Some(Problem::new("interface", message))
 }
 
-/// Reports peers that the fault must not disturb: ssh, DHCP, coordinators, collectors, name servers
-/// and protected peers. A fault may still name a whole host or network that includes them, because
-/// the packet filter's rules exempt their traffic.
+/// Reports a problem if the fault names a peer that it must not disturb: ssh, DHCP, a coordinator,
+/// a collector, a name server or a protected peer. A fault may still name a whole host or network
+/// that includes such a peer, because the packet filter's rules exempt that peer's traffic.
 fn control_path_problems(traffic: &Traffic, surroundings: &Surroundings) -> Vec<Problem> {
     let mut problems = Vec::new();
     for peer in &traffic.peers {

@@ -10,8 +10,9 @@ use crate::plan::{Plan, Wish};
 /// The first line that a client writes.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) enum Question {
-    /// Plan this fault. The injector injects it only on the client's first renewal. So an injector
-    /// that was stuck cannot inject a fault after its client has given up.
+    /// Asks for a plan of this fault. The injector injects the fault only when the client sends its
+    /// first lease renewal. So an injector that was stuck cannot inject a fault after its client
+    /// has given up.
     Plan(Box<Wish>),
     /// What does this host support and allow?
     Offer,

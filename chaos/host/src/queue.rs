@@ -26,13 +26,14 @@ const ACCEPT: u32 = 1;
 
 const BIND: u8 = 1;
 const COPY_PACKET: u8 = 2;
-/// When the queue is full, packets pass without waiting.
+/// The queue flag that lets packets pass without waiting when the queue is full.
 const PASS_WHEN_FULL: u32 = 1;
-/// Large packets are not split before they enter the queue.
+/// The queue flag that keeps the kernel from splitting large packets before they enter the queue.
 const KEEP_LARGE: u32 = 4;
 
-/// Capacity of a queue. Further packets pass without waiting. At 64 kB each, a full queue could
-/// take 1.3 GB of kernel memory, but TCP's windows keep the real use far below that.
+/// The maximum number of packets in a queue. Further packets pass without waiting. With 64 kB per
+/// packet, a full queue could take 1.3 GB of kernel memory, but TCP's windows keep the real use far
+/// below that.
 const PACKETS_MAX: u32 = 20_000;
 /// Size of the socket buffer, which holds the kernel's messages until the receiving thread reads.
 const BUFFER_BYTES: usize = 16 << 20;
@@ -85,7 +86,8 @@ fn bind(netfilter: &mut Netfilter, number: u16, treatment: &Treatment) -> io::Re
 }
 
 impl Queue {
-    /// Takes `count` unused queues with consecutive numbers, and applies `treatment` to them.
+    /// Opens `count` unused queues with consecutive numbers, and applies `treatment` to their
+    /// packets.
     pub(crate) fn take(count: u16, treatment: &Treatment) -> io::Result<Vec<Queue>> {
         let mut last_error = Error::new(ErrorKind::AddrInUse, "all packet queues are in use");
         for first in NUMBERS.step_by(usize::from(count)) {
@@ -122,7 +124,8 @@ impl Queue {
         })
     }
 
-    /// Starts the two threads.
+    /// Starts the queue's two threads: one receives the kernel's message about each packet, and the
+    /// other lets packets pass on time.
     fn start(&self, treatment: Treatment) {
         let start = Instant::now();
         let (waiting, inbox) = channel();

@@ -29,7 +29,8 @@ pub const RECORDS: &str = "/var/lib/probity/faults";
 
 /// How long a process gets to undo its fault after SIGTERM. Then it is killed.
 const UNDO_TIMEOUT: Duration = Duration::from_secs(3);
-/// A draft file older than this was left by a process that was killed while it wrote a record.
+/// The age after which a draft file is removed. A record is first written as a draft and then
+/// renamed, so an old draft means that its writer was killed.
 const DRAFT_AGE_MAX: Duration = Duration::from_secs(60);
 
 /// Which process asked for a fault.
@@ -37,7 +38,7 @@ const DRAFT_AGE_MAX: Duration = Duration::from_secs(60);
 pub(crate) enum Owner {
     /// `probity fault run`, which has only this fault.
     Command,
-    /// The injector, which goes on after the fault.
+    /// The injector, which keeps running after the fault has ended.
     Injector,
 }
 
@@ -50,20 +51,22 @@ pub struct Record {
     pub kind: String,
     /// What it does, in words.
     pub text: String,
-    /// When it ends by itself, in milliseconds since 1970.
+    /// When the fault ends by itself, in milliseconds since 1970.
     pub ends_at_ms: u64,
     /// The process that asked for the fault.
     pub owner: Process,
     pub(crate) owner_is: Owner,
     /// The worker process that holds the fault. `None` until the worker has started.
     pub worker: Option<Process>,
-    /// The network namespace that it disturbs.
+    /// The network namespace of the fault's owner. A fault on a container or a pod disturbs another
+    /// namespace.
     pub namespace: String,
-    /// The id of the boot in which its processes were started.
+    /// The host's boot id at the time when the fault's processes were started.
     boot: String,
     /// The systemd unit that the fault stops. It stays stopped if the owner and the worker die.
     stopped_unit: Option<String>,
-    /// The id of the fault in its game day. Empty if a person asked.
+    /// The id of the fault in its game day. Empty if a person requested the fault outside a game
+    /// day.
     pub label: String,
     /// The objects that no other fault may disturb while this fault lasts.
     claims: Vec<Claim>,
@@ -78,7 +81,7 @@ pub enum State {
     /// The process that asked for the fault has died, but the fault's worker, tables or stopped
     /// unit remain.
     LeftOver,
-    /// Nothing of it is left.
+    /// Nothing of the fault is left.
     Gone,
 }
 
@@ -187,7 +190,8 @@ impl Record {
         results.into_iter().filter_map(Result::transpose).collect()
     }
 
-    /// Refuses a plan if a fault of any process on this host disturbs the same object.
+    /// Refuses a plan that claims the same object as another active fault on this host. The other
+    /// fault can belong to any process.
     pub fn check_conflicts(plan: &Plan, directory: &Path) -> io::Result<()> {
         let claims = plan.claims();
         for other in Record::all(directory)? {
@@ -198,13 +202,13 @@ impl Record {
         Ok(())
     }
 
-    /// How long the fault still lasts.
+    /// The time that remains until the fault ends.
     pub fn left(&self) -> Duration {
         Duration::from_millis(self.ends_at_ms.saturating_sub(now_ms()))
     }
 
-    /// Whether the given process of this record still runs. Always false after a reboot, because
-    /// its id can then belong to another process.
+    /// Whether `process`, the fault's owner or worker, still runs. Always false after a reboot,
+    /// because the recorded process id can then belong to another process.
     fn runs(&self, process: Process) -> bool {
         self.boot == boot_id() && is_alive(process)
     }

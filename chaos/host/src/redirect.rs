@@ -1,5 +1,6 @@
-//! The proxy to which the packet filter redirects connections to the peers of a fault. It ends with
-//! this process, like the rules of the packet filter.
+//! The proxy of an HTTP or TLS fault. The packet filter intercepts connections to the fault's
+//! peers, and redirects them to this proxy. The proxy and the filter's rules both end with this
+//! process.
 
 use std::io;
 use std::net::{Ipv4Addr, Ipv6Addr, TcpListener};
@@ -16,8 +17,8 @@ use crate::counts::Counts;
 use crate::marked::original_destination;
 use crate::{http_proxy, tls_proxy};
 
-/// How many ports to try. The proxy binds a free IPv4 port first, but another program can already
-/// use the same port for IPv6.
+/// How many ports the proxy tries. It needs the same port for IPv4 and IPv6. It binds a free IPv4
+/// port first, but another program may already use that port for IPv6.
 const ATTEMPTS: usize = 20;
 /// Limit for the connections that one listener serves at a time. Others wait in the kernel's
 /// backlog.
@@ -34,14 +35,15 @@ pub(crate) struct Redirect {
     thread: JoinHandle<()>,
 }
 
-/// What all connections need.
+/// The state that all connections of the proxy share.
 struct Shared {
     proxied: Proxied,
     authority: Option<tls_proxy::Authority>,
     counts: Arc<Counts>,
 }
 
-/// Listens on the same port of both loopback addresses. A host can lack IPv6.
+/// Listens on the same port of the IPv4 and IPv6 loopback addresses. On a host without IPv6,
+/// listens only on IPv4.
 fn listen() -> io::Result<Vec<TcpListener>> {
     for _ in 0..ATTEMPTS {
         let v4 = TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?;
@@ -81,7 +83,7 @@ impl Redirect {
     }
 
     /// Closes all connections through the proxy. Call it while the packet filter still redirects
-    /// their packets, so that the clients notice.
+    /// their packets. Otherwise the clients would not notice that their connections are closed.
     pub(crate) fn end(self) {
         drop(self.ends_when_dropped);
         let _ = self.thread.join();

@@ -1,9 +1,9 @@
 //! The packet filter's rules for a fault on the network.
 //!
-//! In each direction, a packet passes three chains: the hook's chain checks the lease, `peers_in`
-//! or `peers_out` finds the packets of the peers, and `effect_in` or `effect_out` disturbs them.
-//! The last two count packets, so the fault can tell "no traffic matched" from "matched without
-//! effect".
+//! In each direction, a packet passes three chains. The hook's chain checks the lease. Then
+//! `peers_in` or `peers_out` selects the packets of the fault's peers. Then `effect_in` or
+//! `effect_out` disturbs them. The peer chains and the effect chains count packets, so the fault
+//! can tell "no traffic matched" from "matched without effect".
 //!
 //! Traffic that keeps the host reachable is exempt: ssh, the discovery of IPv6 neighbours, DHCP,
 //! and the coordinators, name servers and OTLP collectors of the host's probers.
@@ -48,7 +48,7 @@ pub(crate) struct Surroundings {
     pub(crate) ssh_ports: Vec<u16>,
     /// The coordinators and the OTLP collectors of the probers on this host.
     pub(crate) coordinators: Vec<Peer>,
-    /// The name servers of these probers.
+    /// The name servers that the probers on this host use.
     pub(crate) name_servers: Vec<Peer>,
     /// Other peers that no fault may disturb.
     pub(crate) protected: Vec<Peer>,
@@ -57,7 +57,7 @@ pub(crate) struct Surroundings {
 /// The queues to user space for the packets of one fault.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Queues {
-    /// The queue of incoming packets. Outgoing packets have the next one.
+    /// The number of the queue for incoming packets. Outgoing packets use the next number.
     pub(crate) first: u16,
     pub(crate) form: QueueForm,
 }
@@ -82,7 +82,8 @@ pub(crate) enum Handler {
     },
 }
 
-/// The chains that disturb packets. Those in `PEER_CHAINS` find the packets first.
+/// The names of the chains that disturb packets. The chains in `PEER_CHAINS` run first, and select
+/// the packets.
 pub(crate) const EFFECT_CHAINS: [&str; 2] = ["effect_in", "effect_out"];
 pub(crate) const PEER_CHAINS: [&str; 2] = ["peers_in", "peers_out"];
 
@@ -102,7 +103,8 @@ fn protocol_is(protocol: u8) -> [Expression; 2] {
     [Expression::LoadProtocol, is(&[protocol])]
 }
 
-/// Finds packets whose other end is in the peer's network.
+/// Builds a rule that matches packets from or to the peer's network, depending on the direction
+/// `way`.
 fn address_matches(peer: &Peer, way: Way, family: Family) -> Vec<Expression> {
     let (version, source, destination, length) = match (peer.address.is_ipv4(), family) {
         (true, Family::Inet) => (vec![2], 12, 16, 4),
@@ -127,7 +129,8 @@ fn address_matches(peer: &Peer, way: Way, family: Family) -> Vec<Expression> {
     rule
 }
 
-/// Finds the packets of a peer. A port needs a rule for each protocol that has ports.
+/// Builds the rules that match the packets of a peer. If the peer has a port, each selected
+/// protocol (TCP, UDP) needs its own rule.
 fn peer_matches(peer: &Peer, protocol: Protocol, way: Way, family: Family) -> Vec<Vec<Expression>> {
     let protocols: &[u8] = match (protocol, peer.port) {
         (Protocol::Tcp, _) => &[TCP],
@@ -148,7 +151,7 @@ fn peer_matches(peer: &Peer, protocol: Protocol, way: Way, family: Family) -> Ve
     protocols.iter().map(with_protocol).collect()
 }
 
-/// Finds packets that no fault may disturb.
+/// Builds the rules that match the packets that this fault must not disturb.
 fn exempt(
     effect: &Effect,
     traffic: &Traffic,
@@ -197,8 +200,8 @@ fn exempt(
     rules
 }
 
-/// Rules that exempt TCP resets and ICMP. The kernel sends these in answer to rejected packets.
-/// They pass the same hooks, and must not be rejected again.
+/// Rules that exempt TCP resets and ICMP. The kernel sends these in answer to rejected packets. The
+/// answers pass through the same hooks, and must not be rejected too.
 fn own_answers() -> Vec<Vec<Expression>> {
     let mut reset = protocol_is(TCP).to_vec();
     reset.push(Expression::Load(Header::Transport, TCP_FLAGS_AT, 1));
@@ -283,7 +286,9 @@ fn hooks(
     }
 }
 
-/// The rule of a hook's chain: it checks the lease and, if given, the interface and the cgroup.
+/// Builds the rule that decides whether a packet goes from a hook's chain on to the peer chain. The
+/// rule checks the lease. It also checks the interface and the cgroup, if the fault names them. A
+/// `netdev` chain needs no interface check, because it is attached only to the named interface.
 fn entrance(traffic: &Traffic, family: Family, way: Way) -> Vec<Expression> {
     let mut rule = vec![Expression::LoadEtherType, Expression::Alive];
     if let (Family::Inet, Some(interface)) = (family, &traffic.interface) {

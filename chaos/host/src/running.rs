@@ -29,9 +29,9 @@ pub trait Running {
 pub enum Status {
     /// It is in force.
     Active,
-    /// Its time is over, and it is undone.
+    /// The fault has reached the end of its duration, and is undone.
     Undone,
-    /// It has ended too early, for this reason.
+    /// The fault has ended too early, for this reason.
     Lost(String),
 }
 
@@ -65,7 +65,8 @@ impl Holder {
         }
     }
 
-    /// Sends a message. If that fails, the holder has ended, and its last report says why.
+    /// Sends a message to the holder. A failed send is ignored: it means that the holder has ended,
+    /// and the holder's last report says why.
     pub(crate) fn send(&mut self, message: &impl serde::Serialize) {
         let _ = write_line(&mut self.orders, message);
     }

@@ -11,10 +11,11 @@ use crate::container::{has_id, in_network_of};
 use crate::host::{find_process, process_ids, sockets_of, tcp_sockets};
 use crate::small_file::read_small_file;
 
-/// Programs that no fault may disturb, because people or Probity need them to end the fault. Names
-/// that continue with a dash, such as `sshd-session`, are protected too.
+/// Programs that no fault may disturb. Without them, people or Probity could not end the fault. A
+/// name that starts with one of these names and a dash, such as `sshd-session`, is protected too.
 const PROTECTED: [&str; 5] = ["init", "systemd", "sshd", "dbus-daemon", "probity"];
-/// Limit for the size of a pid file. PostgreSQL writes several more lines after the pid.
+/// Limit for the size of a pid file. It allows for more than the pid, because PostgreSQL adds
+/// several lines.
 const PID_FILE_BYTES_MAX: u64 = 1_024;
 
 /// The two names of a process: that of its program, and the one that the process gave itself.
@@ -48,12 +49,13 @@ fn is_protected(names: &[String; 2]) -> bool {
 
 /// The processes that the `process` parameter of a fault selects.
 enum Wanted<'w> {
-    /// Processes whose program name or own name is this one.
+    /// Processes that have this name, either as their program's name or as the name they gave
+    /// themselves.
     Name(&'w str),
     Id(i32),
-    /// Those with one of these sockets.
+    /// Processes that have one of these sockets open.
     Sockets(Vec<String>),
-    /// Those in a cgroup, or in one below it.
+    /// Processes in this cgroup, or in a cgroup below it.
     Cgroup(&'w str),
 }
 
@@ -67,17 +69,19 @@ fn is_in_cgroup(cgroup: &str, wanted: &str) -> bool {
     })
 }
 
-/// The processes of a cgroup or a unit, and of those below it.
+/// The ids of the processes in a cgroup or a systemd unit, including the cgroups below it.
 pub(crate) fn processes_in(cgroup: &str) -> Vec<i32> {
     process_ids().filter(|pid| is_in_cgroup(&cgroups_of(*pid), cgroup)).collect()
 }
 
-/// The name of a process if it is protected, because people or Probity need it to end a fault.
+/// The program name of a protected process, or `None` for any other process. A process is protected
+/// if one of its names matches `PROTECTED`: people or Probity need these programs to end a fault.
 pub(crate) fn protected_name(pid: i32) -> Option<String> {
     names(pid).filter(is_protected).map(|[program, _]| program)
 }
 
-/// All names by which the owner of a host can protect a process: its own, and those of its units.
+/// The names of a process and of the systemd services that contain it. The host's owner can protect
+/// the process by any of these names.
 pub(crate) fn names_with_units(pid: i32) -> Vec<String> {
     let cgroups = cgroups_of(pid);
     let units = cgroups.split(['/', '\n']).filter(|part| part.ends_with(".service"));
@@ -122,8 +126,8 @@ impl<'w> Wanted<'w> {
     }
 }
 
-/// Finds processes by a name, an id, `:PORT` on which they listen, a file with an id, a cgroup, or
-/// a unit of systemd.
+/// Finds the processes that `wanted` selects. `wanted` is a name, a pid, a listening port
+/// (`:PORT`), a pid file, a cgroup or a systemd unit.
 pub(crate) fn select(
     wanted: &str,
     max: usize,

@@ -17,10 +17,11 @@ use crate::observation::Observation;
 use crate::pause::{Paused, threads_of};
 use crate::queue::run_first;
 
-/// How often the counters are read. Even in this short time, a process can write a few megabytes to
-/// the page cache.
+/// How often the kernel's counters of disk bytes are read. The interval is short, because a process
+/// can write a few megabytes to the page cache even in this time.
 const LOOK: Duration = Duration::from_millis(1);
-/// The largest burst: idle processes can save up at most this many seconds of the rate.
+/// Limits the burst after an idle time. Processes can save up unused bytes, but at most as many as
+/// the rate allows in this many seconds.
 const BURST_S: f64 = 0.05;
 
 #[derive(Debug, Default)]
@@ -30,7 +31,7 @@ struct Counts {
     pauses: AtomicU64,
 }
 
-/// A limit that is in force until this is dropped.
+/// A limit on the disk throughput of processes. Dropping this value ends the limit.
 #[derive(Debug)]
 pub(crate) struct SlowDisk {
     counts: Arc<Counts>,

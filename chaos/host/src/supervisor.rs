@@ -1,9 +1,10 @@
-//! Runs faults for `probity fault run` and for the injector, in the steps that `Lifecycle` (called
-//! "the rules" here) prescribes. It writes the record of a fault, starts its worker, renews its
-//! lease, and undoes the worker's leftovers.
+//! Runs faults for `probity fault run` and for the injector. `Lifecycle` (`rules` in the code)
+//! decides the next step, and the supervisor carries it out. The supervisor writes the fault's
+//! record, starts a worker, renews the lease, and undoes the worker's leftovers.
 //!
 //! Each fault has a thread of its own, because the kernel kills a worker when the thread that
-//! started it ends. The threads share one `Lifecycle`, and never do I/O while they hold its lock.
+//! started the worker ends. The threads share one `Lifecycle`, and never do I/O while they hold its
+//! lock.
 
 use std::io::{self, Error};
 use std::os::unix::process::CommandExt;
@@ -35,7 +36,7 @@ const TURN_POLL: Duration = Duration::from_millis(5);
 #[derive(Debug, Clone)]
 pub struct Supervisor {
     rules: Arc<Mutex<Lifecycle>>,
-    /// The zero point of the leases.
+    /// The instant from which lease times are measured.
     begin: Instant,
     owner: Owner,
     records: PathBuf,
@@ -50,7 +51,8 @@ pub struct Supervised {
 }
 
 impl Supervisor {
-    /// Creates the supervisor of a command with one fault. `records` is a directory.
+    /// Creates the supervisor for a CLI command that runs one fault. `records` is the directory for
+    /// fault records.
     pub fn for_command(records: &Path) -> io::Result<Supervisor> {
         Record::sweep(records)?;
         Ok(Supervisor::new(Owner::Command, records, 1))

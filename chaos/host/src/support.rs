@@ -1,6 +1,6 @@
-//! Finds out what this kernel supports, by trying it: a thread enters a network namespace of its
-//! own, which has only a loopback interface, and injects the fault there. The namespace ends with
-//! the thread.
+//! Finds out which faults this kernel supports, by trying them. A thread enters a new network
+//! namespace that has only a loopback interface, and injects the fault there. The namespace
+//! disappears when the thread ends.
 
 use std::io::{self, Error};
 use std::process::{Child, Command};
@@ -24,7 +24,8 @@ const ATTEMPT_MS: u64 = 1_000;
 pub struct Support {
     /// The kind of fault.
     pub kind: &'static Kind,
-    /// The mechanism that would inject it, or why it is impossible and what would help.
+    /// The mechanism that would inject this kind of fault. An error says why the host cannot inject
+    /// the fault, and what would help.
     pub mechanism: Result<&'static str, String>,
 }
 
@@ -104,7 +105,9 @@ impl Drop for Victim {
     }
 }
 
-/// Injects the fault where it disturbs nothing, and undoes it.
+/// Injects the fault as a harmless trial, for example in an empty network namespace, and undoes it.
+/// For a fault that stops a unit, only checks that systemd runs. Kill, load and memory faults
+/// always pass without a trial.
 fn attempt(plan: &Plan) -> io::Result<()> {
     let mut plan = Plan { container: None, ..plan.clone() };
     match &mut plan.fault {
@@ -132,7 +135,8 @@ fn attempt(plan: &Plan) -> io::Result<()> {
 }
 
 impl Plan {
-    /// Tries the fault where it disturbs nothing. Returns the plan with the mechanism that worked.
+    /// Checks with a harmless trial that this host can inject the fault. Returns the plan with the
+    /// mechanism that worked.
     pub fn check_support(mut self) -> Result<Plan, Problem> {
         let forms: &[Option<QueueForm>] = if self.needs_queue() {
             &[Some(QueueForm::Native), Some(QueueForm::Iptables)]
@@ -187,8 +191,8 @@ pub fn supported(files: &HostFiles) -> Vec<Support> {
     KINDS.iter().map(|kind| try_kind(kind, files)).collect()
 }
 
-/// Tries to list the pods of this host. Returns a text with their number and the runtime's socket,
-/// or the reason for the failure.
+/// Tries to list the pods of this host. Returns a text with the number of pods and the path of the
+/// container runtime's socket. An error says why the listing failed.
 pub fn try_pods(files: &HostFiles) -> Result<String, String> {
     let socket = cri::find_socket(files.runtime_socket.as_deref())?;
     Ok(format!("{} pods at {}", cri::list_pods(&socket)?.len(), socket.display()))

@@ -1,8 +1,8 @@
-//! Limits the processor time of processes. They are paused whenever they have used their share of a
-//! period, as the kernel does with cgroups.
+//! Limits the processor time of processes. Like a cgroup limit, it allows them a share of each
+//! period, and pauses them when they have used that share.
 //!
-//! A cgroup limit is not used, because it would outlive a killed worker. A pause ends with the
-//! thread that holds it.
+//! A real cgroup limit is not used, because it would outlive a killed worker. A pause cannot
+//! outlive the worker: it ends when the thread that paused the processes ends.
 
 use std::io::{self, Error};
 use std::sync::Arc;
@@ -21,7 +21,7 @@ const PERIOD: Duration = Duration::from_millis(100);
 /// How often the used processor time is read.
 const LOOK: Duration = Duration::from_millis(1);
 
-/// A limit that is in force until this is dropped.
+/// A limit on the processor time of processes. Dropping this value ends the limit.
 #[derive(Debug)]
 pub(crate) struct Throttle {
     counts: Arc<Counts>,
@@ -51,7 +51,8 @@ impl Counts {
         self.is_over.load(Ordering::Relaxed)
     }
 
-    /// Waits until the processes have used `left_s` seconds more than `before`, or the period ends.
+    /// Waits until the processes have used `left_s` more seconds of processor time, or until the
+    /// period ends. `before` is the used time from which the count starts.
     fn wait(&self, targets: &[Target], before: Duration, left_s: f64, ends_at: Instant) {
         let used_s = || used_time(targets).saturating_sub(before).as_secs_f64();
         while used_s() < left_s && Instant::now() < ends_at && !self.is_over() {
@@ -85,7 +86,7 @@ impl Counts {
 }
 
 impl Throttle {
-    /// Begins to limit the processes to this part of one processor.
+    /// Starts limiting the processes to the fraction `part` of one processor.
     pub(crate) fn begin(targets: &[Target], part: f64) -> io::Result<Throttle> {
         // A trial pause checks that this process is allowed to pause the targets.
         drop(Paused::pause(targets)?);

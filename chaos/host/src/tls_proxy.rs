@@ -2,8 +2,8 @@
 //! answers.
 //!
 //! A client reports only the first problem that it finds, so "unknown authority" would hide an
-//! expired certificate or a wrong name. These certificates are therefore signed by a test authority
-//! that the client trusts. The owner of the host provides that authority.
+//! expired certificate or a wrong name. Expired and wrong-name certificates are therefore signed by
+//! a test authority that the client trusts. The owner of the host provides that authority.
 
 use std::io::{self, Error};
 use std::path::Path;
@@ -25,7 +25,7 @@ use crate::counts::Counts;
 const HELLO_TIMEOUT: Duration = Duration::from_secs(10);
 
 const DAY: Duration = Duration::from_secs(24 * 3_600);
-/// No real server can have a name below `invalid` (RFC 2606).
+/// The name in a wrong-name certificate. No real server can have a name under `invalid` (RFC 2606).
 const WRONG_NAME: &str = "wrong-name.invalid";
 
 /// Signs certificates that the programs on this host trust.
@@ -49,7 +49,8 @@ pub(crate) fn read_authority(fault: TlsFault, file: &Path) -> io::Result<Option<
     }
 }
 
-/// A server with a new certificate that has the problem of the fault, and no other.
+/// Builds a TLS server configuration with a new certificate. The certificate's only defect is the
+/// one that `fault` names.
 fn bad_server(
     name: &str,
     fault: TlsFault,
@@ -78,8 +79,8 @@ fn bad_server(
         .map_err(Error::other)
 }
 
-/// Serves one client. A client that accepts the bad certificate does not verify certificates. Its
-/// connection is counted as not disturbed, and is closed.
+/// Serves one client. If the client accepts the bad certificate, the fault has no effect on it. The
+/// proxy then counts the connection as not disturbed, and closes it.
 pub(crate) async fn serve(
     mut client: TcpStream,
     server: &str,

@@ -12,7 +12,7 @@ use crate::packet::corrupt;
 pub(crate) enum Decision {
     /// The packet passes unchanged.
     Pass,
-    /// It waits until this time.
+    /// The packet waits until this time.
     PassAt(u64),
     Drop,
     /// These bytes pass instead of the packet.
@@ -26,7 +26,7 @@ pub(crate) enum Decision {
 pub(crate) enum Treatment {
     Pace(Pace),
     Dns(Names, DnsEffect),
-    /// Packets per million that wait, and how long.
+    /// Delays some packets: (delayed packets per million, delay in microseconds).
     Reorder(u32, u64),
     /// Packets per million that are changed.
     Corrupt(u32),
@@ -39,7 +39,8 @@ fn is_chosen(ppm: u32, random: f64) -> bool {
 }
 
 impl Treatment {
-    /// The treatment of an effect. `None` if the packet filter does all of it.
+    /// Returns the treatment that implements an effect. `None` if the packet filter needs no queue
+    /// for the effect.
     pub(crate) fn of(effect: &Effect) -> Option<Treatment> {
         match effect {
             Effect::Latency { delay_us, jitter_us } => {
@@ -64,8 +65,8 @@ impl Treatment {
         }
     }
 
-    /// Whether packets are replaced or copied. Then the kernel must split large ones, and complete
-    /// their checksums, before they enter the queue.
+    /// Whether this treatment replaces or copies packets. If so, the kernel must split large
+    /// packets and complete the checksums before the packets enter the queue.
     pub(crate) fn replaces_packets(&self) -> bool {
         match self {
             Treatment::Pace(_) | Treatment::Reorder(..) => false,

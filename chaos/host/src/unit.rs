@@ -7,13 +7,14 @@ use std::time::Duration;
 use crate::select::{processes_in, protected_name};
 use crate::wait::wait_until;
 
-/// How long to wait for a unit to stop. It must be less than the fault's lease. A slower unit is
-/// started again, and the fault is refused.
+/// How long to wait for a unit to leave the running state. A unit that is still shutting down
+/// counts as stopped. If the unit takes longer, it is started again and the fault is refused. This
+/// timeout must be shorter than the fault's lease.
 const STOP_TIMEOUT: Duration = Duration::from_secs(4);
 const START_TIMEOUT: Duration = Duration::from_secs(20);
 
-/// Units that no fault may stop, because people or Probity need them to end the fault. All units of
-/// systemd itself are protected too.
+/// Units that no fault may stop. Without them, people or Probity could not end the fault. All units
+/// of systemd itself are protected too.
 const PROTECTED: [&str; 7] =
     ["ssh", "sshd", "dbus", "probity", "networking", "NetworkManager", "init"];
 
@@ -48,8 +49,8 @@ pub(crate) fn names_of(unit: &str) -> io::Result<Vec<String>> {
     read_properties(unit, "Id,Names")
 }
 
-/// Checks that a service runs, is not protected, and is not needed by another running unit. Returns
-/// its full name.
+/// Checks that a service is running, is not protected, and is not needed by another running unit.
+/// Returns the service's full name.
 pub(crate) fn parse_unit(text: &str) -> Result<String, String> {
     let unit = if text.contains('.') { text.to_owned() } else { format!("{text}.service") };
     // Reject patterns such as `ss[h].service`, which systemctl would expand.

@@ -28,14 +28,14 @@ pub const LEASE: Duration = Duration::from_secs(5);
 /// How long the worker gets to exit by itself after its lease has ended. Then the kernel kills it.
 const GRACE: Duration = Duration::from_millis(500);
 
-/// The first line that the parent writes.
+/// The first message from the parent to the worker. It contains the plan of the fault.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct Start {
     pub(crate) plan: Plan,
     pub(crate) parent: u32,
 }
 
-/// All other lines that the parent writes.
+/// A message from the parent to the worker, after the initial `Start`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Order {
     Renew,
@@ -49,10 +49,10 @@ pub(crate) enum Report {
     Injected,
     /// The answer to a renewal.
     Observed(Option<Observation>),
-    /// The fault is undone, and the process has checked whether anything is left.
+    /// The worker or the injector has undone the fault, and has checked the host for leftovers.
     Undone {
         observation: Option<Observation>,
-        /// Why it ended too early, if it did.
+        /// Why the fault ended too early, if it did.
         lost: Option<String>,
     },
     /// The fault could not be injected, renewed or undone.
@@ -89,8 +89,8 @@ pub(crate) fn us(duration: Duration) -> u64 {
     duration.as_micros() as u64
 }
 
-/// A kernel timer that kills this process unless it is set again in time. It works even if the
-/// process is stopped. The fault ends with the process.
+/// A kernel timer that kills this process, and so ends the fault. To stay alive, the process must
+/// keep resetting the timer. The timer fires even if the process is stopped.
 struct Deadline(Timer);
 
 impl Deadline {

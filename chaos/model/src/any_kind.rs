@@ -62,8 +62,9 @@ impl AnyKind {
         }
     }
 
-    /// Returns the problems of parameters: (name, message). Values with a reference such as
-    /// `$(params.delay)` are not checked, because they are known only later.
+    /// Checks the `given` parameters, and returns each problem as (parameter name, message). Values
+    /// with a reference such as `$(params.delay)` are not checked, because they are known only
+    /// later.
     pub(crate) fn check(self, given: &BTreeMap<String, String>) -> Vec<(String, String)> {
         let is_unresolved = |value: &str| value.contains("$(");
         match self {
@@ -89,7 +90,7 @@ pub fn undo_class(kind: &str) -> UndoClass {
     AnyKind::find(kind).map_or(UndoClass::Unspecified, AnyKind::undo)
 }
 
-/// Whether an allow list has a kind, by its name or by a pattern such as `network.*`.
+/// Whether an allow list permits `kind`, either by name or by a pattern such as `network.*`.
 pub fn allows(allow: &[String], kind: &str) -> bool {
     allow.iter().any(|allowed| match allowed.strip_suffix('*') {
         Some(beginning) => kind.starts_with(beginning),

@@ -1,5 +1,6 @@
 //! Conflicts between faults. A fault claims each object that it cannot share with another fault.
-//! Faults without a common claim compose: two delays of the same packets add up.
+//! Faults without a common claim can run together. For example, two delays of the same packets add
+//! up.
 
 use std::fmt;
 

@@ -21,7 +21,7 @@ pub enum ParamKind {
     Proxy,
     /// `upstream` for requests, or `downstream` for answers.
     Stream,
-    /// A part such as `10%`.
+    /// A percentage such as `10%`.
     Percent,
 }
 
@@ -192,7 +192,7 @@ pub enum Fault {
     Latency {
         /// Name of the proxy.
         proxy: String,
-        /// Added to each chunk of an answer.
+        /// The delay that is added to each chunk of an answer.
         delay_us: u64,
         /// The delay varies by at most this much in either direction.
         jitter_us: u64,
@@ -266,8 +266,9 @@ impl Fault {
     }
 }
 
-/// Returns the problems of a kind's parameters: (name, message). Values for which `is_unresolved`
-/// returns true are not checked, because they are known only later.
+/// Checks `params` against a kind of fault, and returns each problem as (parameter name, message).
+/// A value is skipped if `is_unresolved` returns true for it, because such a value is known only
+/// later.
 pub(crate) fn check_params(
     kind: &FaultKind,
     params: &BTreeMap<String, String>,

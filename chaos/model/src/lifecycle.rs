@@ -28,7 +28,7 @@ pub enum Step {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Stage {
-    /// This step comes next. The undo waits until the fault ends.
+    /// This step comes next. An undo step does not start until the fault ends.
     Before(Step),
     /// The driver carries out this step.
     In(Step),
@@ -65,7 +65,7 @@ pub struct Lifecycle {
 }
 
 impl Lifecycle {
-    /// Creates the rules for at most `faults_max` faults at a time.
+    /// Creates an empty `Lifecycle` that admits at most `faults_max` faults at a time.
     pub fn new(faults_max: usize) -> Lifecycle {
         Lifecycle { entries: Vec::new(), faults_max }
     }

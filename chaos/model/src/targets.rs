@@ -15,7 +15,7 @@ use siphasher::sip::SipHasher13;
 use crate::any_kind::AnyKind;
 use crate::host::PodSelector;
 
-/// Limit for the number of targets whose reason for refusing is listed in an error message.
+/// An error message lists the reasons of at most this many targets that would refuse the fault.
 const REFUSALS_NAMED_MAX: usize = 3;
 
 /// A host of the fleet.
@@ -36,7 +36,7 @@ pub struct Candidate {
     pub pod: Option<PodSelector>,
     /// The mechanism that would inject the fault, or why the target would refuse.
     pub mechanism: Result<String, String>,
-    /// Whether it gets the fault.
+    /// Whether this host or pod gets the fault.
     pub is_chosen: bool,
 }
 
@@ -60,7 +60,8 @@ pub(crate) struct Need<'s> {
     pub(crate) hold_us: u64,
 }
 
-/// Checks the parameters of a step for its target group. Returns (field of the step, message).
+/// Checks a step's parameters, and that they fit the step's target group. Returns each problem as
+/// (field of the step, message).
 pub(crate) fn check_parameters(
     kind: AnyKind,
     group: Option<&TargetGroup>,
@@ -82,7 +83,8 @@ pub(crate) fn check_parameters(
     problems
 }
 
-/// The mechanism by which a host would inject the fault, or why it would refuse.
+/// The mechanism by which the prober's host would inject the fault, or why the host would refuse
+/// the fault.
 fn find_mechanism(prober: &ProberRecord, need: &Need<'_>) -> Result<String, String> {
     let name = need.kind.capability();
     let capability = prober.capabilities.iter().find(|capability| capability.name == name);
@@ -106,7 +108,8 @@ fn find_mechanism(prober: &ProberRecord, need: &Need<'_>) -> Result<String, Stri
     }
 }
 
-/// The host itself, or its pods that match the group.
+/// Lists the candidates on one host. If the group selects pods, these are the host's matching pods.
+/// Otherwise the host itself is the only candidate.
 fn candidates_on(host: &FleetHost, group: &TargetGroup, need: &Need<'_>) -> Vec<Candidate> {
     let itself = Candidate {
         prober: host.prober.name.clone(),
@@ -132,7 +135,8 @@ fn candidates_on(host: &FleetHost, group: &TargetGroup, need: &Need<'_>) -> Vec<
     host.pods.iter().filter(|pod| selector.matches(pod)).map(candidate).collect()
 }
 
-/// Lists the targets that match a group, and chooses among those that would not refuse.
+/// Lists the targets that match a group, and marks the ones that get the fault. A target that would
+/// refuse the fault is never chosen.
 pub(crate) fn choose_targets(
     group: &TargetGroup,
     need: &Need<'_>,
@@ -200,7 +204,7 @@ mod tests {
         pairs.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned())).collect()
     }
 
-    /// A host with two pods `web`, a third on the network of the host, and a pod `db`.
+    /// A host with three `web` pods and one `db` pod. The third `web` pod uses the host network.
     fn host(name: &str, duration_max_us: u64) -> FleetHost {
         let capabilities = vec![Capability {
             name: "fault/cpu.load".to_owned(),

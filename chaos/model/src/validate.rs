@@ -1,6 +1,6 @@
-//! Checks of a scenario that its schema cannot express. Each fault must exist and accept its
-//! parameters. Target groups and parameters must be defined. Each fault must be undone at least as
-//! reliably as its step demands.
+//! Checks a scenario against the rules that the schema cannot express. Each fault must be of a
+//! known kind, with valid parameters. The scenario must define the target groups and parameters
+//! that it uses. Each fault must be undone at least as reliably as its step demands.
 
 use probity_proto::lower::references;
 use probity_proto::units;
@@ -21,11 +21,12 @@ pub struct SpecProblem {
     pub hint: String,
 }
 
-/// Validation stops after this many problems. Each can be long, because it lists all valid
-/// alternatives.
+/// Validation stops after this many problems. A problem's text can be long, because it lists all
+/// valid alternatives.
 const PROBLEMS_MAX: usize = 100;
 
-/// Returns the problems of a scenario, at most about `PROBLEMS_MAX`.
+/// Returns the problems of a scenario. Stops checking further steps once it has found
+/// `PROBLEMS_MAX`.
 pub fn validate(spec: &ScenarioSpec) -> Vec<SpecProblem> {
     let mut found = Vec::new();
     for (i, step) in spec.steps.iter().enumerate() {

@@ -1,5 +1,5 @@
 //! Finds out which faults this host supports and allows, and which pods it runs. The prober
-//! announces both, so that a game day is planned only for targets that will accept it.
+//! announces both, so that a game day is planned only for targets that will accept its faults.
 
 use std::time::Duration;
 
@@ -10,7 +10,8 @@ use tokio::sync::watch;
 
 use super::interface::EngineConfig;
 
-/// How often the injector is asked. The announced list of pods can be out of date by this much.
+/// How often the engine asks the injector for the supported faults and the pods. The announced list
+/// of pods can be out of date by this much.
 const ASK_INTERVAL: Duration = Duration::from_secs(3);
 /// The name of the capability to list the pods of the host.
 const PODS: &str = "target/pods";
@@ -68,7 +69,8 @@ async fn ask_injector(config: &EngineConfig) -> Announcement {
     announce(config, offer.ok())
 }
 
-/// Makes the first announcement, and keeps it up to date as long as it has a receiver.
+/// Returns a channel that holds the first announcement. If host faults are allowed, a background
+/// task updates the announcement as long as the channel has a receiver.
 pub(super) async fn start(config: EngineConfig) -> watch::Receiver<Announcement> {
     if !allows_host_faults(&config.allow) {
         return watch::channel(announce(&config, None)).1;

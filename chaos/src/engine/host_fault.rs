@@ -1,4 +1,4 @@
-//! A fault of a game day that the injector holds for the prober.
+//! A game day's fault on the host. The injector holds the fault for the prober.
 //!
 //! A thread talks to the injector, so a slow injector delays no other fault. The thread renews the
 //! injector's lease only when the engine says so. If the engine hangs, the fault therefore ends.
@@ -12,7 +12,7 @@ use probity_host_faults::{
 };
 use tokio::sync::mpsc;
 
-/// How often the injector's lease of 5 s is renewed.
+/// How often the thread renews the fault's lease at the injector. That lease lasts 5 s.
 const RENEWAL: Duration = Duration::from_secs(1);
 /// The renewal interval before the fault's first effect is seen. Each renewal returns the effect so
 /// far, so a shorter interval detects the first effect sooner.
@@ -20,8 +20,8 @@ const EARLY_RENEWAL: Duration = Duration::from_millis(200);
 /// How long the thread waits for the engine's permit to inject. The engine sends a permit every
 /// 20 ms. Without one, the fault is not injected.
 const PERMIT_TIMEOUT: Duration = Duration::from_secs(2);
-/// How long the thread keeps asking for the verification of an undo if the injector has failed.
-/// systemd restarts the injector after 1 s.
+/// How long the thread keeps asking the injector to verify an undo, after the injector has failed.
+/// This leaves time for systemd, which restarts the injector after 1 s.
 const RESTART_WAIT: Duration = Duration::from_secs(10);
 
 /// What the thread reports to the engine.
@@ -40,7 +40,8 @@ pub(super) enum News {
 pub(super) struct HostFault(SyncSender<()>);
 
 impl HostFault {
-    /// Starts the thread. It tags each of its reports with `wish.label`.
+    /// Starts the thread that asks the injector for the fault. The thread tags each of its reports
+    /// with `wish.label`.
     pub(super) fn apply(
         socket: PathBuf,
         wish: Wish,
@@ -58,7 +59,7 @@ impl HostFault {
     }
 }
 
-/// Asks the injector until it has verified an undo, or until the time is over.
+/// Asks the injector repeatedly to verify that the fault `id` is undone. Gives up after `limit`.
 pub(super) fn wait_until_undone(socket: &Path, id: &str, limit: Duration) -> Result<(), String> {
     let begin = Instant::now();
     loop {

@@ -1,4 +1,5 @@
-//! A fault of a game day on one of the prober's fault proxies: its toxics, its effect and its undo.
+//! A game day's fault on one of the prober's fault proxies. This module adds the fault's toxics,
+//! observes their effect, and removes them.
 
 use probity_host_faults::EffectSeen;
 use probity_scenario::Fault;

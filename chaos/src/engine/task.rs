@@ -1,5 +1,5 @@
 //! The task of the prober's fault engine. It passes orders and the current time to [`Lifecycle`],
-//! carries out the steps that it returns, and reports each change of a fault.
+//! which returns steps. The task carries out these steps, and reports each change of a fault.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -22,7 +22,8 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(20);
 /// How often the journal records that faults are still active. If this process dies, the next one
 /// learns from the journal when they were last active.
 const JOURNAL_INTERVAL: Duration = Duration::from_secs(1);
-/// Limit for concurrent faults. It is also the capacity of the queue for their threads' reports.
+/// Limit for concurrent faults. It is also the capacity of the queue in which the threads of host
+/// faults report to the engine.
 const FAULTS_MAX: usize = 256;
 /// How long a stopping engine waits for the injector to undo its faults. Any undo that is not
 /// confirmed by then is verified when the prober next starts.
@@ -51,8 +52,11 @@ struct Active {
 }
 
 impl Active {
-    /// Records that the fault is in force now. If a host fault was last confirmed more than a lease
-    /// ago, this process was hanging, and the injector has ended the fault in the meantime.
+    /// Records that the fault is in force now.
+    ///
+    /// If the previous confirmation of a host fault is older than one lease, this process was
+    /// hanging and the injector has ended the fault. That confirmation then counts as the fault's
+    /// earliest possible end.
     fn confirm(&mut self) {
         if self.on_proxy.is_none() && self.confirmed_at.elapsed() > LEASE {
             self.undo_at.get_or_insert(self.confirmed_at);
@@ -69,7 +73,7 @@ pub(super) struct Task {
     proxies: Registry,
     events: mpsc::Sender<FaultEvent>,
     news: mpsc::Sender<(String, News)>,
-    /// The zero point of the lease times.
+    /// The instant from which lease times are measured.
     start: Instant,
     /// When the journal last recorded that faults are still active.
     journaled_at: Instant,
@@ -172,7 +176,8 @@ impl Task {
         }
     }
 
-    /// Admits a fault. Returns it parsed if it is a proxy fault. The injector checks host faults.
+    /// Admits a fault. Returns the parsed fault if it is a proxy fault. Returns `None` for a host
+    /// fault, because the injector checks those.
     fn admit(&mut self, order: &FaultOrder) -> Result<Option<Fault>, String> {
         let on_proxy = match AnyKind::find(&order.spec.kind) {
             Some(AnyKind::Host(_)) => None,
@@ -313,7 +318,8 @@ impl Task {
         }
     }
 
-    /// Looks for the first effects on proxies, and permits the faults on the host to continue.
+    /// Checks whether proxy faults have had their first effect, and permits host faults to
+    /// continue.
     async fn check_active(&mut self) {
         if self.journaled_at.elapsed() >= JOURNAL_INTERVAL {
             self.journaled_at = Instant::now();

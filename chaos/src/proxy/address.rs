@@ -17,7 +17,8 @@ pub enum Protocol {
 const UDP: &str = "udp://";
 
 impl Protocol {
-    /// Splits a text such as `udp://127.0.0.1:53`. Without a prefix, it means TCP.
+    /// Splits text such as `udp://127.0.0.1:53` into protocol and address. Without a prefix, the
+    /// protocol is TCP.
     pub(crate) fn split(text: &str) -> (Protocol, &str) {
         match text.strip_prefix(UDP) {
             Some(address) => (Protocol::Udp, address),

@@ -4,7 +4,7 @@ use std::cell::RefCell;
 
 use tokio::io::ReadBuf;
 
-/// Size of the buffer, which is also the largest piece of data. Any datagram fits.
+/// The size of the buffer, and so the most bytes that one read can return. Any datagram fits.
 pub(super) const CHUNK_BYTES: usize = 64 * 1024;
 
 thread_local! {

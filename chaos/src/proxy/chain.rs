@@ -1,4 +1,4 @@
-//! The toxics of one direction of one connection, as a pure calculation.
+//! Computes the effect of the toxics on one direction of a connection, without I/O.
 //!
 //! When data arrives, the chain computes when each part of it leaves. So one queue and one timer
 //! are enough for any number of toxics. Times and random numbers come from the caller, so equal
@@ -17,8 +17,8 @@ use super::toxic::{Effect, Stream, Toxic};
 
 /// A time that is never reached.
 pub(super) const NEVER: u64 = u64::MAX;
-/// A slow link buffers as much data as it can send in this time. Then the sender has to wait, as it
-/// does when a router's buffer is full.
+/// The buffer size of a simulated slow link, measured as the time that the link needs to send a
+/// full buffer. When the buffer is full, the sender has to wait, as it does with a real router.
 const BACKLOG_US: u64 = 100_000;
 
 /// Data or a close signal that travels in one direction of a connection.
@@ -62,9 +62,9 @@ struct Stage {
     rng: ChaCha8Rng,
     /// When the toxic was first applied to the connection.
     since_us: u64,
-    /// When the first data or the end of the connection arrived.
+    /// When the first event reached this toxic: either data or the end of the connection.
     first_us: Option<u64>,
-    /// How many bytes it let pass.
+    /// The number of bytes that a `LimitData` toxic has let through. Other toxics leave it at 0.
     passed: u64,
     /// The time at which a bandwidth or slicer toxic will have sent all data that it has accepted.
     free_us: u64,
@@ -93,12 +93,13 @@ impl Chain {
         self.stages.iter().any(|s| matches!(s.toxic.effect, Effect::Timeout { .. }))
     }
 
-    /// When a toxic ends the connection, and how.
+    /// The earliest time at which a timeout or reset toxic will end the connection, and how: by a
+    /// close or a reset.
     pub(super) fn cut(&self) -> Option<(u64, Cut)> {
         self.stages.iter().filter_map(Stage::cut).min_by_key(|(at_us, _)| *at_us)
     }
 
-    /// Accepts an event, and adds its parts to the queue.
+    /// Passes an event through the toxics, and queues the resulting departures.
     pub(super) fn push(&mut self, now_us: u64, event: Event, queue: &mut VecDeque<Departure>) {
         self.plan(now_us, event, queue);
         self.set_accepts_at(now_us);

@@ -60,8 +60,9 @@ enum Upstream {
         deadline_us: u64,
     },
     Connected(Endpoint),
-    /// Toxics discard all data. A socket that was open stays open, but is not read. So the client
-    /// does not notice if the upstream closes the connection.
+    /// The upstream is not needed, because toxics discard all data. If a socket to the upstream was
+    /// open, it stays open but is not read. So the client does not notice if the upstream closes
+    /// the connection.
     Unused(Option<Endpoint>),
 }
 
@@ -74,7 +75,8 @@ impl Upstream {
         }
     }
 
-    /// Takes the socket out, for the next state.
+    /// Removes and returns the socket to the upstream, so that the caller can put it into the next
+    /// state.
     fn take_socket(&mut self) -> Option<Endpoint> {
         match std::mem::replace(self, Upstream::Unused(None)) {
             Upstream::Resolving => None,
@@ -113,7 +115,7 @@ impl Connection {
         }
     }
 
-    /// Applies the first toxics, and reads what the client has sent already.
+    /// Applies the initial toxics, and reads any data that the client has already sent.
     pub(super) fn start(&mut self, toxics: &[Toxic]) -> Result<(), Cut> {
         if !toxics.is_empty() {
             self.change_toxics(toxics)?;
@@ -178,7 +180,8 @@ impl Connection {
         }
     }
 
-    /// When the connection must advance even without an event. 0 means at once.
+    /// The time at which to advance the connection, even if no socket event arrives. 0 means at
+    /// once.
     pub(super) fn wake_us(&self) -> u64 {
         self.wake_us
     }
@@ -203,7 +206,8 @@ impl Connection {
         Ok(Progress::Open)
     }
 
-    /// Leaves [`Upstream::Connecting`] if the handshake has ended, or tries the next address.
+    /// Checks the handshake in the state [`Upstream::Connecting`]. If it succeeded, marks the
+    /// upstream as connected. If it failed, tries the next address.
     fn check_handshake(&mut self) -> Result<(), Cut> {
         let Upstream::Connecting { socket, others, deadline_us } = &mut self.upstream else {
             return Ok(());
@@ -219,7 +223,8 @@ impl Connection {
         Ok(())
     }
 
-    /// Moves data in both directions. Returns the next time to do so, or `None` at the end.
+    /// Forwards data in both directions. Returns the time at which to call this function again, or
+    /// `None` when both directions have finished.
     fn forward(&mut self) -> Result<Option<u64>, Cut> {
         let (client, upstream) = (&mut self.client, self.upstream.socket().ok_or(Cut::Reset)?);
         self.up.advance(client, upstream)?;
@@ -235,7 +240,8 @@ impl Connection {
         Ok(Some(self.up.wake_us(client, upstream).min(self.down.wake_us(upstream, client))))
     }
 
-    /// Discards data of the client. Returns the next time to do so, or `None` at the end.
+    /// Reads and discards the client's data. Returns the time at which to call this function again,
+    /// or `None` when the client has closed its direction.
     fn discard(&mut self) -> Result<Option<u64>, Cut> {
         self.cut_if_due()?;
         if self.client.read(<[u8]>::len).map_err(|_| Cut::Reset)? == Some(0) {
@@ -244,7 +250,8 @@ impl Connection {
         Ok(Some(if self.client.can_read() { 0 } else { self.cut().0 }))
     }
 
-    /// When a toxic ends the connection, and how.
+    /// The earliest time at which a timeout or reset toxic will end the connection, and how: by a
+    /// close or a reset.
     fn cut(&self) -> (u64, Cut) {
         let cuts = self.up.cut().into_iter().chain(self.down.cut());
         cuts.min_by_key(|(at_us, _)| *at_us).unwrap_or((NEVER, Cut::Close))
@@ -278,7 +285,7 @@ mod tests {
 
     use super::*;
 
-    /// A new connection whose client has sent some data, and the client's end.
+    /// Creates a connection whose client has already sent `sent`. Also returns the client's socket.
     fn accept(sent: &[u8]) -> (Connection, TcpStream) {
         let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
         let address = listener.local_addr().expect("bound");
@@ -292,7 +299,8 @@ mod tests {
         (connection, client)
     }
 
-    /// A socket with a port, which refuses connections until it listens.
+    /// Binds a socket to a free port. The socket refuses connections until the test makes it
+    /// listen.
     fn bind() -> (Socket, SocketAddr) {
         let socket = Socket::new(Domain::IPV4, Type::STREAM, None).expect("a socket");
         socket.bind(&SocketAddr::from(([127, 0, 0, 1], 0)).into()).expect("a port");

@@ -21,7 +21,8 @@ impl DatagramToxics {
         self.0.is_empty()
     }
 
-    /// Returns the delay of each copy of the next datagram. An empty list means that it is lost.
+    /// Decides how many copies of the next datagram are sent, and returns the delay of each. An
+    /// empty list means that the datagram is lost.
     pub(super) fn delays_us(&mut self) -> Vec<u64> {
         let mut copies = vec![0];
         for (effect, rng) in &mut self.0 {

@@ -15,8 +15,8 @@ pub(super) struct Dice {
 }
 
 impl Dice {
-    /// Decides whether a toxic applies to this connection, with its toxicity as the probability. If
-    /// it does, returns the generator for the toxic's other random decisions.
+    /// Decides at random whether a toxic applies to this connection. The toxic's `toxicity` is the
+    /// probability. If the toxic applies, returns the generator for its other random decisions.
     pub(super) fn roll(self, toxic: &Toxic) -> Option<ChaCha8Rng> {
         let mut key = [0; 32];
         let parts = [self.seed, self.connection, toxic.id, toxic.stream as u64];

@@ -19,12 +19,13 @@ use super::toxic::{Stream, Toxic};
 /// Limit for the bytes that toxics hold back in one direction. It also limits throughput: with a
 /// delay of 100 ms, 4 MiB allow 40 MB/s.
 const HELD_BYTES_MAX: usize = 4 << 20;
-/// Limit for the bytes that toxics hold back in all connections of a proxy. Beyond it, a direction
-/// reads only while it holds less than [`CHUNK_BYTES`].
+/// Limit for the bytes that toxics hold back in all connections of a proxy. Once this limit is
+/// reached, a direction reads more data only if its own queue holds less than [`CHUNK_BYTES`].
 const HELD_BYTES_TOTAL_MAX: usize = 256 << 20;
-/// A direction stops reading while this many pieces wait in its queue.
+/// Limit for the entries in a direction's queue. The direction stops reading while its queue is
+/// full.
 const PIECES_MAX: usize = 64 * 1024;
-/// How many pieces a direction writes before other connections have their turn.
+/// The maximum number of writes that a direction makes before other connections get their turn.
 const TURN_WRITES_MAX: usize = 64;
 
 /// Data that toxics hold back, in order of departure.
@@ -52,7 +53,8 @@ impl Queue {
         self.link.held_bytes.fetch_sub(bytes, Ordering::Relaxed);
     }
 
-    /// Adds the bytes of the departures from index `first` onwards to the held bytes.
+    /// Counts newly queued departures as held bytes. `first` is the index of the first new
+    /// departure.
     fn count_from(&mut self, first: usize) {
         let added = self.departures.range(first..).map(Departure::bytes).sum();
         self.add_bytes(added);
@@ -77,7 +79,8 @@ pub(super) struct Direction {
     has_ended: bool,
     /// The sender has closed its direction, and it is time to tell the receiver.
     is_finished: bool,
-    /// The connection is counted as disturbed. Both directions share this.
+    /// Whether the connection has been counted as disturbed since the toxics last changed. Both
+    /// directions share this flag.
     is_counted: Arc<AtomicBool>,
 }
 
@@ -125,7 +128,8 @@ impl Direction {
         self.chain.discards_all()
     }
 
-    /// When a toxic ends the connection, and how.
+    /// The earliest time at which a timeout or reset toxic will end the connection, and how: by a
+    /// close or a reset.
     pub(super) fn cut(&self) -> Option<(u64, Cut)> {
         self.chain.cut()
     }
@@ -154,13 +158,14 @@ impl Direction {
         self.relay.unsent()
     }
 
-    /// Notes that the receiver got some bytes of [`Direction::unsent`].
+    /// Records that the first `bytes` bytes of [`Direction::unsent`] have been sent.
     pub(super) fn mark_sent(&mut self, bytes: usize) {
         self.relay.mark_sent(bytes, self.queue.link.counter(self.stream));
     }
 
-    /// Moves some data. An error says how the connection must end. If one socket fails, the other
-    /// is reset, so its peer sees a broken connection as it would without the proxy.
+    /// Moves some data from `from` to `to`. An error says how the connection must end. If one
+    /// socket fails, the other socket is reset. So the remaining peer sees a broken connection, as
+    /// it would without the proxy.
     pub(super) fn advance(&mut self, from: &mut Endpoint, to: &mut Endpoint) -> Result<(), Cut> {
         if self.is_finished {
             return Ok(());
@@ -178,7 +183,8 @@ impl Direction {
         Ok(())
     }
 
-    /// When [`Direction::advance`] has work even without an event of a socket. 0 means at once.
+    /// The time at which to call [`Direction::advance`], even if no socket event arrives. 0 means
+    /// at once.
     pub(super) fn wake_us(&self, from: &Endpoint, to: &Endpoint) -> u64 {
         if self.is_finished {
             return NEVER;
@@ -199,7 +205,8 @@ impl Direction {
         if can_receive { self.chain.accepts_at_us } else { NEVER }
     }
 
-    /// Sends everything whose time has come, as far as the receiver accepts it.
+    /// Sends the queued data that is due. Stops when the receiver accepts no more, or after
+    /// `TURN_WRITES_MAX` writes.
     fn send_due(&mut self, to: &mut Endpoint) -> Result<(), Cut> {
         let now_us = self.queue.link.now_us();
         if let Some((at_us, cut)) = self.chain.cut()
@@ -231,7 +238,7 @@ impl Direction {
         Ok(())
     }
 
-    /// Reads once, and gives the data or its end to the toxics.
+    /// Reads once from the sender, and passes the data, or the end of the stream, to the toxics.
     fn receive(&mut self, from: &mut Endpoint) -> io::Result<()> {
         let Some(data) = from.read(Bytes::copy_from_slice)? else { return Ok(()) };
         if data.is_empty() {

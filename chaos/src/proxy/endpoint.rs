@@ -21,7 +21,8 @@ use super::buffer::with_buffer;
 enum Input {
     Nothing,
     Data,
-    /// Any remaining data, then the end of the stream or an error. epoll will not report it again.
+    /// Reads return any remaining data, then the end of the stream or an error. epoll will not
+    /// report this state again.
     End,
 }
 
@@ -41,28 +42,30 @@ pub(super) struct Endpoint {
     socket: Socket,
     input: Input,
     output: Output,
-    /// The events that epoll reports. Closing the socket removes it from epoll.
+    /// The events for which the socket is registered with epoll. Closing the socket ends the
+    /// registration.
     watched: Option<Interest>,
 }
 
 impl Endpoint {
-    /// A client, which may have sent data already.
+    /// Wraps the socket of a newly accepted client, which may have sent data already.
     pub(super) fn accepted(socket: Socket) -> Endpoint {
         Endpoint { input: Input::Data, ..Endpoint::connected(socket) }
     }
 
-    /// An upstream that has completed the handshake.
+    /// Wraps a socket to the upstream that has completed its handshake.
     pub(super) fn connected(socket: Socket) -> Endpoint {
         Endpoint { socket, input: Input::Nothing, output: Output::Open, watched: None }
     }
 
-    /// An upstream that is still connecting. It becomes writable when the handshake succeeds or
-    /// fails.
+    /// Wraps a socket that is still connecting to the upstream. The socket becomes writable when
+    /// the handshake succeeds or fails.
     pub(super) fn connecting(socket: Socket) -> Endpoint {
         Endpoint { output: Output::Blocked, ..Endpoint::connected(socket) }
     }
 
-    /// Asks epoll for the events that the socket waits for. Most sockets never wait to write.
+    /// Registers the socket with epoll for the events that it needs. Write events are requested
+    /// only once the socket is blocked, which most sockets never are.
     pub(super) fn watch(&mut self, registry: &Registry, token: Token) -> io::Result<()> {
         let wanted = match self.output {
             Output::Blocked => Interest::READABLE | Interest::WRITABLE,
@@ -117,7 +120,8 @@ impl Endpoint {
         })
     }
 
-    /// Makes a system call that takes data out of the socket, unless it would find nothing.
+    /// Reads from the socket with the system call in `call`. Skips the call if the socket is known
+    /// to have nothing to read.
     pub(super) fn read_with(
         &mut self,
         call: impl FnOnce(&Socket) -> io::Result<usize>,

@@ -68,7 +68,8 @@ impl Link {
         }
     }
 
-    /// Counts a connection as disturbed, at most once. Both directions share its flag `is_counted`.
+    /// Counts a connection as disturbed, at most once until its toxics change. Both directions of
+    /// the connection pass the same `is_counted` flag.
     pub(super) fn count_connection(&self, is_counted: &AtomicBool) {
         if !is_counted.swap(true, Ordering::Relaxed) {
             self.disturbed.fetch_add(1, Ordering::Relaxed);

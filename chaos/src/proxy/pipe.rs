@@ -17,7 +17,7 @@ const PIPE_BYTES: i32 = 1 << 20;
 pub(super) struct Pipe {
     read: OwnedFd,
     write: OwnedFd,
-    /// How many bytes it contains.
+    /// The number of bytes in the pipe.
     bytes: usize,
 }
 
@@ -39,8 +39,8 @@ impl Pipe {
         self.bytes == 0
     }
 
-    /// Moves data from a socket into the empty pipe. Returns 0 at the end of the data, and `None`
-    /// if there is none now.
+    /// Moves data from a socket into the pipe, which must be empty. Returns the number of bytes: 0
+    /// at the end of the stream, or `None` if there is nothing to read now.
     pub(super) fn fill(
         &mut self,
         from: &mut Endpoint,

@@ -13,8 +13,8 @@ use super::endpoint::Endpoint;
 use super::link::Counter;
 use super::pipe::Pipe;
 
-/// A direction gets a pipe after this many bytes. For less, making the pipe costs more than it
-/// saves.
+/// A direction gets a pipe after it has forwarded this many bytes. For less data, creating the pipe
+/// costs more than it saves.
 const PIPE_AFTER_BYTES: u64 = 256 * 1024;
 /// How many times a direction reads before other connections have their turn.
 const TURN_READS_MAX: usize = 4;
@@ -29,7 +29,8 @@ pub(super) struct Relay {
 }
 
 impl Relay {
-    /// Moves some data. Returns whether the sender has closed its direction, and all data has left.
+    /// Moves some data. Returns true once the sender has closed its direction and all its data is
+    /// forwarded.
     pub(super) fn advance(
         &mut self,
         from: &mut Endpoint,
@@ -66,7 +67,7 @@ impl Relay {
         self.rest.is_empty() && self.pipe.as_ref().is_none_or(Pipe::is_empty)
     }
 
-    /// Writes the data that waits, until the receiver accepts no more.
+    /// Writes the pending data until the receiver accepts no more.
     fn flush(&mut self, to: &mut Endpoint, counter: &Counter) -> io::Result<()> {
         while !self.rest.is_empty() && to.can_write() {
             let sent = to.write(&self.rest)?;
@@ -98,7 +99,7 @@ impl Relay {
         counter.sent.fetch_add(bytes as u64, Ordering::Relaxed);
     }
 
-    /// Reads once, and writes what the receiver accepts at once.
+    /// Reads once from `from`, and writes as much of the data as `to` accepts without waiting.
     fn copy(
         &mut self,
         from: &mut Endpoint,

@@ -20,7 +20,7 @@ const BACKLOG: i32 = 1_024;
 pub(super) struct Listener(Socket);
 
 impl Listener {
-    /// Listens on an address. Accepted connections inherit the options.
+    /// Listens on an address. Accepted connections inherit the listener's socket options.
     pub(super) fn bind(address: SocketAddr) -> io::Result<Listener> {
         let socket = open(address)?;
         socket.set_reuse_address(true)?;
@@ -38,7 +38,7 @@ impl Listener {
         registry.register(&mut SourceFd(&self.0.as_raw_fd()), token, Interest::READABLE)
     }
 
-    /// The next client, if one waits.
+    /// Accepts the next client. Returns `None` if no client is waiting.
     pub(super) fn accept(&self) -> io::Result<Option<Socket>> {
         // `accept` allocates a socket before it looks at its queue, so `poll` is the cheaper way to
         // find the queue empty.
@@ -54,8 +54,9 @@ impl Listener {
     }
 }
 
-/// Begins to connect to the upstream. `first` is data that the client has sent already. Returns the
-/// socket and the number of bytes sent. If no bytes were sent, the handshake may still fail.
+/// Begins to connect to the upstream, and tries to send `first`, the data that the client has
+/// already sent. Returns the socket and the number of bytes that were written to it. If that number
+/// is 0, the handshake may still fail.
 pub(super) fn connect(address: SocketAddr, first: &[u8]) -> io::Result<(Socket, usize)> {
     let socket = open(address).inspect_err(warn_if_out_of_files)?;
     if !first.is_empty() {

@@ -31,10 +31,11 @@ const ACCEPT_RETRY_US: u64 = 20_000;
 const TURN_EVENTS_MAX: usize = 64;
 const LISTENER: Token = Token(usize::MAX);
 
-/// A connection's number, and the addresses of its upstream. The list is empty if the lookup fails.
+/// The result of resolving the upstream's host name: the connection's number, and the addresses
+/// found. The list is empty if the lookup failed.
 type Lookup = (u64, Vec<SocketAddr>);
 
-/// The state of the task.
+/// The state of the task that serves all connections of a TCP proxy.
 pub(super) struct Server {
     link: Arc<Link>,
     changes: watch::Receiver<Toxics>,
@@ -42,7 +43,8 @@ pub(super) struct Server {
     toxics: Arc<[Toxic]>,
     epoll: AsyncFd<Poll>,
     listener: Listener,
-    /// When the task accepts clients next: [`NEVER`] until the listener reports one.
+    /// The next time at which the task accepts clients. It is [`NEVER`] until epoll reports a new
+    /// client.
     accepts_at_us: u64,
     /// The address of the upstream. `None` for a host name, which each connection looks up.
     upstream: Option<SocketAddr>,
@@ -116,14 +118,14 @@ impl Server {
         }
     }
 
-    /// When the task has work even without an event.
+    /// The time at which the task must wake up, even if no socket event arrives.
     fn wake_us(&self) -> u64 {
         let timer_us = self.timers.first().map_or(NEVER, |(at_us, _)| *at_us);
         let has_room = self.connections.len() < CONNECTIONS_MAX;
         if has_room { timer_us.min(self.accepts_at_us) } else { timer_us }
     }
 
-    /// Gives the toxics to all connections, if they have changed.
+    /// If the proxy's toxics have changed, applies the new ones to all connections.
     fn follow_toxics(&mut self) {
         if !self.changes.has_changed().unwrap_or(false) {
             return;
@@ -198,7 +200,8 @@ impl Server {
         }
     }
 
-    /// Changes a connection, and lets it advance. Removes the connection when it has ended.
+    /// Calls `change` on a connection, and then advances the connection. Removes the connection if
+    /// it has ended.
     fn change(&mut self, number: u64, change: impl FnOnce(&mut Connection) -> Result<(), Cut>) {
         let Some(connection) = self.connections.get_mut(&number) else { return };
         self.timers.remove(&(connection.wake_us(), number));

@@ -13,7 +13,7 @@ pub enum Stream {
 }
 
 impl Stream {
-    /// The name in the API and in metrics.
+    /// The direction's name in the API and in metrics.
     pub fn name(self) -> &'static str {
         match self {
             Stream::Upstream => "upstream",
@@ -28,11 +28,11 @@ pub struct Toxic {
     /// Identifies the toxic among those of its proxy. A changed toxic keeps its id, so its byte
     /// counts and timers on open connections are not reset.
     pub id: u64,
-    /// The direction that it disturbs.
+    /// The direction that the toxic disturbs.
     pub stream: Stream,
-    /// The probability that it applies to a connection, from 0 to 1.
+    /// The probability that the toxic applies to a connection, from 0 to 1.
     pub toxicity: f64,
-    /// What it does.
+    /// What the toxic does to the data.
     pub effect: Effect,
 }
 
@@ -51,11 +51,12 @@ pub(crate) const ALL_PPM: u32 = 1_000_000;
 pub enum Effect {
     /// Nothing.
     Noop,
-    /// Delays data, counted from its arrival.
+    /// Delays data. The delay starts when the data arrives at the proxy, and adds to the delays of
+    /// other toxics.
     Latency {
         /// The delay.
         delay_us: u64,
-        /// The delay varies by at most this much in either direction.
+        /// The delay is randomly longer or shorter by at most this much.
         jitter_us: u64,
     },
     /// Limits the rate. Zero stops all data.
@@ -68,8 +69,8 @@ pub enum Effect {
         /// The delay.
         delay_us: u64,
     },
-    /// Discards all data, and closes the connection after a time. Its removal also closes the
-    /// connection.
+    /// Discards all data, and closes the connection after a time. Removing the toxic also closes
+    /// the connection.
     Timeout {
         /// The time until the close, counted from when the toxic was first applied to the
         /// connection. `None`: the toxic never closes it.
@@ -79,15 +80,15 @@ pub enum Effect {
     Reset {
         /// The time until the reset.
         after_us: u64,
-        /// Whether the time starts with the first data. Otherwise it starts when the toxic is first
-        /// applied to the connection.
+        /// If true, `after_us` counts from the arrival of the first data, or of the end of the
+        /// stream. Otherwise it counts from when the toxic is first applied to the connection.
         waits_for_data: bool,
     },
     /// Cuts data into pieces, which are sent one by one.
     Slicer {
         /// The average size of a piece, at least 1.
         size: u64,
-        /// The size varies by at most this much in either direction.
+        /// A piece is randomly larger or smaller than `size` by at most this many bytes.
         variation: u64,
         /// The pause between two pieces.
         delay_us: u64,
@@ -97,16 +98,18 @@ pub enum Effect {
         /// The number of bytes that pass.
         bytes: u64,
     },
-    /// Simulates packet loss. TCP would retransmit lost packets, so TCP data is held back until the
-    /// toxic is removed, as in a network that is cut in one direction. On UDP, each datagram is
-    /// lost with the probability `ppm`.
+    /// Simulates packet loss. On UDP, each datagram is lost with the probability `ppm`.
+    ///
+    /// TCP retransmits lost packets, so its data would arrive late rather than get lost. On TCP,
+    /// the toxic therefore holds all data back until the toxic is removed. This is like a network
+    /// that is cut in one direction.
     Loss {
-        /// Parts per million.
+        /// The probability that a datagram is lost, in parts per million.
         ppm: u32,
     },
-    /// Sends a datagram twice with this probability. Only for UDP.
+    /// Sends a datagram twice, with the probability `ppm`. Only for UDP.
     Duplicate {
-        /// Parts per million.
+        /// The probability that a datagram is sent twice, in parts per million.
         ppm: u32,
     },
 }

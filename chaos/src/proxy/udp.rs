@@ -26,9 +26,9 @@ use super::toxic::Stream;
 const CLIENTS_MAX: usize = 1_024;
 /// A client that neither sends nor receives for this long is forgotten, as in most firewalls.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(60);
-/// Limit for the datagrams of one client that wait for its task. Further ones are dropped.
+/// Limit for the datagrams that are queued for one client's task. Further ones are dropped.
 const INBOX: usize = 256;
-/// Limit for the datagrams of one client that toxics hold back. Further ones are dropped.
+/// Toxics hold back at most this many datagrams per client. Further ones are dropped.
 const HELD_MAX: usize = 4_096;
 
 /// Forwards datagrams until the proxy stops.
@@ -117,8 +117,8 @@ struct Client {
     dice: Dice,
     active: [DatagramToxics; 2],
     held: BinaryHeap<Held>,
-    /// How many datagrams toxics have held back in total. It is also the next one's sequence
-    /// number.
+    /// The total number of datagrams that toxics have held back so far. The next held datagram gets
+    /// this value as its sequence number.
     held_ever: u64,
 }
 
@@ -179,7 +179,7 @@ impl Client {
         true
     }
 
-    /// Sends a datagram as the toxics say.
+    /// Applies the toxics to a datagram, which is then sent, delayed, duplicated or dropped.
     async fn take(&mut self, upstream: &UdpSocket, stream: Stream, data: Bytes) {
         let toxics = &mut self.active[stream as usize];
         if toxics.is_empty() {

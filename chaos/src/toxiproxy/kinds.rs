@@ -85,8 +85,8 @@ pub(super) fn kind(name: &str) -> Option<&'static ToxicKind> {
 }
 
 impl ToxicKind {
-    /// Copies the given values into `attributes`, and returns the resulting effect. Like Toxiproxy,
-    /// it ignores attributes of other types.
+    /// Copies the given values into `attributes`, and returns the resulting effect. As in
+    /// Toxiproxy, attributes that belong to other types of toxic are ignored.
     pub(super) fn set(
         &self,
         attributes: &mut Attributes,
@@ -111,12 +111,12 @@ fn whole(attributes: &Attributes, name: &str) -> Result<u64, String> {
         .ok_or_else(|| format!("invalid {name} {number}: expected a whole number, 0 or more"))
 }
 
-/// Reads milliseconds as microseconds.
+/// Reads an attribute that is given in milliseconds, and converts it to microseconds.
 fn ms(attributes: &Attributes, name: &str) -> Result<u64, String> {
     Ok(whole(attributes, name)?.saturating_mul(1_000))
 }
 
-/// Reads a percentage as parts per million.
+/// Reads an attribute that is given in percent, and converts it to parts per million.
 fn percent(attributes: &Attributes, name: &str) -> Result<u32, String> {
     let number = &attributes[name];
     match number.as_f64() {

@@ -13,7 +13,8 @@ use tokio::time::Instant;
 use super::messages::{ApiError, NamedToxic, ProxyOutput, ToxicInput};
 use crate::proxy::{Protocol, Proxy, ProxyAddress, ProxyConfig, Stream, Toxic, Traffic};
 
-/// Limit for the toxics of one proxy. More are a mistake, such as a test that never removes any.
+/// Limit for the toxics of one proxy. A client that needs more has a bug, such as a test that never
+/// removes its toxics.
 const TOXICS_MAX: usize = 100;
 /// Time-out for resolving the host name of a listen address. It is short, because the lookup blocks
 /// the task that owns the proxies, and this task must end other disturbances in time.
@@ -26,8 +27,8 @@ const ENABLE_RETRY_DELAY: Duration = Duration::from_secs(1);
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Settings {
     pub(crate) seed: u64,
-    /// A client's disturbance (a toxic, or a disabled proxy) ends after this time. Changing a toxic
-    /// restarts its time.
+    /// The maximum age of a disturbance that a client has caused (a toxic, or a disabled proxy).
+    /// Changing a toxic resets its age.
     pub(crate) age_max: Duration,
 }
 
@@ -43,19 +44,19 @@ struct HeldToxic {
 pub(crate) struct ManagedProxy {
     settings: Settings,
     name: String,
-    /// The address that it listens on, or will listen on.
+    /// The address that the proxy listens on, or will listen on once it is enabled.
     listen: String,
     upstream: String,
-    /// `None` while the proxy is disabled.
+    /// The running proxy, or `None` while it is disabled.
     running: Option<Proxy>,
-    /// When a proxy that a client has disabled is enabled again.
+    /// The time at which the proxy is re-enabled automatically, if a client has disabled it.
     enable_at: Option<Instant>,
     toxics: Vec<HeldToxic>,
     /// The number of toxics added so far, which is also the id of the next toxic.
     toxics_ever: u64,
     /// The number of attempts to start the proxy. Each start derives its random seed from this.
     starts: u64,
-    /// The bytes that it had moved when it was last stopped, for each direction.
+    /// The proxy's byte counts up to its last stop, for each direction.
     earlier: [Traffic; 2],
     /// Whether a prober's configuration defines the proxy. If so, clients cannot change its
     /// addresses or delete it.
@@ -64,8 +65,8 @@ pub(crate) struct ManagedProxy {
     has_fault: bool,
 }
 
-/// Finds the address for a text such as `127.0.0.1:0`, `localhost:80`, `:80` or an empty one. As in
-/// Go, a missing host means all addresses, and IPv4 comes first.
+/// Resolves a listen address such as `127.0.0.1:0`, `localhost:80`, `:80` or the empty string. As
+/// in Go, a missing host means all addresses, and IPv4 is preferred for a host name.
 async fn listen_address(text: &str) -> io::Result<ProxyAddress> {
     let (protocol, text) = Protocol::split(text);
     let socket = socket_address(if text.is_empty() { ":0" } else { text }).await?;
@@ -147,8 +148,8 @@ impl ManagedProxy {
         Ok(())
     }
 
-    /// Stops listening, and closes all connections. The proxy is enabled again after the maximum
-    /// age of a disturbance.
+    /// Stops listening, and closes all connections. The proxy is enabled again automatically after
+    /// the time `Settings::age_max`.
     pub(super) async fn disable(&mut self) {
         let Some(proxy) = self.running.take() else { return };
         for stream in [Stream::Upstream, Stream::Downstream] {
@@ -205,7 +206,7 @@ impl ManagedProxy {
         Protocol::split(&self.listen).0
     }
 
-    /// Refuses a client while a game day disturbs the proxy.
+    /// Returns an error for the API client if a game day's fault is active on the proxy.
     fn check_free(&self) -> Result<(), ApiError> {
         if self.has_fault {
             let message = "a game day disturbs this proxy: try again when it has ended";
@@ -261,7 +262,7 @@ impl ManagedProxy {
         self.toxics.iter().map(|held| &held.toxic)
     }
 
-    /// Changes a toxic, which also renews it.
+    /// Changes a toxic, and restarts its expiry timer.
     pub(super) fn change_toxic(
         &mut self,
         name: &str,
@@ -335,7 +336,7 @@ impl ManagedProxy {
         self.running.as_ref()
     }
 
-    /// Whether a game day can add these toxics. Otherwise, returns the reason.
+    /// Checks that a game day can add these toxics. The error says why it cannot.
     pub(crate) fn check_fault(&self, toxics: &[Toxic]) -> Result<(), String> {
         let name = &self.name;
         if self.running.is_none() || !self.toxics.is_empty() {
@@ -366,7 +367,7 @@ impl ManagedProxy {
         Traffic { received: earlier.received + now.received, sent: earlier.sent + now.sent }
     }
 
-    /// The labels of the metrics of a direction.
+    /// The metric labels for one direction of the proxy.
     pub(super) fn labels(&self, stream: Stream) -> String {
         let escape =
             |text: &str| text.replace('\\', r"\\").replace('"', "\\\"").replace('\n', "\\n");

@@ -45,8 +45,9 @@ pub(super) struct ProxyInput {
     pub(super) listen: Option<String>,
     pub(super) upstream: Option<String>,
     pub(super) enabled: Option<bool>,
-    /// The toxics of a new proxy. Toxiproxy itself needs a separate request for each. A change
-    /// ignores this field, because clients send back the whole proxy as they have read it.
+    /// The toxics to create together with a new proxy. (Toxiproxy itself needs a separate request
+    /// for each toxic.) An update ignores this field, because clients send back the whole proxy,
+    /// including its existing toxics.
     pub(super) toxics: Option<Vec<ToxicInput>>,
 }
 
@@ -121,7 +122,7 @@ impl NamedToxic {
         })
     }
 
-    /// Returns the toxic with other attributes or another toxicity.
+    /// Returns a copy of the toxic, updated with the attributes and the toxicity in `input`.
     pub(super) fn changed(&self, input: ToxicInput) -> Result<NamedToxic, ApiError> {
         let mut toxic = self.clone();
         toxic.effect = toxic

@@ -13,9 +13,10 @@ use super::managed_proxy::{ManagedProxy, Settings};
 use super::messages::{ApiError, NamedToxic, ProxyInput, read};
 use crate::proxy::{Proxy, Stream};
 
-/// Limit for the proxies of one server. More are a mistake, such as a test that never removes any.
+/// Limit for the proxies of one server. A client that needs more has a bug, such as a test that
+/// never removes its proxies.
 const PROXIES_MAX: usize = 1_000;
-/// The version of Toxiproxy whose API this is. Some clients compare it.
+/// The Toxiproxy version that this API implements. Some clients check it.
 const VERSION: &str = concat!("2.11.0+probity-", env!("CARGO_PKG_VERSION"));
 
 const METRICS_TYPE: &str = "text/plain; version=0.0.4; charset=utf-8";
@@ -195,7 +196,8 @@ impl Registry {
         Ok(())
     }
 
-    /// Creates all proxies of a list. Those that exist with the same addresses stay as they are.
+    /// Creates all proxies of a JSON list. A proxy that already exists with the same addresses is
+    /// left unchanged.
     pub(super) async fn populate(&mut self, body: &[u8]) -> Answered {
         let inputs: Vec<ProxyInput> = read(body)?;
         let places = (1..).map(|place| format!(" at proxy {place}"));

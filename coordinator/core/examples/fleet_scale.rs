@@ -19,7 +19,7 @@ struct Core {
     state: State,
     index: u64,
     time_us: i64,
-    /// The slowest command since the last call of `longest`.
+    /// The duration of the slowest command since the last call of the method `longest`.
     longest: Duration,
 }
 
@@ -69,7 +69,8 @@ impl Core {
         })) + self.settle()
     }
 
-    /// Reports lost probers as a leader does: first all commands, then the work that they left.
+    /// Reports probers as lost, in the same way as a leader: applies all commands that report them,
+    /// then sends ticks until no placement work is left.
     fn leave(&mut self, names: &[String]) -> Duration {
         let change = |left: &[String]| {
             Op::FleetChange(FleetChange { left: left.to_vec(), ..FleetChange::default() })
@@ -167,7 +168,7 @@ fn main() {
     row("the whole fleet joins 64 to a command, checks first", took, &core.longest());
 }
 
-/// Lets the fleet join, then applies the checks.
+/// Adds the probers and then the checks, and prints how much memory they take.
 fn measure_memory(core: &mut Core, probers: usize, checks: usize) {
     let empty = resident_bytes();
     row(

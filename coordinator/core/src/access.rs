@@ -11,7 +11,8 @@ use crate::state::State;
 /// Maximum number of stored tokens. Each host that is being added needs one, and there are also
 /// tokens for reading and annotating.
 pub const TOKENS_KEPT: usize = 10_000;
-/// The most revocations that are kept. A revocation is never dropped.
+/// Maximum number of stored revocations. A revocation is never dropped, so new ones are refused at
+/// this limit.
 pub const REVOCATIONS_KEPT: usize = 10_000;
 /// How long a used or expired token is kept, so that an error can say why it is rejected.
 const TOKEN_KEPT_US: i64 = 30 * 86_400 * 1_000_000;
@@ -68,7 +69,7 @@ pub(crate) fn create(
     Ok(token)
 }
 
-/// The word for the use of a token.
+/// The name of a token's purpose: `enrol`, `read` or `annotate`.
 pub fn use_word(token_use: TokenUse) -> &'static str {
     match token_use {
         TokenUse::Unspecified | TokenUse::Enrol => "enrol",
@@ -100,7 +101,7 @@ pub fn unusable(token: &TokenRecord, now: i64) -> Option<String> {
 }
 
 /// Checks whether a join token can be used at `now`. The coordinator also calls this before it
-/// proposes a command, so that guesses do not fill the log.
+/// proposes a command, so that attempts with guessed tokens do not fill the log.
 pub fn check_use(state: &State, op: &UseToken, now: i64) -> Result<TokenRecord, Refused> {
     // An unknown id and a wrong secret give the same error, so that a guess reveals no ids.
     let known =
@@ -149,7 +150,7 @@ pub fn check_use(state: &State, op: &UseToken, now: i64) -> Result<TokenRecord, 
     Ok(token.clone())
 }
 
-/// Uses up a join token for one key.
+/// Marks a join token as used, and binds it to the client's public key.
 pub(crate) fn use_token(
     state: &mut State,
     command: &Command,
@@ -240,14 +241,15 @@ pub(crate) fn revoke(
     Ok(kind)
 }
 
-/// When `name` was last revoked; 0 means never. Certificates issued before or in that second are
-/// rejected.
+/// When `name` was last revoked, or 0 if it never was. Certificates for this name are rejected if
+/// they were issued in the same second or earlier.
 pub(crate) fn name_revoked_us(state: &State, name: &str) -> i64 {
     state.revocations.get(&format!("name/{name}")).map_or(0, |r| r.at_us)
 }
 
-/// Records the renewal of a certificate. The coordinator checked the client's certificate before it
-/// proposed this command, but a revocation may have been committed in between.
+/// Records the renewal of a certificate. Refuses the renewal if the client's current certificate is
+/// revoked. The coordinator checked this before it proposed the command, but a revocation may have
+/// been committed since then.
 pub(crate) fn record_issue(
     state: &mut State,
     command: &Command,

@@ -1,8 +1,8 @@
-//! The account of slots (rules R1 and R10): planned = good + bad + missed(reason) + pending.
+//! Accounts for every slot (rules R1 and R10): planned = good + bad + missed(reason) + pending.
 //!
-//! `planned` is computed from the intervals of assignments, the outcomes from rows
-//! ([`crate::rows`]). The two counts are independent, so `unexplained` can reveal a bug.
-//! An ended assignment stays in the state until each of its slots is reported, or given up as
+//! `planned` is computed from the intervals of assignments. The outcomes are counted from rows
+//! ([`crate::rows`]). The two counts are independent, so `unexplained` can reveal a bug. An ended
+//! assignment stays in the state until each of its slots is reported, or given up as
 //! missed(prober_lost). Then its sums move to the account of its check. When the check is removed,
 //! they move to the account of the cluster.
 
@@ -43,7 +43,7 @@ impl AccountView {
         self.missed.values().sum()
     }
 
-    /// Adds the sums of assignments that are over.
+    /// Adds the slot counts of ended assignments, which are summed up in `account`.
     pub fn add_closed(&mut self, account: &Account) {
         self.planned += account.planned;
         self.good += account.good;
@@ -54,7 +54,7 @@ impl AccountView {
         merge_counts(&mut self.bad_by_reason, &account.bad_by_reason);
     }
 
-    /// Adds an assignment, as of time `t`.
+    /// Adds the slot counts of an assignment, as of time `t`.
     pub fn add(&mut self, a: &AssignmentRecord, t: i64) {
         // A run that finished early can be reported before the reader's clock reaches its slot.
         let end = assign::end_n(a, t).max(a.next_n.min(assign::last_end_n(a)));
@@ -113,7 +113,8 @@ pub fn of_probe(state: &State, namespace: &str, probe: &str, t: i64) -> AccountV
     view.finish()
 }
 
-/// Adds those checks of a probe whose targets no longer exist.
+/// Adds the slot counts of a probe's retired checks to `view`. A check is retired when its target
+/// no longer exists.
 pub fn add_retired(state: &State, namespace: &str, probe: &str, t: i64, view: &mut AccountView) {
     for retired in checks::retired_of(state, namespace, probe) {
         retired.closed.iter().for_each(|closed| view.add_closed(closed));
@@ -121,7 +122,7 @@ pub fn add_retired(state: &State, namespace: &str, probe: &str, t: i64, view: &m
     }
 }
 
-/// Adds a check whose target exists.
+/// Adds the slot counts of one check to `view`. The check's target must still exist.
 pub fn add_check(state: &State, check: &str, t: i64, view: &mut AccountView) {
     if let Some(closed) = state.checks.get(check).and_then(|c| c.closed.as_ref()) {
         view.add_closed(closed);

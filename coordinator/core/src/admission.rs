@@ -1,9 +1,9 @@
-//! Checks a well-formed change against the state: the resources that it refers to must exist, and
-//! its rules must be able to work.
+//! Checks a well-formed change against the state. Referenced resources must exist, and alert rules
+//! must be able to fire.
 //!
-//! The checks run before a change is proposed, so that its author sees every problem with its
-//! position. Apply runs them again if other changes were committed in between, so two changes
-//! conflict only if they really contradict each other.
+//! The checks run before a change is proposed, so that the author sees every problem and where it
+//! is. If other changes are committed in the meantime, the checks run again when the change is
+//! applied. So two concurrent changes conflict only if they really contradict each other.
 
 use probity_proto::v1::resource::Spec;
 use probity_proto::v1::*;
@@ -27,8 +27,8 @@ pub fn problems(
     found
 }
 
-/// Finds conflicts between a change and other resources, such as missing references. It does not
-/// check the limits.
+/// Finds conflicts between a change and other resources, such as missing references. Does not check
+/// the capacity limits.
 pub(crate) fn reference_problems(state: &State, change: &Change<'_>) -> Vec<AdmissionProblem> {
     let mut found: Vec<_> =
         change.puts.iter().flat_map(|r| put_problems(state, change, r)).collect();
@@ -38,7 +38,7 @@ pub(crate) fn reference_problems(state: &State, change: &Change<'_>) -> Vec<Admi
     found
 }
 
-/// Finds the problems of one resource that a change puts.
+/// Finds the problems of one resource that a change creates or updates.
 pub fn put_problems(
     state: &State,
     change: &Change<'_>,
@@ -50,8 +50,8 @@ pub fn put_problems(
     found.chain(policy_problems(change, resource)).collect()
 }
 
-/// Finds the rules of the SLO's burn rate policy that can never fire for this SLO. Finds none
-/// unless the change puts that policy.
+/// Checks the rules of an SLO's burn rate policy, and reports each rule that can never fire for
+/// this SLO. Reports nothing unless the change creates or updates that policy.
 ///
 /// The search starts from the SLO. A search from each policy through all SLOs would take (policies
 /// x SLOs) steps.
@@ -76,7 +76,7 @@ fn policy_problems(change: &Change<'_>, slo: &Resource) -> Vec<AdmissionProblem>
     rules.rules.iter().enumerate().filter_map(never_fires).collect()
 }
 
-/// Finds the problems that a change causes for a stored resource that it neither puts nor deletes.
+/// Finds the problems that a change causes for a stored resource that is not part of the change.
 /// The change must not delete anything that the resource refers to. For an SLO, the rules of a
 /// changed policy must still be able to fire.
 pub fn stay_problems(
@@ -117,7 +117,8 @@ pub fn stay_problems(
     problems
 }
 
-/// A problem, and the key of the missing resource if that is the cause.
+/// A problem that the validation has found. If a missing resource is the cause, `missing` has its
+/// key.
 struct Found {
     problem: AdmissionProblem,
     missing: Option<Key>,

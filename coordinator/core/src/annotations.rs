@@ -1,5 +1,6 @@
-//! Annotations: changes that people and their programs announce, such as a deploy. A notification
-//! mentions those that were made shortly before a failure ([`crate::alerting`]).
+//! Annotations: announcements of changes, such as a deploy, by people or their programs. A
+//! notification mentions the changes that were made shortly before the failure
+//! ([`crate::alerting`]).
 
 use std::collections::BTreeMap;
 

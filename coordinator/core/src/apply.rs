@@ -215,8 +215,8 @@ fn set_version(state: &mut State, command: &Command, version: u32) -> Result<(),
     Ok(())
 }
 
-/// Records a new leader. The index of this command becomes the fence: probers reject orders with an
-/// older one.
+/// Records a new leader. The log index of this command becomes the fence. Probers reject orders
+/// that have an older fence.
 fn leader_started(state: &mut State, index: u64, op: &LeaderStarted) {
     let meta = state.meta_mut();
     meta.fence = index;

@@ -15,7 +15,8 @@ use crate::{desired_log, number_key, ranking};
 /// before the slot.
 pub const LEAD_US: i64 = 300_000;
 
-/// How long a prober's spool keeps rows. One hour later the coordinators stop waiting for them.
+/// How long a prober's spool keeps rows. The coordinators wait one hour longer than this for a
+/// missing row.
 pub const SPOOL_AGE_US: i64 = 24 * 3_600 * 1_000_000;
 pub(crate) const GIVEN_UP_AFTER_US: i64 = SPOOL_AGE_US + 3_600 * 1_000_000;
 
@@ -30,7 +31,7 @@ pub(crate) struct SlotSpan<'a> {
     pub(crate) count: u64,
     /// The outcome.
     pub(crate) reason: Reason,
-    /// How many of the assignment's duration limits a good run exceeded.
+    /// For good runs, the number of the assignment's duration limits that each run exceeded.
     pub(crate) slower_than: u32,
 }
 
@@ -39,24 +40,26 @@ pub fn schedule(a: &AssignmentRecord) -> Schedule {
     Schedule { interval_us: a.interval_us.max(1), phase_us: a.phase_us }
 }
 
-/// The number after the last slot that is due before `t`, or before the end of the assignment if
-/// that is earlier.
+/// The number of the assignment's first slot that is not due before `t`. If the assignment ends
+/// before `t`, its end time is used instead of `t`.
 pub fn end_n(a: &AssignmentRecord, t: i64) -> u64 {
     let until = if a.until_us == 0 { t } else { a.until_us.min(t) };
     schedule(a).first_at_or_after(until).max(a.first_n)
 }
 
-/// The number after the last slot of the assignment, or `u64::MAX` while the assignment is open.
+/// The slot number that follows the assignment's last slot, or `u64::MAX` while the assignment is
+/// open.
 pub fn last_end_n(a: &AssignmentRecord) -> u64 {
     if a.until_us == 0 { u64::MAX } else { end_n(a, a.until_us) }
 }
 
-/// Whether the assignment ended and each of its slots is known.
+/// Whether the assignment has ended and the outcome of each slot is known.
 pub(crate) fn is_complete(a: &AssignmentRecord) -> bool {
     a.until_us != 0 && a.next_n >= last_end_n(a)
 }
 
-/// When [`crate::account::apply_deadlines`] must look at an assignment for which no row arrives.
+/// The time at which [`crate::account::apply_deadlines`] must process this assignment, unless a row
+/// arrives first.
 pub(crate) fn next_action_at(a: &AssignmentRecord) -> i64 {
     // `end_n` counts slots due before a time, so a slot is given up one microsecond after its
     // limit.
@@ -68,7 +71,7 @@ pub(crate) fn next_action_at(a: &AssignmentRecord) -> i64 {
 }
 
 /// Returns the end time, by the prober's clock, of the first run in the slots `from..to` for which
-/// `row` has details. If there is none, returns when slot `from` was due.
+/// `row` has details. Without such a run, returns the time at which slot `from` was due.
 pub(crate) fn ended_at(a: &AssignmentRecord, row: Option<&ReportRow>, from: u64, to: u64) -> i64 {
     let detail = row.and_then(|r| r.details.iter().find(|d| d.n >= from && d.n < to));
     detail.map_or_else(
@@ -77,8 +80,8 @@ pub(crate) fn ended_at(a: &AssignmentRecord, row: Option<&ReportRow>, from: u64,
     )
 }
 
-/// A copy with the fields that are needed to count rows. The counts and the check's specification
-/// are left out, because they are larger than the rest.
+/// Returns a copy of an assignment with only the fields that are needed to count rows. The counts
+/// and the check's specification are left out, because they are larger than the rest.
 pub(crate) fn outline(a: &AssignmentRecord) -> AssignmentRecord {
     // All fields are listed, so that a new field does not compile before it is considered here.
     let AssignmentRecord {
@@ -123,7 +126,8 @@ pub fn of_check<'a>(state: &'a State, check: &str) -> impl Iterator<Item = &'a A
     ids(state, state.index.by_check.get(check))
 }
 
-/// The checks after `check` that have assignments, in order. Deleted checks are included.
+/// The names of the checks that have assignments, in sorted order, starting after `check`. Deleted
+/// checks are included.
 pub fn checks_after<'a>(
     state: &'a State,
     check: &str,

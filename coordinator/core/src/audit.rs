@@ -14,8 +14,9 @@ use crate::table::{Key, number_key};
 /// Maximum number of records.
 pub const AUDIT_KEPT: usize = 2_000;
 
-/// Limit in bytes for the text before or after a change. Longer reasons and names are cut.
-/// Documents stay below the limit, because only their changed fields are kept (`difference.rs`).
+/// Limit in bytes for each of a record's two texts: the old value and the new value. Longer reasons
+/// and names are cut. Documents stay below the limit, because only their changed fields are kept
+/// (`difference.rs`).
 pub const TEXT_BYTES_KEPT: usize = 8 * 1024;
 
 /// Records a change of the whole cluster that `command` asked for.
@@ -70,8 +71,9 @@ fn push_kept(field: &mut String, text: &str) {
     }
 }
 
-/// The sequence numbers of all records, in groups (shares) that compete for the limit. There is one
-/// share per namespace, and one each for halts, renewals and other cluster-wide records.
+/// The sequence numbers of all audit records, in groups called shares. When the audit log is full,
+/// the largest share loses its oldest record. There is one share per namespace, and one each for
+/// halts, certificate renewals and all other cluster-wide records.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Shares {
     records: BTreeMap<Key, BTreeSet<u64>>,
@@ -104,10 +106,13 @@ impl Shares {
     }
 }
 
-/// The key of a record's share: its namespace, which is empty for the cluster. Halts and renewals
-/// have their own shares, because a user with a role in only one namespace can cause them, and must
-/// not push out other cluster-wide records. Their keys begin with a slash, so they cannot collide
-/// with a namespace.
+/// Returns the key of the share that a record belongs to. The key is the record's namespace, which
+/// is empty for cluster-wide records.
+///
+/// Halts and certificate renewals have their own shares, so that they cannot push other
+/// cluster-wide records out of the audit log. This matters because even a user with a role in only
+/// one namespace can cause a halt or a renewal. The keys of these two shares begin with a slash, so
+/// they cannot collide with a namespace.
 fn share(record: &AuditRecord) -> Key {
     match record.action.as_str() {
         own @ ("halt" | "renew") if record.namespace.is_empty() => Key::from("/") + own,

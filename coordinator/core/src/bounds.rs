@@ -1,16 +1,16 @@
-//! Checks everything that a command brings into the replicated state: the rules for names, and size
-//! limits (rule R12).
+//! Checks the names and sizes of everything that a command brings into the replicated state (rule
+//! R12).
 //!
-//! Each member keeps the whole state in memory and on disk, so the size limit of a message is too
-//! high for a single field. A name, an id or a list that is too long is refused, with the reason.
-//! Text for people (a reason, an error) is cut instead: a halt must never fail because its reason
-//! is too long.
+//! Each member keeps the whole state in memory and on disk, so each field needs a lower limit than
+//! a whole message has. A name, an id or a list that is too long is refused, with the reason. Text
+//! for people (a reason, an error) is cut instead: a halt must never fail because its reason is too
+//! long.
 //!
 //! The leader calls [`fit`] before it proposes a command, which keeps large commands out of the
-//! log. Apply calls `fit_borrowed` with the same limits: the leader may run another build. Names
-//! that a command only looks up have a size limit, but need not be valid: the lookup just fails.
-//! Documents of resources have their limits in the parser (probity-resources), and report rows have
-//! more of them in `rows.rs`.
+//! log. Apply checks the same limits again with `fit_borrowed`, because the leader may run a
+//! different build. A name that a command only looks up has a size limit, but need not be valid:
+//! the lookup just fails. The limits for resource documents are in the parser (probity-resources).
+//! Report rows have further limits in `rows.rs`.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -46,9 +46,10 @@ pub const MEMBERS_MAX: usize = 64;
 pub const UNUSABLE_RECEIVERS_MAX: usize = 100;
 /// Maximum number of roles of a token. It also limits a token's hosts and a certificate's issuers.
 pub const GRANTS_MAX: usize = 64;
-/// The most targets that a probe may have, even if its `max` is higher.
+/// Maximum number of discovered targets of a probe, even if the `max` of its discovery is higher.
 pub const TARGETS_MAX: usize = 10_000;
-/// Maximum number of maintenances in a namespace. Each reported row is compared with those running.
+/// Maximum number of maintenances in a namespace. Each reported row is checked against the active
+/// maintenances.
 pub const NAMESPACE_MAINTENANCES_MAX: usize = 500;
 /// Maximum number of future windows of one maintenance.
 pub const PLANNED_MAX: usize = 16;
@@ -358,7 +359,7 @@ impl FieldChecks {
     }
 }
 
-/// Refuses a command with an invalid new name, or in which a name, an id or a list is too long.
+/// Refuses a command if a new name is invalid, or if a name, an id or a list is too long.
 fn check(command: &Command) -> Result<(), Refused> {
     let mut checks = FieldChecks::default();
     checks
@@ -370,8 +371,9 @@ fn check(command: &Command) -> Result<(), Refused> {
     checks.done()
 }
 
-/// Refuses a hello that is too large. The caller checks each hello before it proposes the join:
-/// many hellos share one command, and one bad hello must not fail them all.
+/// Refuses a prober's hello message if it is too large. The caller checks each hello before it
+/// proposes that the prober joins. Many hellos share one command, and one bad hello must not make
+/// the whole command fail.
 pub fn check_hello(hello: &ProberHello) -> Result<(), Refused> {
     let mut checks = FieldChecks::default();
     checks.hello(hello);
@@ -383,7 +385,7 @@ fn member_texts(member: &mut MemberRecord) -> impl Iterator<Item = &mut String> 
     std::iter::once(&mut member.cannot_issue).chain(errors)
 }
 
-/// Returns the texts for people in a command: the fields that may be cut.
+/// Returns the free-text fields of a command, such as reasons and errors. These fields may be cut.
 fn texts(op: &mut Op) -> Vec<&mut String> {
     match op {
         Op::SetHalt(op) => vec![&mut op.reason],
@@ -481,7 +483,7 @@ pub(crate) fn fit_borrowed(command: &Command) -> Result<Cow<'_, Command>, Refuse
     check(command).map(|()| Cow::Borrowed(command))
 }
 
-/// Cuts a text for people to [`TEXT_BYTES_MAX`] and appends how long it was. Cutting twice changes
+/// Truncates free text to [`TEXT_BYTES_MAX`] and appends its original length. A second call changes
 /// nothing.
 pub fn truncate(text: &mut String) {
     if text.len() > TEXT_BYTES_MAX {

@@ -71,7 +71,8 @@ impl Sizes {
     }
 }
 
-/// The size of a resource: its document, plus for a probe one copy of its options per target.
+/// The size of a resource in bytes, which is the size of its document. For a probe, the size of its
+/// options is added once per listed target. Discovered targets do not count.
 fn bytes(resource: &Resource) -> usize {
     let options = match &resource.spec {
         Some(Spec::Probe(probe)) => {

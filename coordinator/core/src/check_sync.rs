@@ -1,7 +1,8 @@
 //! Creates, changes and removes checks when a probe or its targets change.
 //!
 //! When the probe's options or its interval change, the check gets a new generation of its
-//! schedule. The account of a removed target's check is kept, because the target may come back.
+//! schedule. When a target is removed, its check's account (the counts of its runs) is kept,
+//! because the target may come back.
 
 use std::collections::BTreeSet;
 
@@ -105,8 +106,8 @@ fn remove(state: &mut State, check: &str) {
     probe_alerts::forget(state, check);
 }
 
-/// Keeps the account of a removed target's check, because the target may come back. If the whole
-/// probe is gone, the counts move to the cluster's account instead.
+/// Keeps a check's run counts after its target is removed, because the target may come back. If the
+/// whole probe is gone, the counts are added to the cluster's totals instead.
 fn retire(state: &mut State, record: CheckRecord) {
     if state.resources.get(&resource_key("Probe", &record.namespace, &record.probe)).is_none() {
         record.closed.iter().for_each(|closed| closing::fold_closed(state, closed));

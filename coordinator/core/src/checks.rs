@@ -34,8 +34,8 @@ pub fn records_of_probe<'a>(
     single.into_iter().chain(listed.into_iter().flatten())
 }
 
-/// Returns the namespace and the probe of a check. This also works for the check of a removed
-/// target, because probers still report its older slots.
+/// Returns the namespace and the probe of a check. This also works if the check's target was
+/// removed, because probers may still report earlier slots of that check.
 pub(crate) fn probe_of<'s>(state: &'s State, check: &str) -> Option<(&'s str, &'s str)> {
     let present = state.checks.get(check).map(|c| (&*c.namespace, &*c.probe));
     present.or_else(|| state.retired_checks.get(check).map(|r| (&*r.namespace, &*r.probe)))

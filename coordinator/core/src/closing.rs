@@ -1,5 +1,6 @@
-//! The end of assignments. An ended assignment stays in the state until each of its slots is known.
-//! Then its sums move to the account of its check, or to that of the cluster if the check is gone.
+//! Ends assignments. An ended assignment stays in the state until the outcome of each slot is
+//! known. Then its run counts are added to its check's totals, or to the cluster's totals if the
+//! check is gone.
 
 use std::collections::BTreeMap;
 
@@ -45,7 +46,8 @@ fn remove(state: &mut State, id: u64) -> Option<AssignmentRecord> {
     Some(a)
 }
 
-/// Moves an ended assignment into the closed account of its check, once each slot is known.
+/// Removes an ended assignment once the outcome of each slot is known. Its run counts are added to
+/// its check's totals (the `closed` account).
 pub(crate) fn fold_if_done(state: &mut State, id: u64) {
     let Some(a) = state.assignments.get(&number_key(id)) else { return };
     // The SLO ledgers count planned slots from assignments, so they must first read this one to its
@@ -72,7 +74,7 @@ pub(crate) fn fold_if_done(state: &mut State, id: u64) {
     }
 }
 
-/// Adds to the account of removed checks.
+/// Adds run counts to the cluster's totals for removed checks.
 pub(crate) fn fold_closed(state: &mut State, account: &Account) {
     merge(state.meta_mut().closed.get_or_insert_default(), account);
 }

@@ -20,8 +20,9 @@ use crate::{assign, checks, gameday, number_key};
 /// The share of good runs that are traced, in parts per million.
 pub const TRACE_PPM: u32 = 10_000;
 
-/// Records that a game day began or ended. The assignments of these probes count as changed, so
-/// that their probers start or stop linking their runs to the game day's trace.
+/// Records that a game day began or ended, by marking the assignments of `probes` as changed. The
+/// probers then get these assignments again, and start or stop linking runs to the game day's
+/// trace.
 pub(crate) fn traces_changed(state: &mut State, namespace: &str, probes: &BTreeSet<String>) {
     let pairs: Vec<(String, u64)> = probes
         .iter()

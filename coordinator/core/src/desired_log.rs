@@ -16,10 +16,11 @@ pub const CHANGES_KEPT: usize = 1_024;
 pub(crate) struct Log {
     /// Changes up to this revision are forgotten.
     floor: u64,
-    /// The revision of the newest change for all probers: a new leader, a halt, a game day.
+    /// The revision of the newest change that affects all probers: a new leader, the start or end
+    /// of a halt, or a change of a game day's faults.
     everybody: u64,
     probers: BTreeMap<String, Changes>,
-    /// (revision of its newest change, prober), for each prober.
+    /// One entry per prober: the revision of its newest change, and its name.
     newest: BTreeSet<(u64, String)>,
 }
 
@@ -103,8 +104,8 @@ pub fn touched_since(state: &State, revision: u64) -> Touched {
     )
 }
 
-/// The assignments of a prober that changed since its revision. `None` if the prober has no set yet
-/// (revision 0), or if the changes are not known.
+/// The assignments of a prober that changed since `revision`. `None` if the prober has no desired
+/// set yet (revision 0), or if the changes are not known.
 pub(crate) fn changes(state: &State, prober: &str, revision: u64) -> Option<BTreeSet<u64>> {
     if revision == 0 || revision > state.meta().desired_revision {
         None

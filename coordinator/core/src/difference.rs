@@ -1,8 +1,9 @@
-//! The difference of two documents for the audit: the fields that differ, as two small documents.
+//! Compares two documents for the audit log. The result is two small documents with only the fields
+//! that differ.
 //!
 //! A document is compact JSON, which was produced before the command was proposed. No value is
-//! decoded here (rule R3): the text is cut at the borders of its fields, and the pieces are
-//! compared as bytes. That is linear in the text, and gives the same bytes on every member.
+//! decoded here (rule R3): the text is split at field boundaries, and the fields are compared as
+//! bytes. This takes linear time, and gives the same result on every member.
 
 use std::borrow::Cow;
 
@@ -15,13 +16,15 @@ const DEPTH_MAX: usize = 8;
 const VALUE_BYTES_MAX: usize = 512;
 /// How many bytes of a longer value are shown: enough to recognise the value.
 const VALUE_BYTES_SHOWN: usize = 120;
-/// Approximate size limit for the old and the new side together. Further fields are only counted.
+/// Approximate size limit for a difference: its old and new fields together. Fields that do not fit
+/// are counted, but not shown.
 const BYTES_MAX: usize = 4 * 1024;
 /// Estimated overhead per field, besides its name and value: the punctuation, and the length that
 /// is appended to a shortened value.
 const FIELD_BYTES: usize = 32;
 
-/// Initial capacity of each side's buffer, which is enough for most changes.
+/// Initial capacity of the two buffers for the old and the new fields. It is enough for most
+/// changes.
 const SIDE_BYTES: usize = 384;
 
 /// The names and values of an object, sorted by name. Most objects need no allocation.
@@ -130,7 +133,8 @@ impl Difference {
     }
 }
 
-/// The value to compare with if the other side has none.
+/// Returns the placeholder that `value` is compared with when the other document lacks the field:
+/// `{}` for an object, otherwise `null`.
 fn nothing_like(value: &str) -> &'static str {
     if value.starts_with('{') { "{}" } else { "null" }
 }
@@ -154,8 +158,8 @@ fn shorten<'v>(value: &'v str, room: &mut usize) -> Cow<'v, str> {
     format!("\"{start}... ({} bytes)\"", value.len()).into()
 }
 
-/// Splits the text of a JSON object into names, without quotes, and values. Both stay escaped.
-/// Returns `None` if the text is not an object.
+/// Splits the text of a JSON object into names and values. The quotes around names are removed, but
+/// escape sequences are not decoded. Returns `None` if the text is not an object.
 fn fields(object: &str) -> Option<Fields<'_>> {
     let inner = object.strip_prefix('{')?.strip_suffix('}')?;
     let mut fields = Fields::new();

@@ -21,8 +21,8 @@ use crate::state::{State, resource_key};
 use crate::table::path_key;
 use crate::{audit, check_sync, events};
 
-/// A new set is held if it is smaller than the present one by more than this share, in
-/// percent.
+/// If a new set of targets is smaller than the current set by more than this percentage, it is held
+/// until a person accepts it.
 pub const SHRINK_PERCENT: usize = 30;
 
 /// Returns what is known about a probe's discovered targets.
@@ -80,7 +80,8 @@ pub(crate) fn apply_discovery(state: &mut State, op: &DiscoverTargets) -> Result
     Ok(())
 }
 
-/// Refuses a result that is not for the present spec of a probe, or not a valid set.
+/// Refuses a discovery result if the probe's spec has changed since the query, or if the set of
+/// targets is invalid.
 fn check_result(state: &State, op: &DiscoverTargets) -> Result<(), Refused> {
     let Some((resource, spec)) = with_discovery(state, &op.namespace, &op.probe) else {
         return Err(refused(
@@ -158,7 +159,8 @@ pub fn is_news(state: &State, op: &DiscoverTargets) -> bool {
     known.failing_since_us != 0 || known.note != op.note || other
 }
 
-/// Applies the held set, because a person accepted it.
+/// Makes the held set of discovered targets the probe's targets, because a person accepted that
+/// set.
 pub(crate) fn accept(
     state: &mut State,
     command: &Command,

@@ -47,7 +47,7 @@ pub(crate) enum Fact {
         resolved: bool,
         at_us: i64,
     },
-    /// Slots within the time of a game day got their outcome, or a new one.
+    /// The outcome of some slots arrived late or was changed. These slots may belong to a game day.
     LateSlots(Box<LateSlots>),
 }
 
@@ -81,8 +81,9 @@ pub(crate) fn record(state: &mut State, fact: Fact) {
     state.current.facts.push(fact);
 }
 
-/// Records a fact for slots that were due before the latest start or end of a game day, because
-/// they can change its numbers. This is rare, because most outcomes arrive on time.
+/// Records a `LateSlots` fact if the slots were due before the latest start or end of a game day.
+/// The outcomes of such slots can still change the game day's results. Such slots are rare, because
+/// most outcomes arrive on time.
 pub(crate) fn record_late_slots(state: &mut State, span: &SlotSpan<'_>, became_missed: bool) {
     let SlotSpan { assignment, first_n, count, reason, slower_than } = *span;
     if assign::schedule(assignment).due(first_n) < state.index.game_days_until_us {

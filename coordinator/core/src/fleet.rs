@@ -1,13 +1,14 @@
-//! The fleet: which probers are alive. Heartbeats stay in the leader's memory; only a prober that
-//! joins or falls silent causes a command.
+//! The fleet: which probers are alive. Heartbeats stay in the leader's memory. They cause a command
+//! only when a prober joins, falls silent, or reports a new result of its self-check.
 //!
-//! When a prober falls silent, the same command moves its checks to other suitable probers. Without
-//! a suitable prober the assignment stays open: the silent prober may still run probes (rule R9),
+//! The command that marks a prober as silent also moves its checks to other suitable probers. If
+//! none is suitable, the assignment stays open. The silent prober may still run probes (rule R9),
 //! or report on its return that it was not running. Either way each slot is explained (rule R1).
-//! A prober that returns must stay alive for a while before it gets checks again, longer after each
-//! flap. It gets them at once if no other prober is eligible.
-//! After a restart of the whole fleet no prober waits, and probers that return soon after the first
-//! one keep their assignments.
+//!
+//! A prober that returns must stay alive for a while before it gets checks again. This wait grows
+//! with each flap, and is skipped if no other prober is eligible. After a restart of the whole
+//! fleet, no prober has to wait. Probers that return soon after the first one keep their
+//! assignments.
 
 use std::collections::BTreeSet;
 
@@ -38,8 +39,9 @@ pub const DEPARTED_KEPT: usize = 1_000;
 /// How long to wait before trying again to drop a prober that still has open slots.
 const FORGET_RETRY_US: i64 = 24 * 3_600 * 1_000_000;
 
-/// Applies the changes that became due between `before` and now. Returned probers become eligible.
-/// Silent probers lose the checks that were kept for them, cause an alert, or are forgotten.
+/// Applies the changes to probers that became due between `before` and now. A returned prober
+/// becomes eligible for checks. A silent prober loses its remaining checks, causes an alert, or is
+/// forgotten.
 pub(crate) fn apply_due_changes(state: &mut State, before: i64) {
     let now = state.now();
     let turns = state
@@ -185,7 +187,8 @@ fn next_change_after(state: &State, after: i64) -> Option<i64> {
     state.index.turns.range((after.saturating_add(1), String::new())..).next().map(|(at, _)| *at)
 }
 
-/// Applies joins, departures and reports of self-checks, then places the affected checks once.
+/// Applies a change of the fleet: probers that joined or left, and the results of their
+/// self-checks. Then places the affected checks, once for the whole change.
 pub(crate) fn change(state: &mut State, op: &FleetChange) {
     // A prober that leaves affects its own checks only.
     let mut moved = BTreeSet::new();

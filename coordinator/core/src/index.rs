@@ -22,7 +22,8 @@ use crate::{Key, Record, assign, presence};
 pub(crate) struct Index {
     pub(crate) by_check: BTreeMap<String, BTreeSet<u64>>,
     pub(crate) by_prober: BTreeMap<String, BTreeSet<u64>>,
-    /// Assignments by their next deadline (`assign::next_action_at`). A new row postpones it.
+    /// Assignments by their next deadline (`assign::next_action_at`). A new row postpones the
+    /// deadline of its assignment.
     pub(crate) attention: BTreeSet<(i64, u64)>,
     /// Probers by the times at which their state changes without a command.
     pub(crate) turns: BTreeSet<(i64, String)>,
@@ -36,10 +37,11 @@ pub(crate) struct Index {
     pub(crate) check_alerts_due: BTreeSet<(i64, Key)>,
     /// Number and size of the resources.
     pub(crate) sizes: Sizes,
-    /// Audit records by namespace. Cluster-wide records, halts and renewals have their own groups.
+    /// Audit records, grouped by namespace. Three more groups hold halts, certificate renewals and
+    /// other cluster-wide records.
     pub(crate) audit: Shares,
-    /// The latest start or end of any game day. Only the outcome of a slot that was due before this
-    /// time can require a correction of a game day's numbers.
+    /// The latest start or end time of any game day. A late outcome can change the numbers of a
+    /// game day only if its slot was due before this time.
     pub(crate) game_days_until_us: i64,
     /// The windows of maintenances.
     pub(crate) windows: WindowIndex,
@@ -66,7 +68,8 @@ impl Index {
         self.attention.remove(&(assign::next_action_at(a), a.id));
     }
 
-    /// Whether an assignment is in each index under its present keys.
+    /// Whether all three assignment indexes list this assignment, under its current check, prober
+    /// and deadline.
     pub(crate) fn holds(&self, a: &AssignmentRecord) -> bool {
         let contains = |map: &BTreeMap<String, BTreeSet<u64>>, key: &str| {
             map.get(key).is_some_and(|ids| ids.contains(&a.id))
@@ -82,7 +85,7 @@ impl Index {
         [count(&self.by_check), count(&self.by_prober), self.attention.len()]
     }
 
-    /// Whether the indexes of everything but assignments are equal.
+    /// Whether all indexes are equal to those of `other`, ignoring the assignment indexes.
     pub(crate) fn same_but_assignments(&self, other: &Index) -> bool {
         // Naming every field makes the compiler ask for a decision when a field is added.
         let Index {
@@ -111,8 +114,8 @@ impl Index {
                 )
     }
 
-    /// Records the start or end of a game day. Nothing needs to be removed later: the index has
-    /// only the latest time, and only the oldest game days leave the state.
+    /// Records the start or end time of a game day, if it is the latest so far. Removing a game day
+    /// needs no index update, because only the oldest game days are removed.
     pub(crate) fn add_game_day(&mut self, day: &GameDayRecord) {
         self.game_days_until_us =
             self.game_days_until_us.max(day.started_at_us).max(day.ended_at_us);

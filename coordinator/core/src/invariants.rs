@@ -28,7 +28,7 @@ use crate::{
 pub struct Violation {
     /// The rule: `R1`, `R4`, ...
     pub rule: &'static str,
-    /// The values that break it.
+    /// A description of the values that break the rule.
     pub detail: String,
 }
 
@@ -52,8 +52,9 @@ pub struct Patrol {
     last_round: Vec<(Place, Violation)>,
 }
 
-/// The position of the next step: first all small tables, then the rows of the large tables after a
-/// key. A violation also keeps the position at which it was found.
+/// A position in the patrol's pass over the state. The first step checks all small tables. Each
+/// other variant names a large table, and the key after which the next step continues. Each
+/// violation is also stored with the position at which it was found.
 #[derive(Debug, Default, Clone, PartialEq, Eq, PartialOrd, Ord)]
 enum Place {
     #[default]
@@ -65,7 +66,8 @@ enum Place {
 }
 
 impl Patrol {
-    /// Checks about `rows` more rows. Returns true at the end of a round.
+    /// Checks the next rows of the state. `rows` is their approximate number. Returns true at the
+    /// end of a round.
     pub fn walk(&mut self, state: &State, rows: usize) -> bool {
         let found = &mut self.found;
         self.at = match std::mem::take(&mut self.at) {
@@ -115,8 +117,8 @@ impl Patrol {
         false
     }
 
-    /// Returns the newest violations at each position: those of this round so far, and those of the
-    /// last round at positions that this round has not reached yet.
+    /// Returns the latest known violations: all that this round has found so far, plus the previous
+    /// round's violations in the part of the state that this round has not reached yet.
     pub fn found(&self) -> impl Iterator<Item = &Violation> {
         let not_reached =
             |(place, _): &&(Place, Violation)| self.at == Place::SmallTables || *place > self.at;
@@ -128,8 +130,9 @@ impl Patrol {
     }
 }
 
-/// Calls `look` for the records after the key `after`, until its return values add up to `rows`.
-/// Returns the key of the last visited record, or `None` at the end of the table.
+/// Calls `look` for each record after the key `after`. `look` returns how many rows it checked, and
+/// the visit stops when the total reaches `rows`. Returns the key of the last visited record, or
+/// `None` at the end of the table.
 fn visit_after<R: Record>(
     table: &Table<R>,
     after: Key,
@@ -239,7 +242,8 @@ fn voter(state: &State, v: &VoterRecord, found: &mut Found) {
     found.at_most("details", v.details.len(), votes::DETAILS_KEPT);
 }
 
-/// R1: each check belongs to a probe. Otherwise no change of a probe would ever remove it.
+/// R1: each check belongs to a probe. A check without a probe would stay forever, because a check
+/// is removed only when its probe or the probe's targets change.
 fn check_has_probe(state: &State, c: &CheckRecord, found: &mut Found) {
     let name = CheckName { namespace: &c.namespace, probe: &c.probe, target: &c.target_key };
     found.unless(name.to_string() == c.check, "R1", || {
@@ -276,8 +280,12 @@ fn spools(state: &State, found: &mut Found) {
     }
 }
 
-/// R4 and R5: a fault that ended is not wanted. No fault is wanted after its game day, during a
-/// halt, without an end time, or with a fence above the cluster's.
+/// R4 and R5: a fault may be marked as `wanted` only if all of this holds:
+///
+/// - The fault has not ended, and its game day still runs.
+/// - The cluster is not in a halt.
+/// - The fault has an end time.
+/// - The fault's fence is not above the cluster's fence.
 fn faults(state: &State, found: &mut Found) {
     for fault in state.faults.iter().filter(|f| f.wanted) {
         let id = &fault.id;
@@ -294,7 +302,8 @@ fn faults(state: &State, found: &mut Found) {
     }
 }
 
-/// R4: an alert of a probe belongs to a check that is evaluated. Otherwise it would never resolve.
+/// R4: each alert of a probe belongs to a check whose alerts are still evaluated. Otherwise the
+/// alert would never resolve.
 fn probe_alerts(state: &State, found: &mut Found) {
     for alert in state.alerts.iter() {
         let AlertSource::Probe { probe, target } = AlertSource::parse(&alert.slo) else { continue };
@@ -305,7 +314,7 @@ fn probe_alerts(state: &State, found: &mut Found) {
     }
 }
 
-/// R4: nothing but a hold keeps receivers from hearing of a firing alert, and each hold ends.
+/// R4: only a hold may suppress the notifications of a firing alert, and each hold ends.
 fn held_notifications(state: &State, found: &mut Found) {
     for row in state.outbox.iter().filter(|row| row.suppressed) {
         let Some(episode) = state.episodes.get(&row.episode) else { continue };

@@ -19,7 +19,7 @@ const LANES_MAX: usize = 8;
 const ENTRIES_MAX: usize = 200;
 const SAMPLE_PAUSE_US: i64 = 500_000;
 
-/// Creates the lanes of a game day that starts.
+/// Creates the lanes of a game day when it starts.
 pub(crate) fn open(state: &mut State, plan: &GameDayPlan, probes: impl Iterator<Item = String>) {
     let limit_of = |alert: &str| {
         let (name, rule) = alert.split_once('/')?;

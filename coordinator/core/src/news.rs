@@ -1,7 +1,7 @@
 //! News: what people tell their users about an incident, on the public status page.
 //!
-//! A news item outlives its incident, so each record names its probe. The status page shows only
-//! the news of the probes that its configuration lists.
+//! The status page shows only the news of the probes that its configuration lists. A news item is
+//! kept longer than its incident, so each item stores the name of its probe itself.
 
 use probity_proto::key;
 use probity_proto::v1::*;
@@ -12,8 +12,8 @@ use crate::state::State;
 use crate::table::Record;
 use crate::{audit, slo};
 
-/// How many news items are kept. Beyond that, the publishing namespace loses its oldest item. If it
-/// has none, the oldest item of the cluster is removed.
+/// Maximum number of news items in the cluster. At the limit, a new item replaces the oldest item
+/// of its namespace. If that namespace has no items, the oldest item of the cluster is removed.
 pub const NEWS_KEPT: usize = 1_000;
 /// Maximum number of news items in one namespace.
 pub const NAMESPACE_NEWS_KEPT: usize = 200;
@@ -61,7 +61,8 @@ fn find(state: &State, op: &PublishNews) -> Result<NewsRecord, Refused> {
     })
 }
 
-/// Makes room for a new record, and returns it without its texts.
+/// Returns a new news record, still without headline and text. If a limit on news is reached,
+/// removes an old record to make room.
 fn begin(state: &mut State, op: &PublishNews) -> Result<NewsRecord, Refused> {
     if op.headline.is_empty() {
         let message = "the headline is missing: say what users notice".to_owned();

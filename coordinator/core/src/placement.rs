@@ -17,8 +17,8 @@ use crate::ranking::{
 use crate::state::State;
 use crate::{assign, closing, maintenance, presence, verdict, votes};
 
-/// Explains to an operator why no known prober can ever run a check with this placement. `None` if
-/// some prober could, even if that one is absent now.
+/// Explains to an operator why no known prober can ever run a check with this placement. Returns
+/// `None` if a suitable prober exists, even one that is absent now.
 pub fn explain_unplaceable(state: &State, placement: &Placement) -> Option<String> {
     let all_able = |p: &ProberRecord| {
         placement.needs.is_empty()
@@ -52,7 +52,8 @@ pub fn explain_unplaceable(state: &State, placement: &Placement) -> Option<Strin
     }
 }
 
-/// The alive probers at one moment. Computed once for all checks that a command places.
+/// A snapshot of the probers that are alive. A command computes it once and uses it for all checks
+/// that it places.
 #[derive(Debug, Default)]
 pub(crate) struct Fleet {
     /// Probers that may be given checks.
@@ -128,13 +129,15 @@ pub(crate) fn place(state: &mut State, fleet: &Fleet, check: &str) {
     verdict::update(state, check, state.now(), 0);
 }
 
-/// The probers that should run a check. Also returns their scores if the check got as many probers
-/// as it asks for.
+/// Returns the probers that should run a check. Also returns their scores if the check got as many
+/// probers as it asks for.
 ///
-/// The candidates are the eligible probers, and absent ones that still keep their checks. If none
-/// is suitable, returned probers that still have to wait are used. If none of these is suitable
-/// either, the check stays with its absent probers: they may still be running it (rule R9), or will
-/// report that they were not running.
+/// The first of these groups that has a suitable prober is used:
+///
+/// 1. The eligible probers, together with absent probers that still keep their checks.
+/// 2. Probers that have returned and are still in their waiting period.
+/// 3. The absent probers that the check is assigned to. They may still be running it (rule R9), or
+///    will report that they were not running.
 fn choose_probers(
     state: &State,
     fleet: &Fleet,
@@ -162,19 +165,20 @@ fn choose_probers(
     }
 }
 
-/// The cached scores, for lookups in the order of check names. This avoids one search per check.
+/// A cursor over the cached placement scores of all checks. The caller looks up checks in the order
+/// of their names, which avoids one search per check.
 pub(crate) struct ScoreCursor<'a>(
     std::iter::Peekable<std::collections::btree_map::Range<'a, String, CachedScores>>,
 );
 
-/// Starts at the first check after `check`.
+/// Returns a cursor over the cached scores that starts at the first check after `check`.
 pub(crate) fn scores_after<'a>(state: &'a State, check: &str) -> ScoreCursor<'a> {
     ScoreCursor(state.placed.range::<str, _>((Bound::Excluded(check), Bound::Unbounded)).peekable())
 }
 
 impl ScoreCursor<'_> {
-    /// Whether placement might choose one of the newcomers for a check. If not, the check can be
-    /// skipped. Otherwise the caller must place it again to find out.
+    /// Whether placement might choose one of the new probers (`newcomers`) for a check. If false,
+    /// the caller can skip the check. If true, the caller must place the check again.
     pub(crate) fn may_want(&mut self, check: &str, newcomers: &[&Candidate]) -> bool {
         while self.0.next_if(|(other, _)| other.as_str() < check).is_some() {}
         let numbers = self.0.next_if(|(other, _)| *other == check);

@@ -1,5 +1,6 @@
-//! The records of probers: whether a prober is alive, and when that changes without a command.
-//! [`crate::fleet`] acts on these changes.
+//! Stores the records of probers, and tells whether a prober may get or keep checks. Also computes
+//! the deadlines at which a prober's status changes without a command. [`crate::fleet`] acts on
+//! these deadlines.
 
 use probity_proto::v1::ProberRecord;
 
@@ -10,8 +11,8 @@ pub(crate) const SILENT_ALERT_AFTER_US: i64 = 600 * 1_000_000;
 /// How long a prober must be silent before its record is dropped, if all its slots are accounted
 /// for. Short-lived probers therefore leave no records behind.
 pub(crate) const FORGET_AFTER_US: i64 = 7 * 24 * 3_600 * 1_000_000;
-/// A value of `kept_until_us` without an end: while no prober is alive, all absent probers keep
-/// their checks.
+/// The value of `kept_until_us` that lets an absent prober keep its checks without a deadline. All
+/// probers get this value while no prober is alive.
 pub(crate) const UNTIL_ANY_RETURNS: i64 = i64::MAX;
 
 /// Whether the prober may be given checks at `now`.

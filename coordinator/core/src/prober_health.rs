@@ -3,12 +3,14 @@
 //!
 //! A prober is sick while its own self-check fails. It is also sick while most of its checks fail
 //! on this prober alone. Only checks with at least three probers are compared. A single failing
-//! check suggests a broken path to that target, not a sick prober. If all probers of a zone fail
-//! alike, the path of the zone is broken. Users in that zone notice it too, so these runs count.
-//! From the onset of the sickness, runs become missed(prober_sick) (rule R10). This includes runs
-//! that were counted before the sickness was noticed, if they are still among the recent outcomes
-//! that each vote keeps. A sick prober keeps its checks, because otherwise its recovery could not
-//! be noticed.
+//! check suggests a broken path to that target, not a sick prober. If all probers of a zone fail in
+//! the same way, the zone's network path is broken. Users in that zone see the failures too, so
+//! these probers are not sick and their runs count.
+//!
+//! From the start of the sickness (its onset), runs count as missed(prober_sick) (rule R10). Runs
+//! that were counted before the sickness was noticed are corrected too, if they are still among the
+//! recent outcomes stored with the prober's vote. A sick prober keeps its checks, because otherwise
+//! its recovery could not be noticed.
 
 use std::collections::BTreeSet;
 
@@ -20,10 +22,11 @@ use crate::assign::SlotSpan;
 use crate::state::State;
 use crate::{assign, events, facts, history, pair_key, presence, probe_alerts, slo, verdict};
 
-/// Minimum number of checks that must fail only on one prober before it counts as sick. A single
-/// failing check could be a broken path.
+/// The comparison with other probers finds a prober sick only if at least this many checks fail on
+/// that prober alone. A single failing check could mean a broken path to one target.
 const ALONE_MIN: usize = 2;
-/// How many other probers must have a vote on a check before it is compared.
+/// A prober's vote on a check is compared with the other votes only if at least this many other
+/// probers have a vote.
 const OTHERS_MIN: usize = 2;
 
 /// The start and end of the prober's newest sickness. The end is `i64::MAX` while the prober is
@@ -53,10 +56,10 @@ pub(crate) fn on_self_check(state: &mut State, op: &ProberSickness) {
 struct Compared {
     /// Checks on which enough other probers have a vote.
     comparable: usize,
-    /// Comparable checks that are down here and up elsewhere.
+    /// The number of comparable checks that are down on this prober and up on most others.
     down_alone: usize,
-    /// When each check that is up elsewhere began to fail here, including those with too few
-    /// failures for a vote.
+    /// One entry for each check that fails on this prober and is up elsewhere: the time at which
+    /// its failures began. Includes checks that have not failed often enough for a down vote.
     failing_since: Vec<i64>,
     /// The longest interval of the checks in `failing_since`.
     interval_us: i64,
@@ -67,14 +70,16 @@ impl Compared {
         self.down_alone >= ALONE_MIN && 2 * self.down_alone > self.comparable
     }
 
-    /// Whether the prober agrees with the others again. The limit is lower than in
-    /// `most_fail_alone`, so that the state does not flap.
+    /// Whether the prober agrees with the others again: at most a quarter of the comparable checks
+    /// are down on this prober alone. This limit is lower than the one in `most_fail_alone`, so
+    /// that the prober does not flap between sick and healthy.
     fn has_recovered(&self) -> bool {
         4 * self.down_alone <= self.comparable
     }
 
-    /// When the sickness began. Finds the time by which most checks were failing, and returns the
-    /// first failure that began at most one interval before that time.
+    /// Estimates when the sickness began. First finds the time by which most checks were failing.
+    /// Then looks back one interval from that time, and returns when the earliest failure in that
+    /// span began.
     fn onset(&self) -> i64 {
         let mut since = self.failing_since.clone();
         since.sort_unstable();
@@ -118,8 +123,9 @@ fn compare_votes(state: &State, prober: &str) -> Compared {
     found
 }
 
-/// Compares suspects with the other probers again, after votes on the checks in `turned` changed. A
-/// suspect votes down on one of these checks, or is already sick because it fails alone.
+/// Compares suspect probers with the others again, after votes on the checks in `turned` changed. A
+/// prober is a suspect if it votes down on one of these checks. It is also a suspect if an earlier
+/// comparison found it sick.
 pub(crate) fn compare_suspects(state: &mut State, turned: &BTreeSet<String>) {
     if turned.is_empty() {
         return;
@@ -155,8 +161,9 @@ pub(crate) fn compare_suspects(state: &mut State, turned: &BTreeSet<String>) {
     }
 }
 
-/// Whether the prober's zone has other probers, and each of them also fails on most checks while
-/// these are up elsewhere.
+/// Whether the other probers in this prober's zone also fail on most checks, while those checks are
+/// up elsewhere. Ignores probers that are silent, fail their self-check, or have no comparable
+/// check. False if no other prober remains, or if this prober has no zone.
 fn whole_zone_fails(state: &State, prober: &ProberRecord) -> bool {
     let zone = prober.labels.get("zone");
     let others = state.probers.iter().filter(|p| {
@@ -167,8 +174,9 @@ fn whole_zone_fails(state: &State, prober: &ProberRecord) -> bool {
     zone.is_some() && compared.peek().is_some() && compared.all(|c| c.most_fail_alone())
 }
 
-/// Stores a prober whose reasons to be sick changed. When it became sick or recovered, this also
-/// records the event, updates the alert and corrects counts and verdicts.
+/// Stores a prober's record after its self-check, or the comparison with other probers, gave a new
+/// result. If the prober became sick or recovered, this also records the event, updates the alert
+/// and corrects counts and verdicts.
 fn update_sickness(state: &mut State, mut prober: ProberRecord, since_us: i64, reason: String) {
     let now = state.now();
     let (was, is) = (prober.sick, prober.self_sick || prober.lonely);
@@ -210,7 +218,8 @@ fn update_sickness(state: &mut State, mut prober: ProberRecord, since_us: i64, r
     }
 }
 
-/// Changes the runs that were counted since the onset to missed(prober_sick).
+/// Recounts one prober's runs of a check as missed(prober_sick), from the start of the prober's
+/// sickness (`onset`).
 fn recount_since_onset(state: &mut State, check: &str, prober: &str, onset: i64) {
     let open =
         assign::of_check(state, check).find(|a| a.until_us == 0 && a.prober == prober).cloned();
@@ -240,8 +249,8 @@ fn recount_since_onset(state: &mut State, check: &str, prober: &str, onset: i64)
     }
 }
 
-/// Recounts up to `count` runs with this reason as missed(prober_sick), and returns their number.
-/// It is lower than `count` if some of the outcomes belong to an earlier assignment.
+/// Recounts up to `count` runs with this reason as missed(prober_sick). Returns how many runs were
+/// recounted. That is fewer than `count` if some of the runs belong to an earlier assignment.
 fn move_to_sick(a: &mut AssignmentRecord, reason: Reason, count: u64) -> u64 {
     let moved = match reason.class() {
         Class::Good => {

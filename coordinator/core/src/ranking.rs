@@ -1,6 +1,6 @@
-//! Ranking: which probers match a check best. It uses rendezvous hashing with a spread over zones,
-//! in integers, so that every replica computes the same result. A prober that joins or leaves moves
-//! only its own share of the checks.
+//! Ranking: which probers match a check best. The ranking uses rendezvous hashing, and spreads the
+//! probers of a check over zones. It uses only integers, so that every replica computes the same
+//! result. A prober that joins or leaves moves only its own share of the checks.
 //!
 //! [`crate::placement`] applies the ranking to the present fleet.
 
@@ -27,8 +27,8 @@ fn hash(name: &str) -> u64 {
     hasher.finish()
 }
 
-/// The finaliser of splitmix64 (Steele, Lea, Flood: Fast splittable pseudorandom number generators,
-/// 2014), applied to both hashes.
+/// Mixes the hashes of a check and a prober into one score. Uses the finaliser of splitmix64
+/// (Steele, Lea, Flood: Fast splittable pseudorandom number generators, 2014).
 fn mix(check: u64, prober: u64) -> u64 {
     let mut x = check ^ prober.rotate_left(32);
     x = (x ^ x >> 30).wrapping_mul(0xbf58_476d_1ce4_e5b9);
@@ -45,11 +45,11 @@ pub(crate) fn prober_count(placement: &Placement) -> usize {
     }
 }
 
-/// The capability for HTTP/3. Checks must require it, because a prober that does not know HTTP/3
-/// would probe over TCP and report success.
+/// The capability for HTTP/3. An HTTP/3 check must require it, because a prober that does not know
+/// HTTP/3 would probe over TCP and report success.
 const HTTP3: &str = "probe/http3";
-/// Capabilities that a check may require. An option needs an entry only if an older prober would
-/// silently ignore it instead of rejecting the check.
+/// Capabilities that a check may require. A probe option needs a capability here only if an older
+/// prober would silently ignore the option instead of rejecting the check.
 const NEEDED: [&str; 1] = [HTTP3];
 
 /// The capabilities that a prober must have to run a check.
@@ -130,7 +130,8 @@ pub(crate) fn choose<'a>(
     choose_ranked(check, placement, candidates).into_iter().map(|r| r.name.to_owned()).collect()
 }
 
-/// Takes the best prober of every zone first, then the second best of every zone, and so on.
+/// Chooses the probers for `check`, and returns them with their zones and scores. Takes the best
+/// prober of every zone first, then the second best of every zone, and so on.
 pub(crate) fn choose_ranked<'a>(
     check: &str,
     placement: &Placement,
@@ -180,8 +181,9 @@ pub(crate) fn selects(placement: &Placement, labels: &BTreeMap<String, String>) 
         .is_none_or(|s| s.match_labels.iter().all(|(k, v)| labels.get(k) == Some(v)))
 }
 
-/// The scores of a check's present probers, for a quick comparison with a new prober. They are
-/// derived and never stored. If they are missing, the check is placed again from scratch.
+/// The scores of a check's present probers, for a quick comparison with a new prober. The scores
+/// are a cache in memory and are never stored. A check without cached scores is placed again from
+/// scratch.
 #[derive(Debug, Clone)]
 pub(crate) struct CachedScores {
     hash: u64,
@@ -191,7 +193,8 @@ pub(crate) struct CachedScores {
 }
 
 impl CachedScores {
-    /// `chosen` has the zone and the score of each prober that runs the check.
+    /// Creates the cached scores of a check. `chosen` has the zone and the score of each prober
+    /// that runs the check.
     pub(crate) fn new(check: &str, placement: Placement, chosen: Vec<(u64, u64)>) -> CachedScores {
         CachedScores { hash: hash(check), placement, chosen }
     }
@@ -309,8 +312,8 @@ mod tests {
     }
 
     proptest::proptest! {
-        /// A newcomer is wanted according to the cached scores exactly if a placement over the
-        /// whole fleet chooses it.
+        /// The cached scores accept a new prober if and only if a placement over the whole fleet
+        /// chooses it.
         #[test]
         fn cached_scores_agree_with_full_placement(
             zones in proptest::collection::vec(0..4usize, 3..16),

@@ -1,9 +1,9 @@
 //! The placement pass: moves checks in batches after a large change of the fleet.
 //!
 //! One such change can move many thousand checks, and one raft step can contain hundreds of
-//! commands. The command that starts a pass therefore places a limited number of checks. The ticks
-//! after it go once through all other checks, so that no step delays the other members for too
-//! long.
+//! commands. The command that starts a pass therefore places a limited number of checks. The
+//! following tick commands work through all other checks, one batch each. So no raft step delays
+//! the other members for too long.
 //!
 //! Architecture invariant: a command's progress through the pass depends on the replicated state
 //! alone. The scores in `state.placed` exist on some replicas only. They save work and never change
@@ -24,11 +24,11 @@ const PLACED_PER_COMMAND: usize = 1_000;
 /// Maximum number of checks that one command examines. A replica without cached scores has to place
 /// each check that it examines.
 const EXAMINED_PER_COMMAND: usize = 2_000;
-/// With more newcomers than this, every check is placed again. Comparing each check with each
-/// newcomer would cost more.
+/// Maximum number of new probers that are compared with each check. With more, every check is
+/// placed again, which costs less than the comparisons.
 const COMPARED_NEWCOMERS_MAX: usize = 16;
-/// Every check is also placed again when more than 1/8 of the probers are new, because a new
-/// prober is then a better match for most checks.
+/// If more than one in this many probers is new, every check is placed again. With so many new
+/// probers, most checks have a better match among them.
 const PLACE_ALL_SHARE: usize = 8;
 
 /// Places a check and updates its verdict. If this command has reached its limit of placements,
@@ -48,7 +48,8 @@ pub(crate) fn place_or_defer(state: &mut State, fleet: &Fleet, check: &str) {
     }
 }
 
-/// Compares all checks with new probers, because a new prober can be a better match for any check.
+/// Adds new probers to the placement pass. The pass compares them with the present probers of every
+/// check, because a new prober can be a better match for any check.
 pub(crate) fn compare_newcomers(state: &mut State, newcomers: Vec<String>) {
     extend_pass(state, |pass| {
         pass.newcomers.extend(newcomers);

@@ -14,8 +14,8 @@ const KEPT_US: i64 = 15 * 60 * 1_000_000;
 /// How many results are remembered. If there are more, the oldest are forgotten first.
 pub(crate) const REQUESTS_KEPT: usize = 20_000;
 
-/// The key contains the actor, so two people may use the same request id. Otherwise one of them
-/// could store a result that the other gets as an answer.
+/// Returns the key of a stored result. The key contains the actor, so two people may use the same
+/// request id. Otherwise one of them could store a result that the other gets as an answer.
 fn key_of(actor: &str, id: &str) -> Key {
     pair_key(actor, id)
 }

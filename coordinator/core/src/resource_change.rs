@@ -1,5 +1,5 @@
-//! A change of resources that is checked before it is applied, and the resources as they would be
-//! after it.
+//! A change of resources, in the form that is validated before it is applied. Also provides a view
+//! of the resources as they would be after the change.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -17,7 +17,7 @@ use crate::table::Key;
 pub struct AdmissionProblem {
     /// The resource.
     pub key: ResourceKey,
-    /// Path in its document.
+    /// The path of the field with the problem, in the resource's document.
     pub path: String,
     /// What is wrong.
     pub message: String,
@@ -54,20 +54,21 @@ impl<'a> Change<'a> {
         self.deletes.push(key);
     }
 
-    /// Keeps the first `first` deletions, and drops the others.
+    /// Truncates the list of deletions to `first` entries.
     pub fn deletes_only(&mut self, first: usize) {
         self.deletes.truncate(first);
         self.deleted.retain(|_, i| *i < first);
     }
 
-    /// Whether the remaining resources must be checked too, because the change deletes or alters
-    /// something that they may refer to.
+    /// Whether resources outside the change must be validated too. They can refer to a resource
+    /// that the change deletes, or to a burn-rate policy that it creates or replaces.
     pub fn concerns_others(&self) -> bool {
         !self.deletes.is_empty() || self.puts.iter().any(|r| r.kind == "BurnRatePolicy")
     }
 
-    /// Whether the change can keep alerts of the remaining SLOs from reaching a receiver. Creating
-    /// or replacing a receiver cannot, so it needs no scan of all other resources.
+    /// Whether the change could stop the alerts of other SLOs or probes from reaching a receiver.
+    /// Creating or replacing a receiver cannot do that, so such a change needs no scan of all other
+    /// resources.
     pub fn reroutes(&self) -> bool {
         self.deletes.iter().any(|key| matches!(key.kind.as_str(), "Route" | "Receiver"))
             || self.puts.iter().any(|r| r.kind == "Route")
@@ -138,8 +139,9 @@ impl<'a> After<'a> {
         put.chain(stays)
     }
 
-    /// Whether there is a probe with this name that has alerts, and no SLO with the same name. A
-    /// probe that the change deletes counts too, so that its deletion is reported.
+    /// Whether `name` is a probe with alerts, and is not also the name of an SLO. A probe that the
+    /// change deletes counts too, so that a scenario that uses its alerts gets an error about the
+    /// missing probe.
     pub(crate) fn has_alerts(&self, namespace: &str, name: &str) -> bool {
         let deleted = self.state.resources.get(&resource_key("Probe", namespace, name));
         let probe = self.get("Probe", namespace, name).or(deleted);

@@ -1,6 +1,6 @@
-//! Applies changes of resources. The resources were validated and converted to specs before, so
-//! they are taken as they are. A change is rejected only if it conflicts with a concurrent one, or
-//! exceeds a limit.
+//! Applies changes of resources. The resources are already validated and converted to specs, so
+//! this module does not validate them again. A change is rejected only if it conflicts with a
+//! concurrent change, or exceeds a limit.
 
 use std::collections::BTreeSet;
 
@@ -126,8 +126,9 @@ fn put(
     ResourceChange { key: Some(key), action: action.to_owned(), generation }
 }
 
-/// Notes the probe whose checks depend on a resource: the probe itself, or the probe that an SLO
-/// sets a threshold for.
+/// Finds the probe whose checks depend on `resource`, and adds it to `probes`. If `resource` is a
+/// probe, that probe is added. If it is an SLO, the SLO's probe is added, because an SLO can set a
+/// duration threshold for the checks.
 fn note_probe(resource: &Resource, probes: &mut BTreeSet<(String, String)>) {
     match &resource.spec {
         Some(Spec::Probe(_)) => probes.insert((resource.namespace.clone(), resource.name.clone())),

@@ -1,12 +1,14 @@
 //! Turns the state of a backup into the first state of a new cluster.
 //!
 //! The backup does not show what the old cluster did later, so nothing counts as still running.
-//! Faults end with an unknown undo (their leases end them on the hosts), game days are aborted, and
-//! the new cluster starts halted.
+//! Faults are recorded as ended, and whether they were undone is recorded as unknown. On the hosts,
+//! they end when their leases expire. Game days are aborted, and the new cluster starts halted.
+//!
 //! Probers see a new cluster id. They drop the assignments, rows and fences of the old cluster and
 //! start a new spool. Runs that were reported after the backup become missed(prober_lost).
-//! Numbers that receivers may have seen, such as episode numbers, jump ahead, so that no number is
-//! used twice.
+//!
+//! Receivers may have seen numbers that the old cluster issued after the backup, such as episode
+//! numbers. These counters jump ahead, so that no number is used twice.
 
 use probity_proto::v1::*;
 
@@ -14,10 +16,12 @@ use crate::refusal::refused;
 use crate::state::State;
 use crate::{audit, events, gameday};
 
-/// How far log indexes, and so fences and revisions, jump ahead of the backup. The jump must be
-/// larger than the old cluster's progress after the backup, so that no number is used twice.
+/// How far the log index of a restored cluster jumps ahead of the backup. Fences and revisions jump
+/// with it. The jump must be larger than the old cluster's progress after the backup, so that no
+/// number is used twice.
 pub const INDEX_JUMP: u64 = 1_000_000_000;
-/// How far the numbers of alert episodes jump ahead of the backup, for the same reason.
+/// How far the numbers of alert episodes jump ahead of the backup, so that no number of the old
+/// cluster is used again.
 const EPISODE_JUMP: u64 = 1_000_000;
 
 /// Turns the state of a backup, taken at log index `index`, into the first state of cluster

@@ -17,10 +17,10 @@ use crate::facts::{self, Fact, Moment};
 use crate::state::State;
 use crate::{assign, closing, history, lanes, number_key, probe_alerts, prober_health, slo, votes};
 
-/// A row with more slots is invalid.
+/// Maximum number of slots in a valid row.
 const ROW_SLOTS_MAX: u64 = 1_000_000;
-/// A row with more entries in `outcomes` is invalid. Each entry covers consecutive slots with the
-/// same outcome.
+/// Maximum number of entries in the `outcomes` of a valid row. Each entry covers consecutive slots
+/// with the same outcome.
 const ROW_RUNS_MAX: usize = 10_000;
 /// Maximum number of run details in one row.
 const DETAILS_MAX: usize = 16;
@@ -29,12 +29,12 @@ const DETAIL_BYTES_MAX: usize = 4_096;
 /// How many old spool ids of a prober are kept, so that rows of an old spool are never counted as
 /// new ones.
 pub const RETIRED_SPOOLS_KEPT: usize = 8;
-/// Longer durations and clock errors are invalid.
+/// The largest valid run duration or clock error.
 pub(crate) const LONGEST_US: u64 = 24 * 3_600 * 1_000_000;
 /// How far a prober's clock may run ahead of log time.
 pub(crate) const AHEAD_US: i64 = 10 * 1_000_000;
 
-/// Why a row is invalid, judged without the state.
+/// Returns why a row is invalid, or `None`. Checks only the row itself, not the state.
 pub fn malformed(row: &ReportRow) -> Option<&'static str> {
     let slots = slots(row);
     let Some(end) = row.first_n.checked_add(slots) else { return Some("slot numbers overflow") };
@@ -59,11 +59,12 @@ fn slots(row: &ReportRow) -> u64 {
     row.outcomes.iter().map(|o| u64::from(o.count)).sum()
 }
 
-/// Returns the last row that was accepted from a spool, for the answer to a prober's hello. If the
-/// prober's store cannot continue after that row, the store is outdated, such as a restored backup.
+/// Returns the sequence number of the last row accepted from a spool, for the answer to a prober's
+/// hello. If the prober's store cannot continue after that row, the store is outdated, for example
+/// because it was restored from a backup.
 ///
-/// A spool that was replaced by a newer one gets `u64::MAX`: its rows are never accepted again, so
-/// the prober must begin a new one.
+/// Returns `u64::MAX` for a spool that was replaced by a newer one. Its rows are never accepted
+/// again, so the prober must begin a new spool.
 pub fn position(state: &State, prober: &str, spool_id: &str) -> RowsAck {
     let sequence = match state.probers.get(prober) {
         Some(known) if known.spool_id == spool_id => known.last_sequence,
@@ -82,7 +83,8 @@ pub(crate) fn accept(state: &mut State, rows: &[ReportRow]) {
     }
 }
 
-/// Whether a row is the next one of its prober's spool (rule R2). If so, its number is stored.
+/// Whether a row is the next one of its prober's spool (rule R2). If so, stores the row's sequence
+/// number as the last one accepted.
 fn next_in_order(state: &mut State, row: &ReportRow) -> bool {
     let Some(known) = state.probers.get(&row.prober) else { return false };
     let same = known.spool_id == row.spool_id;
@@ -144,7 +146,8 @@ fn count_row(state: &mut State, row: &ReportRow) -> bool {
     true
 }
 
-/// Counts the runs of a row whose assignment is gone or never existed: they are extra runs.
+/// Counts the runs of a row as extra (unplanned) runs, because the row's assignment is gone or
+/// never existed.
 fn count_unassigned(state: &mut State, row: &ReportRow) {
     let runs = row.outcomes.iter().map(|o| runs(o.reason(), u64::from(o.count))).sum::<u64>();
     if runs > 0 {
@@ -156,7 +159,8 @@ fn good_runs(state: &State, assignment: u64) -> u64 {
     state.assignments.get(&number_key(assignment)).map_or(0, |a| a.good)
 }
 
-/// The number of runs in `count` slots. A missed slot had no run, so it cannot be an extra run.
+/// The number of runs in `count` slots with this reason: 0 if the slots were missed, and otherwise
+/// `count`.
 fn runs(reason: Reason, count: u64) -> u64 {
     if reason.class() == Class::Missed { 0 } else { count }
 }
@@ -216,7 +220,7 @@ pub(crate) fn count_missed(
 struct Outcome<'a> {
     reason: Reason,
     slower_than: u32,
-    /// The row that reported it. Missed slots can have none.
+    /// The row that reported the outcome. Can be `None` for missed slots.
     row: Option<&'a ReportRow>,
 }
 
@@ -242,8 +246,9 @@ fn count_slots(state: &mut State, a: &AssignmentRecord, slots: Range<u64>, outco
     count_as(state, a, start_of(sick.end)..slots.end, outcome.reason, outcome);
 }
 
-/// Adds slots to every account that they belong to. `reason` is what the accounts count. It differs
-/// from the reported one while the prober is sick.
+/// Adds slots to the counts of their assignment, the SLO ledgers, the history and all other
+/// counters. The slots are counted under `reason`, which differs from the reason in `reported`
+/// while the prober is sick.
 fn count_as(
     state: &mut State,
     a: &AssignmentRecord,

@@ -1,6 +1,6 @@
-//! Cuts a text for people that is too long for the replicated state.
+//! Truncates human-readable text that is too long for the replicated state.
 
-/// Room for the note that a text was cut, and how long it was.
+/// Bytes reserved for the note that ends a truncated text and gives its original length.
 const CUT_MARK_BYTES: usize = 40;
 
 /// Returns at most `max` bytes of a text: its beginning, and a note of how long it was.

@@ -39,7 +39,8 @@ pub(crate) struct CurrentCommand {
     pub(crate) turned: BTreeSet<String>,
     /// Events of this command that running game days need to know.
     pub(crate) facts: Vec<Fact>,
-    /// Prefixes of the ids of episodes whose notifications may now be held back, or released.
+    /// Selects the episodes whose holds must be evaluated again. Each entry is a prefix of episode
+    /// ids.
     pub(crate) held_alerts: BTreeSet<String>,
 }
 
@@ -65,8 +66,8 @@ macro_rules! state {
             /// New segments of the history, until the replica takes them. They are not replicated.
             pub(crate) sealed: Vec<SegmentData>,
             hash: u64,
-            /// The amount to add to `hash` for the tables that the current round of writing has
-            /// finished.
+            /// How much the tables written so far in the current round of writing change the state
+            /// hash. This sum is added to `hash` when the round ends.
             round_sum: u64,
         }
 
@@ -82,17 +83,19 @@ macro_rules! state {
         })*
 
         impl State {
-            /// Begins a round of writing. It covers every row if `all` is set, and otherwise the
-            /// rows that changed since the last round began. [`State::drain`] then returns the rows
-            /// as of now, in pieces. The previous round must have been drained completely.
+            /// Begins a round of writing the state to disk. The round covers every row if `all` is
+            /// set, and otherwise the rows that changed since the last round began.
+            /// [`State::drain`] then returns these rows in batches, with the values that they have
+            /// now. The previous round must have been drained completely.
             pub fn freeze(&mut self, all: bool) {
                 $(self.$field.freeze(all);)*
                 self.round_sum = 0;
             }
 
-            /// Returns the next piece of the round, of about `bytes`, and whether it is the last
-            /// one. Tables come in order. A round of all rows is sorted by key, except for rows
-            /// that changed after the freeze. The last piece brings [`State::hash`] up to date.
+            /// Returns the next batch of rows in the current round of writing, and whether it is
+            /// the last batch. A batch has a size of about `bytes`. Tables come in order. A round
+            /// of all rows is sorted by key, except for rows that changed after the freeze. The
+            /// last batch brings [`State::hash`] up to date.
             pub fn drain(&mut self, bytes: usize) -> (Vec<Change>, bool) {
                 let (mut left, mut out) = (bytes, Vec::new());
                 $(match self.$field.drain(&mut left, &mut out) {
@@ -103,7 +106,7 @@ macro_rules! state {
                 (out, true)
             }
 
-            /// All changes since the last round, in one piece.
+            /// Returns all changes since the last round of writing, in one batch.
             pub fn take_changes(&mut self) -> Vec<Change> {
                 self.freeze(false);
                 self.drain(usize::MAX).0
@@ -159,7 +162,7 @@ state! {
     resources: Resource = 3, key |r| resource_key(&r.kind, &r.namespace, &r.name);
     /// The probers.
     probers: ProberRecord = 4, key |r| Key::from(&r.name);
-    /// One per target of a probe.
+    /// The checks: one for each target of a probe.
     checks: CheckRecord = 5, key |r| Key::from(&r.check);
     /// One prober's vote on a check, and its newest runs.
     voters: VoterRecord = 6, key |r| pair_key(&r.check, &r.prober);
@@ -167,11 +170,12 @@ state! {
     assignments: AssignmentRecord = 7, key |r| number_key(r.id);
     /// Integer counts behind each SLO.
     ledgers: LedgerRecord = 8, key |r| path_key([&r.namespace, &r.slo]);
-    /// One per SLO and rule.
+    /// The alerts: one for each rule of an SLO or a check, and one for each open ticket about a
+    /// prober or about held targets.
     alerts: AlertRecord = 9, key |r| path_key([&r.namespace, &r.slo, &r.rule]);
     /// Firings of alerts. Only the newest are kept.
     episodes: EpisodeRecord = 10, key |r| Key::from(&r.id);
-    /// The desired state of each episode at each receiver.
+    /// The notifications that receivers should get: one row for each episode and receiver.
     outbox: OutboxRecord = 11, key |r| pair_key(&r.episode, &r.receiver);
     /// Runs of scenarios. Only the newest are kept.
     game_days: GameDayRecord = 12,
@@ -200,7 +204,8 @@ state! {
     news: NewsRecord = 99, key |r| path_key([r.namespace.as_str(), &number_key(r.number)]);
     /// The windows of maintenances. A window stays here for some time after it has ended.
     maintenance_windows: MaintenanceWindowRecord = 95, key |r| crate::maintenance::index::key_of(r);
-    /// At most one row: the moves of checks that are still to be done after a change of the fleet.
+    /// The unfinished placement pass, which moves checks after a change of the fleet. At most one
+    /// row.
     passes: PlacementPassRecord = 72, key |_| Key::default();
     /// The data behind the alerts of a check. Checks without alerts have none.
     check_alerts: CheckAlertsRecord = 90, key |r| Key::from(&r.check);

@@ -4,12 +4,12 @@
 //! the hashes of all rows. So updating it costs time only for the changed rows, and the order of
 //! changes does not matter.
 //!
-//! A large table is written in pieces while it continues to change. Such a *round of writing*
-//! begins with a *freeze*, which fixes the moment that the round describes. If a row is about to
-//! change before the round has reached it, its old value is encoded first. So the pieces together
-//! are the rows as of the freeze, and no single step has to encode the whole table.
+//! A large table is written in batches while it continues to change. Such a *round of writing*
+//! begins with a *freeze*, which sets the point in time that the round captures. If a row is about
+//! to change before the round has reached it, its old value is encoded first. So the batches
+//! together hold the rows as of the freeze, and no single step has to encode the whole table.
 //!
-//! The pieces are needed because writing a table of 200,000 checks at once took longer than an
+//! The batches are needed because writing a table of 200,000 checks at once took longer than an
 //! election.
 
 mod row_map;
@@ -72,8 +72,8 @@ fn join<const N: usize>(parts: [&str; N], separator: char) -> Key {
     joined
 }
 
-/// The change of a row between two freezes: its value at the second one, or `None` if it was
-/// removed.
+/// A row that changed between two rounds of writing. `value` is the row's value at the start of the
+/// later round, or `None` if the row was removed.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Change {
     /// [`Record::TABLE`].
@@ -89,10 +89,11 @@ struct Row<R> {
     record: R,
     /// The row's contribution to the state hash when it was last encoded; 0 before the first time.
     hash: u64,
-    /// The round of its last change; 0 if it has not changed since it was loaded.
+    /// The round of writing that the row's last change belongs to. 0 if the row has not changed
+    /// since it was loaded.
     changed: u32,
-    /// The last round for which it was encoded. A new row starts with the previous round, so that a
-    /// round in progress skips it.
+    /// The last round of writing for which the row was encoded. For a new row, this starts as the
+    /// number of the previous round, so that a round in progress skips the row.
     written: u32,
 }
 
@@ -126,7 +127,7 @@ struct Frozen {
     rest: Rest,
     /// Rows that were encoded early, because they were about to change.
     early: VecDeque<Change>,
-    /// The sum that the round has added to the hash so far.
+    /// The amount to add to the state hash when the round is complete, as summed up so far.
     sum: u64,
 }
 
@@ -136,8 +137,8 @@ pub struct Table<R> {
     rows: RowMap<Row<R>>,
     /// The ids of changed rows, in the order of the changes.
     dirty: Vec<RowId>,
-    /// The keys of removed rows that had been written, with their last hash. Such a row may exist
-    /// again at the next freeze.
+    /// The key and last hash of each row that was removed after it had been written. A new row with
+    /// the same key may be added before the next freeze.
     removed: Vec<(Key, u64)>,
     /// The round that new changes belong to.
     round: u32,
@@ -165,7 +166,8 @@ impl<R> Default for Table<R> {
 }
 
 impl Frozen {
-    /// Encodes a row if it belongs to the round before `round` and is not encoded yet.
+    /// Encodes a row for the round that is being written (`round - 1`). Returns `None` if that
+    /// round does not cover the row, or has already encoded it.
     fn encode<R: Record>(&mut self, key: &str, row: &mut Row<R>, round: u32) -> Option<Change> {
         let due = row.written < round - 1
             && (row.changed == round - 1 || matches!(self.rest, Rest::All(_)));
@@ -194,7 +196,8 @@ impl<R: Record> Table<R> {
         self.touch(self.rows.find(key)?)
     }
 
-    /// The record of a table that has one row, which is never removed. This needs no search.
+    /// Returns the only record of a single-row table, without a search. That row must never be
+    /// removed.
     pub(crate) fn only(&self) -> Option<&R> {
         self.record_at(RowId::FIRST)
     }
@@ -204,8 +207,8 @@ impl<R: Record> Table<R> {
         self.touch(RowId::FIRST)
     }
 
-    /// Prepares a row for a change. If the previous round still needs the old value, it is encoded
-    /// first.
+    /// Prepares a row for a change. If a round of writing is in progress and still needs the row's
+    /// old value, encodes that value first.
     fn touch(&mut self, id: RowId) -> Option<&mut R> {
         let (key, row) = self.rows.at_mut(id)?;
         self.revision += 1;
@@ -312,9 +315,10 @@ impl<R: Record> Table<R> {
         self.rows.find(key).is_some()
     }
 
-    /// Begins a round of writing. It covers every row if `all` is set, and otherwise the changes
-    /// since the last round, which must be complete. A key that was removed and added again occurs
-    /// twice, first as removed.
+    /// Begins a round of writing. The previous round must be complete. The new round covers every
+    /// row if `all` is set, and otherwise the changes since the previous round. Without `all`, a
+    /// key that was removed and added again occurs twice in the round: first as removed, then with
+    /// its new value.
     pub(crate) fn freeze(&mut self, all: bool) {
         self.round += 1;
         let changed = std::mem::take(&mut self.dirty);
@@ -332,8 +336,9 @@ impl<R: Record> Table<R> {
         self.frozen = Some(frozen);
     }
 
-    /// Moves about `bytes` of the round's remaining rows to `out`, and subtracts their size from
-    /// `bytes`. When no row is left, returns what the round adds to the hash (wrapping).
+    /// Moves the next rows of the round to `out`, up to a size of about `bytes`, and subtracts
+    /// their size from `bytes`. When no row is left, returns the amount to add to the state hash
+    /// (with wrapping).
     pub(crate) fn drain(&mut self, bytes: &mut usize, out: &mut Vec<Change>) -> Option<u64> {
         let Some(frozen) = &mut self.frozen else { return Some(0) };
         let mut take = |change: Change| {
@@ -376,7 +381,7 @@ impl<R: Record> Table<R> {
 /// Approximate size of a row besides its key and its value.
 const ROW_OVERHEAD: usize = 12;
 
-/// The part of one row in the state hash.
+/// Returns one row's contribution to the state hash.
 fn row_hash(table: u32, key: &str, value: &[u8]) -> u64 {
     let mut hasher = SipHasher13::new();
     hasher.write_u32(table);

@@ -19,8 +19,9 @@ pub fn rule(state: &State, check: &str) -> VerdictRule {
     }
 }
 
-/// Counts the votes of the assigned probers. A quorum above the number of assigned probers is
-/// lowered to that number. Abstaining probers do not lower it.
+/// Combines the votes of the assigned probers into a verdict. If fewer probers are assigned than
+/// `quorum`, the quorum is lowered to their number. A prober that abstains still counts as
+/// assigned.
 pub fn from_votes(quorum: u32, voices: &[Verdict]) -> Verdict {
     let quorum = (quorum as usize).clamp(1, voices.len().max(1));
     let count = |verdict: Verdict| voices.iter().filter(|v| **v == verdict).count();
@@ -87,14 +88,14 @@ pub(crate) fn verdict_label(verdict: Verdict) -> &'static str {
 pub enum Finding {
     /// A quorum of trusted probers reports the target as down.
     TargetDown {
-        /// The probers that report it as down.
+        /// The probers that report the target as down.
         probers: Vec<String>,
     },
     /// The target is up, but some probers cannot reach it.
     PathBroken {
         /// Zones in which no prober reaches the target.
         zones: Vec<String>,
-        /// The probers that cannot reach it.
+        /// The probers that cannot reach the target.
         probers: Vec<String>,
     },
     /// A prober does not count, because its own network is broken.

@@ -1,4 +1,4 @@
-//! The vote of each prober in a verdict, and its newest runs for operators to read.
+//! Tracks each prober's vote on a check, and keeps its newest runs for operators to read.
 //!
 //! A vote changes after several equal outcomes in a row. A new prober abstains until then. A prober
 //! that misses too many runs in a row abstains again.
@@ -20,8 +20,8 @@ pub const RECENT_KEPT: u64 = 60;
 /// How many run details are kept per check and prober.
 pub const DETAILS_KEPT: usize = 4;
 
-/// Applies consecutive slots with the same outcome. They can change the prober's vote, and with it
-/// the verdict.
+/// Counts consecutive slots that have the same outcome towards the prober's vote. If the vote
+/// changes, the check's verdict can change too.
 pub(crate) fn on_slots(state: &mut State, span: &SlotSpan<'_>, row: Option<&ReportRow>) {
     let a = span.assignment;
     // Most rows belong to open assignments. Rows of an ended assignment affect the vote only if the
@@ -66,7 +66,7 @@ pub(crate) fn on_slots(state: &mut State, span: &SlotSpan<'_>, row: Option<&Repo
 }
 
 /// Updates the voter's counts of consecutive good, bad and missed runs. Returns the resulting vote,
-/// and how many of these slots it takes to reach that vote.
+/// and how many slots of `span` it takes to reach that vote.
 fn count_streak(
     voter: &mut VoterRecord,
     span: &SlotSpan<'_>,
@@ -125,8 +125,8 @@ pub(crate) fn drop_unassigned(state: &mut State, check: &str) {
     }
 }
 
-/// Keeps the newest outcomes, for operators to read. If the prober later turns out to be sick, they
-/// are also needed to recount its runs as missed.
+/// Keeps the newest outcomes, for operators to read. If the prober later turns out to be sick,
+/// these outcomes are also needed to recount its runs as missed.
 fn keep_outcome(voter: &mut VoterRecord, span: &SlotSpan<'_>) {
     let count = u32::try_from(span.count).unwrap_or(u32::MAX);
     match voter.recent.last_mut() {
@@ -166,7 +166,8 @@ pub(crate) fn keep_details(state: &mut State, a: &AssignmentRecord, row: &Report
     }
 }
 
-/// The fields of a [`RunDetail`] that decide whether it is kept. Decoding skips its texts.
+/// The fields of a [`RunDetail`] that decide whether the detail is kept. Decoding into this type
+/// skips the detail's other fields, such as its texts.
 #[derive(Message)]
 struct DetailOutline {
     #[prost(enumeration = "Reason", tag = "4")]

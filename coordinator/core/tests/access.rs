@@ -148,8 +148,8 @@ fn revocation_covers_a_name_or_a_serial_number() {
     assert!(audit.contains(&("revoke".to_owned(), "Certificate/edge-1".to_owned())), "{audit:?}");
 }
 
-/// A certificate can be revoked after its renewal was admitted but before the renewal is committed,
-/// or right after that. Neither renewal may survive.
+/// A certificate can be revoked while its renewal is admitted but not yet committed, or right after
+/// the commit. In both cases, the renewal must not survive.
 #[test]
 fn renewal_does_not_survive_a_revocation() {
     let renew = |world: &mut World, serial: &str, not_before_s: i64| {

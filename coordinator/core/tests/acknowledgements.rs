@@ -10,7 +10,7 @@ use probity_proto::v1::receiver_spec::Receiver;
 use probity_proto::v1::resource::Spec;
 use probity_proto::v1::*;
 
-/// A world in which the page of an SLO fires. No receiver knows of it yet.
+/// A world in which an SLO's `page` alert is firing. No receiver has been notified yet.
 fn firing() -> World {
     let mut world = World::new();
     world.join("p0", "a");

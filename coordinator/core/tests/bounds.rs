@@ -1,5 +1,6 @@
-//! Checks that no command can bring a field into the state that is as large as a message. The test
-//! reads the fields from the schema, so it covers new fields too.
+//! Checks that every field of a command has a size limit, so that no field in the state can grow as
+//! large as a whole message. The test reads the fields from the schema, so it covers new fields
+//! too.
 
 mod common;
 
@@ -18,10 +19,11 @@ use protox::prost_reflect::{
 const HUGE: usize = 2 << 20;
 /// More elements than any list may have.
 const MANY: usize = 20_000;
-/// The largest command after [`bounds::fit`] if only one field is set.
+/// Maximum size in bytes of a command after [`bounds::fit`], if only one of its fields is set. The
+/// plan of a game day has its own limit, `PLAN_BYTES_MAX`.
 const SMALL: usize = TEXT_BYTES_MAX + 100;
 
-/// Fields whose limits are checked elsewhere, and where.
+/// Fields whose size is limited elsewhere. Each entry has the field and a note on what limits it.
 const ELSEWHERE: [(&str, &str); 8] = [
     ("apply_resources.put", "proto/resources, before the leader sees them"),
     ("apply_resources.delete", "the resources that there are"),

@@ -1,5 +1,5 @@
-//! The desired set of a prober: the changes since the revision that the prober follows must add up
-//! to the full set.
+//! Tests the desired set of a prober. A prober that applies the changes since its last revision
+//! must end up with the full set.
 
 mod common;
 
@@ -17,7 +17,7 @@ use probity_proto::v1::*;
 struct Follower {
     revision: u64,
     assignments: BTreeMap<u64, AssignmentSpec>,
-    /// How many full sets it received.
+    /// How many times the prober received the full desired set.
     full_sets: usize,
 }
 

@@ -1,5 +1,5 @@
-//! Discovered targets: a failure changes nothing, a much smaller set is held, and a target that
-//! returns keeps its account.
+//! Tests target discovery. A failed discovery changes nothing. A much smaller set of targets is
+//! held until an operator accepts it. A target that comes back keeps its account.
 
 mod common;
 
@@ -280,10 +280,13 @@ fn invalid_target_sets_are_refused() {
 proptest! {
     #![proptest_config(ProptestConfig { cases: 64, ..ProptestConfig::default() })]
 
-    /// For any order of discoveries, failures, acceptances and changes of the fleet: the checked
-    /// targets are the complete result of one discovery. The set never shrinks by more than the
-    /// limit unless an operator accepted it. Every slot is accounted for (the world checks this
-    /// after each command). An alert fires exactly while a set is held.
+    /// For any order of discoveries, failures, acceptances and changes of the fleet:
+    ///
+    /// - The checked targets are the complete result of one discovery.
+    /// - The set of targets never shrinks by more than the limit, unless an operator accepted the
+    ///   smaller set.
+    /// - Every slot is accounted for (the world checks this after each command).
+    /// - An alert fires exactly while a smaller set waits to be accepted.
     #[test]
     fn targets_are_never_lost_silently(
         steps in proptest::collection::vec(

@@ -1,5 +1,5 @@
-//! Stored data must stay readable for ever. The fixtures hold the bytes of every stored record and
-//! command, and every field number.
+//! Stored data must stay readable for ever. One fixture file holds the bytes of every stored record
+//! and command. A second file holds every field number.
 //!
 //! Both files only grow. After a change of the schema, `PROBITY_BLESS=1 cargo test -p probity-core
 //! --test encoding` appends the new lines. If an existing line fails, the new schema would misread
@@ -55,7 +55,7 @@ fn message(pool: &DescriptorPool, name: &str) -> MessageDescriptor {
         .unwrap_or_else(|| panic!("no message {name}"))
 }
 
-/// An instance with every field set. Of each oneof it sets the alternative number `variant`.
+/// Builds a message with every field set. In each oneof, `variant` selects the alternative.
 fn filled(descriptor: &MessageDescriptor, variant: usize, seed: &mut u64) -> DynamicMessage {
     let mut out = DynamicMessage::new(descriptor.clone());
     for field in descriptor.fields() {
@@ -144,8 +144,8 @@ fn fixture(name: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/fixtures").join(name)
 }
 
-/// Reads the committed lines. Lines of the present schema that are missing are appended with
-/// `PROBITY_BLESS`, and are an error otherwise.
+/// Reads the lines of the fixture file `name`. If the file lacks a line of the current schema
+/// (`now`), the test fails. With `PROBITY_BLESS`, the missing lines are appended instead.
 fn committed(name: &str, now: &[String]) -> Vec<String> {
     let text = std::fs::read_to_string(fixture(name)).unwrap_or_default();
     let mut lines: Vec<String> = text.lines().map(str::to_owned).collect();

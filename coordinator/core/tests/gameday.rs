@@ -21,7 +21,8 @@ fn world_with_active_fault() -> World {
     world
 }
 
-/// The same game day, but its fault has not affected any traffic yet.
+/// Starts a game day with one fault on `p0`. The fault is active, but has not affected any traffic
+/// yet.
 fn world_with_unseen_fault() -> World {
     let mut world = World::new();
     world.join("p0", "a");
@@ -46,7 +47,7 @@ fn world_with_unseen_fault() -> World {
     world
 }
 
-/// `p0` reports a state of its fault, which began `ago_us` before now.
+/// Lets the prober `p0` report that its fault entered `state`, `ago_us` before now.
 fn report_state(world: &mut World, state: FaultState, detail: &str, ago_us: i64) {
     let report = FaultReport {
         fault_id: FAULT.to_owned(),
@@ -59,7 +60,8 @@ fn report_state(world: &mut World, state: FaultState, detail: &str, ago_us: i64)
     world.apply(Op::FaultReports(FaultReports { reports }));
 }
 
-/// Waits until the game day has ended. Returns its result, its reason and the tested share.
+/// Waits until the game day has ended. Returns its result, the reason for the result, and the share
+/// of the planned time for which the faults were in force (in parts per million).
 fn wait_for_result(world: &mut World) -> (GameDayResult, String, Option<u32>) {
     world.pass(3 * HOLD);
     let day = world.state.game_days.get("default/outage-1").expect("there").clone();
@@ -171,7 +173,8 @@ fn every_fault_that_ended_early_is_counted_and_some_are_named() {
     assert!(reason.ends_with("; 3 more faults ended early"), "{reason}");
 }
 
-/// The growth of the first account of `default/steady-1`: planned, good, bad and missed slots.
+/// The numbers of planned, good, bad and missed slots during the game day `default/steady-1`. They
+/// are read from the first entry of the game day's `accounts`.
 fn counted(world: &World) -> [u64; 4] {
     let day = world.state.game_days.get("default/steady-1").expect("there");
     let account = &day.accounts[0];
@@ -295,8 +298,8 @@ fn deliver_notifications(world: &mut World, status: u32) {
     world.apply(Op::EffectsDone(EffectsDone { done }));
 }
 
-/// Runs a game day with an outage of 10 s, which `alert` must report. The receivers answer with
-/// this status.
+/// Runs a game day with an outage of 10 s, and with the expectation that `alert` fires. The
+/// receivers answer each notification with `status`.
 fn run_outage(world: &mut World, alert: &str, status: u32) -> GameDayRecord {
     report_for(world, 5, Reason::Good);
     let outage = Expect::Verdict(VerdictExpectation {

@@ -45,7 +45,8 @@ fn sum(cells: &[Cell]) -> Counts {
     sum
 }
 
-/// A row of good runs with these durations. The newest one has `phases_us`.
+/// Makes a row of good runs with the durations in `runs`. `phases_us` gives the duration of each
+/// phase of the newest run.
 fn timed_row(
     world: &mut World,
     a: &AssignmentRecord,
@@ -177,8 +178,9 @@ fn each_tier_is_forgotten_after_its_time() {
     assert!(world.state.open_history.is_empty());
 }
 
-/// Reports the due runs of all assignments. Durations vary by a factor of 2, and one in 32 is five
-/// times as long. This skips the invariants, which take too long for a large state.
+/// Reports the due runs of all assignments. Durations vary by a factor of 2, and one run in 32
+/// takes five times as long. The invariants are not checked, because that takes too long for a
+/// large state.
 fn report_all(world: &mut World, random: &mut u64, files: &mut Files) {
     let mut around = |us: u64| {
         *random = random.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
@@ -202,8 +204,8 @@ fn report_all(world: &mut World, random: &mut u64, files: &mut Files) {
     }
 }
 
-/// Runs one day of 200 checks, or of `PROBITY_CHECKS`, and scales the result. `--nocapture` shows
-/// the numbers of docs/history.md.
+/// Simulates one day with 200 checks (or `PROBITY_CHECKS`), and scales the result to 10,000 checks.
+/// `--nocapture` shows the numbers of docs/history.md.
 #[test]
 fn ten_thousand_checks_fit_into_the_limits() {
     let checks: u64 = std::env::var("PROBITY_CHECKS").map_or(200, |n| n.parse().expect("a number"));

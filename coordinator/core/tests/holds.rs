@@ -1,5 +1,5 @@
-//! Notifications that are held back: by a page of the same SLO, and by silences. The tests compare
-//! what a receiver hears, in order.
+//! Notifications that are held back by a silence, or by a paging alert of the same SLO. The tests
+//! compare the notifications that a receiver gets, in order.
 
 mod common;
 
@@ -11,7 +11,8 @@ use probity_proto::v1::command_result::Result as Answer;
 use probity_proto::v1::resource::Spec;
 use probity_proto::v1::*;
 
-/// An SLO and its receivers. The SLO's page fires and resolves a few seconds before its ticket.
+/// An SLO and its receivers. The SLO has two alerts, `page` and `ticket`. `page` fires and resolves
+/// a few seconds before `ticket` does.
 struct Alerting {
     world: World,
     /// The receivers that do not accept notifications.

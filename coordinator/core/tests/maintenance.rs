@@ -1,5 +1,6 @@
-//! Maintenance: windows begin and end by themselves, and hold back notifications, exclude runs from
-//! the budget report, or pause probing. What was counted never changes afterwards.
+//! Tests maintenance windows, which begin and end by themselves. A window can hold back
+//! notifications, exclude runs from the budget report, or pause probing. Runs that are already
+//! counted never change afterwards.
 
 mod common;
 
@@ -54,7 +55,8 @@ fn run(world: &mut World, seconds: i64, reason: Reason) {
     }
 }
 
-/// (bad runs in the budget report, excluded ones, bad runs that alert rules see)
+/// Returns three counts of bad runs: those in the budget report, those excluded from it, and those
+/// that alert rules see.
 fn bad(world: &World) -> (u64, u64, u64) {
     let explain = slo::explain(&world.state, "default", "web").expect("an SLO");
     let all = slo::window_counts(&world.state, "default", "web").expect("an SLO");
@@ -185,7 +187,8 @@ fn firing_alert_survives_a_pause() {
     assert!(!firing(&world).contains(&"page-1h".to_owned()), "good runs resolve it");
 }
 
-/// Whether the notification of a page is held back, and whether it is due.
+/// Whether the notification of the alert `page-1h` is held back, and whether that notification is
+/// due.
 fn notification(world: &World) -> (bool, bool) {
     let mut rows = world.state.outbox.iter().filter(|row| row.episode.contains("/page-1h#"));
     let row = rows.next().expect("a notification");

@@ -109,8 +109,8 @@ fn keys_with_separators_in_their_parts_do_not_collide() {
     assert_ne!(pair_key("a\u{1f}b", "c"), pair_key("a", "b\u{1f}c"));
 }
 
-/// Without checks of namespaces, deleting the probe of namespace `a/b` once removed the check of
-/// namespace `a`.
+/// Regression test. Before namespaces were validated, deleting a probe in namespace `a/b` removed a
+/// check in namespace `a`.
 #[test]
 fn invariants_notice_a_probe_without_its_check_and_a_check_without_its_probe() {
     let mut world = World::new();

@@ -49,7 +49,8 @@ fn report_for(world: &mut World, check: &str, (step, total): (i64, i64), reason:
     }
 }
 
-/// The `target` label of each firing alert, or its source if it has no such label.
+/// The `target` label of each firing probe alert. For an alert without this label, returns the
+/// alert's source (`probe:...`).
 fn firing(world: &World) -> Vec<String> {
     let is_open = |e: &&EpisodeRecord| e.resolved_at_us == 0 && e.slo.starts_with("probe:");
     let open = world.state.episodes.iter().filter(is_open);
@@ -190,7 +191,8 @@ fn certificate_alert_ends_when_all_probers_saw_a_new_one() {
     assert_eq!(firing(&world), [""; 0], "renewed, before: {old:?}");
 }
 
-/// Reports the due runs of all probers. `slow` of the newest ones took longer than the limit.
+/// Reports the due runs of all probers. The newest `slow` runs of each prober are reported as
+/// slower than the limit.
 fn report_slow(world: &mut World, slow: u32) {
     for prober in PROBERS {
         let a = world.open("default/web", prober).expect("assigned");

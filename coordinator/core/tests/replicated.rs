@@ -76,8 +76,8 @@ proptest! {
         prop_assert_eq!(rows_of(&stored), rows_of(&eager));
     }
 
-    /// A round of writing stores the rows and the hash as they were when the round began, although
-    /// the state changes meanwhile.
+    /// One round of writes to the store saves the rows and the hash as they were when the round
+    /// began, even if the state changes during the round.
     #[test]
     fn round_of_writing_stores_the_state_of_one_index(
         steps in prop::collection::vec(step(), 1..90),
@@ -137,8 +137,8 @@ proptest! {
         }
     }
 
-    /// R1 and R2: when everything has ended, each planned slot is known and no run was counted
-    /// twice, whatever rows arrived.
+    /// R1 and R2: after all assignments have ended, each planned slot is accounted for, and no run
+    /// was counted twice. This holds no matter which rows arrived.
     #[test]
     fn every_slot_is_accounted_for_in_random_histories(
         steps in prop::collection::vec(step(), 1..90)

@@ -11,7 +11,7 @@ use probity_proto::v1::*;
 
 const SICK: u32 = Reason::ProberSick as u32;
 
-/// Four checks that run on all given probers and are up, with an SLO on the first check.
+/// A world with four checks that are up and run on all given probers. The first check has an SLO.
 fn watched(zones: &[(&str, &str)]) -> World {
     let mut world = World::new();
     for (name, zone) in zones {

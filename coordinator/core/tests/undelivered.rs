@@ -1,5 +1,5 @@
-//! Notifications that receivers do not accept: they stay in a list, are sent again when the
-//! receiver works, and do not become a flood.
+//! Tests notifications that a receiver does not accept. They stay in a list, and are sent again
+//! when the receiver works. They must not flood the receiver.
 
 mod common;
 

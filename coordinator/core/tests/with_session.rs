@@ -79,7 +79,7 @@ enum Step {
     Lose {
         pick: usize,
     },
-    /// Loses the next changes that the coordinator sends to a prober.
+    /// Drops the next changes of the desired set that the coordinator sends to a prober.
     Deafen {
         prober: usize,
     },
@@ -118,7 +118,8 @@ struct Host {
     disk: Disk,
     copy: Vec<u8>,
     session: Option<Session>,
-    /// How many processes ran on the host. Each gets its own id, in case it starts a new spool.
+    /// How many prober processes have started on the host. Each process uses this number in its
+    /// spool id, if it starts a new spool.
     starts: u32,
     connected: bool,
     cut_at: i64,
@@ -132,7 +133,7 @@ struct Host {
 struct Net {
     world: World,
     hosts: Vec<Host>,
-    /// Messages of rows on their way. They can arrive in any order.
+    /// The batches of rows that are in flight to the coordinator. They can arrive in any order.
     up: VecDeque<Vec<ReportRow>>,
     ledger: Ledger,
 }

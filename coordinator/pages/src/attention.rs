@@ -14,7 +14,7 @@ use crate::view::{
 };
 use crate::words::{between, capitalized, duration, names, text};
 
-/// The source and the rule in the name of an alert.
+/// Splits the name of an alert into its source and its rule.
 pub(crate) fn source(alert: &Metadata) -> (AlertSource<'_>, &str) {
     let (source, rule) = alert.name.rsplit_once('/').unwrap_or((&alert.name, ""));
     (AlertSource::parse(source), rule)
@@ -63,8 +63,9 @@ impl<'a> Handling<'a> {
         self.receivers.iter().any(|receiver| receiver.delivered)
     }
 
-    /// How much attention the alert needs. A silenced alert counts as handled, unless a receiver
-    /// has already accepted it.
+    /// How much attention the alert needs. An urgent alert counts as handled if a person has
+    /// acknowledged it. It also counts as handled while a hold, such as a silence, delays its
+    /// notification and no receiver has accepted that notification.
     pub(crate) fn tone(&self) -> Tone {
         let is_held = !self.held_by.is_empty() && !self.is_accepted();
         match (self.state == "firing", is_urgent(self.severity)) {
@@ -152,8 +153,9 @@ pub(crate) fn outage(probe: &Object<Probe>, now: Now<'_>) -> String {
     format!("{} has been down for {since}{space}{place}.", capitalized(&name))
 }
 
-/// Says from where a probe is down: `in all 5 zones`, `in fra and ams`, or `from fra only` if its
-/// verdict is still up. Empty if the probe runs in only one zone.
+/// Says from where a probe is down: `in all 5 zones` or `in fra and ams`. Empty if the probe is
+/// down and runs in only one zone. If the probe fails from some places but its verdict is still up,
+/// says `from fra only`.
 pub(crate) fn place(probe: &Probe) -> String {
     let cut_off = probe.cut_off().map(|v| if v.zone.is_empty() { &*v.prober } else { &*v.zone });
     let cut_off: BTreeSet<&str> = cut_off.collect();

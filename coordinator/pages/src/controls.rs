@@ -23,7 +23,7 @@ impl Default for Namespaces {
 }
 
 impl Namespaces {
-    /// Whether the role holds in a namespace.
+    /// Whether the viewer has the role in this namespace.
     pub fn contains(&self, namespace: &str) -> bool {
         self.0.as_ref().is_none_or(|all| all.contains(namespace))
     }
@@ -40,12 +40,12 @@ pub struct Permissions {
     pub publish: Namespaces,
     /// Where the viewer may write notes.
     pub annotate: Namespaces,
-    /// Where the viewer may abort a game day. A viewer with this role in at least one namespace may
-    /// also halt all faults of the cluster.
+    /// The namespaces in which the viewer may abort a game day. If there is at least one, the
+    /// viewer may also halt all faults of the cluster.
     pub end_faults: Namespaces,
 }
 
-/// The buttons that abort a running game day, and that halt all faults.
+/// Two buttons for a running game day. One aborts the game day, and the other halts all faults.
 pub(crate) fn end_faults_buttons(may: &Permissions, day: &Object<GameDay>) -> Markup {
     const HALT: &str = "End all faults of the cluster, and forbid new ones until \
                         `probity halt lift`?";

@@ -22,7 +22,7 @@ pub struct Overview {
     pub search: Search,
     /// How many probes match the search.
     pub total: usize,
-    /// How many of them are down.
+    /// How many of the matching probes are down.
     pub down: usize,
     /// The probes in trouble, up to a limit: down, unknown, or unreachable from some places. Those
     /// that are down come first.
@@ -35,7 +35,7 @@ pub struct Overview {
     pub trends: Vec<Trend>,
     /// The running and past windows of maintenances.
     pub windows: Vec<Event>,
-    /// The alerts that are not inactive.
+    /// The alerts that are pending, firing or cooling down.
     pub alerts: List<Alert>,
     /// The SLOs.
     pub slos: List<Slo>,
@@ -50,13 +50,13 @@ pub struct Overview {
 }
 
 impl Overview {
-    /// How many probes are up from everywhere.
+    /// How many probes are up and reachable from all places.
     pub(crate) fn up(&self) -> usize {
         self.total.saturating_sub(self.troubled.len() + self.troubled_more)
     }
 }
 
-/// A firing alert, with its SLO and its probe. The probe is set only if it is in trouble.
+/// A firing alert, with its SLO and its probe. `probe` is `None` unless the probe is in trouble.
 pub(crate) struct Firing<'a> {
     pub(crate) alert: &'a Object<Alert>,
     pub(crate) slo: Option<&'a Object<Slo>>,
@@ -100,7 +100,8 @@ impl<'a> Firing<'a> {
         }
     }
 
-    /// Whether its probe is down. The alert of an SLO still fires for minutes after an outage.
+    /// Whether the alert's probe is down now. The alert alone does not show this, because the alert
+    /// of an SLO still fires for minutes after an outage.
     pub(crate) fn is_down(&self) -> bool {
         self.probe.is_some_and(|probe| probe.status.verdict == "down")
     }
@@ -158,8 +159,8 @@ impl<'a> Findings<'a> {
         Findings { urgent, tickets, elsewhere, probes }
     }
 
-    /// Returns the urgent alerts after the first, if only the first is about a probe that is down.
-    /// Otherwise returns none. The page's head mentions these alerts in its second line.
+    /// The urgent alerts that the page's head mentions in its second line: all except the first.
+    /// The result is empty unless the first alert is the only one whose probe is down.
     pub(crate) fn beside_the_outage(&self) -> &[Firing<'a>] {
         match &self.urgent[..] {
             [first, rest @ ..] if first.is_down() && !rest.iter().any(Firing::is_down) => rest,

@@ -59,7 +59,8 @@ struct Capability {
     available: bool,
 }
 
-/// A member in the read API. Only the leader knows whether the others answer, and their lag.
+/// A cluster member in the read API. Only the leader knows whether the other members answer, and
+/// how far they lag behind.
 #[derive(Debug, Clone, Default, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct Coordinator {
@@ -76,7 +77,7 @@ impl Prober {
         self.alive && !self.sick
     }
 
-    /// The kinds of faults that its host allows, such as `proxy.reset`.
+    /// The kinds of faults that the prober's host allows, such as `proxy.reset`.
     fn faults(&self) -> impl Iterator<Item = &str> {
         let available = self.capabilities.iter().filter(|capability| capability.available);
         available.filter_map(|capability| capability.name.strip_prefix("fault/"))

@@ -75,7 +75,8 @@ fn again(day: &Object<GameDay>) -> Markup {
     }
 }
 
-/// Builds the report of a game day as of a time: one file in UTC, without a script or a link.
+/// Builds the report of a game day as of the time `at`. The report is one HTML file without scripts
+/// or links, and shows times in UTC.
 pub fn gameday_report(day: &Object<GameDay>, at: jiff::Timestamp) -> String {
     const STYLE: &str = concat!(include_str!("style.css"), include_str!("charts.css"));
     let now = Now { at, zone: &Zone::default() };
@@ -138,8 +139,8 @@ fn body(day: &GameDay, trend: &Markup, now: Now<'_>) -> Markup {
     }
 }
 
-/// A table that compares the newest game days of the same scenario by their time from the fault to
-/// the notification.
+/// A table of the newest game days of the same scenario. For each one, it shows the time from the
+/// fault to the notification.
 fn trend(day: &GameDay, all: &List<GameDay>, now: Now<'_>) -> Markup {
     const SHOWN: usize = 8;
     let same = all.items.iter().filter(|other| other.status.scenario == day.scenario);

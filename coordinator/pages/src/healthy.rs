@@ -14,20 +14,20 @@ use crate::words::{count, text, thousands};
 pub const TRENDS_MAX: usize = 100;
 /// Maximum number of probe names in all groups together, so that the page stays small.
 const NAMES_MAX: usize = 400;
-/// A group is drawn as at most this many columns of 8 dots. If the largest group does not fit, each
-/// dot stands for several probes.
+/// Maximum number of columns in the drawing of a group. A column has 8 dots. If the largest group
+/// does not fit, each dot stands for several probes.
 const COLUMNS_MAX: usize = 110;
 
 /// The probes of one namespace, service, team or zone on the overview.
 #[derive(Debug, Clone, Default)]
 pub struct Group {
-    /// How many are up.
+    /// How many probes of the group are up.
     pub count: usize,
     /// The namespaces and names of the first probes that are up.
     pub first: Vec<(String, String)>,
-    /// How many are down.
+    /// How many probes of the group are down.
     pub down: usize,
-    /// How many are unknown, or unreachable from some places.
+    /// How many probes of the group are unknown, or unreachable from some places.
     pub doubtful: usize,
 }
 

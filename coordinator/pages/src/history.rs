@@ -20,7 +20,7 @@ pub struct History {
     pub total: Series,
     /// Each zone by itself.
     pub zones: Vec<Series>,
-    /// How many targets of the probe are not included, because it has too many.
+    /// How many of the probe's targets are left out, because the probe has too many targets.
     pub targets_left_out: usize,
     /// How many of the segment files for this period are missing on this coordinator.
     pub missing_files: usize,
@@ -33,11 +33,11 @@ pub type Durations = Vec<Option<f64>>;
 #[derive(Debug, Clone, Default, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Series {
-    /// Empty for the total, and for probers without a zone.
+    /// The name of the zone. Empty for the total, and for probers without a zone.
     pub zone: String,
     /// Runs that met the expectations.
     pub good: Vec<u64>,
-    /// Runs that failed, without the excused ones.
+    /// Runs that failed, except those counted in `excused`.
     pub bad: Vec<u64>,
     /// Missed slots: there was no run, or its outcome does not count.
     pub missed: Vec<u64>,
@@ -45,9 +45,9 @@ pub struct Series {
     pub excused: Vec<u64>,
     /// The median duration of the good runs.
     pub p50_seconds: Durations,
-    /// Their 95th percentile.
+    /// The 95th percentile of the durations of the good runs.
     pub p95_seconds: Durations,
-    /// Their 99th percentile.
+    /// The 99th percentile of the durations of the good runs.
     pub p99_seconds: Durations,
     /// The mean duration of each phase of a run, such as `connect`. Unused phases are left out.
     pub phase_seconds: BTreeMap<&'static str, Durations>,
@@ -58,7 +58,7 @@ impl Series {
         if self.zone.is_empty() { "no zone".to_owned() } else { crate::words::text(&self.zone) }
     }
 
-    /// The share of bad runs in each step. A step without runs has none.
+    /// The share of bad runs in each step. `None` for a step with neither good nor bad runs.
     pub fn bad_shares(&self) -> Vec<Option<f64>> {
         let share =
             |(good, bad): (&u64, &u64)| (good + bad > 0).then(|| *bad as f64 / (good + bad) as f64);

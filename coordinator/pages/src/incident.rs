@@ -28,13 +28,13 @@ use crate::words::{between, capitalized, duration, names, percent, text, thousan
 pub struct Incident {
     /// The incident.
     pub episode: Object<Episode>,
-    /// The holds that delay its notifications.
+    /// The holds that delay the incident's notifications.
     pub held_by: Vec<Hold>,
-    /// The probe that it is about, if it still exists.
+    /// The probe that the incident is about, if the probe still exists.
     pub probe: Option<Object<Probe>>,
-    /// The events of this probe.
+    /// What happened around the incident's probe, such as changes and other incidents.
     pub around: Surroundings,
-    /// The history of that probe, from before the incident until after it.
+    /// The history of the incident's probe, from before the incident until after it.
     pub history: History,
     /// The SLO that the incident is about, and the history of its budget.
     pub slo: Option<(Object<Slo>, Spending)>,
@@ -56,8 +56,8 @@ pub struct Link {
 }
 
 impl Incident {
-    /// When the failure began. While it lasts, the probers' runs give the exact time. Otherwise the
-    /// alert gives it, with the precision of one bucket.
+    /// When the failure began. While the failure lasts, the probers' runs give the exact time.
+    /// Otherwise the time comes from the alert, and is only as precise as one time bucket.
     fn first_bad(&self) -> Timestamp {
         let episode = &self.episode.status;
         let exact = self.around.failing_since.filter(|first| *first <= episode.fired_at);
@@ -208,7 +208,7 @@ fn head(view: &Incident, now: Now<'_>) -> Head {
     head
 }
 
-/// In which state an incident is, and since when.
+/// A sentence that says when the incident fired, and whether it is still firing.
 fn state(episode: &Episode, now: Now<'_>) -> Markup {
     let fired = moment(episode.fired_at, now);
     match (episode.state.as_str(), episode.resolved_at) {

@@ -13,7 +13,7 @@ pub struct Login {
     pub person: Option<String>,
     /// Whether the browser has a credential in a cookie.
     pub has_session: bool,
-    /// Why the last attempt failed. Empty: there was none.
+    /// Why the last login attempt failed. Empty if no attempt has failed.
     pub problem: String,
     /// The address that begins a login at the identity provider, if there is one.
     pub provider: Option<String>,

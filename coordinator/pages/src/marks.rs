@@ -25,7 +25,7 @@ pub(crate) fn with_commands(line: &str) -> Markup {
 pub(crate) enum Mark {
     Up,
     Down,
-    /// Broken from some places only.
+    /// The target is unreachable from some places, but not from all.
     Path,
     /// A finding that can wait.
     Soon,
@@ -54,7 +54,8 @@ pub(crate) fn mark(mark: Mark) -> Markup {
 /// How many of the newest runs a row shows.
 const RUNS_SHOWN: usize = 30;
 
-/// The reasons of the newest runs of a prober, oldest first.
+/// The outcome of each of a prober's newest runs, oldest first: `good`, or the reason why the run
+/// was not good.
 fn newest(voter: &Voter) -> Vec<&str> {
     let runs = voter.recent.iter().flat_map(|o: &Outcomes| {
         std::iter::repeat_n(o.reason.as_str(), (o.count as usize).min(RUNS_SHOWN))
@@ -92,8 +93,8 @@ fn bad_runs(runs: &[&str]) -> String {
     format!("{bad} of {} bad", runs.len())
 }
 
-/// The class of a reason, such as good or bad. An unknown reason comes from a newer prober, and
-/// counts as bad.
+/// Whether the reason `label` counts as good, bad or missed. An unknown reason comes from a prober
+/// with a newer version, and counts as bad.
 pub(crate) fn class(label: &str) -> Class {
     reason(label).map_or(Class::Bad, |reason| reason.class())
 }
@@ -127,7 +128,8 @@ pub(crate) fn runs_by_prober(voters: &[Voter]) -> Markup {
 pub(crate) struct Bar {
     pub(crate) from: Timestamp,
     pub(crate) to: Timestamp,
-    /// `down`, `path`, `plan` or `made`.
+    /// The bar's CSS class: `down` for an outage or an urgent alert, `path` for another alert,
+    /// `plan` for a maintenance, or `made` for a game day.
     pub(crate) class: &'static str,
     pub(crate) name: String,
 }
@@ -182,8 +184,8 @@ pub(crate) fn horizon(now: Now<'_>, bars: &[Bar], changes: &[Timestamp]) -> Mark
     }
 }
 
-/// Draws a bar from `from` to `to`, in percent of the width. Its name is on the side with more
-/// room.
+/// Draws a bar between `from` and `to`, which are percentages of the axis width. The bar's name is
+/// written on the side with more room.
 fn draw(bar: &Bar, from: f64, to: f64, y: usize) -> Markup {
     const WIDTH_MIN: f64 = 0.4;
     let width = (to - from).max(WIDTH_MIN);

@@ -67,7 +67,7 @@ fn subjects(alerts: &[Firing<'_>]) -> String {
     names(subjects.iter().map(String::as_str))
 }
 
-/// The tone, title and sentence of the head while there are no urgent alerts.
+/// The tone, title and headline of the overview while there are no urgent alerts.
 fn calm(now: Now<'_>, view: &Overview, found: &Findings<'_>) -> (Tone, String, String) {
     let words = text(&view.search.words);
     let named = |verdict: &str| -> Vec<&str> {
@@ -126,7 +126,7 @@ fn all_up(view: &Overview, words: &str) -> String {
     }
 }
 
-/// The sentences below the head.
+/// The sentences below the headline of the overview.
 fn more(now: Now<'_>, view: &Overview, found: &Findings<'_>) -> Markup {
     let healthy = view.up();
     let others = found.probes.len() + view.troubled_more + found.other_tickets().count();

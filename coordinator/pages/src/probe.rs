@@ -32,16 +32,17 @@ pub struct ProbePage {
     pub slos: List<Slo>,
     /// The alerts of its namespace that are not inactive.
     pub alerts: List<Alert>,
-    /// Its events.
+    /// The probe's events, such as incidents and changes, and other context.
     pub around: Surroundings,
-    /// Set for a live update in which the browser keeps the history that it already shows. The next
-    /// three fields are empty then.
+    /// Whether this is a live update that leaves the history in the browser unchanged. If so,
+    /// `hours`, `chosen` and `range` are empty.
     pub keeps_history: bool,
     /// The last 90 days, in steps of an hour.
     pub hours: History,
-    /// The range that the viewer has chosen.
+    /// The history of the time range that the viewer has chosen.
     pub chosen: History,
-    /// The key of the chosen range in [`RANGES`]. Empty if the viewer selected it in a chart.
+    /// The key of the chosen time range in [`RANGES`]. Empty if the viewer selected a custom range
+    /// in a chart.
     pub range: &'static str,
 }
 

@@ -40,8 +40,9 @@ pub(crate) fn last_hours(now: Now<'_>, view: &Overview) -> Markup {
     horizon(now, &bars, &changes)
 }
 
-/// A bar for each failure, also for one without an alert. Several alerts of one failure share the
-/// bar of the first one.
+/// Returns a bar for each probe that is down, even if no alert fired, and for each incident. If
+/// bars about the same subject overlap, only one is kept. The bar of a probe that is down is
+/// preferred, then that of the first urgent alert, then that of the first other alert.
 fn outages(now: Now<'_>, view: &Overview) -> Vec<Bar> {
     let down = view.troubled.iter().filter(|probe| probe.status.verdict == "down");
     let down = down.map(|Object { metadata, status }| {

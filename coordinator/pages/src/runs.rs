@@ -69,7 +69,8 @@ pub(crate) fn reach(kind: &str, run: &Run) -> Markup {
     }
 }
 
-/// How far a run got, with the duration of each step, across the whole page.
+/// Draws the steps of a run up to the failed one, each with its duration. The drawing is as wide as
+/// the page.
 pub(crate) fn ladder(kind: &str, run: &Run) -> Markup {
     let (failed, what) = failure(kind, run);
     html! {
@@ -87,7 +88,7 @@ pub(crate) fn newest_bad(checks: &[Check]) -> Option<(&Voter, &Run)> {
     bad_runs(checks).into_iter().next()
 }
 
-/// The bad runs of which details are known, newest first.
+/// The bad runs that have recorded details, each with its prober, newest first.
 fn bad_runs(checks: &[Check]) -> Vec<(&Voter, &Run)> {
     let voters = checks.iter().flat_map(|check| &check.probers);
     let runs = voters.flat_map(|voter| voter.details.iter().map(move |run| (voter, run)));
@@ -96,7 +97,8 @@ fn bad_runs(checks: &[Check]) -> Vec<(&Voter, &Run)> {
     bad
 }
 
-/// The newest bad runs as bars of phases on one scale, with their details.
+/// Draws the newest bad runs with their details. Each run is a bar that is split into phases, and
+/// all bars share one scale.
 pub(crate) fn newest_bad_runs(
     kind: &str,
     checks: &[Check],

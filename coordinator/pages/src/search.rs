@@ -5,14 +5,15 @@ use std::fmt::Write;
 /// How the healthy probes are grouped.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum Grouping {
-    /// The namespace.
+    /// Groups probes by namespace.
     #[default]
     Namespace,
-    /// The label `service`, or `app`.
+    /// Groups probes by their label `service`. If a probe lacks that label, its label `app` is
+    /// used.
     Service,
-    /// The label `team`.
+    /// Groups probes by their label `team`.
     Team,
-    /// The zones of the probers that run a probe.
+    /// Groups probes by the zones of their probers.
     Zone,
 }
 

@@ -31,7 +31,8 @@ impl Site {
     }
 }
 
-/// How much attention a page needs, in ascending order. It colours the head.
+/// How much attention a page needs, from least to most. The tone sets the colour of the top of the
+/// page.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default)]
 pub enum Tone {
     /// Nothing to do.

@@ -1,4 +1,5 @@
-//! The context of a probe: the events that its charts show as bands, and facts for incidents.
+//! The context of a probe: the events that the probe's charts show as bands, and facts that help to
+//! explain an incident.
 
 use jiff::Timestamp;
 
@@ -11,7 +12,8 @@ pub struct Surroundings {
     pub interval_seconds: f64,
     /// When the current series of bad runs began.
     pub failing_since: Option<Timestamp>,
-    /// Other probes of its namespace that are up at the same address.
+    /// Other probes in the same namespace that test the same address and are up. Empty unless this
+    /// probe is down.
     pub fine_neighbours: Vec<String>,
     /// The URL template for traces, with `{traceId}` in place of the id. Empty if not configured.
     pub trace_url: String,
@@ -54,12 +56,13 @@ pub enum EventKind {
     Maintenance,
     /// An announced change of the probe, its service or its SLO.
     Deploy,
-    /// An announced change of something in its namespace.
+    /// An announced change that applies to the probe's whole namespace.
     NamespaceChange,
 }
 
 impl EventKind {
-    /// Whether the event explains bad runs that spend a budget.
+    /// Whether this is an incident or a game day. These events can explain the bad runs that spent
+    /// a budget.
     pub fn is_failure(self) -> bool {
         matches!(self, EventKind::Incident | EventKind::GameDay)
     }
@@ -83,7 +86,7 @@ impl Surroundings {
     }
 }
 
-/// The history of an SLO's budget: how many bad runs spent it in each hour.
+/// The history of an SLO's budget: the number of bad runs in each hour.
 #[derive(Debug, Clone, Default)]
 pub struct Spending {
     /// When the SLO began to count runs.

@@ -1,4 +1,5 @@
-//! Tests of whole pages: what the head says in each state, and that untrusted text is harmless.
+//! Tests of whole pages: what the top of a page says in each state, and that untrusted text is
+//! harmless.
 
 mod charts;
 mod samples;
@@ -11,7 +12,8 @@ use serde_json::{Value, json};
 use crate::*;
 use samples::{alert, fill_with, of, probe, site, slo, view};
 
-/// The class of the body, the title, the head sentence and what follows it.
+/// Extracts four texts from a page: the CSS class of `<body>`, the title, the headline, and the
+/// paragraph below the headline.
 fn head(page: &str) -> [String; 4] {
     let part = |before: &str, after: &str| {
         let rest = page.split(before).nth(1).unwrap_or_default();
@@ -27,7 +29,8 @@ fn head(page: &str) -> [String; 4] {
     ]
 }
 
-/// Checks the first page with these probes and alerts: class, title, and the sentences.
+/// Builds the overview from these probes and alerts. `expected` holds its CSS class, its title, and
+/// its headline followed by the paragraph below.
 fn check(probes: &[(usize, &str)], alerts: &[&Value], expected: [&str; 3]) {
     let page = overview(&site(), &view(probes, alerts));
     let [class, title, sentence, more] = head(&page);
@@ -185,7 +188,7 @@ fn incident_says_who_has_it_and_why_a_receiver_was_not_notified() {
     assert!(page.contains(taken) && !page.contains("ack\""), "{page}");
 }
 
-/// Every page, made of samples in which `change` replaces texts.
+/// Builds every page from the samples. `change` can edit each sample first.
 fn pages(change: impl Fn(&mut Value)) -> Vec<(&'static str, String)> {
     let changed = |mut sample: Value| {
         change(&mut sample);

@@ -1,5 +1,5 @@
-//! Draws the healthy probes on the overview, each with its last 24 hours. This is used only if
-//! there are few enough probes.
+//! Draws the healthy probes on the overview, each with its last 24 hours. The overview does not use
+//! this drawing if there are too many probes.
 
 use std::collections::BTreeMap;
 
@@ -14,7 +14,8 @@ use crate::times::{Now, ago};
 use crate::view::{GameDay, List};
 use crate::words::{duration, names, percent, text};
 
-/// Up to this number of probes, the overview has room for their uptime and their alerts.
+/// The overview shows each probe's uptime and alert coverage only if there are at most this many
+/// probes.
 pub const FEW_PROBES: usize = 8;
 
 /// A probe with the history of its last 24 hours.
@@ -26,7 +27,8 @@ pub struct Trend {
     pub name: String,
     /// Its kind and its first target.
     pub target: String,
-    /// The remaining share of the budget of its worst SLO. `None` without an SLO.
+    /// The remaining share of the error budget, for the probe's worst SLO. `None` if the probe has
+    /// no SLO.
     pub budget_left: Option<f64>,
     /// The share of good runs in 30 days. Set only if there are at most [`FEW_PROBES`] probes.
     pub uptime: Option<f64>,
@@ -35,8 +37,8 @@ pub struct Trend {
     pub can_page: bool,
     /// The last 24 hours.
     pub day: Series,
-    /// The groups that the probe is in, each with the last 24 hours. A group that is a zone has
-    /// only the runs from that zone.
+    /// The groups that the probe is in, each with the probe's history of the last 24 hours. When
+    /// probes are grouped by zone, each history has only the runs from that zone.
     pub groups: Vec<(String, Series)>,
 }
 
@@ -48,8 +50,8 @@ pub(crate) fn day_strip<'a>(days: impl Iterator<Item = &'a Series>) -> Markup {
     strip(&days.map(Series::bad_shares).reduce(worse).unwrap_or_default(), 0.1, 20, "Last 24 h")
 }
 
-/// The strip, the newest 95th percentile, the uptime and the remaining budget of several probes.
-/// Each value is that of the worst probe.
+/// Draws a summary of several probes: a strip of the last 24 hours, the newest p95 latency, the
+/// uptime and the remaining budget. Each value is that of the worst probe.
 fn numbers(probes: &[(&Trend, &Series)]) -> Markup {
     let days = || probes.iter().map(|(_, day)| *day);
     let newest = days().filter_map(|day| day.p95_seconds.iter().rev().find_map(|p95| *p95));
@@ -84,7 +86,7 @@ fn rows(probes: &[(&Trend, &Series)]) -> Markup {
     }
 }
 
-/// Draws the groups. Each can be opened. A single group is a plain list.
+/// Draws the probes in collapsible groups. If there is only one group, it is drawn as a plain list.
 pub(crate) fn folded(trends: &[Trend], by: Grouping) -> Markup {
     let mut groups: BTreeMap<&str, Vec<(&Trend, &Series)>> = BTreeMap::new();
     for probe in trends {

@@ -16,7 +16,8 @@ use crate::trends::day_strip;
 use crate::view::{Check, Object, Probe};
 use crate::words::{between, names, text};
 
-/// How many alerts are described in detail. The others are in a list.
+/// The maximum number of urgent alerts that the overview describes in detail. Further alerts are
+/// only listed.
 const IN_DETAIL: usize = 5;
 
 /// The buttons of an alert: acknowledge it, and open its incident.
@@ -80,7 +81,8 @@ fn in_detail(now: Now<'_>, firing: &Firing<'_>) -> Markup {
     }
 }
 
-/// The probers of the first target that is down, or of the first target if none is down.
+/// Returns the probers of the first target that is down. If no target is down, returns the probers
+/// of the first target.
 pub(crate) fn failing_check(checks: &[Check]) -> &[crate::view::Voter] {
     let down = checks.iter().find(|check| check.verdict == "down");
     down.or(checks.first()).map_or(&[], |check| &check.probers)
@@ -222,8 +224,8 @@ pub(crate) fn what(probe: &Probe, now: Now<'_>) -> String {
     }
 }
 
-/// The receivers that were notified of a probe in trouble. If no alert covers the probe, a hint on
-/// how to add one.
+/// Names the receivers that were notified about a probe's problem. If no alert covers the probe,
+/// shows how to add one instead.
 fn notified(site: &Site, found: &Findings<'_>, probe: &Object<Probe>) -> Markup {
     let tickets = found.tickets.iter().filter(|firing| firing.is_about(probe));
     let receivers = tickets.flat_map(|firing| &firing.alert.status.receivers);

@@ -1,5 +1,5 @@
-//! The answers of the read API (docs/api.md), as far as the pages use them. Fields that an answer
-//! leaves out have their default value.
+//! The responses of the read API (docs/api.md), with only the fields that the pages use. A field
+//! that is missing from a response gets its default value.
 
 use std::collections::BTreeMap;
 
@@ -9,7 +9,7 @@ use serde::Deserialize;
 /// A list of objects.
 #[derive(Debug, Clone, Deserialize)]
 pub struct List<S> {
-    /// The objects of this page.
+    /// The objects in this page of the API response.
     #[serde(default = "Vec::new")]
     pub items: Vec<Object<S>>,
 }
@@ -50,7 +50,7 @@ views! {
     Metadata {
         /// The name within the namespace.
         name: String,
-        /// Empty for objects without a namespace.
+        /// The namespace. Empty for objects that have none.
         namespace: String,
     }
 
@@ -64,7 +64,7 @@ views! {
 
     /// The state of the cluster.
     Status {
-        /// When this was true.
+        /// The time that this status describes.
         as_of: AsOf,
         /// The coordinators.
         members: Vec<Member>,
@@ -86,11 +86,11 @@ views! {
 
     /// How many probers there are.
     ProberCounts {
-        /// Those that send heartbeats.
+        /// The number of probers that send heartbeats.
         alive: u64,
-        /// Those whose runs do not count.
+        /// The number of sick probers. Their runs do not count.
         sick: u64,
-        /// All.
+        /// The number of all probers.
         total: u64,
     }
 
@@ -124,7 +124,7 @@ views! {
         target: String,
         /// `up`, `down` or `unknown`.
         verdict: String,
-        /// Since when the verdict holds.
+        /// When the probe's worst target got its current verdict.
         since: Timestamp,
         /// The outcome of the newest run.
         last_reason: String,
@@ -140,7 +140,7 @@ views! {
         prober_count: u64,
         /// Its targets.
         checks: Vec<Check>,
-        /// Why no prober runs it.
+        /// If a target of the probe has no prober, the reason why.
         nobody: Option<String>,
         /// The running maintenances that cover the probe.
         maintenance: Vec<RunningMaintenance>,
@@ -152,11 +152,11 @@ views! {
         target: String,
         /// `up`, `down` or `unknown`.
         verdict: String,
-        /// Since when the verdict holds.
+        /// When the target got its current verdict.
         since: Timestamp,
         /// The probers that run it.
         probers: Vec<Voter>,
-        /// The problems that follow from the votes, such as a broken path.
+        /// The problems that the probers' votes reveal, such as a broken network path.
         findings: Vec<Finding>,
     }
 
@@ -178,9 +178,9 @@ views! {
         voice: String,
         /// The outcome of its newest run.
         last_reason: String,
-        /// The duration of this run.
+        /// The duration of its newest run.
         last_duration_seconds: Option<f64>,
-        /// When the run was planned.
+        /// The time for which its newest run was planned.
         last_at: Timestamp,
         /// Its newest outcomes, oldest first.
         recent: Vec<Outcomes>,
@@ -190,7 +190,7 @@ views! {
 
     /// Consecutive runs with the same outcome.
     Outcomes {
-        /// How many.
+        /// The number of runs.
         count: u32,
         /// `good`, or the reason why the runs were not good.
         reason: String,
@@ -210,9 +210,9 @@ views! {
         peer: String,
         /// The id of its trace.
         trace_id: String,
-        /// When the certificate that it saw expires.
+        /// When the target's certificate expires.
         certificate_expires_at: Option<Timestamp>,
-        /// The hops to the target, if it traced them.
+        /// The network hops to the target, if the prober traced them.
         path: String,
         /// Its phases, with their durations.
         phases: Vec<Phase>,
@@ -234,9 +234,9 @@ views! {
         name: String,
         /// When it ends.
         end: Timestamp,
-        /// Why.
+        /// The reason for the maintenance.
         reason: String,
-        /// `pause` if the probe does not run.
+        /// `pause` if the maintenance pauses the probe, otherwise `continue`.
         probing: String,
     }
 
@@ -244,9 +244,9 @@ views! {
     Alert {
         /// `pending`, `firing`, `cooling down` or `inactive`.
         state: String,
-        /// Such as `page`.
+        /// The severity, such as `page`.
         severity: String,
-        /// Since when it is in this state.
+        /// When the alert entered its current state.
         since: Timestamp,
         /// The id of its incident, which ends in `#NUMBER`.
         episode: String,
@@ -268,9 +268,10 @@ views! {
         number: u64,
         /// `firing`, `cooling down` or `resolved`.
         state: String,
-        /// Such as `page`.
+        /// The severity, such as `page`.
         severity: String,
-        /// The source of the alert. Despite the name, it can also be a probe or a prober.
+        /// The source of the alert. Despite the field's name, the source can be an SLO, a probe or
+        /// a prober.
         slo: String,
         /// The name of its rule.
         rule: String,
@@ -300,7 +301,7 @@ views! {
 
     /// A reason why receivers are not notified.
     Hold {
-        /// Such as `silence s-1 of anna`.
+        /// A description of the hold, such as `silence s-1 of anna`.
         what: String,
     }
 
@@ -310,7 +311,8 @@ views! {
         receiver: String,
         /// Whether the receiver accepted the newest notification.
         delivered: bool,
-        /// When the receiver accepted it.
+        /// When the receiver last accepted a notification of this alert. If `delivered` is false,
+        /// that was an earlier notification.
         delivered_at: Option<Timestamp>,
         /// The error of the last failed attempt.
         last_error: String,
@@ -322,7 +324,7 @@ views! {
     Slo {
         /// The probe that it measures.
         probe: String,
-        /// The share of good runs that it asks for.
+        /// The required share of good runs, in parts per million.
         target_ppm: u64,
         /// The length of its window.
         window_seconds: f64,
@@ -338,7 +340,8 @@ views! {
 
     /// An error budget.
     Budget {
-        /// The share that is left. Negative if more than all is spent.
+        /// The remaining share of the budget, in parts per million. Negative if the budget is
+        /// overspent.
         left_ppm: i64,
         /// The remaining budget, as the duration of a full outage.
         left_seconds: f64,
@@ -354,7 +357,7 @@ views! {
         bad: u64,
         /// Runs that a maintenance excludes.
         excluded: u64,
-        /// All slots of a whole window.
+        /// The number of planned runs in a full SLO window.
         planned: u64,
     }
 
@@ -362,7 +365,7 @@ views! {
     Rule {
         /// Its name.
         name: String,
-        /// Such as `page`.
+        /// The severity of its alert, such as `page`.
         severity: String,
         /// Its state.
         state: String,
@@ -374,11 +377,11 @@ views! {
         long_burn: f64,
         /// The burn rate in the short window.
         short_burn: f64,
-        /// The long window.
+        /// The length of the rule's long window.
         long_seconds: f64,
-        /// The short window.
+        /// The length of the rule's short window.
         short_seconds: f64,
-        /// How long a full outage lasts until this alert fires.
+        /// The time from the start of a full outage until this rule fires.
         full_outage_fires_after_seconds: Option<f64>,
     }
 
@@ -424,7 +427,7 @@ impl Slo {
         Timestamp::from_second(now.as_second() + seconds as i64).ok()
     }
 
-    /// The share of the budget that is left. Negative if more than all is spent.
+    /// The remaining share of the budget. Negative if the budget is overspent.
     pub(crate) fn left(&self) -> f64 {
         self.budget.left_ppm as f64 / 1e6
     }

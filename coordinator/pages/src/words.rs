@@ -27,7 +27,7 @@ pub(crate) fn text(text: &str) -> String {
     out
 }
 
-/// The reason with this label, such as `connect_refused`.
+/// Parses a label such as `connect_refused` into a `Reason`.
 pub(crate) fn reason(label: &str) -> Option<Reason> {
     Reason::from_str_name(&format!("REASON_{}", label.to_ascii_uppercase()))
 }
@@ -55,7 +55,7 @@ pub(crate) fn names<'a>(all: impl IntoIterator<Item = &'a str>) -> String {
     names_of(&all, all.len())
 }
 
-/// Like `names`, for `total` things of which only the first names are known.
+/// Like `names`, but for a list of `total` names. `first` holds only the start of that list.
 pub(crate) fn names_of(first: &[&str], total: usize) -> String {
     match first {
         [] => String::new(),

@@ -17,8 +17,8 @@ use prost::Message as _;
 /// A long command, and the state that it changes.
 #[derive(Debug)]
 pub struct ApplyJob {
-    /// Identifies the job. The log index is not enough: after a full disk, the member can apply the
-    /// same entry again in a second job.
+    /// Identifies the job. The log index cannot do that: after recovering from a full disk, the
+    /// member can apply the same entry again in a second job.
     pub(crate) number: u64,
     pub(crate) index: u64,
     pub(crate) data: Bytes,
@@ -33,7 +33,7 @@ pub struct AppliedJob {
     pub(crate) index: u64,
     pub(crate) context: Bytes,
     pub(crate) state: State,
-    /// `None` if this build cannot read the command.
+    /// The result of the command. `None` if this build cannot decode the command.
     pub(crate) result: Option<CommandResult>,
 }
 
@@ -60,7 +60,8 @@ impl Beside {
         self.running.is_some()
     }
 
-    /// Ignores the result of the running job, because the state was replaced.
+    /// Makes the member ignore the result of the running job. Called when the member's state was
+    /// replaced.
     pub(crate) fn forget(&mut self) {
         self.running = None;
     }

@@ -21,15 +21,16 @@ use crate::store::{OpenError, Store, StoreFiles, read_piece};
 pub struct Backup {
     read: ReadTransaction,
     header: Option<BackupHeader>,
-    /// The numbers of the stored pieces of the state that are still to be read, newest first.
+    /// The numbers of the pieces that the backup has not read yet. The state is stored in numbered
+    /// pieces, each a list of rows. The backup reads the newest piece first.
     pieces: Range<u64>,
     rows: u64,
     done: bool,
 }
 
 impl Replica {
-    /// Backs up everything that is applied on this member. The whole state may have to be written
-    /// first. A member that must not block uses [`Replica::write_soon`] and
+    /// Backs up all changes that this member has applied. This may first have to write the whole
+    /// state to disk. A member that must not block uses [`Replica::write_soon`] and
     /// [`Replica::backup_written`] instead.
     pub fn backup(&mut self) -> Result<Backup, Fatal> {
         if let Err(error) = self.flush() {
@@ -41,7 +42,8 @@ impl Replica {
         self.backup_written()
     }
 
-    /// Backs up the state as it was last written, as of [`Status::hashed`](crate::Status::hashed).
+    /// Backs up the state that was last written to disk. Its log index is
+    /// [`Status::hashed`](crate::Status::hashed).
     pub fn backup_written(&self) -> Result<Backup, Fatal> {
         let Some(raft) = self.raft.as_ref().filter(|_| !self.is_applying()) else {
             let why = if self.is_applying() {
@@ -180,8 +182,9 @@ impl Checked {
         Ok((header, self.loader.rows()))
     }
 
-    /// Writes the backup to a new store, as a cluster whose only member is `member`. The new store
-    /// tags its log with the number `random`.
+    /// Writes the backup to a new store, as a cluster whose only member is `member`. The store
+    /// derives the tags of its log records from `random`. A tag distinguishes valid records from
+    /// leftover data in the log files.
     pub fn restore(
         self,
         files: StoreFiles,

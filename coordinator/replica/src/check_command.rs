@@ -9,9 +9,9 @@ use prost::bytes::{Buf, BufMut};
 use prost::encoding::{DecodeContext, WireType, message};
 use prost::{DecodeError, Message};
 
-/// The field `apply_resources` of [`Command`].
+/// The protobuf field number of `apply_resources` in [`Command`].
 const APPLY_RESOURCES: u32 = 13;
-/// The field `put` of [`ApplyResources`].
+/// The protobuf field number of `put` in [`ApplyResources`].
 const PUT: u32 = 2;
 
 /// Whether `Command::decode` accepts the bytes.

@@ -1,6 +1,6 @@
-//! Cluster time, which never goes back. A new leader starts from log time (the time in the newest
-//! applied command) or from its wall clock, whichever is later. From there it advances log time by
-//! its monotonic clock.
+//! Cluster time, which never goes back. Log time is the time in the newest applied command. A new
+//! leader starts from log time or from its wall clock, whichever is later. From then on, the
+//! leader's monotonic clock advances log time.
 //!
 //! The caller passes both clocks of the host: `mono_us` only grows, `wall_us` may change at any
 //! time.

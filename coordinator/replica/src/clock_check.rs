@@ -1,9 +1,10 @@
 //! Checks that a new leader's wall clock agrees with the clocks of a quorum.
 //!
-//! Every proposal contains a time, so the leader proposes nothing before this check has passed. It
-//! asks all voters and uses the answers that arrive quickly. If a quorum agrees on another time, it
-//! transfers leadership to one of those members.
-//! The check is made once per term. After it, log time follows the leader's monotonic clock alone.
+//! Every proposal contains a time, so the leader proposes nothing before this check has passed. The
+//! leader asks all voters for their wall clocks and ignores slow answers. If a quorum agrees on a
+//! different time, the leader transfers leadership to a member of that quorum.
+//!
+//! The check is made once per term. Afterwards, log time follows only the leader's monotonic clock.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -17,7 +18,8 @@ use crate::node::Replica;
 
 /// Wall clocks agree if they differ by at most this much.
 const AGREE_US: u64 = 1_000_000;
-/// An answer with a longer round trip is too inaccurate and is ignored.
+/// The maximum round trip of a request for a voter's wall clock. A slower answer is too inaccurate
+/// and is ignored.
 const ROUND_TRIP_MAX_US: u64 = 1_000_000;
 /// The number of ticks after which the leader asks the voters for their clocks again.
 const ASK_TICKS: u64 = 2;
@@ -32,8 +34,8 @@ pub struct HostTime {
 }
 
 impl HostTime {
-    /// The wall clock at the time when the monotonic clock shows `mono_us`, if the wall clock is
-    /// not changed in between.
+    /// Converts the monotonic time `mono_us` to wall-clock time. This assumes that the wall clock
+    /// is not changed in between.
     fn wall_at(self, mono_us: u64) -> i64 {
         self.wall_us.saturating_add_unsigned(mono_us).saturating_sub_unsigned(self.mono_us)
     }
@@ -47,8 +49,8 @@ pub(crate) struct ClockQuorum {
     /// may be changed before the leader starts to propose.
     agreed: Option<HostTime>,
     asked_at: u64,
-    /// For each voter, its wall clock at the time when this host's monotonic clock was 0. The
-    /// monotonic clock is the reference because this host's wall clock may be changed between two
+    /// Each voter's wall clock, calculated back to the moment when this host's monotonic clock was
+    /// 0. This host's wall clock cannot be the reference, because it may be changed between two
     /// answers.
     wall_at_0_us: BTreeMap<u64, i64>,
 }
@@ -62,8 +64,8 @@ impl Replica {
         self.host.is_none() || settled || bugs::is_active(Bug::WallClockUnchecked)
     }
 
-    /// The wall clock that the quorum agreed on, at `mono_us` of the monotonic clock. Without a
-    /// check it is the host's own wall clock.
+    /// Converts the monotonic time `mono_us` to the wall-clock time that the quorum agreed on. If
+    /// no quorum has agreed, it uses the host's own wall clock.
     pub fn agreed_wall_us(&self, mono_us: u64) -> Option<i64> {
         self.council.agreed.or(self.host).map(|then| then.wall_at(mono_us))
     }
@@ -94,7 +96,7 @@ impl Replica {
         }
     }
 
-    /// Whether the wall clocks of a quorum agree with that of a voter.
+    /// Whether the wall clocks of a quorum agree with the wall clock of voter `id`.
     pub(crate) fn quorum_agrees_with_clock_of(&self, id: u64) -> bool {
         let (Some(raft), Some(host)) = (&self.raft, self.host) else { return false };
         // How far the wall clock of a voter is ahead of ours.
@@ -145,7 +147,8 @@ impl Replica {
         }
     }
 
-    /// Stores an answer. Answers that took too long or belong to an earlier term are ignored.
+    /// Stores the wall clock that a voter has reported. Replies that took too long or belong to an
+    /// earlier term are ignored.
     pub(crate) fn on_clock_reply(&mut self, from: u64, tell: &ClockReply) {
         let (Some(raft), Some(host)) = (&self.raft, self.host) else { return };
         let member = raft.store().is_member(from);

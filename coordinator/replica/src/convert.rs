@@ -49,7 +49,8 @@ fn message_type(number: u32) -> Option<eraftpb::MessageType> {
     known.into_iter().find(|t| *t as u32 == number)
 }
 
-/// Converts a message from a peer for raft. The data of a snapshot is its manifest.
+/// Converts a peer's message to raft's message type. In a snapshot message, the data is only the
+/// manifest that describes the snapshot.
 pub(crate) fn from_peer(
     from: u64,
     to: u64,
@@ -83,8 +84,8 @@ pub(crate) fn from_peer(
     Ok(out)
 }
 
-/// Converts a message from raft for a peer. Returns `None` for messages that stay inside the
-/// member.
+/// Converts a raft message to the wire type that is sent to a peer. Returns `None` for messages
+/// that stay inside the member.
 pub(crate) fn to_peer(cluster_id: &str, mut m: eraftpb::Message) -> Option<PeerMessage> {
     message_type(m.msg_type as u32)?;
     let snapshot = m

@@ -1,15 +1,17 @@
 //! Handles a full disk, and shrinks a store file that is mostly empty.
 //!
 //! A full disk is the only store error that a member survives. After any error redb refuses to use
-//! its open file again. So the member behaves as if it had crashed and restarted: it drops
-//! everything but the data for reads, transfers leadership, and opens its file again once there is
-//! space. This is safe because everything that the member has acknowledged is on disk, and
-//! unwritten changes have no effect. A failed sync always stops the member, whatever its error
-//! code: earlier writes may be lost although they can still be read.
+//! its open file again. So the member behaves as if it had crashed and restarted. It keeps only the
+//! data needed to serve reads, transfers leadership, and reopens its file once there is space. This
+//! is safe because everything that the member has acknowledged is on disk, and unwritten changes
+//! have no effect.
+//!
+//! A failed sync always stops the member, whatever the error code. After such a failure, earlier
+//! writes may be lost even though they can still be read.
 //!
 //! redb shrinks its file only by a compaction, which blocks the member. So a member compacts its
-//! file at start-up, before it takes part in the group. Later the followers take turns, each in its
-//! own minute of log time.
+//! file at start-up, before it takes part in the group. Later the followers take turns to compact.
+//! Each turn lasts one minute of log time.
 
 use crate::Fatal;
 use crate::interface::{Input, Outputs, Reply, Role, Status};
@@ -27,8 +29,8 @@ pub trait Medium: Send {
 
 /// How many ticks to wait before checking a full disk again.
 const RETRY_TICKS: u64 = 20;
-/// The disk counts as free again when this many bytes can be written. That is enough space for
-/// several seconds, so the member does not flap between full and free.
+/// The disk counts as free again when this many bytes can be written. That is enough for several
+/// seconds of writes, so the member does not flap between full and free.
 const FREE_BYTES_MIN: usize = 1 << 20;
 /// A file is compacted only if it is at least this many times as large as the data in use.
 const COMPACT_RATIO: u64 = 2;
@@ -79,8 +81,8 @@ impl Replica {
         self.full.is_some()
     }
 
-    /// Enters the disk-full mode: hands leadership over, stops raft, and keeps only the data for
-    /// reads.
+    /// Enters the disk-full mode: hands leadership over, stops raft, and keeps only the data needed
+    /// to serve reads.
     pub(crate) fn enter_disk_full(&mut self, out: &mut Outputs) {
         self.hand_over_without_raft(out);
         let mut status = self.status();
@@ -182,8 +184,9 @@ impl Replica {
         Ok(())
     }
 
-    /// Whether this member may pause to compact its file. It must be a follower, so that the pause
-    /// delays no request. It must also have its turn, so that no other member pauses.
+    /// Whether this member may pause to compact its file. The member must be a follower, so that
+    /// the pause delays no request. It must also be this member's turn, so that no other member
+    /// pauses at the same time.
     fn may_pause(&self) -> bool {
         let status = self.status();
         let followed =

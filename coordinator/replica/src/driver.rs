@@ -27,8 +27,8 @@ use crate::node::Replica;
 use crate::proposal_batcher::ProposalBatcher;
 use crate::propose::Draft;
 
-/// The most events that a host should pass to one step. More than this can queue up while the
-/// previous step is written to the disk.
+/// The maximum number of events that a host should pass to one step. The limit is needed because
+/// more events can queue up while the previous step is written to disk.
 pub const EVENTS_MAX: usize = 512;
 /// How long an elected member waits for its wall clock to agree with a quorum's. After this time,
 /// the driver reports that the clocks disagree.
@@ -65,11 +65,11 @@ type FromState = dyn FnOnce(&State) -> Option<Draft> + Send;
 
 /// A change that a caller proposes.
 pub enum Proposal {
-    /// A command that is ready.
+    /// A command that is already built and does not depend on the leader's state.
     Command(Draft),
-    /// A closure that reads the leader's state, and returns the command to propose, if one is
-    /// needed. Without a command, the caller is dropped without a reply. On a member that does not
-    /// lead, the closure does not run.
+    /// A closure that reads the leader's state and returns the command to propose. If the closure
+    /// returns `None`, nothing is proposed and the caller is dropped without a reply. The closure
+    /// runs only on the leader.
     FromState(Box<FromState>),
 }
 
@@ -98,7 +98,7 @@ pub struct Leadership {
 pub enum Notice {
     /// This member was elected, and its clock agrees with a quorum's. It starts to lead.
     StartsToLead {
-        /// The wall clock on which the quorum agrees.
+        /// The wall-clock time on which the quorum agrees.
         wall_us: i64,
     },
     /// This member was elected some time ago, but its wall clock does not agree with a quorum's. So
@@ -128,8 +128,8 @@ pub struct Actions<C> {
     pub clock: Option<ClusterClock>,
     /// Whether a command was applied or the state was replaced.
     pub applied: bool,
-    /// Messages to other members. They may be sent at once, because everything that they promise is
-    /// already on the disk.
+    /// Messages to other members. The host may send them at once, because all data that they
+    /// acknowledge or depend on is already on disk.
     pub messages: Vec<PeerMessage>,
     /// Replies to callers.
     pub replies: Vec<(C, Reply)>,
@@ -139,7 +139,7 @@ pub struct Actions<C> {
     pub more: bool,
 }
 
-/// The recipient of a reply from the replica. The driver's own proposals have no caller.
+/// The recipient of a reply from the replica: a caller, or the driver itself for its own proposals.
 #[derive(Debug)]
 enum Waiter<C> {
     Change(C),
@@ -148,32 +148,33 @@ enum Waiter<C> {
     Tick,
 }
 
-/// The progress of this member from following to acting as the leader.
+/// This member's phase on the way from follower to active leader.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Phase {
     /// Another member leads, or none does.
     Following,
-    /// It was elected at `since_us` of the monotonic clock. It waits until its wall clock agrees
-    /// with a quorum's.
+    /// This member was elected at the monotonic time `since_us`. It waits until its wall clock
+    /// agrees with a quorum's.
     Elected { since_us: u64, reported: bool },
-    /// It has proposed `LeaderStarted`, and waits for the result.
+    /// This member has proposed `LeaderStarted`, and waits for the result.
     Starting,
-    /// It leads.
+    /// This member acts as the leader.
     Leading(TickCommand),
 }
 
-/// The `Tick` command of a leader, which applies the deadlines in the state.
+/// The state of the leader's `Tick` command. That command processes the deadlines that have passed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum TickCommand {
     /// At the next tick, the driver checks whether a deadline has passed.
     Idle,
-    /// The driver checks already at the next step, because the last `Tick` has left work to do.
+    /// The last `Tick` left work to do. So the driver checks the deadlines at the next step,
+    /// without waiting for a tick.
     Due,
     /// A `Tick` command was proposed, and is not answered yet.
     Proposed,
 }
 
-/// The inputs of one step while they are collected.
+/// Collects the inputs for one step.
 struct Batch<C> {
     now: HostTime,
     /// Whether a tick has passed since the last step.
@@ -193,11 +194,11 @@ pub struct Driver<C> {
     leader: Option<u64>,
     disk_full: bool,
     proposals: ProposalBatcher<(Proposal, C)>,
-    /// Per tag: the recipient of the reply.
+    /// Maps the tag of each pending request to the recipient of its reply.
     waiting: BTreeMap<u64, Waiter<C>>,
     next_tag: u64,
-    /// The first tag since the term or the leader changed. Proposals with earlier tags may never be
-    /// answered, so they do not count as in progress.
+    /// The first request tag that was issued after the last change of term or leader. Proposals
+    /// with earlier tags may never be answered, so they do not count as in progress.
     first_tag_of_term: u64,
 }
 
@@ -223,14 +224,14 @@ impl<C> Driver<C> {
         &self.replica
     }
 
-    /// The replica, for changes that need no step: forming or joining a group, and writing the
-    /// state.
+    /// Mutable access to the replica, for changes that need no step. These are forming a group,
+    /// joining a group, and writing the state to disk.
     pub fn replica_mut(&mut self) -> &mut Replica {
         &mut self.replica
     }
 
-    /// Forgets callers that do not wait any more. raft may drop reads without a reply, so some
-    /// requests are removed only here.
+    /// Forgets callers that have stopped waiting. Raft may drop a read without a reply, and only
+    /// this method removes such a request.
     pub fn forget_callers(&mut self, still_waits: impl Fn(&C) -> bool) {
         self.waiting.retain(|_, waiter| match waiter {
             Waiter::Change(caller) | Waiter::Read(caller) => still_waits(caller),
@@ -332,7 +333,8 @@ impl<C> Driver<C> {
         Batch { now, ticked, inputs, notices: Vec::new(), replies: Vec::new() }
     }
 
-    /// Returns a new tag for a request.
+    /// Returns a new tag that identifies a request, and records `waiter` as the recipient of the
+    /// reply.
     fn tag(&mut self, waiter: Waiter<C>) -> u64 {
         let tag = self.next_tag;
         self.next_tag += 1;
@@ -400,7 +402,7 @@ impl<C> Driver<C> {
         }
     }
 
-    /// Proposes the waiting proposals of callers, if it is time for a batch.
+    /// Passes the callers' queued proposals to the replica, if the next batch is due.
     fn propose_for_callers(&mut self, batch: &mut Batch<C>, has_time: impl Fn() -> bool) {
         if self.replica.is_applying() {
             return;

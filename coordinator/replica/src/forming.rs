@@ -26,21 +26,21 @@ use crate::node::Replica;
 use crate::store::FormError;
 use crate::validate_message::conf_problem;
 
-/// One of the first members, as it identified itself.
+/// One of the group's first members, with the data that it reported about itself.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Founder {
     /// The member's id, name and addresses. A member that lost its data has a new id.
     pub record: MemberRecord,
-    /// The cluster that it belongs to, or an empty text.
+    /// The id of the member's cluster. Empty if the member does not belong to a cluster.
     pub cluster_id: String,
-    /// The member's current formation, if the member may still leave it. See
-    /// [`Replica::formation`].
+    /// The member's current formation. `None` if the member has none, or may no longer leave its
+    /// group. See [`Replica::formation`].
     pub formation: Option<Formation>,
 }
 
-/// Returns the number of the attempt that these members should complete. It is the number of the
-/// newest formation if that has the same members, otherwise the next number. The error lists all
-/// reasons why they cannot form a group.
+/// Returns the number of the formation attempt that `founders` should complete. If their newest
+/// formation has exactly these members, its number is reused. Otherwise the next number is
+/// returned. The error lists all reasons why the members cannot form a group.
 pub fn next_attempt(founders: &[Founder]) -> Result<u32, Vec<String>> {
     let names: BTreeSet<&str> = founders.iter().map(|f| f.record.name.as_str()).collect();
     let mut problems = Vec::new();
@@ -75,8 +75,8 @@ pub fn next_attempt(founders: &[Founder]) -> Result<u32, Vec<String>> {
 }
 
 impl Replica {
-    /// The formation of this member's group, while the member may still leave it. That is the case
-    /// until its log has an `InitCluster` command.
+    /// Returns the formation of this member's group while the member may still leave the group. The
+    /// member may leave until its log contains an `InitCluster` command.
     pub fn formation(&self) -> Option<&Formation> {
         if !self.state.meta().cluster_id.is_empty() {
             return None;
@@ -131,7 +131,8 @@ impl Replica {
     }
 }
 
-/// Whether an entry may contain `InitCluster`.
+/// Whether an entry contains `InitCluster`. An entry that cannot be decoded counts as containing
+/// it.
 fn is_init(entry: &eraftpb::Entry) -> bool {
     let command = Command::decode(&entry.data[..]);
     command.map_or(true, |command| matches!(command.op, Some(Op::InitCluster(_))))

@@ -1,12 +1,12 @@
-//! Entry points for tests/fuzz: messages from other members, made of any bytes. Each must return
-//! without a panic.
+//! Entry points for tests/fuzz. Each one treats arbitrary bytes as a message from another member,
+//! and must return without a panic.
 
 use probity_proto::v1::*;
 use prost::Message;
 
 use crate::convert;
 
-/// Parses a message of another member up to the point where raft would get it.
+/// Parses `bytes` as a message from another member and converts it for raft, but does not run raft.
 pub fn peer_message(bytes: &[u8]) {
     let _ = convert::to_conf_change(bytes);
     let Ok(peer) = PeerMessage::decode(bytes) else { return };

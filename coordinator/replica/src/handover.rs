@@ -17,7 +17,7 @@ use raft::{ProgressState, StateRole};
 use crate::interface::{Handover, HandoverReason, Outputs, Reply};
 use crate::node::Replica;
 
-/// A member has caught up if its log lacks at most this many entries.
+/// A member counts as caught up if its log is at most this many entries behind the leader's.
 const CAUGHT_UP_ENTRIES: u64 = 64;
 
 impl Replica {
@@ -63,7 +63,7 @@ impl Replica {
         }
     }
 
-    /// Hands leadership over while raft cannot run, because the disk is full. It sends
+    /// Hands leadership over when the disk is full and raft therefore cannot run. This member sends
     /// `MsgTimeoutNow`, which makes the successor start an election at once. Any leader can safely
     /// send this message at any time.
     pub(crate) fn hand_over_without_raft(&self, out: &mut Outputs) {
@@ -96,7 +96,7 @@ impl Replica {
         })
     }
 
-    /// Whether handing over to the voter `id` solves this leader's problem.
+    /// Whether handing leadership to the voter `id` solves the problem that `reason` names.
     fn solves(&self, reason: HandoverReason, id: u64) -> bool {
         match reason {
             HandoverReason::Operator | HandoverReason::Removed | HandoverReason::FullDisk => true,
@@ -105,7 +105,7 @@ impl Replica {
         }
     }
 
-    /// Whether a voter could take over at once.
+    /// Whether the voter `id` could take over leadership from this member at once.
     pub(crate) fn could_lead(&self, id: u64) -> bool {
         self.raft.as_ref().is_some_and(|r| {
             r.raft.id != id && r.store().conf_state.voters.contains(&id) && self.caught_up(id)

@@ -8,46 +8,48 @@ use probity_proto::v1::*;
 use crate::apply_job::AppliedJob;
 use crate::state_chunks::PIECE_BYTES;
 
-/// Sizes and times of a member. One tick is 50 ms in production.
+/// The size limits and timing settings of a member. One tick is 50 ms in production.
 #[derive(Debug, Clone)]
 pub struct Config {
-    /// The id for a new store. An existing store keeps its own.
+    /// The member id to use if the store is new. An existing store keeps the id that it has.
     pub new_id: u64,
     /// A follower without a leader starts an election after this many ticks, or up to twice as
     /// many.
     pub election_ticks: usize,
     /// The leader sends a heartbeat after this many ticks.
     pub heartbeat_ticks: usize,
-    /// The state is written to disk after this many applied entries...
+    /// The state is written to disk after this many applied entries, or after `flush_ticks` if that
+    /// comes first.
     pub flush_entries: u64,
-    /// ...or after this many ticks.
+    /// The state is written to disk after this many ticks, or after `flush_entries` if that comes
+    /// first.
     pub flush_ticks: u64,
-    /// The most bytes of committed entries that one step applies. Ticks must not wait for a long
-    /// backlog.
+    /// A step stops applying committed entries once it has applied this many bytes. The limit keeps
+    /// a long backlog from delaying ticks.
     pub apply_bytes: u64,
     /// A command that changes more than about this many rows is applied on another thread (see
     /// [`Replica::apply_beside`](crate::Replica::apply_beside)).
     pub apply_rows_max: usize,
     /// A command with more bytes than this is applied on another thread, too.
     pub apply_in_place_bytes_max: usize,
-    /// About how many bytes of the state are written with each tick. Other inputs wait for this
-    /// write.
+    /// The approximate size in bytes of the part of the state that one tick writes to disk. Other
+    /// inputs wait for this write.
     pub piece_bytes: usize,
-    /// The whole state is rewritten once the changes on disk have grown large, but their size does
-    /// not trigger a rewrite below this many bytes.
+    /// Changed rows are appended to the state on disk. When the appended changes grow too large,
+    /// the whole state is rewritten. Their size triggers a rewrite only above this many bytes.
     pub changes_bytes_min: u64,
-    /// The log is truncated when it has more entries than this. A quarter of them is kept for
-    /// followers that lag a little.
+    /// The log is truncated when it has more entries than this limit. The newest entries, up to a
+    /// quarter of the limit, are kept for followers that lag a little.
     pub log_entries_max: u64,
-    /// The same limit in bytes. Reports of large fleets make large entries, and the log is kept in
-    /// memory too.
+    /// The log is also truncated when its entries have more bytes than this. Reports of large
+    /// fleets make large entries, and the log is kept in memory too.
     pub log_bytes_max: u64,
     /// A store file smaller than this is not compacted.
     pub compact_bytes_min: u64,
-    /// A disk is slow if the 99th percentile of its commits takes at least this many
+    /// A disk counts as slow if the 99th percentile of its commit latency is at least this many
     /// microseconds.
     pub slow_persist_us: u64,
-    /// A leader hands over if its disk was slow for this many ticks.
+    /// A leader hands leadership over if its disk has been slow for this many ticks.
     pub slow_ticks: u64,
     /// The newest command version that this build understands. Tests set another one to simulate a
     /// newer or an older build.
@@ -105,8 +107,9 @@ pub enum Input {
         /// A number that the caller chooses. The reply contains it.
         tag: u64,
     },
-    /// Changes the members: AddMember, PromoteMember or RemoveMember. Only the leader accepts it.
-    /// The member's record and the set of voters change together, or neither changes.
+    /// Changes the group's membership with AddMember, PromoteMember or RemoveMember. Only the
+    /// leader accepts this input. The affected member's record and the set of voters change
+    /// together, or neither changes.
     Configure {
         /// A number that the caller chooses. The reply contains it.
         tag: u64,
@@ -121,15 +124,15 @@ pub enum Input {
         /// The id of the new leader.
         to: u64,
     },
-    /// How long commits to this member's disk take. The driver sends it about every second. A
-    /// leader with a slow disk hands over if another member has a fast one.
+    /// The commit latency of this member's disk. The driver sends it about every second. A leader
+    /// with a slow disk hands leadership over if another member has a fast disk.
     Persistence {
-        /// The 99th percentile of the last seconds, in microseconds.
+        /// The 99th percentile of the commit latency over the last few seconds, in microseconds.
         p99_us: u64,
     },
     /// The member with this id cannot be reached now.
     Unreachable(u64),
-    /// A long command was applied on another thread.
+    /// The result of a slow command that was applied on another thread.
     Applied(Box<AppliedJob>),
 }
 
@@ -140,7 +143,7 @@ pub enum Reply {
     Applied {
         /// The index of its log entry.
         index: u64,
-        /// The result of apply.
+        /// The result of applying the command.
         result: CommandResult,
     },
     /// This member is not the leader. Nothing was proposed.
@@ -166,9 +169,10 @@ impl Reply {
 /// The identity of a member. It is created with the data directory and never changes.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Identity {
-    /// A random id. An id outside the group's configuration never votes.
+    /// The member's random id. Raft counts the member's vote only if this id is a voter in the
+    /// group's configuration.
     pub id: u64,
-    /// Empty until the member belongs to a cluster.
+    /// The id of the member's cluster. Empty until the member belongs to one.
     pub cluster_id: String,
 }
 
@@ -194,7 +198,7 @@ pub enum HandoverReason {
     Removed,
     /// Its disk is slow, and another voter has a much faster one.
     SlowDisk,
-    /// A quorum agrees on a time that differs from its wall clock.
+    /// This leader's wall clock differs from the time on which a quorum agrees.
     Clock,
     /// Its disk is full.
     FullDisk,
@@ -222,16 +226,16 @@ pub struct Handover {
 }
 
 /// The results of a step, for the driver to carry out. The driver may send the messages at once,
-/// because everything that they promise is already on the disk.
+/// because the log entries and votes that they confirm are already on the disk.
 #[derive(Debug, Default)]
 pub struct Outputs {
     /// Messages to other members.
     pub messages: Vec<PeerMessage>,
     /// Replies to callers, as (tag, reply).
     pub replies: Vec<(u64, Reply)>,
-    /// Whether a command was applied or the state was replaced. This is false while a long command
-    /// is applied on another thread. It is true in the step that completes the long command, which
-    /// also covers the commands applied before it.
+    /// Whether a command was applied or the state was replaced. While a slow command runs on
+    /// another thread, this flag stays false, even if the step applied other commands first. The
+    /// step that completes the slow command sets the flag for all of these commands.
     pub applied: bool,
     /// Whether another step is needed at once, even without new inputs.
     pub more: bool,
@@ -246,7 +250,7 @@ pub struct Outputs {
 pub struct Progress {
     /// The other member's log is equal to the leader's up to this index.
     pub matched: u64,
-    /// Whether the leader has heard from it recently.
+    /// Whether the leader has heard from the other member recently.
     pub recent: bool,
 }
 
@@ -265,27 +269,29 @@ pub struct Status {
     pub commit: u64,
     /// The index of the newest applied entry.
     pub applied: u64,
-    /// The index of the entry that `state_hash` belongs to. It catches up with `applied` each time
-    /// the state has been written.
+    /// The log index at which `state_hash` was taken. This index catches up with `applied` each
+    /// time the state has been written to disk.
     pub hashed: u64,
-    /// The state hash after that entry. All members have the same hash at the same index.
-    /// `State::hash` may be newer than the disk.
+    /// The hash of the state on disk, as of the log index `hashed`. All members have the same hash
+    /// at the same index. `State::hash` may belong to a later index.
     pub state_hash: u64,
     /// The index of the last entry in its log.
     pub last: u64,
-    /// The voters. During a change, these are the new voters.
+    /// The ids of the voters. During a membership change, these are the voters after the change.
     pub voters: Vec<u64>,
-    /// The old voters, which also vote until the change is complete. Empty if there is no change.
+    /// During a membership change, the ids of the old voters, which also vote until the change is
+    /// complete. Otherwise empty.
     pub voters_outgoing: Vec<u64>,
-    /// Members that still catch up and do not vote.
+    /// The members that are still catching up and do not vote.
     pub learners: Vec<u64>,
     /// The disk is full. The member takes no part in the group until there is space.
     pub disk_full: bool,
-    /// The progress of each member, if this one leads.
+    /// How far each member has replicated the log. Empty unless this member is the leader.
     pub progress: BTreeMap<u64, Progress>,
     /// The voter to which this leader would hand leadership over, if one could take over at once.
     pub successor: Option<u64>,
-    /// Set while this member may still leave its group. See [`Replica::formation`].
+    /// The formation of this member's group. It is set only while the member may still leave the
+    /// group. See [`Replica::formation`].
     ///
     /// [`Replica::formation`]: crate::Replica::formation
     pub formation: Option<Formation>,

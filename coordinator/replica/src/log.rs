@@ -27,8 +27,8 @@ impl Log {
         Log { truncated, ..Log::default() }
     }
 
-    /// Repeats an earlier [`Log::append`] at a start, and skips entries that were truncated since.
-    /// Fails with the index of a missing entry if the log would have a gap.
+    /// Replays a stored [`Log::append`] when the member starts. Skips entries that were truncated
+    /// after that append. Fails with the index of a missing entry if the log would have a gap.
     pub(crate) fn replay(&mut self, mut entries: Vec<Entry>) -> Result<(), u64> {
         let Some(first) = entries.first().map(|e| e.index) else { return Ok(()) };
         let expected = first.min(self.last().0 + 1)..;
@@ -71,7 +71,8 @@ impl Log {
         Some(self.entries.range(offset(low)?..offset(high)?).cloned().collect())
     }
 
-    /// Appends `entries`. They replace all old entries from the first new index on.
+    /// Appends `entries`. First removes all old entries at or after the index of the first new
+    /// entry.
     pub(crate) fn append(&mut self, entries: Vec<Entry>) {
         let Some(first) = entries.first() else { return };
         self.remove_from(first.index);

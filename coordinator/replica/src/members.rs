@@ -21,16 +21,16 @@ use crate::node::Replica;
 use crate::store::FormError;
 use crate::validate_message::{Claim, NUMBER_MAX};
 
-/// How long a member keeps running after it has applied its own removal. Other members may not know
-/// of the removal yet, and their elections still need its vote. Without this delay, the loss of one
-/// more member could leave them without a quorum for ever.
+/// How long a member keeps running after it has applied its own removal. The other members may not
+/// know of the removal yet, so their elections still need the removed member's vote. Without this
+/// delay, the loss of one more member could leave them without a quorum for ever.
 const LINGER_TICKS: u64 = 200;
-/// For how many election time-outs other members must say that this member was removed, before it
-/// believes them. A member without a leader asks for votes, and so gets this reply, every one to
-/// two time-outs.
+/// For how many election time-outs other members must keep replying "not a member" before this
+/// member believes that it was removed. A removed member without a leader gets that reply each time
+/// it asks for votes, which is every one to two time-outs.
 const REMOVED_ELECTIONS: u64 = 5;
-/// After how many election time-outs without a repetition this member forgets a claim about itself:
-/// that it was removed, or that it has lost entries.
+/// Another member may claim that this member was removed or has lost log entries. This member
+/// forgets such a claim if it is not repeated for this many election time-outs.
 const FORGOTTEN_ELECTIONS: u64 = 4;
 
 impl Replica {
@@ -57,8 +57,8 @@ impl Replica {
 
     /// Whether a message may be passed to raft.
     ///
-    /// Requests of unknown members are accepted, because this member may not have applied the
-    /// change that added them. raft drops votes from ids outside the configuration.
+    /// Requests from unknown members are accepted, because this member may not yet have applied the
+    /// change that added those members. raft drops votes from ids outside the configuration.
     pub(crate) fn accepts(
         &mut self,
         from: u64,
@@ -132,9 +132,10 @@ impl Replica {
         FORGOTTEN_ELECTIONS * self.config.election_ticks as u64
     }
 
-    /// Handles the reply that this member does not belong to the sender's group. Only a sender that
-    /// has applied at least as many entries can have seen the removal. The member accepts its
-    /// removal if the reply repeats for several election time-outs while it has no leader.
+    /// Handles a reply which says that this member does not belong to the sender's group. The reply
+    /// is ignored if the sender has applied fewer entries than this member, because such a sender
+    /// cannot have seen the removal. This member accepts its removal if the reply repeats for
+    /// several election time-outs while it has no leader.
     pub(crate) fn on_not_member(&mut self, told: &NotMember) -> Result<(), Fatal> {
         let led = self.raft.as_ref().is_some_and(|r| r.raft.leader_id != raft::INVALID_ID);
         if self.joining() || led || told.applied < self.applied || told.applied > NUMBER_MAX {
@@ -246,8 +247,9 @@ impl Replica {
         })
     }
 
-    /// Does the leader's work on members in each tick: it completes a joint configuration, and
-    /// promotes learners that have caught up.
+    /// Advances membership changes on the leader, once per tick. The leader proposes to leave a
+    /// joint configuration (old and new voters together), and promotes learners that have caught
+    /// up.
     pub(crate) fn manage_members(&mut self, out: &mut Outputs) {
         let Some(raft) = &mut self.raft else { return };
         let own = raft.raft.id;
@@ -286,16 +288,16 @@ impl Replica {
         }
     }
 
-    /// Whether this member has heard from `id` within two election time-outs. raft's own flag for
-    /// this is not used: raft clears it at every quorum check, so for a moment every member looks
-    /// silent.
+    /// Whether this member has heard from `id` within two election time-outs. raft has its own flag
+    /// for recent activity, but clears it at every quorum check. With that flag, every member would
+    /// look silent for a moment.
     pub(crate) fn answers(&self, id: u64) -> bool {
         let lately = 2 * self.config.election_ticks as u64;
         self.heard.get(&id).is_some_and(|at| self.ticks.saturating_sub(*at) <= lately)
     }
 
-    /// Applies a committed change. The member's record and raft's configuration both change, or
-    /// neither does. The change is on the disk before the member acts on it.
+    /// Applies a committed membership change. The affected member's record and raft's configuration
+    /// both change, or neither does. The change is on the disk before this member acts on it.
     pub(crate) fn apply_conf_change(
         &mut self,
         entry: &eraftpb::Entry,
@@ -358,8 +360,8 @@ impl Replica {
     }
 }
 
-/// Whether raft will accept a change. All replicas have the same configuration at this index, so
-/// they all get the same result.
+/// Whether raft will accept a membership change. All members have the same configuration when they
+/// apply the change, so they all get the same result.
 fn is_possible(tracker: &raft::ProgressTracker, change: &eraftpb::ConfChangeV2) -> bool {
     let mut changer = Changer::new(tracker);
     if change.leave_joint() {

@@ -33,13 +33,15 @@ const SNAPSHOT_RETRY_TICKS: u64 = 100;
 /// A leader counts as busy once it has applied this many entries within one tick.
 const BUSY_ENTRIES: u64 = 4;
 
-/// A callback that sends messages which need not wait for the disk write.
+/// A callback that sends messages to other members before this member's disk write. It gets only
+/// messages that do not depend on that write.
 struct Early(Box<dyn FnMut(PeerMessage) + Send>);
 
 /// Receives the index, the term and the data of each applied entry.
 type Watch = dyn FnMut(u64, u64, &[u8]) + Send;
 
-/// A round of writing: the state as of one entry is written to the disk, one piece per tick.
+/// A round of writing, which saves the state as of one log entry to the disk. Each tick writes one
+/// piece (a batch of rows).
 struct Round {
     index: u64,
     term: u64,
@@ -50,12 +52,12 @@ struct Round {
     snapshot: bool,
 }
 
-/// One member of a group, or one that does not belong to a group yet.
+/// One member of a Raft group. It can also be a new member that has not joined a group yet.
 pub struct Replica {
     early: Option<Early>,
     watch: Option<Box<Watch>>,
     pub(crate) config: Config,
-    /// The store, until the group is formed.
+    /// Holds the store while this member has no group. After that, raft owns the store.
     pub(crate) unformed: Option<Store>,
     pub(crate) raft: Option<RawNode<Store>>,
     pub(crate) state: State,
@@ -91,8 +93,8 @@ pub struct Replica {
     /// Set while the disk is full. Raft does not run then.
     pub(crate) full: Option<Full>,
     pub(crate) compactions: u64,
-    /// The number of the last turn in which this member checked whether to compact its file.
-    /// Members take turns, so that only one pauses at a time.
+    /// The number of the last turn (time slot) in which this member checked whether to compact its
+    /// store file. Compaction pauses a member, so the members take turns.
     pub(crate) looked_in_turn: i64,
     pub(crate) disks: Disks,
     /// When this member last heard from each other member, in ticks.
@@ -102,13 +104,14 @@ pub struct Replica {
     pub(crate) leaps: TermLimiter,
     /// The claim of other members that this member was removed.
     pub(crate) said_removed: Claim,
-    /// The claim that this member lost entries, with the leader and the term that it comes from.
+    /// A leader's claim that this member has lost log entries, as ((leader id, term), claim).
     pub(crate) said_lost: ((u64, u64), Claim),
-    /// The last known times of this host's clocks.
+    /// The latest readings of this host's monotonic clock and wall clock.
     pub(crate) host: Option<HostTime>,
     pub(crate) council: ClockQuorum,
-    /// Only for a bug that the simulator reintroduces: entries up to this index were applied,
-    /// although they may never be committed.
+    /// The index of the last entry that was applied without waiting for its commit. Only the bug
+    /// `ApplyBeforeCommit`, which the simulator reintroduces, applies entries so early. Such an
+    /// entry may never be committed.
     #[cfg(feature = "sim-bugs")]
     pub(crate) rash: u64,
 }
@@ -120,9 +123,10 @@ impl std::fmt::Debug for Replica {
 }
 
 impl Replica {
-    /// Opens a member on its store. `incarnation` must be a number that no other run of any member
-    /// has used. It identifies the proposals of this run in the log. In production it must be
-    /// random.
+    /// Opens a member on its store. `incarnation` distinguishes the member's new proposals from
+    /// those of earlier starts, so it must be different for every start of every member. In
+    /// production it must be random, because a new store also derives the tags of its log records
+    /// from it.
     pub fn open(config: Config, files: StoreFiles, incarnation: u64) -> Result<Replica, OpenError> {
         let (store, state) = Store::open(files, config.new_id, incarnation)?;
         let (cluster, build) = (state.meta().version, config.command_version);
@@ -286,8 +290,9 @@ impl Replica {
         Ok(())
     }
 
-    /// A busy leader sends no separate message for a commit, which halves its messages. Followers
-    /// learn of the commit with the next entries, or with the next heartbeat.
+    /// Decides whether the leader announces each commit in a separate message. A busy leader does
+    /// not, and so sends half as many messages. Followers then learn of a commit with the next
+    /// entries, or with the next heartbeat.
     fn choose_commit_messages(&mut self) {
         let is_busy = self.applied >= self.applied_at_tick + BUSY_ENTRIES;
         if let Some(raft) = &mut self.raft {
@@ -295,9 +300,10 @@ impl Replica {
         }
     }
 
-    /// Whether this member could win an election before its entries are on the disk, which makes
-    /// raft panic. This is possible if it is the only voter, still follows another member, and has
-    /// not persisted all entries from that member. Any input may then start an election.
+    /// Whether this member could win an election before its entries are on the disk. Such a win
+    /// makes raft panic. It is possible if this member is the only voter, still follows another
+    /// leader, and has not persisted all entries from that leader. Any input may then start an
+    /// election.
     fn may_win_alone(&self) -> bool {
         self.raft.as_ref().is_some_and(|raft| {
             let (log, conf) = (&raft.raft.raft_log, &raft.store().conf_state);
@@ -386,8 +392,8 @@ impl Replica {
     }
 }
 
-/// Lets raft probe the followers that still wait for a snapshot. Otherwise a lost offer would leave
-/// them stuck.
+/// Makes raft resume replication to the followers that still wait for a snapshot, so that it offers
+/// the snapshot again. Otherwise a lost offer would leave them stuck.
 fn retry_snapshots(raft: &mut RawNode<Store>) {
     let waiting: Vec<u64> = raft
         .raft

@@ -69,7 +69,8 @@ impl Replica {
         Ok(())
     }
 
-    /// Handles the offer of a snapshot. The member pulls all chunks before raft sees the offer.
+    /// Handles the leader's offer of a snapshot. This member first downloads all chunks of the
+    /// snapshot, and only then passes the offer to raft.
     fn on_snapshot_offer(
         &mut self,
         message: PeerMessage,
@@ -88,8 +89,8 @@ impl Replica {
         }
     }
 
-    /// Adds a chunk to the snapshot that this member pulls. After the last chunk, raft sees the
-    /// offer.
+    /// Adds a chunk to the snapshot that this member downloads. After the last chunk, this member
+    /// passes the leader's snapshot offer to raft.
     fn on_snapshot_chunk(&mut self, from: u64, chunk: SnapshotChunk, out: &mut Outputs) {
         let offered_by = |s: &&mut SnapshotDownload| s.message.from == from;
         let Some(staging) = self.staging.as_mut().filter(offered_by) else { return };
@@ -111,8 +112,8 @@ impl Replica {
         }
     }
 
-    /// Checks a message and passes it to raft. An error from raft means that it ignored the
-    /// message.
+    /// Checks a message and passes it to raft. Errors from raft are discarded, because they only
+    /// mean that raft ignored the message.
     fn on_raft_message(&mut self, message: PeerMessage, out: &mut Outputs) {
         if let (Some(m), Some(raft)) = (self.convert_raft_message(message, out), &mut self.raft) {
             drop(raft.step(m));

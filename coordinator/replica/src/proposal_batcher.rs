@@ -1,9 +1,9 @@
 //! A queue that batches proposals.
 //!
 //! A step with proposals costs each member a disk write and a message or two, however many
-//! proposals it contains. So proposals are batched: new ones wait until there are as many of them
-//! as proposals in progress, or until the proposals in progress are answered. A single caller never
-//! waits, and no caller waits longer than a tick.
+//! proposals the step contains. So new proposals wait in a queue while earlier ones are in
+//! progress. The queue is sent when the earlier proposals are answered, or when as many proposals
+//! wait as are in progress. A lone caller never waits, and no caller waits longer than a tick.
 
 /// A batch of this size is sent without further waiting.
 const BATCH_MAX: usize = 512;
@@ -23,18 +23,19 @@ impl<T> ProposalBatcher<T> {
         self.0.push(proposal);
     }
 
-    /// Whether the waiting proposals should be sent while `in_progress` others are in progress.
+    /// Whether the waiting proposals should be sent now. `in_progress` is the number of proposals
+    /// that were sent but are not answered yet.
     pub(crate) fn is_due(&self, in_progress: usize) -> bool {
         !self.0.is_empty() && self.0.len() >= in_progress.min(BATCH_MAX)
     }
 
-    /// Takes the proposals to send now: all of them if they are due or `at_once` is set, otherwise
-    /// none.
+    /// Removes and returns all waiting proposals if they are due, or if `at_once` is set. Otherwise
+    /// returns an empty list.
     pub(crate) fn take(&mut self, in_progress: usize, at_once: bool) -> Vec<T> {
         if at_once || self.is_due(in_progress) { std::mem::take(&mut self.0) } else { Vec::new() }
     }
 
-    /// Puts proposals that were taken but not sent back at the front of the queue.
+    /// Puts unsent proposals back at the front of the queue.
     pub(crate) fn put_back(&mut self, rest: impl Iterator<Item = T>) {
         self.0.splice(..0, rest);
     }

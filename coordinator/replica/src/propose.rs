@@ -1,8 +1,8 @@
-//! Proposes all commands of a step in few messages. Each follower gets one append for all of them,
-//! and answers it once.
+//! Proposes all commands of a step together, to save messages. Each follower gets one append
+//! message for about 1 MiB of commands, and answers it once.
 //!
-//! raft would send a message for each proposal. It can also batch them by itself, but without a
-//! limit in bytes.
+//! By default, raft would send a message for each proposal. raft has its own batching, but that
+//! does not limit the bytes in a batch.
 
 use bytes::Bytes;
 use probity_proto::bugs::{self, Bug};
@@ -13,13 +13,14 @@ use raft::{StateRole, eraftpb};
 use crate::interface::{Outputs, Reply};
 use crate::node::{MESSAGE_BYTES, Replica};
 
-/// A command before it gets its version and time. The caller encodes it, to save work for the
-/// thread that owns the replica. A clone is cheap.
+/// An encoded command that still lacks its version and time. The caller encodes the command, to
+/// save work for the thread that owns the replica. A clone is cheap.
 #[derive(Debug, Clone)]
 pub struct Draft {
     version: u32,
     body: Bytes,
-    /// Encoded fields that `and` has added. The fields of a message may be in any order.
+    /// The extra command fields that were appended with the method `and`, in encoded form. They can
+    /// follow `body`, because protobuf allows fields in any order.
     more: Vec<u8>,
 }
 
@@ -29,17 +30,18 @@ impl Draft {
         Draft::of_borrowed(&mut command)
     }
 
-    /// Like [`Draft::of`], for a caller that still needs the operation. The command loses its
-    /// version and time.
+    /// Like [`Draft::of`], for a caller that still needs the command's operation. This clears the
+    /// version and time in `command`.
     pub fn of_borrowed(command: &mut Command) -> Draft {
         let version = std::mem::take(&mut command.version);
         command.time_us = 0;
         Draft { version, body: command.encode_to_vec().into(), more: Vec::new() }
     }
 
-    /// Appends the fields of `more`. Both commands must have the same kind of operation, because
-    /// protobuf decoding merges them. A caller can thus encode the large part of a command early,
-    /// and add the part that depends on the state later, while it reads the state.
+    /// Appends the fields of `more` to this draft. `more` must have the same kind of operation as
+    /// the draft, because protobuf decoding merges the two. A caller can thus encode the large part
+    /// of a command early. Later, while the caller reads the state, it adds the part that depends
+    /// on the state.
     pub fn and(mut self, more: Command) -> Draft {
         let more = Command { version: 0, time_us: 0, ..more };
         // A `Vec` has no size limit, so the encoding cannot fail.
@@ -52,8 +54,9 @@ impl Draft {
         self.body.len() + self.more.len()
     }
 
-    /// Encodes the command for [`Input::Propose`](crate::Input::Propose), with the leader's time.
-    /// Its version is the one that the command needs, clamped to `1..=newest`.
+    /// Encodes the command for [`Input::Propose`](crate::Input::Propose), and adds the leader's
+    /// time and a command version. The version is the one that the command needs, clamped to
+    /// `1..=newest`.
     pub fn stamped(&self, newest: u32, time_us: i64) -> Vec<u8> {
         let stamp =
             Command { version: self.version.clamp(1, newest), time_us, ..Command::default() };
@@ -70,7 +73,8 @@ impl Draft {
 pub(crate) type Proposal = (u64, Vec<u8>);
 
 impl Replica {
-    /// Proposes the commands, and replies to those that raft does not accept.
+    /// Proposes the commands to raft. If raft does not accept a command, its caller gets a reply at
+    /// once.
     pub(crate) fn propose(&mut self, proposals: Vec<Proposal>, out: &mut Outputs) {
         // Every proposal of a leader contains a time, so the clocks must agree.
         let clocks_agree = self.clocks_agree();

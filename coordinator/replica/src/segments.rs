@@ -1,4 +1,4 @@
-//! Keeps the files of the history equal to the list of segments in the state.
+//! Keeps the history files on disk in sync with the list of segments in the state.
 //!
 //! A member writes each segment that the apply step produces. A snapshot contains only the list,
 //! because the files can add up to a gigabyte. A member that starts from a snapshot takes part in
@@ -11,14 +11,14 @@ use std::collections::{BTreeSet, VecDeque};
 use probity_core::{State, history};
 use probity_proto::v1::*;
 
-/// How often the files are compared with the list.
+/// The interval at which the segment files are compared with the list of segments in the state.
 const COMPARE_TICKS: u64 = 600;
 /// How long a member waits for a segment before it asks the next member.
 const PULL_TICKS: u64 = 100;
 /// Maximum number of segments that are kept in memory for a retry after a failed write.
 const UNWRITTEN_MAX: usize = 32;
 
-/// The files of the history, by the hash of their content.
+/// Storage for the history's segment files, keyed by the hash of their content.
 pub trait SegmentFiles: Send {
     /// Stores a segment so that it survives a crash. Returns false if that failed.
     fn write(&mut self, hash: u64, data: &[u8]) -> bool;
@@ -26,7 +26,7 @@ pub trait SegmentFiles: Send {
     fn read(&self, hash: u64) -> Option<Vec<u8>>;
     /// Removes a segment.
     fn remove(&mut self, hash: u64);
-    /// Returns all segments.
+    /// Returns the hashes of all stored segments.
     fn list(&self) -> BTreeSet<u64>;
 }
 
@@ -38,11 +38,12 @@ pub(crate) struct Segments {
     missing: Vec<u64>,
     /// Files to remove, one with each tick.
     obsolete: BTreeSet<u64>,
-    /// Chooses the member to ask. It changes when that member does not deliver.
+    /// A counter that selects the member to ask for a segment. It advances when that member does
+    /// not deliver.
     turn: usize,
     /// How many members did not deliver the current segment.
     failures: usize,
-    /// The ticks left for the answer to the current request.
+    /// How many more ticks this member waits for the segment that it has requested.
     waiting_ticks: u64,
     ticks_to_compare: u64,
 }
@@ -69,14 +70,15 @@ impl Segments {
         }
     }
 
-    /// Makes the next tick compare the files with the list, because a snapshot has replaced the
-    /// list.
+    /// Makes the next tick compare the segment files with the list of segments in the state. This
+    /// is needed after a snapshot has replaced the state.
     pub(crate) fn compare_soon(&mut self) {
         self.ticks_to_compare = 0;
     }
 
-    /// Does one tick's work: compares, removes or fetches files. Returns the member to ask for a
-    /// segment, and the request.
+    /// Does one tick's work on the segment files: compares them with the list in the state, removes
+    /// an obsolete file, and fetches a missing one. If a fetch is due, returns the id of the member
+    /// to ask and the request to send.
     pub(crate) fn tick(&mut self, state: &State, own_id: u64) -> Option<(u64, SegmentPull)> {
         if self.ticks_to_compare == 0 {
             self.compare(state);
@@ -123,7 +125,8 @@ impl Segments {
         SegmentData { hash: pull.hash, data: self.files.read(pull.hash).unwrap_or_default() }
     }
 
-    /// Takes the answer to the current request, and ignores all others.
+    /// Handles a segment that another member has sent. It is ignored unless it answers the current
+    /// request.
     pub(crate) fn on_data(&mut self, segment: SegmentData) {
         if self.missing.last() != Some(&segment.hash) {
             return;

@@ -13,15 +13,16 @@ use crate::node::Replica;
 /// Commit times of the disks in the group: 99th percentiles in microseconds.
 #[derive(Debug, Default)]
 pub(crate) struct Disks {
-    /// The last commit time of this leader's disk.
+    /// The latest commit latency of this leader's disk.
     own_us: u64,
-    /// The tick since which the disk of this leader is slow.
+    /// The tick at which this leader's disk became slow.
     slow_since: Option<u64>,
-    /// The reports of other members, as (commit time, tick).
+    /// The latest disk report of each other member, by member id, as (commit time, tick of
+    /// arrival).
     others: BTreeMap<u64, (u64, u64)>,
 }
 
-/// A report is ignored if it is older than this many ticks.
+/// Another member's report of its disk latency is ignored if it is older than this many ticks.
 const FRESH_TICKS: u64 = 100;
 
 impl Disks {
@@ -33,8 +34,9 @@ impl Disks {
 }
 
 impl Replica {
-    /// Handles a new commit time of this member's disk. A follower reports the time to the leader.
-    /// A leader hands leadership over if its disk stays slow and another member's is much faster.
+    /// Handles a new measurement of the commit latency of this member's disk. A follower reports it
+    /// to the leader. A leader hands leadership over if its disk stays slow and another member's
+    /// disk is much faster.
     pub(crate) fn on_persistence(&mut self, p99_us: u64, out: &mut Outputs) {
         match (self.role(), self.leader()) {
             (Role::Follower, Some(leader)) => {
@@ -54,7 +56,7 @@ impl Replica {
         }
     }
 
-    /// Stores the report of another member.
+    /// Stores the disk latency that another member has reported.
     pub(crate) fn on_persistence_report(&mut self, from: u64, report: &PersistenceReport) {
         // Reports of unknown members are ignored, so the map cannot grow beyond the group.
         if self.state.members.get(&number_key(from)).is_some() {

@@ -27,7 +27,8 @@ const IDLE_TICKS: u32 = 1_200;
 pub(crate) struct SnapshotSource {
     pub(crate) manifest: SnapshotManifest,
     read: ReadTransaction,
-    /// The number of the piece on the disk that is sent as chunk 0.
+    /// The number of the snapshot's first piece (a batch of state rows) in the store. This piece is
+    /// sent as chunk 0.
     first: u64,
     idle: u32,
 }
@@ -39,8 +40,8 @@ impl std::fmt::Debug for SnapshotSource {
 }
 
 impl SnapshotSource {
-    /// Creates a source from a view of the store in which the pieces of the manifest's state begin
-    /// at `first`.
+    /// Creates a source that reads the snapshot from the transaction `read`. `first` is the number
+    /// of the stored piece that is sent as chunk 0.
     pub(crate) fn new(
         read: ReadTransaction,
         first: u64,
@@ -49,7 +50,8 @@ impl SnapshotSource {
         SnapshotSource { manifest, read, first, idle: 0 }
     }
 
-    /// Counts a tick. Returns false when no follower has used the source for too long.
+    /// Adds one tick to the idle time. Returns false if the snapshot should be dropped, because
+    /// followers have not pulled from it for too long.
     pub(crate) fn tick(&mut self) -> bool {
         self.idle += 1;
         self.idle < IDLE_TICKS

@@ -14,31 +14,36 @@ use probity_core::{Change, LoadError, State};
 use probity_proto::v1::*;
 use prost::Message;
 
-/// The approximate size of a piece. It is sent to followers in one message.
+/// The approximate size of a piece (a batch of state rows). Each piece is sent to followers in one
+/// message.
 pub(crate) const PIECE_BYTES: usize = 512 << 10;
 
-/// All rows are written again if the changes since the last full write are this many times as large
-/// as that write...
+/// The whole state is rewritten when the changes appended since the last full write are more than
+/// this many times as large as the full write.
 const CHANGES_RATIO: u64 = 2;
-/// ...or if the changes were written in this many rounds. Removed rows use space until then.
+/// The whole state is rewritten after this many rounds that wrote only changes. Removed rows use
+/// disk space until then.
 const ROUNDS_MAX: u64 = 256;
 
-/// The pieces that are on the disk.
+/// Tracks the pieces (batches of rows) that hold the state on the disk.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Pieces {
-    /// The numbers of the valid pieces. Older ones are obsolete, and newer ones belong to a round
-    /// that is not complete.
+    /// The numbers of the valid pieces. Pieces before this range are obsolete. Pieces after it
+    /// belong to a round (one write of the state) that is not complete.
     pub(crate) live: Range<u64>,
-    /// Bytes in the first pieces, which hold the last full write of all rows.
+    /// The size in bytes of the pieces from the last write of the whole state.
     whole_bytes: u64,
-    /// Bytes in the later pieces, which hold changes.
+    /// The size in bytes of the pieces written since the last write of the whole state. They hold
+    /// only changed rows.
     changes_bytes: u64,
-    /// How many rounds of changes were written since all rows were written.
+    /// How many rounds (writes of the state) have stored only changed rows since the last write of
+    /// the whole state.
     rounds: u64,
 }
 
 impl Pieces {
-    /// Records a complete round, whose last piece has the number `to - 1`.
+    /// Records that a round (one write of the state) is complete. Its last piece has the number `to
+    /// - 1`.
     pub(crate) fn add_round(&mut self, to: u64, bytes: u64, whole: bool) {
         if whole {
             *self =
@@ -50,7 +55,7 @@ impl Pieces {
         }
     }
 
-    /// Whether the next round should write every row.
+    /// Whether the next write of the state should include every row, not only the changed rows.
     pub(crate) fn outgrown(&self, changes_bytes_min: u64) -> bool {
         self.live.is_empty()
             || self.rounds >= ROUNDS_MAX
@@ -126,7 +131,7 @@ impl Loader {
         self.piece_of(StateRows::decode(bytes)?)
     }
 
-    /// Loads a decoded piece. The newest rows are at its end.
+    /// Loads a decoded piece. Reads its rows from last to first, because the newest rows come last.
     pub(crate) fn piece_of(&mut self, rows: StateRows) -> Result<(), PieceError> {
         rows.rows.into_iter().rev().try_for_each(|row| self.row(row))
     }
@@ -150,7 +155,8 @@ impl Loader {
         self.state
     }
 
-    /// Whether the metadata row is loaded. Every state has it, and other code relies on that.
+    /// Whether the loaded rows include the metadata row. Other code relies on every state having
+    /// this row.
     pub(crate) fn is_state(&self) -> bool {
         self.state.meta.get("").is_some()
     }

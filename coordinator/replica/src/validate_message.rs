@@ -25,14 +25,15 @@ use probity_proto::v1::{ConfStateRecord, SnapshotManifest};
 use raft::eraftpb::{Message, MessageType};
 use raft::{Raft, StateRole, Storage};
 
-/// Terms and indexes from this number on are invalid. Raft adds small numbers to both, which cannot
-/// overflow below this limit.
+/// The highest valid term or index. Raft adds small numbers to terms and indexes, and this limit
+/// keeps the sums from overflowing.
 pub(crate) const NUMBER_MAX: u64 = u64::MAX / 2;
-/// Size limit for the context of a message. This build uses 16 bytes: the incarnation of a member
-/// and the tag of a request. raft's own context, "CampaignTransfer", also has 16 bytes.
+/// Size limit for the `context` field of a message. This build puts 16 bytes there: the member's
+/// incarnation (a number that is new at each start) and the tag of a request. raft's own context,
+/// "CampaignTransfer", also has 16 bytes.
 const CONTEXT_BYTES_MAX: usize = 16;
-/// The most pieces in a snapshot. At 512 KiB each this is 32 GiB, far more than fits into a
-/// coordinator's memory.
+/// The maximum number of pieces in a snapshot. At 512 KiB each this is 32 GiB, far more than fits
+/// into a coordinator's memory.
 const SNAPSHOT_PIECES_MAX: usize = 65_536;
 /// The most members in one configuration. Real clusters have at most nine voters.
 pub(crate) const MEMBERS_MAX: usize = 64;
@@ -40,10 +41,10 @@ pub(crate) const MEMBERS_MAX: usize = 64;
 /// A message whose term is more than this far ahead of ours counts as a leap. Normally, terms grow
 /// by one with each election.
 const LEAP_FROM: u64 = 1_024;
-/// One leap raises this member's term by at most this much...
+/// The maximum amount by which one leap raises this member's term.
 const LEAP_MAX: u64 = 1 << 32;
-/// ...and the next leap has to wait for this many ticks (half a second). So it takes 30 years of
-/// false messages to use up all terms.
+/// The minimum number of ticks between two leaps (half a second). At this rate, it takes 30 years
+/// of false messages to use up all terms.
 const LEAP_TICKS: u64 = 10;
 
 /// Checks whether raft can handle `m`. The error says why not.
@@ -180,7 +181,8 @@ pub(crate) fn check_manifest(manifest: &SnapshotManifest) -> Result<(), String> 
         .map_or(Ok(()), |problem| Err(format!("a snapshot of a group with {problem}")))
 }
 
-/// Returns why raft could not restore a configuration, if it could not.
+/// Returns the reason why a configuration is invalid, or `None` if it is valid. A configuration is
+/// invalid if raft cannot restore it, or if it has more than `MEMBERS_MAX` members.
 pub(crate) fn conf_problem(conf: &ConfStateRecord) -> Option<String> {
     let set = |ids: &[u64]| ids.iter().copied().collect::<BTreeSet<u64>>();
     let lists = [&conf.voters, &conf.learners, &conf.voters_outgoing, &conf.learners_next];
@@ -245,8 +247,9 @@ impl TermLimiter {
     }
 }
 
-/// A claim of another member that would make this member stop. One message is not enough: the claim
-/// has to be repeated in later ticks, and nothing may refute it in between.
+/// Tracks another member's claim that this member must stop, for example because it was removed.
+/// One message is not enough: the claim has to be repeated in later ticks, and nothing may refute
+/// it in between.
 #[derive(Debug, Default)]
 pub(crate) struct Claim {
     /// The first and the last tick in which the claim was heard.
@@ -298,7 +301,8 @@ mod tests {
         }
     }
 
-    /// Asks raft itself: it panics on a snapshot whose configuration it cannot restore.
+    /// Whether raft itself restores a snapshot with this configuration. raft panics if it cannot,
+    /// so this function catches the panic.
     #[allow(clippy::disallowed_methods, reason = "a test is not a server")]
     fn raft_restores(conf: &ConfStateRecord) -> bool {
         let storage = raft::storage::MemStorage::new();

@@ -192,8 +192,8 @@ fn restarted_member_knows_its_commit_index() {
     assert!(status.commit >= committed - 1, "{} of {committed}", status.commit);
 }
 
-/// Writes 40 large resources, and removes them with their audit records. So most of each file is
-/// free.
+/// Writes 40 large resources, then removes them and their audit records. Afterwards, most of the
+/// space in each member's store is unused.
 fn fill_and_empty(net: &mut Net) {
     for i in 0..40 {
         let leader = net.leader().expect("a leader");

@@ -13,7 +13,7 @@ use probity_replica::{
 
 type Event = DriverEvent<&'static str>;
 
-/// Three driven members. Their network delivers messages at once.
+/// Three members, each run by a `Driver`. Their network delivers messages at once.
 struct Group {
     drivers: BTreeMap<u64, Driver<&'static str>>,
     mono_us: u64,

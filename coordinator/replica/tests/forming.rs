@@ -8,7 +8,8 @@ use probity_proto::v1::*;
 use probity_replica::{Config, Founder, Input, Replica, Reply, Role, next_attempt};
 use prost::Message as _;
 
-/// The first members. Their names are the indexes, and their ids change with their disks.
+/// The hosts of the founding members. A host is named after its index. Its member gets a new id
+/// whenever the host gets a new disk.
 struct Hosts {
     net: Net,
     ids: Vec<u64>,
@@ -18,13 +19,14 @@ struct Hosts {
 /// One run of `cluster init`, which can stop after each step.
 struct Init {
     formation: Option<Formation>,
-    /// The members' answers in the current round of questions, and those of the first round.
+    /// The identities that the members have reported in the current round of requests. `init` may
+    /// ask all members twice, and then `seen_first` keeps the answers of the first round.
     seen: Vec<Founder>,
     seen_first: Option<Vec<Founder>>,
     formed: usize,
 }
 
-/// How far a run of `cluster init` is.
+/// The progress of one run of `cluster init`.
 #[derive(Debug, PartialEq)]
 enum Progress {
     Continues,
@@ -64,7 +66,7 @@ impl Hosts {
         }
     }
 
-    /// The members with data of a cluster, by the cluster's id.
+    /// Returns the member id and the cluster id of each member that has the data of a cluster.
     fn initialised(&self) -> Vec<(u64, String)> {
         let members = self.ids.iter().map(|id| (*id, self.net.member(*id)));
         members
@@ -120,7 +122,7 @@ impl Init {
         Init { formation: None, seen: Vec::new(), seen_first: None, formed: 0 }
     }
 
-    /// Does what `cluster init` does until its next request to a member.
+    /// Runs one step of `cluster init`: a single request to a member.
     fn step(&mut self, hosts: &mut Hosts) -> Progress {
         let Some(formation) = &self.formation else { return self.look(hosts) };
         if let Some(id) = hosts.ids.get(self.formed) {
@@ -140,7 +142,8 @@ impl Init {
         }
     }
 
-    /// Asks the next member for its identity. After the last one, chooses the formation.
+    /// Asks the next member for its identity. After the last member has answered, chooses the
+    /// formation: the id and the members of the new cluster.
     fn look(&mut self, hosts: &Hosts) -> Progress {
         self.seen.push(hosts.identify(self.seen.len()));
         if self.seen.len() < hosts.ids.len() {
@@ -168,7 +171,8 @@ impl Init {
     }
 }
 
-/// Ends the first `cluster init` after each of its steps, then deletes the data of each member.
+/// Interrupts `cluster init`, deletes the data of one member, and runs `cluster init` again.
+/// Repeats this for every step at which the command can stop, and for every member.
 #[test]
 fn init_succeeds_after_an_interrupted_one_and_the_loss_of_any_member() {
     for members in [1, 2, 3, 5] {
@@ -211,7 +215,8 @@ fn initialised_cluster_is_never_formed_again() {
     }
 }
 
-/// A member cannot know whether the others have stored the command, too.
+/// A member whose log has the `InitCluster` command must refuse to form another cluster. It cannot
+/// know whether the other members have also stored that command.
 #[test]
 fn member_with_the_first_command_in_its_log_does_not_leave() {
     let mut hosts = Hosts::start(3);
@@ -270,7 +275,7 @@ fn member_leaves_a_formation_only_if_all_its_members_take_part() {
     );
 }
 
-/// A sequence of numbers below a limit. Each seed has its own.
+/// A seeded generator of pseudo-random numbers below a limit.
 struct Dice(u64);
 
 impl Dice {

@@ -65,7 +65,7 @@ fn probe() -> Resource {
     }
 }
 
-/// Three members that got the runs of one probe for five hours.
+/// Creates a group of three members that has accepted five hours of runs of one probe.
 fn with_history() -> (Net, [Files; 3]) {
     let mut net = Net::formed(&[1, 2, 3]);
     let files = [1, 2, 3].map(|id| Files::of(&mut net, id));

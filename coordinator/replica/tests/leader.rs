@@ -1,4 +1,4 @@
-//! Which member should lead, and which builds may take part.
+//! Tests which member should be the leader, and which builds may take part in the group.
 
 mod common;
 
@@ -8,7 +8,8 @@ use probity_proto::v1::*;
 use probity_replica::{Config, Fatal, HandoverReason, Input, OpenError, Reply};
 use prost::Message as _;
 
-/// Reports the commit time of every member's disk once a second, for `n` seconds.
+/// Runs the group for `n` seconds. Once a second, tells each member the p99 commit time of its
+/// disk, as given by `p99_us`.
 fn seconds(net: &mut Net, n: usize, p99_us: impl Fn(u64) -> u64) {
     for _ in 0..n {
         for id in net.members.keys().copied().collect::<Vec<_>>() {

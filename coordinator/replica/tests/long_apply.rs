@@ -34,7 +34,8 @@ impl Jobs {
         self.0.lock().expect("not poisoned").len()
     }
 
-    /// Runs the job at `position`, and returns the state to its member.
+    /// Runs the job at `position` in the list, and hands the resulting state to the member that
+    /// started the job.
     fn run(&self, net: &mut Net, position: usize) {
         let (id, job) = self.0.lock().expect("not poisoned").remove(position);
         net.step(id, Input::Applied(Box::new(job.run())));
@@ -138,8 +139,8 @@ fn snapshot_replaces_the_state_that_a_job_has() {
     net.assert_equal();
 }
 
-/// Every command gets a job, and the jobs end late and in any order, while members crash, lose
-/// their connections, and have full disks.
+/// Applies every command in a separate job. The jobs finish late and in any order. Meanwhile,
+/// members crash, lose their connections, and run out of disk space.
 #[test]
 fn members_stay_equal_whenever_jobs_end() {
     for seed in 1..=20u64 {

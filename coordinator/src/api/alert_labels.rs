@@ -1,4 +1,5 @@
-//! Finds routes that ask for a label that no alert has, such as `service: serch`.
+//! Finds routes that can never match, because no alert has the label value that they require. An
+//! example is the typo `service: serch`.
 
 use std::collections::{BTreeMap, HashSet};
 
@@ -6,13 +7,15 @@ use probity_core::alerting::reach::RuleReach;
 use probity_proto::v1::Resource;
 use probity_proto::v1::resource::Spec;
 
-/// The labels that are examined. Their values are the same for all alerts of one SLO or probe.
+/// The labels whose values in a route are compared with those of the alerts. Each of these labels
+/// has the same value in all alerts of one SLO or probe.
 const LABELS: [&str; 3] = ["service", "slo", "probe"];
 
-/// Collects the labels of all alerts, and the routes, in order to find routes that match no alert.
+/// Collects the labels of all alerts and up to `ROUTES_MAX` routes, in order to find routes that
+/// match no alert.
 #[derive(Debug, Default)]
 pub(super) struct AlertLabels {
-    /// Namespace, label and value.
+    /// The label values that alerts can have, as (namespace, label, value).
     known: HashSet<(String, String, String)>,
     routes: Vec<(String, String, BTreeMap<String, String>)>,
 }
@@ -42,7 +45,7 @@ impl AlertLabels {
         }
     }
 
-    /// Describes the routes that ask for a value that no alert has.
+    /// Describes each route that requires a label value that no alert has.
     pub(super) fn dead_routes(self) -> impl Iterator<Item = String> {
         let AlertLabels { known, routes } = self;
         routes.into_iter().filter_map(move |(namespace, route, wanted)| {

@@ -36,7 +36,8 @@ pub(crate) async fn slot(scope: &Scope) -> Result<Slot, ViewError> {
 /// An answer as JSON text.
 #[derive(Debug)]
 pub(crate) struct Answer {
-    /// Everything except `asOf`, so two reads with the same result have equal bodies.
+    /// The JSON of the answer without `asOf`, so that two reads with the same result have equal
+    /// bodies.
     pub(crate) body: String,
     pub(crate) as_of: AsOf,
 }
@@ -54,7 +55,8 @@ impl Answer {
     }
 }
 
-/// Answers `/api/v1/status`, but takes its slow part from `survey` instead of reading it again.
+/// Answers `/api/v1/status` without reading all probes, which is slow. `survey` is the result of an
+/// earlier read of all probes.
 pub(crate) async fn status_with(
     node: &impl StateReader,
     scope: &Scope,

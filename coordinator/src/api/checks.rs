@@ -19,7 +19,7 @@ fn verdict_word(verdict: Verdict) -> &'static str {
     }
 }
 
-/// The summary of a probe, to which its checks are added one by one.
+/// The summary of a probe. It is built by adding the probe's checks one by one.
 pub(super) struct ProbeSum {
     /// Kind and target of the probe, used if it has no check.
     of_probe: (String, String),
@@ -28,12 +28,14 @@ pub(super) struct ProbeSum {
     checks: usize,
     /// Number of probers that run the checks, summed over all checks.
     probers: usize,
-    /// The worst verdict of the checks, and since when the first such check has had it.
+    /// The worst verdict among the checks, and the time when it began. If several checks have this
+    /// verdict, the time comes from the first one.
     worst: Option<(Verdict, i64)>,
     account: AccountView,
-    /// The newest run of all probers.
+    /// The newest run by any prober.
     newest: Option<Newest>,
-    /// The reason why no prober runs a check, for the first such check.
+    /// Why a check has no prober. If several checks have none, this is the reason for the first
+    /// one.
     nobody: Option<String>,
     discovery: Option<Value>,
     maintenance: Value,
@@ -136,8 +138,8 @@ impl ProbeSum {
     }
 }
 
-/// The status of a probe's discovery: the number of checked targets, the last error, and a change
-/// of targets that is held until a person accepts it.
+/// The status of a probe's target discovery. It has the number of targets, the last error, and any
+/// change to the targets that waits for a person to accept it.
 fn discovered(state: &State, r: &Resource) -> Value {
     let Some(d) = discovery::of_probe(state, &r.namespace, &r.name) else {
         return json!({"targets": 0, "pending": true});
@@ -207,7 +209,7 @@ pub(super) fn check(state: &State, c: &CheckRecord) -> Value {
     })
 }
 
-/// The reason why no prober runs this check. Call it only for such a check.
+/// Explains why no prober runs this check. Call it only for a check without a prober.
 pub(super) fn why_nobody(state: &State, c: &CheckRecord) -> String {
     if let Some(paused) = maintenance::why_paused(state, c) {
         return paused;

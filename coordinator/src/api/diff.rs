@@ -3,9 +3,10 @@
 use probity_proto::v1::ResourceKey;
 use serde_json::Value;
 
-/// Size limit for the comparison table, which has a cell for each pair of a changed old line and a
-/// changed new line. A document may have 100,000 lines, so the table could fill the memory. Beyond
-/// this limit all changed lines are shown as removed and added.
+/// Size limit for the table that compares the changed parts of two documents. The table has one
+/// cell for each pair of an old and a new line. A document may have 100,000 lines, so the table
+/// could fill the memory. Beyond this limit, the diff shows the whole old part as removed and the
+/// whole new part as added.
 const CELLS_MAX: usize = 1_000_000;
 
 /// The line diff of two JSON documents, formatted with one value per line.
@@ -121,7 +122,8 @@ mod tests {
         );
     }
 
-    /// A full table would have 10,000,000,000 cells.
+    /// Compares two documents of 100,000 lines each. A table of all pairs of lines would have
+    /// 10,000,000,000 cells.
     #[test]
     fn long_documents_do_not_fill_the_memory() {
         let list = |from: u32| Value::Array((from..from + 100_000).map(Value::from).collect());

@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 
 use super::json::seconds_u;
 
-/// A step lists at most this many targets that do not get its fault.
+/// A step lists the targets that get its fault, and at most this many targets that do not.
 const UNCHOSEN_MAX: usize = 100;
 /// The parameters that name what a fault disturbs.
 const OBJECTS: [&str; 6] = ["proxy", "to", "name", "process", "unit", "path"];
@@ -46,7 +46,8 @@ fn step(step: &PlannedStep, candidates: &[Candidate]) -> Value {
     })
 }
 
-/// Converts a plan to JSON. `candidates` has a list for each step, and is empty for a stored plan.
+/// Converts a plan to JSON. `candidates` lists the possible targets of each step. For a stored
+/// plan, `candidates` is empty.
 pub(crate) fn plan(cluster: &str, plan: &GameDayPlan, candidates: &[Vec<Candidate>]) -> Value {
     let explain =
         |(number, planned)| step(planned, candidates.get(number).map_or(&[], Vec::as_slice));

@@ -10,7 +10,8 @@ use serde_json::{Value, json};
 
 use super::json::{text, time};
 
-/// The holds that delay the notifications of an episode now, or null.
+/// Returns the holds that currently delay an episode's notifications. Returns null if there are
+/// none.
 pub(super) fn held_by(state: &State, episode: &EpisodeRecord) -> Value {
     to_json(&holds::in_effect(state, episode))
 }
@@ -37,7 +38,7 @@ pub(super) fn would_be_held_by(
     to_json(&holds::of_episode(state, &episode))
 }
 
-/// The most held alerts that the status lists. Further ones are only counted.
+/// Maximum number of held alerts that the status lists. Further ones are only counted.
 const HELD_ALERTS_MAX: usize = 20;
 
 /// The alert counts in the cluster's status: firing, pending and cooling down. Of the firing
@@ -86,7 +87,7 @@ impl AlertCounts {
         Some(format!("alert {name} fires, and {} has acknowledged it", acknowledgement.actor))
     }
 
-    /// Writes the numbers into the status of the cluster.
+    /// Writes the alert counts and the list of held alerts into the status of the cluster.
     pub(super) fn write(self, status: &mut Value) {
         let AlertCounts { firing, pending, cooling_down, acknowledged, held, first_held } = self;
         status["alerts"] = json!({

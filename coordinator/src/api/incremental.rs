@@ -1,10 +1,11 @@
 //! Reads the state in short pieces. The state belongs to the replica's thread, and Raft's ticks
-//! wait while a read runs there: reading 100,000 checks at once would take longer than the election
+//! wait while a read runs there. Reading 100,000 checks at once would take longer than the election
 //! time-out. So a read runs for a few milliseconds, lets Raft work, and then continues. Work that
 //! does not need the state, such as building JSON, runs on other threads.
 //!
-//! No row in an answer is older than its `asOf.index`, the index of the first piece. The answer may
-//! include later changes. Each row is read at one moment, so the account of a check still adds up.
+//! An answer's `asOf.index` is the log index at which its first piece was read. No row in the
+//! answer is older than that index, but rows may include later changes. Each row is read at one
+//! moment, so the run counts of a check still add up.
 //!
 //! Reads do not use a copy of the state: tables are changed in place, and copying a large table
 //! takes longer than reading it.
@@ -19,8 +20,8 @@ use crate::node::history_files::HistoryFiles;
 use crate::node::query_times::function_name;
 use crate::node::{Live, Node, ProposeError};
 
-/// Time limit for one piece. It is checked after each row, and leaves room for the last row to
-/// finish within a total of 5 ms.
+/// Time limit for one piece of a read, after which Raft gets the thread back. A piece should end
+/// within 5 ms. This limit is lower because the read checks the time only after each row.
 const PIECE: Duration = Duration::from_millis(3);
 /// Maximum number of bytes that one piece copies. One document can have up to a megabyte.
 const PIECE_BYTES: usize = 1 << 20;
@@ -67,7 +68,7 @@ impl StateReader for Node {
     }
 }
 
-/// The time and byte limits of one piece.
+/// The time and byte limits for one piece (one uninterrupted part) of an incremental read.
 pub(crate) struct TimeSlice {
     until: Instant,
     bytes: usize,
@@ -78,7 +79,7 @@ impl TimeSlice {
         TimeSlice { until: Instant::now() + PIECE, bytes: 0 }
     }
 
-    /// The shortest possible piece: one row.
+    /// Returns a time slice so short that a read handles only one row in it.
     #[cfg(test)]
     pub(crate) fn short() -> TimeSlice {
         TimeSlice { until: Instant::now(), bytes: 0 }
@@ -95,7 +96,7 @@ impl TimeSlice {
     }
 }
 
-/// A read that runs in pieces.
+/// A read that is split into short pieces, so that Raft can work between them.
 pub(crate) trait IncrementalRead: Send + Sized + 'static {
     /// Whether [`IncrementalRead::digest`] has work to do.
     const DIGESTS: bool = false;

@@ -197,8 +197,8 @@ fn slo_status(state: &State, namespace: &str, name: &str) -> Option<Value> {
     }))
 }
 
-/// Adds the routes and receivers of each alert to the status of an SLO or a probe. Lists leave them
-/// out, because this reads all deliveries.
+/// Adds the routes and receivers of each alert to the status of an SLO or a probe. Lists do not
+/// call this function, because it scans the whole outbox.
 pub(super) fn with_receivers(state: &State, resource: &Resource, mut status: Value) -> Value {
     let alerts = reach::of_resource(state, &Change::default(), resource, &Answers::of(state));
     status["silent"] = json!(reach::silent_rules(resource, &alerts));
@@ -425,7 +425,7 @@ pub(super) fn game_day(state: &State, d: &GameDayRecord) -> Value {
     item("GameDay", &plan_record.namespace, &plan_record.name, status)
 }
 
-/// The growth of a probe's account during a game day.
+/// How many runs of a probe were planned, good, bad, missed and pending during a game day.
 fn account_delta(a: &ProbeAccount) -> Option<Value> {
     let (start, end) = (a.start.as_ref()?, a.end.as_ref()?);
     let growth = |of: fn(&Account) -> u64| of(end).saturating_sub(of(start));

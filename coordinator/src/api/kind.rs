@@ -9,7 +9,8 @@ use super::error::{ViewError, not_found};
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Kind {
     Probes,
-    /// Resources of other kinds, by the `kind` of their documents.
+    /// Any resource kind other than probes. The string is the `kind` in its documents, such as
+    /// `SLO`.
     Resources(&'static str),
     Probers,
     Members,

@@ -1,5 +1,5 @@
-//! Converts the lanes of a game day to JSON: the runs of its probes, and the burn rates of its
-//! alerts. Lists of game days leave them out.
+//! Converts the lanes of a game day to JSON. A lane holds the chart data for one probe (its runs)
+//! or one alert (its burn rates). Lists of game days omit the lanes.
 
 use probity_core::{State, lanes};
 use probity_proto::v1::*;

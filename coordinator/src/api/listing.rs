@@ -1,5 +1,6 @@
-//! Lists of probes and probers. Each of their items is built from many rows. A probe's item sums up
-//! its checks, which may not fit on one page. A prober's item needs the number of its checks.
+//! Lists of probes and probers. Each item in these lists is built from many rows. The item of a
+//! probe sums up the probe's checks, which may not fit on one page. The item of a prober counts the
+//! checks that the prober runs.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -36,7 +37,7 @@ pub(super) async fn probers(
 }
 
 /// Reads probers one after the other, and counts the assignments of each. A prober may have tens of
-/// thousands of them, so its count can span several pieces.
+/// thousands of assignments, so counting them can take several pieces of the read.
 struct Probers {
     query: Query,
     /// The name of the last prober whose assignments are all counted.
@@ -44,7 +45,7 @@ struct Probers {
     /// The current prober: its name, the last assignment that was read, and the number of checks it
     /// runs.
     counted: Option<(String, u64, usize)>,
-    /// Names and items that are not on the page yet.
+    /// The names and JSON items of the probers that have been read, but not yet added to the page.
     ready: VecDeque<(String, Value)>,
     page: Page,
     as_of: Option<AsOf>,
@@ -146,21 +147,22 @@ fn has_alerts(probe: &Resource) -> bool {
     matches!(&probe.spec, Some(Spec::Probe(spec)) if !spec.alerts.is_empty())
 }
 
-/// Reads probes one after the other, and each of them check by check.
+/// An incremental read of probes. It reads one probe after the other, one check at a time.
 struct Probes {
     query: Arc<Query>,
     only: Option<Key>,
     with_checks: bool,
     page: Page,
-    /// The key of the last probe whose reading has begun.
+    /// The key of the probe that is being read, or that was read last.
     after: Key,
-    /// Set if the previous page ended within the checks of the probe `after`: the last check on
-    /// that page.
+    /// The last check on the previous page, if that page ended partway through the checks of a
+    /// probe. The field `after` holds the key of that probe.
     inside: Option<String>,
     current: Option<Current>,
-    /// Probes that were read, but are not yet items.
+    /// Probes that have been read, but not yet converted to JSON items.
     ready: Vec<Current>,
-    /// The moment that the answer describes, and the cluster time for all accounts.
+    /// The moment that the answer describes, and the cluster time up to which the runs of all
+    /// probes are counted.
     moment: Option<(AsOf, i64)>,
 }
 
@@ -174,7 +176,7 @@ struct Current {
     /// How many of `checks` have been measured. `bytes` is their total length as JSON.
     measured: usize,
     bytes: usize,
-    /// Whether this page continues the probe, whose summary is on an earlier page.
+    /// Whether this probe is continued from an earlier page, which already has its summary.
     goes_on: bool,
     /// Set once the page is full: the last check on the page, and whether more checks follow.
     cut: Option<(String, bool)>,
@@ -310,8 +312,8 @@ impl Current {
         self.measured = self.checks.len();
     }
 
-    /// The item and its length. If an earlier page has the summary, the item has only its name and
-    /// the remaining checks.
+    /// Returns the probe's JSON item and its length in bytes. If an earlier page has the probe's
+    /// summary, the item has only the probe's name and its remaining checks.
     fn item(mut self, with_checks: bool) -> (Value, usize) {
         self.measure();
         let Current { resource, probe, goes_on, checks, bytes, .. } = self;

@@ -22,13 +22,14 @@ use super::page::Page;
 use super::request::Query;
 use crate::node::{Live, ProposeError};
 
-/// A page of a list while it is read.
+/// An incremental read of one page of a list.
 struct List {
     kind: Kind,
     query: Arc<Query>,
     /// The last row that was read.
     after: Key,
-    /// For lists that begin with the newest item: the rows that are left. These tables are small.
+    /// The rows that remain to be read, if the list begins with the newest item. Such lists come
+    /// from small tables, so this queue can hold all their keys.
     newest: Option<VecDeque<(i64, Key)>>,
     /// Rows that are not converted to JSON yet, each with its `continue` value.
     picked: Vec<(String, Picked)>,
@@ -183,12 +184,14 @@ impl List {
         })
     }
 
-    /// Whether the picked rows fill the page, plus one row that shows that there is another page.
+    /// Whether enough rows have been picked to fill the page, plus one more. The extra row shows
+    /// that another page follows.
     fn has_enough(&self) -> bool {
         self.page.items.len() + self.picked.len() > self.page.limit
     }
 
-    /// Picks from the rows of a table, in the order of their keys.
+    /// Collects the rows that `pick` accepts for the page, in the order of their keys. Returns
+    /// whether the end of `rows` was reached.
     fn rows<'a, R: Record + 'a>(
         &mut self,
         rows: impl Iterator<Item = &'a R>,
@@ -208,8 +211,8 @@ impl List {
         true
     }
 
-    /// Picks rows, newest first. `all` returns two values for each row: its time or sequence
-    /// number, and its key.
+    /// Collects the rows that `pick` accepts for the page, newest first. `all` returns a pair for
+    /// each row: the row's time or sequence number, and the row's key.
     fn newest(
         &mut self,
         all: impl FnOnce() -> Vec<(i64, Key)>,

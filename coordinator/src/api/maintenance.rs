@@ -9,8 +9,9 @@ use serde_json::{Value, json};
 
 use super::json::{rfc3339, text, time};
 
-/// The status of a maintenance: its phase, the times of its running or else its next window, and
-/// the list of its planned windows.
+/// The status of a maintenance: its phase, the times of one window, and the list of its planned
+/// windows. The times belong to the running window, or to the next one if none is running. If the
+/// maintenance is over, they belong to its last window.
 pub(super) fn status(state: &State, resource: &Resource) -> Value {
     let of_maintenance = key::prefix(&[&resource.namespace, &resource.name]);
     let windows: Vec<&MaintenanceWindowRecord> =

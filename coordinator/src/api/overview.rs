@@ -1,5 +1,5 @@
-//! Reads the probes for the first page of the dashboard: the worst ones by name, and the others in
-//! groups.
+//! Reads the probes for the first page of the dashboard. That page lists the probes in the worst
+//! state by name, and sums up the others in groups.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -19,22 +19,23 @@ use crate::node::{Live, ProposeError};
 const TROUBLED_MAX: usize = 20;
 /// Maximum number of healthy probes that a group lists by name.
 const NAMES_MAX: usize = 24;
-/// Maximum number of targets per probe whose votes are read.
+/// Votes are read for at most this many targets of each probe.
 const VOTED_MAX: usize = 50;
 /// Maximum number of named groups. Further groups are merged into one without a name.
 const GROUPS_MAX: usize = 200;
 
-/// The probes that match a search.
+/// The dashboard's overview of the probes that match a search.
 #[derive(Debug, Default)]
 pub(crate) struct Wall {
     pub(crate) total: usize,
     pub(crate) down: usize,
-    /// The troubled probes. Those that are down come first, sorted by newest outage.
+    /// The first `TROUBLED_MAX` probes that are not up, or that some probers cannot reach. Probes
+    /// that are down come first, with the newest outage at the top.
     pub(crate) troubled: Vec<Troubled>,
     pub(crate) troubled_more: usize,
     pub(crate) groups: BTreeMap<String, Group>,
-    /// The probes whose last 24 hours are shown: the troubled ones, and also the healthy ones if
-    /// there are at most `TRENDS_MAX`.
+    /// The probes for which the dashboard shows the last 24 hours. These are the troubled probes,
+    /// plus the healthy probes if there are at most `TRENDS_MAX` healthy ones.
     pub(crate) trends: Vec<Trend>,
     pub(crate) windows: Vec<Event>,
 }
@@ -90,7 +91,7 @@ fn trend(namespace: &str, name: &str, groups: &[&str]) -> Trend {
     Trend { namespace: namespace.to_owned(), name: name.to_owned(), groups, ..Trend::default() }
 }
 
-/// The names and labels of a probe, in which a search looks for its words.
+/// Returns the text that a search is matched against: the probe's namespace, name and labels.
 pub(super) fn searched_text(probe: &Resource) -> String {
     let mut text = String::with_capacity(128);
     text.extend([&probe.namespace, "/", &probe.name]);
@@ -108,7 +109,7 @@ fn zones<'a>(state: &'a State, probe: &Resource) -> BTreeSet<&'a str> {
     probers.map(|prober| prober.labels.get("zone").map_or("", String::as_str)).collect()
 }
 
-/// Whether some probers cannot reach a target that is up.
+/// Whether the check's target is up, but some probers cannot reach it.
 fn has_broken_path(state: &State, check: &str) -> bool {
     let is_broken = |finding| matches!(finding, verdict::Finding::PathBroken { .. });
     verdict::findings(state, check).into_iter().any(is_broken)

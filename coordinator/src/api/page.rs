@@ -50,7 +50,7 @@ impl Page {
         self.last = place;
     }
 
-    /// Whether this many more bytes fill the page.
+    /// Whether adding `bytes` more bytes would fill the page.
     pub(super) fn is_full_by(&self, bytes: usize) -> bool {
         self.bytes + bytes >= PAGE_BYTES
     }

@@ -14,7 +14,7 @@ use super::overview::searched_text;
 use super::scope::Scope;
 use crate::node::{Live, Node, ProposeError};
 
-/// The state of a probe, worst first.
+/// The state of a probe. The variants are sorted from worst to best.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Rank {
     Down,
@@ -42,7 +42,7 @@ impl Rank {
     }
 }
 
-/// A probe that matches. Details are read only for the probes of one page.
+/// A probe that matches the search. Details are read only for the probes on the requested page.
 struct Found {
     rank: Rank,
     metadata: Metadata,

@@ -1,10 +1,11 @@
 //! The list of problems in the status, with a limited number of lines for each kind.
 
-/// Maximum number of lines for one kind of problem. Without it, the failure of a whole fleet or
-/// site would add a line for each prober or check.
+/// Maximum number of lines for one kind of problem. Without this limit, the failure of a whole
+/// fleet or site would add a line for each prober or check.
 pub(super) const TOLD: usize = 20;
 
-/// The first distinct lines of one kind of problem, and how many more there are.
+/// The lines that report one kind of problem: the first few distinct lines, and a count of the
+/// rest.
 #[derive(Debug, Default)]
 pub(super) struct FirstLines {
     lines: Vec<String>,

@@ -25,7 +25,7 @@ pub(super) struct Query {
     pub(super) after: Option<u64>,
     /// For probes: whether to include each check with the results of its probers.
     pub(super) checks: bool,
-    /// The name of the only requested object.
+    /// The name of the requested prober, if the request is for a single prober.
     pub(super) name: Option<String>,
     /// Maximum number of items on a page.
     pub(super) limit: usize,
@@ -39,7 +39,8 @@ impl Query {
         self.selector.iter().all(|(k, v)| labels.get(k) == Some(v))
     }
 
-    /// Whether the request is for this subject, or for all.
+    /// Whether the request's `subject` filter matches `subject`. True if the request has no such
+    /// filter.
     pub(super) fn concerns(&self, subject: &str) -> bool {
         self.subject.as_ref().is_none_or(|wanted| wanted.eq_ignore_ascii_case(subject))
     }
@@ -143,8 +144,8 @@ fn parse_history(names: &str, query: &str, scope: &Scope) -> Result<ReadRequest,
     Ok(ReadRequest::History(of, period))
 }
 
-/// Whether the answer for `path` may have changed, given the revisions of the tables `before` and
-/// `now`.
+/// Whether the answer for `path` may have changed. `before` has the earlier revision of each table,
+/// and `now` has the current one.
 pub(crate) fn may_differ(path: &str, before: &Revisions, now: &Revisions) -> bool {
     let word = path.strip_prefix("/api/v1/").unwrap_or_default();
     let word = word.split(['/', '?']).next().unwrap_or_default();

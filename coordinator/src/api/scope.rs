@@ -11,7 +11,7 @@ use super::error::ViewError;
 #[derive(Debug, Clone)]
 pub(crate) struct Scope {
     rights: Rights,
-    /// Name and roles, for error messages.
+    /// The reader's name and roles, for error messages.
     pub(super) who: String,
     /// The name of the queue in which this reader's long reads wait for a slot.
     pub(super) queue: String,

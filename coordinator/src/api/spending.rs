@@ -1,8 +1,9 @@
-//! Reads when the budget of an SLO was spent.
+//! Reads the data for the chart that shows when an SLO's error budget was spent.
 //!
 //! The data for the current window comes from the SLO's ledger, so the chart ends at the same
-//! budget that is shown everywhere else. The budget on a past day depends on a whole window before
-//! that day. Only the history of the probe still has those older hours.
+//! budget that is shown everywhere else. The chart also needs hours before the current window,
+//! because the budget on a past day depends on a whole window before that day. The ledger no longer
+//! has those hours, so they come from the history of the probe.
 
 use probity_core::{State, path_key, slo};
 use probity_pages::history::History;

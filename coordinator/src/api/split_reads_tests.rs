@@ -77,8 +77,8 @@ fn what_is_put_together_is_the_whole() {
     assert_eq!(verdicts.len(), 150);
 }
 
-/// Targets disappear, return, and disappear with their probe between the pieces. The sum equals
-/// that of a single read.
+/// Between the pieces of a read, the test removes targets, adds them again, and deletes a whole
+/// probe. The total run counts must still equal those of a read in one piece.
 #[test]
 fn what_moves_meanwhile_is_counted_once() {
     let mut fleet = fleet(5, 300, 100);
@@ -165,7 +165,7 @@ fn pages_of_probes_have_each_check_once() {
     assert_eq!(checks.sum::<usize>(), 1_500);
 }
 
-/// A state with `count` rows of everything that has a list.
+/// A state with `count` rows for most kinds that the read API can list. It has at most 25 members.
 fn some_of_each(count: u64) -> State {
     let mut state = State::new();
     let namespace = || "shop".to_owned();
@@ -265,7 +265,8 @@ fn pages_of_every_kind_are_the_whole_list() {
     }
 }
 
-/// Reading such an audit log in one piece once took 1.7 s, and cost a leader its leadership.
+/// Regression test: reading an audit log of large changes in one piece took 1.7 s, and the leader
+/// lost its leadership.
 #[test]
 fn audit_of_large_changes_is_read_in_short_looks() {
     let mut fleet = Fleet { state: State::new(), index: 0, time_us: 1_780_000_000_000_000 };

@@ -24,7 +24,8 @@ pub(super) fn member_name(state: &State, id: u64) -> String {
     state.members.get(&number_key(id)).map_or_else(|| format!("{id:x}"), |m| m.name.clone())
 }
 
-/// The part of the status that comes from small tables.
+/// The part of the status that comes from the small tables of the state, such as members, running
+/// game days and the halt.
 pub(super) struct Head {
     value: Value,
     members: Found,
@@ -136,7 +137,8 @@ impl Overview {
     }
 
     /// Adds a problem for each receiver that failed a test notification and has not answered since.
-    /// The outbox must be read first, because it may have newer answers.
+    /// Call this after reading the outbox, because the outbox may have a newer answer from the
+    /// receiver.
     pub(super) fn add_failed_tests(&mut self, state: &State) {
         state.receiver_tests.iter().for_each(|test| self.answers.add_test(test));
         for test in state.receiver_tests.iter().filter(|t| self.scope.may_read(&t.namespace)) {
@@ -181,20 +183,24 @@ impl Overview {
 /// Sums up the checks that `scope` sees.
 pub(super) struct Seen {
     pub(super) scope: Scope,
-    /// The checks that some prober sees as down. Only they can have a broken path.
+    /// The checks that at least one prober sees as down. Only these checks can have a broken path
+    /// (the target is up, but some probers cannot reach it).
     pub(super) doubted: BTreeSet<String>,
     pub(super) after: Key,
     pub(super) up: usize,
     pub(super) down: usize,
     pub(super) unknown: usize,
-    /// Checks that maintenance pauses.
+    /// The number of checks that are paused by maintenance.
     pub(super) paused: usize,
     pub(super) broken: usize,
-    /// The first checks that are down, each with whether an alert covers it.
+    /// The first few checks that are down. The flag says whether an alert covers the check.
     pub(super) first_down: Vec<(String, bool)>,
-    /// The first checks with a broken path, each with the zones and probers that cannot reach it.
+    /// The first few checks whose target is up, but unreachable for some probers. Each entry has
+    /// the check, and the zones and probers that cannot reach the target.
     pub(super) first_broken: Vec<(String, Vec<String>, Vec<String>)>,
-    /// Probe, the number of its checks that no prober runs, and the reason for the first of them.
+    /// The probes with checks that no prober runs. Each entry has the probe, the number of such
+    /// checks, and the reason why the first one has no prober. The reason is empty after the first
+    /// `TOLD` entries.
     pub(super) unwatched: Vec<(String, usize, String)>,
 }
 

@@ -15,10 +15,11 @@ use prost::Message;
 
 /// Maximum number of events of each kind. The newest ones are read.
 const EVENTS_MAX: usize = 100;
-/// Maximum number of checks that are searched, so that the read stays short.
+/// Maximum number of checks that are searched to find a probe's context. The limit keeps the read
+/// of the state short.
 const CHECKS_MAX: usize = 200;
-/// How many seconds too early an alert can date the start of a failure. The alert uses the start of
-/// a time bucket, not the time of the first bad run.
+/// How many seconds too early an alert's start time can be. The alert records the start of a time
+/// bucket, but the failure begins with the first bad run in that bucket.
 const EARLY_S: i64 = 30;
 
 pub(crate) fn timestamp(us: i64) -> Timestamp {
@@ -29,7 +30,8 @@ fn optional(us: i64) -> Option<Timestamp> {
     (us != 0).then(|| timestamp(us))
 }
 
-/// Reads the surroundings of a probe. They are empty if it does not exist.
+/// Reads the context of a probe, such as its alerts, game days and maintenance windows. The result
+/// is empty if the probe does not exist.
 pub(crate) fn of_probe(state: &State, namespace: &str, name: &str) -> Surroundings {
     let Some(probe) = state.resources.get(&resource_key("Probe", namespace, name)) else {
         return Surroundings::default();
@@ -96,8 +98,10 @@ fn game_days(state: &State, probe: &Resource) -> Vec<Event> {
     state.game_days.prefix(&key::prefix(&[&probe.namespace])).filter_map(of_day).collect()
 }
 
-/// Adds the alerts of a probe. Several rules fire for one failure, and the slower ones end hours
-/// after it. So an alert that began during an earlier event is a part of that event.
+/// Adds the alerts of a probe to `events`. One failure makes several rules fire, and the alerts of
+/// the slower rules end hours after the failure. So an alert is merged into an earlier event if
+/// both began at about the same time. An alert that fired during an event is also merged if it
+/// began before that event, or if the event is a game day.
 fn add_incidents(state: &State, probe: &Resource, events: &mut Vec<Event>) {
     let is_of_probe = |episode: &&EpisodeRecord| match AlertSource::parse(&episode.slo) {
         AlertSource::Probe { probe: name, .. } => name == probe.name,
@@ -154,7 +158,8 @@ fn incident(episode: &EpisodeRecord) -> Event {
     }
 }
 
-/// The running and past maintenance windows whose namespace and specification `wanted` accepts.
+/// Returns up to `EVENTS_MAX` running and past maintenance windows that pass the filter `wanted`.
+/// The filter gets the namespace and the specification of each window.
 pub(crate) fn windows(
     state: &State,
     wanted: impl Fn(&str, &MaintenanceSpec) -> bool,
@@ -199,8 +204,8 @@ fn changes(state: &State, probe: &Resource) -> Vec<Event> {
         .collect()
 }
 
-/// The documents that can have an annotation `steps`, with instructions for handling an alert:
-/// those of the alert's probe, SLO and policy.
+/// Returns the documents of the alert's probe, SLO and policy. Each can have a `steps` annotation
+/// with instructions for handling the alert.
 pub(crate) fn documents(state: &State, episode: &EpisodeRecord, probe: &str) -> Vec<String> {
     let namespace = &episode.namespace;
     let policy = slo::find(state, namespace, &episode.slo).map_or("", |(_, spec)| &spec.policy);
@@ -211,7 +216,8 @@ pub(crate) fn documents(state: &State, episode: &EpisodeRecord, probe: &str) -> 
         .collect()
 }
 
-/// The annotation `steps` of a document. A policy can also have it in its `spec`.
+/// Returns the `steps` annotation of a document: the instructions for handling an alert. In a
+/// policy, the annotation can also be under `spec`.
 pub(crate) fn steps_in(document: &str) -> Option<String> {
     let document: serde_json::Value = serde_json::from_str(document).ok()?;
     let steps = |part: &str| document[part]["annotations"]["steps"].as_str().map(str::to_owned);

@@ -1,5 +1,6 @@
 //! The slow part of the status: whether each alert rule can reach a receiver, and the account of
-//! all runs. Both must read every probe, so in a large cluster the web pages do not wait for them.
+//! all runs (how many were good, bad, missed or pending). Computing either one reads every probe,
+//! so in a large cluster the web pages do not wait for the result.
 
 use probity_core::State;
 use probity_core::account::AccountView;
@@ -28,7 +29,7 @@ struct Routing {
     labels: AlertLabels,
 }
 
-/// Reads the lines for [`Survey::routing`].
+/// Finds the routing problems, and returns them as lines of text for [`Survey::routing`].
 pub(super) async fn routing_problems(
     node: &impl StateReader,
     scope: Scope,

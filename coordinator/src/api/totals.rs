@@ -1,5 +1,5 @@
-//! Sums over all checks, read in pieces: the verdicts for `status` and `/metrics`, and the account
-//! of all runs.
+//! Totals over all checks: the verdicts for `status` and `/metrics`, and the account of all runs
+//! (how many were good, bad, missed or pending). The state is read incrementally.
 
 use std::collections::BTreeSet;
 
@@ -19,7 +19,8 @@ use super::status::{self, Overview, Part, Seen};
 use super::survey::{Survey, routing_problems};
 use crate::node::{Live, ProposeError};
 
-/// `/api/v1/status`. The caller supplies the slow part, usually by [`survey`].
+/// Builds the response for `/api/v1/status`. The caller supplies the part that is slow to compute,
+/// usually by calling [`survey`].
 pub(super) async fn status(
     node: &impl StateReader,
     scope: &Scope,
@@ -149,12 +150,13 @@ pub(crate) async fn total(node: &impl StateReader, t: i64) -> Result<AccountView
 /// were already counted may move to the account of deleted probes. Then the count starts again.
 const WALKS: usize = 4;
 
-/// Counts all runs by walking the names of both existing and retired checks. So a check whose
-/// target disappears or returns during the count is counted exactly once.
+/// Counts the runs of all checks. It walks the names of existing checks and of retired checks,
+/// whose target is gone. So each check is counted exactly once, even if its target disappears or
+/// returns during the count.
 pub(super) struct Total {
     t: i64,
     after: Option<String>,
-    /// The account of deleted probes when this count began.
+    /// The run counts of deleted probes, as they were when this count began.
     gone: Option<Account>,
     walks: usize,
     pub(super) view: AccountView,

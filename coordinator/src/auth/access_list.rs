@@ -20,15 +20,16 @@ use crate::node::{Live, Node, ProposeError};
 
 /// Interval at which connections and long responses are checked for expired credentials.
 pub(super) const LOOK_EVERY: Duration = Duration::from_secs(1);
-/// The pause after a state change that does not affect access, so that a burst of commands causes
-/// only one check.
+/// How long to pause after a state change that does not affect access. With the pause, a burst of
+/// commands causes only one check for access changes.
 const COALESCE: Duration = Duration::from_millis(20);
 
 /// A copy of the revocations and bearer tokens in the state.
 #[derive(Debug, Default)]
 pub(super) struct AccessList {
     revision: u64,
-    /// Revoked names, each with the second of its revocation.
+    /// The names whose certificates were revoked, each with the time of the revocation in Unix
+    /// seconds.
     names: HashMap<String, i64>,
     serials: HashSet<String>,
     /// The bearer tokens, which clients send with each request.
@@ -55,8 +56,9 @@ impl AccessList {
         list
     }
 
-    /// Reads the list from the state, in pieces. The revision is read first, so changes during the
-    /// read cause another read.
+    /// Reads the list from the state incrementally. The revision is read first. So if the state's
+    /// list changes during the read, the result has an outdated revision, and the list is read
+    /// again.
     async fn read(node: &Node) -> Result<AccessList, ProposeError> {
         let revision = node.query(|state, _| state.meta().access_revision).await?;
         let list = AccessList { revision, ..AccessList::default() };
@@ -146,7 +148,8 @@ pub(super) fn wall_s() -> i64 {
     jiff::Timestamp::now().as_second()
 }
 
-/// Keeps the list up to date with the state, and closes connections whose certificate it rejects.
+/// Keeps the access list up to date with the state. Closes a connection if the list rejects the
+/// client's certificate.
 async fn follow_access_list(
     node: Node,
     list: watch::Sender<Arc<AccessList>>,

@@ -1,12 +1,12 @@
 //! Forwards requests that only the leader can answer.
 //!
 //! A follower passes the request on without parsing it, and adds a header that describes the
-//! client. It checks only whether the client may call the method. The leader checks the resources
-//! against its own state. The request id is forwarded too, so a client can retry here or elsewhere
-//! without a second effect.
+//! client. The follower checks only whether the client may call the method. The leader checks the
+//! request's resources against the leader's state. The request id is forwarded too, so a client can
+//! retry at any member, and the request takes effect only once.
 //!
 //! A forwarded request is not forwarded again. The leader accepts the header from coordinators
-//! only, and checks itself whether the client's certificate was revoked (see `access_list`).
+//! only. The leader also checks whether the client's certificate was revoked (see `access_list`).
 //!
 //! A follower forwards the request and not a finished command, because only the leader's state
 //! shows whether a change is valid. A thief with a coordinator's certificate can forge the header.
@@ -82,7 +82,8 @@ fn describe_client(link: &Link, authorization: Option<&str>) -> OnBehalfOf {
     OnBehalfOf { origin: link.address.to_string(), certificate, authorization }
 }
 
-/// Reads the description of a client that another coordinator sent. The error is for the log.
+/// Decodes the header in which another coordinator describes the client of a forwarded request. The
+/// error text is meant for the log.
 pub(crate) fn read(header: &[u8]) -> Result<Sender, String> {
     let bytes = STANDARD_NO_PAD
         .decode(header)
@@ -146,8 +147,8 @@ impl Forward {
         self.node.query(look).await.ok().flatten().filter(|address| !address.is_empty())
     }
 
-    /// Returns a channel to an address. After the TLS files have changed, it makes a new one, so a
-    /// renewed certificate is used before the old one expires.
+    /// Returns a channel to an address. If the TLS files have changed, the cached channel is
+    /// replaced. So a renewed certificate is in use before the old certificate expires.
     fn channel(&self, address: &str) -> Result<Channel, Status> {
         let stamp = self.tls.as_ref().map(TlsFiles::stamp);
         let mut channels = self.channels.lock().unwrap_or_else(|poisoned| poisoned.into_inner());
@@ -264,7 +265,7 @@ impl Forward {
     }
 }
 
-/// A request in the name of its original sender.
+/// Builds a request to forward on behalf of its original sender.
 fn on_behalf_of<T>(asked: T, link: &Link, authorization: Option<&str>) -> tonic::Request<T> {
     let mut request = tonic::Request::new(asked);
     let client = describe_client(link, authorization).encode_to_vec();

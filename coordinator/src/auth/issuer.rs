@@ -6,12 +6,13 @@ use probity_rpc::client::describe;
 use probity_rpc::pki::Authority;
 use probity_rpc::tls::TlsFiles;
 
-/// How long before its issuing certificate expires a coordinator starts to warn about it. The
-/// renewal takes time, because a person with the root key has to sign the new certificate.
+/// A coordinator starts to warn this long before its issuing certificate expires. The renewal takes
+/// time, because a person with the root key has to sign the new certificate.
 const ISSUER_ENDS_SOON: Duration = Duration::from_secs(7 * 86_400);
 
-/// Returns why this coordinator could not issue certificates as the leader, and how to fix it. The
-/// text is empty if it can, or if the cluster uses certificates of another authority.
+/// Returns why this coordinator would be unable to issue certificates as the leader, and how to fix
+/// that. Also warns if the issuing certificate expires soon. The text is empty if nothing is wrong,
+/// or if the cluster uses plain text or the certificates of an external authority.
 pub(crate) fn cannot_issue(files: Option<&TlsFiles>, name: &str) -> String {
     let Some(files) = files else { return String::new() };
     let dir = files.dir.display();

@@ -57,7 +57,8 @@ pub(crate) fn outside_pages(caller: Caller) -> Caller {
 #[derive(Debug, Clone)]
 pub(crate) struct Authorizer {
     node: Node,
-    /// Plain text on loopback, if the operator asked for it: every caller may do everything.
+    /// Whether every caller may do everything. This is set only if the operator asked for plain
+    /// text on loopback.
     open: bool,
     list: watch::Receiver<Arc<AccessList>>,
     openid: Option<Arc<OpenId>>,

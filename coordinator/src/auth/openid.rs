@@ -46,10 +46,11 @@ const EXCHANGES_MAX: usize = 16;
 
 #[derive(Debug, Default)]
 struct Keys {
-    /// The discovery document that named the keys.
+    /// The provider's discovery document, which gave the URL of the keys.
     discovery: Value,
     keys: Vec<(String, Key)>,
-    /// When the last fetch was tried, and when the last one succeeded.
+    /// When the last fetch of the keys was tried. `fetched_at` is the time of the last successful
+    /// fetch.
     tried_at: Option<Instant>,
     fetched_at: Option<Instant>,
     /// Why the last fetch failed.
@@ -57,8 +58,8 @@ struct Keys {
 }
 
 impl Keys {
-    /// The key with that id; for a token without a key id, the only key. Also returns whether the
-    /// keys should be fetched again.
+    /// Returns the key with this id. If `id` is empty and there is only one key, returns that key.
+    /// Also returns whether the keys should be fetched again.
     fn find(&self, id: &str) -> (Option<Key>, bool) {
         let found = match self.keys.as_slice() {
             [(_, only)] if id.is_empty() => Some(only.clone()),
@@ -76,8 +77,8 @@ pub(crate) struct OpenId {
     config: OpenIdConfig,
     client: reqwest::Client,
     keys: Mutex<Keys>,
-    /// The task that fetches keys holds this lock, so only one fetch runs at a time. A task whose
-    /// key is known does not wait for it.
+    /// The task that fetches keys holds this lock, so only one fetch runs at a time. Another task
+    /// does not wait for the lock if the key that it needs is already cached.
     fetching: Arc<tokio::sync::Mutex<()>>,
     exchanges: tokio::sync::Semaphore,
 }
@@ -138,7 +139,7 @@ impl OpenId {
         Ok(token.to_owned())
     }
 
-    /// An address from the discovery document.
+    /// Returns the URL in the field `name` of the provider's discovery document.
     async fn endpoint(self: &Arc<Self>, name: &str) -> Result<reqwest::Url, String> {
         // The document is fetched and kept together with the keys.
         let _ = self.key("").await;
@@ -151,8 +152,8 @@ impl OpenId {
         })
     }
 
-    /// The caller that a token belongs to. The error is for a person and contains nothing of the
-    /// token.
+    /// Verifies a token, and returns the caller that it belongs to. The error text is meant for a
+    /// person, and does not include the token.
     pub(crate) async fn caller(
         self: &Arc<Self>,
         token: &str,
@@ -208,8 +209,8 @@ impl OpenId {
         })
     }
 
-    /// Fetches the keys, unless that was tried a moment ago. If it fails, the old keys stay valid,
-    /// because the provider may be down for a while.
+    /// Fetches the keys, unless a fetch was tried a moment ago. If the fetch fails, the old keys
+    /// stay valid, because the provider may be down for a while.
     async fn refresh(&self) {
         if self.lock_keys().tried_at.is_some_and(|at| at.elapsed() < FETCH_INTERVAL_MIN) {
             return;

@@ -24,7 +24,8 @@ where
     response
 }
 
-/// Sets the body of a response that [`response`] has made. Returns others as they are.
+/// If [`response`] made this response, swaps in the body that it stored. Other responses are
+/// returned unchanged.
 pub(crate) fn replaced(mut response: http::Response<Body>) -> http::Response<Body> {
     let own = response.extensions_mut().remove::<OwnBody>();
     match own.and_then(|own| own.0.lock().unwrap_or_else(PoisonError::into_inner).take()) {

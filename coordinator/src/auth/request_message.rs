@@ -20,9 +20,11 @@ use tonic::body::Body;
 
 use crate::keyed_limit::{KeyedLimit, Permit};
 
-/// The time limit for known clients: enough for 16 MiB over a slow line.
+/// How long a request's message may take to arrive from a client with a credential. This is enough
+/// for 16 MiB over a slow line.
 const MESSAGE_TIMEOUT: Duration = Duration::from_secs(120);
-/// The time limit for clients without a credential. They enrol, and send only a key and a token.
+/// How long a request's message may take to arrive from a client without a credential. Such a
+/// client is enrolling, and sends only a key and a token.
 const ENROLMENT_TIMEOUT: Duration = Duration::from_secs(5);
 /// The largest message of most calls.
 const SMALL_BYTES_MAX: usize = 64 * 1_024;
@@ -33,11 +35,12 @@ const LARGE_MAX: usize = 24;
 const LARGE_PER_CALLER_MAX: usize = 8;
 static LARGE: LazyLock<Arc<KeyedLimit<String>>> =
     LazyLock::new(|| KeyedLimit::new(LARGE_MAX, LARGE_PER_CALLER_MAX));
-/// Before each message, gRPC sends a flag and its length.
+/// The size of the prefix that gRPC sends before each message: a flag and the message's length.
 const PREFIX_BYTES: usize = 5;
 
-/// The size limit for the message of a call. `Apply` needs a high limit for its files. So do calls
-/// from other members, which report up to a hundred receivers with their errors.
+/// The size limit for the message of a call. `Apply` needs a high limit for its files. Calls from
+/// other members also need a high limit, because a member reports up to a hundred receivers with
+/// their errors.
 fn bytes_max(method: &str) -> usize {
     match method {
         "Operator/Apply" => MESSAGE_BYTES_MAX,
@@ -50,16 +53,18 @@ fn bytes_max(method: &str) -> usize {
 /// Calls in which the client sends a stream of messages.
 const STREAMING_CALLS: [&str; 2] = ["Fleet/Session", "Peer/Deliver"];
 
-/// A body with one message, within its limits.
+/// A request body with one message. It enforces the time limit and the size limit of the message.
 struct LimitedBody {
     body: Body,
     time_max: Duration,
-    /// The timer starts with the first wait. Most messages are complete at once and need none.
+    /// The timer for the time limit. It starts only when the body first has to wait for data. Most
+    /// messages arrive complete and need no timer.
     late: Option<Pin<Box<Sleep>>>,
     size: Size,
 }
 
-/// The announced size of a message.
+/// Reads the length that a message announces in its prefix, and checks that length against the
+/// limits.
 struct Size {
     prefix: Vec<u8>,
     bytes_max: usize,

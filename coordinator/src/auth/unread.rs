@@ -1,11 +1,11 @@
 //! Closes the connection of a client that does not read a large answer.
 //!
-//! In HTTP/2 the client decides how much it receives of each call. A client that requests much and
-//! reads nothing leaves the answers in this process, up to 16 MiB for each of its calls. A response
-//! is sent in parts (data frames). The transport frees a part when the client has read it, and this
-//! module limits the time until then. There is also a limit for the unread bytes of all readers
-//! together. Above that limit, the reader with the most unread bytes loses the connection that has
-//! its oldest part.
+//! In HTTP/2 the client decides how much data it receives on each call. If a client sends many
+//! requests and reads nothing, the answers stay in this process's memory, up to 16 MiB per call. A
+//! response is sent in parts (data frames). The transport frees a part once the client has read it,
+//! and this module limits how long that may take. The unread bytes of all readers together are
+//! limited too. Above that limit, this module finds the reader with the most unread bytes, and
+//! closes the connection that holds that reader's oldest part.
 
 use std::collections::BTreeMap;
 use std::pin::Pin;
@@ -20,8 +20,8 @@ use tokio_util::sync::{CancellationToken, DropGuard};
 use tonic::Status;
 use tonic::body::Body;
 
-/// The size from which a part has a time limit. Smaller parts need none: with 256 calls on a
-/// connection, they add up to at most 16 MiB.
+/// A response part of at least this size must be read within a time limit. Smaller parts need no
+/// limit: with 256 calls on a connection, they add up to at most 16 MiB.
 const LARGE_BYTES: usize = 64 * 1024;
 /// A client has to read a part within this time, which is enough for 16 MiB at 2 Mbit/s.
 const TAKE_TIMEOUT: Duration = Duration::from_secs(60);
@@ -61,9 +61,10 @@ struct Parts {
     next_id: u64,
     /// The parts by id, oldest first.
     waiting: BTreeMap<u64, WaitingPart>,
-    /// The number of parts at each memory address. Watches of the same list share their bytes.
+    /// The number of parts at each memory address. Parts can have the same address, because clients
+    /// that watch the same list get the same shared bytes.
     holders: BTreeMap<usize, usize>,
-    /// The memory of all parts. Shared bytes count once.
+    /// The memory that all parts use, in bytes. Memory that several parts share counts once.
     bytes: usize,
 }
 
@@ -74,7 +75,8 @@ struct WaitingPart {
     close: CancellationToken,
 }
 
-/// Counts a part until it is dropped.
+/// A guard for a response part. The part counts towards the limit on unread bytes until the guard
+/// is dropped.
 struct CountedPart(&'static UnreadParts, u64);
 
 impl UnreadParts {
@@ -88,7 +90,8 @@ impl UnreadParts {
         self.parts.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Counts a part. Above the limit, closes connections of the readers with the most bytes.
+    /// Counts a part towards the limit on unread bytes. While the limit is exceeded, closes
+    /// connections of the readers with the most unread bytes.
     fn count(&'static self, reader: &str, part: &Bytes, close: &CancellationToken) -> CountedPart {
         let (address, bytes) = (part.as_ptr() as usize, part.len());
         let waiting =
@@ -122,8 +125,9 @@ impl Parts {
         }
     }
 
-    /// Finds the reader with the most unread bytes, and closes the connection that has its oldest
-    /// part. The parts of this connection no longer count. Returns false if there are no parts.
+    /// Finds the reader with the most unread bytes, and closes the connection that holds that
+    /// reader's oldest part. The parts of this connection no longer count towards the limit.
+    /// Returns false if there are no parts.
     fn close_one(&mut self) -> bool {
         let mut held: BTreeMap<&str, usize> = BTreeMap::new();
         for part in self.waiting.values() {
@@ -161,7 +165,8 @@ impl AsRef<[u8]> for UnreadPart {
     }
 }
 
-/// Cancels `close` if the part still exists after `limit`.
+/// Wraps a large response part so that the client has to read it within `limit`. Otherwise `close`
+/// is cancelled, which closes the connection.
 fn limited(part: Bytes, close: &CancellationToken, limit: Duration, reader: Option<&str>) -> Bytes {
     if part.len() < LARGE_BYTES {
         return part;

@@ -1,9 +1,9 @@
-//! Treats a silence in Alertmanager as an acknowledgement.
+//! Treats a silence in Alertmanager as an acknowledgement of the alert.
 //!
-//! Alertmanager does not announce silences, so the leader polls it for each delivered alert.
-//! Alertmanager itself decides which silences match. The acknowledgement ends when Alertmanager
-//! lists the alert without a silence. If Alertmanager does not answer or does not list the alert,
-//! the acknowledgement stays as it is.
+//! Alertmanager does not announce silences, so the leader polls Alertmanager about each delivered
+//! alert. Alertmanager itself decides which silences match. The acknowledgement ends when
+//! Alertmanager lists the alert without a silence. If Alertmanager does not answer or does not list
+//! the alert, the acknowledgement stays as it is.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -27,7 +27,7 @@ const ROUND_INTERVAL: Duration = Duration::from_secs(5);
 /// Maximum number of alerts that one round polls, all at the same time. The next round continues
 /// with the following alerts.
 const PER_ROUND_MAX: usize = 32;
-/// The longest name of the author of a silence.
+/// Maximum length of a silence author's name, in characters.
 const AUTHOR_CHARS_MAX: usize = 100;
 const ALERTMANAGER: &str = "Alertmanager";
 
@@ -101,8 +101,9 @@ impl Accepted {
         let _ = node.propose(Command { actor, credential, op, ..Command::default() }).await;
     }
 
-    /// Asks the Alertmanager replicas whether a silence has begun or ended. A silence at one
-    /// replica is enough. Returns the change and its author.
+    /// Asks the Alertmanager replicas whether a silence for this alert has begun or ended. The
+    /// alert counts as silenced if at least one replica has a silence for it. Returns the change
+    /// and its author.
     async fn find_change(&self, endpoints: &Endpoints) -> Option<(ReceiverEventKind, String)> {
         let hidden = Redactor::default();
         let replicas =
@@ -131,8 +132,8 @@ impl Accepted {
     }
 }
 
-/// Builds the query for the alerts with these labels. It leaves out labels that need escapes,
-/// because versions of Alertmanager read those differently.
+/// Builds the query for the alerts with these labels. The query leaves out labels that would need
+/// escaping, because Alertmanager versions differ in how they parse escapes.
 fn query(labels: &BTreeMap<String, String>) -> String {
     let is_plain = |text: &str, others: &str| {
         text.chars().all(|c| c.is_ascii_alphanumeric() || others.contains(c))
@@ -143,7 +144,8 @@ fn query(labels: &BTreeMap<String, String>) -> String {
     format!("alerts?filter={}", filters.collect::<Vec<_>>().join("&filter="))
 }
 
-/// The ids of the silences of the alert with exactly these labels, if Alertmanager has it.
+/// Finds the alert with exactly these labels, and returns the ids of its silences. Returns `None`
+/// if Alertmanager does not list the alert.
 fn silences_of<'a>(alerts: &'a Value, labels: &BTreeMap<String, String>) -> Option<&'a Vec<Value>> {
     let labels = json!(labels);
     let alert = alerts.as_array()?.iter().find(|alert| alert["labels"] == labels)?;

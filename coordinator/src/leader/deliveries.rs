@@ -1,4 +1,5 @@
-//! The deliveries in progress, with the limits for them, and the pauses that receivers need.
+//! Tracks the notification deliveries in progress, limits their number, and pauses deliveries to
+//! receivers that need a break.
 
 use std::collections::{HashMap, HashSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -8,9 +9,11 @@ use probity_proto::v1::OutboxRecord;
 
 /// Maximum number of concurrent deliveries.
 const DELIVERIES_MAX: usize = 128;
-/// Maximum per receiver, so that a receiver that hangs does not delay the others.
+/// Maximum number of concurrent deliveries to one receiver, so that a hanging receiver does not
+/// delay other receivers.
 const RECEIVER_MAX: usize = 4;
-/// Maximum per namespace, so that many hanging receivers in one namespace do not delay the others.
+/// Maximum number of concurrent deliveries in one namespace, so that many hanging receivers there
+/// do not delay other namespaces.
 const NAMESPACE_MAX: usize = 16;
 
 /// Identifies a delivery in progress. A receiver gets one delivery per episode at a time; otherwise
@@ -28,7 +31,7 @@ type ReceiverName = (String, String);
 #[derive(Debug, Default)]
 struct Deliveries {
     in_progress: HashSet<DeliveryKey>,
-    /// Receivers that get no message before this time.
+    /// The paused receivers, each with the time at which its pause ends.
     pauses: HashMap<ReceiverName, Instant>,
 }
 

@@ -1,8 +1,8 @@
-//! Finds the endpoints of a receiver: its URLs or its mail server, with the credentials and TLS
-//! settings that its secrets contain.
+//! Finds the endpoints of a receiver: its URLs or its mail server. Each endpoint includes the
+//! credentials and TLS settings from the receiver's secrets.
 //!
-//! Deliveries, dead man's switches and the status use the same function. So a missing secret is
-//! noticed before the first alert.
+//! Deliveries, dead man's switches and the cluster status all find endpoints with the same
+//! function. So a missing secret is noticed before the first alert.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -32,7 +32,8 @@ use crate::secrets::Secrets;
 const PAGERDUTY: &str = "https://events.pagerduty.com/v2/enqueue";
 /// Opsgenie's API, for the US region.
 const OPSGENIE: &str = "https://api.opsgenie.com";
-/// Limit for the reported unusable receivers of one namespace, to leave room for other namespaces.
+/// Maximum number of unusable receivers that are reported per namespace. The whole list also has a
+/// limit, and one namespace must not fill it.
 const UNUSABLE_PER_NAMESPACE: usize = 5;
 /// Time limit for a request that reads the state of an alert from a receiver.
 const READ_TIMEOUT: Duration = Duration::from_secs(3);
@@ -115,7 +116,8 @@ impl Reader<'_> {
         Ok(Endpoint::Http(HttpEndpoint { url, credential, keys, tls: texts }))
     }
 
-    /// An endpoint whose service has its own way to authenticate.
+    /// Builds the endpoint for a service with its own authentication scheme, such as PagerDuty. The
+    /// credential is read from the secret `name`.
     async fn service(
         &self,
         url: &str,
@@ -241,8 +243,8 @@ impl Endpoints {
         Ok(found)
     }
 
-    /// Parses a URL whose address the policy allows. The error does not contain the URL, which may
-    /// be a secret.
+    /// Parses a URL, and checks that the policy allows its address. The error does not contain the
+    /// URL, which may be a secret.
     fn checked_url(&self, url: &str) -> Result<reqwest::Url, String> {
         let parsed = reqwest::Url::parse(url)
             .map_err(|e| format!("invalid receiver URL: {e} (expected http://host:port/path)"))?;
@@ -296,7 +298,7 @@ impl Endpoints {
         }
     }
 
-    /// Reads a JSON document whose address is relative to that of an endpoint.
+    /// Fetches a JSON document from `path`, which is relative to the endpoint's URL.
     pub(super) async fn read(&self, http: &HttpEndpoint, path: &str) -> Option<serde_json::Value> {
         let url = self.checked_url(&http.url).ok()?.join(path).ok()?;
         let client = self.client(&http.tls).await.ok()?;
@@ -324,7 +326,8 @@ impl Endpoints {
         Ok(unusable)
     }
 
-    /// Connects to a receiver without sending anything. One of several replicas is enough.
+    /// Connects to a receiver without sending anything. If the receiver has several replicas, it is
+    /// enough to reach one.
     pub(super) async fn connect(&self, namespace: &str, receiver: &Receiver) -> Result<(), String> {
         let hidden = Redactor::default();
         // `check` reports problems on this host, such as a missing secret.

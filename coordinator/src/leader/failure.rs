@@ -9,7 +9,7 @@ pub(super) struct Failure {
     pub(super) status: u16,
     /// A text for people. It never contains the URL, which may be a secret.
     pub(super) text: String,
-    /// How long the receiver asks to wait.
+    /// The delay that the receiver requests before the next attempt.
     pub(super) retry_after: Option<Duration>,
 }
 

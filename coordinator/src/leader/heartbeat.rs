@@ -3,9 +3,10 @@
 //! the URL then raises the alarm.
 //!
 //! Each switch has its own task, check and time-out. A switch without a namespace covers the whole
-//! cluster: it calls while at least one receiver that a route names can be notified. A broken
-//! receiver of one team therefore stops only that team's own switch. A receiver also counts as
-//! broken if the leader's host cannot read one of its secrets.
+//! cluster: all receivers that are used in a route. The calls for such a switch continue while at
+//! least one of these receivers can be notified. So a team's broken receiver stops only the calls
+//! for that team's own switch. A receiver also counts as broken if the leader's host cannot read
+//! one of the receiver's secrets.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -39,8 +40,8 @@ enum NextCall {
 }
 
 impl NextCall {
-    /// Follows a change of the leadership. A new leader calls at once, because the previous one may
-    /// have died just before its next call.
+    /// Returns the next call time, given whether this member now leads. A new leader calls at once,
+    /// because the previous one may have died just before its next call.
     fn follow(self, leading: bool, now: Instant) -> NextCall {
         match self {
             _ if !leading => NextCall::Never,
@@ -93,7 +94,7 @@ pub(crate) async fn run(
     }
 }
 
-/// Logs that the calls begin to fail, fail for another reason, or succeed again.
+/// Logs a change in the outcome of the calls: a first failure, a different error, or a recovery.
 fn log_change(config: &HeartbeatConfig, problem: Option<&str>) {
     let switch = config.stands_for();
     match problem {
@@ -135,16 +136,16 @@ fn exists(state: &State, namespace: &str, receiver: &str) -> bool {
     state.resources.get(&resource_key("Receiver", namespace, receiver)).is_some()
 }
 
-/// Returns the row's receiver if the delivery is stuck, or if a firing alert was refused for good.
-/// Deliveries to a deleted receiver do not count.
+/// Returns the receiver of an outbox row if the delivery is stuck, or if the receiver has
+/// permanently refused a firing alert. Returns `None` if the receiver was deleted.
 fn stuck_receiver(state: &State, row: &OutboxRecord) -> Option<ReceiverName> {
     ((row.attempts >= STUCK_ATTEMPTS || (row.given_up && !row.resolved))
         && exists(state, &row.namespace, &row.receiver))
     .then(|| (row.namespace.clone(), row.receiver.clone()))
 }
 
-/// Returns the receivers that the switch covers. A switch for the whole cluster covers those that a
-/// route names.
+/// Returns the receivers that the switch covers. A cluster-wide switch covers every receiver that
+/// is used in a route.
 fn covered_receivers(
     state: &State,
     switch: &HeartbeatConfig,
@@ -172,8 +173,8 @@ fn covered_receivers(
     Ok(covered)
 }
 
-/// Checks whether the receivers can be notified. The error names one that cannot. For the whole
-/// cluster, one receiver that works is enough.
+/// Checks whether the receivers that a switch covers can be notified. The error names a broken
+/// receiver. For a cluster-wide switch, one working receiver is enough.
 async fn check_receivers(
     covered: &BTreeMap<ReceiverName, Receiver>,
     switch: &HeartbeatConfig,

@@ -25,7 +25,7 @@ pub(super) enum Credential {
     RoutingKey(String),
 }
 
-/// PEM texts for TLS. Empty texts have no effect.
+/// The PEM-encoded certificates and key for TLS. Empty strings are ignored.
 #[derive(Default)]
 pub(super) struct TlsTexts {
     /// Authorities that are trusted in addition to those of the host.

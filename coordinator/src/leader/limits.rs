@@ -9,7 +9,8 @@ use probity_proto::v1::receiver_spec::Receiver;
 
 pub(super) const PAGERDUTY_SUMMARY_MAX: usize = 1_024;
 pub(super) const PAGERDUTY_KEY_MAX: usize = 255;
-/// PagerDuty accepts events of 512 KB. The details are the only long part of an event.
+/// Length limit for each value in the details of a PagerDuty event. PagerDuty accepts events of up
+/// to 512 KB, and the details are the only long part of an event.
 pub(super) const PAGERDUTY_DETAIL_MAX: usize = 8_000;
 
 pub(super) const OPSGENIE_ALIAS_MAX: usize = 512;
@@ -19,7 +20,7 @@ pub(super) const OPSGENIE_NOTE_MAX: usize = 25_000;
 pub(super) const OPSGENIE_SOURCE_MAX: usize = 100;
 pub(super) const OPSGENIE_TAGS_MAX: usize = 20;
 pub(super) const OPSGENIE_TAG_MAX: usize = 50;
-/// Limit for all keys and values of the details together.
+/// Length limit for the `details` field of an Opsgenie alert. All keys and values count together.
 pub(super) const OPSGENIE_DETAILS_MAX: usize = 8_000;
 
 /// Slack recommends 4,000 characters, and cuts a message after 40,000.

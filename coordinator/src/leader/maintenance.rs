@@ -20,7 +20,7 @@ use crate::node::{Node, ProposeError};
 const LOOK_EVERY: Duration = Duration::from_millis(500);
 /// How often the leader checks whether more windows must be planned, even without a change.
 const PLAN_EVERY: Duration = Duration::from_secs(30);
-/// The most maintenances that one command plans.
+/// Maximum number of maintenances whose windows are planned in one command.
 const PLANS_MAX: usize = 100;
 
 /// Plans windows while this member leads.

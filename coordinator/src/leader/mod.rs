@@ -42,10 +42,11 @@ const LOOK_EVERY: Duration = Duration::from_millis(190);
 /// The pause after each iteration of the loop. Without it, a busy leader would read its outbox
 /// after each commit.
 const REST: Duration = Duration::from_millis(10);
-/// The shortest pause between two passes over all probers. A commit cannot make a prober silent, so
-/// the leader does not need a pass after each commit.
+/// The shortest pause between two passes that look for silent and sick probers. A commit cannot
+/// make a prober silent, so the leader does not need a pass after each commit.
 const FLEET_REST: Duration = Duration::from_millis(50);
-/// Probers that fall silent within this time are reported in one command.
+/// After a prober falls silent, the leader waits this long for more silent probers. It then reports
+/// them together, in as few commands as possible.
 const DEPARTURES_WITHIN: Duration = Duration::from_millis(500);
 /// Maximum number of silent probers per command. Further ones go into the next commands.
 const DEPARTURES_AT_ONCE: usize = 64;
@@ -101,13 +102,13 @@ struct Seen {
 struct FleetDuties {
     /// When the leader noticed the first of the currently silent probers.
     silent_since: Option<Instant>,
-    /// Since when the leader's own reads have been slow.
+    /// When the leader's own reads of the state became slow. `None` while they are fast.
     late_since: Option<Instant>,
 }
 
 impl FleetDuties {
-    /// Reports silent and sick probers in as few commands as possible, so that most checks move
-    /// only once.
+    /// Reports silent and sick probers in as few commands as possible. Each command moves checks to
+    /// other probers, and this way most checks move only once.
     async fn report_changes(&mut self, node: &Node) {
         let asked = Instant::now();
         let grace = node.shared.fleet.grace_from();

@@ -1,4 +1,5 @@
-//! Traces notifications: from the change of an alert until the receiver accepted its notification.
+//! Traces notifications. A trace starts when an alert changes, for example when it fires or
+//! resolves. The trace ends when the receiver accepts the notification.
 //!
 //! The attempts to deliver one notification may come from several leaders. So the trace ids are a
 //! hash of the episode, the receiver and the revision, and each leader adds its attempts to the
@@ -11,7 +12,7 @@ use probity_proto::v1::{EffectDone, EpisodeRecord, OutboxRecord};
 use ring::digest::{SHA256, digest};
 use tracing::info_span;
 
-/// The span of one attempt.
+/// The span of one attempt to deliver a notification.
 #[derive(Debug)]
 pub(super) struct Attempt {
     pub(super) span: tracing::Span,

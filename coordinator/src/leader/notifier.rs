@@ -33,8 +33,8 @@ use crate::leader::notification_trace::Attempt;
 use crate::node::{Live, Node};
 
 const SECOND_US: i64 = 1_000_000;
-/// Interval at which an alert is sent again. Alertmanager drops an alert that is not sent again
-/// within its resolve_timeout (5 min by default).
+/// Interval at which an alert is resent to Alertmanager. Each send sets a firing alert's `endsAt`
+/// to 5 minutes later. Alertmanager resolves an alert that is not resent by then.
 const RESEND_US: i64 = 60 * SECOND_US;
 /// How long a resolved alert keeps being resent to Alertmanager, in case one of its replicas was
 /// unreachable.
@@ -44,12 +44,12 @@ const RETRY_REPLICA_US: i64 = 15 * SECOND_US;
 /// The longest pause that a receiver can ask for. A wrong `Retry-After` must not stop its
 /// notifications for days.
 const RETRY_AFTER_MAX: Duration = Duration::from_secs(600);
-/// The leader tries for this long to tell a receiver that an alert has ended.
+/// How long the leader keeps trying to notify a receiver that an alert has ended.
 const RESOLVE_FOR_US: i64 = 3 * 24 * 3_600 * SECOND_US;
 /// Maximum delay between attempts. The delay doubles up to this value.
 const RETRY_MAX_US: i64 = 60 * SECOND_US;
 
-/// The outcome for a receiver that accepted a notification.
+/// The result of a delivery that the receiver accepted.
 struct Accepted {
     status: u16,
     /// The error, if some Alertmanager replicas or e-mail recipients did not get the notification.

@@ -76,7 +76,8 @@ pub(super) async fn secure(
 /// Builds a TLS configuration that trusts the same certificate authorities as a real delivery:
 /// those of this host, and those in the receiver's settings.
 async fn client_config(tls: &TlsTexts) -> Result<ClientConfig, String> {
-    /// The host's authorities. Reading them takes about 10 ms of processor time.
+    /// The certificate authorities that this host trusts. Reading them takes about 10 ms of
+    /// processor time.
     static HOST: OnceCell<RootCertStore> = OnceCell::const_new();
     let load = || {
         let mut roots = RootCertStore::empty();

@@ -20,7 +20,7 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(60);
 /// How many receivers are checked in one round, all at the same time.
 const PER_ROUND_MAX: usize = 16;
 
-/// The newest check of a receiver.
+/// The result of the latest connection test of a receiver.
 struct Checked {
     receiver: Receiver,
     at: Instant,

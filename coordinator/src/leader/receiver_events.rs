@@ -1,5 +1,6 @@
-//! Commits people's actions on alerts at a receiver, such as an acknowledgement in PagerDuty. The
-//! coordinator that received the webhook has already verified it.
+//! Commits an action that a person took on an alert in a receiver, such as an acknowledgement in
+//! PagerDuty. The receiver reports the action by webhook. The coordinator that received the webhook
+//! has already verified the request.
 
 use probity_proto::v1::Command;
 use probity_proto::v1::command::Op;

@@ -135,7 +135,7 @@ impl MailServer {
         AsyncSmtpConnection::connect_with_transport(Box::new(stream), &hello).await.map_err(failure)
     }
 
-    /// Sends STARTTLS, and returns the connection when the server waits for the handshake.
+    /// Sends STARTTLS, and returns the connection once the server is ready for the TLS handshake.
     async fn ask_for_tls(&self, stream: TcpStream) -> Result<TcpStream, Failure> {
         let peer = stream.peer_addr().map_err(unusable)?;
         // The library never gives a stream back, so it gets a duplicate of the socket.
@@ -192,7 +192,8 @@ mod tests {
 
     use super::*;
 
-    /// Checks a server that sends this text and then stays silent. Returns the error.
+    /// Runs the connection test against a server that sends `greeting` and then stays silent.
+    /// Returns the test's error.
     async fn check_server(greeting: String) -> String {
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.expect("a free port");
         let server = MailServer {

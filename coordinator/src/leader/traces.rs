@@ -12,12 +12,13 @@ use probity_proto::v1::*;
 use crate::api;
 use crate::node::{Live, Node};
 
-/// Exports game days, and remembers which ones are done.
+/// Exports the traces of game days that have ended, and remembers which game days were exported.
 #[derive(Debug)]
 pub(crate) struct GameDayTraces {
     otel: Otel,
-    /// The ended game days that need no further export. `None` before the first read of the state.
-    /// Game days that had ended by then are skipped: an earlier leader was responsible for them.
+    /// The game days that have ended and do not need to be exported any more. `None` before the
+    /// first read of the state. Game days that ended before that read are skipped: an earlier
+    /// leader was responsible for them.
     done: Option<HashSet<Key>>,
 }
 
@@ -26,7 +27,8 @@ impl GameDayTraces {
         GameDayTraces { otel, done: None }
     }
 
-    /// Forgets the exported game days, because another leader exports those that end from now on.
+    /// Forgets which game days were exported. From now on, another leader exports the game days
+    /// that end.
     pub(crate) fn on_not_leading(&mut self) {
         self.done = None;
     }

@@ -13,13 +13,14 @@ use tokio_util::sync::CancellationToken;
 use super::records;
 use crate::node::{Node, Peers};
 
-/// Asks each of the other initial members for its id, so that this member can reply to it. After a
-/// restart, messages from them can arrive before the state contains their addresses.
+/// Asks each of the other initial members for its id, so that this member knows the address for
+/// each id. This member needs the addresses for its replies: after a restart, messages can arrive
+/// before the state contains their senders' addresses.
 ///
-/// A member without a group also learns here whether its name already belongs to another member. In
-/// that case this member has lost its data directory, and an operator must run `cluster replace`.
-/// The member keeps asking until it has a group, because the answers can change: a member of an old
-/// cluster may be gone later.
+/// If this member has no group, the answers also show whether its name already belongs to another
+/// member. In that case this member has lost its data directory, and an operator must run `cluster
+/// replace`. This member keeps asking until it has a group, because the answers can change: a
+/// member of an old cluster may be gone later.
 pub(crate) async fn find_members(
     addresses: Vec<String>,
     tls: Option<TlsFiles>,

@@ -1,7 +1,8 @@
-//! Traces proposals: how long the commit takes, and how much of that is the apply.
+//! Traces proposals: how long the commit takes, and how much of that time is spent applying the
+//! command.
 //!
-//! Only the replica knows when it applies a command. So this module remembers when the replica
-//! began to apply each of the newest commands, but only if traces are exported.
+//! Only the replica knows when it applies a command. So this module records when the replica began
+//! to apply each recent command. It records these times only if traces are exported.
 
 use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -18,11 +19,12 @@ use crate::node::clock::wall_us;
 /// answer right after the apply.
 const REMEMBERED: usize = 4_096;
 
-/// When the replica began to apply the newest commands.
+/// The times at which the replica began to apply each of the most recent commands.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct ApplyTimes {
     otel: Otel,
-    /// The index and the Unix time in microseconds, oldest first.
+    /// For each command, its log index and the time at which the apply began, in Unix microseconds.
+    /// The oldest command comes first.
     began: Arc<Mutex<VecDeque<(u64, i64)>>>,
 }
 
@@ -45,7 +47,8 @@ impl Committing {
 }
 
 impl ApplyTimes {
-    /// Records when the replica begins to apply each command, if traces are exported.
+    /// Makes the replica record the time at which it begins to apply each command. Records nothing
+    /// unless traces are exported.
     pub(crate) fn follow(replica: &mut Replica, otel: &Otel) -> ApplyTimes {
         let times = ApplyTimes { otel: otel.clone(), ..ApplyTimes::default() };
         if otel.enabled() {
@@ -61,8 +64,9 @@ impl ApplyTimes {
         times
     }
 
-    /// Ends the span of a proposal that was answered. The child span `apply` includes the rest of
-    /// the step in which the replica applied the command.
+    /// Ends the span of a proposal that was answered, and exports the child span `apply`. The child
+    /// span starts when the replica began to apply the command, and also covers the rest of that
+    /// replica step.
     pub(crate) fn end(
         &self,
         committing: Option<Committing>,

@@ -36,8 +36,9 @@ const SLOW_STEP: Duration = Duration::from_millis(250);
 /// Warnings that could repeat endlessly are logged at most once per interval.
 const WARN_EVERY: Duration = Duration::from_secs(10);
 
-/// Time limit for running the closures that read the state, per iteration of the main loop.
-/// Proposals and queries each get this much time. The remaining closures wait for the next step.
+/// Time limit for the closures that read the state. In each iteration of the main loop, the
+/// closures of proposals get this much time, and so do the closures of queries. The remaining
+/// closures wait for the next step.
 const LOOKS: Duration = Duration::from_millis(10);
 
 /// Number of rows that the patrol, a background check of the design rules, reads in each tick.
@@ -98,7 +99,7 @@ pub(crate) struct ReplicaThread {
     /// When the disk's sync time was last reported to the replica.
     reported_at: Instant,
     address_of: BTreeMap<u64, String>,
-    /// The newest revision of the desired sets for which the probers' streams were woken.
+    /// The latest desired-set revision that the probers' streams have been notified of.
     woken_for: u64,
     /// The state contains everything that was committed before this time.
     current_at: Instant,
@@ -115,8 +116,8 @@ pub(crate) struct ReplicaThread {
     invalid_message: RareWarning,
 }
 
-/// Sends the outcome of forming or joining a cluster to the caller. A failed store also stops this
-/// member, as it does anywhere else.
+/// Sends the caller the outcome of forming or joining a cluster. If the store failed, also returns
+/// a fatal error, because every store failure stops this member.
 fn reply_form_result(
     outcome: Result<(), FormError>,
     reply: oneshot::Sender<Result<(), FormError>>,
@@ -242,7 +243,8 @@ impl ReplicaThread {
         }
     }
 
-    /// Turns a request into an event, or handles it if it needs no step.
+    /// Turns a request into an event for the driver's next step. A request that needs no step is
+    /// handled here instead.
     fn take_request(&mut self, request: Request, events: &mut Vec<Event>) -> Result<(), Fatal> {
         let replica = self.driver.replica_mut();
         match request {
@@ -376,9 +378,11 @@ impl ReplicaThread {
         }
     }
 
-    /// Answers the backups whose log index has reached the disk, or all of them if the disk is
-    /// full. A backup waits for the gradual write, because writing a large state at once would
-    /// block this thread for longer than an election timeout.
+    /// Answers each backup request once the state on disk has reached the request's log index. If
+    /// the disk is full, answers all requests without waiting.
+    ///
+    /// A backup has to wait because the state is written to disk gradually. Writing a large state
+    /// at once would block this thread for longer than an election timeout.
     fn answer_backups(&mut self) {
         if self.backups.is_empty() || self.driver.replica().is_applying() {
             return;
@@ -438,8 +442,8 @@ impl ReplicaThread {
         }
     }
 
-    /// Takes the members' addresses from the state, or from the formation of a new cluster. A
-    /// removed member keeps its queue, because it may still have to be notified.
+    /// Updates the members' addresses from the state, or from the `Formation` of a new cluster. The
+    /// send queue for a removed member is kept, because that member may still have to be notified.
     fn learn_addresses(&mut self) {
         let replica = self.driver.replica();
         let founders = replica.formation().into_iter().flat_map(|f| &f.members);

@@ -36,7 +36,8 @@ pub(crate) struct FleetMemory {
     listeners: Mutex<HashMap<String, Vec<Arc<Notify>>>>,
 }
 
-/// A subscription that wakes when the desired set of its prober may have changed.
+/// A subscription to the desired set of one prober. It wakes the waiting task when that set may
+/// have changed.
 #[derive(Debug)]
 pub(crate) struct Listener<'a> {
     memory: &'a FleetMemory,

@@ -1,7 +1,8 @@
-//! The halts that this member has accepted and that are not committed yet.
+//! Tracks halts (requests to end all faults) that this member has accepted but that are not
+//! committed yet.
 //!
-//! Each waiting halt is independent: if the leader refuses one, the others stay in force. If a
-//! request to lift the halts fails, all of them stay.
+//! These halts are independent of each other: if the leader refuses one, the others stay in force.
+//! If a request to lift the halts fails, all halts stay in force.
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -14,7 +15,8 @@ const WAITING_MAX: usize = 64;
 /// member's probers are halted.
 #[derive(Debug, Default)]
 pub(crate) struct HaltLatch {
-    /// The number of the newest halt, and the request id of each waiting one by its number.
+    /// A pair: the number of the newest halt, and a map from each waiting halt's number to its
+    /// request id.
     waiting: Mutex<(u64, BTreeMap<u64, String>)>,
 }
 
@@ -23,8 +25,9 @@ impl HaltLatch {
         self.waiting.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Accepts a halt. Returns its number, and whether it is new. It is not new if a halt with the
-    /// same request id is waiting: a coordinator that forwards a halt retries until the commit.
+    /// Accepts a halt. Returns the halt's number, and whether the halt is new. A halt is not new if
+    /// an uncommitted halt has the same request id. Such repeats occur because a coordinator that
+    /// forwards a halt retries until the commit.
     pub(crate) fn take(&self, request_id: &str) -> (u64, bool) {
         let mut waiting = self.lock();
         let known =
@@ -51,18 +54,19 @@ impl HaltLatch {
         self.lock().0
     }
 
-    /// Removes the halts with numbers up to `up_to`, after a lift was committed. `up_to` is the
-    /// number of the newest halt at the time when the lift was requested.
+    /// Removes the halts with numbers up to `up_to`, after a command to lift the halts was
+    /// committed. `up_to` is the number of the halt that was newest when that command was
+    /// requested.
     pub(crate) fn lift(&self, up_to: u64) {
         self.lock().1.retain(|id, _| *id > up_to);
     }
 
-    /// Whether this halt still waits.
+    /// Whether the halt with the number `id` still waits to be committed.
     pub(crate) fn waits(&self, id: u64) -> bool {
         self.lock().1.contains_key(&id)
     }
 
-    /// Whether any halt waits.
+    /// Whether any halt waits to be committed.
     pub(crate) fn is_on(&self) -> bool {
         !self.lock().1.is_empty()
     }

@@ -1,7 +1,7 @@
 //! The directory with the segments of the history. The name of a file is the hash of its content.
 //!
-//! A reader removes a file whose content does not match the name. The replica then fetches it
-//! again.
+//! If a read finds that a file's content does not match its name, the file is removed. The replica
+//! then fetches that segment again.
 
 use std::collections::BTreeSet;
 use std::fs;

@@ -46,8 +46,8 @@ use crate::tasks::{Untyped, typed};
 
 /// Capacity of the request channel. When it is full, callers wait.
 pub(crate) const REQUESTS: usize = 1_024;
-/// Capacity of the channel for messages from other members. It is separate from the requests
-/// because a heartbeat that is answered late causes an election.
+/// Capacity of the channel for messages from other members. These messages must not wait behind
+/// requests, because a late answer to a heartbeat causes an election.
 pub(crate) const MESSAGES: usize = 256;
 /// Timeout for a proposal, after which its outcome counts as unknown. The timer does not run while
 /// this member applies a large change, because all other work waits for that change.
@@ -64,14 +64,15 @@ const READ_TRY: Duration = Duration::from_millis(500);
 pub(crate) const DISK_FULL: &str =
     "its disk is full: it only answers --stale reads until space is freed";
 
-/// Context that a read of the state gets besides the state itself.
+/// Runtime information that a query receives in addition to the state.
 #[derive(Debug)]
 pub struct Live<'a> {
     /// The member's view of the group.
     pub status: &'a Status,
     /// Cluster time now.
     pub now_us: i64,
-    /// Upper limit of staleness: the state contains everything that was committed this long ago.
+    /// An upper bound on how stale the state is. Every command that was committed at least `age_us`
+    /// ago is in the state.
     pub age_us: u64,
     /// Per member id: why that member cannot take part. Only the leader knows this.
     pub conditions: &'a BTreeMap<u64, String>,
@@ -83,8 +84,8 @@ pub struct Live<'a> {
 
 type LookFn = dyn FnOnce(&State, &Live<'_>) + Send;
 
-/// A closure that reads the state, and the name of the function that contains it (see
-/// `query_times.rs`).
+/// A closure that reads the state, with a name for timing it (see `query_times.rs`). The name is
+/// that of the function in which the closure is written.
 pub(crate) struct Query {
     pub(crate) name: &'static str,
     pub(crate) look: Box<LookFn>,
@@ -133,11 +134,12 @@ pub(crate) struct Shared {
     pub(crate) halt_latch: HaltLatch,
     /// Permits for [`REPORTED_BYTES`], one per byte.
     pub(crate) reported: Semaphore,
-    /// The reason why this member does not belong to the cluster that it was started for, if any.
+    /// Why this member cannot join the cluster that it was started for. `None` if no such problem
+    /// is known.
     pub(crate) stranger: Mutex<Option<String>>,
     /// Per member id: why that member cannot take part, as the leader found out.
     pub(crate) conditions: Mutex<BTreeMap<u64, String>>,
-    /// Counts the closures that kept the replica's thread for too long.
+    /// Counts the closures that blocked the replica's thread for too long.
     pub(crate) looks: QueryTimes,
     /// The tables' revisions at the applied index. Callers use them to wait for a change of some
     /// tables.
@@ -181,10 +183,11 @@ impl Node {
         self.outcome(|tx| Request::Transfer(to, tx)).await
     }
 
-    /// Like [`Node::propose`], but without a timeout while this member leads. Streams use it.
+    /// Like [`Node::propose`], but without a timeout while this member leads. The probers' streams
+    /// use this method.
     ///
-    /// A proposal is lost only when leadership is lost. A timeout would send the same command
-    /// twice, and the slower the cluster, the more duplicates it would get.
+    /// A proposal is lost only when leadership is lost. After a timeout, the caller would send the
+    /// same command again. So the slower the cluster is, the more duplicates it would get.
     pub(crate) async fn propose_while_leading(
         &self,
         command: Command,
@@ -193,8 +196,8 @@ impl Node {
     }
 
     /// Like [`Node::propose_while_leading`], for rows. At most [`REPORTED_BYTES`] of rows are in
-    /// progress; further rows wait here in order, and so does their prober. Small, urgent commands
-    /// (hellos, faults) do not wait behind rows.
+    /// flight. Further rows wait here in order, which also makes their prober wait. Small, urgent
+    /// commands (hellos, faults) do not wait behind rows.
     pub(crate) async fn report(&self, rows: AcceptRows) -> Result<Applied, ProposeError> {
         let draft = draft(Node::command(command::Op::AcceptRows(rows)))?;
         let bytes = u32::try_from(draft.bytes()).unwrap_or(u32::MAX).clamp(1, REPORTED_BYTES);
@@ -271,9 +274,10 @@ impl Node {
         self.send(request).await?.await.map_err(|_| ProposeError::Stopping)
     }
 
-    /// Runs `look` on the leader's state, and proposes the command that `look` returns, if any.
-    /// Both happen in one request to the replica's thread. Returns the other result of `look`, and
-    /// the outcome of the proposal. On a member that does not lead, `look` does not run.
+    /// Runs `look` on the leader's state. `look` returns a value and an optional command, and this
+    /// method proposes that command. Both steps happen in one request to the replica's thread.
+    /// Returns the value, and the outcome of the proposal. On a member that does not lead, `look`
+    /// does not run.
     pub(crate) async fn propose_from_state<T: Send + 'static>(
         &self,
         look: impl FnOnce(&State) -> (T, Option<Draft>) + Send + 'static,
@@ -313,8 +317,9 @@ impl Node {
         Command { op: Some(op), ..Command::default() }
     }
 
-    /// Runs a closure on the state, on the replica's thread. Raft waits meanwhile, so a read whose
-    /// time grows with the state must be split into pieces (`api/incremental.rs`).
+    /// Runs a closure on the state, on the replica's thread. This blocks Raft. So if a read takes
+    /// longer as the state grows, the caller must split it into several queries
+    /// (`api/incremental.rs`).
     pub async fn query<T: Send + 'static>(
         &self,
         look: impl FnOnce(&State, &Live<'_>) -> T + Send + 'static,
@@ -389,7 +394,8 @@ impl Node {
         self.shared.halt_latch.is_on()
     }
 
-    /// Latches a halt until its command is committed or refused, or all halts are lifted.
+    /// Puts a halt into effect on this member before the halt is committed. The halt stays latched
+    /// until its command is committed or refused, or until all halts are lifted.
     pub(crate) fn take_halt(&self, request_id: &str) -> (u64, bool) {
         let taken = self.shared.halt_latch.take(request_id);
         self.shared.fleet.wake(&Touched::Everybody);
@@ -420,8 +426,8 @@ impl Node {
         self.call(|tx| Request::Join(cluster_id, tx)).await
     }
 
-    /// A backup of everything that is applied here. The caller can read it without blocking the
-    /// replica.
+    /// Returns a backup of the state that this member has applied. The caller can read it without
+    /// blocking the replica.
     pub(crate) async fn backup(&self) -> Result<Result<Backup, Fatal>, ProposeError> {
         self.call(Request::Backup).await
     }

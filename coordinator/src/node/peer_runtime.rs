@@ -8,7 +8,7 @@ use std::sync::OnceLock;
 
 use tokio::runtime::{Builder, Handle, Runtime};
 
-/// `None` if the thread could not be started.
+/// The runtime of the dedicated thread. `None` if the thread could not be started.
 static THREAD: OnceLock<Option<Runtime>> = OnceLock::new();
 
 fn start() -> Option<Runtime> {

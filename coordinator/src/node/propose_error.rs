@@ -1,4 +1,4 @@
-//! Why a proposal or a read has no result, also as a gRPC status.
+//! The errors of proposals and reads, and their conversion to a gRPC status.
 
 use probity_proto::v1::{RefusalCode, Refused};
 use probity_rpc::refusal::Refusal;
@@ -6,7 +6,8 @@ use probity_rpc::refusal::Refusal;
 /// Why a proposal has no result.
 #[derive(Debug, Clone, thiserror::Error)]
 pub enum ProposeError {
-    /// Another member leads, or none, or the outcome is unknown.
+    /// This member is not the leader, the cluster has no quorum or is not initialised, or the
+    /// outcome is unknown.
     #[error(transparent)]
     Refusal(#[from] Refusal),
     /// The command was rejected, by the state machine or because it exceeds a bound.

@@ -1,9 +1,9 @@
 //! Times each closure that runs on the replica's thread, and counts the slow ones by name.
 //!
-//! Raft's ticks, votes and heartbeats wait for these closures. If the time of one grows with the
-//! state, the leader loses its leadership in a large cluster, while a small cluster shows no
-//! problem. Slow closures are therefore counted in `/metrics` and logged. In debug builds they
-//! panic, so that the test fails.
+//! Raft's ticks, votes and heartbeats wait for these closures. A closure may take longer as the
+//! state grows. Then a small cluster shows no problem, but in a large cluster the leader loses its
+//! leadership. Slow closures are therefore counted in `/metrics` and logged. In debug builds a slow
+//! closure causes a panic, so that the test fails.
 //!
 //! The module measures the thread's processor time, because on a busy host the wall clock also
 //! includes the work of other processes. Reading the processor time is a system call, which takes
@@ -96,7 +96,8 @@ pub(crate) fn thread_time() -> Duration {
     clock_gettime(ClockId::CLOCK_THREAD_CPUTIME_ID).map_or(Duration::ZERO, Duration::from)
 }
 
-/// An upper limit for the processor time of this thread, from a recent reading.
+/// Estimates the processor time that this thread has used, from a recent reading. The estimate is
+/// never too low.
 fn thread_time_at_most(now: Instant) -> Duration {
     if let Some((read_at, time)) = READING.get()
         && now - read_at < READING_AGE_MAX

@@ -1,11 +1,11 @@
-//! The Access service: it creates join tokens, issues and renews certificates, and revokes them.
+//! The Access service: it creates join tokens, and it issues, renews and revokes certificates.
 //!
 //! Each coordinator signs with its own issuing certificate (`issuer.crt` and `issuer.key` next to
-//! its TLS files). Every certificate is recorded in the log before it is issued: a token is used up
-//! before its certificate exists.
+//! its TLS files). Every certificate is recorded in the log before it is issued. So a join token is
+//! used up before the new certificate exists.
 //!
-//! A certificate's validity starts no later than the time of its record. So a later revocation of
-//! the name always covers it.
+//! A certificate's validity starts no later than the time of its record in the log. So if the
+//! certificate's name is revoked later, the revocation always covers the certificate.
 
 use std::time::Duration;
 
@@ -98,7 +98,8 @@ fn check_token_request(asked: &CreateTokenRequest) -> Result<Vec<Grant>, Status>
     }
 }
 
-/// Whether a token is sent with each request, and not exchanged for a certificate.
+/// Whether the token is a bearer token. A client sends such a token with each request, instead of
+/// exchanging it for a certificate.
 fn is_bearer(token_use: TokenUse) -> bool {
     matches!(token_use, TokenUse::Read | TokenUse::Annotate)
 }
@@ -179,7 +180,8 @@ impl AccessService {
     }
 }
 
-/// Returns the times of the commit and of the last revocation of the name, in seconds.
+/// Returns the commit time, and the time when the certificate's name was last revoked. Both are in
+/// seconds.
 fn commit_and_revocation_s(applied: &Applied) -> (i64, i64) {
     (applied.owed_since_us / 1_000_000, applied.name_revoked_us / 1_000_000)
 }
@@ -206,12 +208,12 @@ fn serial_of(text: &str) -> Option<String> {
     fine.then_some(padded)
 }
 
-/// A text with at least this many hexadecimal digits is taken for a serial number. A shorter one
-/// without colons may be a name.
+/// In a request to revoke, a text with at least this many hexadecimal digits counts as a serial
+/// number. A shorter text without colons may be a name.
 const SERIAL_DIGITS_MIN: usize = 16;
 
-/// Decides whether a request revokes a serial number or a name: by its `kind`, or else by how the
-/// text looks.
+/// Decides whether a request revokes a serial number or a name. The request's `kind` decides. If
+/// `kind` is empty, the form of the text decides.
 fn to_revocation(asked: RevokeRequest) -> Result<Revoke, Status> {
     let RevokeRequest { what, reason, kind, .. } = asked;
     let serial = serial_of(&what);

@@ -53,7 +53,8 @@ impl OperatorService {
         Ok(AcknowledgeAlertReply {})
     }
 
-    /// Commits a change of the alerts in a namespace, if the caller may make it there.
+    /// Commits a change to the alerts of a namespace, if the caller has the right to do so in that
+    /// namespace.
     async fn change_alerts(
         &self,
         admitted: &Admitted,

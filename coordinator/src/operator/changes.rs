@@ -64,8 +64,8 @@ impl OperatorService {
         Ok(reviewed.reply())
     }
 
-    /// Reviews a change in short pieces on the replica's thread. The last piece also proposes the
-    /// change if no problem was found.
+    /// Reviews a change in short time slices on the replica's thread. If the review finds no
+    /// problem, the last slice also proposes the change.
     #[instrument(target = WORK, name = "review", skip_all)]
     async fn decide(&self, mut review: Box<Review>) -> Result<Box<Review>, Status> {
         for _ in 0..CONFLICT_TRIES {

@@ -1,6 +1,6 @@
-//! Forms a new cluster from `initialMembers`, for `probity cluster init` and `probity up`. All of
-//! them must answer, and none may belong to another cluster. An interrupted attempt can be
-//! repeated.
+//! Forms a new cluster from `initialMembers`, for `probity cluster init` and `probity up`. All
+//! initial members must answer, and none may belong to another cluster. An interrupted attempt can
+//! be repeated.
 
 use probity_core::{COMMAND_VERSION, State};
 use probity_proto::v1::command::Op;
@@ -46,7 +46,8 @@ impl OperatorService {
         Ok(InitClusterReply { cluster_id, members })
     }
 
-    /// Asks all initial members for their state, and returns the formation that they can complete.
+    /// Asks all initial members for their state. Returns the id, attempt number and members of the
+    /// cluster to form.
     async fn next_formation(&self) -> Result<Formation, Status> {
         let founders = self.identify_founders().await?;
         let attempt = next_attempt(&founders).map_err(cannot_form)?;

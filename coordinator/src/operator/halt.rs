@@ -1,8 +1,8 @@
 //! Handles `halt`. Any coordinator accepts a halt, even without a quorum, and tells its probers at
-//! once. It commits the halt as soon as possible.
+//! once. The halt then waits in that coordinator, which commits it as soon as possible.
 //!
-//! Each waiting halt is independent: if the leader refuses one, the others stay in force. If a
-//! request to lift the halts fails, all of them stay.
+//! Waiting halts are independent of each other: if the leader refuses one, the others stay in
+//! force. If a request to lift the halts fails, all of them stay in force.
 
 use std::time::Duration;
 
@@ -18,7 +18,7 @@ use crate::auth::Admitted;
 use crate::auth::forward::Sender;
 use crate::node::ProposeError;
 
-/// How often a waiting halt is retried.
+/// How often the coordinator retries the commit of a halt.
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Whether the refusal is final, so that a retry would change nothing.
@@ -44,7 +44,7 @@ impl OperatorService {
         self.halt_as(&admitted, sender, request.into_inner()).await
     }
 
-    /// Halts in the name of a caller, whose request arrived over gRPC or HTTP.
+    /// Handles a halt on behalf of a caller. The request may have arrived over gRPC or HTTP.
     pub(crate) async fn halt_as(
         &self,
         admitted: &Admitted,
@@ -87,9 +87,9 @@ impl OperatorService {
         }
     }
 
-    /// Commits a halt here, or forwards it to the leader. Returns whether it is committed, and how
-    /// many further probers the leader told. A leader that has accepted the halt may still fail
-    /// before the commit, so the halt keeps waiting here until it is committed.
+    /// Commits a halt here, or forwards it to the leader. Returns whether the halt is committed,
+    /// and how many additional probers the leader notified. The leader may fail after it accepts
+    /// the halt, so this member keeps the halt until it is committed.
     async fn commit_halt(
         &self,
         id: u64,

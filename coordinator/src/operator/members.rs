@@ -172,8 +172,8 @@ impl OperatorService {
     }
 
     /// Waits until a quorum knows that a change of voters is complete. From then on, the removed
-    /// member may be switched off, and the cluster survives the loss of another one. `as_intended`
-    /// checks whether the voters are the expected ones.
+    /// member may be switched off, and the cluster survives the loss of one more member.
+    /// `as_intended` checks whether the voters are the expected ones.
     ///
     /// Members learn that the change is complete only with the next log entry. So this function
     /// proposes one more entry, and waits for its commit.
@@ -193,8 +193,9 @@ impl OperatorService {
         tokio::time::timeout(CHANGE_TIMEOUT, known).await.is_ok_and(|known| known)
     }
 
-    /// Handles `cluster backup`. The backup comes from the leader and contains everything that was
-    /// acknowledged before, unless the client accepts a stale one.
+    /// Handles `cluster backup`. The backup comes from the leader and contains every change that
+    /// was acknowledged before the request. Neither is guaranteed if the client accepts a stale
+    /// backup.
     pub(crate) async fn back_up(
         &self,
         request: Request<BackupRequest>,

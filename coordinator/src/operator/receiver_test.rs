@@ -1,5 +1,5 @@
-//! Handles `receiver test`: sends a test notification to a receiver, and returns its answer. If the
-//! receiver accepts the test, its earlier failed notifications are retried.
+//! Handles `receiver test`: sends a test notification to a receiver, and returns the receiver's
+//! answer. If the receiver accepts the test, earlier notifications to it that failed are retried.
 
 use probity_proto::v1::command::Op;
 use probity_proto::v1::{ReceiverAnswer, ResourceKey, RetryNotifications, TestReceiver};

@@ -1,10 +1,10 @@
 //! Reviews a change of resources against the leader's state, and drafts its command.
 //!
 //! The state belongs to the replica's thread, and both the change and the state can be large. So
-//! the review reads the state in pieces. Work that does not need the state is done before the first
-//! piece or after the last. A small change is reviewed and proposed in a single piece. If other
-//! changes are committed between the review and the commit, the state machine checks the command
-//! again when it applies it.
+//! the review reads the state in short time slices. Work that does not need the state is done
+//! before the first slice or after the last. A small change is reviewed and proposed in a single
+//! slice. If other changes are committed between the review and the commit, the state machine
+//! checks the command again when it applies it.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -43,7 +43,8 @@ enum Stage {
     Puts,
     /// Check whether there are probers that can run the probes.
     Placements,
-    /// Check the remaining resources, which may refer to a deleted one.
+    /// Check the resources that the change does not touch, because they may refer to a changed or
+    /// deleted resource.
     Stays,
     Over,
 }
@@ -52,7 +53,8 @@ enum Stage {
 /// route can affect thousands of alerts.
 const SILENT_MAX: usize = 100;
 
-/// Selects the resources to prune: each is deleted unless one of the files contains it.
+/// Selects the resources to prune by namespace and labels. A selected resource is deleted unless
+/// one of the applied files contains it.
 struct Prune {
     namespace: String,
     selector: BTreeMap<String, String>,
@@ -66,15 +68,16 @@ pub(crate) struct Review {
     dry_run: bool,
     diff: bool,
     prune: Option<Prune>,
-    /// Where each put stands in its file, for the positions of problems. The resources themselves
-    /// were moved to `change`.
+    /// The file position of each resource to create or update, for error messages. The resources
+    /// themselves were moved to `change`.
     sources: Vec<ParsedResource>,
-    /// Problems that were found in the files, without the state.
+    /// Problems that were found by checking only the files, not the state.
     file_problems: Vec<Problem>,
     change: Change<'static>,
-    /// The command without its deletions.
+    /// The command to propose, without the deletions. They are added when the review ends.
     draft: Draft,
-    /// The placements that the targets of the probes need: (index of the put, placement).
+    /// The placements that the probes' targets need. Each comes with the index of its probe in
+    /// `change.puts`.
     placements: Vec<(usize, Placement)>,
     /// Number of deletions that the caller requested by name.
     deletes: usize,
@@ -88,16 +91,17 @@ pub(crate) struct Review {
     missing: Vec<ResourceKey>,
     found: Vec<AdmissionProblem>,
     changes: Vec<AppliedChange>,
-    /// For each of `changes`: the current document, if its diff is wanted.
+    /// For each entry in `changes`, the resource's document before the change. It is stored only in
+    /// a dry run, and only if the caller asked for a diff.
     old: Vec<Option<String>>,
     notes: BTreeMap<usize, String>,
-    /// For maintenances among the puts: their present or next window.
+    /// The current or next window of each maintenance in the change, by its index in `change.puts`.
     windows: BTreeMap<usize, String>,
     /// Notes about alerts, routes and receivers that cannot notify anybody.
     silent: Vec<String>,
     /// Probes that no alert covers.
     unnotified: Unnotified,
-    /// The last answers of the receivers, read once.
+    /// Each receiver's answer to its latest notification or test. The review reads these only once.
     answers: Option<Answers>,
     applied: bool,
 }
@@ -350,13 +354,14 @@ impl Review {
         self.part == Stage::Over
     }
 
-    /// Whether the resources changed during a review that found problems. The problems may not be
-    /// real then.
+    /// Whether the review found problems, and the resources changed while it ran. In that case the
+    /// problems may not be real.
     pub(crate) fn is_torn(&self) -> bool {
         self.torn
     }
 
-    /// The resources that should be deleted, but do not exist. If there is one, nothing is deleted.
+    /// The resources that the caller wants to delete, but that do not exist. If any resource is
+    /// missing, nothing is deleted.
     pub(crate) fn missing(&self) -> &[ResourceKey] {
         if self.applied { &[] } else { &self.missing }
     }

@@ -60,7 +60,7 @@ impl OperatorService {
     }
 }
 
-/// Runs slow work that does not need the state on a thread for blocking work.
+/// Runs `work` on tokio's blocking thread pool. Use it for slow work that does not need the state.
 pub(super) async fn run_blocking<T: Send + 'static>(
     work: impl FnOnce() -> T + Send + 'static,
 ) -> Result<T, Status> {

@@ -1,9 +1,9 @@
 //! The response body of a watch.
 //!
-//! Many consoles watch the same list, and each result can have a megabyte. tonic would encode it
-//! again for each of them, and keep each copy until its client has read it. This body sends the
-//! same bytes to all. It also takes the newest result only when the client can receive more, so a
-//! client that reads nothing holds one result at most.
+//! Many consoles watch the same list, and each result can be a megabyte in size. tonic would encode
+//! the result again for each console, and keep each copy until that console has read it. This body
+//! sends the same bytes to all consoles. It fetches the newest result only when the client can
+//! receive more. So a client that reads nothing keeps at most one result in memory.
 
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};
@@ -16,8 +16,8 @@ use tonic::Status;
 
 use super::watches::Latest;
 
-/// A message from the task of a watch to its body. `Ok` announces a new result, and `Err` ends the
-/// watch with that error.
+/// A message from a watch's task to the watch's response body. `Ok` announces a new result, and
+/// `Err` ends the watch with that error.
 pub(crate) type News = Result<(), Status>;
 
 pub(crate) struct WatchBody {
@@ -27,7 +27,8 @@ pub(crate) struct WatchBody {
 }
 
 impl WatchBody {
-    /// Sends the present result first, and later ones after each `news`.
+    /// Creates a body that sends the current result first. It sends later results when a message on
+    /// `news` announces them.
     pub(crate) fn new(
         mut latest: watch::Receiver<Latest>,
         news: mpsc::Receiver<News>,

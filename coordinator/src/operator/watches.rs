@@ -1,7 +1,7 @@
-//! Watches: the result of a read is sent again whenever it changes.
+//! Serves watches. A watch sends the result of a read again whenever that result changes.
 //!
-//! Watches of one path with the same rights share one read, so 300 consoles cost as much as one.
-//! The state is read only after a change in a table that the path shows. The number of watches is
+//! Watches with the same path and the same rights share one read, so 300 consoles cost as much as
+//! one. The read is repeated only when a table behind that path changes. The number of watches is
 //! limited in total, and per caller over all its connections. The total size of their results is
 //! limited too.
 
@@ -30,10 +30,11 @@ const WATCH_EVERY: Duration = Duration::from_millis(200);
 /// The pause after a read is at least this many times as long as the read took. So watches are
 /// never most of a coordinator's work.
 const WATCH_REST: u32 = 4;
-/// Limit for the bytes per second that all watches of one read send together. So large results are
-/// sent less often.
+/// Limit for the combined send rate of all watches that share a read, in bytes per second. So large
+/// results are sent less often.
 const SENT_BYTES: f64 = 32e6;
-/// Limit for the total size of the newest results of all reads. One page of a list has about 1 MiB.
+/// Limit for the memory that the newest results of all watches use together. One page of a list is
+/// about 1 MiB.
 const RESULTS_BYTES_MAX: usize = 128 << 20;
 
 /// A result of a read. All watches send the same bytes.
@@ -104,7 +105,8 @@ impl Watches {
         self.readings.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Follows the results for a path. Watches of the same path with the same rights share them.
+    /// Subscribes to the results for a path. Watches with the same path and the same rights share
+    /// one read.
     pub(crate) fn follow(
         &self,
         node: &Node,
@@ -143,7 +145,8 @@ impl Watches {
         }
     }
 
-    /// The new result if it differs from the last one.
+    /// Converts `answer` to a new result. Returns `None` if the result has not changed since
+    /// `last`.
     fn news(&self, answer: &Answer, last: &Latest) -> Option<Result<WatchResult, Status>> {
         let digest = self.hasher.hash_one(&answer.body);
         if matches!(last, Some(Ok(last)) if last.digest == digest) {
@@ -212,7 +215,7 @@ impl Watches {
     }
 }
 
-/// The bytes of a result.
+/// The size of a result, in bytes.
 fn size(latest: &Latest) -> usize {
     match latest {
         Some(Ok(result)) => result.message.len(),

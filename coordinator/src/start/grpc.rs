@@ -81,8 +81,8 @@ impl Member {
     }
 }
 
-/// Splits incoming connections into those of other members and all the rest. The connections of
-/// members are served on a runtime of their own.
+/// Splits incoming connections into two channels: one for other members, and one for all other
+/// clients. Connections from members are served on a separate runtime.
 fn separate_members(
     mut incoming: mpsc::Receiver<Conn>,
 ) -> (mpsc::Receiver<Conn>, mpsc::Receiver<Conn>) {

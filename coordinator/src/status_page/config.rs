@@ -8,7 +8,8 @@ use probity_proto::names::Name;
 use probity_rpc::config::{ListenAddress, WebUrl};
 use probity_rpc::config_object;
 
-/// Limit for the probes of all services together. Drawing the page reads 90 days of each probe.
+/// Maximum number of probes in all services together. The limit exists because rendering the page
+/// reads 90 days of history for each probe.
 const PROBES_MAX: usize = 100;
 
 /// The settings of the status page.

@@ -91,7 +91,9 @@ fn sum_days(probes: &[History], created_s: &[i64], now: Timestamp, zone: &TimeZo
     days
 }
 
-/// For how many of the `length_s` seconds of an hour a probe failed. `None` if it had no runs.
+/// Estimates a probe's downtime in one hour, in seconds. `length_s` is less than a full hour for
+/// the current hour, and for the hour in which the probe was created. Returns `None` if the probe
+/// had no runs.
 fn outage_s(probe: &History, hour: usize, length_s: u64) -> Option<u64> {
     let count = |runs: &[u64]| runs.get(hour).copied().unwrap_or(0);
     let (runs, bad) = (&probe.total, count(&probe.total.bad));

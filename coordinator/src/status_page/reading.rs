@@ -18,8 +18,8 @@ use crate::node::{Live, Node, ProposeError};
 /// Limits for the news items and the maintenance windows on the page.
 const NEWS_MAX: usize = 50;
 const PLANNED_MAX: usize = 5;
-/// The page examines individual zones for only this many targets of a probe, to keep the read
-/// short.
+/// The page checks which zones cannot reach a target, but only for this many targets of each probe.
+/// The limit keeps the read of the state short.
 const TARGETS_IN_DETAIL: usize = 100;
 const MINUTE_US: i64 = 60_000_000;
 
@@ -69,7 +69,8 @@ fn service(state: &State, config: &StatusPageConfig, service: &ServiceConfig) ->
     }
 }
 
-/// Returns the state of a probe. Adds the zones that cannot reach one of its targets to `broken`.
+/// Returns the state of a probe. If a zone cannot reach a target that is not down, adds that zone
+/// to `broken`. Zones are checked only for the first `TARGETS_IN_DETAIL` targets.
 fn probe_state(state: &State, probe: (&str, &str), broken: &mut BTreeSet<String>) -> ServiceState {
     let (namespace, name) = probe;
     let (mut up, mut down, mut is_cut_off) = (0, 0, false);

@@ -10,8 +10,8 @@ use probity_pages::{CONTENT_POLICY, SCRIPT, STYLE};
 
 use super::packed::Packed;
 
-/// The addresses of the style sheet and the script. They change with the content, so browsers can
-/// keep the files for ever.
+/// The URL paths of the style sheet and the script. A path changes when its file's content changes,
+/// so browsers can cache the files for ever.
 pub(super) static ASSETS: LazyLock<[String; 2]> = LazyLock::new(|| {
     let name = |kind: &str, content: &str| {
         format!("/assets/{:08x}.{kind}", crc32c::crc32c(content.as_bytes()))

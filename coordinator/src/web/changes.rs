@@ -153,7 +153,7 @@ impl Change for Annotation {
 #[serde(deny_unknown_fields)]
 struct Acknowledgement {
     namespace: String,
-    /// SLO/RULE or PROBE/RULE.
+    /// The alert to acknowledge, as SLO/RULE or PROBE/RULE.
     alert: String,
 }
 
@@ -175,7 +175,7 @@ struct Silence {
     namespace: String,
     /// An SLO or a probe, or one of its alerts.
     alert: String,
-    /// One target of the probe. Empty for all.
+    /// The probe target to silence. If it is empty, all targets are silenced.
     #[serde(default)]
     target: String,
     #[serde(rename = "for")]

@@ -8,7 +8,8 @@ use jiff::tz::TimeZone;
 use probity_pages::Zone;
 use probity_server::web::authorization;
 
-/// Browsers accept a cookie with this prefix only from the host itself, and only over TLS.
+/// The base name of the session cookies. Each cookie adds its part number, such as `-0`. Browsers
+/// accept a cookie with the prefix `__Host-` only from the host itself, and only over TLS.
 const SESSION: &str = "__Host-probity-session";
 /// A token is split over several cookies of at most this size. A browser keeps only 4,096 bytes of
 /// a cookie, and the token of an identity provider can have 16 KiB.
@@ -24,8 +25,8 @@ pub(super) fn cookie<'a>(request: &'a HeaderMap, name: &str) -> Option<&'a str> 
     pairs.find_map(|pair| pair.trim().strip_prefix(name)?.strip_prefix('='))
 }
 
-/// Sets a cookie that scripts cannot read. An empty value removes it. `Lax` lets the link in a
-/// notification open its page without another login.
+/// Sets a cookie that scripts cannot read. An empty value removes the cookie. The cookie has
+/// `SameSite=Lax`, so that a person who follows a link in a notification need not log in again.
 pub(super) fn set_cookie(response: &mut HeaderMap, name: &str, value: &str, age_s: u32) {
     let age_s = if value.is_empty() { 0 } else { age_s };
     let line = format!("{name}={value}; Path=/; Max-Age={age_s}; Secure; HttpOnly; SameSite=Lax");

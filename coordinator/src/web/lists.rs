@@ -1,4 +1,5 @@
-//! Serves the lists, the page of the fleet, and the editor of news.
+//! Serves the list pages (probes, SLOs, incidents and game days), the fleet page, and the editor
+//! for an incident's news.
 
 use axum::Router;
 use axum::extract::{Path, Query};

@@ -1,11 +1,11 @@
-//! Delivers each page once, or again and again as server-sent events.
+//! Delivers a page, either once or as a stream of server-sent events.
 //!
-//! A request with `Accept: text/event-stream` gets the page at the same address every 2 s. Each
-//! event is the whole page, so a client that misses one loses nothing. Viewers with the same
-//! address, roles and time zone share one drawing (a rendered page) and its compressed form.
+//! A request with `Accept: text/event-stream` gets the page at the same URL every 2 s. Each event
+//! is the whole page, so a client that misses one loses nothing. Viewers with the same URL, roles
+//! and time zone share one drawing (a rendered page) and its compressed form.
 //!
-//! The history of a probe is the largest part of its page, and has steps of 5 minutes. So only one
-//! event every 30 s includes it.
+//! The history of a probe is the largest part of its page, and has a resolution of 5 minutes. So
+//! only one event every 30 s includes it.
 
 use std::convert::Infallible;
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
@@ -31,13 +31,13 @@ use super::shared::Shared;
 use super::viewers::{Drawing, STREAMS_MAX, Viewer};
 
 const PERIOD: Duration = Duration::from_secs(2);
-/// Only one in this many updates includes the history.
+/// Only one in this many updates of a page includes the probe's history.
 const HISTORY_PERIODS: u64 = 15;
 const EVENT_STREAM: &str = "text/event-stream";
 /// Size limit for a page. Real pages are far smaller, because their lists are limited.
 const PAGE_BYTES_MAX: usize = 4 << 20;
 
-/// A request for a page, which can be repeated.
+/// A stored request for a page. It is repeated for each update of the page.
 struct Page {
     shared: Shared,
     viewer: Viewer,
@@ -45,7 +45,8 @@ struct Page {
     handler: Next,
 }
 
-/// The middleware before the handlers of all pages.
+/// The middleware for all pages. It delivers a page once, or as a stream of updates if the request
+/// accepts server-sent events.
 pub(super) async fn deliver(
     State(shared): State<Shared>,
     Extension(viewer): Extension<Viewer>,
@@ -112,7 +113,8 @@ impl Page {
         Arc::new(Drawing { status, headers: head.headers, html, event })
     }
 
-    /// Sends the page in each period, until the viewer's credential expires or is revoked.
+    /// Sends the page to the client once per `PERIOD`, until the viewer's credential expires or is
+    /// revoked.
     async fn send_updates(
         &mut self,
         link: &Link,

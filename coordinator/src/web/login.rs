@@ -1,8 +1,8 @@
 //! Logs a browser in: with a token, or at the identity provider. A client certificate needs no
 //! login.
 //!
-//! A request without a credential gets the login form at the address that it asked for. So the link
-//! in a notification still leads to its incident.
+//! A request without a credential gets the login form at the requested URL, without a redirect. So
+//! after the login, a link from a notification still opens the incident.
 
 use axum::extract::{Extension, Query, State};
 use axum::http::{HeaderMap, StatusCode, header};
@@ -34,7 +34,8 @@ const ATTEMPT: &str = "__Host-probity-attempt";
 const ATTEMPT_S: u32 = 600;
 /// Size limit for the body of a login request. The longest token fits.
 const BODY_BYTES_MAX: usize = 17 * 1_024;
-/// The longest address to which a login returns. It must fit into a cookie.
+/// Length limit for the path that the browser returns to after a login. The path must fit into a
+/// cookie.
 const NEXT_BYTES_MAX: usize = 2_000;
 
 pub(super) fn router() -> Router<Shared> {
@@ -46,14 +47,16 @@ pub(super) fn router() -> Router<Shared> {
         .layer(RequestBodyLimitLayer::new(BODY_BYTES_MAX))
 }
 
-/// The address that begins a login at the provider, and then returns to `next`.
+/// Returns the URL that starts a login at the identity provider. After the login, the browser
+/// returns to `next`.
 fn provider_link(shared: &Shared, next: &str) -> Option<String> {
     shared.gate.login_provider()?;
     let base = &shared.operator.config.links.external_url;
     Some(format!("{base}{BEGIN}?next={}", URL_SAFE_NO_PAD.encode(next)))
 }
 
-/// Decodes the address to which a login returns. It is always a path of this server.
+/// Decodes the path that the browser returns to after a login. The result is always a path on this
+/// server.
 fn local_path(encoded: &str) -> String {
     let path = URL_SAFE_NO_PAD.decode(encoded).ok().and_then(|bytes| String::from_utf8(bytes).ok());
     let is_local = |path: &String| {
@@ -70,8 +73,8 @@ fn login_page(shared: &Shared, next: &str, problem: &str) -> Response {
     (StatusCode::UNAUTHORIZED, [(header::WWW_AUTHENTICATE, "Bearer")], page).into_response()
 }
 
-/// Refuses a request without a valid credential. A request from a page's script gets no challenge
-/// that would open the password dialog of the browser.
+/// Refuses a request that has no valid credential. If a page's script sent the request, the
+/// response omits the challenge that opens the browser's password dialog.
 pub(super) fn refuse(request: &HeaderMap, why: &str) -> Response {
     if !request.contains_key("sec-fetch-site") {
         return unauthenticated(why);
@@ -80,8 +83,8 @@ pub(super) fn refuse(request: &HeaderMap, why: &str) -> Response {
     ([(header::WWW_AUTHENTICATE, "Bearer")], refusal).into_response()
 }
 
-/// Answers a read of `address` without a valid credential. `why` is `None` if the request had no
-/// credential at all.
+/// Answers a request for `address` that has no valid credential. A browser is asked to log in, and
+/// other clients are refused. `why` is `None` if the request had no credential at all.
 pub(super) fn ask(
     shared: &Shared,
     request: &HeaderMap,
@@ -137,7 +140,8 @@ async fn log_in(
     }
 }
 
-/// The address to which the provider sends the browser back. The guard has checked the host.
+/// The URL to which the identity provider sends the browser after a login. The URL may contain the
+/// request's `Host` header, which the server's `Guard` has already checked.
 fn callback_url(shared: &Shared, request: &HeaderMap) -> String {
     let host = request.get(header::HOST).and_then(|host| host.to_str().ok()).unwrap_or_default();
     match shared.operator.config.links.external_url.as_str() {

@@ -1,8 +1,8 @@
-//! Shares the result of expensive work among the requests that want it at the same time.
+//! Shares the result of expensive work among the requests that need it at the same time.
 //!
-//! A caller says how new the result must be. If work for the same key began at that time or later,
-//! the caller gets its result. So 200 viewers of one page cause one rendering, and none of them
-//! sees older data than it asked for.
+//! Each caller passes a time that says how fresh the result must be. If work for the same key began
+//! at that time or later, the caller gets the result of that work. So 200 viewers of one page cause
+//! one rendering, and none of them sees older data than it asked for.
 
 use std::collections::HashMap;
 use std::hash::Hash;
@@ -11,15 +11,16 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-/// How many results are kept. Work for further keys is done, but not shared.
+/// Maximum number of keys whose results are kept. For any further key, the work still runs, but its
+/// result is not shared.
 const KEYS_MAX: usize = 512;
-/// A key that no caller has requested for this long is removed when the next new key is added.
+/// How long an unused key is kept. Expired keys are removed when the next new key is added.
 const UNUSED_MAX: Duration = Duration::from_secs(5);
 
 /// A result, and when its work began.
 type Slot<V> = Arc<tokio::sync::Mutex<Option<(Instant, V)>>>;
 
-/// The newest result for each key, and when it was last wanted.
+/// The newest result for each key, and the time of the last request for that key.
 #[derive(Debug)]
 pub(super) struct Memo<K, V>(Mutex<HashMap<K, (Instant, Slot<V>)>>);
 
@@ -30,7 +31,8 @@ impl<K, V> Default for Memo<K, V> {
 }
 
 impl<K: Eq + Hash + Clone, V: Clone> Memo<K, V> {
-    /// Returns the result of work that began at `since` or later. Runs `work` if there is none.
+    /// Returns the stored result for `key` if its computation began at `since` or later. Otherwise
+    /// runs `work`.
     pub(super) async fn get(&self, key: &K, since: Instant, work: impl Future<Output = V>) -> V {
         let slot = self.slot(key);
         let mut slot = slot.lock().await;

@@ -1,5 +1,5 @@
-//! Serves `/metrics` in the Prometheus text format. Only the leader exports the series of SLOs, so
-//! that sums over all members are right.
+//! Serves `/metrics` in the Prometheus text format. Only the leader exports SLO metrics, so that a
+//! sum over all members counts each SLO once.
 
 use std::fmt::Write;
 
@@ -72,8 +72,8 @@ pub(crate) fn connections(connections: &Connections) -> String {
     out.0
 }
 
-/// Builds the response for `/metrics`. Data that grows with the cluster is read in pieces, and
-/// formatted here. The caller needs a slot for a long read ([`api::slot`]).
+/// Builds the response for `/metrics`. Data that grows with the cluster is read in short time
+/// slices, and formatted here. The caller must hold a permit for a long read ([`api::slot`]).
 pub(crate) async fn scrape(node: &Node) -> Result<String, ProposeError> {
     let look = |_: &State, live: &Live<'_>| (live.status.clone(), live.violations, live.now_us);
     let (status, violations, now_us) = node.query(look).await?;
@@ -291,7 +291,8 @@ async fn slos(node: &Node, out: &mut Text) -> Result<(), ProposeError> {
     Ok(())
 }
 
-/// The pending and firing alerts of probes, with their labels, and whether they fire.
+/// Returns one sample for each pending or firing alert of a probe. A sample has the alert's labels
+/// and a value: 1 if firing, 0 if pending.
 async fn alerts_of_probes(node: &Node) -> Result<Vec<(String, f64)>, ProposeError> {
     let add = |all: &mut Vec<_>, _: &State, _: &Live<'_>, alert: &AlertRecord| {
         let AlertSource::Probe { probe, target } = AlertSource::parse(&alert.slo) else { return };

@@ -1,15 +1,16 @@
 //! The HTTP side: read API, web pages and metrics. Architecture invariant: it is read-only for
-//! every caller, with two exceptions. The first is annotations and the buttons of the pages
-//! ([`changes`]). The second is the webhooks of receivers ([`webhooks`]), which have their own
-//! credentials.
+//! every caller, with two exceptions:
 //!
-//! If TLS files are configured, it uses the same certificate as the gRPC side and requires a
-//! credential. This is a client certificate, a token, or a token of the OpenID provider (as a
-//! bearer token, or in the cookie of a [`login`]). Without TLS files it is meant for
-//! loopback.
+//! - Annotations and the buttons on the pages ([`changes`]).
+//! - The webhooks of receivers ([`webhooks`]), which have their own credentials.
 //!
-//! Connections, headers, bodies and times are limited. A check of the Host header prevents DNS
-//! rebinding.
+//! If TLS files are configured, the HTTP side uses the same certificate as the gRPC side and
+//! requires a credential. It accepts a client certificate, a token, or a token from the OpenID
+//! provider. The OpenID token arrives as a bearer token or in the cookie of a [`login`]. Without
+//! TLS files, the HTTP side is meant for loopback.
+//!
+//! There are time-outs, and limits on connections, headers and bodies. A check of the Host header
+//! prevents DNS rebinding.
 
 mod assets;
 mod changes;

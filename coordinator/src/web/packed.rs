@@ -12,7 +12,7 @@ use axum::response::{IntoResponse, Response};
 use flate2::write::DeflateEncoder;
 use flate2::{Compression, Crc};
 
-/// The header of a gzip stream without a name and a time.
+/// A gzip header that has no file name and no timestamp.
 pub(super) const GZIP_HEADER: &[u8] = &[0x1f, 0x8b, 8, 0, 0, 0, 0, 0, 0, 255];
 
 /// A text, and its compressed form once a client has requested it.
@@ -40,7 +40,8 @@ impl Packed {
         bytes.clone()
     }
 
-    /// The text as a response to a request with these headers.
+    /// Builds a response with the text. The body is compressed if the `request` headers accept
+    /// gzip.
     pub(super) fn response(&self, request: &HeaderMap) -> Response {
         let vary = (header::VARY, "accept-encoding");
         if !accepts_gzip(request) {

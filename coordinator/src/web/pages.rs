@@ -42,11 +42,12 @@ struct SearchQuery {
     by: String,
 }
 
-/// The overview shows the runs of a probe's targets only if it has at most this many targets.
+/// The overview shows the runs of each target only for probes with at most this many targets.
 const TARGETS_IN_DETAIL: usize = 50;
 
-/// Reads the probes of the overview. If the viewer has not chosen a grouping and all probes are in
-/// one namespace, they are grouped by service, because one group would be a long list.
+/// Reads the probes for the overview page. If more than `FEW_PROBES` probes are all in one
+/// namespace, the default grouping would give one long list. So they are then grouped by service,
+/// unless the viewer has chosen a grouping.
 async fn read_wall(reader: &Reader, asked: &SearchQuery) -> Result<(Search, api::Wall), Problem> {
     let (node, scope) = (&reader.shared.node, &reader.scope);
     let _slot = api::slot(scope).await?;
@@ -141,7 +142,8 @@ page!(incident(reader, Path((namespace, number)) => Path<(String, String)>) {
     Ok(probity_pages::incident(&reader.site, &view))
 });
 
-/// Reads the parts of an incident that come from its probe and its SLO, if they still exist.
+/// Reads the data about the probe and the SLO for an incident's page. Leaves out a probe or SLO
+/// that no longer exists.
 async fn about_probe(reader: &Reader, episode: &EpisodeRecord) -> Result<Incident, Problem> {
     let (mut view, namespace) = (Incident::default(), &episode.namespace);
     let probe = match AlertSource::parse(&episode.slo) {

@@ -91,8 +91,8 @@ impl Reader {
         Ok(found.await?.iter().filter_map(|document| surroundings::steps_in(document)).collect())
     }
 
-    /// Fills in `probes` with their history of the last day. The caller sets only their names and
-    /// the names of their groups.
+    /// Adds the last day's history to each of `probes`. The caller sets only each probe's
+    /// namespace, name and group names.
     pub(super) async fn trends(
         &self,
         mut probes: Vec<Trend>,

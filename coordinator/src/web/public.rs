@@ -28,20 +28,21 @@ use super::reader::is_live;
 use crate::node::Node;
 use crate::status_page::{self, StatusPageConfig};
 
-/// Limits for how long a rendered page is reused. Within them, the time is `REST_FACTOR` times as
-/// long as reading the page's data took. So even a long history of many probes takes only a small
-/// part of the coordinator's time.
+/// The lower and upper limit for how long a rendered page is reused. Between these limits, the
+/// reuse time is `REST_FACTOR` times the time spent reading the page's data. So even a long history
+/// of many probes takes only a small part of the coordinator's time.
 const AGE_MIN: Duration = Duration::from_secs(5);
 const AGE_MAX: Duration = Duration::from_secs(30);
 const REST_FACTOR: u32 = 20;
-/// A cache in front of the page may also serve it while no coordinator answers.
+/// The `Cache-Control` header of the status page. A cache, such as a CDN, may also serve a stale
+/// copy while no coordinator answers.
 const CACHE_CONTROL: &str = "public, max-age=15, stale-if-error=86400";
 const CONTENT_POLICY: &str = "default-src 'none'; style-src 'self'; img-src data:; \
                               form-action 'none'; base-uri 'none'; frame-ancestors 'none'";
 /// The page's connections use at most 1/16 of the file descriptors, and at most `CONNECTIONS_MAX`.
 const DESCRIPTORS_PART: u64 = 16;
 const CONNECTIONS_MAX: u64 = 512;
-/// The addresses and their content types.
+/// The URL paths of the status page, with their content types.
 const FILES: [(&str, &str); 3] = [
     ("/", "text/html; charset=utf-8"),
     ("/feed.atom", "application/atom+xml"),

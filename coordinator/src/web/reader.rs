@@ -22,14 +22,15 @@ use crate::egress::encode;
 use crate::node::Node;
 use crate::status_page;
 
-/// How long to wait for the newest state. Without a quorum, a page shows what this member knows.
+/// How long a page waits for a quorum to confirm the newest state. After that, the page shows this
+/// member's local state.
 const FRESH_TIMEOUT: Duration = Duration::from_secs(1);
 /// Maximum number of requests for one paginated list of the read API. Each returns up to 1,000
 /// objects.
 const LIST_PAGES_MAX: usize = 32;
 
-/// Maximum number of resources and checks for which a page waits for the survey, the slow part of
-/// the status. In a larger cluster, the survey runs in the background.
+/// Up to this cluster size (resources plus checks), a page waits for the survey, which is the slow
+/// part of the cluster status. In a larger cluster, the survey runs in the background.
 const SURVEYED_AT_ONCE_MAX: usize = 1_000;
 /// Delay before a background survey starts, so that it does not slow down the page that caused it.
 const SURVEY_DELAY: Duration = Duration::from_millis(500);
@@ -56,13 +57,13 @@ pub(super) struct Reader {
     pub(super) shared: Shared,
     pub(super) scope: Scope,
     pub(super) site: Site,
-    /// See [`Viewer`].
+    /// The page must show everything that was committed before this time. See [`Viewer`].
     since: Instant,
     pub(super) keeps_history: bool,
 }
 
 impl Reader {
-    /// Begins a page: reads the state of the cluster, which each page shows.
+    /// Creates the reader for one page. Also reads the cluster status, because every page shows it.
     pub(super) async fn begin(shared: Shared, viewer: Viewer) -> Result<Reader, Response> {
         let Viewer { scope, may, zone, since, keeps_history } = viewer;
         let site = Site { assets: ASSETS.clone(), zone, may, ..Site::default() };
@@ -100,7 +101,8 @@ impl Reader {
         parse(path, &self.read_json(path).await?)
     }
 
-    /// Like `read`, but shares the answer with concurrent pages of viewers with the same rights.
+    /// Like `read`, but concurrent page requests share one answer if their viewers have the same
+    /// rights.
     pub(super) async fn read_shared<T: DeserializeOwned>(&self, path: &str) -> Result<T, Problem> {
         let key = (self.scope.rights().clone(), path.to_owned());
         let read = async { Ok(self.read_json(path).await?.into()) };
@@ -140,7 +142,8 @@ impl Reader {
         Ok(all)
     }
 
-    /// The link to the editor of news, if the incident is public and the viewer may publish.
+    /// Returns the link to the editor for an incident's updates on the status page. Returns `None`
+    /// unless the incident is public and the viewer may publish.
     pub(super) async fn news_link(&self, episode: &EpisodeRecord) -> Result<Option<Link>, Problem> {
         let config = self.shared.operator.config.status_page.clone();
         if config.is_none() || !self.site.may.publish.contains(&episode.namespace) {

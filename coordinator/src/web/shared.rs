@@ -1,4 +1,4 @@
-//! What the handlers of the HTTP side share.
+//! The state that the HTTP handlers share.
 
 use std::sync::Arc;
 

@@ -1,8 +1,9 @@
 //! Recomputes the slow part of the status (the survey) in the background, for the pages of a large
 //! cluster.
 //!
-//! A page never waits for the survey. So its warnings about routes and its counts of runs are a few
-//! seconds old. After an idle period, the first page lacks them until its first live update.
+//! The survey provides the warnings about routes and the counts of runs. A page never waits for the
+//! survey, so this data is a few seconds old. After an idle period, the first page lacks this data
+//! until its first live update.
 
 use std::collections::HashMap;
 use std::hash::Hash;
@@ -12,14 +13,16 @@ use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
-/// Minimum time between two surveys for a key. A survey is repeated only if a page asks for it.
+/// Minimum time between two surveys with the same cache key. A survey is repeated only if a page
+/// asks for it.
 const REPEAT_AFTER: Duration = Duration::from_secs(10);
 /// Maximum age of a result that is still shown.
 const AGE_MAX: Duration = Duration::from_secs(60);
 /// How many results are kept.
 const KEYS_MAX: usize = 512;
 
-/// For each key: when the newest work began, and the newest result.
+/// A cache of surveys. For each key, it holds the start time of the latest survey, and the latest
+/// result.
 #[derive(Debug)]
 pub(super) struct Surveys<K, V>(Mutex<HashMap<K, (Instant, watch::Receiver<V>)>>);
 
@@ -30,8 +33,8 @@ impl<K, V> Default for Surveys<K, V> {
 }
 
 impl<K: Eq + Hash, V: Clone + Default + Send + Sync + 'static> Surveys<K, V> {
-    /// Returns the newest result, or the default if there is none. Starts `work` if it is due. If
-    /// the work fails, the previous result stays.
+    /// Returns the newest survey result for `key`, or the default if there is none. If a new survey
+    /// is due, starts `work` in the background. If `work` fails, the previous result stays.
     pub(super) fn newest(
         &self,
         key: K,

@@ -15,11 +15,11 @@ use crate::api::{Rights, Scope, Survey};
 
 /// How many pages can get updates at the same time.
 pub(super) const STREAMS_MAX: usize = 1_000;
-/// Maximum number of live updates that are rendered at the same time. The limit leaves some of the
-/// slots for long reads to other requests.
+/// Maximum number of live updates that are rendered at the same time. The read API runs only a
+/// limited number of long reads at once, and live updates must leave room for other requests.
 const DRAWINGS_MAX: usize = 2;
 
-/// All properties of a request that can affect the content of its page, except the address.
+/// All properties of a request, except its URL, that can affect the content of the page.
 #[derive(Debug, Clone)]
 pub(super) struct Viewer {
     pub(super) scope: Scope,
@@ -27,17 +27,19 @@ pub(super) struct Viewer {
     pub(super) zone: Zone,
     /// The page must contain all that was committed before this time.
     pub(super) since: Instant,
-    /// Whether the browser keeps its current history charts, so that this update leaves them out.
+    /// Whether this live update leaves out the history charts, because the browser keeps its
+    /// current ones.
     pub(super) keeps_history: bool,
 }
 
-/// Requests with equal keys get the same page: address, rights, permissions, time zone, and
-/// whether the browser keeps the history.
+/// The cache key of a rendered page: URL, rights, permissions, time zone, and whether the browser
+/// keeps its history charts. Requests with equal keys get the same page.
 pub(super) type PageKey = (String, Rights, Permissions, String, bool);
 
 impl Viewer {
-    /// Creates a viewer. Both arguments describe the same caller: `reader` with its roles for
-    /// reading and annotating, and `actor` with its roles for the buttons of the pages.
+    /// Creates a viewer. `reader` and `actor` describe the same caller. `reader` has the roles that
+    /// apply to reading and annotating. `actor` has the roles that apply to the buttons on the
+    /// pages.
     pub(super) fn new(reader: &Caller, actor: &Caller, zone: Zone) -> Viewer {
         let may = Permissions {
             publish: Namespaces(actor.namespaces(CHANGE)),
@@ -66,7 +68,7 @@ pub(super) struct Problem {
     pub(super) message: String,
 }
 
-/// A page as its handler has drawn it.
+/// A rendered page, as its handler returned it.
 #[derive(Debug)]
 pub(super) struct Drawing {
     pub(super) status: StatusCode,
@@ -76,18 +78,20 @@ pub(super) struct Drawing {
     pub(super) event: OnceLock<Packed>,
 }
 
-/// What the viewers of one coordinator share.
+/// The caches and limits that all viewers of one coordinator share.
 #[derive(Debug)]
 pub(super) struct Viewers {
     pub(super) pages: Memo<PageKey, Arc<Drawing>>,
-    /// The state of the cluster, which each page shows, and whether a quorum confirms it.
+    /// A cache of the cluster status that every page shows. The flag says whether a quorum has
+    /// confirmed the status.
     pub(super) statuses: Memo<Rights, Result<(view::Status, bool), Problem>>,
     pub(super) surveys: Surveys<Rights, Survey>,
     /// The lists that every probe page of a namespace needs (SLOs, alerts), by rights and API path.
     pub(super) lists: Memo<(Rights, String), Result<Arc<str>, Problem>>,
     pub(super) streams: Arc<Semaphore>,
     pub(super) drawings: Semaphore,
-    /// All streams count their periods from this time, so their updates are due together.
+    /// The common start time for the update intervals of all streams, so that their updates are due
+    /// together.
     pub(super) began: Instant,
 }
 

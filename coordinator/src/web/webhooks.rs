@@ -34,12 +34,12 @@ use crate::leader::receiver_events;
 use crate::node::Node;
 use crate::secrets::Secrets;
 
-/// The path below which receivers report, followed by namespace and name of the receiver.
+/// The prefix of all webhook paths. The receiver's namespace and name follow it.
 pub(crate) const PATH: &str = "/webhooks/";
 /// Size limit for the body of a request. PagerDuty sends up to 256 KB.
 const BODY_BYTES_MAX: usize = 256 * 1024;
-/// Limit for the requests that are checked at the same time. A request counts only once its body
-/// has arrived, so that slow clients cannot take all places.
+/// Maximum number of requests that are checked at the same time. A request counts only once its
+/// body has arrived, so that slow clients cannot use up the limit.
 const REQUESTS_MAX: usize = 16;
 /// Minimum length of a secret. A shorter one could be guessed, and an empty one would admit
 /// everybody.
@@ -61,8 +61,8 @@ impl Webhooks {
         Webhooks { node, secrets, forward, slots: Arc::new(Semaphore::new(REQUESTS_MAX)) }
     }
 
-    /// Finds the service behind a receiver, and its secret. `None` if the receiver does not exist,
-    /// or takes no webhooks.
+    /// Returns a receiver's service (PagerDuty or Opsgenie) and its webhook secret. Returns `None`
+    /// if the receiver does not exist or does not accept webhooks.
     async fn service(
         &self,
         namespace: &str,
@@ -201,7 +201,8 @@ impl Service {
         }
     }
 
-    /// Reads what a person did. `None` if the request is about something else.
+    /// Parses a webhook body into a person's action on an alert. An acknowledgement that times out
+    /// at PagerDuty also counts. Returns `None` if the request is about something else.
     fn parse(self, body: &Value, now_us: i64) -> Option<News> {
         let text = |path: &str| body.pointer(path).and_then(Value::as_str);
         match self {
@@ -243,7 +244,7 @@ impl Service {
     }
 }
 
-/// Compares two texts in a time that does not reveal where they differ.
+/// Compares two texts in constant time, so that the timing does not reveal where they differ.
 fn are_equal(key: &hmac::Key, a: &str, b: &str) -> bool {
     hmac::verify(key, a.as_bytes(), hmac::sign(key, b.as_bytes()).as_ref()).is_ok()
 }

@@ -1,20 +1,21 @@
 //! Validates documents against a JSON Schema. The document comes from a probe's target and is not
 //! trusted, so the work for one validation is limited.
 //!
-//! This is a separate crate because most of `jsonschema` is generic. Both crates are optimised for
-//! size, so this one reuses the code that was compiled for `jsonschema`. Inside the prober's crate,
-//! a release build would compile that code a second time.
+//! This is a separate crate so that the generic code of `jsonschema`, which is most of that
+//! library, is compiled only once. This crate and `jsonschema` are both optimised for size, so they
+//! can share the compiled code. If this code were in the prober's crate, a release build would
+//! compile the generic code a second time.
 
 use jsonschema::{PatternOptions, Validator};
 use probity_resources::json::path::Size;
 use probity_resources::json::schema::evaluations;
 use serde_json::Value;
 
-/// Maximum number of schema evaluations for one body. That many take a few seconds in the worst
-/// case.
+/// Limits the work to validate one document, counted in schema evaluations. At this limit, a
+/// validation takes a few seconds in the worst case.
 const EVALUATIONS_MAX: u64 = 100_000_000;
 
-/// A JSON Schema. It rejects documents for which it would take too long.
+/// A compiled JSON Schema. It rejects documents that would take too long to validate.
 #[derive(Debug)]
 pub struct Schema {
     validator: Validator,

@@ -1,5 +1,5 @@
-//! An assignment as the prober runs it. It knows which slots were started, and keeps outcomes until
-//! those of all earlier slots are known. Then they move into the open row.
+//! The prober's state for one assignment. It tracks which slots were started. Each outcome waits
+//! until the outcomes of all earlier slots are known, and then moves into the open row.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -13,17 +13,18 @@ use crate::deadlines::Deadline;
 use crate::row::OpenRow;
 use crate::run::{RunDone, SlotStart};
 
-/// How late a slot may start. A later slot counts as missed. So after a pause, the prober starts at
-/// most the runs that were planned within this time.
+/// How late a slot may start. A slot that is delayed for longer counts as missed. So after a pause,
+/// the prober only catches up on runs that are overdue by at most this time.
 const LATENESS_MAX_US: i64 = 1_000_000;
 
-/// Consecutive slots with the same outcome that wait for the outcomes of earlier slots.
+/// An outcome that is not in a row yet, because it waits for a self-check or for the outcomes of
+/// earlier slots. It can cover several consecutive slots.
 #[derive(Debug)]
 pub(crate) struct PendingOutcome {
     count: u64,
     pub(crate) run: RunDone,
-    /// Set while the outcome waits for a self-check: the time when it was held back, and the latest
-    /// time at which it is released.
+    /// Set while the outcome waits for a self-check. Holds the time when the wait began, and the
+    /// deadline for the wait.
     pub(crate) held_back: Option<(i64, i64)>,
 }
 
@@ -53,8 +54,9 @@ pub(crate) struct Assignment {
     /// Slots that are due at or after this time are not planned.
     until_us: i64,
     thresholds_us: Box<[u64]>,
-    /// The encoded assignment. It is decoded only for a run: nearly all of a hundred thousand
-    /// assignments are waiting at any time, and a decoded one takes six times the memory.
+    /// The encoded assignment, which is decoded only for a run. This saves memory, because a
+    /// decoded assignment is six times as large. A prober can have a hundred thousand assignments,
+    /// and nearly all are idle at any time.
     packed: Packed,
     /// The first slot of the assignment.
     first_n: u64,
@@ -62,7 +64,8 @@ pub(crate) struct Assignment {
     next_n: u64,
     /// The next slot to add to a row. All earlier slots are in a row.
     pub(crate) row_n: u64,
-    /// Outcomes that wait for those of earlier slots, by their first slot. Usually empty.
+    /// Outcomes that wait for a self-check or for the outcomes of earlier slots, keyed by their
+    /// first slot. Usually empty.
     pub(crate) finished: BTreeMap<u64, PendingOutcome>,
     pub(crate) row: OpenRow,
     /// A time and a reason. Slots that were due before the time do not run, and count as missed
@@ -96,8 +99,8 @@ impl Assignment {
         &self.packed
     }
 
-    /// Applies a new version of the assignment, but keeps its first slot. Returns the encoding for
-    /// the store if anything changed.
+    /// Applies a new version of the assignment, but keeps the original first slot. If anything
+    /// changed, returns the encoded assignment to write to the store.
     pub(crate) fn update(&mut self, spec: AssignmentSpec) -> Option<Packed> {
         let new = AssignmentSpec { next_n: self.first_n, ..spec };
         let packed = pack(&new);
@@ -109,8 +112,9 @@ impl Assignment {
         Some(self.stored(new))
     }
 
-    /// Encodes an assignment for the store. Its `next_n` is the first slot of the open row, because
-    /// that row is not on disk yet: after a crash, its slots must be reported as missed.
+    /// Encodes an assignment for the store, with `next_n` set to the first slot of the open row.
+    /// The open row is not on disk yet, so after a crash the prober must report that row's slots as
+    /// missed.
     fn stored(&self, spec: AssignmentSpec) -> Packed {
         pack(&AssignmentSpec { next_n: self.row.first_n().unwrap_or(self.row_n), ..spec })
     }
@@ -125,14 +129,16 @@ impl Assignment {
         Some(self.schedule.due(self.next_n)).filter(|due| *due < self.until_us)
     }
 
-    /// When the open row must be closed, or a held-back outcome moves into it.
+    /// Returns the earlier of two deadlines: when the open row must be closed, and when a held-back
+    /// outcome must be added to the row.
     pub(crate) fn next_row_at(&self, flush_us: u64, unsteady_flush_us: u64) -> Deadline {
         let doubted =
             self.finished.get(&self.row_n).and_then(|p| p.held_back).map(|(_, until)| until);
         doubted.into_iter().chain(self.row.due_at(flush_us, unsteady_flush_us)).min()
     }
 
-    /// Starts the slot that is due at `now_us`. Slots that the prober was too late for are missed.
+    /// Starts the slot that is due at `now_us`. Slots that can no longer start in time count as
+    /// missed.
     pub(crate) fn start_due_slot(&mut self, now_us: i64, starts: &mut Vec<SlotStart>) {
         let (schedule, until) = (self.schedule, self.until_us);
         let (not_before, why) = self.not_before;
@@ -159,7 +165,7 @@ impl Assignment {
         }
     }
 
-    /// Counts the slots before `n` that were not started as missed.
+    /// Records a missed outcome for each slot before `n` that has not started.
     fn miss_slots_before(&mut self, n: u64, why: Reason) {
         if n > self.next_n {
             let run = RunDone { reason: why, ..RunDone::default() };

@@ -1,7 +1,8 @@
 //! The prober's estimate of cluster time: its own monotonic clock plus an offset. The offset is
 //! measured with the round trips of heartbeats.
 
-/// Number of recent samples. The one with the shortest round trip gives the estimate.
+/// How many recent samples the clock keeps. The sample with the shortest round trip gives the
+/// estimate of cluster time.
 const SAMPLES_MAX: usize = 8;
 
 /// An estimate of cluster time, with its uncertainty.

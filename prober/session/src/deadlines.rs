@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 #[derive(Debug, Default)]
 pub(crate) struct Agenda(BTreeSet<(i64, u64)>);
 
-/// The time at which an assignment is listed, or `None` if it is not listed.
+/// An assignment's deadline in an agenda, or `None` if the assignment has no entry there.
 pub(crate) type Deadline = Option<i64>;
 
 impl Agenda {

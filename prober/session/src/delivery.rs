@@ -1,10 +1,10 @@
 //! Sends the rows of the spool, and removes them when the coordinators have committed them.
 //!
-//! The first acknowledgement on a stream names the last row of this spool that the coordinators
-//! have. If that number does not fit the prober's store, the store is an older copy, for example
-//! from a backup or a snapshot of the host. Such a store would reuse sequence numbers, and the
-//! coordinators would drop its new rows as duplicates. So no row is sent before that
-//! acknowledgement, and an older copy continues with a new spool.
+//! The first acknowledgement on a stream has the sequence number of the last row that the
+//! coordinators have from this spool. If that number contradicts the prober's store, the store is
+//! an older copy, such as a restored backup or host snapshot. Such a store would reuse sequence
+//! numbers, and the coordinators would drop its new rows as duplicates. So the prober sends no row
+//! before that acknowledgement, and starts a new spool if its store is an older copy.
 
 use probity_proto::v1::{ReportRow, RowsAck};
 
@@ -33,13 +33,14 @@ impl Delivery {
     }
 }
 
-/// The store is an older copy: its sequence numbers do not match those of the coordinators.
+/// Describes a store that turned out to be an older copy, such as a restored backup. Its sequence
+/// numbers do not match those of the coordinators.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct OldCopy {
     /// The id of the spool that has ended.
     pub spool_id: String,
-    /// The last sequence number of that spool that the coordinators have, or `u64::MAX` if another
-    /// spool has already replaced it.
+    /// The last sequence number that the coordinators have committed for the ended spool. It is
+    /// `u64::MAX` if the coordinators have already replaced that spool with another one.
     pub committed: u64,
     /// The last committed and the last sent sequence number, according to the store.
     pub known: (u64, u64),

@@ -1,11 +1,15 @@
-//! Decides which faults may be active on this host, and what the fault engine is told (rules R4 and
-//! R5). A fault starts only if an order with the newest fence asks for it, its id was never used
-//! here, its `notAfter` has not passed, and the cluster is not halted. The engine enforces leases
-//! and `notAfter` by itself.
+//! Decides which faults may be active on this host, and which orders the fault engine gets (rules
+//! R4 and R5). The engine enforces leases and `notAfter` by itself. A fault starts only if all of
+//! these hold:
 //!
-//! The id of a fault is on the disk before the engine gets the order. So a restarted prober never
-//! starts a fault a second time. Only the start of a fault waits for the disk, and its lease runs
-//! meanwhile. The end of a fault never waits.
+//! - An order with the newest fence asks for the fault.
+//! - The fault's id was never used on this prober.
+//! - The fault's `notAfter` has not passed.
+//! - The cluster is not halted.
+//!
+//! The id of a fault is on the disk before the engine gets the order to start it. So a restarted
+//! prober never starts a fault a second time. The fault's lease already counts down during this
+//! write. Ending a fault never waits for the disk.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -42,7 +46,7 @@ pub enum FaultAction {
     },
 }
 
-/// A fault that starts when its id is on the disk.
+/// A fault that cannot start until its id is written to the disk.
 #[derive(Debug)]
 struct PendingStart {
     fault_id: String,
@@ -64,10 +68,11 @@ pub struct FaultBook {
     /// Ids of faults that started or ended here. They never start again.
     used_ids: BTreeSet<String>,
     new_used_ids: Vec<String>,
-    /// Ids that an earlier process used, and about which this process has not reported anything
+    /// Fault ids that an earlier prober process used. This process has not reported on these faults
     /// yet.
     inherited_ids: BTreeSet<String>,
-    /// The store may lack used ids, because it is an older copy or replaces a damaged store.
+    /// Whether the store may lack some ids of faults that ran here. This happens if the store is an
+    /// older copy or replaces a damaged store.
     ids_are_incomplete: bool,
     /// Whether `ids_are_incomplete` was cleared, and that change is not queued for the store yet.
     ids_completed: bool,
@@ -142,12 +147,13 @@ impl FaultBook {
         }
     }
 
-    /// All used ids and all reports, to fill an empty store.
+    /// Returns all used fault ids and all reports, so that the caller can write them to a new,
+    /// empty store.
     pub(crate) fn contents(&self) -> (Vec<String>, Vec<(u64, FaultReport)>) {
         (self.used_ids.iter().cloned().collect(), self.reports.clone())
     }
 
-    /// Sets the clock error that reports carry.
+    /// Sets the uncertainty of the prober's clock, which is included in each report.
     pub fn set_clock_error(&mut self, error_us: u64) {
         self.clock_error_us = error_us;
     }
@@ -160,8 +166,8 @@ impl FaultBook {
         self.sent = 0;
     }
 
-    /// Accepts commands of the newest known fence or a newer one. Returns `false` if the fence is
-    /// stale.
+    /// Returns `false` if a command's fence is older than the newest known fence. Otherwise records
+    /// it as the newest fence and returns `true`.
     pub(crate) fn accept_fence(&mut self, fence: u64) -> bool {
         if fence < self.fence {
             return false;
@@ -187,7 +193,8 @@ impl FaultBook {
         self.sent = 0;
     }
 
-    /// Marks `used_ids` as incomplete until the next desired set, because the store may lack some.
+    /// Marks `used_ids` as incomplete until the next desired set arrives. Call it when the store
+    /// may have lost fault ids.
     pub(crate) fn on_ids_lost(&mut self) {
         (self.ids_are_incomplete, self.ids_completed) = (true, false);
     }
@@ -196,15 +203,17 @@ impl FaultBook {
         self.ids_are_incomplete
     }
 
-    /// Whether the ids became complete since the last call.
+    /// Whether `used_ids` has changed from incomplete to complete since the last call.
     pub(crate) fn take_ids_completed(&mut self) -> bool {
         std::mem::take(&mut self.ids_completed)
     }
 
-    /// After a loss of ids, marks all faults of the first desired set as used, because they may
-    /// have run here already. Neither the fence nor `notAfter` would prevent a second start: the
-    /// cluster repeats a wanted fault with its newest fence until it learns that the fault has
-    /// ended. As a result, a really new fault does not start either, and is reported as `Unknown`.
+    /// If fault ids were lost, marks all faults in the first desired set after the loss as used,
+    /// because they may have run here already. This also blocks a fault that is really new: it does
+    /// not start, and is reported as `Unknown`.
+    ///
+    /// Neither the fence nor `notAfter` would prevent a second start. The cluster keeps requesting
+    /// a fault, always with the newest fence, until it learns that the fault has ended.
     fn complete_ids(&mut self, wishes: &[FaultWish]) {
         if !std::mem::take(&mut self.ids_are_incomplete) {
             return;
@@ -328,9 +337,10 @@ impl FaultBook {
         }
     }
 
-    /// Reports a fault of an earlier process as `Unknown`, because the cluster waits for its end.
-    /// Either the original report was lost, or the engine never got the order. Faults in the
-    /// engine's journal need no such report: the engine sends events for them.
+    /// Reports `Unknown` for a fault from an earlier prober process, because the cluster still
+    /// waits for a report that the fault has ended. Either the original report was lost, or the
+    /// engine never got the start order. Faults in the engine's journal need no such report: the
+    /// engine sends events for them.
     fn report_unknown_end(&mut self, wish: &FaultWish, now_us: i64) {
         if self.inherited_ids.remove(&wish.fault_id) {
             let detail =
@@ -385,8 +395,8 @@ impl FaultBook {
         (std::mem::take(&mut self.unsaved), std::mem::take(&mut self.confirmed))
     }
 
-    /// Takes the orders for the engine. Faults start only if `written` is set: then all used ids
-    /// are on the disk.
+    /// Takes the orders for the engine. Start orders are included only if `written` is set, which
+    /// means that all used fault ids are on the disk.
     pub(crate) fn take_actions(&mut self, written: bool, now_us: i64) -> Vec<FaultAction> {
         let mut actions = std::mem::take(&mut self.actions);
         for pending in if written { std::mem::take(&mut self.pending_starts) } else { Vec::new() } {
@@ -415,7 +425,7 @@ impl FaultBook {
         actions
     }
 
-    /// Takes the used ids that must be on the disk before any of these faults starts.
+    /// Takes the newly used fault ids. Each id must be written to the disk before its fault starts.
     pub(crate) fn take_new_used_ids(&mut self) -> Vec<String> {
         std::mem::take(&mut self.new_used_ids)
     }

@@ -1,5 +1,5 @@
-//! Replaces a store that turns out to be damaged while it is in use. The session has all of its
-//! contents in memory, so nothing is lost.
+//! Replaces a store that turns out to be damaged while it is in use. Nothing is lost, because the
+//! session has all of the store's contents in memory.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -13,9 +13,9 @@ use crate::{Session, StoreError};
 pub struct OldStore(#[expect(dead_code, reason = "it is only kept to be dropped")] Arc<Store>);
 
 impl Session {
-    /// Continues with the empty `db`. The next batch writes everything to it in one transaction.
-    /// After a crash before that, the file is empty and the next process starts a new spool, so no
-    /// sequence number is used twice.
+    /// Switches the session to the empty database `db`. The next batch writes the session's whole
+    /// state to `db` in one transaction. If the prober crashes before that write, the next process
+    /// finds an empty file and starts a new spool. So no sequence number is used twice.
     pub fn replace_store(&mut self, db: redb::Database) -> Result<OldStore, StoreError> {
         let changed = self.assignments.iter().map(|(id, running)| {
             let stored = running

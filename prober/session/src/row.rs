@@ -1,5 +1,5 @@
-//! The row that an assignment currently fills: outcomes of consecutive slots, run-length encoded,
-//! with a latency sketch and details of a few runs.
+//! The open row of an assignment, to which new outcomes are added. It holds the run-length encoded
+//! outcomes of consecutive slots, a latency sketch, and details of a few runs.
 
 use probity_proto::reason::Class;
 use probity_proto::text::shorten;
@@ -13,13 +13,14 @@ const DETAILS_MAX: usize = 4;
 /// Size limit for the reported network path (the hops to the target), so that the details of a run
 /// stay below 4 KiB.
 const PATH_BYTES_MAX: usize = 768;
-/// An assignment is unsteady until this many consecutive runs were good. Its rows are then sent
-/// sooner.
+/// The number of consecutive good runs after which an assignment counts as steady. Until then, its
+/// rows are sent sooner.
 const STEADY_AFTER: u32 = 5;
 
 #[derive(Debug, Default)]
 pub(crate) struct OpenRow {
-    /// Boxed to save memory: of a hundred thousand assignments nearly all have no open row.
+    /// The open row, if any. It is boxed to save memory: a prober can have a hundred thousand
+    /// assignments, and nearly all of them have no open row.
     open: Option<Box<Open>>,
     /// The number of consecutive good runs. The count continues across rows.
     good_streak: u32,
@@ -175,7 +176,7 @@ fn add_to_sketch(sketch: &mut LatencySketch, us: u64) {
     }
 }
 
-/// Encoded size of a row, which is what it takes in the spool.
+/// The encoded size of a row, which is the space that it uses in the spool.
 pub(crate) fn encoded_bytes(row: &ReportRow) -> u64 {
     row.encoded_len() as u64
 }
@@ -185,7 +186,8 @@ pub(crate) fn slots(row: &ReportRow) -> u64 {
     row.outcomes.iter().map(|o| u64::from(o.count)).sum()
 }
 
-/// The same row without its content: all its slots become missed(spool_dropped).
+/// Returns a copy of the row without its outcomes, latencies and details. All its slots count as
+/// missed, with the reason `spool_dropped`.
 pub(crate) fn without_content(row: &ReportRow) -> ReportRow {
     let count = u32::try_from(slots(row)).unwrap_or(u32::MAX);
     ReportRow {

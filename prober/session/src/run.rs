@@ -5,7 +5,7 @@ use std::sync::Arc;
 use probity_proto::v1::*;
 use prost::{DecodeError, Message};
 
-/// A slot whose run must start when it is due, now or in a moment.
+/// An order to start the run of a slot at its due time, which is now or very soon.
 #[derive(Debug, Clone, PartialEq)]
 pub struct SlotStart {
     /// The id of the assignment.
@@ -14,7 +14,8 @@ pub struct SlotStart {
     pub n: u64,
     /// When the slot is due.
     pub due_us: i64,
-    /// The encoded assignment. All slots share the same memory until the assignment changes.
+    /// The encoded assignment. All slots of the assignment share one copy, until the assignment
+    /// changes.
     pub packed: Arc<[u8]>,
 }
 
@@ -30,7 +31,7 @@ impl SlotStart {
 pub struct Phase {
     /// The name by which a probe's time limits refer to the phase.
     pub name: &'static str,
-    /// The start of the phase, from the start of the run.
+    /// When the phase started, relative to the start of the run.
     pub start_us: u64,
     /// How long the phase took.
     pub duration_us: u64,
@@ -49,7 +50,7 @@ pub struct RunDone {
     pub phases: Vec<Phase>,
     /// An explanation for people.
     pub message: String,
-    /// The id of its trace, or 0 if it has none.
+    /// The id of the run's trace, or 0 if the run has no trace.
     pub trace_id: u128,
     /// The address of the target.
     pub peer: String,

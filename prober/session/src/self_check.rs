@@ -1,10 +1,10 @@
-//! Decides whether this prober can trust its own network. While its self-check fails, its runs
-//! count as missed(prober_sick), not as bad.
+//! Decides whether this prober can trust its own network. While the self-check fails, the prober's
+//! runs count as missed (reason `prober_sick`), not as bad.
 //!
-//! A prober whose uplink breaks sees every target fail, and often cannot report it until the uplink
-//! is back. So it decides on its own: after a bad run it waits for the result of a new self-check
-//! before the outcome counts. If that self-check fails, all outcomes that were held back, and all
-//! runs since the first of them, say nothing about their targets.
+//! A prober whose uplink breaks sees every target fail, and often cannot reach a coordinator until
+//! the uplink is back. So the prober decides on its own. It holds back the outcome of a bad run
+//! until a new self-check has a result. If that self-check fails, the held-back outcomes count as
+//! missed. So do the unfinished runs that started after the earliest held-back run.
 
 use std::collections::BTreeSet;
 
@@ -13,8 +13,8 @@ use probity_proto::v1::Reason;
 
 use crate::{PendingOutcome, Session};
 
-/// The longest time for which an outcome is held back. A self-check that gives no result within
-/// this time is not a reason to doubt the outcome.
+/// The longest time for which a bad outcome waits for a self-check. If the self-check gives no
+/// result within this time, the outcome counts as bad.
 const HOLD_BACK_MAX_US: i64 = 6_000_000;
 
 /// The latest result of the self-check.
@@ -46,7 +46,8 @@ impl Trust {
     }
 }
 
-/// Turns an outcome into missed(prober_sick). The message keeps the original outcome.
+/// Changes an outcome to missed, with the reason `prober_sick`. The run's message records the
+/// original outcome.
 fn mark_as_prober_sick(piece: &mut PendingOutcome) {
     if piece.run.reason.class() == Class::Missed {
         return;

@@ -1,6 +1,7 @@
 //! The spool: rows that no coordinator has acknowledged, oldest first (rule R9). Its size and the
-//! age of its rows are limited. Rows beyond a limit lose their content, but keep their number of
-//! slots.
+//! age of its rows are limited. When a limit is exceeded, the oldest rows lose their content
+//! (outcomes, latencies and details). These rows stay in the spool, and their slots count as
+//! missed.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -12,8 +13,8 @@ use crate::row;
 #[derive(Debug)]
 struct Spooled {
     row: Arc<ReportRow>,
-    /// When the first slot was added to the row. For a row of an earlier process, it is the start
-    /// of this process.
+    /// When the first slot was added to the row. Rows from an earlier process get the start time of
+    /// this process.
     opened_at_us: i64,
     bytes: u64,
 }
@@ -22,9 +23,9 @@ struct Spooled {
 pub(crate) struct Spool {
     rows: VecDeque<Spooled>,
     bytes: u64,
-    /// The number of rows, from the oldest, that have lost their content.
+    /// The number of rows at the front of the queue that have lost their content.
     emptied_rows: usize,
-    /// The number of rows, from the oldest, that were sent on the current stream.
+    /// The number of rows at the front of the queue that were sent on the current stream.
     sent_rows: usize,
     dropped_slots: u64,
 }
@@ -49,7 +50,8 @@ impl Spool {
         self.rows.iter().map(|s| s.row.clone()).collect()
     }
 
-    /// (rows, bytes, slots dropped since the start).
+    /// Returns the number of rows, their size in bytes, and the number of slots dropped since the
+    /// process started.
     pub(crate) fn totals(&self) -> (u64, u64, u64) {
         (self.rows.len() as u64, self.bytes, self.dropped_slots)
     }
@@ -60,7 +62,8 @@ impl Spool {
         *self = Spool { dropped_slots: self.dropped_slots + slots, ..Spool::default() };
     }
 
-    /// Moves all rows to a new spool, numbered from 1. Returns them.
+    /// Gives all rows the new `spool_id`, and new sequence numbers that start at 1. Returns the
+    /// changed rows.
     pub(crate) fn renumber(&mut self, spool_id: &str) -> Vec<Arc<ReportRow>> {
         for (spooled, sequence) in self.rows.iter_mut().zip(1..) {
             let row = Arc::make_mut(&mut spooled.row);

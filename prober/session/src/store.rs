@@ -18,8 +18,8 @@ const POSITIONS: TableDefinition<'_, u64, u64> = TableDefinition::new("positions
 const ENDED: TableDefinition<'_, &str, u64> = TableDefinition::new("ended");
 const FAULT_REPORTS: TableDefinition<'_, u64, &[u8]> = TableDefinition::new("fault_reports");
 
-/// How many fault ids the store keeps. Ids are never reused, and the cluster does not ask for old
-/// faults again.
+/// How many used fault ids the store keeps. It is safe to forget older ids: ids are never reused,
+/// and the cluster does not ask for old faults again.
 const ENDED_IDS_MAX: usize = 10_000;
 
 /// An error of the prober's store.
@@ -60,12 +60,14 @@ pub(crate) struct Saved {
     pub(crate) used_fault_ids: Vec<String>,
     /// Reports without a confirmation, with their numbers.
     pub(crate) fault_reports: Vec<(u64, FaultReport)>,
-    /// The revision of the desired set that `assignments` belong to, and its cluster.
+    /// The revision of the desired set that `assignments` belong to. `cluster_id` names the cluster
+    /// that sent the set.
     pub(crate) revision: u64,
     pub(crate) cluster_id: String,
     /// Whether the store was empty. Then the spool id is new.
     pub(crate) fresh: bool,
-    /// Whether fault ids may be missing in `ended`, because an earlier store was lost.
+    /// Whether ids may be missing from `used_fault_ids`, because this store is an older copy or
+    /// replaces a lost store.
     pub(crate) fault_ids_lost: bool,
 }
 
@@ -83,7 +85,8 @@ impl Store {
         Store { db }
     }
 
-    /// Opens a store. If it is empty, `fault_ids_lost` says whether it replaces one that was lost.
+    /// Opens the store in `db` and returns it with its contents. `fault_ids_lost` matters only if
+    /// `db` is empty: it says whether `db` replaces a lost store.
     pub(crate) fn open(
         db: Database,
         new_spool_id: &str,
@@ -179,15 +182,16 @@ impl Store {
 /// A change of the stored state.
 #[derive(Debug)]
 pub(crate) enum Change {
-    /// New rows. Also stores the last row's sequence number as the spool's, and sets the position
-    /// (the next slot) of each assignment to the slot after its row.
+    /// Adds new rows. Also sets the spool's sequence number to that of the last row, and sets each
+    /// assignment's position (its next slot) to the slot after its row.
     AddRows(Vec<Arc<ReportRow>>),
     /// New versions of stored rows, which have lost their content or were renumbered.
     ReplaceRows(Vec<Arc<ReportRow>>),
     /// The sequence numbers of committed rows, which are removed.
     RemoveRows(RangeInclusive<u64>),
-    /// A revision of the desired set, and its changes of assignments. Both are written together, so
-    /// that after a crash the assignments match the stored revision.
+    /// A revision of the desired set, with the assignments that this revision changed or removed.
+    /// The revision and the assignments are written together, so that they still match after a
+    /// crash.
     Assignments { revision: u64, changed: Vec<(u64, Packed)>, removed: Vec<u64> },
     /// The id of the first cluster that the prober joins with this store.
     Cluster(String),
@@ -196,13 +200,15 @@ pub(crate) enum Change {
     Join { cluster_id: String, spool_id: String },
     /// The highest fence.
     Fence(u64),
-    /// Ids of faults that started or ended. `before` is the number of earlier ids.
+    /// Adds the ids of faults that started or ended. `before` is how many ids were added earlier.
     UsedFaultIds { ids: Vec<String>, before: u64 },
     /// Whether fault ids may be missing, because an earlier store was lost.
     FaultIdsLost(bool),
     /// New fault reports with their numbers, and the numbers of confirmed ones.
     FaultReports { added: Vec<(u64, FaultReport)>, confirmed: Vec<u64> },
-    /// The ids and counters of a session that continues in an empty file or with a new spool.
+    /// Sets the spool id, cluster id, sequence number and fence. The session writes them when it
+    /// switches to a new, empty store. It also writes them when it starts a new spool because its
+    /// store is an older copy.
     Begin { spool_id: String, cluster_id: String, sequence: u64, fence: u64 },
 }
 

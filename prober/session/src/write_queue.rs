@@ -1,10 +1,10 @@
-//! The queue of changes that are not on the disk yet. The thread that keeps the schedule only adds
-//! to it, so it never waits for a disk.
+//! The queue of changes that are not on the disk yet. The scheduling thread only adds to the queue,
+//! so that thread never waits for the disk.
 //!
-//! The driver takes a [`Batch`], commits it on a thread that may block, reports that to the
-//! session, and takes the next one. The disk gets all changes in order, so after a crash it holds a
-//! consistent earlier state. [`Writes`] tracks which changes are on the disk: a row is sent, and a
-//! fault starts, only after its change is written.
+//! The driver takes a [`Batch`] and commits it on a thread that may block. Then the driver confirms
+//! the write to the session, and takes the next batch. The disk gets all changes in order, so after
+//! a crash it holds a consistent earlier state. [`Writes`] tracks which changes are on the disk. A
+//! row is sent only after it is written, and a fault starts only after its id is written.
 
 use std::sync::Arc;
 
@@ -38,19 +38,20 @@ impl Batch {
     }
 }
 
-/// The queue of changes. It cannot grow beyond the spool, the desired set and the stored fault ids,
-/// and each of those has its own limit.
+/// The queue of changes that wait for the disk. Its size is bounded by the sizes of the spool, the
+/// desired set and the stored fault ids, which all have limits.
 #[derive(Debug)]
 pub(crate) struct Writes {
     store: Arc<Store>,
     changes: Vec<Change>,
-    /// The number of the next batch, and of the last batch on the disk.
+    /// The number of the next batch. `written` is the number of the last batch on the disk.
     number: u64,
     written: u64,
-    /// The last batch that contains a fence or a fault id. Faults start when it is on the disk.
+    /// The number of the last batch that contains a fence or a fault id. New faults start only
+    /// after that batch is on the disk.
     faults: u64,
-    /// `spool` counts the earlier spools of this process. `sequence` is the last sequence number of
-    /// the current spool that is on the disk.
+    /// `spool` is how many spools this process has used before the current one. `sequence` is the
+    /// sequence number of the current spool's last written row.
     spool: u32,
     sequence: u64,
 }
@@ -68,8 +69,8 @@ impl Writes {
         }
     }
 
-    /// Continues with an empty store. Its first batch writes `everything`, which includes the
-    /// changes that waited for the old store.
+    /// Switches to the empty `store`, and returns the old store. The next batch writes
+    /// `everything`, which includes the changes that were still queued for the old store.
     pub(crate) fn restart(&mut self, store: Store, everything: Vec<Change>) -> Arc<Store> {
         self.changes = everything;
         self.faults = self.number;

@@ -1,5 +1,5 @@
 //! Renders a run in Prometheus' text format, with the metric names, help texts and values of
-//! blackbox_exporter. As there, a phase that was not reached has the value 0.
+//! blackbox_exporter. As in blackbox_exporter, a phase that the run did not reach has the value 0.
 
 use std::fmt::Write;
 use std::net::{IpAddr, SocketAddr};
@@ -144,7 +144,8 @@ fn addresses(out: &mut Samples, result: &RunResult) {
     );
 }
 
-/// FNV-1a with 32 bits (draft-eastlake-fnv, section 2), as blackbox_exporter hashes addresses.
+/// The 32-bit FNV-1a hash (draft-eastlake-fnv, section 2), which blackbox_exporter uses for
+/// addresses.
 fn fnv1a(bytes: &[u8]) -> u32 {
     bytes.iter().fold(0x811c_9dc5, |hash, byte| (hash ^ u32::from(*byte)).wrapping_mul(0x0100_0193))
 }
@@ -218,8 +219,8 @@ fn http(out: &mut Samples, result: &RunResult, verdict: &Verdict) {
     }
 }
 
-/// Adds the TLS metrics whenever the server sent a certificate, even an untrusted one: an expired
-/// certificate must not hide its own expiry.
+/// Adds the TLS metrics whenever the server sent a certificate, even an untrusted one. So the
+/// metrics still show the expiry date of an expired certificate.
 fn tls(out: &mut Samples, result: &RunResult) {
     let earliest = number(result, "tls.server.chain.not_after")
         .or_else(|| number(result, "tls.server.not_after"));

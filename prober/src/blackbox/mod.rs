@@ -43,7 +43,8 @@ const CONFIG_BYTES_MAX: u64 = 16 << 20;
 pub struct Options {
     /// The path of `blackbox.yml`.
     pub config_file: PathBuf,
-    /// Subtracted from the scrape time-out of Prometheus, so that the response arrives before it.
+    /// The safety margin that is subtracted from Prometheus' scrape time-out, so that the response
+    /// arrives in time.
     pub timeout_offset_us: u64,
     /// The number of recent probes that `/` and `/logs` show. The same number of failed probes is
     /// kept separately.

@@ -28,8 +28,8 @@ pub(super) struct ProbeRequest<'a> {
     pub(super) timeout_us: u64,
 }
 
-/// Builds the check. If that fails, for example because a secret cannot be read, the probe fails
-/// with this error.
+/// Builds the check for a probe request. An error, such as an unreadable secret, makes the probe
+/// fail with that message.
 pub(super) async fn build_check(
     secrets: &Secrets,
     asked: &ProbeRequest<'_>,
@@ -64,8 +64,8 @@ pub(super) async fn build_check(
     })
 }
 
-/// Returns a redactor for secrets that the module sends in plain headers, and in a body from a
-/// file. The run itself hides the secrets that it reads by name.
+/// Returns a redactor for the secrets that the module puts directly into a request: header values,
+/// and a body from a file. The run itself already hides the secrets that it reads by name.
 pub(super) fn secret_redactor(module: &Prober, spec: &CheckSpec) -> Redactor {
     let redactor = Redactor::default();
     let kind = spec.kind.as_ref().and_then(|k| k.kind.as_ref());
@@ -138,7 +138,7 @@ async fn tls(secrets: &Secrets, tls: &Tls, server_name: &str) -> Result<TlsOptio
     })
 }
 
-/// The URL of a target. Without a scheme, it starts with `http://`.
+/// The URL of a target. Prepends `http://` unless the target starts with `http://` or `https://`.
 pub(super) fn url(target: &str) -> String {
     let lower = target.to_ascii_lowercase();
     if lower.starts_with("http://") || lower.starts_with("https://") {

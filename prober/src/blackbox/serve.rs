@@ -24,7 +24,7 @@ use super::module::ProbeRequest;
 
 /// The header in which Prometheus sends its scrape time-out.
 const TIMEOUT_HEADER: &str = "x-prometheus-scrape-timeout-seconds";
-/// The scrape time-out of a request without that header.
+/// The scrape time-out that applies if a request does not have the `TIMEOUT_HEADER` header.
 const TIMEOUT_DEFAULT_S: f64 = 120.0;
 /// The maximum scrape time-out: one day. A longer one is a mistake, and is reduced to this.
 const TIMEOUT_MAX_S: f64 = 86_400.0;
@@ -111,8 +111,8 @@ async fn probe(
     ([(header::CONTENT_TYPE, METRICS_TYPE)], record.metrics.clone()).into_response()
 }
 
-/// The time-out of a probe: the scrape's time-out minus the offset, or the module's if that is
-/// shorter.
+/// The time-out of a probe: the scrape time-out in `header` minus `offset_us`, which leaves time to
+/// send the response. If the module has a shorter time-out, that one applies.
 fn timeout_us(module: &Module, header: Option<&[u8]>, offset_us: u64) -> Result<u64, String> {
     let wrong = |text: &str| {
         format!(
@@ -254,8 +254,8 @@ fn escaped(text: &str) -> String {
         .replace('\'', "&#39;")
 }
 
-/// For tests/fuzz: handles a query of `/probe` with a scrape time-out, for a module of each kind,
-/// up to the point where the probe would run.
+/// The entry point for tests/fuzz. Handles a `/probe` query and a scrape time-out for a module of
+/// each kind, but stops before the probe would run.
 #[cfg(feature = "fuzz")]
 pub(crate) fn fuzz(bytes: &[u8]) {
     use probity_resources::{SourceFile, blackbox};

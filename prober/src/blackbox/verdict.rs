@@ -1,8 +1,8 @@
-//! Decides whether blackbox_exporter would call a run a success, and whether a regular expression
-//! made it fail.
+//! Decides whether blackbox_exporter would report a run as a success, and whether a regular
+//! expression made the run fail.
 //!
-//! Invalid status codes are checked here and not by the run, because blackbox_exporter reads such
-//! an answer to its end and reports its length.
+//! The HTTP status code is checked here, after the run. The run must not stop at an invalid status
+//! code, because blackbox_exporter still reads the whole answer and reports its length.
 
 use probity_proto::reason::Class;
 use probity_proto::v1::Reason;

@@ -18,7 +18,7 @@ impl Announced {
     }
 
     /// Returns the capabilities for a hello. A hello makes the leader forget this prober's pods, so
-    /// they are sent again with the next heartbeat.
+    /// the next heartbeat sends the pods again.
     pub(super) fn start_stream(&mut self) -> Vec<Capability> {
         self.capabilities.clone_from(&self.newest.borrow().capabilities);
         self.pods.clear();

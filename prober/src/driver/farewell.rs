@@ -7,15 +7,16 @@ use tokio::time::Instant;
 
 use super::{Driver, Error, Inbox};
 
-/// How long a prober takes at most to end its faults and to report how they ended. Service managers
-/// wait for 10 s or more before they kill a process.
+/// How long a stopping prober may take to end its faults and to report how they ended. Service
+/// managers wait for 10 s or more before they kill a process.
 const FAREWELL: Duration = Duration::from_secs(3);
 /// How long the prober waits for active runs after it has ended its faults.
 const RUNS_WAIT_MAX: Duration = Duration::from_secs(1);
 
 impl Driver {
-    /// Ends all faults and reports how they ended, because the results of game days depend on it.
-    /// Reports that are not confirmed in time are on disk, and are sent after the next start.
+    /// Ends all faults and reports how they ended, because the results of game days depend on these
+    /// reports. A report that is not confirmed in time stays on disk, and is sent after the next
+    /// start.
     pub(super) async fn end_faults(&mut self, inbox: &mut Inbox) -> Result<(), Error> {
         self.stopping = true;
         let now = self.now();

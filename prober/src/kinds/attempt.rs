@@ -30,7 +30,8 @@ pub(crate) struct Attempt<'c> {
     /// run.
     pub(crate) namespace: &'c str,
     pub(crate) net: &'c NetOptions,
-    /// The address family to use. For a probe of both families, each attempt has one of them.
+    /// The address family to use. If a probe tests both IPv4 and IPv6, each attempt uses one of
+    /// them.
     pub(crate) family: AddressFamily,
     pub(crate) deadline: Instant,
     pub(crate) phases: Phases,
@@ -41,13 +42,14 @@ pub(crate) struct Attempt<'c> {
     pub(crate) own_work: OwnWork,
     /// Hides the secrets of this attempt in its messages.
     pub(crate) hidden: Redactor,
-    /// The ids of the run's span, and whether the run is sampled. A sampled run is exported even if
-    /// it is good.
+    /// The ids of the run's span, and whether the run is sampled for tracing. The trace of a
+    /// sampled run is exported even if the run is good.
     pub(super) span: (SpanIds, bool),
 }
 
 impl Attempt<'_> {
-    /// The `traceparent` header, which tells the target the trace of a request (W3C Trace Context).
+    /// The `traceparent` header, which tells the target which trace a request belongs to (W3C Trace
+    /// Context).
     pub(crate) fn traceparent(&self) -> String {
         probity_otel::traceparent(self.span.0, self.span.1)
     }
@@ -60,7 +62,8 @@ impl Attempt<'_> {
         Ok(secret)
     }
 
-    /// Hides the value of a header with credentials, even if the probe has it in plain text.
+    /// If this header carries credentials, hides its value in the attempt's messages. This also
+    /// covers a value that the probe states in plain text, and not as a secret.
     pub(crate) fn hide_header(&self, name: &str, value: &str) {
         if SECRET_HEADERS.iter().any(|secret| secret.eq_ignore_ascii_case(name)) {
             // The scheme, such as "Bearer", is not secret.

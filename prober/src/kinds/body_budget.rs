@@ -1,9 +1,10 @@
-//! A shared memory budget for the answer bodies of all runs.
+//! A memory budget that all runs share for their response bodies.
 //!
-//! Each run has its own limits (`maxBodyBytes`, `maxDecompressedBytes`, `maxMessageBytes`). They do
-//! not bound the prober's memory, because many targets can send large answers at once. A run that
-//! finds the budget exhausted is missed(overloaded): the limit belongs to this host, and the target
-//! did not fail. Other memory of a run is small, and bounded by the maximum number of runs.
+//! Each run has its own limits (`maxBodyBytes`, `maxDecompressedBytes`, `maxMessageBytes`). These
+//! limits do not bound the prober's memory, because many targets can send large answers at once. A
+//! run that needs more than the budget has left counts as missed, with the reason `overloaded`. The
+//! limit belongs to this host, and the target did not fail. Apart from bodies, a run needs little
+//! memory, and the number of runs is limited.
 
 use std::io;
 use std::pin::Pin;
@@ -17,11 +18,12 @@ use tokio::sync::Semaphore;
 
 use super::Failure;
 
-/// How many bytes each run may hold outside the budget, so that a few runs with large bodies cannot
-/// block the many runs with small ones. The limit on runs bounds the total of these bytes.
+/// How many body bytes each run may hold without counting against the budget. A few runs with large
+/// bodies therefore cannot block the many runs with small ones. The total of these bytes is
+/// bounded, because the number of runs is limited.
 pub(super) const FREE_BYTES: u64 = 64 << 10;
-/// The default of `bodies.maxBytes`. It equals the memory that 4,096 concurrent runs (the maximum)
-/// may hold outside the budget.
+/// The default size of the body budget (`bodies.maxBytes`): `FREE_BYTES` times 4,096, the maximum
+/// number of concurrent runs.
 pub const BODIES_BYTES_MAX: u64 = 4_096 * FREE_BYTES;
 
 /// The budget that all runs share.
@@ -108,8 +110,9 @@ impl Drop for Reservation {
     }
 }
 
-/// A connection whose received bytes count as reserved until the reader releases them. It is for
-/// libraries that assemble messages by themselves.
+/// A connection that reserves memory in the body budget for every byte that it receives. The bytes
+/// stay reserved until the reader releases them. This is for libraries that buffer whole messages
+/// internally, such as the WebSocket client.
 #[derive(Debug)]
 pub(crate) struct Metered<S> {
     stream: S,

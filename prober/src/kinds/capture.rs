@@ -39,8 +39,9 @@ impl Captures {
         self.0.iter().find(|(known, _)| known == name).map(|(_, value)| value)
     }
 
-    /// Replaces the references in a text. An unknown reference stays as it is; resources with such
-    /// references are rejected earlier.
+    /// Replaces each `$(captures.NAME)` in a text with the captured value. A reference to an
+    /// unknown name stays as it is. Validation normally rejects a probe with such a reference
+    /// before it runs.
     pub(crate) fn text<'t>(&self, text: &'t str) -> Cow<'t, str> {
         if self.0.is_empty() || !text.contains("$(captures.") {
             return Cow::Borrowed(text);
@@ -51,8 +52,9 @@ impl Captures {
         substitute(text, lookup).map_or(Cow::Borrowed(text), Cow::Owned)
     }
 
-    /// Replaces the references in a JSON document. A string that consists of a single reference is
-    /// replaced by the captured value, which keeps its JSON type.
+    /// Replaces each `$(captures.NAME)` in a JSON document with the captured value. If a JSON
+    /// string consists of a single reference, the value replaces the whole string and keeps its
+    /// JSON type.
     pub(crate) fn json<'t>(&self, text: &'t str) -> Cow<'t, str> {
         if self.0.is_empty() || !text.contains("$(captures.") {
             return Cow::Borrowed(text);

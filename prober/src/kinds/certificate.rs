@@ -6,8 +6,8 @@ use base64::engine::general_purpose::STANDARD;
 use rustls::pki_types::CertificateDer;
 use x509_parser::prelude::{GeneralName, ParsedExtension, X509Certificate};
 
-/// How many certificates of a chain are searched for issuers. Each step costs a signature check per
-/// candidate.
+/// The search for issuers uses at most this many certificates of a chain. Finding one issuer costs
+/// a signature check for each candidate.
 const ISSUERS_MAX: usize = 16;
 /// How many names of one certificate are shown.
 const NAMES_SHOWN: usize = 8;
@@ -37,7 +37,7 @@ pub(super) struct Chain {
     subjects: Vec<String>,
     /// The earliest expiry in the chain.
     pub(super) not_after_us: i64,
-    /// SHA-256 of the public keys (SPKI) in base64: the server's own, and those of its issuers.
+    /// The SHA-256 hashes, in base64, of the public keys (SPKI) of the server and its issuers.
     /// Other certificates that the server sent are left out, because a server can send any
     /// certificate without having its private key.
     pub(super) pins: Vec<String>,
@@ -145,7 +145,8 @@ impl<'b> Der<'b> {
         self.0.first().copied()
     }
 
-    /// The content of the next element, if it has this tag, and the bytes after it.
+    /// Returns the content of the next element and the bytes that follow it. Returns `None` if the
+    /// element does not have this `tag`, or is malformed.
     pub(super) fn next(self, tag: u8) -> Option<(&'b [u8], Der<'b>)> {
         let [found, first, rest @ ..] = self.0 else { return None };
         if *found != tag {

@@ -5,11 +5,12 @@ use rustls::pki_types::CertificateDer;
 use x509_parser::prelude::{GeneralName, ParsedExtension, X509Certificate};
 use x509_parser::x509::X509Name;
 
-/// Size limit of the fact with all DNS names. A certificate may have thousands of them.
+/// Size limit of the fact `tls.server.dns_names`, which lists the DNS names of a certificate. A
+/// certificate may have thousands of them.
 const NAMES_BYTES_MAX: usize = 8 * 1_024;
 
-/// The attributes below OID 2.5.4, by the last number of the OID, in the order in which Go prints
-/// them.
+/// The attributes of a distinguished name (OID 2.5.4.x), in the order in which Go prints them. Each
+/// entry has the last number of the OID and the attribute's name.
 const ATTRIBUTES: [(u64, &str); 9] = [
     (5, "SERIALNUMBER"),
     (3, "CN"),

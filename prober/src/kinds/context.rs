@@ -98,8 +98,8 @@ impl ProbeContext {
 pub(super) struct BadChecks(Mutex<BTreeSet<String>>);
 
 impl BadChecks {
-    /// Maximum number of checks to remember. If more checks turn bad, the network paths to their
-    /// targets are not traced.
+    /// Maximum number of bad checks to remember. The prober traces the network path to a target
+    /// when its check turns bad, but skips this for checks beyond the limit.
     const MAX: usize = 10_000;
 
     /// Records a run. Returns whether the check has just turned bad. A manual run has no check

@@ -33,8 +33,8 @@ pub(crate) fn error_with_causes(error: &(dyn std::error::Error + 'static)) -> St
     text
 }
 
-/// The reason for an I/O error. If this host has no free ports, memory or descriptors, that is not
-/// the target's failure.
+/// Converts an I/O error to a failure reason. If this host has run out of ports, memory or file
+/// descriptors, the reason blames the prober and not the target.
 pub(crate) fn io_reason(error: &io::Error, otherwise: Reason) -> Reason {
     use io::ErrorKind::*;
     // EMFILE, ENFILE, ENOBUFS, ENOMEM, EADDRNOTAVAIL, ENODEV (no such interface), EAGAIN (bind and

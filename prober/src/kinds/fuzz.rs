@@ -3,45 +3,47 @@
 
 use super as kinds;
 
-/// The certificate that stapled OCSP responses refer to. Any valid certificate works.
+/// The server certificate that the `ocsp` fuzzer checks its input against. Any valid certificate
+/// works.
 const CERTIFICATE: &[u8] = include_bytes!("../../tests/fixtures/fuzz.der");
 
-/// A DNS server's answer.
+/// Fuzzes the parser of DNS answers.
 pub fn dns(bytes: &[u8]) {
     kinds::dns::fuzz(bytes);
 }
 
-/// An ICMP or ICMPv6 message.
+/// Fuzzes the parser of ICMP and ICMPv6 messages.
 pub fn icmp(bytes: &[u8]) {
     kinds::icmp::fuzz(bytes);
 }
 
-/// A server's certificate.
+/// Fuzzes the parser of server certificates.
 pub fn certificate(bytes: &[u8]) {
     kinds::certificate::fuzz_certificate(bytes);
 }
 
-/// A stapled OCSP response.
+/// Fuzzes the parser of stapled OCSP responses.
 pub fn ocsp(bytes: &[u8]) {
     kinds::ocsp::fuzz(bytes, CERTIFICATE);
 }
 
-/// An HTTP body. Its first byte selects the content coding.
+/// Fuzzes the decoding of HTTP bodies. The first byte selects the content coding.
 pub fn content_coding(bytes: &[u8]) {
     kinds::http::fuzz_coding(bytes);
 }
 
-/// A gRPC health response.
+/// Fuzzes the parser of gRPC health responses.
 pub fn grpc(bytes: &[u8]) {
     kinds::grpc::fuzz(bytes);
 }
 
-/// The `Location` of a redirect, relative to the URL that returned it.
+/// Fuzzes the code that resolves a redirect's `Location` against the URL that returned it.
 pub fn redirect(bytes: &[u8]) {
     kinds::http::fuzz_redirect(bytes);
 }
 
-/// A request of Prometheus to `/probe`: a line with its timeout, then the query.
+/// Fuzzes the parser of Prometheus requests to `/probe`. The input is a line with the timeout, then
+/// the query.
 pub fn blackbox_query(bytes: &[u8]) {
     crate::blackbox::fuzz(bytes);
 }

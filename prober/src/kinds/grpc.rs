@@ -15,7 +15,7 @@ use super::{Attempt, Failure, check_header_count, net};
 
 /// Maximum size of a response. A real one has a few bytes.
 const ANSWER_BYTES_MAX: usize = 64 * 1024;
-/// Size of the compression flag and the length before each message.
+/// Size of the prefix of each gRPC message. The prefix holds a compression flag and the length.
 const PREFIX_BYTES: usize = 5;
 const METHOD: &str = "/grpc.health.v1.Health/Check";
 const STATUSES: [&str; 4] = ["UNKNOWN", "SERVING", "NOT_SERVING", "SERVICE_UNKNOWN"];

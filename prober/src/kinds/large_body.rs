@@ -1,6 +1,6 @@
-//! Processes large answer bodies on other threads, so that they do not delay other runs. The number
-//! of bodies at once is limited. The time that a run waits for its turn does not count in any
-//! phase.
+//! Processes large response bodies on other threads, so that they do not delay other runs. Each
+//! body needs a permit, which limits how many are processed at once. The time that a run waits for
+//! a permit does not count in any phase.
 
 use std::time::Duration;
 
@@ -10,15 +10,15 @@ use tokio::time::{Instant, timeout_at};
 
 use super::{Attempt, Failure};
 
-/// A run stops waiting this long before its timeout, so that it can still report the prober's
-/// overload as the reason. A wait for a permit that is shorter than this does not turn a timeout
-/// into an overload.
+/// A run stops waiting for a permit this long before its timeout, so that it can still report that
+/// the prober is overloaded. If a run waited for less than this margin, its timeout is not reported
+/// as an overload.
 const TIMEOUT_MARGIN: Duration = Duration::from_millis(5);
 
 impl Attempt<'_> {
-    /// Processes a large body on another thread. Decoding and checking take milliseconds, which
-    /// would delay other runs on this thread. The target does not cause the wait for a permit, so
-    /// that time is excluded from the phases.
+    /// Processes a large body on another thread, because decoding and checking take milliseconds
+    /// and would delay other runs. The run may first have to wait for a permit. That wait is not
+    /// the target's fault, so it is excluded from the phases.
     pub(crate) async fn process_large_body<T: Send + 'static>(
         &mut self,
         work: impl FnOnce() -> T + Send + 'static,
@@ -59,8 +59,9 @@ impl Attempt<'_> {
         done.map_err(failed)
     }
 
-    /// Returns the failure to report instead of a timeout if the run had to wait for a permit. The
-    /// target then had less time to answer than the probe allows.
+    /// Returns an `Overloaded` failure if the run waited for permits for longer than
+    /// `TIMEOUT_MARGIN` in total. The caller reports this failure instead of a timeout, because the
+    /// wait left the target less time than the probe allows.
     pub(super) fn overloaded_by_waiting(&self) -> Option<Failure> {
         let waited = self.phases.excluded_waits();
         let message = || {
@@ -122,7 +123,7 @@ mod tests {
         }
     }
 
-    /// Takes all permits to process large bodies.
+    /// Takes all permits for processing large bodies, so that a run has to wait for one.
     async fn take_all_permits(context: &ProbeContext) -> OwnedSemaphorePermit {
         let permits = &context.bodies.permits;
         permits

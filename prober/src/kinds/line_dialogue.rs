@@ -14,9 +14,9 @@ use super::{Attempt, Failure, net};
 const LINE_BYTES_MAX: usize = 64 * 1_024;
 /// How many lines one step reads at most while it looks for a match.
 const LINES_MAX: usize = 10_000;
-/// Size limit of a label's value, which is meant for a version or a name.
+/// Size limit of a label's value. A label is meant to hold short text, such as a version or a name.
 const LABEL_BYTES_MAX: usize = 1_024;
-/// The fact that contains the labels of all steps, as JSON.
+/// The name of the fact that reports the labels captured by all steps, as JSON.
 pub(crate) const LABELS_FACT: &str = "tcp.expect.labels";
 
 pub(super) async fn converse(
@@ -75,8 +75,8 @@ fn label_value(groups: &Captures<'_>, template: &str) -> String {
     String::from_utf8_lossy(&value).into_owned()
 }
 
-/// Starts TLS on the connection. Unread data would be plain text that an attacker may have
-/// injected, so it fails the run.
+/// Starts TLS on the connection. Fails the run if the buffer still has unread data, because an
+/// attacker may have injected that plain text.
 async fn upgrade_to_tls(
     attempt: &mut Attempt<'_>,
     stream: BufReader<TcpConnection>,

@@ -258,7 +258,8 @@ fn uses_datagrams(kind: &Kind) -> bool {
     }
 }
 
-/// The failure of an attempt that timed out after `whole`.
+/// Builds the failure for an attempt that timed out. `whole` is the total time that the attempt was
+/// given.
 fn timed_out(attempt: &Attempt<'_>, spec: &CheckSpec, whole: Duration) -> Failure {
     let (reason, phase) = attempt.phases.timeout();
     let whole_us = whole.as_micros() as u64;

@@ -151,13 +151,14 @@ impl Attempt<'_> {
         }
     }
 
-    /// Notes the address family of a connection.
+    /// Records the connection's address family as the fact `network.type`.
     fn note_family(&mut self, address: SocketAddr) {
         self.fact("network.type", if address.is_ipv4() { "ipv4" } else { "ipv6" });
     }
 
-    /// Picks one address for a protocol without connections, which cannot use Happy Eyeballs. This
-    /// is the first address with a route (RFC 6724, section 6, rule 1), or else the first address.
+    /// Picks one address of the host, because a protocol without connections cannot use Happy
+    /// Eyeballs. Returns the first address that has a route (RFC 6724, section 6, rule 1). If none
+    /// has a route, returns the first address.
     pub(crate) async fn one_address(&mut self, host: &str) -> Result<IpAddr, Failure> {
         let addresses = self.resolve(host).await?;
         let first = addresses
@@ -180,7 +181,8 @@ impl Attempt<'_> {
     }
 }
 
-/// A UDP socket, and the number of packets that this host had dropped before it was opened.
+/// A UDP socket, and this host's count of dropped packets from before the socket was opened. A
+/// higher count later means that this host may have dropped the answer.
 pub(crate) struct UdpExchange {
     pub(crate) socket: UdpSocket,
     peer: SocketAddr,
@@ -188,12 +190,12 @@ pub(crate) struct UdpExchange {
 }
 
 impl UdpExchange {
-    /// Returns an `Overloaded` failure if this host's kernel dropped packets, and so may have lost
-    /// the answer.
+    /// Returns an `Overloaded` failure if this host's kernel dropped packets, because the answer
+    /// may have been among them.
     ///
-    /// `received` is the number of datagrams that the run has read. If that is more than the
-    /// socket's queue can hold, the run kept reading, and the target sent faster than any prober
-    /// could read. The drops are then the target's fault, and the result is `None`.
+    /// Returns `None` if the drops are the target's fault. That is the case if the run has read
+    /// more datagrams (`received`) than the socket's queue can hold. Such a count shows that the
+    /// run kept reading, and that the target sent faster than any prober could read.
     pub(crate) fn overload_failure(
         &self,
         context: &ProbeContext,
@@ -214,8 +216,8 @@ impl UdpExchange {
     }
 }
 
-/// A TCP connection with or without TLS. An enum and not a boxed trait, because plain text is the
-/// common case, and its reads take only nanoseconds.
+/// A TCP connection with or without TLS. This is an enum to avoid the overhead of a boxed trait.
+/// Most connections use plain text, where a read takes only nanoseconds.
 #[derive(Debug)]
 pub(crate) enum TcpConnection {
     Plain(TcpStream),

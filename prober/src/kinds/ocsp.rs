@@ -190,7 +190,8 @@ fn parse_single(der: Der<'_>) -> Option<Single<'_>> {
     })
 }
 
-/// The content of the next element, or nothing if it has another tag.
+/// Returns the content of the next element and the bytes after it. Both are empty if the element
+/// does not have this tag.
 fn field_of(der: Der<'_>, tag: u8) -> (&[u8], Der<'_>) {
     der.next(tag).unwrap_or((&[], Der(&[])))
 }

@@ -14,8 +14,9 @@ use serde_json_path::JsonPath;
 use super::Failure;
 use crate::cache::Cache;
 
-/// Maximum number of patterns in each of a cache's two generations. Probes from the same template
-/// share their patterns.
+/// Maximum number of patterns in one generation of a cache. Each cache keeps two generations: a
+/// young one and an old one. Probes from the same template have the same patterns, so they share
+/// cache entries.
 const COMPILED_MAX: usize = 4_096;
 /// Maximum memory of a compiled regular expression. The same limit applies when a resource is
 /// parsed.
@@ -36,7 +37,7 @@ impl Path {
     }
 }
 
-/// The caches, by source text.
+/// Caches of compiled patterns, keyed by their source text.
 #[derive(Debug)]
 pub(crate) struct Patterns {
     regexes: Cache<String, Arc<Regex>>,

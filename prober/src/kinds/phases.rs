@@ -54,8 +54,9 @@ impl Phases {
         }
     }
 
-    /// Excludes time that the run just spent waiting for this host. All starting points move
-    /// forward by the wait, so the current phase stays adjacent to the previous one.
+    /// Excludes `wait` from the phases. This is time that the run just spent waiting for this host,
+    /// not for the target. The start times of the attempt and of the current phase both move
+    /// forward by `wait`, so no gap appears between the phases.
     pub(crate) fn exclude_wait(&mut self, wait: Duration) {
         self.start += wait;
         if let Some((_, from)) = &mut self.current {
@@ -69,9 +70,9 @@ impl Phases {
         self.waits
     }
 
-    /// Makes all following phases count as `name`, and returns the previous alias, which the caller
-    /// restores afterwards. If an alias is already set, it stays: connecting to a token server
-    /// through a proxy is part of `auth`.
+    /// Records all following phases under the alias `name`. Returns the previous alias, which the
+    /// caller restores afterwards. A new alias does not replace one that is already set. For
+    /// example, connecting to a token server through a proxy counts as `auth`, not as `proxy`.
     pub(crate) fn alias(&mut self, name: Option<&'static str>) -> Option<&'static str> {
         let previous = self.alias;
         self.alias = name.and(previous).or(name);
@@ -89,7 +90,7 @@ impl Phases {
         true
     }
 
-    /// The reason to report if the run times out now, and its current phase.
+    /// Returns the reason to report if the run times out now, and the name of the current phase.
     pub(crate) fn timeout(&self) -> (Reason, &'static str) {
         let name = self.current.map_or("start", |(name, _)| name);
         let reason = match name {

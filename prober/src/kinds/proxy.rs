@@ -21,8 +21,9 @@ use super::{Attempt, Failure, net};
 /// Size limit of the proxy's answer to CONNECT.
 const HEAD_BYTES_MAX: usize = 16 * 1024;
 
-/// Connects to the target through the proxy. Without `tunnel` it only connects to an HTTP proxy,
-/// which then receives requests with the whole URL.
+/// Connects to the target through the proxy. If `tunnel` is false and the proxy is an HTTP proxy,
+/// this function connects only to the proxy. The caller then sends the proxy requests that contain
+/// the whole URL.
 pub(super) async fn connect(
     attempt: &mut Attempt<'_>,
     proxy: &HttpProxy,
@@ -193,7 +194,8 @@ async fn authenticate_by_socks5(
     Ok(())
 }
 
-/// Reads the reply to a connection request. After it, all bytes belong to the target.
+/// Reads the SOCKS5 proxy's reply to a connection request. All bytes after this reply come from the
+/// target.
 async fn read_socks5_reply(stream: &mut TcpStream) -> Result<(), Failure> {
     let mut reply = [0; 4];
     stream.read_exact(&mut reply).await.map_err(io_error)?;

@@ -34,12 +34,12 @@ use super::{Attempt, Failure};
 
 /// The receive window: how many unread bytes a connection, and therefore a run, may hold.
 const WINDOW_BYTES: u32 = 1 << 20;
-/// How many bytes may arrive without completing a response head or a chunk of its body: one receive
-/// window, and as much again for retransmissions. A target that sends more is only filling memory,
-/// with a head, setting or frame that does not end.
+/// How many bytes a target may send without completing a response head or a body chunk. The limit
+/// is one receive window, plus a second one for retransmissions. A target that sends more is only
+/// filling the prober's memory with an endless head, setting or frame.
 const IDLE_BYTES_MAX: u64 = 2 * WINDOW_BYTES as u64;
-/// Extra bytes that are allowed for each piece of useful data. They cover the header of its frame,
-/// and its share of a datagram's header.
+/// How many extra bytes a target may send for each response head or body chunk that it completes.
+/// They cover the frame header and a share of a datagram header.
 const FRAME_BYTES: u64 = 16;
 /// How many streams a server may open. It needs one control stream and two for QPACK, and may open
 /// reserved streams, which are ignored (RFC 9114, section 6.2).
@@ -102,8 +102,8 @@ pub(super) struct ProbeSocket {
 struct State {
     received_bytes: u64,
     allowed_bytes: u64,
-    /// Whether more bytes arrived than allowed. The flag is never cleared, because the socket then
-    /// stops passing data to quinn.
+    /// Whether more bytes arrived than allowed. Once this flag is set, the socket stops passing
+    /// data to quinn, so the flag is never cleared.
     too_much: bool,
     error: Option<io::Error>,
 }
@@ -111,7 +111,7 @@ struct State {
 /// Why a connection cannot be used any more.
 pub(super) enum Trouble {
     Socket(io::Error),
-    /// The target sent too many bytes without progress.
+    /// The target sent too many bytes without completing a response head or a body chunk.
     NoProgress,
 }
 
@@ -126,8 +126,8 @@ impl ProbeSocket {
     }
 
     /// Records that `bytes` of the received data were delivered as a response head or body. The
-    /// same number of new bytes may then arrive, plus their overhead. So h3 never holds more than
-    /// [`IDLE_BYTES_MAX`] of incomplete frames, however long the connection lives.
+    /// same number of new bytes may then arrive, plus their overhead. So the incomplete frames in
+    /// h3 are limited to [`IDLE_BYTES_MAX`], plus any overhead that the target has not used.
     pub(super) fn on_useful_bytes(&self, bytes: usize) {
         let bytes = bytes as u64;
         self.state().allowed_bytes += bytes + bytes / 8 + FRAME_BYTES;
@@ -160,7 +160,8 @@ impl ProbeSocket {
         self.troubled.notify_one();
     }
 
-    /// Counts received bytes. Returns false if they exceed the allowance.
+    /// Counts received bytes. Returns false if the target has sent more bytes in total than it is
+    /// allowed to.
     fn count_received(&self, bytes: usize) -> bool {
         let mut state = self.state();
         state.received_bytes += bytes as u64;
@@ -301,8 +302,8 @@ async fn start_handshake(
 }
 
 impl Trouble {
-    /// Converts the trouble into a failure. `too_much` is the reason to use for too many bytes
-    /// without progress.
+    /// Converts this error into a run's failure. `too_much` is the reason to report if the target
+    /// sent too many bytes without progress.
     pub(super) fn failure(self, too_much: Reason, what: &str) -> Failure {
         match self {
             Trouble::Socket(e) => Failure::new(io_reason(&e, Reason::ConnectError), e.to_string()),

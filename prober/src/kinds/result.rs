@@ -1,4 +1,4 @@
-//! What is known about a run before it starts, and its result.
+//! The information that a run starts with, and the result that it produces.
 
 use std::sync::OnceLock;
 use std::time::Duration;
@@ -23,11 +23,12 @@ pub struct RunInfo<'r> {
     pub game_day_trace: &'r str,
     /// The share of good runs that are traced, in parts per million.
     pub trace_ppm: u32,
-    /// The wall-clock time of the start, for the spans.
+    /// The wall-clock time at which the run started. Used for the trace's spans.
     pub started_at_us: i64,
     /// How late the slot started.
     pub lag_us: u64,
-    /// Caches the metric series of good runs, if the caller keeps the check between runs.
+    /// A cache for the metric series that counts this check's good runs. Only a caller that keeps
+    /// the check between runs provides this cache.
     pub good: Option<&'r OnceLock<Series>>,
     /// Further secrets to hide in messages, besides those that the check names.
     pub hidden: Option<&'r Redactor>,
@@ -51,7 +52,7 @@ pub struct RunResult {
     /// Named values that the run found, such as `http.response.status_code` and
     /// `tls.server.not_after`.
     pub facts: Vec<(&'static str, String)>,
-    /// When the attempt began, from the start of the run.
+    /// The time from the start of the run to the start of this attempt.
     pub offset: Duration,
     /// The number of attempts.
     pub attempts: u32,

@@ -2,12 +2,13 @@
 //! long. A run is stalled while the process is stopped, the host has no free processor, or other
 //! runs use its thread.
 //!
-//! The time-out keeps running during a stall. If the lost time explains the failure, the run is
-//! missed(overloaded), not bad (rule R10).
+//! The time-out keeps running during a stall. If the time lost to stalls explains the failure, the
+//! run counts as missed with the reason `overloaded`, not as bad (rule R10).
 //!
-//! Work that the target causes, for example by a flood of data, must not excuse its failure. So the
-//! processor time of the run's own work (see [`super::work`]) does not count as lost. And a failure
-//! is not excused if the run computed for longer than a normal exchange needs.
+//! A target can keep a run busy, for example with a flood of data. That work must not excuse the
+//! target's failure. So the processor time of the run's own work (see [`super::work`]) does not
+//! count as lost. And a failure is not excused if the run computed for longer than a normal
+//! exchange needs.
 
 use std::time::Duration;
 
@@ -19,21 +20,24 @@ use tokio::time::{Instant, timeout_at};
 use super::Failure;
 use super::work::{OwnWork, read_thread_time};
 
-/// How many times an attempt wakes up within its time-out to measure its delay. Each wake-up costs
+/// How many times an attempt wakes up within its time-out to detect stalls. Each wake-up costs
 /// processor time for every waiting run.
 const MEASUREMENTS: u32 = 10;
-/// The shortest pause between two measurements.
+/// The shortest pause between two wake-ups that check for a stall.
 const PAUSE_MIN: Duration = Duration::from_millis(10);
-/// The shortest delay of a wake-up that counts as lost time. Shorter delays are common on a busy
-/// host, and they do not add up: only one of them delays the handling of a response.
+/// A wake-up must be at least this late for its delay to count as time lost to a stall. Shorter
+/// delays are common on a busy host. Adding them up would be wrong, because a response is held up
+/// only by the one delay during which it arrives.
 const LATE_MIN: Duration = Duration::from_millis(100);
-/// A failure can only be excused if at least 1/4 of the time was lost.
+/// A failure can only be blamed on stalls if they took at least 1/4 of the attempt's time.
 const LOST_PART: u32 = 4;
-/// A failure is not excused if the run computed for at least 1/50 of the lost time.
+/// A failure is not blamed on stalls if the run's own processor time is at least 1/50 of the lost
+/// time.
 ///
-/// A normal exchange computes for about 1 ms, which is 1/100 of the shortest loss that counts
-/// (100 ms). A run that its target floods with data computes whenever it can. Such a run stays
-/// above 1/50 as long as fewer than 50 other threads and runs compete for its processor.
+/// A normal exchange needs about 1 ms of processor time, which is 1/100 of the shortest stall that
+/// counts (100 ms). If a target floods a run with data, the run uses the processor whenever it can.
+/// Such a run stays above 1/50 as long as fewer than 50 other threads and runs compete for its
+/// processor.
 const WORKED_PART: u32 = 50;
 
 /// How an attempt spent its time.
@@ -49,7 +53,7 @@ struct TimeSpent {
 }
 
 impl TimeSpent {
-    /// Whether the lost time explains a failure for this reason.
+    /// Whether the time lost to stalls explains a failure that has this `reason`.
     fn explains(self, reason: Reason) -> bool {
         is_caused_by_delay(reason, self.timed_out)
             && self.lost * LOST_PART >= self.elapsed
@@ -57,7 +61,7 @@ impl TimeSpent {
     }
 }
 
-/// The lost time of one attempt.
+/// Measures how much time one attempt loses to stalls.
 #[derive(Debug)]
 pub(super) struct Stalls {
     start: Instant,
@@ -103,7 +107,8 @@ impl Stalls {
         }
     }
 
-    /// Replaces a failure that the lost time explains by `Overloaded`.
+    /// Changes the reason of a failure to `Overloaded` if the time lost to stalls explains the
+    /// failure.
     pub(super) fn excuse_failure(&self, outcome: Result<(), Failure>) -> Result<(), Failure> {
         outcome.map_err(|failure| {
             let spent = TimeSpent {
@@ -127,8 +132,8 @@ impl Stalls {
     }
 }
 
-/// Whether lost time can cause a failure with this reason. That includes closed connections,
-/// because servers close idle ones.
+/// Whether a stall of the prober can cause a failure with this reason. A closed connection is such
+/// a failure, because a server may close a connection that is idle during the stall.
 fn is_caused_by_delay(reason: Reason, timed_out: bool) -> bool {
     const CAUSED_BY_DELAY: [Reason; 14] = [
         Reason::DnsTimeout,
@@ -203,7 +208,8 @@ mod tests {
     }
 
     /// Waits 500 ms for a silent target while `beside` runs on the same thread, and returns the
-    /// reason of the failure. `beside` gets the work of the attempt.
+    /// reason of the failure. `beside` gets the attempt's `OwnWork`, which counts its processor
+    /// time.
     async fn reason_beside<F: Future>(beside: impl FnOnce(OwnWork) -> F) -> Reason {
         let work = OwnWork::default();
         let mut stalls = Stalls::begin(work.clone());

@@ -10,7 +10,7 @@ use super::capture::Captures;
 use super::net::TcpConnection;
 use super::{Attempt, Failure, line_dialogue, net, starttls};
 
-/// How many bytes are searched for an expected pattern.
+/// How many bytes of the server's answer an `expect` step searches for its pattern before it fails.
 const ANSWER_BYTES_MAX: usize = 64 * 1024;
 
 pub(crate) async fn run(attempt: &mut Attempt<'_>, check: &TcpCheck) -> Result<(), Failure> {
@@ -75,7 +75,7 @@ struct Dialogue<'c> {
     host: &'c str,
     options: &'c TlsOptions,
     captures: Captures,
-    /// Received data after the line that matched the last expectation.
+    /// Data that was received after the line that matched the last `expect` step.
     unread: Vec<u8>,
 }
 

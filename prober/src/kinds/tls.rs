@@ -30,7 +30,8 @@ pub(crate) struct ExtraTls {
 }
 
 impl ExtraTls {
-    /// Completes a handshake. It is verified like the run's own, but reports no facts.
+    /// Completes a TLS handshake over `stream`. The server is verified as in the run's own
+    /// handshake, but no facts are reported.
     pub(crate) async fn over<S: AsyncRead + AsyncWrite + Unpin>(
         &self,
         stream: S,

@@ -16,7 +16,7 @@ use super::body_budget::Metered;
 use super::http::ascii_url;
 use super::{Attempt, Failure, check_header_count, net};
 
-/// Data of a ping, to recognise its pong.
+/// The payload of the prober's pings. The prober recognises the matching pong by this payload.
 const PING: &[u8] = b"probity";
 /// Size of the read buffer of a run.
 const READ_BYTES: usize = 16 << 10;

@@ -1,9 +1,9 @@
-//! Measures the processor time of a run's own work: its future, and the tasks that drive its
-//! connections.
+//! Measures the processor time that a run uses. This covers the run's future, and the tasks that
+//! drive the run's connections.
 //!
-//! The tasks count because a target can flood them with data while the future itself waits. A
-//! [`WorkClock`] is therefore also the executor for hyper and quinn, which start such tasks.
-//! [`super::stalls`] uses the result to decide whether a failure is the target's.
+//! The tasks count because a target can flood them with data while the future only waits. hyper and
+//! quinn start such tasks, so a [`WorkClock`] is also their executor. [`super::stalls`] uses the
+//! measured time to decide whether the target caused a failure.
 
 use std::cell::Cell;
 use std::pin::Pin;
@@ -15,9 +15,9 @@ use std::time::{Duration, Instant};
 use nix::time::{ClockId, clock_gettime};
 use tokio::task::JoinHandle;
 
-/// If a poll takes at least this long, the thread may have been interrupted. The elapsed time is
-/// then capped at the processor time that the thread used since the last reading. Shorter polls
-/// count their elapsed time, which needs no system call.
+/// The duration from which a poll of a future counts as long. During a long poll, the thread may
+/// have been interrupted. So the measured time is capped at the processor time that the thread used
+/// since the last reading. A shorter poll counts with its elapsed time, which saves a system call.
 const LONG_POLL: Duration = Duration::from_millis(1);
 
 thread_local! {
@@ -30,7 +30,7 @@ fn thread_time() -> Duration {
     clock_gettime(ClockId::CLOCK_THREAD_CPUTIME_ID).map_or(Duration::ZERO, Duration::from)
 }
 
-/// Reads the processor time of this thread. Returns how much it used since the last reading.
+/// Returns the processor time that this thread has used since the previous call.
 pub(super) fn read_thread_time() -> Duration {
     let now = thread_time();
     now.saturating_sub(LAST_READ.replace(now))
@@ -95,18 +95,19 @@ where
     }
 }
 
-/// The work of one attempt.
+/// Tracks the processor time that one attempt uses.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct OwnWork {
     /// Counts the processor time of the attempt's future, and of the tasks of its new connections.
     pub(crate) clock: WorkClock,
-    /// The clocks of reused connections, each with its total at the time when this attempt began to
-    /// use the connection.
+    /// The clocks of reused connections. Each is paired with the time that it showed when this
+    /// attempt began to use the connection.
     reused: Arc<Mutex<Vec<(WorkClock, Duration)>>>,
 }
 
 impl OwnWork {
-    /// Adds a reused connection to this attempt. Only its work after this call counts.
+    /// Adds a reused connection to this attempt. Only the processor time that the connection uses
+    /// after this call counts.
     pub(crate) fn include(&self, connection: &WorkClock) {
         let mut reused = self.reused.lock().unwrap_or_else(PoisonError::into_inner);
         let known = reused.iter().map(|(clock, _)| clock).chain([&self.clock]);

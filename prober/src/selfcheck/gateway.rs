@@ -15,8 +15,8 @@ use tokio::task::JoinHandle;
 
 use crate::kinds::icmp::PERMISSION_HINT;
 
-/// Many gateways never answer pings. After this many pings without any answer, a gateway is not
-/// pinged again.
+/// If a gateway has never answered after this many pings, the prober stops pinging it. Many
+/// gateways never answer pings.
 const SILENT_PINGS_MAX: u32 = 3;
 
 /// A default route.
@@ -27,12 +27,12 @@ pub(super) struct DefaultRoute {
     pub(super) gateway: Option<IpAddr>,
 }
 
-/// Reads a file below `root`. A missing file is empty.
+/// Reads a file below `root`. Returns an empty string if the file is missing.
 pub(super) fn read(root: &Path, path: &str) -> String {
     std::fs::read_to_string(root.join(path)).unwrap_or_default()
 }
 
-/// Reads Linux's tables of routes below `root`, first those for IPv4.
+/// Returns the default routes in the Linux routing tables below `root`. IPv4 routes come first.
 pub(super) fn default_routes(root: &Path) -> Vec<DefaultRoute> {
     let v4 = read(root, "proc/thread-self/net/route");
     let v6 = read(root, "proc/thread-self/net/ipv6_route");
@@ -99,11 +99,11 @@ impl Gateway {
         Some(Ping { gateway, answered: tokio::spawn(answers(gateway, scope, timeout)) })
     }
 
-    /// Waits for the answer to a ping. Returns the address of a gateway that has answered before,
-    /// and does not answer now.
+    /// Waits for the answer to a ping. Returns the gateway's address if the gateway answered
+    /// earlier pings but not this one.
     ///
-    /// If the network beyond the gateway works, a missing answer is ignored, because routers limit
-    /// the rate of pings that they answer.
+    /// If the network beyond the gateway works, a missing answer is ignored, because routers
+    /// rate-limit their answers to pings.
     pub(super) async fn silent(
         &mut self,
         ping: Option<Ping>,

@@ -1,4 +1,4 @@
-//! Modules of the prober `http`.
+//! Tests of blackbox_exporter modules with `prober: http`.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -55,8 +55,8 @@ async fn http_modules_report_what_blackbox_exporter_reports() {
     );
 }
 
-/// Starts a server that issues an OAuth token and requires it, together with a header that is sent
-/// twice. As a proxy it requires a username and a password.
+/// Starts a server that issues an OAuth token at `/token`. Other requests must carry this token and
+/// two `x-a` headers. When used as a proxy, the server requires a username and a password instead.
 async fn start_guarded_server() -> SocketAddr {
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
     let address = listener.local_addr().expect("its address");

@@ -1,5 +1,5 @@
-//! The endpoints of blackbox_exporter, served by Probity and requested over loopback.
-//! `tests/blackbox/run` compares them with the real blackbox_exporter.
+//! Tests of the blackbox_exporter endpoints that Probity serves. The tests send their requests over
+//! loopback. `tests/blackbox/run` compares these endpoints with the real blackbox_exporter.
 
 #[path = "../common/mod.rs"]
 mod common;

@@ -1,4 +1,4 @@
-//! Modules of the probers `tcp` and `dns`.
+//! Tests of blackbox_exporter modules with `prober: tcp` or `prober: dns`.
 
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 

@@ -1,4 +1,4 @@
-//! Pages, errors and the configuration.
+//! Tests of the exporter's web pages, its error responses, and the loading of its configuration.
 
 use crate::exporter::{assert_lines, start_exporter, start_shop};
 

@@ -65,7 +65,7 @@ pub(crate) async fn probe_of(context: &ProbeContext, namespace: &str, spec: &str
     run(context, &check(spec), &RunInfo { check: &name, ..RunInfo::default() }).await
 }
 
-/// Asserts the reason of a run, and that its phases add up to its duration.
+/// Asserts that a run ended with this reason, and that its phases add up to its duration.
 #[track_caller]
 pub(crate) fn assert_reason(result: &RunResult, reason: Reason) {
     assert_eq!(result.reason, reason, "{result:#?}");

@@ -1,5 +1,5 @@
-//! Network namespaces for tests: one where the test itself answers pings, and a path with a router.
-//! They need root.
+//! Network namespaces for tests. In one setup, the test itself answers pings. In the other, packets
+//! pass through a router. Both need root.
 
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::process::{Child, Command, Stdio};
@@ -53,9 +53,9 @@ pub(crate) fn checksum(bytes: &[u8]) -> [u8; 2] {
 /// A message to send: its source address, and its ICMP part. The checksum is filled in later.
 pub(crate) type Forged = (Ipv4Addr, Vec<u8>);
 
-/// Answers pings instead of the kernel. `forge` gets the ICMP part of each request and the number
-/// of earlier requests, and returns the messages to send. The answering ends after 5 seconds
-/// without a packet.
+/// Answers pings in place of the kernel, until no packet has arrived for 5 seconds. `forge` gets
+/// the ICMP part of each request and the number of earlier requests, and returns the messages to
+/// send.
 pub(crate) fn answer_by_hand(forge: impl Fn(&[u8], usize) -> Vec<Forged> + Send + 'static) {
     let socket = Socket::new(Domain::IPV4, Type::RAW, Some(Protocol::ICMPV4)).expect("raw");
     socket.set_read_timeout(Some(Duration::from_secs(5))).expect("a time-out");
@@ -141,9 +141,10 @@ impl Namespace {
     }
 }
 
-/// A path from the caller's namespace (10.99.1.1) through a router (10.99.1.2) to a far host
-/// (10.99.2.2). The second link has an MTU of 1300. The router has unreachable (10.99.10.0/24),
-/// prohibited (10.99.11.0/24) and silent (10.99.12.0/24) networks.
+/// A network path from the caller's namespace (10.99.1.1) through a router (10.99.1.2) to a far
+/// host (10.99.2.2). The link to the far host has an MTU of 1300. The router rejects packets to
+/// 10.99.10.0/24 as unreachable, and to 10.99.11.0/24 as prohibited. It silently drops packets to
+/// 10.99.12.0/24.
 pub(crate) struct Way {
     _router: Namespace,
     _far: Namespace,

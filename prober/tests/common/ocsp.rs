@@ -13,8 +13,8 @@ pub(crate) fn der(tag: u8, parts: &[Vec<u8>]) -> Vec<u8> {
     [vec![tag], length, content].concat()
 }
 
-/// Builds a response with this status for the first certificate of a chain. It is valid until
-/// `until`, contains the certificates of `delegates`, and is signed by `sign`.
+/// Builds an OCSP response that gives `status` to the first certificate of `chain`. The response is
+/// valid until `until`, contains the certificates of `delegates`, and is signed by `sign`.
 pub(crate) fn response(
     chain: &[CertificateDer<'_>],
     status: &[u8],

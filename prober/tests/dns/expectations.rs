@@ -1,4 +1,4 @@
-//! Expectations on answers.
+//! Tests of the expectations that a probe can set for DNS answers.
 
 use hickory_proto::rr::rdata::SOA;
 use hickory_proto::rr::{RData, Record};
@@ -7,7 +7,8 @@ use probity_proto::v1::Reason;
 use crate::common::*;
 use crate::server::{answer_to, encode, name, start_udp_server, zone_answer};
 
-/// Queries the test zone with each of these options, and checks the reason and the message.
+/// Runs one DNS probe against the test zone for each case. A case holds the probe's options, the
+/// expected reason and the expected message.
 async fn check_results(cases: &[(&str, Reason, &str)]) {
     let server = start_udp_server(|q| encode(&zone_answer(q))).await;
     let context = context();

@@ -1,4 +1,4 @@
-//! UDP, TCP, TLS and HTTPS.
+//! Tests of DNS probes over UDP, TCP, TLS and HTTPS.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -42,7 +42,8 @@ async fn truncated_answers_are_queried_again_over_tcp() {
     );
 }
 
-/// A probe of `shop.example` through a server with a certificate of this authority.
+/// Returns the YAML of a DNS probe that asks `server` for `shop.example`. The probe trusts
+/// certificates issued by `authority`.
 fn spec(authority: &Authority, server: SocketAddr, transport: &str, more: &str) -> String {
     let ca: String = authority.pem().lines().map(|l| format!("      {l}\n")).collect();
     format!(

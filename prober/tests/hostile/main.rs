@@ -1,6 +1,6 @@
-//! Hostile targets, and the memory that they cost. Each run must end by its deadline, with a reason
-//! that fits its target, and within a memory limit that does not depend on how much the target
-//! sends.
+//! Tests how much memory the prober uses when a target is hostile. Each run must end by its
+//! deadline, with a reason that fits its target. It must also stay within a memory limit that does
+//! not depend on how much the target sends.
 //!
 //! These tests have a binary of their own and run one after the other, because the kernel records
 //! only one peak of memory per process.
@@ -29,15 +29,18 @@ use tokio_util::context::TokioContext;
 
 /// How many runs each case starts at the same time.
 const RUNS_AT_ONCE: u64 = 4;
-/// Memory limit of one run, including its server, which is in the same process. The largest body is
-/// 1 MiB and decodes to 1 MiB, each in a vector that doubles its size as it grows, and HTTP/2 has a
-/// window of 2 MiB. Unbounded data would exceed the limit before the timeout.
+/// Memory limit of one run, including its server, which is in the same process. A body takes up to
+/// 1 MiB, and another 1 MiB when decoded. Both are stored in vectors that double in size as they
+/// grow. The HTTP/2 window adds 2 MiB. A run that buffered data without a bound would exceed the
+/// limit before the timeout.
 const RUN_KIB_MAX: u64 = 6 * 1024;
-/// The limit with brotli, whose window has up to 16 MiB (RFC 7932, section 9.1).
+/// Memory limit of one run that decodes a brotli body. The brotli window takes up to 16 MiB (RFC
+/// 7932, section 9.1).
 const BROTLI_RUN_KIB_MAX: u64 = RUN_KIB_MAX + 16 * 1024;
 
-/// The body budget that `MANY_RUNS` concurrent runs share. Their memory limit is four times the
-/// budget, because vectors double as they grow, plus 256 KiB for both ends of each connection.
+/// The memory budget for answer bodies, shared by `MANY_RUNS` concurrent runs. The test allows
+/// these runs four times this budget, because vectors double as they grow. It also allows 256 KiB
+/// per connection, for client and server together.
 const BUDGET_BYTES: u64 = 4 << 20;
 const MANY_RUNS: u64 = 200;
 const MANY_RUNS_KIB_MAX: u64 = 4 * BUDGET_BYTES / 1024 + MANY_RUNS * 256;
@@ -157,8 +160,9 @@ fn start_thread() -> Runtime {
     builder.worker_threads(1).enable_all().build().expect("a runtime")
 }
 
-/// One thread for each run that ends at its time-out. On a shared thread, a run could not read its
-/// flood while the others read theirs, and would correctly count as missed(overloaded).
+/// One thread for each run that is expected to time out. On a shared thread, a run could not read
+/// the data that its target sends while the other runs are reading. The run would then correctly
+/// count as missed(overloaded), instead of timing out.
 static LANES: LazyLock<Vec<Runtime>> =
     LazyLock::new(|| (0..RUNS_AT_ONCE).map(|_| start_thread()).collect());
 

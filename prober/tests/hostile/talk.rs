@@ -1,5 +1,5 @@
-//! Hostile proxies, dialogues, WebSocket and TLS servers, token servers and resolvers: they send
-//! endless, very slow, or false data.
+//! Tests with hostile proxies, TCP dialogue servers, WebSocket servers, TLS servers, token servers
+//! and resolvers. They send endless, very slow, or false data.
 
 use super::*;
 use hickory_proto::op::{Message, MessageType};

@@ -1,5 +1,5 @@
-//! Ping and trace probes over loopback and over network namespaces of the test. Tests that need
-//! missing permissions are skipped and print a message.
+//! Ping and trace probes over loopback and over the test's own network namespaces. A test that
+//! lacks the required permissions is skipped and prints a message.
 
 #[path = "../common/mod.rs"]
 mod common;

@@ -1,4 +1,4 @@
-//! Options of pings, and limits for good runs.
+//! Tests of ping options, and of the limits that a run must meet to be good.
 
 use std::net::Ipv4Addr;
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! Errors of routers, and traces.
+//! Tests of ICMP errors from routers, and of path tracing.
 
 use std::net::Ipv4Addr;
 

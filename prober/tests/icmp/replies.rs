@@ -52,7 +52,8 @@ fn reply_that_the_kernel_dropped_is_this_host_s_loss() {
     const ASKED: u32 = 1;
     const BUSY: u32 = 2;
     const FLOODED: u32 = 3;
-    /// The number of packets in the flood. At 9,000 bytes each, they overflow the queue of 32 MiB.
+    /// The number of packets in the flood. At 9,000 bytes each, they overflow the 32 MiB receive
+    /// queue of the prober's socket.
     const FLOOD: usize = 5_000;
     let wait_until = |stage: &AtomicU32, wanted: u32| {
         while stage.load(Ordering::SeqCst) < wanted {

@@ -386,7 +386,8 @@ async fn address_policy_applies_to_resolved_addresses() {
     }
 }
 
-/// `apply` refuses this probe, but an earlier build may have stored it.
+/// `apply` refuses a probe with too many headers, but an earlier version of Probity may have stored
+/// such a probe.
 #[tokio::test]
 async fn probe_with_too_many_headers_fails_alone() {
     let (context, address) = (context(), serve(|_, _| async {}).await);

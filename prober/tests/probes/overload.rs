@@ -1,5 +1,5 @@
-//! Answers that this host lost do not count against the target: these runs are missed(overloaded),
-//! not bad (rule R10).
+//! If the prober's own host loses an answer, the run does not count against the target. The run is
+//! missed(overloaded), not bad (rule R10).
 
 use std::net::UdpSocket;
 use std::sync::Arc;
@@ -10,7 +10,7 @@ use probity_proto::v1::Reason;
 
 use super::common::*;
 
-/// More datagrams than fit into the queue of a socket.
+/// How many datagrams the server sends to overflow the receive queue of the client's socket.
 const FLOOD: usize = 20_000;
 
 const REQUEST_RECEIVED: u32 = 1;

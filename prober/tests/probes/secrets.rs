@@ -34,7 +34,7 @@ fn assert_hidden(what: &str, result: &RunResult, secrets: &[&str]) {
     assert!(result.message.contains("[secret]"), "{what}: {result:#?}");
 }
 
-/// Escapes each character as in a URL, also letters and digits.
+/// Percent-encodes every byte, including letters and digits.
 fn escape_all(text: &str) -> String {
     text.bytes().map(|byte| format!("%{byte:02X}")).collect()
 }

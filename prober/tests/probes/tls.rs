@@ -283,8 +283,9 @@ impl ClientCertificates {
     }
 }
 
-/// With TLS 1.3 the server rejects the client after the client's side of the handshake is complete.
-/// The connection may close before its alert arrives.
+/// Asserts that the server rejected the client. Several reasons are accepted, because a TLS 1.3
+/// server rejects the client only after the client has finished its handshake. The connection may
+/// then close before the server's TLS alert arrives.
 fn assert_rejected(result: &RunResult) {
     let reasons = [Reason::TlsHandshake, Reason::ConnectionClosed, Reason::ConnectionReset];
     assert!(reasons.contains(&result.reason), "{result:?}");
@@ -308,8 +309,8 @@ async fn client_certificate_is_read_from_one_or_two_secrets() {
     }
 }
 
-/// The client certificate and the server's expected identity apply only to the target, not to
-/// another host that it redirects to.
+/// The client certificate and the expected server identity apply only to the target. They do not
+/// apply after a redirect to another host.
 #[tokio::test]
 async fn client_certificates_are_sent_only_to_the_target() {
     let test = ClientCertificates::new().await;
@@ -394,8 +395,8 @@ async fn stapled_ocsp_status_is_checked() {
     }
 }
 
-/// An issuer can let a delegate sign OCSP responses, with a certificate for that purpose (RFC 6960,
-/// section 4.2.2.2).
+/// A certificate's issuer can let a delegate sign OCSP responses. The delegate needs its own
+/// certificate for OCSP signing (RFC 6960, section 4.2.2.2).
 #[tokio::test]
 async fn staple_may_be_signed_by_a_valid_delegate() {
     let (authority, other_authority) = (Authority::new(), Authority::new());

@@ -28,7 +28,7 @@ pub struct Options {
     pub tls: Option<rustls::ClientConfig>,
 }
 
-/// A stub resolver. It keeps connections of DNS over TLS and HTTPS between queries.
+/// A stub resolver. For DNS over TLS or HTTPS, it keeps its connections open between queries.
 #[derive(Debug)]
 pub struct Resolver(TokioResolver);
 
@@ -36,7 +36,7 @@ pub struct Resolver(TokioResolver);
 pub type Query<'a> = Pin<Box<dyn Future<Output = Result<Lookup, NetError>> + Send + 'a>>;
 
 impl Resolver {
-    /// A resolver that asks the servers of this host.
+    /// Creates a resolver that asks the DNS servers from this host's configuration.
     pub fn of_host(options: Options) -> Result<Resolver, String> {
         Resolver::build(TokioResolver::builder_tokio().map_err(|e| e.to_string())?, options)
     }
@@ -65,7 +65,8 @@ impl Resolver {
         builder.build().map(Resolver).map_err(|e| e.to_string())
     }
 
-    /// Queries the records of a name. Without a final dot, the search domains apply.
+    /// Queries the records of a name. If the name does not end with a dot, the search domains
+    /// apply.
     pub fn query<'a>(&'a self, name: &'a str, record_type: RecordType) -> Query<'a> {
         Box::pin(self.0.lookup(name, record_type))
     }

@@ -1,9 +1,9 @@
-//! Creates the exporters that the environment describes.
+//! Creates the exporters that the environment variables configure.
 //!
 //! The OpenTelemetry SDK for Rust ignores some variables of the specification, so this module reads
 //! them: `OTEL_SDK_DISABLED`, `OTEL_TRACES_EXPORTER`, `OTEL_METRICS_EXPORTER` and
-//! `OTEL_EXPORTER_OTLP_CERTIFICATE`. It also gives gRPC the certificate authorities of the host,
-//! without which no collector is trusted.
+//! `OTEL_EXPORTER_OTLP_CERTIFICATE`. It also passes the host's certificate authorities to the gRPC
+//! client. Without them, the client would trust no collector.
 
 use std::env;
 use std::time::Duration;
@@ -53,18 +53,21 @@ impl Signal {
         }
     }
 
-    /// Whether the signal is exported. `none` turns it off.
+    /// Whether the signal is exported. Setting `OTEL_TRACES_EXPORTER` or `OTEL_METRICS_EXPORTER` to
+    /// `none` turns that signal off.
     fn is_on(self) -> bool {
         value(&format!("OTEL_{}_EXPORTER", self.word())).is_none_or(|v| v.trim() != "none")
     }
 
-    /// An OTLP setting: the variable of the signal, or else the common one.
+    /// Reads an OTLP setting from this signal's environment variable. Falls back to the variable
+    /// that all signals share.
     fn setting(self, name: &str) -> Option<String> {
         value(&format!("OTEL_EXPORTER_OTLP_{}_{name}", self.word()))
             .or_else(|| value(&format!("OTEL_EXPORTER_OTLP_{name}")))
     }
 
-    /// The certificate authorities of the collector, in PEM. `None`: those of the host.
+    /// Reads the CA certificates (PEM) that verify the collector. `None` means that the host's
+    /// certificate authorities are used.
     fn certificate(self) -> Result<Option<Vec<u8>>, OtelError> {
         let Some(path) = self.setting("CERTIFICATE") else { return Ok(None) };
         let read = std::fs::read(&path);
@@ -102,7 +105,7 @@ impl Signal {
     }
 }
 
-/// The exporters of both signals. `None` if the signal is off.
+/// The span exporter and the metric exporter. Each is `None` if its export is turned off.
 pub(crate) type Exporters = (Option<SpanExporter>, Option<MetricExporter>);
 
 /// Creates the exporters. Call it on a tokio runtime.

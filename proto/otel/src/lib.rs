@@ -30,7 +30,8 @@ use opentelemetry_sdk::trace::{
 
 pub use exporters::{OtelError, is_configured};
 
-/// The time limit of the last flush.
+/// The time limit for sending the remaining spans at shutdown. The metrics provider also receives
+/// this limit, but the OpenTelemetry SDK ignores it there and waits up to 5 s.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// An attribute of a span.
@@ -39,11 +40,11 @@ pub type Attribute = KeyValue;
 /// A finished span.
 #[derive(Debug, Clone)]
 pub struct Span {
-    /// 32 hexadecimal digits.
+    /// The id of the trace: 32 hexadecimal digits.
     pub trace_id: String,
-    /// 16 hexadecimal digits.
+    /// The id of this span: 16 hexadecimal digits.
     pub span_id: String,
-    /// 16 hexadecimal digits; empty for the root.
+    /// The id of the parent span: 16 hexadecimal digits. Empty for a root span.
     pub parent_id: String,
     /// The name of the operation.
     pub name: Cow<'static, str>,
@@ -100,12 +101,12 @@ impl SpanIds {
         (ids.trace != 0 && ids.span != 0).then_some((ids, sampled))
     }
 
-    /// The trace id in the form of [`Span`].
+    /// The trace id as 32 hexadecimal digits, as [`Span`] stores it.
     pub fn trace_id(self) -> String {
         format!("{:032x}", self.trace)
     }
 
-    /// The span id in the form of [`Span`].
+    /// The span id as 16 hexadecimal digits, as [`Span`] stores it.
     pub fn span_id(self) -> String {
         format!("{:016x}", self.span)
     }
@@ -131,7 +132,7 @@ struct Instruments {
 }
 
 impl Instruments {
-    /// Without an exporter, the instruments do nothing.
+    /// Creates the instruments. Without an exporter, they do nothing.
     fn new(exporter: Option<impl PushMetricExporter>, resource: Resource) -> Instruments {
         let mut provider = SdkMeterProvider::builder().with_resource(resource).with_view(
             |instrument: &Instrument| {
@@ -305,8 +306,8 @@ impl Otel {
         self.inner.as_ref().map_or(Series(None), |inner| inner.metrics.series(attributes))
     }
 
-    /// Records how late a run started. This describes the prober, so it has no attributes of the
-    /// check.
+    /// Records how late a run started. The delay describes the prober and not the check, so the
+    /// metric has no attributes.
     pub fn record_lag(&self, seconds: f64) {
         if let Some(inner) = &self.inner {
             inner.metrics.lag.record(seconds, &[]);
@@ -331,7 +332,8 @@ mod tests {
     use opentelemetry_sdk::metrics::data::{AggregatedMetrics, MetricData, ResourceMetrics};
     use std::sync::{Mutex, PoisonError};
 
-    /// The newest export: for each series the metric, the value of its attribute, and the count.
+    /// A test exporter that keeps the latest export. Each entry is one series: the metric's name,
+    /// the value of the first attribute, and the count.
     #[derive(Debug, Clone, Default)]
     pub(crate) struct Exported(Arc<Mutex<Vec<(String, String, u64)>>>);
 

@@ -29,11 +29,11 @@ use crate::{Inner, Otel, SpanIds, traceparent};
 
 /// The `tracing` target of the spans that record Probity's own work.
 pub const WORK: &str = "probity::work";
-/// The header that names the span that a request belongs to.
+/// The name of the header that identifies a request's parent span.
 pub const TRACEPARENT: &str = "traceparent";
 
-/// Adds finished spans to the queue that [`Otel::export`] uses too. The owner of [`Otel`] flushes
-/// the queue.
+/// A span processor that adds finished spans to the export queue. [`Otel::export`] uses the same
+/// queue, and the owner of [`Otel`] flushes it.
 #[derive(Debug)]
 struct Queue(Arc<Inner>);
 
@@ -54,8 +54,9 @@ impl SpanProcessor for Queue {
 }
 
 impl Otel {
-    /// A subscriber that writes a log and exports the work of this process. The variables
-    /// `OTEL_TRACES_SAMPLER` and `OTEL_TRACES_SAMPLER_ARG` choose what is sampled.
+    /// Creates a `tracing` subscriber that writes the log and exports the spans of Probity's own
+    /// work. The variables `OTEL_TRACES_SAMPLER` and `OTEL_TRACES_SAMPLER_ARG` choose which spans
+    /// are sampled.
     pub fn subscriber<L>(&self, log: L, filter: EnvFilter) -> impl Subscriber + Send + Sync + use<L>
     where
         L: Layer<Registry> + Send + Sync,
@@ -152,8 +153,9 @@ mod tests {
         }
     }
 
-    /// A server has one subscriber, which decides once for each span whether it is enabled. With
-    /// two at a time, each span would be created and then filtered. So each test holds this lock.
+    /// Each test holds this lock, so that only one subscriber exists at a time, as in a server.
+    /// With one subscriber, `tracing` decides only once whether a span is enabled. With two
+    /// subscribers, `tracing` would create each span and then filter it.
     static ONLY_SUBSCRIBER: Mutex<()> = Mutex::new(());
 
     fn subscriber(otel: &Otel) -> impl Subscriber + Send + Sync + use<> {

@@ -8,8 +8,8 @@ use super::read::{At, Fields};
 
 /// The minimum for a rule's short window: twelve buckets of 100 ms. Narrower buckets are useless.
 const SHORT_MIN_US: u64 = 1_200_000;
-/// Limit for the number of time buckets that one rule keeps. A bucket is a twelfth of the short
-/// window, and the buckets must cover the long window.
+/// Limit for the number of time buckets that one burn-rate rule keeps. Each bucket spans a twelfth
+/// of the rule's short window. Together, the buckets must cover the rule's long window.
 const BUCKETS_MAX: u64 = 10_000;
 /// Limit for the rules of one policy. Each objective that uses the policy evaluates all of them.
 const RULES_MAX: usize = 100;

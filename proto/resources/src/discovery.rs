@@ -1,7 +1,8 @@
-//! Converts the results of a discovery to the targets of a probe: labels, keys and limits.
+//! Converts the results of a discovery to the targets of a probe. It builds each target's key,
+//! selects its labels, and enforces the limits.
 //!
-//! Labels that begin with `__` can be used in the target's key. They are then dropped, unless
-//! `spec.targets.labels` lists them.
+//! Labels that begin with `__` can be used in the target's key. After the key is built, these
+//! labels are dropped, unless `spec.targets.labels` lists them.
 
 use std::collections::BTreeMap;
 
@@ -16,10 +17,12 @@ pub use crate::inventory::{
 const VALUE_BYTES_MAX: usize = 1_024;
 /// Limit for the bytes of all targets of a probe, because they go into one entry of the Raft log.
 const SET_BYTES_MAX: usize = 2 * 1024 * 1024;
-/// How many of the targets that were left out get a note. The others are only counted.
+/// Limit for the notes that explain why a target was left out. Beyond this limit, targets that are
+/// left out are only counted.
 const NOTES_MAX: usize = 5;
 
-/// The targets of a probe that can be checked, and notes about the others.
+/// Collects a probe's usable targets. For targets that are left out, it keeps notes with the
+/// reason.
 #[derive(Default)]
 struct Selection {
     targets: BTreeMap<String, Target>,
@@ -38,8 +41,8 @@ impl Selection {
         }
     }
 
-    /// Adds a target, or leaves it out if it cannot be checked or its key is taken. Fails if the
-    /// checks of all targets are too large together.
+    /// Adds a target. The target is left out if it cannot be checked, or if another target has the
+    /// same key. Fails if the total size of all targets' checks exceeds the limit.
     fn add(&mut self, spec: &ProbeSpec, target: Target) -> Result<(), String> {
         match too_long(&target).map_or_else(|| crate::target_check(spec, &target), Err) {
             Ok(check) => self.checks.add(&check)?,

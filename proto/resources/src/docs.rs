@@ -26,7 +26,8 @@ const TABLES: [&[Row]; 4] = [
 /// The keys of a condition of a scenario.
 const CONDITION_KEYS: &[&str] = &["probe", "verdict", "slo", "budgetLeft", "budgetSpent", "alert"];
 
-/// Lists whose items are mappings, with all keys of an item. The JSON Schema accepts no others.
+/// The allowed keys of list items that are mappings, by the path of the list. The JSON Schema
+/// accepts no other keys.
 const ITEM_KEYS: &[(&str, &[&str])] = &[
     ("burnratepolicy.spec.rules", &["name", "severity", "burnRate", "long", "short"]),
     (
@@ -66,8 +67,8 @@ const ITEM_KEYS: &[(&str, &[&str])] = &[
     ),
 ];
 
-/// Mappings whose keys have no rows in [`TABLES`], each with its keys. The JSON Schema accepts no
-/// other keys.
+/// The allowed keys of mappings, by the path of the mapping. A mapping is listed here only if
+/// [`TABLES`] does not document its keys. The JSON Schema accepts no other keys.
 const OBJECT_KEYS: &[(&str, &[&str])] = &[
     ("burnratepolicy.spec.evidence", &["badRuns", "probers"]),
     ("burnratepolicy.spec.noData", &["severity", "missingPercent", "for"]),
@@ -93,7 +94,8 @@ const OBJECT_KEYS: &[(&str, &[&str])] = &[
     ("receiver.spec.webhook", &["url", "token", "hmac", "auth", "tls"]),
 ];
 
-/// The keys of the requirements for a section of a DNS answer.
+/// The keys that are allowed in `dns.expect.answer`, `dns.expect.authority` and
+/// `dns.expect.additional`.
 const SECTION_KEYS: &[&str] =
     &["matches", "notMatches", "ttl", "minCount", "maxCount", "equals", "contains"];
 
@@ -146,8 +148,8 @@ pub fn explain(path: &str) -> Option<FieldDoc> {
     explain_in(&fields().collect::<Vec<_>>(), path)
 }
 
-/// Finds the documentation of a path in `rows`, which can describe a configuration file, for
-/// example.
+/// Finds the documentation of a path in the given `rows`. For example, the rows can describe the
+/// fields of a configuration file.
 pub fn explain_in(rows: &[FieldRow], path: &str) -> Option<FieldDoc> {
     let lowercase_path = path.trim_end_matches('.').to_ascii_lowercase();
     let singular = lowercase_path.strip_suffix('s').unwrap_or(&lowercase_path).to_owned();
@@ -257,7 +259,8 @@ fn kind_schema(path: &str, kind: &str) -> Value {
 }
 
 /// Inserts a field's schema at its path, below the `properties` of its parents. An object with
-/// documented fields accepts no others. Items of a list may also have fields without a row.
+/// documented fields rejects all other fields. List items are an exception: they may also have
+/// undocumented fields.
 fn insert(map: &mut Map<String, Value>, parts: &[&str], entry: Value) {
     match parts {
         [] => {}

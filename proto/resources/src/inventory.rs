@@ -29,7 +29,8 @@ pub struct Inventory {
 }
 
 impl Inventory {
-    /// Adds a target. `shared` are the labels of its group, `own` are its other labels.
+    /// Adds a target. `shared` holds the labels of the target's group, and `own` holds the target's
+    /// other labels.
     pub fn add(
         &mut self,
         shared: &Found,
@@ -48,7 +49,7 @@ impl Inventory {
         Ok(())
     }
 
-    /// Sets a label of all targets from index `first` on.
+    /// Sets a label on the target at index `first` and on all later targets.
     pub fn label_from(&mut self, first: usize, name: &str, value: &str) -> Result<(), String> {
         for i in first..self.targets.len() {
             let (name, value) = (name.to_owned(), value.to_owned());

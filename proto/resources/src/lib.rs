@@ -50,7 +50,7 @@ use tree::Node;
 pub const API_VERSION: &str = "probity/v1";
 /// The API version of OpenSLO documents.
 pub const OPENSLO_VERSION: &str = "openslo/v1";
-/// Limit for the documents of one apply.
+/// Limit for the number of documents that are applied together.
 const DOCUMENTS_MAX: usize = 10_000;
 
 /// A file to parse.
@@ -117,7 +117,7 @@ pub fn parse(files: &[SourceFile], default_namespace: &str) -> Parsed {
     Parsed { resources: reader.resources, problems: reader.mistakes.into_problems() }
 }
 
-/// Reads the documents of one apply, which share their limits.
+/// Reads all documents that are applied together. These documents share one set of limits.
 #[derive(Default)]
 struct Reader<'f> {
     room: tree::Remaining,

@@ -1,7 +1,7 @@
 //! Reads the resource kind `Maintenance`.
 //!
-//! Times, time zones and cron patterns stay text here. The coordinators convert them, because this
-//! needs the time zones of the host, and this crate reads no files.
+//! This module keeps times, time zones and cron patterns as text, and the coordinators convert them
+//! later. The conversion needs the host's time zone files, and this crate reads no files.
 
 use probity_proto::units;
 use probity_proto::v1::*;
@@ -13,7 +13,7 @@ use super::read::{At, Fields};
 const NAMES_MAX: usize = 50;
 /// Limit for the bytes of a reason, because events and notifications quote the reason.
 const REASON_BYTES_MAX: usize = 500;
-/// The longest window. For a longer pause, delete the probe.
+/// Limit for the length of a maintenance window. To pause a probe for longer, delete the probe.
 const WINDOW_MAX_US: u64 = 31 * 24 * 3_600 * 1_000_000;
 const SECOND_US: u64 = 1_000_000;
 
@@ -86,7 +86,8 @@ fn duration(text: &str) -> Result<u64, String> {
     }
 }
 
-/// Reads the schedule: either cron, timeZone and duration, or a single window.
+/// Reads the schedule. It has either recurring windows (`cron`, `timeZone` and `duration`) or a
+/// single window.
 fn schedule(f: &mut Fields<'_>, mistakes: &mut Mistakes) -> MaintenanceSpec {
     let Some(mut s) = f.required("schedule", mistakes).and_then(|at| at.fields(mistakes)) else {
         return MaintenanceSpec::default();

@@ -10,10 +10,11 @@ use super::patterns::Patterns;
 use super::problem::Problem;
 use super::tree;
 
-/// Limit for the problems that are reported for one apply or file.
+/// Limit for the problems that are reported for one file, or for documents that are applied
+/// together.
 const PROBLEMS_MAX: usize = 100;
-/// Limit for the characters of a message or a hint. A message quotes the value, which can have
-/// megabytes.
+/// Limit for the characters of a message or a hint. A message quotes the invalid value, which can
+/// be megabytes long.
 const MESSAGE_CHARS_MAX: usize = 1_000;
 
 /// Collects mistakes, document by document.
@@ -21,7 +22,7 @@ const MESSAGE_CHARS_MAX: usize = 1_000;
 pub(super) struct Mistakes {
     /// The regular expressions that were compiled so far.
     pub(super) patterns: Patterns,
-    /// The size of the checks that result from the probes read so far.
+    /// The total size of the checks of all probes that were read so far.
     pub(super) checks: ChecksSize,
     /// The file of the current document.
     file: String,
@@ -42,12 +43,13 @@ impl Mistakes {
         self.in_document == 0
     }
 
-    /// Whether further mistakes are only counted, so that the caller need not create a message.
+    /// Whether the limit of reported problems is reached. Further mistakes are then only counted,
+    /// so the caller need not create a message.
     pub(super) fn is_full(&self) -> bool {
         self.found.len() >= PROBLEMS_MAX
     }
 
-    /// Counts a mistake without a message.
+    /// Counts a mistake, but does not store its message.
     pub(super) fn count(&mut self) {
         self.in_document += 1;
         self.not_shown += 1;
@@ -79,7 +81,8 @@ impl Mistakes {
         self.add("", (broken.line, broken.column), format!("invalid YAML: {}", broken.message), "");
     }
 
-    /// Returns all problems. If some were only counted, the last one says how many.
+    /// Returns the collected problems. If there were too many to keep, an extra problem at the end
+    /// says how many are not shown.
     pub(super) fn into_problems(mut self) -> Vec<Problem> {
         if self.not_shown > 0
             && let Some(last) = self.found.last()

@@ -11,8 +11,8 @@ use regex::bytes::RegexBuilder;
 
 /// Limit for the bytes of one expression, as written.
 const PATTERN_BYTES_MAX: usize = 4_096;
-/// Limits for the memory of one compiled expression. The smaller limits are tried first, to learn
-/// the size of the expression. `\w` takes about 60 KiB.
+/// Limits for the memory of one compiled expression. They are tried from small to large, and the
+/// first limit that fits counts as the size of the expression. `\w` takes about 60 KiB.
 const SIZES: [usize; 3] = [8 << 10, 128 << 10, 1 << 20];
 /// Limit for the memory of all expressions that are read together. Compiling them takes up to 5 s.
 const ALL_BYTES_MAX: usize = 256 << 20;
@@ -24,14 +24,14 @@ const FOLDED_CLASS_BYTES: usize = 256 << 10;
 /// The expressions that were read so far.
 #[derive(Debug, Default)]
 pub(super) struct Patterns {
-    /// The group names of each expression.
+    /// The names of the capture groups, by regular expression.
     known: BTreeMap<String, Vec<String>>,
     bytes: usize,
 }
 
 /// An expression that compiles.
 pub(super) struct Compiled {
-    /// Its memory, rounded up to one of [`SIZES`].
+    /// The memory size of the compiled expression, rounded up to one of [`SIZES`].
     size: usize,
     group_names: Vec<String>,
 }
@@ -58,7 +58,7 @@ impl Patterns {
         Ok(())
     }
 
-    /// The group names of an expression that was checked.
+    /// The names of the capture groups of a regular expression that has passed `check`.
     pub(super) fn group_names(&self, pattern: &str) -> &[String] {
         self.known.get(pattern).map_or(&[], Vec::as_slice)
     }
@@ -92,7 +92,8 @@ pub(super) fn compile(pattern: &str, written: &str) -> Result<Compiled, String> 
     Err(reason(written, &too_large))
 }
 
-/// The estimated size of an expression's classes, which is added to its compiled size.
+/// The estimated size of an expression's character classes, such as `\pL`. The caller adds it to
+/// the expression's compiled size.
 fn class_bytes(pattern: &str) -> usize {
     let flags = |group: &str| group.chars().take_while(char::is_ascii_alphabetic).any(|c| c == 'i');
     let folded = pattern.split("(?").skip(1).any(flags);

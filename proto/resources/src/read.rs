@@ -10,8 +10,8 @@ use smallvec::SmallVec;
 use super::mistakes::Mistakes;
 use super::tree::{Node, Value};
 
-/// Limit for the entries of a mapping whose keys the user chooses: labels, headers, parameters.
-/// Each check has a copy of them, and copying takes time on the thread that also runs Raft.
+/// Limit for the entries of a mapping with user-chosen keys, such as labels, headers or parameters.
+/// The entries are copied into each check, which takes time on the thread that also runs Raft.
 const ENTRIES_MAX: usize = LABELS_MAX;
 
 /// Parses the name of a resource, a namespace or a secret.
@@ -30,7 +30,7 @@ pub(super) struct Fields<'t> {
     ignored: &'static [&'static str],
 }
 
-/// A value with its path.
+/// A YAML value and its path in the document, such as `spec.http.url`.
 #[derive(Clone)]
 pub(super) struct At<'t> {
     pub(super) path: String,
@@ -62,7 +62,8 @@ impl<'t> At<'t> {
         matches!(&*self.node.value, Value::Mapping(_))
     }
 
-    /// The text, if the value is a scalar. For fields that also accept lists or mappings.
+    /// The text of a scalar, or `None` for a list or mapping. It reports no mistake, so use it for
+    /// fields that also accept lists or mappings.
     pub(super) fn scalar(&self) -> Option<&'t str> {
         match &*self.node.value {
             Value::Scalar(text, _) => Some(text),
@@ -260,7 +261,8 @@ impl<'t> Fields<'t> {
         self.get(key)?.flag(mistakes)
     }
 
-    /// Reads one word of a fixed set.
+    /// Reads a field that must be one of the words in `words`. Returns the value that is paired
+    /// with that word.
     pub(super) fn choice<T: Copy>(
         &mut self,
         key: &'static str,
@@ -295,12 +297,14 @@ impl<'t> Fields<'t> {
             .collect()
     }
 
-    /// Accepts keys that `get -o yaml` adds to a resource. People do not write them.
+    /// Ignores the given keys instead of reporting them as unknown. Used for keys that `get -o
+    /// yaml` adds to a resource and that people do not write.
     pub(super) fn ignore(&mut self, keys: &'static [&'static str]) {
         self.ignored = keys;
     }
 
-    /// Reports the keys that were not read.
+    /// Ends the reading of this mapping. Reports each key that was neither read nor ignored as
+    /// unknown.
     pub(super) fn finish(self, mistakes: &mut Mistakes) {
         for (key, place, _) in self.entries {
             if self.known.iter().any(|k| k == key) || self.ignored.iter().any(|k| k == key) {
@@ -361,7 +365,7 @@ fn edits(a: &str, b: &str) -> usize {
 }
 
 impl<'t> Fields<'t> {
-    /// Like [`Fields::children`], but reports a value that is not a mapping.
+    /// Like [`Fields::children`], but reports a mistake if the value under `key` is not a mapping.
     pub(super) fn checked_children(
         &self,
         key: &str,

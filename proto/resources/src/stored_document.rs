@@ -7,8 +7,8 @@ use serde::ser::{Serialize, SerializeMap, Serializer};
 
 use crate::tree::{Node, Value};
 
-/// Keys of a resource, and of its `metadata`, that only the server sets. A resource that
-/// `get -o yaml` printed can be applied again, so these keys are accepted and ignored.
+/// The top-level keys and the `metadata` keys that only the server sets. They are accepted and
+/// ignored, so that the output of `get -o yaml` can be applied again.
 pub(super) const SERVER_KEYS: &[&str] = &["status", "asOf"];
 pub(super) const SERVER_METADATA: &[&str] = &["generation", "createdAt", "updatedAt", "createdBy"];
 

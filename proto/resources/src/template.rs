@@ -1,11 +1,11 @@
 //! Templates for the texts of notifications, in the syntax of Jinja, such as `PAGE: {{ summary }}`.
 //!
-//! People write them in a `Receiver`. `check` finds their mistakes when the resource is applied,
-//! and [`render`] fills in the values when an alert is sent.
+//! People write templates in a `Receiver`. `check` finds the mistakes in a template when the
+//! resource is applied, and [`render`] fills in the values when an alert is sent.
 //!
-//! A template must not be able to hang or crash the leader. So it can print values, choose with
-//! `if`, and loop over a value, but not build new texts from others: a few lines that double a text
-//! would fill the memory. Each rendering has a limit for its steps and for its output.
+//! A template must not be able to hang or crash the leader. It can print values, choose with `if`,
+//! and loop over a value. It cannot combine strings into new ones, because doubling a string
+//! repeatedly would fill the memory. Each rendering has a limit for its steps and for its output.
 
 use std::io::{self, Write};
 
@@ -18,8 +18,9 @@ use super::read::suggest;
 
 /// Limit for the length of a template.
 const TEMPLATE_BYTES_MAX: usize = 8_192;
-/// Limits for the tokens in one tag, and for the number of `if`, `elif` and `for` tags. The library
-/// recurses for each of them, so a long chain such as `a.b.c...` would overflow the stack.
+/// Limits for the tokens in one tag, and for the number of `if`, `elif` and `for` tags. The
+/// template library recurses for each token and each such tag. Without limits, a long chain such as
+/// `a.b.c...` would overflow the stack.
 const TAG_TOKENS_MAX: usize = 48;
 const BRANCHES_MAX: usize = 32;
 /// Limit for the steps of one rendering. A loop over the labels takes about ten steps per label.
@@ -53,7 +54,7 @@ const FILTERS: [&str; 6] = ["upper", "lower", "trim", "default", "truncate", "it
 pub(crate) struct TemplateProblem {
     /// The line in the template, from 1.
     pub(crate) line: usize,
-    /// The character in the line, from 1.
+    /// The column in the line, counted in characters from 1.
     pub(crate) column: usize,
     pub(crate) message: String,
     pub(crate) hint: String,
@@ -251,7 +252,7 @@ impl<'t> Checker<'t> {
     }
 }
 
-/// Whether the expression is a variable or one of its fields, such as `labels`.
+/// Whether the expression is a variable, such as `labels`, or a field of a variable.
 fn is_path(expression: &ast::Expr<'_>) -> bool {
     match expression {
         ast::Expr::Var(_) => true,
@@ -267,7 +268,8 @@ fn name<'t>(expression: &ast::Expr<'t>) -> Option<&'t str> {
     }
 }
 
-/// Whether the result of an operator is true, false, or one of its operands.
+/// Whether an operator is a comparison, `in`, `and` or `or`. These return true, false or one of
+/// their operands, so they cannot build a new value.
 fn is_condition(operator: ast::BinOpKind) -> bool {
     use ast::BinOpKind as Op;
     match operator {
@@ -284,8 +286,8 @@ fn reason(error: &Error) -> String {
     error.detail().map_or_else(|| error.kind().to_string(), str::to_owned)
 }
 
-/// Converts the input of a text filter to a string. A list is rejected: as a string it is longer
-/// than its items, so a chain of filters could make a text grow exponentially.
+/// Converts the input of a text filter to a string, and rejects lists. Printing a list adds
+/// characters to its items, so a chain of filters could make a text grow exponentially.
 fn text(value: &Value) -> Result<String, Error> {
     if value.as_object().is_some() {
         return Err(Error::new(ErrorKind::InvalidOperation, "this filter needs a string"));

@@ -15,9 +15,10 @@ use granit_parser::{Event, Parser, ScalarStyle, ScanError, Span};
 use serde::{Serialize, Serializer};
 use smallvec::SmallVec;
 
-/// Limit for the values of one file, including those that aliases repeat.
+/// Limit for the number of YAML values in one file. Values that an alias repeats count again.
 const FILE_VALUES_MAX: usize = 200_000;
-/// Limit for the values of all files that are read together: about 100 MB of memory.
+/// Limit for the number of YAML values in all files that are read together. This many values take
+/// about 100 MB of memory.
 const VALUES_MAX: usize = 1_000_000;
 /// Limit for the bytes that aliases repeat in all files that are read together.
 const REPEATED_BYTES_MAX: usize = 4 << 20;
@@ -53,8 +54,8 @@ pub(super) struct Broken {
     pub(super) message: String,
 }
 
-/// How many more values and repeated bytes are allowed in texts that are read together, such as the
-/// files of one apply.
+/// The remaining budget of YAML values, and of bytes that aliases repeat. Texts that are read
+/// together, such as the files of one apply, share one budget.
 #[derive(Debug)]
 pub(super) struct Remaining {
     values: usize,
@@ -77,7 +78,7 @@ struct Size {
 }
 
 impl Size {
-    /// Adds a child.
+    /// Adds the size of a child node to this size.
     fn add(&mut self, child: Size) {
         self.values += child.values;
         self.bytes += child.bytes;
@@ -195,7 +196,8 @@ impl<'i, I: Iterator<Item = Result<(Event<'i>, Span), ScanError>>> Builder<'_, I
         Ok(())
     }
 
-    /// The node that an alias refers to, at the position of the alias.
+    /// Returns the node that an alias refers to. The returned node has the line and column of the
+    /// alias.
     fn alias(
         &mut self,
         id: usize,

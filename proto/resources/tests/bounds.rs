@@ -1,5 +1,5 @@
-//! Short texts that expand to very long ones. Each is rejected with the limit, the position and a
-//! hint.
+//! Short YAML texts that expand to very long ones. Each is rejected with an error that gives the
+//! limit, the position and a hint.
 
 use std::fmt::Write;
 
@@ -19,7 +19,7 @@ fn probe(spec: &str) -> String {
     format!("apiVersion: probity/v1\nkind: Probe\nmetadata: {{name: a}}\nspec: {spec}\n")
 }
 
-/// An alias repeats a text of 1 MB 150,000 times. Written out, that is 150 GB.
+/// Returns YAML in which aliases repeat a 1 MB text 150,000 times. Written out, that is 150 GB.
 fn repeated_text() -> String {
     format!("a: &a \"{}\"\nb: [{}*a]\n", "x".repeat(1 << 20), "*a,".repeat(150_000))
 }

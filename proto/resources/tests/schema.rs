@@ -5,13 +5,14 @@ use std::collections::BTreeSet;
 use probity_resources::{SourceFile, json_schema, parse};
 use serde_json::{Value, json};
 
-/// A key that no object has. It resembles no other, so the parser lists all keys that it knows.
+/// A key that no object accepts. It does not resemble a real key, so the parser's hint lists all
+/// valid keys instead of suggesting one.
 const UNKNOWN: &str = "qqqqqqqqqqqq";
-/// Stands for an item of a list in a path.
+/// The path element that stands for any item of a list.
 const ITEM: &str = "[]";
-/// Lists whose items have different keys in each variant.
+/// The paths of list items that have several variants, each with different keys.
 const WITH_VARIANTS: [&str; 1] = ["spec.expect.[]"];
-/// Keys that the parser knows only to say that they are not supported, or belong elsewhere.
+/// Keys that the parser recognises only to report that they are unsupported or in the wrong place.
 const UNSUPPORTED: [&str; 2] = ["indicatorRef", "maxDuration"];
 
 /// The keys that the parser knows at a path. `None` if it accepts any key there.
@@ -32,7 +33,9 @@ fn parser_keys(kind: &Value, path: &[&str]) -> Option<BTreeSet<String>> {
     Some(keys.split(", ").map(str::to_owned).collect())
 }
 
-/// Compares all objects below a path that accept no unknown keys. Returns their number.
+/// Compares the schema's keys with the parser's keys, for the object at `path` and the objects
+/// below it. Each object must reject unknown keys. Adds the differences to `wrong`, and returns the
+/// number of objects compared.
 fn compare(kind: &Value, schema: &Value, path: &mut Vec<String>, wrong: &mut Vec<String>) -> usize {
     let Some(properties) = schema["properties"].as_object() else { return 0 };
     let keys: Vec<&str> = path.iter().map(String::as_str).collect();

@@ -1,9 +1,9 @@
 //! Access control: roles, grants, and one table with the rule of each gRPC method.
 //!
 //! Architecture invariant: a method without a row in [`RULES`] is refused for all callers. A test
-//! compares the table with the schema, and fails if a row is missing. The table covers only checks
-//! that need no more than the method's name. If a message names namespaces (scope
-//! [`Scope::Namespace`]), the handler also calls [`Caller::may`] for each of them.
+//! compares the table with the schema, and fails if a row is missing. The table is looked up by the
+//! method's name, without reading the message. So if a message names namespaces (scope
+//! [`Scope::Namespace`]), the handler also calls [`Caller::may`] for each namespace.
 
 use std::fmt;
 
@@ -24,7 +24,9 @@ pub enum Role {
     Chaos,
     /// Only adds annotations. For CI.
     Annotator,
-    /// Everything. Without a namespace, this includes the members and certificates of the cluster.
+    /// Can do everything that is open to people, but cannot act as a coordinator or a prober. If
+    /// the role is not limited to a namespace, it can also manage the members and certificates of
+    /// the cluster.
     Admin,
 }
 
@@ -184,7 +186,8 @@ impl Caller {
         )
     }
 
-    /// Whether the caller can call the method at all. The error is for people.
+    /// Checks that the caller has a role that `rule` requires. Does not check the namespaces that
+    /// the message names. The error is for people.
     pub fn admitted(&self, rule: &Rule) -> Result<(), String> {
         let held = match rule.scope {
             Scope::Open => return Ok(()),

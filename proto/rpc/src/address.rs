@@ -39,9 +39,11 @@ enum Near {
     Metadata,
 }
 
-/// The cloud metadata services whose addresses are outside 169.254.0.0/16. That network needs no
-/// entries, because all of it is link-local. It contains the services of AWS (EC2, ECS, EKS),
-/// Google Cloud, Azure, OpenStack, DigitalOcean, Hetzner, Oracle, Scaleway and Tencent.
+/// The IPv4 addresses of cloud metadata services outside 169.254.0.0/16.
+///
+/// 169.254.0.0/16 needs no entries, because the whole network is link-local. That network contains
+/// the metadata services of AWS (EC2, ECS, EKS), Google Cloud, Azure, OpenStack, DigitalOcean,
+/// Hetzner, Oracle, Scaleway and Tencent.
 const METADATA_V4: [Ipv4Addr; 3] = [
     // Alibaba Cloud.
     Ipv4Addr::new(100, 100, 100, 200),
@@ -51,8 +53,8 @@ const METADATA_V4: [Ipv4Addr; 3] = [
     Ipv4Addr::new(192, 0, 0, 192),
 ];
 
-/// Metadata services with IPv6, each with the length of its prefix. They are unique local
-/// addresses, which otherwise belong to private networks.
+/// The IPv6 addresses of cloud metadata services, each with its prefix length. They are in the
+/// unique local range, which otherwise counts as a private network.
 const METADATA_V6: [(Ipv6Addr, u32); 6] = [
     // AWS: metadata, resolver, time, credentials of EKS.
     (Ipv6Addr::new(0xfd00, 0xec2, 0, 0, 0, 0, 0, 0), 32),
@@ -69,7 +71,8 @@ const METADATA_V6: [(Ipv6Addr, u32); 6] = [
 ];
 
 impl AddressPolicy {
-    /// The policy of a server whose configuration says `allowLoopback` and `allowLinkLocal`.
+    /// Returns the policy for the given values of the settings `allowLoopback` and
+    /// `allowLinkLocal`.
     pub fn of(allow_loopback: bool, allow_link_local: bool) -> AddressPolicy {
         match (allow_loopback, allow_link_local) {
             (true, true) => AddressPolicy::Anywhere,
@@ -157,7 +160,7 @@ fn near_v6(v6: Ipv6Addr) -> Option<Near> {
     }
 }
 
-/// The IPv4 addresses that an IPv6 address can contain.
+/// Extracts the IPv4 addresses that may be embedded in `v6`, for example by NAT64 or 6to4.
 fn embedded(v6: Ipv6Addr) -> Vec<Ipv4Addr> {
     let (s, o) = (v6.segments(), v6.octets());
     let v4 = |at: [usize; 4]| Ipv4Addr::from(at.map(|i| o[i]));
@@ -187,8 +190,8 @@ fn embedded(v6: Ipv6Addr) -> Vec<Ipv4Addr> {
 /// How long the host's addresses are cached. Interfaces can change, but reading them takes a few
 /// microseconds per interface.
 const HOST_ADDRESSES_TTL: Duration = Duration::from_secs(5);
-/// kube-proxy assigns the addresses of all services to this interface of each node. Connections to
-/// them reach pods, not this host.
+/// The interface to which kube-proxy assigns the addresses of all Kubernetes services, on each
+/// node. Connections to these addresses reach pods, not this host.
 const SERVICES_INTERFACE: &str = "kube-ipvs0";
 
 /// The addresses of this host's interfaces, and when they were read.

@@ -1,6 +1,6 @@
-//! Collects the answers of several coordinators to one call that found no leader, and picks the one
-//! to report. An answer such as "no quorum" tells the user more than a "connection refused" from
-//! the last address that was tried.
+//! Picks the error to report when a call finds no leader. The call tries several coordinators, and
+//! this module collects their answers. An answer such as "no quorum" tells the user more than a
+//! "connection refused" from the last address that was tried.
 
 use std::collections::BTreeMap;
 

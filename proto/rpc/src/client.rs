@@ -35,7 +35,7 @@ pub enum AddressError {
     Tls(#[from] TlsError),
 }
 
-/// Base64 whose text sorts like the encoded bytes.
+/// A base64 variant in which encoded texts sort in the same order as the original bytes.
 const SORTABLE_BASE64: GeneralPurpose = GeneralPurpose::new(
     &match Alphabet::new("-0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZ_abcdefghijklmnopqrstuvwxyz") {
         Ok(alphabet) => alphabet,
@@ -75,7 +75,7 @@ fn host_and_port(address: &str) -> &str {
     address.strip_prefix("http://").or_else(|| address.strip_prefix("https://")).unwrap_or(address)
 }
 
-/// Like [`channel`], with another way to trust the coordinator.
+/// Like [`channel`], but `trust` says how to verify the coordinator's identity.
 pub(crate) fn channel_with(address: &str, trust: Trust) -> Result<Channel, AddressError> {
     let address = host_and_port(address);
     // The scheme only completes the URI. The connector adds TLS.
@@ -99,8 +99,10 @@ pub(crate) fn channel_with(address: &str, trust: Trust) -> Result<Channel, Addre
 /// A leader can be missing for a moment, as in an election. So the client retries a call with the
 /// same request id, until `patience` has passed and each coordinator was asked. If a coordinator
 /// fails while it works on a call, the `patience` timer restarts once, because a large change can
-/// take longer. The client skips a coordinator that belongs to no cluster, because it lost its data
-/// or waits to join.
+/// take longer than `patience`.
+///
+/// The client skips coordinators that belong to no cluster. Such a coordinator has lost its data or
+/// waits to join.
 #[derive(Debug, Clone)]
 pub struct Operator {
     addresses: Vec<String>,
@@ -109,7 +111,7 @@ pub struct Operator {
     token: Option<AsciiMetadataValue>,
     /// The header `traceparent` (W3C Trace Context) that is sent with each call.
     traceparent: Option<AsciiMetadataValue>,
-    /// Whether a method was called that changes something.
+    /// Whether this client has called a method that changes something.
     has_changed: bool,
     patience: Duration,
     /// The address that answered last, with its channel.
@@ -192,7 +194,7 @@ impl Operator {
         self.call_via(async |via| call(operator(via)).await).await
     }
 
-    /// Like [`Operator::call`], for the client of any service.
+    /// Like [`Operator::call`], but `call` receives the channel, so it can use any gRPC service.
     pub async fn call_via<T, F>(&mut self, call: F) -> Result<T, Status>
     where
         F: AsyncFn(OperatorChannel) -> Result<tonic::Response<T>, Status>,
@@ -201,7 +203,8 @@ impl Operator {
         self.retry(Attempts::for_change(), call).await
     }
 
-    /// Calls a method that only reads. Its outcome is therefore never unknown.
+    /// Calls a method that only reads. A read changes nothing, so it never fails with an "outcome
+    /// is unknown" error.
     pub async fn read<T, F>(&mut self, call: F) -> Result<T, Status>
     where
         F: AsyncFn(OperatorClient<OperatorChannel>) -> Result<tonic::Response<T>, Status>,

@@ -1,9 +1,9 @@
-//! The codec of all gRPC services: prost, with limits for the number of rows and parts in a
-//! prober's message.
+//! The codec of all gRPC services. It uses prost, and limits the number of rows and parts
+//! (length-delimited fields) in a prober's message.
 //!
-//! An empty row of a report has 2 bytes on the wire and a few hundred bytes in memory. So the size
-//! limit alone would let a message of 16 MiB take gigabytes. The decoder counts the parts of such a
-//! message first, and refuses it before it allocates anything.
+//! An empty row of a report has 2 bytes on the wire and a few hundred bytes in memory. With only a
+//! size limit, a message of 16 MiB could take gigabytes. So the decoder first counts the rows and
+//! parts. If there are too many, it refuses the message before it allocates anything.
 
 use std::any::TypeId;
 use std::marker::PhantomData;
@@ -22,7 +22,8 @@ pub const ROWS_MAX: usize = 1_024;
 /// texts. For comparison, 256 rows of checks that run 10 times per second have about 50,000 parts.
 pub const PARTS_MAX: usize = 200_000;
 
-/// Each call has two buffers. They begin small, as most messages are, and grow if necessary.
+/// The settings for the two buffers of each gRPC call. The buffers start small, because most
+/// messages are small, and grow if necessary.
 fn buffer_settings() -> BufferSettings {
     const FIRST_BYTES: usize = 1 << 10;
     const SEND_AT_BYTES: usize = 32 << 10;
@@ -58,7 +59,7 @@ where
     }
 }
 
-/// Decodes a message after it has counted its parts.
+/// A decoder that checks the limits for rows and parts before it decodes a prober's message.
 #[derive(Debug)]
 pub struct LimitedDecoder<D>(D);
 
@@ -83,8 +84,7 @@ where
     }
 }
 
-/// The message types from a prober that contain repeated fields, and whose fields are therefore
-/// counted.
+/// The types of prober messages that contain repeated fields. The decoder counts their fields.
 #[derive(Clone, Copy)]
 enum Part {
     Message,
@@ -95,8 +95,8 @@ enum Part {
 }
 
 impl Part {
-    /// The type of the nested message in field `tag`, if its fields are counted too. The tags are
-    /// the field numbers of the schema.
+    /// The type of the message that is nested in field number `tag` of the schema. `None` if the
+    /// decoder does not count the fields inside that field.
     fn inner(self, tag: u32) -> Option<Part> {
         match (self, tag) {
             (Part::Message, 1) => Some(Part::Hello),

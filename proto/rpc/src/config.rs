@@ -22,7 +22,7 @@ use serde::{Deserialize, Deserializer};
 pub trait ConfigValue: DeserializeOwned {
     /// The type's name in the documentation.
     const TYPE: &'static str;
-    /// The text that the documentation shows as the default of a key that has none.
+    /// The text that the documentation shows in place of a default, if a key does not have one.
     const WITHOUT_DEFAULT: &'static str = REQUIRED;
 
     /// The keys of an object, with paths relative to it.
@@ -236,7 +236,7 @@ text_types! {
             false => Ok(text.trim_end_matches('/').to_owned()),
         }
     };
-    /// The URL of a trace, with `{traceId}` in the place of its id.
+    /// A URL template for traces. `{traceId}` stands for the id of the trace.
     TraceUrl(String): "url", |text| {
         check_web_url(&text.replace(TRACE_ID_MARK, "0"))?;
         match text.contains(TRACE_ID_MARK) {

@@ -118,7 +118,7 @@ pub enum EnrolError {
         #[source]
         source: std::io::Error,
     },
-    /// The key or the certificate request failed.
+    /// The key or the certificate request could not be created.
     #[error(transparent)]
     Pki(#[from] PkiError),
     /// The current TLS files cannot be used.
@@ -133,7 +133,7 @@ pub enum EnrolError {
     /// No coordinator answered.
     #[error("no coordinator answers: {0}")]
     Unreachable(String),
-    /// The certificate is for another name.
+    /// The renewed certificate has a different name than the current certificate.
     #[error("the coordinator sent a certificate for another name: {0}")]
     Other(String),
 }
@@ -232,8 +232,8 @@ fn replace_file(files: &TlsFiles, name: &str) -> Result<(), EnrolError> {
 }
 
 /// Completes a renewal that a crash interrupted. The crash may have left the new key with the old
-/// certificate, or both new files beside the old ones. The process that renews the files must call
-/// this before it uses them. Returns whether a renewal was completed.
+/// certificate, or both new files beside the old ones. The process that renews the TLS files must
+/// call this function before using the files. Returns whether a renewal was completed.
 pub fn complete_renewal(files: &TlsFiles) -> Result<bool, EnrolError> {
     if !files.path("tls.crt.new").exists() {
         return Ok(false);
@@ -251,7 +251,8 @@ pub fn complete_renewal(files: &TlsFiles) -> Result<bool, EnrolError> {
     Ok(true)
 }
 
-/// Writes a file atomically. The file has the permissions `mode` from its creation.
+/// Writes a file atomically. The file is created with the permissions `mode`, so it never has wider
+/// ones.
 pub fn write(path: &Path, text: &str, mode: u32) -> Result<(), EnrolError> {
     let failed =
         |source: std::io::Error| EnrolError::Write { path: path.display().to_string(), source };

@@ -2,11 +2,12 @@
 //! certificate for each coordinator, and the certificates that coordinators issue.
 //!
 //! A private key is created on the host that uses it, and never leaves the host: only signing
-//! requests are sent. A request does not decide the name, roles and hosts in its certificate. They
-//! come from the token, or from the certificate that is renewed.
+//! requests are sent. A request does not decide the name, roles and hosts in its certificate. These
+//! come from the join token, or from the old certificate in a renewal.
 //!
-//! The root key is never on a server, so only a coordinator's issuing key can be stolen there.
-//! Revoking that one issuing certificate then invalidates every certificate that the key signed.
+//! The root key is never on a server. An attacker on a coordinator can steal that coordinator's
+//! issuing key, but not the root key. Revoking that one issuing certificate then invalidates every
+//! certificate that the stolen key signed.
 
 #[cfg(test)]
 mod tests;
@@ -89,19 +90,19 @@ pub struct Subject {
     pub hosts: Vec<String>,
     /// The lifetime.
     pub lifetime: Duration,
-    /// When the name was last revoked, in seconds since the epoch. The validity begins after this
-    /// time.
+    /// When certificates with this name were last revoked, in seconds since the epoch. The new
+    /// certificate becomes valid after this time.
     pub after_s: i64,
-    /// The latest allowed start of the validity, in seconds since the epoch. Revoking a name
-    /// affects the certificates whose validity began earlier, so any revocation after this time
-    /// covers this certificate.
+    /// The certificate becomes valid no later than this time, in seconds since the epoch. Revoking
+    /// a name affects only certificates that became valid before the revocation. So any revocation
+    /// after this time also revokes this certificate.
     pub valid_from_s: i64,
 }
 
 /// A new certificate.
 #[derive(Debug, Clone)]
 pub struct Issued {
-    /// The certificate, and its issuing certificate unless that is a root.
+    /// The certificate, followed by the issuer's certificate unless the issuer is a root.
     pub chain_pem: String,
     /// The serial number, hexadecimal.
     pub serial: String,
@@ -238,9 +239,15 @@ impl Authority {
     }
 
     /// Issues the intermediate CA certificate of a coordinator. The coordinator can then issue
-    /// certificates for people and Probity's components, but not for further authorities. If
-    /// `permitted` is not empty, it limits server certificates to its names and addresses,
-    /// [`PROBER_HOST`], and the subdomains of those names.
+    /// certificates for people and Probity's components, but not for further authorities.
+    ///
+    /// If `permitted` is not empty, the coordinator can issue server certificates only for:
+    ///
+    /// - the names and addresses in `permitted`
+    /// - [`PROBER_HOST`]
+    /// - the subdomains of all these names
+    ///
+    /// IP addresses are limited only if `permitted` contains at least one IP address.
     pub fn intermediate(
         &self,
         request: Checked,

@@ -28,12 +28,13 @@ use forms::{PART_BYTES, fold, grams};
 
 /// The text that replaces a secret.
 pub const HIDDEN: &str = "[secret]";
-/// A secret of at most this length can be part of ordinary words. It is hidden only as the last
-/// word of a quoted text, or as the whole text.
+/// The length up to which a secret counts as short. A short secret can occur inside ordinary words.
+/// So it is hidden only if it is the whole text, is the last word before a closing quote, or
+/// directly precedes a truncation marker.
 const SHORT_BYTES_MAX: usize = 3;
 /// Limits for the secrets that are hidden in the log: the number of secrets, and the total number
-/// of their part hashes, which take up to 16 MiB. The least recently used secrets are removed
-/// first.
+/// of hashes of their fragments. The hashes take up to 16 MiB. At either limit, the least recently
+/// used secrets are removed first.
 const KNOWN_MAX: usize = 1_024;
 const KNOWN_PARTS_MAX: usize = 4 << 20;
 /// The markers at the end of a truncated text.
@@ -41,11 +42,13 @@ const CUTS: [&[u8]; 2] = [b"...", "\u{2026}".as_bytes()];
 
 /// A secret, prepared for the search.
 struct Secret {
-    /// The sorted hashes of all parts of length [`PART_BYTES`]. `classes` is a bit set of their
-    /// upper 12 bits, which rules out most texts quickly.
+    /// The sorted hashes of all fragments of the secret that are [`PART_BYTES`] long. `classes` is
+    /// a quick filter for lookups: it has one bit for each value of a hash's upper 12 bits, and
+    /// rules out most texts.
     parts: Vec<u32>,
     classes: [u64; 64],
-    /// Encodings that are shorter than [`PART_BYTES`].
+    /// The encodings of the secret that are shorter than [`PART_BYTES`]. They are searched for as a
+    /// whole.
     whole: Vec<Vec<u8>>,
     /// The beginnings of all encodings, to find a secret that was cut after a few characters.
     beginnings: Vec<Vec<u8>>,
@@ -81,8 +84,9 @@ impl Secret {
             && self.parts.binary_search(&hash).is_ok()
     }
 
-    /// Adds the ranges where this secret occurs to `found`. `text` is normalised by `fold`, `grams`
-    /// are the positions and hashes of its parts, and `cuts` the positions where it was truncated.
+    /// Finds this secret in `text`, and adds the range of each match to `found`. `text` must be
+    /// normalised by `fold`. `grams` has the position and hash of each fragment of `text`. `cuts`
+    /// has the positions where `text` was truncated.
     fn mark(
         &self,
         text: &[u8],
@@ -109,7 +113,7 @@ impl Secret {
     }
 }
 
-/// Whether the range `place` is the last word of a quoted text, or the whole text.
+/// Whether the range `place` covers all of `text`, or is the last word before a closing quote.
 fn ends_a_quotation(text: &[u8], place: &Range<usize>) -> bool {
     let before = place.start.checked_sub(1).map(|i| text[i]);
     let begins = before.is_none_or(|b| !b.is_ascii_alphanumeric());
@@ -123,8 +127,9 @@ fn cuts(text: &[u8]) -> impl Iterator<Item = usize> {
     })
 }
 
-/// The ranges where secrets occur in a text that `fold` has normalised. A part of length
-/// [`PART_BYTES`] is only looked up if `is_new` returns true for it.
+/// Returns the ranges of `text` that contain secrets. The caller must normalise `text` with `fold`
+/// first. The search compares fragments of [`PART_BYTES`] bytes, and skips each fragment for which
+/// `is_new` returns false.
 fn places(
     text: &[u8],
     secrets: &[Arc<Secret>],

@@ -75,8 +75,8 @@ struct Allowed {
     hosts: Option<Vec<String>>,
 }
 
-/// Reads a key without a value as an empty list, which allows nothing. Otherwise commenting out all
-/// entries of a list would remove the limit.
+/// Deserialises a list. A key that is present but has no value becomes an empty list, which allows
+/// nothing. Otherwise commenting out all entries of a list would remove the limit.
 fn present<'de, D: serde::Deserializer<'de>>(
     deserializer: D,
 ) -> Result<Option<Vec<String>>, D::Error> {
@@ -97,7 +97,8 @@ impl Allowed {
     }
 }
 
-/// Whether `pattern` covers a host: either the host itself, or with `*.` its subdomains.
+/// Whether `pattern` matches `host`. A plain pattern matches only that host. A pattern such as
+/// `*.example.com` matches the subdomains of `example.com`.
 fn matches(pattern: &str, host: &str) -> bool {
     let plain =
         |text: &str| text.trim_end_matches('.').trim_matches(['[', ']']).to_ascii_lowercase();

@@ -1,10 +1,11 @@
-//! Mutual TLS from three files, and the identity of the other side.
+//! Configures mutual TLS from three files, and reads the identity of the peer from its certificate.
 //!
-//! The common name of a certificate is the name of a prober, a member or a person. Its roles are
-//! the values `probity:ROLE` and `probity:ROLE:NAMESPACE` among its organisational units and the
-//! URIs of its subjectAltName: see [`Grant::of_certificate`]. Certificates come from `probity ca
-//! init`, from join tokens, or from the user's own authority, which follows the same rule. The
-//! files are read again for new connections, so replacing them needs no restart.
+//! The common name of a certificate is the name of a prober, a member or a person. The
+//! certificate's roles are values of the form `probity:ROLE` or `probity:ROLE:NAMESPACE`. They are
+//! stored in its organisational units or in its subjectAltName URIs: see [`Grant::of_certificate`].
+//! Certificates come from `probity ca init`, from join tokens, or from the user's own authority,
+//! which must state names and roles in the same way. The files are read again for new connections,
+//! so replacing them needs no restart.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -24,11 +25,11 @@ use x509_parser::extensions::GeneralName;
 use crate::access::{Grant, Role};
 
 /// Prefix of the URI that states a certificate's intended lifetime in seconds. A certificate has
-/// this URI only if its actual validity differs.
+/// this URI only if its actual validity period differs from that lifetime.
 pub(crate) const LIFETIME_PREFIX: &str = "probity:lifetime:";
 
-/// Limit for the characters of a common name (RFC 5280, appendix A.1). Not all authorities respect
-/// it.
+/// The maximum length of a common name, in characters (RFC 5280, appendix A.1). Not all certificate
+/// authorities respect this limit.
 const COMMON_NAME_CHARS_MAX: usize = 64;
 
 /// A directory with `ca.crt`, `tls.crt` and `tls.key`, all PEM.
@@ -55,7 +56,7 @@ pub enum TlsError {
     NotPem {
         /// The path of the file.
         path: PathBuf,
-        /// The necessary type.
+        /// The expected type of PEM block: "certificate" or "private key".
         what: &'static str,
     },
     /// The certificate has expired, or is not valid yet.
@@ -125,7 +126,8 @@ impl TlsFiles {
             .map_err(|_| TlsError::NotPem { path: self.path("tls.key"), what: "private key" })
     }
 
-    /// Whether a key belongs to a certificate. Both are names of files in the directory.
+    /// Whether a private key matches a certificate. Both arguments are names of files in the
+    /// directory.
     pub(crate) fn fit(&self, certificate: &str, key: &str) -> bool {
         let key = self.read(key).ok().and_then(|pem| PrivateKeyDer::from_pem_slice(&pem).ok());
         let (Ok(chain), Some(key)) = (self.certificates(certificate), key) else { return false };
@@ -258,7 +260,7 @@ impl TlsFiles {
             .collect()
     }
 
-    /// SHA-256 of the first authority's certificate, hexadecimal.
+    /// The SHA-256 of the first certificate in `ca.crt`, in hexadecimal.
     pub fn root_fingerprint(&self) -> Result<String, TlsError> {
         Ok(fingerprint(&self.certificates("ca.crt")?[0]))
     }
@@ -274,8 +276,8 @@ pub fn hex(bytes: &[u8]) -> String {
     bytes.iter().map(|b| format!("{b:02x}")).collect()
 }
 
-/// The configuration of a client that only knows the fingerprint of a root. The server must send
-/// this root, and a chain that leads to it.
+/// The TLS configuration of a client that knows only the fingerprint of the root certificate. The
+/// server must send that root certificate, and a chain from its own certificate to the root.
 pub fn pinned_client(root_fingerprint: &str) -> ClientConfig {
     let verifier = Arc::new(PinnedRoot(root_fingerprint.to_ascii_lowercase()));
     let mut config = ClientConfig::builder()
@@ -347,7 +349,7 @@ pub struct Certified {
     pub name: String,
     /// The roles, from the organisational units and URIs.
     pub grants: Vec<Grant>,
-    /// The names and addresses of a server.
+    /// The DNS names and IP addresses for which the certificate is valid as a server certificate.
     pub hosts: Vec<String>,
     /// The serial number, hexadecimal.
     pub serial: String,
@@ -357,14 +359,18 @@ pub struct Certified {
     pub not_before_s: i64,
     /// End of the validity, in seconds since the epoch.
     pub not_after_s: i64,
-    /// The intended lifetime. The validity can be shorter, if the issuer expires earlier.
+    /// The intended lifetime of the certificate, in seconds. The actual validity period can be
+    /// shorter, if the issuer's certificate expires earlier.
     pub lifetime_s: i64,
 }
 
 impl Certified {
-    /// Reads a chain that begins with the certificate of its holder. The error is for people. An
-    /// organisational unit or URI grants a role only if the whole value matches. Authorities also
-    /// use these units for their own purposes, so a unit `Database admin` must not grant `admin`.
+    /// Reads the identity from a certificate chain that begins with the leaf certificate. The error
+    /// is a message for the user.
+    ///
+    /// An organisational unit or URI grants a role only if the whole value matches. Authorities
+    /// also use these units for their own purposes, so a unit `Database admin` must not grant
+    /// `admin`.
     pub fn of_chain(chain: &[CertificateDer<'_>]) -> Result<Certified, String> {
         let (leaf, issuers) = chain.split_first().ok_or("there is no certificate")?;
         let (_, leaf) = x509_parser::parse_x509_certificate(leaf)
@@ -443,7 +449,8 @@ impl Certified {
     }
 }
 
-/// The bytes of a serial number, without the zero that DER puts before a high bit.
+/// The bytes of a certificate's serial number, without the leading zero byte that DER adds if the
+/// highest bit is set.
 fn serial<'a>(certificate: &'a x509_parser::certificate::X509Certificate<'_>) -> &'a [u8] {
     let raw = certificate.raw_serial();
     if raw.len() > 1 && raw[0] == 0 { &raw[1..] } else { raw }
@@ -461,15 +468,15 @@ fn host(name: &GeneralName<'_>) -> Option<String> {
     }
 }
 
-/// Whether `address` (host:port) can only be reached from this host. Plain text is only allowed
-/// there.
+/// Whether `address` (host:port) can only be reached from this host. Connections without TLS are
+/// allowed only on such addresses.
 pub fn is_loopback(address: &str) -> bool {
     let host = address.rsplit_once(':').map_or(address, |(host, _)| host);
     let host = host.trim_start_matches('[').trim_end_matches(']');
     host == "localhost" || host.parse::<std::net::IpAddr>().is_ok_and(|ip| ip.is_loopback())
 }
 
-/// The directory as given, for messages.
+/// Gives the path of the directory, unchanged, for use in messages.
 impl AsRef<Path> for TlsFiles {
     fn as_ref(&self) -> &Path {
         &self.dir

@@ -13,7 +13,8 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
 /// The size of the buffer. Larger writes go to the stream directly.
 const BUFFER_MAX: usize = 8 << 10;
-/// An empty buffer is shrunk to this size, because there are thousands of connections.
+/// The capacity in bytes that an empty buffer keeps. It is small because a server has thousands of
+/// connections.
 const KEPT_MAX: usize = 1 << 10;
 
 /// A byte stream whose flush lets the other ready tasks write first.
@@ -23,12 +24,13 @@ pub(crate) struct CoalescingStream<S> {
     buffer: Vec<u8>,
     /// How many bytes of the buffer are already written.
     written: usize,
-    /// Whether the other tasks had their turn since the buffer was last empty.
+    /// Whether a flush has yielded to the other tasks since the buffer was last empty.
     yielded: bool,
 }
 
 impl<S> CoalescingStream<S> {
-    /// Wraps a stream. The bytes stay the same, but a flush first yields once to the other tasks.
+    /// Wraps a stream. The wrapper passes all bytes on unchanged. If bytes are buffered, a flush
+    /// first yields once to the other tasks.
     pub(crate) fn new(stream: S) -> CoalescingStream<S> {
         CoalescingStream { stream, buffer: Vec::new(), written: 0, yielded: false }
     }

@@ -19,16 +19,17 @@ use tokio_util::sync::CancellationToken;
 
 use crate::descriptors::ConnectionLimits;
 
-/// How long a client can wait before its first request. For an outsider, this also limits the time
-/// between requests. Enrolment, the slowest request of an outsider, takes less than this.
+/// How long a connection can stay idle before its first request. For an outsider (an
+/// unauthenticated connection), this also limits the time between requests. Enrolment, the slowest
+/// request of an outsider, takes less than this.
 const IDLE_MAX: Duration = Duration::from_secs(20);
 /// A connection younger than this may still be in its handshake, so a new connection from the same
 /// address does not replace it. Otherwise, no handshake would succeed when a whole fleet reconnects
 /// from one address.
 const HANDSHAKE_AGE_MAX: Duration = Duration::from_secs(5);
 
-/// The address by which connections are counted. For IPv6 it is the /64 network, because a host
-/// usually gets a whole one.
+/// Returns the address under which a client's connections are counted. For IPv6 this is the
+/// client's /64 network, because a host usually gets a whole /64.
 pub(crate) fn host_of(address: IpAddr) -> IpAddr {
     match address.to_canonical() {
         IpAddr::V6(v6) => IpAddr::V6(Ipv6Addr::from_bits(v6.to_bits() & !u128::from(u64::MAX))),
@@ -39,18 +40,19 @@ pub(crate) fn host_of(address: IpAddr) -> IpAddr {
 #[derive(Debug)]
 struct Outsider {
     host: IpAddr,
-    /// The time of the newest request, or of the connection if there was no request.
+    /// When the latest request arrived, or when the connection was opened if it has sent no
+    /// request.
     idle_since: Instant,
     close: CancellationToken,
 }
 
-/// The owner of a known connection.
+/// The client that a known (authenticated) connection belongs to.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Owner {
-    /// A client of a server that requires no credential: plain text on loopback (if the server
-    /// allows it), or an open exporter.
+    /// Any client, if the server requires no credential. This applies to plain text on loopback (if
+    /// the server allows it), and to an exporter without authentication.
     Anybody,
-    /// The holder of a token, by name.
+    /// The holder of a token. The string is the token's name.
     Bearer(String),
     /// The holder of a client certificate.
     Certified(Arc<Certified>),
@@ -78,7 +80,7 @@ impl Owner {
     }
 }
 
-/// The groups in which known connections are counted.
+/// A group of known (authenticated) connections that are counted together against a limit.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 enum Kind {
     Anybody,
@@ -89,12 +91,13 @@ enum Kind {
 #[derive(Debug)]
 struct Known {
     owner: Owner,
-    /// When the connection began. `None` after its first request.
+    /// When the connection was opened, as long as it has sent no request. `None` after its first
+    /// request.
     silent_since: Option<Instant>,
     close: CancellationToken,
 }
 
-/// All connections of a server, by number.
+/// All connections of a server, by connection id.
 #[derive(Debug)]
 pub(crate) struct Table {
     pub(crate) shares: ConnectionLimits,
@@ -141,9 +144,12 @@ impl Table {
         Some((id, close, full))
     }
 
-    /// The outsider that a new connection replaces. If the busiest address has at least two more
-    /// outsiders than `newcomer`, that address loses its oldest one. Otherwise, the oldest of all
-    /// outsiders is replaced, unless it may still be in its handshake.
+    /// Chooses which outsider (unauthenticated connection) to close, to make room for a new
+    /// connection from the address `newcomer`.
+    ///
+    /// The busiest address is the one with the most outsiders. If it has at least two more than
+    /// `newcomer`, its longest-idle outsider is chosen. Otherwise, the longest-idle outsider of any
+    /// address is chosen, unless that connection may still be in its handshake.
     fn oldest_for(&self, newcomer: IpAddr, now: Instant) -> Option<u64> {
         let mut per_host: BTreeMap<IpAddr, usize> = BTreeMap::new();
         for outsider in self.outsiders.values() {
@@ -173,8 +179,8 @@ impl Table {
         }
     }
 
-    /// Marks an outsider as known. If the limit for connections of its owner's kind is reached, the
-    /// connection stays an outsider, and this returns false.
+    /// Marks an outsider as known (authenticated). Returns false if the limit for this kind of
+    /// owner is reached. The connection then stays an outsider.
     pub(crate) fn make_known(&mut self, id: u64, owner: Owner) -> bool {
         let kind = owner.kind();
         if !self.outsiders.contains_key(&id) {
@@ -211,7 +217,8 @@ impl Table {
         idle.len()
     }
 
-    /// Closes the connections whose certificate is refused now.
+    /// Calls `refused` with the client certificate of each connection, and closes the connection if
+    /// the result is true.
     pub(crate) fn close_refused(&mut self, refused: impl Fn(&Certified) -> bool) {
         let is_refused = |known: &Known| known.owner.certified().is_some_and(&refused);
         let ids: Vec<u64> =
@@ -273,8 +280,9 @@ mod tests {
         }))
     }
 
-    /// Returns a table, and the tokens that close its connections, in the order of their arrival.
-    /// One connection arrives each second.
+    /// Builds a table with one connection for each entry of `hosts`, opened one second apart.
+    /// Returns the table, the tokens that close the connections (oldest first), and the time at the
+    /// end.
     fn table(hosts: &[u8]) -> (Table, Vec<CancellationToken>, Instant) {
         let (mut table, mut now) = (Table::new(SHARES), Instant::now());
         let mut tokens = Vec::new();

@@ -16,10 +16,11 @@ pub use crate::connection_table::Owner;
 use crate::connection_table::{Table, host_of};
 use crate::descriptors::ConnectionLimits;
 
-/// Limit for the connections that were told to close, but still have their file descriptor. No new
-/// connections are accepted at this limit.
+/// Limit for the connections that were told to close, but still have their file descriptor. While
+/// this limit is reached, the server accepts no new connections.
 const CLOSING_MAX: usize = 32;
-/// A connection closes after more than this many requests without a valid credential.
+/// The number of requests without a valid credential that one connection may send. One more closes
+/// the connection.
 const REFUSALS_MAX: u32 = 8;
 /// The shortest time between two log lines about too many connections.
 const LOG_INTERVAL: Duration = Duration::from_secs(60);
@@ -64,7 +65,8 @@ impl Connections {
         self.table().len()
     }
 
-    /// Closes the connections whose certificate is refused now.
+    /// Calls `refused` with the client certificate of each connection, and closes the connection if
+    /// the result is true.
     pub fn close_refused(&self, refused: impl Fn(&Certified) -> bool) {
         self.table().close_refused(refused);
     }
@@ -154,8 +156,8 @@ impl Usage {
         }
     }
 
-    /// Records a request without a valid credential. After several of them, the connection closes.
-    /// Otherwise a client could keep hundreds of such requests in flight at no cost.
+    /// Records a request without a valid credential. Several such requests close the connection.
+    /// Without this limit, a client could keep hundreds of them in flight at no cost.
     pub(crate) fn on_refused(&self) {
         if self.refusals.fetch_add(1, Ordering::Relaxed) >= REFUSALS_MAX {
             self.close.cancel();

@@ -7,15 +7,16 @@
 
 use nix::sys::resource::{Resource, getrlimit, setrlimit};
 
-/// The usual soft limit of POSIX, for a host that does not report its own.
+/// The limit of open files that is assumed if the host does not report one. It is the usual soft
+/// limit on POSIX systems.
 const UNKNOWN_LIMIT: u64 = 1_024;
-/// A limit of open files below this value is low: a server then accepts fewer connections than it
-/// otherwise would, and logs a warning.
+/// A server logs a warning if its limit of open files is below this value. A low limit can reduce
+/// the number of connections that the server accepts.
 const LOW_LIMIT: u64 = 16_384;
 
-/// The share of the descriptors that a coordinator reserves for its own work, in eighths: 384 of
-/// 1,024. That is enough for its at most 128 concurrent deliveries, each of which needs a
-/// connection and a DNS lookup.
+/// The share of the descriptors that a coordinator reserves for its own work, in eighths (384 of
+/// 1,024 descriptors). A coordinator delivers at most 128 notifications at once, and each needs a
+/// connection and a DNS lookup. This share is enough for them.
 const RESERVED_EIGHTHS: u64 = 3;
 /// The maximum number of descriptors that a coordinator reserves for its own work. It is this high
 /// because a delivery to a receiver with several replicas uses one connection for each replica.
@@ -23,40 +24,44 @@ const RESERVED_MAX: u64 = 2_048;
 /// Limit for the connections of a coordinator. It has room for 8,192 probers, plus 1,024
 /// connections of users, members and outsiders.
 const COORDINATOR_MAX: u64 = 9_216;
-/// Connections to a prober's HTTP side get 1/16 of the descriptors, because only one or two
-/// scrapers use it. The rest is for the prober's runs.
+/// Connections to a prober's HTTP server get 1/16 of the descriptors, and the rest is for the
+/// prober's runs. The share is small because only one or two scrapers connect.
 const SCRAPERS_PART: u64 = 16;
-/// Limit for the connections to a prober's HTTP side.
+/// Limit for the connections to a prober's HTTP server.
 const SCRAPERS_MAX: u64 = 128;
 /// Connections to an exporter get 1/4 of the descriptors, and the rest is for probes. Each
 /// connection asks for one probe, which uses one or two descriptors.
 const EXPORTER_PART: u64 = 4;
-/// Limit for the connections to an exporter. Prometheus keeps one for each target.
+/// Limit for the connections to an exporter. Prometheus keeps one connection for each target.
 const EXPORTER_MAX: u64 = 8_192;
 
-/// Limit for all outsiders together: the connections without a valid credential so far.
+/// Limit for the total number of outsiders. An outsider is a connection that has not sent a valid
+/// credential yet.
 const OUTSIDERS_MAX: usize = 512;
 /// Limit for the connections from other coordinators. In a cluster of seven members, there are
 /// about ten.
 const MEMBERS_MAX: usize = 64;
-/// A server accepts at least this many connections, even if the limit is very low.
+/// The lower bound for the number of connections that a server accepts. It applies even if the
+/// limit of open files is very low.
 const CONNECTIONS_MIN: u64 = 16;
 
-/// How many connections a server accepts at once, by their credentials.
+/// How many connections a server accepts at once. The limits depend on the client's credential.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ConnectionLimits {
     /// Limit for the connections that have not sent a valid credential yet.
     pub outsiders: usize,
     /// Limit for the connections with a valid credential, except those of coordinators.
     pub known: usize,
-    /// Limit for the `known` connections whose certificate or token has the same name.
+    /// Limit for the `known` connections of one client, which is identified by the name of its
+    /// certificate or token.
     pub each_name: usize,
     /// Limit for the connections with the certificate of a coordinator.
     pub members: usize,
 }
 
 impl ConnectionLimits {
-    /// The limits for both ports of a coordinator together.
+    /// The connection limits for both ports of a coordinator together. `limit` is the limit of open
+    /// files.
     pub fn of_coordinator(limit: u64) -> ConnectionLimits {
         let own = (limit / 8 * RESERVED_EIGHTHS).min(RESERVED_MAX);
         let all = connections((limit - own).min(COORDINATOR_MAX));
@@ -65,18 +70,20 @@ impl ConnectionLimits {
         ConnectionLimits { outsiders, known, each_name: known / 8, members }
     }
 
-    /// The limits for the HTTP side of a prober.
+    /// The connection limits for a prober's HTTP server. `limit` is the limit of open files.
     pub fn of_prober(limit: u64) -> ConnectionLimits {
         ConnectionLimits::of_scrapers(connections((limit / SCRAPERS_PART).min(SCRAPERS_MAX)))
     }
 
-    /// The limits for a server that runs probes for Prometheus.
+    /// The connection limits for a server that runs probes for Prometheus. `limit` is the limit of
+    /// open files.
     pub fn of_exporter(limit: u64) -> ConnectionLimits {
         ConnectionLimits::of_scrapers(connections((limit / EXPORTER_PART).min(EXPORTER_MAX)))
     }
 
-    /// Divides `all` connections for a server that Prometheus scrapes. A single Prometheus can use
-    /// the whole `known` limit. `members` is 0, because coordinators do not connect here.
+    /// Splits a total of `all` connections into the limits for a server that Prometheus scrapes. A
+    /// single Prometheus can use the whole `known` limit. `members` is 0, because coordinators do
+    /// not connect here.
     fn of_scrapers(all: usize) -> ConnectionLimits {
         let outsiders = (all / 4).min(OUTSIDERS_MAX);
         let known = all - outsiders;

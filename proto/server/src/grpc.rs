@@ -57,7 +57,7 @@ impl Service<Request<Body>> for HandlerService {
     }
 }
 
-/// Serves connections until their channel closes.
+/// Serves the connections that arrive on the channel `conns`, until that channel closes.
 pub fn serve(
     conns: mpsc::Receiver<Conn>,
     handler: Arc<dyn Handler>,

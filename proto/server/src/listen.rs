@@ -49,12 +49,14 @@ pub struct Link {
     pub address: SocketAddr,
     /// The identity in the client's certificate.
     pub certified: Option<Arc<Certified>>,
-    /// `None` for a request that another member has forwarded.
+    /// Records the requests of this connection. `None` for a request that another member has
+    /// forwarded.
     usage: Option<Usage>,
 }
 
 impl Link {
-    /// The sender of a request that another member has forwarded.
+    /// Creates the link for a request that another member has forwarded. It identifies the original
+    /// client.
     pub fn forwarded(address: SocketAddr, certified: Option<Arc<Certified>>) -> Link {
         Link { address, certified, usage: None }
     }
@@ -80,7 +82,7 @@ impl Link {
     }
 
     /// Records a request with a valid credential. The connection then counts as authenticated,
-    /// unless the limit for connections of its owner's kind is reached.
+    /// unless the connection limit for this kind of owner is reached.
     pub fn on_admitted(&self, owner: impl FnOnce() -> Owner) {
         if let Some(usage) = &self.usage {
             usage.on_admitted(owner);
@@ -107,8 +109,8 @@ impl ServerTls {
         Ok(ServerTls { files, protocols, loaded: Mutex::new((stamp, config)) })
     }
 
-    /// The configuration from the current files. If they are not usable, this is logged once, and
-    /// the last usable configuration stays.
+    /// Returns the TLS configuration, and reloads it if the files have changed. If the new files
+    /// are not usable, logs one warning and keeps the last usable configuration.
     fn current(&self) -> Arc<rustls::ServerConfig> {
         let mut loaded = self.loaded.lock().unwrap_or_else(PoisonError::into_inner);
         let stamp = self.files.stamp();
@@ -135,7 +137,7 @@ enum Stream {
     Tls(Box<TlsStream<TcpStream>>),
 }
 
-/// A stream that fails if the client does not read.
+/// A stream whose writes fail if the client stops reading for too long.
 #[derive(Debug)]
 struct Socket {
     stream: Stream,
@@ -406,7 +408,7 @@ mod tests {
     use super::*;
     use crate::descriptors::ConnectionLimits;
 
-    /// How long a handshake waits for the test.
+    /// How long a blocked handshake waits for the test to let it continue.
     const PATIENCE: Duration = Duration::from_secs(20);
 
     /// Blocks the thread of each handshake until the test allows it to continue.
@@ -438,7 +440,8 @@ mod tests {
         hello
     }
 
-    /// The runtime of this test has one thread, so a handshake on it would block the test.
+    /// The runtime of this test has only one thread. If a handshake ran on that thread, it would
+    /// block the test.
     #[tokio::test]
     async fn other_tasks_do_not_wait_for_handshakes() {
         let _ = rustls::crypto::ring::default_provider().install_default();

@@ -5,8 +5,9 @@ use std::io;
 use std::os::unix::fs::DirBuilderExt;
 use std::path::Path;
 
-/// Creates `dir` with access for its owner only. Missing parents get the usual mode, because other
-/// services can have directories there. An existing directory keeps its mode.
+/// Creates `dir` with access for its owner only. Missing parent directories are created with the
+/// default mode, because other services can have directories in them. An existing directory keeps
+/// its mode.
 pub fn create(dir: &Path) -> io::Result<()> {
     dir.parent().map_or(Ok(()), std::fs::create_dir_all)?;
     match DirBuilder::new().mode(0o700).create(dir) {

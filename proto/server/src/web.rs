@@ -1,9 +1,9 @@
-//! HTTP/1 for all servers: one loop that serves connections, one check before the routes, and one
-//! format for errors.
+//! HTTP/1 for all servers. They share the loop that serves connections, a guard that checks each
+//! request before it is routed, and the format of errors.
 //!
-//! The check only accepts requests whose `Host` header names this server. This prevents DNS
+//! The guard only accepts requests whose `Host` header names this server. This prevents DNS
 //! rebinding, in which a foreign web page makes its own name resolve to this server and reads from
-//! it. The check also adds the security headers. The routes of each server decide who can read.
+//! it. The guard also adds the security headers. The routes of each server decide who can read.
 
 use std::pin::Pin;
 use std::sync::Arc;
@@ -24,14 +24,15 @@ use tower::Service;
 
 use crate::listen::Conn;
 
-/// How long a client can take to send the headers of a request. This includes the next request on
-/// an open connection.
+/// How long a client can take to send the headers of a request. This also limits the wait for the
+/// next request on a keep-alive connection.
 const HEADERS_TIMEOUT: Duration = Duration::from_secs(15);
 /// Limit for the headers of a request. A browser sends about twenty.
 const HEADERS_MAX: usize = 64;
-/// Limit for the bytes of all headers. The token of an identity provider can have several thousand.
+/// Limit for the total size of a request's headers, in bytes. A token from an identity provider can
+/// be several thousand bytes long.
 const HEADER_BYTES_MAX: usize = 32 * 1024;
-/// How long open requests can take when the server stops.
+/// How long a stopping server waits for unfinished requests.
 const STOP_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The default Content-Security-Policy. Pages with a style sheet or a script set their own.
@@ -108,12 +109,13 @@ pub struct Guard {
     read_only: bool,
     /// The paths that accept POST on a read-only server.
     writable: &'static [&'static str],
-    /// Below this path, all methods are allowed.
+    /// A path prefix under which all HTTP methods are allowed, even on a read-only server.
     except: Option<&'static str>,
 }
 
 impl Guard {
-    /// Creates the guard of a server with these names. Each can have a port.
+    /// Creates a guard for a server with these host names. A name can include a port, which is
+    /// ignored.
     pub fn new(names: impl IntoIterator<Item = String>, read_only: bool) -> Guard {
         let names = names.into_iter().map(|name| host_of(&name)).collect();
         Guard { names, read_only, writable: &[], except: None }
@@ -156,7 +158,7 @@ impl Guard {
         Guard { except: Some(path), ..self }
     }
 
-    /// Puts the guard before all routes.
+    /// Wraps `router`, so that the guard checks each request before it reaches a route.
     pub fn protect(self, router: Router) -> Router {
         router.layer(middleware::from_fn_with_state(self, guard))
     }
@@ -197,7 +199,8 @@ fn host_of(address: &str) -> String {
     without_port.trim_matches(['[', ']']).to_ascii_lowercase()
 }
 
-/// Whether a host is an address, localhost, or one of the server's names.
+/// Whether `host` refers to this server. That is true for any IP address, for localhost, and for
+/// each of the server's `names`.
 fn is_own_host(host: &str, names: &[String]) -> bool {
     let host = host_of(host);
     host == "localhost"
@@ -210,8 +213,8 @@ pub fn error(status: StatusCode, code: &str, message: String) -> Response {
     (status, axum::Json(json!({"error": {"code": code, "message": message}}))).into_response()
 }
 
-/// A response that asks for a credential. Browsers show a dialog, in which the password is the
-/// token.
+/// A response that asks for a credential. Browsers show a login dialog, where the user enters the
+/// token as the password.
 pub fn unauthenticated(why: &str) -> Response {
     let mut response = error(StatusCode::UNAUTHORIZED, "unauthenticated", why.to_owned());
     for challenge in [

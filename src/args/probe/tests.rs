@@ -133,7 +133,8 @@ fn yaml_in_docs_is_valid() {
     }
 }
 
-/// Fields that are set by the target or by a flag, or only in resources.
+/// Fields of a check that the help does not list as options of a target. Each field is set in
+/// another way: by the target itself, by a flag, or only in a resource.
 const SET_ELSEWHERE: [&str; 14] = [
     "dnssec.validate",
     "server",

@@ -51,7 +51,8 @@ pub(crate) fn run(args: InjectorArgs, global: &Global) -> Outcome {
     Ok(ExitCode::SUCCESS)
 }
 
-/// The injector of `probity up`, in a thread. It ends its faults and stops when this is dropped.
+/// The injector that `probity up` runs in a thread. Dropping this value ends the injector's faults
+/// and stops the injector.
 pub(crate) struct OwnInjector {
     pub(crate) socket: PathBuf,
     stop: Arc<AtomicBool>,

@@ -118,7 +118,7 @@ fn undo_class(word: &str) -> UndoClass {
     classes.into_iter().find(|class| undo_word(*class) == word).unwrap_or_default()
 }
 
-/// Describes the guarantee of an undo class for people.
+/// Returns a human-readable description of what an undo class guarantees.
 fn promise(undo: UndoClass) -> &'static str {
     match undo {
         UndoClass::Automatic => "the kernel ends it even if every Probity process is killed",

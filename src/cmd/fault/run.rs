@@ -35,7 +35,8 @@ enum Event {
 /// Why the fault ended.
 struct Ending {
     word: &'static str,
-    /// Why the fault was lost before its planned end, if it was. The user must see this.
+    /// The reason, if the fault stopped unexpectedly before its planned end. The command must show
+    /// this reason to the user.
     lost: Option<String>,
 }
 
@@ -47,7 +48,7 @@ struct Observed {
     after: Option<Attempt>,
 }
 
-/// Prints lines for people, unless the result is printed as data.
+/// Prints human-readable lines. Prints nothing if the output format is JSON or YAML.
 #[derive(Clone, Copy)]
 struct Printer(Format);
 
@@ -76,7 +77,8 @@ fn wait_for_signals(events: &Sender<Event>) {
     }
 }
 
-/// Connects once a second, until the channel is closed.
+/// Starts a thread that connects to `target`, or pings it, once a second. The thread sends each
+/// result to `events`, until that channel is closed.
 fn watch(target: String, container: Option<Container>, events: Sender<Event>) {
     std::thread::spawn(move || {
         while events.send(Event::Watched(Attempt::make(&target, container.as_ref()))).is_ok() {

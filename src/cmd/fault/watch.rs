@@ -13,7 +13,8 @@ use surge_ping::{Client, Config, ICMP, PingIdentifier, PingSequence};
 
 use crate::output::seconds;
 
-/// An attempt waits at most this long for an answer. A fault can hold back all packets.
+/// How long an attempt waits for an answer. The limit is needed because a fault can hold back all
+/// packets.
 const TIMEOUT: Duration = Duration::from_secs(3);
 /// One attempt sends this many pings, so that it can show a loss of a few percent.
 const PINGS: u16 = 50;

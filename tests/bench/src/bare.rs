@@ -23,7 +23,8 @@ type Error = Box<dyn std::error::Error + Send + Sync>;
 /// How many exchanges run at the same time.
 const CONCURRENT: usize = 32;
 
-/// The most concurrent exchanges at a fixed rate. No new one starts while this many run.
+/// The limit on concurrent exchanges when the loop runs at a fixed rate. At the limit, no new
+/// exchange starts.
 const CONCURRENT_MAX: usize = 512;
 
 /// How long to wait for the answer to a datagram.
@@ -84,7 +85,8 @@ pub(crate) async fn run(
     Ok(())
 }
 
-/// Starts `rate` exchanges per second, some of them each millisecond, however long each takes.
+/// Starts `rate` exchanges per second, in a batch every millisecond. It does not wait for earlier
+/// exchanges to finish, unless `CONCURRENT_MAX` are running.
 async fn run_at_rate(
     kind: Kind,
     addresses: Vec<String>,

@@ -136,7 +136,8 @@ async fn round(
     Ok(())
 }
 
-/// Each client sends its next request as soon as it has an answer. Every probe must succeed.
+/// Sends probes from `concurrency` clients, and returns the latencies in milliseconds. Each client
+/// sends its next request as soon as it has an answer. Every probe must succeed.
 async fn closed_loop(
     port: u16,
     paths: &[String],
@@ -211,7 +212,7 @@ async fn start_exporters(
     Ok(exporters)
 }
 
-/// The rows of a module: one for each exporter.
+/// Formats the results for a module as table rows, one for each exporter.
 fn rows_of(module: &str, exporters: &[Exporter], measured: &mut [Measured]) -> Vec<Vec<String>> {
     let ours = median(&mut measured[0].cpu_us);
     let row = |(exporter, m): (&Exporter, &mut Measured)| {

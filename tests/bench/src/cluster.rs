@@ -154,7 +154,7 @@ impl Cluster {
     }
 }
 
-/// Makes one change: it applies a receiver whose document has about `bytes` bytes.
+/// Makes one change to the cluster by applying a receiver resource of about `bytes` bytes.
 pub(crate) async fn change(
     operator: &mut Operator,
     name: String,

@@ -1,9 +1,9 @@
 //! Measures how long members wait for each other while a client opens many TLS connections at once.
 //!
-//! The client repeats the first message of a handshake on each connection, which costs it nothing.
-//! The leader has to answer each one with a signature. Meanwhile a follower's certificate is used
-//! to ask the leader for its identity, on a connection that exists already. The answer takes the
-//! same path as raft messages.
+//! The client sends the same ClientHello on each connection, which costs the client nothing. The
+//! leader has to answer each one with a signature. Meanwhile, the benchmark uses a follower's
+//! certificate to pose as that follower. It asks the leader to identify itself, over an existing
+//! connection. The answer takes the same path as raft messages.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -38,7 +38,8 @@ struct Round {
     elections: u64,
 }
 
-/// Compares the programs in alternation, because the speed of the machine changes.
+/// Runs the benchmark for each program. The programs take turns, because the speed of the machine
+/// varies.
 pub(crate) async fn run(
     programs: &[&Path],
     connections: usize,
@@ -121,7 +122,8 @@ fn client_hello(tls: &TlsFiles) -> Result<Vec<u8>, Error> {
     Ok(hello)
 }
 
-/// Asks a coordinator for its identity until `stop`. Returns the sorted times in milliseconds.
+/// Asks a coordinator for its identity repeatedly, until `stop` is set. Returns the sorted response
+/// times in milliseconds.
 fn ask_until(address: &str, tls: &TlsFiles, stop: &AtomicBool) -> Result<Vec<f64>, String> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     runtime.map_err(|e| e.to_string())?.block_on(async {

@@ -15,7 +15,7 @@ use crate::stats::{cpu_seconds, median, percentile, print_table, rss_mib};
 
 type Error = Box<dyn std::error::Error>;
 
-/// The size of a value.
+/// The size of the value that one change writes.
 const VALUE_BYTES: usize = 256;
 /// How many keys each client writes, in turn.
 const KEYS: u64 = 16;

@@ -1,7 +1,8 @@
-//! Benchmarks of the whole system. Each one measures a comparable system in the same run.
+//! Benchmarks of the whole system. Several of them also measure a comparable system in the same
+//! run.
 //!
-//! They print the tables of docs/benchmarks.md. They assert no times, because machines differ; the
-//! ratios are comparable.
+//! The benchmarks print the tables of docs/benchmarks.md. They do not assert any times, because
+//! machines differ. The ratios between the systems can be compared across machines.
 //!
 //! `cargo build --release && cargo run --release -p probity-bench -- control`
 

@@ -25,7 +25,8 @@ type Error = Box<dyn std::error::Error>;
 const MINUTE: Duration = Duration::from_secs(60);
 /// How long to wait for the last notifications after each probe has run twice.
 const GRACE: Duration = Duration::from_secs(20);
-/// The goal for the time from a failure to its notification, for 99 % of the alerts.
+/// The latency goal: 99 % of the alerts should reach the receiver within this time after the
+/// failure.
 const TARGET_S: f64 = 1.5;
 
 /// One probe with its SLO. NAME and PORT are replaced.
@@ -191,14 +192,15 @@ async fn exchange(
     stream.write_all(text.as_bytes()).await
 }
 
-/// The target: fails, and remembers when.
+/// Answers a request as the probed target: returns status 500, and records when the probe first
+/// failed.
 fn fail(times: &Shared, path: &str, _: &[u8]) -> u16 {
     let probe = path.trim_start_matches('/').to_owned();
     lock(times).failed.entry(probe).or_insert_with(Instant::now);
     500
 }
 
-/// The receiver: computes how long ago the probe of the alert failed.
+/// Answers a notification as the receiver, and records how long ago the alert's probe failed.
 fn take_notification(times: &Shared, _: &str, body: &[u8]) -> u16 {
     let event: Value = serde_json::from_slice(body).unwrap_or_default();
     let name = event["data"]["labels"]["slo"].as_str().unwrap_or_default();

@@ -1,12 +1,13 @@
-//! Compares the fault proxy without toxics with Toxiproxy: how many bytes and connections each
-//! moves per second, and per second of its processor time, in the same run.
+//! Compares Probity's fault proxy with Toxiproxy, in the same run and without toxics. It measures
+//! how many bytes and connections each proxy handles per second, and per second of processor time.
 //!
-//! Clients and servers run in this process. Each load runs twice: on the same cores as the proxy,
-//! and with one core for the proxy alone. On shared cores, a faster proxy leaves less time for the
-//! load, so the numbers per second differ less than the proxies do.
+//! The load consists of clients and servers, which run in this process. Each load runs twice: first
+//! on the same cores as the proxy, and then with one core reserved for the proxy. On shared cores,
+//! a faster proxy leaves less processor time for the load. So the rates per second understate the
+//! difference between the proxies.
 //!
-//! The speed of a virtual machine changes within seconds. So the programs take short turns, and a
-//! ratio is the median of the ratios of all rounds.
+//! The speed of a virtual machine changes within seconds. So the two programs take short turns.
+//! Each round gives a ratio between them, and the benchmark reports the median ratio.
 
 mod connections;
 mod streams;
@@ -85,7 +86,7 @@ impl Load {
     }
 }
 
-/// The cores of the proxy and of the load.
+/// The CPU cores that the proxy runs on, and the cores that the load runs on.
 struct Layout {
     name: &'static str,
     proxy: CpuSet,
@@ -198,7 +199,7 @@ fn round(program: &Program, load: &mut Load, into: &mut Measured) -> Result<(), 
     Ok(())
 }
 
-/// One row for each program.
+/// Formats the results as table rows, one for each program.
 fn rows_of(
     layout: &Layout,
     load: &Load,

@@ -29,16 +29,16 @@ use crate::stats::{cpu_seconds, percentile, print_table, rss_mib, written_bytes}
 
 type Error = Box<dyn std::error::Error>;
 
-/// How many checks each resource has.
+/// How many targets each probe has. Each target is one check.
 const TARGETS: usize = 1_000;
 /// How many probers share a TCP connection. Coordinators accept only a few hundred connections
 /// without a certificate.
 const PER_CONNECTION: usize = 8;
 /// How often rows are sent.
 const FLUSH: Duration = Duration::from_secs(10);
-/// How many details a row of bad runs has.
+/// When a row reports bad runs, it includes the details of at most this many runs.
 const DETAILS: u64 = 4;
-/// The time limit until all checks have a prober.
+/// How long the benchmark waits for all checks to get a prober.
 const READY_TIMEOUT: Duration = Duration::from_secs(180);
 
 /// The size of the benchmark.
@@ -232,7 +232,7 @@ struct Prober {
     spool_id: String,
     number: usize,
     sequence: u64,
-    /// By id: the schedule, and the first slot that is not reported yet.
+    /// Maps the id of each assignment to its schedule and its first unreported slot.
     assignments: BTreeMap<u64, (Schedule, u64)>,
     /// Unacknowledged rows, with their last sequence number and the time when they were first sent.
     sent: VecDeque<(u64, Instant, Vec<ReportRow>)>,
@@ -251,7 +251,8 @@ impl Prober {
         }
     }
 
-    /// Opens one stream after another, until the benchmark ends.
+    /// Keeps a stream to a coordinator open until the benchmark ends. When a stream ends, it tries
+    /// the next coordinator.
     async fn serve(mut self, channels: &[tonic::transport::Channel], leader: usize, seen: &Shared) {
         for attempt in leader.. {
             if let Err(e) = self.stream(channels[attempt % channels.len()].clone(), seen).await {
@@ -344,7 +345,7 @@ impl Prober {
         seen.assigned = seen.assigned + self.assignments.len() - before;
     }
 
-    /// The rows since the last call.
+    /// Builds the rows for the slots that have come due since the last call.
     fn rows(&mut self, seen: &Shared) -> Vec<ReportRow> {
         let mut seen = seen.borrow_mut();
         let now = now_us();

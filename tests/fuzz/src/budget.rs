@@ -1,8 +1,9 @@
-//! The budget of an entry for one input: processor time of its thread, and memory.
+//! Limits the processor time and the memory that a fuzz entry may use for one input. Only the time
+//! of the entry's own thread counts.
 //!
-//! Both limits grow with the input. So a long input reveals a parser that takes quadratic time or
-//! copies a text many times. The margins are wide, because tests run without optimisation on busy
-//! machines.
+//! Both limits grow linearly with the size of the input. So a long input reveals a parser that
+//! takes quadratic time or copies a text many times. The margins are wide, because tests run
+//! without optimisation on busy machines.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -11,7 +12,8 @@ use nix::time::{ClockId, clock_gettime};
 
 use crate::Entry;
 
-/// Code that cargo-fuzz has instrumented is slower, and its sanitizer uses additional memory.
+/// All time limits are multiplied by this factor. It is larger under cargo-fuzz, whose
+/// instrumentation and sanitizer slow the code down.
 #[allow(unexpected_cfgs, reason = "cargo-fuzz sets it")]
 const TIME_FACTOR: u32 = if cfg!(fuzzing) { 10 } else { 1 };
 /// How many times an input is tried. It exceeds its time budget only if every try is too slow.
@@ -41,8 +43,8 @@ impl Budget {
     /// For texts with regular expressions, which take long to compile.
     pub const PATTERNS: Budget =
         Budget { time: Duration::from_secs(5), memory: 32 << 20, ..Budget::LINEAR };
-    /// For formats in which a few bytes can stand for many, up to a constant: aliases, references,
-    /// compression.
+    /// The budget for formats in which a few bytes can expand to many, up to a fixed limit.
+    /// Examples are aliases, references and compression.
     pub const EXPANDS: Budget =
         Budget { time: Duration::from_secs(10), memory: 192 << 20, ..Budget::LINEAR };
 
@@ -101,8 +103,8 @@ impl Entry {
         measure(|| (self.run)(input))
     }
 
-    /// Creates the data that an entry keeps between inputs, once per thread, so that it is not
-    /// counted.
+    /// Runs the entry's seeds once per thread. An entry keeps some data between inputs. That data
+    /// is created here, so that it does not count against the budget.
     fn warm_up(&self) {
         thread_local! {
             static WARM: std::cell::RefCell<BTreeSet<&'static str>> = const {

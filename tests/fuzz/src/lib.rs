@@ -1,14 +1,16 @@
-//! The list of all parsers of bytes from outside. The targets of cargo-fuzz (`libfuzzer/`) use it,
-//! and so do the bounded, seeded runs of `cargo test -p probity-fuzz`.
+//! Lists a fuzz entry for each parser of untrusted bytes. The targets of cargo-fuzz (`libfuzzer/`)
+//! use this list, and so do the bounded, seeded runs of `cargo test -p probity-fuzz`.
 //!
 //! An entry accepts any bytes. It must not panic, and must stay within its [`Budget`] of time and
-//! memory. [`ENTRIES`] says which parser each entry covers. A new parser of outside bytes needs a
-//! row there and a file in `libfuzzer/fuzz_targets`, which a test checks.
+//! memory. [`ENTRIES`] says which parser each entry covers. A new parser of untrusted bytes needs a
+//! row there and a file in `libfuzzer/fuzz_targets`. A test checks that the rows and the files
+//! match.
 //!
 //! Parsers in libraries that run before our code are left out on purpose: TLS records, HTTP's
 //! framing, HTTP/2, gRPC's frames, QUIC and HTTP/3 (quinn and h3), and the HTTP and DNS of the
-//! Kubernetes and SRV queries. Where our code reads their results, real sockets feed it too. HTTP/3
-//! shares the code for headers, bodies, redirects and expectations with the other versions.
+//! Kubernetes and SRV queries. Our code that reads the results of these libraries is also fuzzed
+//! through real sockets. HTTP/3 shares the code for headers, bodies, redirects and expectations
+//! with the other HTTP versions.
 //!
 //! cargo-fuzz needs nightly Rust. `cargo test` makes its inputs from a seed, so it also works with
 //! stable Rust and in CI.
@@ -32,8 +34,8 @@ pub struct Entry {
     pub run: fn(&[u8]),
     /// Valid inputs, from which fuzzing starts.
     pub seeds: fn() -> Vec<Vec<u8>>,
-    /// The number of inputs, in thousandths of the usual number. Entries with real sockets take
-    /// longer.
+    /// How many mutated inputs this entry gets, in thousandths of the usual number. Slow entries,
+    /// such as those with real sockets, get fewer.
     pub per_mille: usize,
     /// The resources that one input may use.
     pub budget: Budget,

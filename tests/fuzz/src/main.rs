@@ -1,6 +1,6 @@
-//! Writes the seed inputs of all entries for cargo-fuzz: `cargo run -p probity-fuzz --
-//! tests/fuzz/libfuzzer/corpus`. With an entry and a file as arguments, it runs that input and
-//! prints the resources that it uses.
+//! Writes the seed inputs of all fuzz entries for cargo-fuzz: `cargo run -p probity-fuzz --
+//! tests/fuzz/libfuzzer/corpus`. If the arguments are an entry and a file, the program instead runs
+//! the entry on that file. It then prints the time and memory used.
 
 use std::path::Path;
 

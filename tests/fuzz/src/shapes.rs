@@ -85,7 +85,8 @@ const REPEATED: &[&str] = &[
     "- {targets: ['aNUMBER:1'], labels: {a: b}}\n",
 ];
 
-/// Returns every shape in every document, each with a description and about `bytes` bytes.
+/// Returns long inputs: every shape in every document of `FRAMES`, and many copies of each document
+/// of `REPEATED`. Each input has about `bytes` bytes, and comes with a description.
 pub fn all(bytes: usize) -> impl Iterator<Item = (String, Vec<u8>)> {
     let framed = SHAPES.iter().flat_map(move |(name, shape)| {
         FRAMES.iter().enumerate().map(move |(i, frame)| {

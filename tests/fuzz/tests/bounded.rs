@@ -52,8 +52,8 @@ fn short_inputs(entry: &Entry) -> Vec<Vec<u8>> {
     all
 }
 
-/// Runs an entry on all inputs, on a separate thread. Returns the problem and the file with the
-/// input, if there is a problem.
+/// Runs an entry on all inputs, on a separate thread. If an input fails, returns a message that
+/// names the problem and the file in which the input was saved.
 fn find_failure(entry: &'static Entry) -> Option<String> {
     let (told, tells) = mpsc::channel::<(String, Vec<u8>)>();
     let run = std::thread::spawn(move || {

@@ -1,5 +1,5 @@
-//! Measures texts that once killed a coordinator or blocked its reads. They must stay cheap in
-//! processor time and memory.
+//! Measures the parsing of hostile texts that used to crash a coordinator or block its reads.
+//! Parsing them must stay cheap in processor time and memory.
 
 use std::time::Duration;
 
@@ -9,7 +9,8 @@ use probity_resources::{SourceFile, parse};
 
 const MIB: usize = 1 << 20;
 
-/// The limits are wide, because tests run without optimisation on busy machines.
+/// Asserts that `used` is within the time and memory limits. The limits are generous, because tests
+/// run without optimisation on busy machines.
 #[track_caller]
 fn assert_within(used: Used, time: Duration, memory: usize) {
     assert!(used.time <= time && used.memory <= memory, "{used:?}");

@@ -17,7 +17,8 @@ const CHECK_EVERY_US: u64 = 500_000;
 /// A change of members that is not complete yet.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Change {
-    /// A host joins. It replaces the member with the id `replaces`, or none if that is 0.
+    /// Host `m` joins the group. `replaces` is the id of the member that it replaces, or 0 for
+    /// none.
     Join { m: usize, replaces: u64 },
     /// A member is removed.
     Remove { m: usize },
@@ -194,8 +195,9 @@ impl World {
         }
     }
 
-    /// Whether a quorum knows that the change is complete. This is the case when a later entry is
-    /// committed. `cluster join`, `replace` and `remove` wait for the same condition.
+    /// Whether a quorum knows that the change of members is complete. The proof is a committed log
+    /// entry that was added after the change. `cluster join`, `replace` and `remove` wait for the
+    /// same condition.
     fn is_over(&mut self, leader: usize, status: &Status) -> bool {
         if self.settled_at.is_none() {
             self.settled_at = Some(status.last);
@@ -216,7 +218,7 @@ impl World {
     }
 
     /// Restarts a member with another build, or raises the cluster's version. After the version was
-    /// raised, members also try the older build, which must fail.
+    /// raised, a member may also be restarted with the older build. That start must fail.
     pub(crate) fn upgrade(&mut self, turn: u64) {
         let m = turn as usize % self.members.len();
         let raised = self

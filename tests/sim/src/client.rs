@@ -74,7 +74,7 @@ pub(crate) enum Answer {
         index: u64,
         name: String,
     },
-    /// The request was refused, by apply or before it. Nothing was changed.
+    /// The request was refused, either while it was applied or earlier. Nothing was changed.
     Refused,
     /// This coordinator does not lead. Nothing was proposed.
     NotLeader(Option<usize>),
@@ -87,7 +87,7 @@ struct Current {
     op: u64,
     ask: Ask,
     attempt: u32,
-    /// Whether an earlier attempt may still take effect.
+    /// Whether an earlier attempt of this request may still take effect.
     maybe: bool,
     entry: Option<usize>,
 }
@@ -114,7 +114,8 @@ pub(crate) fn value_of(state: &State, key: &str) -> Option<String> {
     }
 }
 
-/// Returns a resource that holds a value.
+/// Returns a Receiver named `key` that stores `value`. The simulation uses such resources as a
+/// key-value store.
 pub(crate) fn holder(key: &str, value: &str) -> Resource {
     let webhook = WebhookReceiver { url: value.to_owned(), ..WebhookReceiver::default() };
     Resource {

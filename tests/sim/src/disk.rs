@@ -1,5 +1,5 @@
-//! A simulated disk with the files of a store. When the power fails, writes that were not synced can be lost, or
-//! torn into sectors.
+//! A simulated disk with the files of a store. When the power fails, writes that were not synced
+//! can be lost, or torn into sectors.
 //!
 //! The simulation runs in one thread. The lock is only needed for redb's trait.
 
@@ -14,7 +14,7 @@ use crate::rng::Rng;
 /// The unit that a disk writes completely or not at all.
 const SECTOR: usize = 512;
 
-/// Bit rot spares the data of this many of a file's latest syncs. A commit needs up to two.
+/// How many of a file's latest syncs are protected from bit rot. A commit needs up to two syncs.
 const SYNCS_SPARED: usize = 4;
 
 /// Whether the host dies before or after the operation takes effect.
@@ -63,7 +63,8 @@ struct Inner {
     trap: Option<Trap>,
     /// The host died during an operation.
     dead: bool,
-    /// Counts the host's restarts, or lives. Handles from an earlier life are rejected.
+    /// The number of the host's current life, which grows with each restart. File handles from an
+    /// earlier life are rejected.
     life: u64,
     writes: u64,
     syncs: u64,
@@ -140,12 +141,12 @@ impl Disk {
         Ok(opened)
     }
 
-    /// The host will die at the `n`th matching operation from now.
+    /// Lets `n` more disk operations of the kind `at` pass, and makes the host die at the next one.
     pub(crate) fn set_trap(&self, n: u64, at: At, when: When) {
         self.inner().trap = Some(Trap { left: n, at, when });
     }
 
-    /// Removes the trap.
+    /// Cancels the death of the host that `set_trap` has planned.
     pub(crate) fn clear_trap(&self) {
         self.inner().trap = None;
     }
@@ -256,7 +257,8 @@ impl File {
         self.take_pending().iter().for_each(|op| apply(&mut self.durable, op));
     }
 
-    /// Takes the pending operations, and records their ranges as recent.
+    /// Takes the pending operations. Adds the byte ranges of their writes to `recent`, which
+    /// protects them from bit rot.
     fn take_pending(&mut self) -> Vec<Pending> {
         let pending = std::mem::take(&mut self.pending);
         let range = |op: &Pending| match op {

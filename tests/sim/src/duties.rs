@@ -93,7 +93,8 @@ impl World {
         }
     }
 
-    /// Commits the result of a notification. If that fails, the notification is sent again.
+    /// Commits the result of an attempt to send a notification. If the commit fails, the
+    /// notification is sent again.
     pub(crate) fn member_delivered(&mut self, m: usize, life: u64, delivery: Delivery) {
         if self.members[m].life != life {
             return;

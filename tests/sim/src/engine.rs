@@ -1,5 +1,6 @@
-//! The fault engine of a prober, without a kernel. It drives the product's own [`Lifecycle`], and
-//! has the journal that survives the process. It checks the rules R4 to R6 in true time.
+//! The fault engine of a simulated prober, which needs no kernel. It drives the production
+//! [`Lifecycle`], and keeps a journal that survives the process. It checks the rules R4 to R6
+//! against the simulation's true time.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -33,7 +34,7 @@ impl Default for Engine {
 /// The id of a fault, its new state, and the reason.
 pub(crate) type Change = (String, FaultState, String);
 
-/// The part of a host that survives its processes.
+/// A host's record of its faults. It survives restarts of the process.
 #[derive(Debug, Default)]
 pub(crate) struct Journal {
     /// Faults that were started and not undone.

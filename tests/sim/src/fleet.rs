@@ -20,7 +20,7 @@ use crate::world::{Event, World};
 const ROWS_WAITING: usize = 4;
 /// The time between two heartbeats of a prober.
 pub(crate) const HEARTBEAT_US: u64 = 1_000_000;
-/// How often a prober sends the rows of steady checks.
+/// How often a prober sends the rows of steady checks (those whose last five runs were good).
 const FLUSH_US: u64 = 2_000_000;
 
 /// A stream between a prober and a coordinator.
@@ -31,7 +31,8 @@ pub(crate) struct Stream {
     pub(crate) m: usize,
     pub(crate) member_life: u64,
     broken: bool,
-    /// The arrival time of the newest message in each direction. Later messages arrive later.
+    /// The arrival time of the newest message in each direction. The next message cannot overtake
+    /// it.
     arrives: [u64; 2],
 }
 
@@ -126,8 +127,8 @@ impl World {
         }
     }
 
-    /// Returns the coordinator and the prober of a stream, if the coordinator's process has not
-    /// restarted since.
+    /// Returns the coordinator and the prober of a stream. Returns `None` if the coordinator's
+    /// process has ended since the stream was opened.
     fn served(&self, stream: u64) -> Option<(usize, usize)> {
         let s = self.streams.get(&stream)?;
         (self.members[s.m].life == s.member_life && self.members[s.m].node.is_some())
@@ -362,7 +363,7 @@ impl World {
         }
     }
 
-    /// Returns the leader that a member knows.
+    /// Returns the member that member `m` believes to be the leader.
     pub(crate) fn hint(&self, m: usize) -> Option<usize> {
         let leader = self.members[m].node.as_ref()?.replica().status().leader?;
         self.member_of(leader)

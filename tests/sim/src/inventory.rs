@@ -1,6 +1,6 @@
-//! The inventory from which the probe `found` discovers its targets. It grows, shrinks, loses many
-//! targets, is empty, or does not answer. The leader queries it and proposes changes, as
-//! `coordinator/src/discovery` does.
+//! The simulated inventory, from which the probe named `found` discovers its targets. The inventory
+//! can grow, shrink, lose many targets, be empty, or fail to answer. The leader queries it and
+//! proposes changes, as `coordinator/src/leader/discovery` does.
 
 use probity_core::discovery::is_news;
 use probity_core::resource_key;
@@ -18,7 +18,7 @@ const REFRESH_US: u64 = 1_000_000;
 /// The number of different targets.
 const TARGETS: u64 = 8;
 
-/// The present kind of answer.
+/// How the inventory currently answers a query.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum AnswerKind {
     All,
@@ -33,7 +33,8 @@ pub(crate) struct Inventory {
     answers: AnswerKind,
 }
 
-/// When the leader queries the inventory next.
+/// The state of the leader's queries to the inventory: when the next one is due, and whether one is
+/// running.
 #[derive(Debug, Default)]
 pub(crate) struct QueryState {
     due: u64,
@@ -108,7 +109,8 @@ pub(crate) fn discovery() -> Discovery {
 }
 
 impl World {
-    /// Lets a leader query the inventory when this is due, and at once after the probe has changed.
+    /// Lets a leader query the inventory if the next query is due, or if the probe has changed
+    /// since the last query.
     pub(crate) fn ask_inventory(&mut self, m: usize, life: u64) {
         let mono = self.members[m].clock.mono_us(self.now);
         let Some(node) = &mut self.members[m].node else { return };
@@ -147,14 +149,16 @@ impl World {
         self.request(m, Request::Propose(command(Op::DiscoverTargets(found)), Waiter::Found));
     }
 
-    /// The revision of the held set, if the leader shows one.
+    /// Returns the revision of the discovered targets that wait for an operator to accept them, if
+    /// the leader's state has any.
     pub(crate) fn held_targets(&self) -> Option<u64> {
         let node = self.members[self.leader()?].node.as_ref()?;
         let record = probity_core::discovery::of_probe(node.replica().state(), "default", PROBE)?;
         (record.held_since_us != 0).then_some(record.held_revision)
     }
 
-    /// At the end, describes how the probe's targets differ from the inventory.
+    /// Describes how the probe's targets differ from the inventory. Used at the end of a
+    /// simulation.
     pub(crate) fn not_found(&self, state: &probity_core::State) -> Option<String> {
         state.resources.get(&resource_key("Probe", "default", PROBE))?;
         let known =

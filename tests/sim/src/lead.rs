@@ -9,11 +9,12 @@ use crate::inventory::QueryState;
 use crate::member::{Member, ProberInput, Waiter};
 use crate::world::{Event, World};
 
-/// The largest difference between wall clocks that the clock check accepts: the allowed difference,
-/// plus half of the longest round trip.
+/// How far two wall clocks may differ before the simulation's clock check fails. This is the
+/// difference that members tolerate (1 s), plus half of the longest round trip (0.5 s), plus a
+/// margin.
 const CLOCKS_DIFFER_US: u64 = 1_600_000;
-/// The clock check ignores a clock that was set within this time, because it may have shown another
-/// time when the members compared their clocks.
+/// After a wall clock was set, the simulation's clock check ignores it for this long. The members
+/// may have compared their clocks before the change.
 const CLOCK_SET_LATELY_US: u64 = 10_000_000;
 /// How long to wait before a proposal that raft did not accept is repeated.
 const BUSY_RETRY_US: u64 = 200_000;
@@ -38,7 +39,8 @@ impl World {
         }
     }
 
-    /// Starts the grace period of a new leader, in which the probers have time to find it.
+    /// Starts the grace period of a new leader. This period gives the probers time to find the
+    /// leader.
     pub(crate) fn start_grace(&mut self, m: usize, wall_us: i64) {
         self.counts.add("leader started to lead");
         let member = &mut self.members[m];
@@ -51,8 +53,8 @@ impl World {
         }
     }
 
-    /// Checks that the wall clock of a new leader agrees with a quorum, ignoring clocks that were
-    /// just changed.
+    /// Checks that the wall clock of a new leader agrees with the clocks of a quorum. A clock that
+    /// was set recently counts as agreeing.
     fn wrong_leader_time(&self, m: usize, wall: i64, voters: &[u64]) -> Option<String> {
         let agrees = |member: &Member| {
             let set_lately = self.now.saturating_sub(member.clock_set_at) < CLOCK_SET_LATELY_US

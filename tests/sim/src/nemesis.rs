@@ -62,8 +62,8 @@ impl World {
         holding.unwrap_or_else(|| self.some_prober())
     }
 
-    /// Called when a fault began on a prober. It may crash the prober, or cut it off until long
-    /// after the lease of the fault.
+    /// Called when a fault has started on a prober. May crash the prober, or cut it off until long
+    /// after the fault's lease has expired.
     pub(crate) fn after_a_fault_began(&mut self, p: usize) {
         if self.phase == Phase::Chaos
             && self.plan.has(Fault::ProberCrash)
@@ -81,8 +81,9 @@ impl World {
         }
     }
 
-    /// Called when a prober has returned and reported that its fault is over. It may crash the
-    /// prober before the report arrives.
+    /// Called when a restarted prober finds a fault of its previous process in the journal. The
+    /// prober will report that this fault has ended. This function may crash the prober again
+    /// before the report arrives.
     pub(crate) fn after_a_fault_was_left(&mut self, p: usize) {
         if self.phase == Phase::Chaos
             && self.plan.has(Fault::ProberCrash)
@@ -253,9 +254,8 @@ impl World {
         self.for_a_while(Undo::Descriptors(m));
     }
 
-    /// Switches a member's host off for a moment, and changes some bits on its disk. Only one
-    /// member at a time may have such a disk, because the others must still hold a quorum of the
-    /// data.
+    /// Switches a member's host off for a moment, and flips some bits on its disk. Only one member
+    /// at a time may have a damaged disk, because a quorum of members must still hold intact data.
     fn rot(&mut self) {
         let m = self.some_member();
         let enough = self.group().is_some_and(|(_, status)| {
@@ -280,8 +280,8 @@ impl World {
         }
     }
 
-    /// Splits the hosts into two sides. With `alone`, it cuts one member off from all other
-    /// members, and about half of the probers and clients stay on its side.
+    /// Splits the hosts into two sides. If `alone` names a member, that member is cut off from all
+    /// other members. About half of the probers and clients stay on that member's side.
     fn partition(&mut self, alone: Option<usize>) {
         let hosts = self.hosts();
         let side: Vec<bool> = hosts

@@ -75,7 +75,8 @@ impl Net {
         delay
     }
 
-    /// Returns the delay of each copy of a datagram that arrives.
+    /// Decides whether a datagram is lost, delivered or duplicated. Returns one delay for each copy
+    /// that arrives.
     pub(crate) fn send(&mut self, from: Host, to: Host, counts: &mut Counts) -> Vec<u64> {
         if self.is_blocked(from, to) {
             counts.add("message cut off by a partition");

@@ -84,7 +84,8 @@ const ALL: &[Fault] = &[
     Fault::Inventory,
 ];
 
-/// These faults are drawn after everything else, so that older seeds keep their plans.
+/// Faults that exhaust a host's resources. A plan draws the random numbers for these faults last.
+/// So adding these faults did not change the other choices that a seed makes.
 const LIMITS: &[Fault] = &[Fault::Busy, Fault::NoDescriptors];
 
 /// The parameters of a run.
@@ -94,11 +95,12 @@ pub(crate) struct Plan {
     pub(crate) members: usize,
     /// The number of hosts that may join later.
     pub(crate) spares: usize,
-    /// Whether a leader sends entries while its own disk still writes them.
+    /// Whether a leader sends entries before it has finished writing them to its own disk.
     pub(crate) early: bool,
     pub(crate) probers: usize,
     pub(crate) clients: usize,
-    /// Faults are injected until this time, and only safety is checked.
+    /// Faults are injected until this time. Until then, the simulation checks only that the rules
+    /// hold, and does not require progress.
     pub(crate) chaos_us: u64,
     /// After the end of all faults, the cluster must make progress within this time.
     pub(crate) heal_us: u64,
@@ -108,11 +110,14 @@ pub(crate) struct Plan {
     pub(crate) weather: LinkQuality,
     pub(crate) flush_entries: u64,
     pub(crate) flush_ticks: u64,
-    /// A small value splits each write of the state into many steps.
+    /// About how many bytes of the state are written per tick. A small value splits each write of
+    /// the state into many steps.
     pub(crate) piece_bytes: usize,
-    /// A small value splits a backlog into many steps.
+    /// A step stops applying committed entries once it has applied this many bytes. A small value
+    /// splits a backlog into many steps.
     pub(crate) apply_bytes: u64,
-    /// A small value causes frequent rewrites of the whole state.
+    /// The changes on disk must exceed this size before their size can trigger a rewrite of the
+    /// whole state. A small value causes frequent rewrites.
     pub(crate) changes_bytes_min: u64,
     pub(crate) log_entries_max: u64,
     /// Election time-outs differ by at most this many ticks. A small value makes split votes
@@ -122,7 +127,8 @@ pub(crate) struct Plan {
     pub(crate) crash_after_vote_ppm: u64,
     pub(crate) max_drift_ppm: u64,
     pub(crate) sync_us: u64,
-    /// Whether the operator halts all game days at the end, or waits for them.
+    /// Whether the operator halts all game days at the end of the simulation. Otherwise the
+    /// operator waits for them to finish.
     pub(crate) halt_at_the_end: bool,
 }
 

@@ -16,18 +16,19 @@ use crate::world::{Event, Phase, World};
 
 /// The longest time between two wake-ups.
 const SLEEP_MAX_US: u64 = 500_000;
-/// The session returns a slot this long before it is due.
+/// The session hands each slot to the driver this long before the slot is due.
 const AHEAD_US: i64 = 20_000;
 /// How often the driver checks an active fault.
 const FAULT_CHECK_US: u64 = 50_000;
 /// How long a write needs to reach the disk.
 const WRITE_US: u64 = 20_000;
 
-/// How many times a prober may lose its disk. The cluster remembers only a limited number of its
-/// spools.
+/// How many times a prober may lose its disk. The cluster remembers only a limited number of spools
+/// per prober.
 const WIPES_MAX: u32 = 5;
 
-/// If the clock jumps ahead by more than this, several slots of a check can become due at once.
+/// If a prober's estimate of cluster time jumps ahead by more than this, the simulation allows the
+/// prober to skip slots. Such a jump can make several slots of a check due at once.
 const CLOCK_STEP_US: i64 = 100_000;
 
 /// The shortest interval of a probe.
@@ -39,16 +40,16 @@ pub(crate) struct Prober {
     pub(crate) disk: Disk,
     pub(crate) clock: HostClock,
     pub(crate) journal: Journal,
-    /// Grows each time the process ends.
+    /// Identifies the host's current process. The number grows each time the process ends.
     pub(crate) life: u64,
     pub(crate) process: Option<Process>,
-    /// Since when the prober is off, and for how long it was off in total.
+    /// When the prober stopped, if it is down now. `off_us` is its total downtime.
     pub(crate) off_since: Option<u64>,
     pub(crate) off_us: u64,
     pub(crate) starts: u64,
     pub(crate) wiped: u32,
-    /// The most slots that the prober may have skipped because its idea of cluster time jumped
-    /// ahead.
+    /// An upper bound on the slots that the prober skipped because its estimate of cluster time
+    /// jumped ahead.
     pub(crate) skipped_max: u64,
 }
 
@@ -58,8 +59,8 @@ pub(crate) struct Process {
     /// The batch that is being written to disk. A crash loses it.
     writing: Option<Batch>,
     clock: Clock,
-    /// (wall clock, monotonic clock) at the start. The session's clock advances monotonically from
-    /// there.
+    /// The times of the wall clock and the monotonic clock when the process started. The session's
+    /// clock starts at that wall time, and advances with the monotonic clock.
     start: (i64, u64),
     pub(crate) stream: Option<u64>,
     pub(crate) welcomed: bool,
@@ -314,7 +315,8 @@ impl World {
         self.prober_turn(p);
     }
 
-    /// Checks the result of a write. A prober whose store fails stops.
+    /// Checks the result of a write to the prober's store. If the store has failed, the prober
+    /// stops. Returns whether the prober may continue.
     fn prober_stored(&mut self, p: usize, done: Result<(), StoreError>) -> bool {
         if self.probers[p].disk.is_dead() {
             self.counts.add("prober died in a write or sync");

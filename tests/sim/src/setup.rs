@@ -118,14 +118,15 @@ fn probe_of(name: &str, interval_us: u64, count: u32, targets: u64) -> Resource 
     resource("Probe", name, Spec::Probe(spec))
 }
 
-/// A random version of one of the probes that come, change and go.
+/// Returns a random version of one of the probes that operators create, change and delete during a
+/// simulation.
 pub(crate) fn probe(rng: &mut Rng) -> Resource {
     let name = format!("p{}", rng.below(3));
     let interval = *rng.pick(&[500_000, SECOND_US, 2 * SECOND_US]);
     probe_of(&name, interval, rng.below(3) as u32, rng.between(1, 2))
 }
 
-/// A maintenance of some seconds that begins at once.
+/// Returns a random maintenance that begins at once and lasts a few seconds.
 pub(crate) fn maintenance(rng: &mut Rng) -> Resource {
     let name = format!("m{}", rng.below(3));
     let selected = *rng.pick(&["steady", "p0", "p1", PROBE, "*"]);

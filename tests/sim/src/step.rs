@@ -1,6 +1,6 @@
-//! Simulates the process of a member, step by step. It is the host of the same driver that runs in
-//! production (`coordinator/src/node/driver.rs`): it passes the events to a step, and carries out
-//! the actions when they are on the disk.
+//! Simulates the process of a member, step by step. It runs the same driver as production does
+//! (`coordinator/src/node/driver.rs`). It passes events to each step of the driver, and carries out
+//! the resulting actions once the step's writes are on disk.
 
 use probity_proto::v1::*;
 use probity_replica::{
@@ -15,10 +15,10 @@ use crate::world::{Event, World};
 
 /// After this time, the outcome of a proposal counts as unknown.
 const PROPOSE_TIMEOUT_US: u64 = 5_000_000;
-/// A member reports the commit time of its disk to the driver once in this many ticks.
+/// The number of ticks between two reports of disk commit latency from a member to its driver.
 const PERSISTENCE_TICKS: u64 = 20;
 
-/// A member before a step.
+/// Values recorded before a member's step, to compare with those after it.
 #[derive(Clone, Copy)]
 struct Before {
     role: Role,
@@ -188,7 +188,8 @@ impl World {
         }
     }
 
-    /// Checks a step that succeeded, and schedules its actions for the time when the disk is done.
+    /// Checks a step that succeeded, and schedules its actions for the time when its disk writes
+    /// finish.
     fn end_step(&mut self, m: usize, before: Before, applied: &[Applied], actions: Actions<u64>) {
         for notice in &actions.notices {
             self.take_notice(m, notice);
@@ -254,7 +255,7 @@ impl World {
         }
     }
 
-    /// Carries out the actions of a step once they are on the disk.
+    /// Carries out the actions of a step, once the step's writes are on disk.
     pub(crate) fn member_emit(&mut self, m: usize, life: u64, actions: Actions<u64>) {
         if self.members[m].life != life {
             return;

@@ -22,8 +22,8 @@ use crate::report::{Counts, Report, Trace, Violation};
 use crate::rng::Rng;
 use probity_session::RunDone;
 
-/// An event at a certain time. `life` is the number of the host's process that the event is meant
-/// for. Events for an earlier process are ignored.
+/// An event at a certain time. `life` identifies the process on the host that should get the event.
+/// If that process has ended, the event is ignored.
 #[derive(Debug)]
 pub(crate) enum Event {
     Tick { m: usize, life: u64 },
@@ -102,7 +102,7 @@ pub(crate) enum Phase {
     Chaos,
     /// No more faults are injected, and all open work must complete.
     Heal,
-    /// All demands are met.
+    /// All conditions for progress are met.
     Done,
 }
 
@@ -124,7 +124,8 @@ pub(crate) struct World {
     pub(crate) nemesis: Nemesis,
     /// The change of members that is not complete yet.
     pub(crate) change: Option<Change>,
-    /// The end of the log when the leader's configuration no longer contained the old member.
+    /// Set when the leader's configuration first shows that the change of members is complete. The
+    /// value is the leader's last log index at that moment.
     pub(crate) settled_at: Option<u64>,
     pub(crate) changes_asked: u64,
     pub(crate) checks: Checks,

@@ -34,7 +34,7 @@ impl Direction {
     }
 }
 
-/// One direction.
+/// A single direction of packets. Unlike `Direction`, it cannot be both.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Way {
     /// From the peer.
@@ -62,9 +62,9 @@ pub struct Traffic {
     pub peers: Vec<Peer>,
     /// The direction of the packets.
     pub direction: Direction,
-    /// Their protocol.
+    /// The protocol of the packets.
     pub protocol: Protocol,
-    /// Only packets that pass this interface.
+    /// If set, the fault disturbs only packets that pass through this interface.
     pub interface: Option<String>,
     /// Only packets of the processes in this cgroup.
     pub cgroup: Option<Cgroup>,
@@ -93,7 +93,8 @@ pub enum DnsEffect {
         /// The length of the delay.
         delay_us: u64,
     },
-    /// The name has this address, and no address of the other family.
+    /// The answer gives this address for the name. The name gets no address of the other IP
+    /// version.
     Address(IpAddr),
 }
 
@@ -111,40 +112,40 @@ impl Names {
 /// What happens to the packets.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Effect {
-    /// They wait.
+    /// The packets are delayed.
     Latency {
         /// The average delay.
         delay_us: u64,
         /// The delay varies by at most this much in either direction.
         jitter_us: u64,
     },
-    /// A random part of them is dropped.
+    /// A random fraction of the packets is dropped.
     Loss {
         /// Dropped packets per million.
         ppm: u32,
     },
-    /// All are dropped.
+    /// All packets are dropped.
     Partition,
-    /// All are answered with an error.
+    /// All packets are answered with an error.
     Reject,
-    /// They wait until the rate allows them to pass.
+    /// The packets are delayed so that they do not exceed a rate limit.
     Bandwidth {
         /// The rate in each direction.
         bytes_per_s: u64,
     },
-    /// A random part of them waits, so that others overtake them.
+    /// A random fraction of the packets is delayed, so that later packets overtake them.
     Reorder {
         /// Delayed packets per million.
         ppm: u32,
-        /// How long they wait.
+        /// How long each delayed packet waits.
         delay_us: u64,
     },
-    /// A random part of them has wrong data.
+    /// A random fraction of the packets is corrupted.
     Corrupt {
         /// Changed packets per million.
         ppm: u32,
     },
-    /// A random part of them arrives twice.
+    /// A random fraction of the packets arrives twice.
     Duplicate {
         /// Duplicated packets per million.
         ppm: u32,
@@ -153,7 +154,7 @@ pub enum Effect {
     Proxy(Proxied),
     /// DNS answers for some names are changed.
     Dns {
-        /// The names.
+        /// The domain names whose answers are changed.
         names: Names,
         /// What happens to the answers.
         effect: DnsEffect,
@@ -172,43 +173,43 @@ pub enum Fault {
     },
     /// Processes are paused.
     Pause {
-        /// These processes.
+        /// The processes to pause.
         processes: Vec<Target>,
     },
     /// Processes are killed.
     Kill {
-        /// These processes.
+        /// The processes to kill.
         processes: Vec<Target>,
     },
     /// Processes get only a part of one processor.
     Throttle {
-        /// These processes.
+        /// The processes to throttle.
         processes: Vec<Target>,
         /// Their combined limit, in millionths of one processor.
         ppm: u32,
     },
     /// Processes read and write disks at a limited rate.
     SlowDisk {
-        /// These processes.
+        /// The processes whose disk I/O is limited.
         processes: Vec<Target>,
-        /// The rate of all of them together.
+        /// The combined rate limit for all the processes.
         bytes_per_s: u64,
     },
     /// A unit of systemd is stopped.
     StopUnit {
-        /// Its whole name, such as `nginx.service`.
+        /// The unit's full name, such as `nginx.service`.
         unit: String,
     },
     /// Memory or disk space is used up.
     Fill {
-        /// Which space.
+        /// The memory or file system to fill.
         space: Space,
         /// How many bytes are used up.
         bytes: u64,
     },
     /// The processors are kept busy, so other programs get less processor time.
     Load {
-        /// The part of all processors that the fault uses, in millionths.
+        /// The share of the total processor capacity that the fault uses, in millionths.
         ppm: u32,
     },
 }

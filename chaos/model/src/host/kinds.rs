@@ -15,7 +15,7 @@ use super::proxied::{HttpEffect, Proxied, TlsFault};
 pub struct Kind {
     /// The name, such as `network.latency`.
     pub name: &'static str,
-    /// Its own parameters, without those that its scope adds, such as `pod`.
+    /// The parameters specific to this kind. The scope can add more, such as `pod`.
     parameters: &'static [Parameter],
     /// The targets that a fault of this kind can be restricted to, such as a container.
     pub scope: Scope,
@@ -33,12 +33,13 @@ pub enum Scope {
     Host,
     /// A container or a pod.
     Container,
-    /// The packets of a container, of a pod and its successors, or of a process's cgroup.
+    /// The fault can be restricted to the packets of a container, a pod, or a process's cgroup. A
+    /// fault on a pod can also follow the pods that replace it.
     Network,
 }
 
-/// The result of the parser. If some parameters have problems, the fault still contains the valid
-/// ones, so that they can be checked against the host.
+/// The result of parsing a fault's parameters. Even if some parameters are invalid, `fault`
+/// contains the valid values, so that the caller can check them against the host.
 #[derive(Debug, Clone)]
 pub struct Parsed {
     /// The fault.
@@ -366,7 +367,7 @@ pub fn kind(name: &str) -> Option<&'static Kind> {
 }
 
 impl Kind {
-    /// All its parameters.
+    /// All parameters of this kind, including those that its scope adds.
     pub fn parameters(&self) -> Vec<Parameter> {
         let of_scope: &[Parameter] = match self.scope {
             Scope::Host => &[],

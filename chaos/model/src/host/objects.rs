@@ -28,7 +28,8 @@ pub enum Space {
     Disk {
         /// The path of the directory.
         path: PathBuf,
-        /// The root directory of a container. The path and its links stay inside it.
+        /// The root directory of the container, if the fault targets one. `path` and its symbolic
+        /// links are resolved inside this directory.
         root: Option<PathBuf>,
     },
 }
@@ -50,9 +51,10 @@ pub struct Container {
     /// The process that keeps its network namespace alive. In a pod, this process outlives the
     /// containers.
     pub sandbox: Process,
-    /// The oldest process of its containers. Load and fill faults join this process's cgroups.
+    /// The oldest process in the container, or in the pod's containers. Load and fill faults join
+    /// the cgroups of this process.
     pub main: Process,
-    /// The ids of its containers.
+    /// The id of the container, or the ids of the pod's containers.
     pub ids: Vec<String>,
     /// The pods that can inherit the fault when this pod ends. `None`: the fault ends with this
     /// container or pod.

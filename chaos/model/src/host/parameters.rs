@@ -1,5 +1,5 @@
-//! Reads the parameters of faults, which are pairs of a name and a text, as in the step of a
-//! scenario. All problems of all parameters are found at once.
+//! Reads the parameters of faults. Each parameter is a name with a text value, as in a scenario's
+//! step. The reader collects all problems instead of stopping at the first.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -20,7 +20,8 @@ const DNS_PORT: u16 = 53;
 /// The minimum length of a container id. `docker ps` shows this many digits, and `crictl ps` one
 /// more.
 const ID_DIGITS_MIN: usize = 12;
-/// Limit for the parameter `max`. More processes probably mean a whole host, or a mistake.
+/// The highest value of the parameter `max`, which limits how many processes a fault may select. A
+/// higher value would probably cover a whole host, or be a mistake.
 const PROCESSES_MAX: usize = 100;
 /// The longest delay. Longer ones look like a partition: use `network.partition`.
 const DELAY_MAX_US: u64 = 60_000_000;
@@ -28,18 +29,19 @@ const DELAY_MAX_US: u64 = 60_000_000;
 /// A parameter of a kind of fault.
 #[derive(Debug, Clone, Copy)]
 pub struct Parameter {
-    /// The name in scenarios. As an option it has two dashes in front: `--delay`.
+    /// The parameter's name in scenarios. As a command-line option, it starts with two dashes:
+    /// `--delay`.
     pub name: &'static str,
     /// Its value if it is not given. A parameter without a default is required.
     pub default: Option<&'static str>,
-    /// A value that it can have.
+    /// An example value. For an optional parameter, this is the default, which can be empty.
     pub example: &'static str,
 }
 
 /// What is wrong with a fault.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Problem {
-    /// The parameter, or an empty text if the problem has no parameter.
+    /// The name of the invalid parameter. Empty if the problem is not about one parameter.
     pub parameter: String,
     /// What is wrong, and what would work.
     pub message: String,
@@ -101,7 +103,7 @@ pub(crate) struct Reader<'g> {
     kind: &'static str,
     parameters: Vec<Parameter>,
     given: &'g BTreeMap<String, String>,
-    /// `None` if only the form of the values is checked.
+    /// Looks up objects on the host. `None` if only the syntax of the values is checked.
     host: Option<&'g dyn Lookup>,
     pub(crate) container: Option<Container>,
     pub(crate) problems: Vec<Problem>,
@@ -257,7 +259,8 @@ impl<'g> Reader<'g> {
         find(self.host?).map_err(|message| self.report(name, message)).ok()
     }
 
-    /// Reads `container`, `pod` and `follow`. Call it first: other parameters refer to the result.
+    /// Reads the parameters `container`, `pod` and `follow`. Call it first, because other
+    /// parameters, such as `process`, are looked up inside the chosen container or pod.
     pub(crate) fn read_container(&mut self) {
         let follows = self.given.contains_key("follow") && self.parsed("follow", parse_flag);
         if follows && !self.given.contains_key("pod") {

@@ -39,7 +39,7 @@ impl Peer {
         (0..length).map(|byte| (0xff00u16 >> bits(byte)) as u8).collect()
     }
 
-    /// The address with the bits of the host cleared, as bytes.
+    /// The network address as bytes: the address with its host bits cleared.
     pub fn network(&self) -> Vec<u8> {
         bytes(self.address).iter().zip(self.mask()).map(|(byte, mask)| byte & mask).collect()
     }
@@ -75,7 +75,8 @@ impl fmt::Display for Peer {
 const EXPECTED: &str = "expected HOST, HOST:PORT, NETWORK/BITS or NETWORK/BITS:PORT, for example \
                         10.0.0.7:5432, 10.0.0.0/8 or [fd00::7]:443";
 
-/// Splits a port off. An IPv6 address needs brackets in front of a port.
+/// Splits `text` into a host and an optional port. An IPv6 address with a port needs brackets:
+/// `[::1]:80`.
 fn split_port(text: &str) -> Result<(&str, Option<u16>), String> {
     let parse = |port: &str| match port.parse::<u16>() {
         Ok(port) if port > 0 => Ok(Some(port)),

@@ -9,11 +9,11 @@ use serde::{Deserialize, Serialize};
 /// Selects pods by labels or by name: `app=checkout,tier=web`, `checkout-1` or `shop/checkout-1`.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PodSelector {
-    /// Its namespace in Kubernetes.
+    /// The Kubernetes namespace that a pod must be in.
     pub namespace: Option<String>,
-    /// Its name.
+    /// The name that a pod must have.
     pub name: Option<String>,
-    /// Its labels.
+    /// The labels that a pod must have.
     pub labels: BTreeMap<String, String>,
 }
 
@@ -53,8 +53,8 @@ impl PodSelector {
             && self.labels.iter().all(|(key, value)| pod.labels.get(key) == Some(value))
     }
 
-    /// Returns the selector for the pods that can replace `pod`. A Deployment gives each new pod a
-    /// new name, so the name is kept only if this selector has no labels.
+    /// Returns the selector for the pods that can replace `pod`. If this selector has labels, the
+    /// result omits the pod's name, because a Deployment gives each new pod a new name.
     pub fn for_successors(&self, pod: &Pod) -> PodSelector {
         PodSelector {
             namespace: Some(pod.namespace.clone()),

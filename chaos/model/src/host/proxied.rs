@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 /// What the proxy does.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Proxied {
-    /// It disturbs some requests over HTTP.
+    /// The proxy disturbs some HTTP requests.
     Http(HttpFault),
     /// The proxy poses as the TLS server.
     Tls(TlsFault),
@@ -22,16 +22,16 @@ pub struct HttpFault {
     pub method: Option<String>,
     /// Only requests for this path. A star at its end stands for any text.
     pub path: String,
-    /// What happens to them.
+    /// What happens to the matching requests.
     pub effect: HttpEffect,
 }
 
 /// What happens to a request over HTTP.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum HttpEffect {
-    /// It is answered with this status, and does not reach the server.
+    /// The proxy answers with this status. The request does not reach the server.
     Abort(u16),
-    /// It waits before it reaches the server.
+    /// The request is delayed before it reaches the server.
     Latency {
         /// The length of the delay.
         delay_us: u64,
@@ -45,7 +45,8 @@ pub enum HttpEffect {
 /// A fault on TLS.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum TlsFault {
-    /// The server has a certificate for its name from an unknown authority.
+    /// The server has a self-signed certificate with the correct name. Clients see an unknown
+    /// authority.
     Untrusted,
     /// The server has a certificate that expired yesterday, signed by the host's test authority.
     Expired,

@@ -17,7 +17,7 @@ use crate::{audit, events};
 /// far future would make all following events look outdated.
 const AHEAD_US: i64 = 600 * 1_000_000;
 
-/// Acknowledges a firing alert for the author of the command, or ends the acknowledgement.
+/// Acknowledges a firing alert on behalf of the command's author, or withdraws the acknowledgement.
 pub(crate) fn change(
     state: &mut State,
     command: &Command,
@@ -78,9 +78,9 @@ pub(crate) fn on_event(
     Ok(())
 }
 
-/// Finds the id of the episode that a receiver's event refers to. A receiver that cannot store the
-/// full id knows the episode by a shorter key. Both end with the episode's number, so such a key is
-/// looked up by that number.
+/// Finds the id of the episode that a receiver's event refers to. Some receivers cannot store the
+/// full id, and use a shorter key. The id and the key both end with the episode's number, so this
+/// function finds the episode by that number.
 fn episode_id(state: &State, op: &ReceiverEvent) -> String {
     let number = || op.episode.rsplit_once('#')?.1.parse::<u64>().ok();
     let prefix = key::prefix(&[&op.namespace]);
@@ -91,7 +91,8 @@ fn episode_id(state: &State, op: &ReceiverEvent) -> String {
     }
 }
 
-/// Stores an acknowledgement, or removes it if `reason` is `None`. Notifies the other receivers.
+/// Stores an acknowledgement, or removes it if `reason` is `None`. Notifies the alert's receivers,
+/// except `receiver`, from which the change came.
 fn set(state: &mut State, command: &Command, id: &str, reason: Option<&str>, receiver: &str) {
     let now = state.now();
     let Some(episode) = state.episodes.get_mut(id) else { return };

@@ -1,7 +1,8 @@
-//! Finds what else happened around the beginning of a failure, because it often explains the
-//! failure: an announced deploy, the faults of a game day, a maintenance, an earlier alert.
+//! Finds events around the beginning of a failure that may explain it: an announced deploy, the
+//! faults of a game day, a maintenance, an earlier alert.
 //!
-//! Only the namespace of the alert is searched. The alert's readers may lack access to others.
+//! Only the namespace of the alert is searched, because the alert's readers may lack access to
+//! other namespaces.
 
 use std::cmp::Reverse;
 
@@ -15,13 +16,15 @@ use crate::table::path_key;
 use crate::{gameday, maintenance};
 
 const MINUTE_US: i64 = 60 * 1_000_000;
-/// Changes up to this long before a failure are mentioned.
+/// An alert mentions an earlier change, such as a deploy, if it happened at most this long before
+/// the failure.
 const CHANGED_BEFORE_US: i64 = 30 * MINUTE_US;
 /// An earlier alert is mentioned if it ended at most this long ago.
 const AGAIN_WITHIN_US: i64 = 24 * 60 * MINUTE_US;
-/// Maximum number of changes that are mentioned. The most relevant ones come first.
+/// Maximum number of changes, such as deploys, that an alert mentions. The most relevant ones come
+/// first.
 const CHANGES_MAX: usize = 2;
-/// Maximum number of game days that are mentioned.
+/// Maximum number of game days that an alert mentions.
 const GAME_DAYS_MAX: usize = 2;
 
 /// Other events around the beginning of a failure: deploys, game days and earlier alerts.
@@ -39,13 +42,14 @@ pub(crate) struct Context {
 pub(crate) struct Subject<'a> {
     pub(crate) namespace: &'a str,
     pub(crate) service: &'a str,
-    /// The [`AlertSource`](super::AlertSource) as text. For an SLO, this is its name.
+    /// The [`AlertSource`](super::AlertSource) as text. For an SLO's alert, this is the name of the
+    /// SLO.
     pub(crate) source: &'a str,
     pub(crate) probe: &'a str,
     pub(crate) rule: &'a str,
 }
 
-/// When a failure began: between these two times.
+/// The time interval within which a failure began.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Beginning {
     pub(crate) from_us: i64,
@@ -53,8 +57,8 @@ pub(crate) struct Beginning {
 }
 
 impl Context {
-    /// Finds what happened around the beginning of a failure of `subject`. To add a source of
-    /// explanations, add its lines here.
+    /// Finds what happened around the beginning of a failure of `subject`. To make alerts mention a
+    /// new kind of event, extend this function.
     pub(crate) fn around(state: &State, subject: Subject<'_>, beginning: Beginning) -> Context {
         let mut context = Context::default();
         context.lines.extend(game_days(state, subject, beginning));
@@ -130,8 +134,8 @@ impl Beginning {
     }
 }
 
-/// Names the author of a change, and also its sender if they differ. Any user who may annotate can
-/// claim any author, but cannot fake the sender.
+/// Names the author of a change, and also the user who sent the annotation, if they differ. A user
+/// can put any name in the author field, but cannot fake the sender.
 fn author(change: &AnnotationRecord) -> String {
     let (author, sender) = (printable(&change.author), printable(&change.actor));
     match author.is_empty() || author == sender {
@@ -140,8 +144,9 @@ fn author(change: &AnnotationRecord) -> String {
     }
 }
 
-/// The game days that injected faults since the failure began. Those that are about the same probe
-/// come first. The sentences stay true when they are read later.
+/// Returns one sentence for each game day whose faults were active at some time since the failure
+/// began, up to `GAME_DAYS_MAX`. Game days that concern the alert's probe come first. The sentences
+/// are worded to stay true when they are read later.
 fn game_days(state: &State, subject: Subject<'_>, beginning: Beginning) -> Vec<String> {
     let mut found: Vec<(bool, i64, String)> = Vec::new();
     for day in state.game_days.iter().filter(|day| day.injected_at_us != 0) {
@@ -166,8 +171,8 @@ fn game_days(state: &State, subject: Subject<'_>, beginning: Beginning) -> Vec<S
     found.into_iter().take(GAME_DAYS_MAX).map(|(_, _, line)| line).collect()
 }
 
-/// Names a maintenance of the SLO or the probe. The sentence uses the past tense, because the
-/// maintenance can hold the notification back until its window ends.
+/// Returns a sentence about a running maintenance of the SLO or the probe. The sentence uses the
+/// past tense, because the maintenance can hold the notification back until its window ends.
 fn running_maintenance(state: &State, subject: Subject<'_>) -> Option<String> {
     let find = |kind, name| state.resources.get(&resource_key(kind, subject.namespace, name));
     let object = find("SLO", subject.source).or_else(|| find("Probe", subject.probe))?;
@@ -190,7 +195,7 @@ fn earlier_alert(state: &State, subject: Subject<'_>) -> Option<String> {
 mod tests {
     use super::*;
 
-    /// When the failure of these tests began, in a bucket of 25 s.
+    /// The time at which the failure in these tests began: the start of a 25 s bucket.
     const BEGAN: i64 = 1_780_000_000_000_000;
     const S: i64 = 1_000_000;
 

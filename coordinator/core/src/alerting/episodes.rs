@@ -75,8 +75,8 @@ pub(super) fn add_labels(labels: &mut BTreeMap<String, String>, namespace: &str,
     );
 }
 
-/// Records that the problem of an episode seems to be over. Its receivers are not notified yet,
-/// because it may come back: see [`fire_again`].
+/// Records that the problem of an episode seems to be over. The problem may come back (see
+/// [`fire_again`]), so the receivers are not notified yet.
 pub(crate) fn cool_down(state: &mut State, id: &str) {
     let now = state.now();
     let Some(episode) = state.episodes.get_mut(id) else { return };
@@ -86,8 +86,8 @@ pub(crate) fn cool_down(state: &mut State, id: &str) {
     facts::record(state, Fact::AlertResolved { namespace, alert });
 }
 
-/// Records that the problem of an episode has come back. Its receivers still know the episode as
-/// firing.
+/// Records that the problem of an episode has come back. Receivers that already know of the alert
+/// are not notified again, because they still believe that it is firing.
 pub(crate) fn fire_again(state: &mut State, id: &str) {
     let Some(episode) = state.episodes.get_mut(id) else { return };
     episode.cooling_since_us = 0;
@@ -132,7 +132,7 @@ pub(crate) fn resolve(state: &mut State, id: &str) {
     state.current.recheck_holds(&[&namespace, &source]);
 }
 
-/// Leaves out the facts that were only true while the alert fired.
+/// Returns an alert's description without the lines that were only true while the alert fired.
 fn without_present(description: &str) -> String {
     let is_past = |line: &&str| !line.starts_with("How bad: ") && !line.starts_with("Meanwhile: ");
     description.lines().filter(is_past).collect::<Vec<_>>().join("\n")

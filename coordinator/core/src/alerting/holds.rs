@@ -36,7 +36,7 @@ pub enum Hold {
     Silence {
         /// The id of the silence. A person needs it to end the silence early.
         id: String,
-        /// The person.
+        /// The person who added the silence.
         actor: String,
         /// The reason that the person gave. It can be empty.
         reason: String,
@@ -51,7 +51,7 @@ pub enum Hold {
 }
 
 impl Hold {
-    /// When the hold ends by itself. `None` if it ends with another alert.
+    /// When the hold expires. `None` if the hold lasts until a more urgent alert resolves.
     pub fn until_us(&self) -> Option<i64> {
         match self {
             Hold::Maintenance { until_us, .. } | Hold::Silence { until_us, .. } => Some(*until_us),
@@ -78,7 +78,8 @@ impl fmt::Display for Hold {
     }
 }
 
-/// An active silence or maintenance, and the alerts that it applies to. These need not be firing.
+/// An active silence or maintenance, and the alerts that it applies to. The alerts do not have to
+/// be firing.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Mute {
     /// The namespace of the alerts.
@@ -89,7 +90,8 @@ pub struct Mute {
     pub of: String,
 }
 
-/// Returns the silences, and the maintenances that hold back notifications now.
+/// Returns the silences and maintenances that are active now. A maintenance is included only if it
+/// suppresses notifications.
 pub fn mutes(state: &State) -> Vec<Mute> {
     let labels = |labels: &BTreeMap<String, String>| {
         let pairs: Vec<String> = labels.iter().map(|(k, v)| format!("{k}={v}")).collect();
@@ -134,8 +136,8 @@ fn maintenance_hold(window: &MaintenanceWindowRecord) -> Hold {
     }
 }
 
-/// Returns everything that holds back the notifications of an episode now. The episode need not be
-/// stored: its labels, severity and names decide.
+/// Returns all holds that apply to an episode now. The episode does not have to be in the state,
+/// because the result depends only on its labels, severity and names.
 pub fn of_episode(state: &State, episode: &EpisodeRecord) -> Vec<Hold> {
     let mut holds: Vec<Hold> =
         maintenance::hold(state, episode).map(maintenance_hold).into_iter().collect();
@@ -151,7 +153,8 @@ pub fn in_effect(state: &State, episode: &EpisodeRecord) -> Vec<Hold> {
     if is_held { of_episode(state, episode) } else { Vec::new() }
 }
 
-/// When the next silence ends. Maintenance windows call `recheck_holds` themselves.
+/// The next time at which the holds must be checked again: when the next silence ends. Maintenances
+/// need no such time, because `recheck_holds` is called when a window starts or ends.
 fn next_change_us(state: &State) -> Option<i64> {
     silences::next_end_us(state)
 }

@@ -1,9 +1,9 @@
-//! Alerting: what follows when an alert starts or stops firing.
+//! Alerting: what happens when an alert starts or stops firing.
 //!
-//! An episode records one firing, and the outbox notifies the receivers of it, unless something
-//! holds the notification back. `text.rs` writes the texts. Tickets are alerts about Probity's own
-//! parts, such as a sick prober. The rules of SLOs are in [`crate::slo`], which opens and resolves
-//! episodes here.
+//! An episode records one firing. The outbox notifies the receivers, unless a hold delays the
+//! notification. `text.rs` writes the texts. Tickets are alerts about Probity's own parts, such as
+//! a sick prober. The alert rules of SLOs are in [`crate::slo`], which calls this module to open
+//! and resolve episodes.
 
 pub(crate) mod acknowledgements;
 pub(crate) mod context;
@@ -31,8 +31,8 @@ pub use source::AlertSource;
 pub(crate) use text::AlertText;
 pub use unnotified::{ADD_ALERT, Unnotified, is_unnotified};
 
-/// Records a test notification to a receiver. The first command adds the audit record, and a second
-/// command stores the receiver's answer.
+/// Records a test notification to a receiver. A test takes two commands: the first adds the audit
+/// record, and the second stores the receiver's answer.
 pub(crate) fn record_test(
     state: &mut State,
     command: &Command,

@@ -35,8 +35,8 @@ pub(crate) fn open(state: &mut State, episode: &EpisodeRecord) {
     }
 }
 
-/// Adds the receivers of a new or changed route to the alerts that fire already. Otherwise an alert
-/// that fired before its route was applied would never notify them.
+/// Adds the receivers of a new or changed route to the alerts that are already firing. Otherwise
+/// these receivers would never hear of an alert that fired before the route was applied.
 pub(super) fn follow_route(state: &mut State, namespace: &str, name: &str) {
     let resource = state.resources.get(&resource_key("Route", namespace, name));
     let Some(Spec::Route(route)) = resource.and_then(|r| r.spec.clone()) else { return };
@@ -81,8 +81,8 @@ fn of_episode(state: &State, episode: &str) -> Vec<crate::Key> {
     state.outbox.prefix(&pair_prefix(episode)).map(crate::Record::key).collect()
 }
 
-/// Holds back the notifications of a firing episode, or releases them, which makes them due at
-/// once. A receiver that knows of the alert is never held back.
+/// Holds back or releases the notifications of a firing episode. A released notification is due at
+/// once. Notifications to a receiver that already knows of the alert are never held back.
 pub(super) fn hold_or_release(state: &mut State, episode: &str, is_held: bool) {
     let now = state.now();
     for key in of_episode(state, episode) {
@@ -162,8 +162,9 @@ pub fn due(row: &OutboxRecord, now: i64) -> bool {
     !row.suppressed && row.next_attempt_at_us != 0 && row.next_attempt_at_us <= now
 }
 
-/// Notifies the receivers that know of an episode that it was acknowledged or unacknowledged. Skips
-/// the receiver `from`, where the person acted, and receivers that do not support the notice.
+/// Queues a notice that an episode was acknowledged or unacknowledged. Only receivers that already
+/// know of the episode and support the notice get it. The receiver `from` is skipped, because the
+/// person acted there.
 pub(super) fn tell_acknowledged(state: &mut State, episode: &str, notice: Notice, from: &str) {
     for key in of_episode(state, episode) {
         let is_told = state.outbox.get(&key).is_some_and(|row| {
@@ -207,7 +208,7 @@ fn understands(state: &State, row: &OutboxRecord, notice: Notice) -> bool {
     }
 }
 
-/// Applies the results of deliveries.
+/// Records in the outbox the results of the leader's attempts to deliver notifications.
 pub(crate) fn on_effects_done(state: &mut State, done: &[EffectDone]) {
     for effect in done {
         let key = pair_key(&effect.episode, &effect.receiver);
@@ -250,8 +251,8 @@ pub(crate) fn on_effects_done(state: &mut State, done: &[EffectDone]) {
     }
 }
 
-/// Records that a receiver has learnt that an alert fires or is resolved. Also queues an earlier
-/// acknowledgement of the alert for this receiver.
+/// Records that a receiver now knows whether an alert is firing or resolved. If a person has
+/// already acknowledged the alert, also queues that acknowledgement for this receiver.
 fn on_state_known(state: &mut State, row: &OutboxRecord) {
     let Some(episode) = state.episodes.get(&row.episode) else { return };
     // A person may have acknowledged the alert before this receiver knew of it.

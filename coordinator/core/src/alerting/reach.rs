@@ -1,9 +1,10 @@
 //! Whether an alert can reach a receiver.
 //!
-//! The labels of an alert decide which routes match it, and a route names receivers. This module
-//! answers before an alert fires: which receivers would be notified, what each of them answered
-//! last, and what prevents a notification. `apply`, `status`, `slo explain`, `alert explain` and
-//! game days all use the same answer. It depends on the replicated state only.
+//! The labels of an alert decide which routes match the alert, and each route names receivers.
+//! Before an alert fires, this module can tell which receivers would be notified, what each
+//! receiver answered last, and what prevents a notification. `apply`, `status`, `slo explain`,
+//! `alert explain` and game days all use this module. Its results depend only on the replicated
+//! state.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -92,9 +93,10 @@ pub struct ReceiverReach {
     pub name: String,
     /// Whether a `Receiver` resource with this name exists.
     pub exists: bool,
-    /// Its newest answer; `None` if it was never notified.
+    /// The receiver's newest answer. `None` if neither the outbox nor a test notification has an
+    /// answer from this receiver.
     pub last: Option<Answer>,
-    /// Why no coordinator can notify it now, such as a missing secret.
+    /// Why no coordinator can notify the receiver now, such as a missing secret.
     pub problem: Option<String>,
 }
 
@@ -121,7 +123,7 @@ fn problem_of(state: &State, namespace: &str, receiver: &str) -> Option<String> 
     errors.all(|error| error.is_some()).then(|| first.clone())
 }
 
-/// Which routes and receivers an alert rule has.
+/// The routes that match an alert rule, and the receivers that the rule would notify.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RuleReach {
     /// The name of the rule.
@@ -139,9 +141,9 @@ pub struct RuleReach {
 /// A reason why an alert or a route cannot notify any receiver, and how to fix it.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Obstacle {
-    /// The reason.
+    /// Why no receiver can be notified.
     pub reason: String,
-    /// A command, or a line to change.
+    /// How to fix the problem: a command to run, or a line to change.
     pub fix: String,
 }
 
@@ -151,8 +153,8 @@ impl fmt::Display for Obstacle {
     }
 }
 
-/// Returns the routes and receivers of each alert rule of an SLO or a probe, as they are after a
-/// change.
+/// Returns the routes and receivers that each alert rule of an SLO or a probe will have after
+/// `change` is applied.
 pub fn of_resource(
     state: &State,
     change: &Change<'_>,
@@ -191,13 +193,14 @@ fn of_probe(
     spec.alerts.iter().filter_map(reach).collect()
 }
 
-/// Returns why a probe can never fail: each run is missed, for example because a secret is missing.
+/// Returns an obstacle if all runs of a probe are missed, for example because a secret is missing.
+/// A missed run is not a failure, so such a probe cannot alert on an outage.
 fn blind_probe(state: &State, probe: &Resource) -> Option<Obstacle> {
     /// Maximum number of checks that are examined. A probe can have thousands, but a few are
     /// enough, because all of them need the same secrets and rights.
     const CHECKS: usize = 3;
-    /// How many runs in a row each prober must have missed. A prober that has just started may miss
-    /// a run or two.
+    /// A probe counts as blind only if each prober has missed this many runs in a row. A prober
+    /// that has just started may miss a run or two.
     const MISSED_RUNS: u32 = 3;
     let Resource { namespace, name, .. } = probe;
     let mut votes = checks::records_of_probe(state, namespace, name)
@@ -349,8 +352,8 @@ pub fn silenced_rules(
     silent_rules(resource, &after)
 }
 
-/// Returns a warning if a route can match no alert after a change, because it requires a `severity`
-/// or `namespace` that no alert can have.
+/// Returns a warning if a route will match no alert after `change` is applied. This happens when
+/// the route requires a `severity` or `namespace` that no alert can have.
 pub fn dead_route(state: &State, change: &Change<'_>, resource: &Resource) -> Option<String> {
     let Some(Spec::Route(route)) = &resource.spec else { return None };
     let (name, namespace) = (&resource.name, resource.namespace.as_str());
@@ -374,8 +377,8 @@ pub fn dead_route(state: &State, change: &Change<'_>, resource: &Resource) -> Op
     })
 }
 
-/// The severities that alerts of a namespace can have: the defaults, which Probity's own tickets
-/// use too, and those of the namespace's policies and probes.
+/// The severities that alerts in a namespace can have: the default severities, plus any that the
+/// namespace's policies and probes use. Probity's own tickets use the defaults.
 fn severities<'a>(after: &After<'a>, namespace: &str) -> impl Iterator<Item = &'a str> + use<'a> {
     let policies = after.with_prefix(&key::prefix(&["BurnRatePolicy", namespace]));
     let probes = after.with_prefix(&key::prefix(&["Probe", namespace]));
@@ -404,8 +407,8 @@ pub fn untested_receiver(resource: &Resource, answers: &Answers) -> Option<Strin
     })
 }
 
-/// Describes why Probity's own alerts about probers cannot notify any receiver. Returns `None` for
-/// a cluster without any route, because its silence is intended.
+/// Describes why Probity's own alerts about probers cannot notify any receiver. Returns `None` if
+/// the cluster has no routes at all, because then it is not meant to send notifications.
 pub fn silent_prober_alerts(state: &State, answers: &Answers) -> Option<String> {
     let has_routes = state.resources.prefix(&key::prefix(&["Route"])).next().is_some();
     if state.probers.is_empty() || !has_routes {

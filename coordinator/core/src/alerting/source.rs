@@ -1,5 +1,6 @@
-//! The source of an alert: an SLO, a target of a probe, a prober, or the discovered targets of a
-//! probe. Alerts and episodes store it as text, in their field `slo`.
+//! The source of an alert: what the alert is about. This can be an SLO, a prober, one target of a
+//! probe, or a probe's set of discovered targets. Alerts and episodes store the source as text, in
+//! their field `slo`.
 
 use std::fmt;
 
@@ -53,7 +54,7 @@ impl<'a> AlertSource<'a> {
         }
     }
 
-    /// The label that names the source: its key and its value.
+    /// The key and the value of the alert label that names this source, such as `slo` and `shop`.
     pub(crate) fn label(self) -> (&'static str, &'a str) {
         match self {
             AlertSource::Slo(name) => ("slo", name),

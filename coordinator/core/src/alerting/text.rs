@@ -88,7 +88,8 @@ impl Evidence {
         }
     }
 
-    /// Suggests a rollback first, if one exists: it helps even before the cause is understood.
+    /// Returns the suggested action. If a rollback is possible, it is suggested first, because it
+    /// helps even before the cause is understood.
     fn next_step(&self) -> String {
         match &self.context.rollback {
             None => self.next_step.clone(),
@@ -100,7 +101,8 @@ impl Evidence {
     }
 }
 
-/// Returns the advice to follow the runbook in the annotations, or `otherwise` if they name none.
+/// Returns the advice to follow the runbook that the annotations link to. Without a runbook,
+/// returns `otherwise`.
 pub(crate) fn next_step(annotations: &BTreeMap<String, String>, otherwise: String) -> String {
     annotations.get(RUNBOOK).map_or(otherwise, |url| format!("follow {url}"))
 }

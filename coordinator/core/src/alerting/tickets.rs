@@ -9,10 +9,10 @@ use super::{AlertSource, AlertText, episodes};
 use crate::state::State;
 use crate::table::path_key;
 
-/// The namespace of alerts about probers, which belong to no namespace themselves.
+/// The namespace of alerts about probers. The probers themselves belong to no namespace.
 const PROBER_NAMESPACE: &str = "default";
 
-/// The reason for a ticket. There is at most one open ticket for each.
+/// The reason for a ticket. Each reason has at most one open ticket.
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum Ticket<'a> {
     /// The network of a prober is broken, so its runs do not count.
@@ -23,7 +23,7 @@ pub(crate) enum Ticket<'a> {
     TargetsHeld { namespace: &'a str, probe: &'a str },
 }
 
-/// How a ticket appears as an alert.
+/// The names that identify a ticket's alert.
 struct Identity<'a> {
     namespace: &'a str,
     source: AlertSource<'a>,

@@ -1,8 +1,9 @@
 //! Notifications that receivers do not accept.
 //!
-//! The leader retries as long as a retry can succeed. Until the receiver has accepted the newest
-//! state, its row of the outbox appears in the list of undelivered notifications. After an outage,
-//! people get the newest state of each alert, and not a message for each time that it fired.
+//! The leader retries as long as a retry can succeed. An outbox row that failed stays in the list
+//! of undelivered notifications until the receiver accepts the alert's newest state. When a
+//! receiver works again, people get only the newest state of each alert, not one message for each
+//! firing.
 
 use probity_proto::v1::receiver_spec::Receiver;
 use probity_proto::v1::resource::Spec;
@@ -12,7 +13,8 @@ use crate::events;
 use crate::state::{State, resource_key};
 use crate::table::{Key, Record};
 
-/// Whether attempts to tell a receiver the newest state of an episode have failed so far.
+/// Whether an attempt to notify the receiver has failed, and the receiver has not accepted the
+/// episode's newest state since then.
 pub fn is_undelivered(row: &OutboxRecord) -> bool {
     row.undelivered_since_us != 0
 }
@@ -24,7 +26,7 @@ pub fn is_listed(state: &State, row: &OutboxRecord) -> bool {
     is_undelivered(row) && state.resources.get(&receiver()).is_some()
 }
 
-/// Sends the undelivered notifications of a receiver again, also those that were given up.
+/// Retries the undelivered notifications of a receiver, including those that the leader gave up on.
 pub(crate) fn retry(state: &mut State, namespace: &str, receiver: &str) {
     let now = state.now();
     let is_meant = |row: &&OutboxRecord| {
@@ -62,12 +64,13 @@ pub(super) fn record_given_up(state: &mut State, row: &OutboxRecord) {
     events::record(state, "alert", &row.namespace, &subject, message);
 }
 
-/// Lets the row with `key` replace the receiver's undelivered rows about earlier episodes of the
-/// same alert. These rows are removed, and counted in `replaced`.
+/// Removes a receiver's undelivered rows about earlier, resolved episodes of the same alert. A row
+/// stays if the receiver already knows of its episode. The row with `key` takes the place of the
+/// removed rows, and counts them in `replaced`.
 ///
-/// This applies only to Slack, Teams and email, which people read. Other receivers may have stored
-/// an alert even though their answer was lost. They need the resolve of that same episode to close
-/// the alert.
+/// This applies only to Slack, Teams and email, which people read. Any other receiver may have
+/// stored the earlier alert, even though its answer was lost. That receiver needs the resolve of
+/// the earlier episode to close the alert.
 pub(super) fn replace_earlier(state: &mut State, key: &str) {
     let Some(new) = state.outbox.get(key) else { return };
     let Some((alert, _)) = new.episode.rsplit_once('#') else { return };

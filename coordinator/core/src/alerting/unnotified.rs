@@ -12,7 +12,8 @@ use crate::state::State;
 
 /// The fix for a probe whose outages notify nobody.
 pub const ADD_ALERT: &str = "add `alerts: [{downFor: 5m}]` to the probe";
-/// Maximum number of probes that the note lists by name.
+/// Maximum number of probes that are listed by name in the warning about outages that notify
+/// nobody.
 const NAMED_MAX: usize = 2;
 
 /// Whether no alert covers a probe.
@@ -25,8 +26,8 @@ pub fn is_unnotified(state: &State, namespace: &str, probe: &str) -> bool {
     !has_alerts && !slo::of_probe(state, namespace, probe).any(|(_, slo)| !slo.no_alerts)
 }
 
-/// Collects the probes of a change whose outages notify nobody. A change can have thousands of
-/// probes and SLOs, in any order.
+/// Finds the probes in a change that would notify nobody of an outage. A change can have thousands
+/// of probes and SLOs, and an SLO can come before or after its probe.
 #[derive(Debug, Default)]
 pub struct Unnotified {
     /// Namespace and name of probes without alerts.
@@ -55,7 +56,7 @@ impl Unnotified {
         }
     }
 
-    /// One line about all of these probes, with the fix.
+    /// Returns a one-line warning about the probes whose outages notify nobody, with the fix.
     pub fn note(&self) -> Option<String> {
         let names: Vec<&str> =
             self.probes.difference(&self.covered).map(|(_, name)| name.as_str()).collect();

@@ -26,8 +26,10 @@ pub(crate) fn percent(ppm: u64) -> String {
     format!("{text}%")
 }
 
-/// Whether a condition holds, and a text that describes the present value. A spent budget is
-/// counted from `spent_before_ppm`, the value of that SLO when the game day started.
+/// Returns whether a condition holds, and a text that describes the present value.
+///
+/// A limit on spent budget counts only the budget spent during this game day. `spent_before_ppm`
+/// returns how much an SLO had already spent when the game day started.
 pub(crate) fn holds(
     state: &State,
     namespace: &str,

@@ -14,7 +14,8 @@ use crate::state::State;
 use crate::table::path_key;
 use crate::{desired, events, lanes};
 
-/// After all faults are undone, expectations without a time limit get this much time.
+/// The deadline for a game day's expectations is at least this long after all faults are undone.
+/// This matters for an alert that must never fire, because that expectation has no time limit.
 const SETTLE_US: i64 = 2 * 1_000_000;
 
 /// Starts a planned game day and returns its name.
@@ -57,7 +58,8 @@ pub(crate) fn start(state: &mut State, op: &StartGameDay, actor: &str) -> Result
     Ok(name)
 }
 
-/// Refuses a game day if too many run, or if one of the same scenario runs.
+/// Refuses to start a game day if too many are already running, or if its scenario is already
+/// running.
 fn check_may_start(state: &State, plan: &GameDayPlan) -> Result<(), Refused> {
     if super::running(state).len() >= RUNNING_MAX {
         let message = format!("{RUNNING_MAX} game days are already running, which is the limit");
@@ -108,7 +110,8 @@ fn unmet_steady_state(state: &State, plan: &GameDayPlan) -> Vec<String> {
         .collect()
 }
 
-/// Removes the oldest ended game days beyond [`KEPT`], with their faults.
+/// If there are more than [`KEPT`] game days, removes the oldest ones that have ended, with their
+/// faults.
 fn trim(state: &mut State) {
     let surplus = state.game_days.len().saturating_sub(KEPT);
     if surplus == 0 {
@@ -159,8 +162,8 @@ pub(crate) fn on_halt(state: &mut State) {
     }
 }
 
-/// Gives the facts of the current command to the running game days, and moves each game day forward
-/// as far as the state allows.
+/// Shows the running game days what happened in the current command, such as bad runs and alerts.
+/// Then moves each game day forward as far as the state allows.
 pub(crate) fn advance(state: &mut State) {
     observe(state);
     for key in super::running(state) {
@@ -221,8 +224,8 @@ fn reason_to_abort(state: &State, day: &GameDayRecord, plan: &GameDayPlan) -> Op
     }
 }
 
-/// Waits until all faults have ended. Then an aborted game day ends, and any other one waits for
-/// the recovery that it expects.
+/// Finishes the undo phase once all faults have ended. An aborted game day then ends. Any other
+/// game day begins to wait for the expected recovery.
 fn finish_undo(state: &mut State, day: &mut GameDayRecord, plan: &GameDayPlan) {
     let faults: Vec<FaultRecord> = faults::of_game_day(state, &key(day)).cloned().collect();
     if faults.iter().any(|f| f.ended_at_us == 0) {

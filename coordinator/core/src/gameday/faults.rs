@@ -22,12 +22,12 @@ pub(super) fn of_game_day<'a>(
     state.faults.iter().filter(move |f| f.game_day == game_day)
 }
 
-/// The kind of a fault for people, such as `proxy.reset`.
+/// The name of a fault's kind as shown to people, such as `proxy.reset`.
 pub(super) fn kind_of(fault: &FaultRecord) -> &str {
     fault.spec.as_ref().map_or("?", |s| s.kind.as_str())
 }
 
-/// Orders the faults of a step.
+/// Asks the probers to inject the faults of a step.
 pub(super) fn request(
     state: &mut State,
     day: &GameDayRecord,
@@ -90,8 +90,8 @@ pub(super) fn end_unreported(state: &mut State, faults: &[FaultRecord]) {
     }
 }
 
-/// The last time at which a prober is known to have been running. If it stopped answering, its
-/// faults may have ended at that time.
+/// Estimates until when a prober was running: now if it is alive, or else the time at which it was
+/// marked as silent. The faults of a silent prober count as in force only until this time.
 fn heard_until_us(state: &State, prober: &str) -> i64 {
     match state.probers.get(prober) {
         Some(prober) if prober.alive => state.now(),
@@ -130,7 +130,7 @@ pub(crate) fn on_reports(state: &mut State, reports: &[ProberFaultReport]) {
 }
 
 /// Applies a report to the record of its fault. Returns the entry for the timeline, or `None` if
-/// the report is not news.
+/// the report contains nothing new.
 fn update(fault: &mut FaultRecord, report: &FaultReport) -> Option<(Event, String)> {
     let pod = fault.spec.as_ref().and_then(|spec| spec.params.get("pod"));
     let place = pod.map(|pod| format!(" in pod {pod}")).unwrap_or_default();
@@ -171,7 +171,7 @@ fn has_ended(state: FaultState) -> bool {
     }
 }
 
-/// Adds an entry about a fault to the timeline of its game day, and to the events.
+/// Adds an entry about a fault to the timeline of its game day, and records a cluster event for it.
 fn tell_game_day(state: &mut State, fault: &FaultRecord, event: Event, at_us: i64, detail: String) {
     let Some(mut day) = state.game_days.get(&fault.game_day).cloned() else { return };
     let at = Moment { at_us, clock_error_us: fault.clock_error_us };

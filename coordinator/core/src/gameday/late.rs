@@ -1,10 +1,11 @@
 //! Corrects the numbers of game days when outcomes arrive late.
 //!
-//! A game day keeps the accounts of its probes as of its start and its end, and reports the
+//! A game day stores the account of each probe twice, at its start and at its end, and reports the
 //! difference. Outcomes can arrive long after their slots, for example from a prober that was cut
-//! off for hours. An outcome of a slot before the start is added to the account at the start. An
-//! outcome of a slot within the game day that arrives after its end is added to the account at the
-//! end. So the difference covers exactly the slots that were planned within the game day.
+//! off for hours. While the game day runs, the outcome of a slot that was due before its start is
+//! added to the start account. After the game day has ended, the outcome of a slot that was due
+//! during the game day is added to the end account. So the difference covers exactly the slots that
+//! were planned within the game day.
 
 use probity_proto::check::CheckName;
 use probity_proto::reason::Class;
@@ -28,8 +29,9 @@ enum Change {
 struct Correction {
     game_day: String,
     slots: u64,
-    /// For each budget of the game day: the number of bad runs among the slots, and the share of
-    /// the budget that they spend, in parts per million.
+    /// One pair for each budget of the game day. The first number counts the bad runs among the
+    /// late slots. The second is the share of the budget that these runs spend, in parts per
+    /// million.
     spent: Vec<(u64, u64)>,
 }
 

@@ -30,8 +30,9 @@ use crate::state::State;
 pub const KEPT: usize = 100;
 /// How many game days may run at once.
 pub const RUNNING_MAX: usize = 16;
-/// How long a leader's order for a fault is valid without renewal. Each fault also has a lease in
-/// the kernel or the fault engine, so if all processes die, it ends within this time plus 5 s.
+/// How long the leader's order to inject a fault is valid without renewal. Each fault also has a
+/// lease in the kernel or the fault engine. So even if all processes die, the fault ends within
+/// this time plus 5 s.
 pub const LEASE_US: i64 = 15 * 1_000_000;
 
 /// Returns the key of a game day: `namespace/name`.
@@ -44,8 +45,9 @@ pub fn running(state: &State) -> Vec<String> {
     state.game_days.iter().filter(|d| d.phase() != GameDayPhase::Ended).map(key).collect()
 }
 
-/// Returns the first span of a game day's trace as a `traceparent` header (W3C Trace Context). The
-/// id of that span is the first half of the trace id. Returns an empty string if there is no trace.
+/// Returns a `traceparent` header (W3C Trace Context) that names the first span of a game day's
+/// trace. The span id is the first half of the trace id. Returns an empty string if the game day
+/// has no trace.
 pub(crate) fn traceparent(state: &State, game_day: &str) -> String {
     let trace_id = state.game_days.get(game_day).map_or("", |day| &day.trace_id);
     match trace_id.get(..16) {

@@ -1,5 +1,6 @@
-//! Reads the facts that a command left behind: bad runs, verdicts, alerts and notifications. Each
-//! running game day records the facts that concern its plan in its timeline and its expectations.
+//! Reads the facts that a command produced: bad runs, verdicts, alerts and notifications. Each
+//! running game day picks the facts that concern its plan, and uses them to update its timeline and
+//! its expectations.
 //!
 //! The timeline shows when the prober or the leader saw an event, not when the report arrived.
 
@@ -14,7 +15,8 @@ use super::{late, running, watched};
 use crate::facts::{Fact, Moment};
 use crate::state::State;
 
-/// Gives the facts of the current command to all running game days.
+/// Updates all running game days with what happened in the current command, such as bad runs and
+/// alerts.
 pub(super) fn observe(state: &mut State) {
     let facts = std::mem::take(&mut state.current.facts);
     if facts.is_empty() {
@@ -44,7 +46,7 @@ pub(super) fn observe(state: &mut State) {
     }
 }
 
-/// Records the facts of the current command in a copy of one running game day.
+/// Updates a copy of one running game day with what happened in the current command.
 struct Observer<'a> {
     now: i64,
     plan: &'a GameDayPlan,
@@ -113,7 +115,7 @@ impl Observer<'_> {
                 .any(|e| matches!(&e.expect, Some(Expect::Alert(e)) if e.alert == alert))
     }
 
-    /// The timeline gets the first bad run of each probe after an injection.
+    /// Adds a bad run to the timeline if it is the probe's first bad run after an injection.
     fn bad_run(&mut self, probe: &str, prober: &str, ended: Moment, reason: Reason) {
         let latest_us = ended.at_us + ended.clock_error_us as i64;
         let since_injection =
@@ -160,8 +162,8 @@ impl Observer<'_> {
         progress.for_each(|(_, progress)| mark_fired(progress, now));
     }
 
-    /// An expected alert counts as fired only when the first receiver has accepted it, because no
-    /// person is paged before that.
+    /// Marks an expected alert as fired, once the first receiver has accepted its notification. The
+    /// alert does not count as fired earlier, because no person has been paged yet.
     fn alert_accepted(&mut self, alert: &str, at: Moment) {
         let progress = self.progress_of_alert(alert).filter(|(e, _)| !e.never);
         progress.for_each(|(_, progress)| mark_fired(progress, at));

@@ -14,15 +14,16 @@ use crate::verdict::verdict_label;
 use crate::{account, probe_alerts, slo};
 
 const SECOND_US: u64 = 1_000_000;
-/// A fault may end this much earlier than planned and still count as complete. The clock error is
-/// added, because two clocks are compared.
+/// A fault may end this much earlier than planned and still count as complete. The fault's clock
+/// error is added to this tolerance, because the compared times come from two clocks.
 const EARLY_TOLERANCE_US: u64 = SECOND_US / 2;
-/// The reason of an inconclusive result describes at most this many faults that ended early. The
-/// others are only counted.
+/// Maximum number of faults that an inconclusive result describes as having ended early. The result
+/// only counts any further ones.
 const EARLY_NAMED_MAX: usize = 3;
 
-/// The account of a probe now. `planned` contains slots whose outcomes are not known yet: when they
-/// arrive, [`super::late`] adds them.
+/// Returns the current account of a probe: its numbers of planned, good, bad and missed runs.
+/// `planned` includes slots whose outcomes are not known yet. [`super::late`] adds these outcomes
+/// when they arrive.
 fn account_of(state: &State, namespace: &str, probe: &str) -> Account {
     let view = account::of_probe(state, namespace, probe, state.now());
     Account {
@@ -67,10 +68,11 @@ pub(crate) fn settle_by(day: &GameDayRecord, plan: &GameDayPlan) -> i64 {
     day.undone_at_us + plan.expect.iter().map(within).max().unwrap_or(0) as i64
 }
 
-/// Extra time for reports that are still on their way, so that they do not count as missing.
+/// How long a game day waits beyond a time limit, so that reports that are still on their way do
+/// not count as missing.
 const MARGIN_US: i64 = 1_000_000;
 
-/// Whether there is nothing left to wait for: everything expected has happened, or its time has
+/// Whether the game day can stop waiting: each expected event has happened, or its time limit has
 /// passed.
 pub(crate) fn settled(state: &State, day: &GameDayRecord, plan: &GameDayPlan, now: i64) -> bool {
     // If the alert did not fire within its time after the injection, the expectation has failed. Do
@@ -108,8 +110,8 @@ fn ended_early(fault: &FaultRecord) -> bool {
     fault.in_force_us.saturating_add(tolerance_us) < fault.hold_us
 }
 
-/// Describes a fault that ended early: "proxy.reset on p1 was in force for 1m44s of 5m (35%): a
-/// fresh connection passes (its lease ended)".
+/// Describes a fault that ended early. The text begins like "proxy.reset on p1 was in force for
+/// 1m44s of 5m (35%)", and ends with the reason.
 fn describe_early_end(fault: &FaultRecord) -> String {
     let kind = faults::kind_of(fault);
     // Whole seconds are easier to read. Short times keep one decimal.
@@ -140,9 +142,9 @@ pub fn tested_ppm<'f>(faults: impl Iterator<Item = &'f FaultRecord>) -> Option<u
     (tested * 1_000_000).checked_div(planned).and_then(|ppm| u32::try_from(ppm).ok())
 }
 
-/// Measures the expectations, and derives the result. The game day is inconclusive if an undo was
-/// not verified, or if a fault ended early or had no effect, because it then tested less than
-/// planned.
+/// Measures the expectations, and derives the result of the game day. The result is inconclusive if
+/// an undo was not verified. It is also inconclusive if a fault ended early or had no effect,
+/// because the game day then tested less than planned.
 pub(crate) fn result(
     state: &State,
     day: &mut GameDayRecord,
@@ -206,7 +208,8 @@ enum Line {
     Paged,
     Recovered,
     Resolved,
-    /// Something that must not change during the game day.
+    /// The line for an expectation without a change: a verdict that must stay, or an alert that
+    /// must not fire.
     Unchanged,
     Budget,
 }
@@ -349,7 +352,8 @@ fn why_not_paged(state: &State, day: &GameDayRecord, plan: &GameDayPlan, alert: 
     format!("{alert} fired, but no receiver accepted it: {why}")
 }
 
-/// Predicts how long a full outage lasts until the rule fires, as text: "theory 8.6 s".
+/// Predicts how long the alert takes to fire in a full outage. Returns a text such as "theory 8.6
+/// s".
 fn predicted_time(state: &State, plan: &GameDayPlan, alert: &str) -> String {
     let Some((name, rule)) = alert.split_once('/') else { return String::new() };
     let of_slo = || {

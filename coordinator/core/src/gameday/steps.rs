@@ -9,7 +9,7 @@ use crate::state::State;
 /// The stage of a step. It follows from the records of the step's faults.
 #[derive(Debug, Clone, PartialEq, Eq)]
 enum Stage {
-    /// The faults are not ordered yet.
+    /// The probers have not been asked to inject the faults yet.
     Waiting,
     /// A prober refused its fault.
     Refused { reason: String },
@@ -17,7 +17,8 @@ enum Stage {
     Confirming,
     /// All faults are in force until this time.
     Holding { until_us: i64 },
-    /// The time is over, or one fault has ended early: the faults must be withdrawn.
+    /// The faults must be withdrawn now, because the hold time is over or one fault has ended
+    /// early.
     Held,
     /// The faults are withdrawn, but not all of them have ended.
     Undoing,
@@ -50,7 +51,7 @@ impl Stage {
         }
     }
 
-    /// Whether all faults of the step have been in force.
+    /// Whether the probers have confirmed the injection of all faults of the step.
     fn is_confirmed(&self) -> bool {
         match self {
             Stage::Waiting | Stage::Refused { .. } | Stage::Confirming => false,

@@ -40,7 +40,7 @@ pub(super) enum Event {
 }
 
 impl Event {
-    /// The word that the state stores. It must never change.
+    /// The name under which this kind of event is stored in the state. The name must never change.
     fn word(self) -> &'static str {
         match self {
             Event::SteadyStateMet => "steady",

@@ -38,7 +38,8 @@ pub(crate) fn concerns(state: &State, plan: &GameDayPlan, probe: &str) -> bool {
     probes(state, plan).contains(probe)
 }
 
-/// Returns the SLOs that a plan names, and the probes whose alerts it names.
+/// Returns the names of the SLOs that a plan refers to, directly or through an alert. If an alert
+/// belongs to a probe instead of an SLO, the result contains the name of that probe.
 pub(super) fn slos(plan: &GameDayPlan) -> BTreeSet<String> {
     let mut names = BTreeSet::new();
     let of_alert = |alert: &str| alert.split('/').next().unwrap_or("").to_owned();

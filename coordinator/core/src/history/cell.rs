@@ -10,7 +10,8 @@ pub const PHASES: [&str; 5] = ["resolve", "connect", "tls", "first_byte", "trans
 pub(super) const CODE_MAX: i64 = 16 * 37;
 
 /// The number of slots in a bucket, by outcome. A bucket can be stored in several parts, which
-/// readers add up. A later part has negative counts if a prober turned out to be sick.
+/// readers add up. If a prober turns out to be sick, a later part has negative counts that cancel
+/// the prober's outcomes.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Counts {
     /// Runs that met the expectations.
@@ -41,22 +42,25 @@ impl Counts {
 pub struct Cell {
     /// The start time of the bucket, divided by the width of a bucket.
     pub index: i64,
-    /// Its slots.
+    /// The number of slots in the bucket, by outcome.
     pub counts: Counts,
-    /// The 50th, 95th and 99th percentile of the good runs, as codes for [`duration_us`].
+    /// The 50th, 95th and 99th percentile of the good runs' durations. Each is a code that
+    /// [`duration_us`] decodes.
     pub quantiles: [i64; 3],
-    /// The mean of each of the [`PHASES`], as codes.
+    /// The mean duration of each of the [`PHASES`], encoded like the percentiles.
     pub phases: [i64; 5],
 }
 
-/// The code of a duration: its index in a `LatencySketch`. 0 stands for no duration.
+/// Converts a duration to its code, which is the duration's index in a `LatencySketch`. The code 0
+/// means "no duration".
 pub(super) fn code_of(us: i64) -> i64 {
     let Some(exponent) = us.checked_ilog2() else { return 0 };
     let fraction = ((i128::from(us) << 4) >> exponent) as i64 & 15;
     (16 * i64::from(exponent) + fraction).min(CODE_MAX)
 }
 
-/// The middle of the durations that have this code.
+/// Converts a code back to a duration. A code stands for a range of durations, and the result is
+/// the middle of that range.
 pub fn duration_us(code: i64) -> Option<u64> {
     (1..=CODE_MAX).contains(&code).then(|| ((33 + 2 * (code % 16) as u64) << (code / 16)) / 32)
 }
@@ -77,8 +81,9 @@ impl Cell {
         self.quantiles.iter_mut().chain(&mut self.phases)
     }
 
-    /// All numbers of the cell, each with the order of its Golomb code (`coding.rs`). Durations get
-    /// a higher order, because they change more often than counts.
+    /// All numbers of the cell, each paired with the `order` parameter of its Golomb code
+    /// (`coding.rs`). Durations change more often than counts, so they get a higher `order`, which
+    /// suits larger differences.
     fn numbers(&mut self) -> impl Iterator<Item = (&mut i64, u32)> {
         let steady = std::iter::once(&mut self.index).chain(self.counts.fields());
         let codes = self.quantiles.iter_mut().chain(&mut self.phases);

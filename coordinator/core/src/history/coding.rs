@@ -72,7 +72,8 @@ impl BitReader<'_> {
         Some(u64::from(bit))
     }
 
-    /// Returns `None` at the end: the zeros that fill the last byte are not a number.
+    /// Reads the next number. Returns `None` at the end of the data: the zero bits that pad the
+    /// last byte are not a number.
     pub(super) fn take(&mut self, order: u32) -> Option<i64> {
         let mut top = order;
         while self.take_bit()? == 0 {

@@ -19,7 +19,8 @@ use crate::{checks, maintenance};
 
 /// Maximum number of zones of a check. Runs from further zones count under the empty zone name.
 const ZONES_MAX: usize = 16;
-/// Maximum number of deleted checks that still have open buckets. The daily sweep removes them.
+/// Maximum number of deleted checks that still have open buckets. The daily sweep removes the
+/// buckets of these checks.
 const GONE_CHECKS_MAX: usize = 100_000;
 
 /// A range of slots, and the counts that each of these slots adds to its bucket.
@@ -34,7 +35,7 @@ pub(crate) fn on_slots(state: &mut State, span: &SlotSpan<'_>, row: Option<&Repo
     add(state, span, &parts(state, span), durations);
 }
 
-/// Moves slots that were counted with an outcome to "missed".
+/// Recounts slots as "missed", and subtracts them from the count of their earlier outcome.
 pub(crate) fn recount_as_missed(state: &mut State, span: &SlotSpan<'_>) {
     let mut parts = parts(state, span);
     for (_, counts) in &mut parts {

@@ -1,8 +1,8 @@
 //! The encoding of a check's newest buckets in `OpenHistoryRecord.zones`.
 //!
-//! Each zone has five fields: its name, then two fields for each of the two tiers. These hold the
-//! open buckets (tallies) and the packed closed buckets (cells). Adding a report decodes only the
-//! tallies of the report's zone, and copies the rest.
+//! Each zone has five fields: its name, then two fields for each of the two tiers. A tier's first
+//! field holds the open buckets (tallies), and its second holds the packed closed buckets (cells).
+//! Adding a report decodes only the tallies of the report's zone, and copies the rest.
 
 use std::borrow::Cow;
 
@@ -18,7 +18,7 @@ pub(super) const GRACE_US: i64 = 30_000_000;
 #[derive(Debug, Default)]
 pub(super) struct Zone<'a> {
     pub(super) name: &'a [u8],
-    /// In the order of [`Tier::ALL`].
+    /// The buckets of each tier, in the order of [`Tier::ALL`].
     pub(super) tiers: [Buckets<'a>; 2],
 }
 
@@ -39,7 +39,8 @@ impl<'a> Buckets<'a> {
         std::iter::from_fn(|| Tally::read(&mut bytes)).collect()
     }
 
-    /// Replaces the tallies. Those that are over at `time_us` become cells.
+    /// Replaces the tallies (the open buckets). A tally whose bucket is closed at `time_us` is
+    /// stored as a cell instead.
     pub(super) fn store(&mut self, tier: Tier, mut tallies: Vec<Tally>, time_us: i64) {
         let first_open = (time_us - GRACE_US) / tier.width_us;
         let over: Vec<Tally> = tallies.extract_if(.., |tally| tally.index < first_open).collect();

@@ -42,8 +42,10 @@ impl Selection {
         Selection { tier, time_us, checks, open, segments }
     }
 
-    /// Calls `visit` with the check, the zone and some of its cells. A bucket can come in several
-    /// parts. `load` returns the content of the segment with a given hash. Returns the number of
+    /// Reads the selected history. `visit` gets a check's key, a zone, and cells of that check in
+    /// that zone. The counts of one time bucket can be spread over several calls.
+    ///
+    /// `load` returns the content of the segment with a given hash. The result is the number of
     /// segments that `load` could not provide.
     pub fn read(
         &self,

@@ -1,8 +1,9 @@
-//! Moves closed buckets out of the state into segments, and removes old segments.
+//! A sweep moves closed buckets out of the state into segments, and removes old segments.
 //!
-//! A sweep visits the checks in the order of their names, and makes at most one segment with each
-//! command. So a segment covers a range of names, and a reader opens one file for each sweep.
-//! Sweeps do not request ticks, because new buckets arise only from commands anyway.
+//! A sweep visits the checks in the order of their names, and makes at most one segment per
+//! command. So a segment covers a range of names, and reading one check opens only one file per
+//! sweep. A sweep does not request ticks. It can wait for the next command, because only commands
+//! create new buckets.
 //!
 //! For each check, a segment has two fields: the check's name, and its zones. Each zone has two
 //! fields too: its name, and its packed cells.
@@ -19,13 +20,15 @@ use super::tier::Tier;
 use crate::state::State;
 use crate::table::Record;
 
-/// A segment ends when it has this size...
+/// A segment is complete once it reaches this size.
 const SEGMENT_BYTES: usize = 120 << 10;
-/// ...or after this many checks, so that a command stays short.
+/// Maximum number of checks that are visited for one segment, so that applying a command stays
+/// fast.
 const SEGMENT_CHECKS: usize = 512;
 /// The pause between two segments of a sweep, because each segment costs a disk sync.
 const PAUSE_US: i64 = 200_000;
-/// A sweep begins this long after the full hour, when the buckets before it are closed.
+/// A sweep begins this long after the top of the hour. By then, the buckets of the previous hour
+/// are closed.
 const DELAY_US: i64 = 4 * GRACE_US;
 /// The disk space of a segment is rounded up to a multiple of this size.
 const BLOCK_BYTES: u64 = 4_096;

@@ -1,5 +1,6 @@
-//! Tallies: open buckets, to which runs are still added. A tally has the histogram of all its
-//! durations, so the percentiles of an hour are those of its runs, and not a mean of percentiles.
+//! Tallies: open buckets, to which runs are still added. A tally keeps a histogram of all its
+//! durations. So the percentiles of an hour are computed from that hour's runs, not by averaging
+//! other percentiles.
 
 use probity_proto::v1::{LatencySketch, RunDetail};
 
@@ -13,7 +14,7 @@ const ADDED_MAX: u64 = u32::MAX as u64;
 pub(super) struct Tally {
     pub(super) index: i64,
     pub(super) counts: Counts,
-    /// How many runs were reported with their phases.
+    /// The number of runs whose phase durations were added to `phase_sums_us`.
     sampled: i64,
     phase_sums_us: [i64; 5],
     /// Codes of durations in ascending order, each with its number of runs.
@@ -25,7 +26,7 @@ impl Tally {
         Tally { index, ..Tally::default() }
     }
 
-    /// Adds the durations of a row's good runs, and the phases of one of them.
+    /// Adds the durations of a row's good runs, and the phase durations of one sample run.
     pub(super) fn add_durations(&mut self, sketch: &LatencySketch, sample: &RunDetail) {
         for (code, runs) in sketch.index.iter().zip(&sketch.count).take(CODE_MAX as usize) {
             let (code, runs) = (i64::from(*code).min(CODE_MAX), (*runs).min(ADDED_MAX) as i64);

@@ -15,7 +15,7 @@ pub struct Tier {
     pub width_us: i64,
     /// How long a bucket is kept.
     pub kept_us: i64,
-    /// The limit for the disk space of its segments. The oldest ones are removed first.
+    /// The disk space limit for the segments of this tier. The oldest segments are removed first.
     pub disk_bytes_max: u64,
     /// How often closed buckets move into segments.
     pub(super) sweep_us: i64,

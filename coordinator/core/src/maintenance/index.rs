@@ -13,7 +13,7 @@ pub(crate) fn key_of(window: &MaintenanceWindowRecord) -> Key {
     path_key([&window.namespace, &window.maintenance, &start])
 }
 
-/// The windows, indexed for the core's lookups. The index is derived from the table, and never
+/// Indexes over the table of maintenance windows. They are derived from that table, and never
 /// stored.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct WindowIndex {
@@ -21,8 +21,8 @@ pub(crate) struct WindowIndex {
     turns: BTreeSet<(i64, Key)>,
     /// The running windows of each namespace.
     running: BTreeMap<String, BTreeSet<Key>>,
-    /// The windows of each namespace that exclude runs from the budget, by their ends. A window
-    /// that is over stays here, because reports can arrive a day late.
+    /// For each namespace, the windows that exclude runs from the budget, sorted by end time. A
+    /// window that is over stays here, because reports can arrive a day late.
     excluding: BTreeMap<String, BTreeSet<(i64, Key)>>,
 }
 
@@ -68,12 +68,12 @@ impl WindowIndex {
         remove_from(&mut self.excluding, &window.namespace, &(window.end_us, turn.1));
     }
 
-    /// The window that changes next, and when.
+    /// The time and the key of the next window to begin, end or be forgotten.
     pub(crate) fn next_turn(&self) -> Option<&(i64, Key)> {
         self.turns.first()
     }
 
-    /// All windows, in the order of their next changes.
+    /// All windows, sorted by the next time at which each one begins, ends or is forgotten.
     pub(crate) fn in_turn(&self) -> impl Iterator<Item = &Key> {
         self.turns.iter().map(|(_, key)| key)
     }

@@ -68,13 +68,13 @@ fn probe_of_slo<'a>(state: &'a State, slo: &Resource) -> Option<&'a Resource> {
 /// How many probes and SLOs a maintenance selects.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Selected {
-    /// The probes.
+    /// The number of selected probes.
     pub probes: usize,
-    /// The SLOs, including those of selected probes.
+    /// The number of selected SLOs, including the SLOs of selected probes.
     pub slos: usize,
 }
 
-/// Counts the probes and SLOs that a maintenance selects after a change.
+/// Counts the probes and SLOs that a maintenance will select once `change` is applied.
 pub fn selected(state: &State, change: &Change<'_>, maintenance: &Resource) -> Selected {
     let Some(spec) = spec_of(maintenance) else { return Selected::default() };
     let (after, namespace) = (After { state, change }, &maintenance.namespace);
@@ -89,7 +89,8 @@ pub fn selected(state: &State, change: &Change<'_>, maintenance: &Resource) -> S
     }
 }
 
-/// Returns the limit that a new maintenance would exceed, and how to get below it.
+/// Returns an error message and a hint if a new maintenance would exceed the limit of its namespace
+/// or of the cluster.
 pub(crate) fn limit_problem(after: &After<'_>, new: &Resource) -> Option<(String, String)> {
     if find(after.state, KIND, &new.namespace, &new.name).is_some() {
         return None;

@@ -8,7 +8,8 @@ use crate::table::Record;
 
 /// How many windows are kept. The oldest one is removed first.
 const KEPT: usize = 2_000;
-/// Size limit for the names and the selector of a window. A window above it is not remembered.
+/// Size limit for the part of a window that selects probes and SLOs: its names and its selector. A
+/// window that exceeds the limit is not remembered.
 const SELECTION_BYTES_MAX: usize = 2_048;
 
 /// Remembers a window that ends at `end_us`.

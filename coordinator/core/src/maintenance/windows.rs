@@ -16,11 +16,13 @@ use crate::state::State;
 use crate::table::{Record, path_key};
 use crate::{audit, checks, events, placement, rebalance};
 
-/// The leader plans ahead at least this long, so that a cluster that was without a leader for hours
-/// still knows the windows of that time.
+/// The leader plans windows at least this far ahead, unless more than half of `PLANNED_MAX` windows
+/// are planned already. So if the cluster has no leader for hours, the next windows are already
+/// known.
 const PLANNED_AHEAD_US: i64 = 24 * HOUR_US;
 const HOUR_US: i64 = 3_600 * 1_000_000;
-/// How long a window is kept after its end, because a disconnected prober reports later.
+/// How long a window of a recurring maintenance is kept after its end, if it excludes runs from the
+/// budget. A disconnected prober may still report such runs.
 const LATE_US: i64 = SPOOL_AGE_US + 2 * HOUR_US;
 /// How long a maintenance with a single window is kept after its end.
 const SINGLE_KEPT_US: i64 = 7 * 24 * HOUR_US;
@@ -254,8 +256,9 @@ fn remove_planned(state: &mut State, namespace: &str, name: &str) {
     }
 }
 
-/// Replaces the planned windows of a maintenance. With `new_schedule`, it also begins, adjusts or
-/// ends the running window to match. A window whose start has already passed begins now.
+/// Replaces the planned windows of a maintenance. With `new_schedule`, also makes the running
+/// window match `windows`: begins it, changes its end time, or ends it. A window whose start has
+/// already passed begins now.
 fn plan(
     state: &mut State,
     namespace: &str,
@@ -303,8 +306,8 @@ fn plan(
     }
 }
 
-/// Applies the windows that the leader has planned. A plan for an older generation of its
-/// maintenance is left out, because the leader plans again.
+/// Applies the windows that the leader has planned. Ignores a plan that was made for an older
+/// generation of the maintenance, because the leader will plan again.
 pub(crate) fn plan_all(state: &mut State, plans: &[MaintenancePlan]) {
     for new in plans {
         let maintenance = find(state, KIND, &new.namespace, &new.name);
@@ -362,11 +365,12 @@ pub(crate) fn end_now(
 pub struct Unplanned {
     /// The maintenance.
     pub maintenance: ResourceKey,
-    /// Its generation, for the plan.
+    /// The generation of the maintenance. The plan must name this generation, or it is ignored.
     pub generation: u64,
-    /// Its specification.
+    /// The specification of the maintenance.
     pub spec: MaintenanceSpec,
-    /// Whether it has no plan yet. Then the plan must contain the present window.
+    /// Whether the maintenance has no planned windows yet. If so, the new plan must include the
+    /// current window.
     pub new_schedule: bool,
 }
 

@@ -1,4 +1,4 @@
-//! Gathers the evidence of a failing target for the person who is notified.
+//! Gathers the evidence that a target is failing, for the person who receives the alert.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -17,7 +17,8 @@ use crate::slo::description::{common_reasons, seen_from};
 use crate::state::State;
 use crate::{assign, pair_key};
 
-/// Describes the target of `subject` when the alert `rule` with this condition fires.
+/// Builds the text of an alert that fires for the target of `subject`. `rule` is the name of the
+/// alert rule, and `condition` is its condition.
 pub(super) fn describe(
     state: &State,
     subject: &Subject<'_>,

@@ -8,7 +8,7 @@ use crate::slo::ledger::{self, NEVER};
 use crate::state::{State, resource_key};
 use crate::{assign, pair_key, verdict};
 
-/// The number of buckets in the window in which slow runs are counted.
+/// The number of buckets that the window of a `slowerThan` rule is divided into.
 pub(super) const BUCKETS: u64 = 12;
 
 /// Minimum number of slow runs for a `slowerThan` alert, so that one slow run never fires it.
@@ -18,16 +18,16 @@ const SLOW_RUNS_MIN: u64 = 2;
 pub(super) struct Subject<'a> {
     pub(super) check: &'a str,
     pub(super) name: CheckName<'a>,
-    /// The source of its alerts (`AlertSource`), as text.
+    /// The source of the check's alerts (`AlertSource`), as text.
     pub(super) source: String,
 }
 
 /// The result of evaluating the condition of a rule.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Evidence {
-    /// The condition holds, and the alert fires at `fires_at_us` if that lasts.
+    /// The condition holds. If it continues to hold, the alert fires at `fires_at_us`.
     Holds { since_us: i64, fires_at_us: i64 },
-    /// The condition does not hold, and cannot before `until_us` without new data.
+    /// The condition does not hold. Without new data, it cannot start to hold before `until_us`.
     Absent { until_us: i64 },
     /// Data is missing, so the alert stays as it is.
     Unknown,
@@ -56,8 +56,9 @@ pub(super) fn down(state: &State, check: &str, for_us: u64, since: Option<i64>) 
     }
 }
 
-/// When a check that is down began to fail for a quorum of its probers. This is earlier than the
-/// verdict, which needs several bad runs in a row. With a long interval, the gap can be hours.
+/// Returns the time since which a quorum of probers has seen this check fail. The check must be
+/// down. The returned time is earlier than the verdict "down", which needs several bad runs in a
+/// row. With a long probe interval, it can be hours earlier.
 fn failing_since_us(state: &State, check: &str) -> i64 {
     let mut first_failures: Vec<i64> = probers_down(state, check)
         .map(|(a, voter)| {
@@ -118,8 +119,8 @@ pub(super) fn count_slow(state: &State, check: &str, slow: &SlowerThan) -> Count
     Counted { slow: sum.bad, all: sum.good + sum.bad }
 }
 
-/// When the target became slow: the start of the oldest bucket in the window that has more slow
-/// runs than the rule allows.
+/// Returns when the target became slow. In the rule's window, finds the oldest bucket that has more
+/// slow runs than the rule allows, and returns the start of that bucket.
 pub(super) fn slow_since_us(state: &State, check: &str, slow: &SlowerThan) -> Option<i64> {
     let series = runs_of(state.check_alerts.get(check)?, slow)?.series.as_ref()?;
     let newest = state.now().max(0) as u64 / series.width_us.max(1);
@@ -131,11 +132,11 @@ pub(super) fn slow_since_us(state: &State, check: &str, slow: &SlowerThan) -> Op
     Some((first * series.width_us) as i64)
 }
 
-/// Evaluates `slowerThan`. It needs half of the runs that the window should have: with fewer, the
-/// alert neither fires nor resolves.
+/// Evaluates `slowerThan`. The window must have at least half of its expected runs. With fewer
+/// runs, the alert neither fires nor resolves.
 ///
-/// Each report changes the share of slow runs a little. So a firing alert ends only when the share
-/// drops to 3/4 of the allowed one. Otherwise the alert would flap near its limit.
+/// Each report changes the share of slow runs a little, which could make the alert flap near its
+/// limit. So a firing alert ends only when the share drops to 3/4 of the allowed share.
 pub(super) fn slower(state: &State, check: &str, slow: &SlowerThan, fires: bool) -> Evidence {
     let counted = count_slow(state, check, slow);
     let open = assign::of_check(state, check).filter(|a| a.until_us == 0);
@@ -158,7 +159,8 @@ pub(super) fn bucket_width_us(slow: &SlowerThan) -> u64 {
     (slow.window_us / BUCKETS).max(1)
 }
 
-/// The counts of slow and other good runs for a `slowerThan` rule.
+/// Finds the stored counts for a `slowerThan` rule: how many good runs were slow, and how many were
+/// not.
 pub(super) fn runs_of<'a>(
     record: &'a CheckAlertsRecord,
     slow: &SlowerThan,

@@ -1,11 +1,12 @@
 //! Alerts of probes, which need no SLO: a target is down, it is slow, or its certificate expires.
 //!
-//! Each target has alerts of its own, so an alert about one target does not hide the next one.
+//! Each target has its own alerts, so an alert about one target does not hide a problem with
+//! another.
 //!
-//! This file keeps the data that the rules need, in one record per check. It also schedules their
-//! evaluation: after a new verdict, a changed certificate or slow runs, and when a time limit is
-//! reached. So a probe without such changes costs nothing. The rules are in `rules.rs`, and
-//! `evidence.rs` evaluates their conditions.
+//! This file keeps the data that the alert rules need, in one record per check. It also schedules
+//! the evaluation of the rules. They are evaluated after a new verdict, a changed certificate or
+//! slow runs, and when a time limit is reached. So a probe without such events costs nothing. The
+//! rules are in `rules.rs`, and `evidence.rs` evaluates their conditions.
 
 mod description;
 mod evidence;
@@ -36,7 +37,7 @@ pub(crate) fn rule_names(state: &State, namespace: &str, probe: &str) -> Option<
     Some(spec.alerts.iter().map(|alert| alert.name.clone()).collect())
 }
 
-/// Creates, changes or removes the data of a check after its probe changed.
+/// Creates, updates or removes the data behind a check's alerts, after the check's probe changed.
 pub(crate) fn follow_check(state: &mut State, check: &str) {
     let rules = rules_of(state, check).to_vec();
     if rules.is_empty() {
@@ -58,7 +59,8 @@ pub(crate) fn follow_check(state: &mut State, check: &str) {
     rules::drop_orphans(state, check, &rules);
 }
 
-/// The counts for a rule about slow runs. They continue if the rule has not changed.
+/// Returns the run counts for a `slowerThan` rule. The counts in `old` are kept if the rule has not
+/// changed.
 fn slow_runs(condition: &Condition, old: &CheckAlertsRecord) -> Option<SlowRuns> {
     let Condition::SlowerThan(slow) = condition else { return None };
     let width_us = bucket_width_us(slow);
@@ -67,7 +69,7 @@ fn slow_runs(condition: &Condition, old: &CheckAlertsRecord) -> Option<SlowRuns>
     Some(known.unwrap_or(SlowRuns { limit_us: slow.limit_us, series: Some(empty) }))
 }
 
-/// Removes the data of a check, and resolves its alerts.
+/// Resolves the alerts of a check, and removes the data behind them.
 pub(crate) fn forget(state: &mut State, check: &str) {
     if remove_record(state, check) {
         rules::drop_orphans(state, check, &[]);
@@ -80,7 +82,7 @@ fn remove_record(state: &mut State, check: &str) -> bool {
     true
 }
 
-/// Changes the data of a check, and updates the index of due evaluations.
+/// Applies `change` to the data behind a check's alerts, and updates the index of due evaluations.
 fn update(state: &mut State, check: &str, change: impl FnOnce(&mut CheckAlertsRecord)) {
     let Some(record) = state.check_alerts.get_mut(check) else { return };
     let before = record.evaluate_at_us;
@@ -91,7 +93,8 @@ fn update(state: &mut State, check: &str, change: impl FnOnce(&mut CheckAlertsRe
     }
 }
 
-/// Counts good runs for the rules about slow runs.
+/// Counts the good runs in `span` for each `slowerThan` rule of their check, as slow or as fast
+/// enough.
 pub(crate) fn on_slots(state: &mut State, span: &SlotSpan<'_>) {
     change_counts(state, span, |count, slots| *count += slots);
 }
@@ -128,7 +131,8 @@ fn change_counts(state: &mut State, span: &SlotSpan<'_>, change: impl Fn(&mut u6
     });
 }
 
-/// Stores the newest certificate expiry in a row. If it has changed, schedules an evaluation.
+/// Stores the newest certificate expiry that `row` reports. If it has changed, schedules an
+/// evaluation.
 pub(crate) fn on_details(state: &mut State, a: &AssignmentRecord, row: &ReportRow) {
     let newest = row.details.iter().rev().find(|detail| detail.certificate_expires_s != 0);
     let (Some(newest), Some(record)) = (newest, state.check_alerts.get(&a.check)) else { return };

@@ -19,12 +19,14 @@ use crate::state::{State, resource_key};
 use crate::table::{Key, path_key};
 use crate::{Record, events};
 
-/// The source of a check's alerts, in the text form that their field `slo` holds.
+/// Returns the text that names the source of a check's alerts: the probe and the target. Alert
+/// records store this text in their `slo` field.
 fn source_of(name: &CheckName<'_>) -> String {
     AlertSource::Probe { probe: name.probe, target: name.target }.to_string()
 }
 
-/// Evaluates all rules of a check. Returns when to do it again without new data.
+/// Evaluates all alert rules of a check. Returns when the next evaluation is due if no new data
+/// arrives.
 pub(super) fn evaluate_check(state: &mut State, check: &str) -> i64 {
     let Some(name) = CheckName::parse(check) else { return NEVER };
     let subject = Subject { check, source: source_of(&name), name };
@@ -115,7 +117,7 @@ fn end(state: &mut State, key: &Key) {
     }
 }
 
-/// Ends each alert of a check that belongs to none of `rules`.
+/// Ends a check's alerts if their rule is not in `rules`.
 pub(super) fn drop_orphans(state: &mut State, check: &str, rules: &[ProbeAlert]) {
     let Some(name) = CheckName::parse(check) else { return };
     let prefix = key::prefix(&[name.namespace, &source_of(&name)]);
@@ -146,8 +148,8 @@ pub(crate) fn labels_of(
     labels.into_iter().map(|(key, value)| (key.to_owned(), value.to_owned())).collect()
 }
 
-/// Returns how long a full outage lasts until an alert of a probe fires. `None` if there is no such
-/// alert, or if it does not depend on outages.
+/// Predicts the time from the start of a full outage until a probe's alert fires. Returns `None` if
+/// the alert does not exist, or does not depend on outages.
 pub fn predicted_us(state: &State, namespace: &str, probe: &str, rule: &str) -> Option<u64> {
     let resource = state.resources.get(&resource_key("Probe", namespace, probe))?;
     let Some(Spec::Probe(spec)) = &resource.spec else { return None };

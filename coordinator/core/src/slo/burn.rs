@@ -42,10 +42,11 @@ impl Burn {
     }
 }
 
-/// Returns how many slots a window has at the average rate of slots so far, in thousandths. The
-/// present rate would be wrong: after one of two probers is lost, a window has half the slots, so
-/// each earlier bad run would count double. A new SLO has no average yet, so for it the present
-/// rate is used instead.
+/// Returns the number of slots in a window, in thousandths, based on the average slot rate so far.
+///
+/// The present rate would give wrong results. If one of two probers is lost, the window would seem
+/// to have half the slots, so each earlier bad run would count double. Only a new SLO uses the
+/// present rate, because it has no average yet.
 fn slots_milli(state: &State, record: &LedgerRecord, slo: &SloSpec, window_us: u64) -> u64 {
     let average = ledger::average_schedule(state, record, &slo.probe);
     if average.time_us > 0 {
@@ -60,8 +61,8 @@ fn slots_milli(state: &State, record: &LedgerRecord, slo: &SloSpec, window_us: u
         .sum()
 }
 
-/// Computes the burn rate over the newest `window_us` from the buckets of `width_us`. The caller
-/// has to call [`ledger::materialize`] first.
+/// Computes the burn rate over the last `window_us`, using the series whose buckets are `width_us`
+/// wide. The caller has to call [`ledger::materialize`] first.
 pub(crate) fn over(
     state: &State,
     record: &LedgerRecord,
@@ -107,17 +108,18 @@ pub fn excluded_counts(state: &State, namespace: &str, name: &str) -> Option<Buc
     Some(record.excluded.as_ref().map_or_else(Bucket::default, |e| ledger::sum(e, oldest, newest)))
 }
 
-/// Returns the spent share of the error budget in parts per million: bad runs, divided by the bad
-/// runs that the budget allows over the whole window at the average schedule. Runs that maintenance
-/// excludes do not spend it.
+/// Returns the spent share of the error budget in parts per million: bad runs / allowed bad runs.
+/// The allowed number is for the objective's whole window, at the average slot rate. Runs that
+/// maintenance excludes do not spend the budget.
 pub fn budget_spent_ppm(state: &State, namespace: &str, name: &str) -> Option<u64> {
     let bad = window_counts(state, namespace, name)?.bad;
     let excluded = excluded_counts(state, namespace, name)?.bad;
     share_of_budget_ppm(state, namespace, name, bad.saturating_sub(excluded))
 }
 
-/// Returns the share of the error budget that all bad runs would spend, even those that maintenance
-/// excludes. Game days use it, because their limits protect users, who notice every failure.
+/// Returns the spent share of the error budget, counting even the bad runs that maintenance
+/// excludes. Game days use this share because their limits protect users, and users notice failures
+/// during maintenance too.
 pub(crate) fn budget_burnt_ppm(state: &State, namespace: &str, name: &str) -> Option<u64> {
     let bad = window_counts(state, namespace, name)?.bad;
     share_of_budget_ppm(state, namespace, name, bad)
@@ -144,7 +146,8 @@ pub(crate) struct Witnesses {
     pub(crate) reasons: BTreeMap<i32, u32>,
 }
 
-/// Returns the trace of a bad run since `since`, or an empty text if none was traced.
+/// Returns the trace id of a bad run from a prober that has failed since the time `since`. Returns
+/// an empty text if no such run was traced.
 pub(crate) fn traced_bad_run(state: &State, namespace: &str, probe: &str, since: i64) -> String {
     let checks = checks::of_probe(state, namespace, probe);
     let voters = checks.iter().flat_map(|check| {
@@ -159,7 +162,8 @@ pub(crate) fn traced_bad_run(state: &State, namespace: &str, probe: &str, since:
     traced.map(|run| run.trace_id).unwrap_or_default()
 }
 
-/// Returns the probers of a probe. Bad runs count if they were due at or after `since`.
+/// Returns the probers of a probe, and which of them had a bad run. Only runs that were due at or
+/// after `since` count.
 pub(crate) fn witnesses(state: &State, namespace: &str, probe: &str, since: i64) -> Witnesses {
     let mut found = Witnesses::default();
     for check in checks::of_probe(state, namespace, probe) {

@@ -19,7 +19,8 @@ use crate::table::path_key;
 /// Maximum number of failure reasons that an alert text names.
 const REASONS_MAX: usize = 2;
 
-/// Describes the SLO when `rule` fires. `short` has the counts of its short window.
+/// Writes the alert text for an SLO whose `rule` fires. `short` has the counts of the rule's short
+/// window.
 pub(super) fn describe(
     state: &State,
     slo: &SloRules,

@@ -10,8 +10,8 @@ pub fn firing_ratio_ppm(target_ppm: u32, rule: &BurnRateRule) -> u64 {
     budget::allowed_ppm(target_ppm) * rule.burn_rate_milli / 1_000
 }
 
-/// How long a full outage lasts before the rule fires: (1 - objective) x burn rate x long window,
-/// in microseconds.
+/// The time from the start of a full outage until the rule fires, in microseconds: (1 - objective)
+/// x burn rate x long window.
 pub fn full_outage_us(target_ppm: u32, rule: &BurnRateRule) -> u64 {
     (u128::from(firing_ratio_ppm(target_ppm, rule)) * u128::from(rule.long_us) / 1_000_000) as u64
 }

@@ -42,7 +42,7 @@ pub struct RuleExplain {
     pub long_burn_milli: u64,
     /// The burn rate over the short window, in thousandths.
     pub short_burn_milli: u64,
-    /// How long a full outage lasts until the rule fires.
+    /// The time from the start of a full outage until the rule fires.
     pub full_outage_us: u64,
     /// How many bad runs in the long window make the rule fire.
     pub failures_to_fire: u64,

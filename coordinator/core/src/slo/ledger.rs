@@ -30,8 +30,8 @@ pub(crate) const NEVER: i64 = i64::MAX;
 const EVALUATION_PAUSE_US: i64 = 100_000;
 const HOUR_US: u64 = 3_600 * 1_000_000;
 
-/// Creates the ledger of an SLO, or adapts the existing one to changed rules. Buckets whose width
-/// is still needed keep their counts.
+/// Creates the ledger of an SLO, or adapts the existing ledger to changed rules. A series of
+/// buckets keeps its counts if the ledger still needs buckets of that width.
 pub(crate) fn ensure(state: &mut State, namespace: &str, name: &str, spec: &SloSpec) {
     let now = state.now();
     let mut wanted: Vec<(u64, u32)> = Vec::new();
@@ -95,7 +95,7 @@ pub(crate) fn on_slots(state: &mut State, span: &SlotSpan<'_>) {
     });
 }
 
-/// Moves slots that were counted with an outcome to "missed", because that outcome turned out to be
+/// Recounts slots as missed, because the outcome that was counted for them turned out to be
 /// invalid.
 pub(crate) fn recount_as_missed(state: &mut State, span: &SlotSpan<'_>) {
     each_series(state, span, |series, class, schedule, slots| {
@@ -133,9 +133,9 @@ pub(crate) fn class_for(span: &SlotSpan<'_>, max_duration_us: u64) -> Class {
     }
 }
 
-/// Calls `change` for each series of each SLO on the slots' probe. It passes the outcome as that
-/// SLO counts it: a good run that is too slow for the SLO is bad. For the series of excluded slots,
-/// it passes only the slots that maintenance excludes.
+/// Calls `change` for each bucket series of every SLO on the probe that `span` belongs to. `change`
+/// gets the outcome as that SLO counts it: a good run that is too slow for the SLO is bad. For the
+/// series of excluded slots, `change` gets only the slots that maintenance excludes.
 fn each_series(
     state: &mut State,
     span: &SlotSpan<'_>,
@@ -172,8 +172,9 @@ fn hours_kept(window_us: u64) -> u32 {
     u32::try_from(window_us.div_ceil(HOUR_US) + 2).unwrap_or(u32::MAX)
 }
 
-/// Adds the slots that were due until now to `planned`, in the ledger of each SLO on the check's
-/// probe. Call this before an assignment of `check` is removed, or its slots are not counted.
+/// Updates the `planned` counts up to now, for every SLO on the check's probe. Call this before
+/// removing an assignment of `check`. Otherwise the newest slots of that assignment are never
+/// counted as planned.
 pub(crate) fn materialize_check(state: &mut State, check: &str) {
     let Some((namespace, probe)) = checks::probe_of(state, check) else { return };
     let (namespace, probe) = (namespace.to_owned(), probe.to_owned());
@@ -194,7 +195,7 @@ pub(crate) struct AverageSchedule {
     pub(crate) time_us: u64,
 }
 
-/// Returns the average schedule of the ledger's probe until now.
+/// Returns the average slot rate of the ledger's probe, up to now.
 pub(crate) fn average_schedule(
     state: &State,
     ledger: &LedgerRecord,
@@ -309,7 +310,8 @@ pub(crate) fn due_at(ledger: &LedgerRecord) -> i64 {
     }
 }
 
-/// Changes the times of a ledger, and updates the index of due evaluations.
+/// Applies `change` to a ledger. If this moves the time at which the ledger is due, updates the
+/// index of due evaluations.
 pub(crate) fn update(state: &mut State, key: &str, change: impl FnOnce(&mut LedgerRecord)) {
     let Some(ledger) = state.ledgers.get_mut(key) else { return };
     let before = due_at(ledger);

@@ -59,8 +59,8 @@ pub fn find<'a>(
     }
 }
 
-/// Updates ledgers and alerts after these resources changed. This concerns the changed SLOs, and
-/// those with a changed policy. The cost does not depend on the number of other SLOs.
+/// Updates the ledgers and alerts of each SLO that is in `changed`, or whose policy is in
+/// `changed`. Unless a policy changed, the cost does not depend on the number of other SLOs.
 pub(crate) fn on_resources_changed(state: &mut State, changed: &[&ResourceKey]) {
     let of_kind = |kind: &str| -> BTreeSet<(String, String)> {
         let keys = changed.iter().filter(|key| key.kind == kind);
@@ -81,8 +81,8 @@ pub(crate) fn on_resources_changed(state: &mut State, changed: &[&ResourceKey]) 
     }
 }
 
-/// Handles a deleted SLO. Its ledger stays for the length of its window, in case the SLO comes
-/// back, unless `purge` is set.
+/// Handles a deleted SLO. With `purge`, its ledger is removed at once. Otherwise the ledger stays
+/// for the length of the SLO's window, in case the SLO is created again.
 pub(crate) fn on_deleted(state: &mut State, old: &Resource, purge: bool) {
     if old.kind != "SLO" {
         return;
@@ -96,9 +96,9 @@ pub(crate) fn on_deleted(state: &mut State, old: &Resource, purge: bool) {
     }
 }
 
-/// Evaluates the SLOs that are due: those with new bad or missed slots, with a window that has
-/// moved on, or without an evaluation for a while. The cost depends on the due SLOs only. If more
-/// than [`EVALUATED_PER_COMMAND`] are due, the next commands evaluate the rest.
+/// Evaluates the SLOs that are due. An SLO is due if it has new bad or missed slots, if one of its
+/// windows has advanced, or if it has not been evaluated for a while. The cost depends on the due
+/// SLOs only. If more than [`EVALUATED_PER_COMMAND`] are due, the next commands evaluate the rest.
 pub(crate) fn evaluate(state: &mut State) {
     for _ in 0..EVALUATED_PER_COMMAND {
         let Some((at, key)) = state.index.evaluations_due.first().cloned() else { return };

@@ -25,12 +25,13 @@ use crate::state::State;
 use crate::table::{Key, path_key};
 use crate::{Record, assign, checks, events, maintenance};
 
-/// The grace period of the no-data rule. An unreported slot counts as missing after its time-out,
-/// two more intervals, and this time have passed.
+/// The grace period of the no-data rule. An unreported slot counts as missing once it is late by
+/// more than its time-out + two intervals + this period.
 const OVERDUE_US: i64 = 30 * 1_000_000;
 
-/// The time between two evaluations of a quiet SLO (see `is_quiet`), which notice overdue slots.
-/// All quiet SLOs are due at the same moments, so an idle cluster needs one tick for all of them.
+/// The time between two evaluations of a quiet SLO (see `is_quiet`). These evaluations detect
+/// overdue slots. All quiet SLOs are due at the same moments, so an idle cluster needs one tick for
+/// all of them.
 const QUIET_US: i64 = 10 * 1_000_000;
 
 /// One SLO with the policy that holds its rules.
@@ -95,7 +96,8 @@ fn rules_of(state: &State, key: &str) -> Option<SloRules> {
     })
 }
 
-/// Whether no rule's window has a bad run, no slot is missing, and no alert is pending or firing.
+/// Whether the SLO is quiet: it has no bad run in the window of any rule, no missing slot, and no
+/// pending or firing alert.
 fn is_quiet(state: &State, slo: &SloRules, missing_ppm: u32) -> bool {
     let prefix = key::prefix(&[&slo.namespace, &slo.name]);
     let alive = state.alerts.prefix(&prefix).any(|a| {
@@ -138,7 +140,8 @@ fn missing_ppm(state: &State, slo: &SloRules) -> u32 {
     (missing * 1_000_000).checked_div(pairs).map_or(1_000_000, |ppm| ppm as u32)
 }
 
-/// Evaluates the no-data rule. It fires if `missing_ppm` stays above the rule's limit for `for_us`.
+/// Evaluates the no-data rule. The rule fires if the share of missing data (`missing_ppm`) stays
+/// above the rule's limit for the duration `for_us`.
 fn evaluate_no_data(state: &mut State, slo: &SloRules, missing_ppm: u32) {
     let Some(rule) = slo.policy.no_data.as_ref().filter(|r| r.missing_ppm > 0) else { return };
     let now = state.now();
@@ -208,8 +211,9 @@ fn evaluate_burn_rate(state: &mut State, slo: &SloRules, rule: &BurnRateRule, da
     set_state(state, slo, alert, next, |state| describe(state, slo, rule, &short));
 }
 
-/// Whether there are enough bad runs from enough probers. If fewer probers are assigned than the
-/// policy asks for, all assigned probers must have seen a bad run.
+/// Whether an alert has enough evidence to fire: enough bad runs in total, and enough probers that
+/// saw a bad run. If fewer probers are assigned than the policy asks for, all assigned probers must
+/// have seen a bad run.
 fn enough_evidence(state: &State, slo: &SloRules, long: &burn::Burn, since: i64) -> bool {
     let evidence = slo.policy.evidence.unwrap_or_default();
     let found = burn::witnesses(state, &slo.namespace, &slo.spec.probe, since);

@@ -17,9 +17,10 @@ use siphasher::sip::SipHasher13;
 
 /// Values are stored in blocks of this many, so that a growing map copies no values.
 const BLOCK_ROWS: usize = 64;
-/// The number of keys from which a map has hints. A smaller tree fits in the processor's cache.
+/// A map has hints once it has this many keys. A smaller tree fits in the processor's cache.
 const HINTED_KEYS_MIN: usize = 256;
-/// Minimum length of the hint table, per key. With 2, four of five keys have a valid hint.
+/// The hint table has at least this many entries per key. With 2 entries per key, four of five keys
+/// have a valid hint.
 const PLACES_PER_KEY: usize = 2;
 
 /// Where a value is stored. After the value is removed, its id can be reused.
@@ -52,7 +53,7 @@ impl RowId {
     /// The id of the first value that a map gets.
     pub(super) const FIRST: RowId = RowId(0);
 
-    /// The block, and the position in it.
+    /// Returns the index of the row's block, and the row's position in that block.
     fn split(self) -> (usize, usize) {
         (self.0 as usize / BLOCK_ROWS, self.0 as usize % BLOCK_ROWS)
     }
@@ -124,7 +125,7 @@ impl<V> RowMap<V> {
         self.blocks[block][position].take()
     }
 
-    /// The keys from a bound on, in order, and their ids.
+    /// Iterates over the keys and their ids in key order, starting at `from`.
     pub(super) fn range<'m>(
         &'m self,
         from: Bound<&str>,

@@ -78,7 +78,7 @@ impl World {
         result.result.expect("apply always answers")
     }
 
-    /// Lets time pass. Each deadline on the way gets its tick, as from a leader.
+    /// Lets time pass. Applies a tick at each deadline in that period, as a leader would.
     pub fn pass(&mut self, us: i64) {
         let end = self.time_us + us;
         for _ in 0..20_000 {

@@ -42,7 +42,7 @@ impl LargeFleet {
         all_runners(&self.world)
     }
 
-    /// Probers join by one command.
+    /// Adds these probers to the fleet in a single command.
     fn join(&mut self, probers: std::ops::Range<usize>) {
         let hellos = probers.map(|n| ProberHello {
             name: format!("p{n:02}"),
@@ -61,7 +61,8 @@ impl LargeFleet {
         }
     }
 
-    /// Lets ticks finish the pass. None of them may move many checks.
+    /// Applies ticks until the placement pass is finished. Asserts that no single tick moves many
+    /// checks.
     fn finish_pass(&mut self, what: &str) {
         let due_at_once = |world: &World| next_deadline(&world.state) == Some(world.state.now());
         assert!(due_at_once(&self.world), "{what}: one command is not enough");

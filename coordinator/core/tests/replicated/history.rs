@@ -1,4 +1,5 @@
-//! Random histories of a cluster, and a witness that counts what they report.
+//! Generates random histories of a cluster. A `Witness` computes the expected counts independently
+//! of the state.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -143,7 +144,8 @@ pub(crate) struct Witness {
     pub(crate) intervals: BTreeMap<u64, AssignmentRecord>,
     /// The rows that each prober sent.
     pub(crate) sent: BTreeMap<String, Vec<ReportRow>>,
-    /// The (assignment, slot) of every run that was reported as good, and as bad.
+    /// Two sets of (assignment, slot): the runs that were reported as good, and those reported as
+    /// bad.
     pub(crate) reported: [BTreeSet<(u64, u64)>; 2],
 }
 
@@ -253,7 +255,7 @@ fn send_row(world: &mut World, witness: &mut Witness, step: &Step) {
     witness.send(world, row);
 }
 
-/// Makes a row invalid in one of several ways. Other numbers leave it valid.
+/// Makes a row invalid. `how` selects the defect, from 0 to 5. A larger value leaves the row valid.
 fn damage(row: &mut ReportRow, how: usize) {
     match how {
         0 => row.first_n = u64::MAX - 1,

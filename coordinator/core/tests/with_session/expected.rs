@@ -1,4 +1,5 @@
-//! The expected sums. They follow the same rules as the core, but share no code with it.
+//! Computes the expected numbers of planned, good, bad and missed slots. It follows the same rules
+//! as the core, but shares no code with the core.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,7 +9,7 @@ use probity_proto::v1::*;
 
 use crate::common::*;
 
-/// The expected sums, computed separately from the core.
+/// The expected counts of outcomes, computed separately from the core.
 #[derive(Default)]
 pub(crate) struct Ledger {
     /// (spool id, last sequence number, retired spool ids) of each prober.
@@ -38,7 +39,8 @@ impl Ledger {
         next
     }
 
-    /// Counts a row. `present` is its assignment before this row, or `None` if that is closed.
+    /// Counts a row. `present` is the row's assignment as it was before the row arrived, or `None`
+    /// if the assignment is closed.
     pub(crate) fn count_row(&mut self, row: &ReportRow, present: Option<&AssignmentRecord>) {
         if !self.is_next_row(row) {
             return;

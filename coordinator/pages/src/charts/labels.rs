@@ -16,7 +16,8 @@ const CHARACTER_PX: f64 = 7.2;
 pub(crate) struct Label {
     pub(crate) at: f64,
     pub(crate) text: String,
-    /// Whether the label is centred on its position. Otherwise it is drawn next to it.
+    /// Whether the label is centred on its position. If false, the label is drawn beside that
+    /// position.
     pub(crate) is_centred: bool,
 }
 

@@ -9,8 +9,8 @@ pub(crate) fn pc(share: f64) -> String {
     format!("{:.2}%", share * 100.0)
 }
 
-/// Returns the index ranges of consecutive present values if `has_value` is true, and otherwise
-/// those of consecutive missing values.
+/// If `has_value` is true, returns the index range of each stretch of `Some` values. Otherwise
+/// returns the index range of each stretch of `None` values.
 fn stretches(values: &[Option<f64>], has_value: bool) -> impl Iterator<Item = Range<usize>> {
     let mut end = 0;
     values.chunk_by(|a, b| a.is_some() == b.is_some()).filter_map(move |chunk| {
@@ -19,8 +19,8 @@ fn stretches(values: &[Option<f64>], has_value: bool) -> impl Iterator<Item = Ra
     })
 }
 
-/// Draws the share of bad runs in each step. The line is flat without bad runs, rises with them,
-/// and is dotted without data. A share below `loud_from` stays grey.
+/// Draws the share of bad runs in each step. The line is flat where no run is bad, rises with the
+/// share, and is dotted where data is missing. A share below `loud_from` stays grey.
 pub(crate) fn strip(shares: &[Option<f64>], loud_from: f64, height: u32, name: &str) -> Markup {
     let base = |has_value| -> String {
         stretches(shares, has_value).map(|r| format!("M{} 19h{}", r.start, r.len())).collect()
@@ -69,7 +69,7 @@ pub(crate) fn round_top(values: &[Option<f64>]) -> f64 {
 pub(crate) struct Plot {
     pub(crate) steps: usize,
     pub(crate) top: f64,
-    /// In pixels.
+    /// The height in pixels.
     pub(crate) height: u32,
 }
 
@@ -79,8 +79,9 @@ impl Plot {
         1.0 - (value / self.top).clamp(0.0, 1.0)
     }
 
-    /// A path through the middle of each step. It reaches the edges of its first and last step, so
-    /// a single value is visible too.
+    /// The SVG path of the values in `range`, with a point in the middle of each step. The path
+    /// extends to the outer edges of the first and last step, so that even a single value is
+    /// visible.
     fn path(&self, values: &[Option<f64>], range: &Range<usize>) -> String {
         let y = |x: usize| (self.y(values[x].unwrap_or(0.0)) * 200.0).round() as i32;
         let rest = range.clone().skip(1).map(|x| format!("l2 {}", y(x) - y(x - 1)));
@@ -124,8 +125,8 @@ impl Plot {
     }
 }
 
-/// Shows the text `usual`. While the pointer is over the chart, the script shows the value at that
-/// time instead.
+/// The text beside a chart. It normally shows `usual`. While the pointer is over the chart, the
+/// page's script shows the value under the pointer instead.
 pub(crate) fn readout(
     usual: &str,
     values: &[Option<f64>],

@@ -116,8 +116,8 @@ fn subject(event: &Happening) -> &str {
     event.detail.split([':', ' ']).next().unwrap_or_default()
 }
 
-/// The periods from a `begin` event to its `end` event. A probe with several targets has these
-/// events for each target, so overlapping periods are merged.
+/// The periods from a `begin` event to its `end` event, for the probe or alert `name`. Overlapping
+/// periods are merged, because a probe with several targets has these events for each target.
 fn periods(day: &GameDay, name: &str, [begin, end]: [&str; 2], until: f64) -> Vec<(f64, f64)> {
     let mut events: Vec<&Happening> = day.timeline.iter().filter(|e| subject(e) == name).collect();
     events.sort_by_key(|event| event.at);
@@ -156,7 +156,8 @@ fn verdict(axis: &Axis, day: &GameDay, probe: &str) -> Markup {
     html! { @if !down.is_empty() { (lane(&name, &drawing, &value)) } }
 }
 
-/// Draws the burn rates of an alert. The scale is logarithmic, and the limit is in the middle.
+/// Draws the burn rates of an alert. The scale is logarithmic, with the alert's threshold in the
+/// middle.
 fn burn_rate(axis: &Axis, alert: &Lane) -> Markup {
     let sampled = |of: fn(&BurnSample) -> f64| -> Vec<Option<f64>> {
         let ends = (1..=BURN_STEPS).map(|step| step as f64 / BURN_STEPS as f64);

@@ -27,7 +27,8 @@ fn summary(episode: &Object<Episode>) -> &str {
     episode.status.annotations.get("summary").unwrap_or(&episode.metadata.name)
 }
 
-/// Builds the list of the incidents that contain `words`. `alerts` are those that are not inactive.
+/// Builds the list of the incidents that contain `words`. `alerts` holds the alerts that are
+/// pending, firing or cooling down.
 pub fn incidents(
     site: &Site,
     episodes: &List<Episode>,

@@ -28,24 +28,25 @@ pub struct ProbeList {
     pub page: usize,
     /// The number of matching probes on all pages together.
     pub total: usize,
-    /// How many of them are up.
+    /// How many of the matching probes are up.
     pub up: usize,
-    /// How many of them are down.
+    /// How many of the matching probes are down.
     pub down: usize,
     /// The probes of this page, worst first.
     pub rows: Vec<ProbeRow>,
-    /// The alerts that are not inactive. They colour the head while a probe is down.
+    /// The alerts that are pending, firing or cooling down. While a probe is down, these alerts
+    /// decide the colour of the page's head.
     pub alerts: List<Alert>,
 }
 
 /// A probe, described by its worst target.
 #[derive(Debug, Clone, Default)]
 pub struct ProbeRow {
-    /// Its name and namespace.
+    /// The probe's name and namespace.
     pub metadata: Metadata,
     /// `down`, `unknown`, `paused` or `up`.
     pub state: &'static str,
-    /// Since when the verdict holds.
+    /// When the current verdict began.
     pub since: Option<Timestamp>,
     /// `http`, `tcp` and so on.
     pub kind: &'static str,

@@ -13,7 +13,8 @@ pub fn contains_words(texts: &[&str], words: &str) -> bool {
     words.split_whitespace().map(str::to_lowercase).all(has)
 }
 
-/// The field that filters a list of `things`. An empty list without a filter has no field.
+/// The search box that filters a list of `things`. It is left out if the list is empty and no
+/// filter is set.
 pub(crate) fn filter(things: &str, words: &str, found: usize) -> Markup {
     html! {
         @if found > 0 || !words.is_empty() {

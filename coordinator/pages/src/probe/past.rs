@@ -20,7 +20,8 @@ pub const RANGES: [(&str, &str, usize); 5] = [
 /// A day is red if at least this share of its runs is bad. That is about 3 minutes of outage.
 const BAD_DAY: f64 = 0.002;
 
-/// The uptime of four periods, and a cell for each day. `hours` has 90 days in steps of an hour.
+/// Draws the uptime over four periods, and a strip with one cell per day. `hours` covers 90 days in
+/// steps of an hour.
 pub(super) fn uptime(hours: &History, runs_per_second: f64, now: Now<'_>) -> Markup {
     let total = &hours.total;
     let by_day = |counts: &[u64]| counts.chunks(24).map(|day| day.iter().sum()).collect();
@@ -49,9 +50,11 @@ pub(super) fn uptime(hours: &History, runs_per_second: f64, now: Now<'_>) -> Mar
     }
 }
 
-/// Converts the bad runs of the newest `steps` hours to seconds of full outage. Each hour's bad
-/// runs are divided by its rate of runs. An incomplete hour, such as the current one, has too low a
-/// rate. So the rate is raised to at least that of the hour before, and to `runs_per_second`.
+/// Converts the bad runs of the newest `steps` hours to seconds of full outage. For each hour, it
+/// divides the bad runs by that hour's runs per second.
+///
+/// An incomplete hour, such as the current one, has too low a rate. So the divisor is the highest
+/// of three rates: the hour's own, the previous hour's, and `runs_per_second`.
 fn downtime_s(hours: &Series, steps: usize, runs_per_second: f64) -> f64 {
     let rate = |hour: usize| (hours.good[hour] + hours.bad[hour]).max(1) as f64 / 3_600.0;
     let of_hour = |hour: usize| {
@@ -60,7 +63,8 @@ fn downtime_s(hours: &Series, steps: usize, runs_per_second: f64) -> f64 {
     (0..hours.bad.len()).rev().take(steps).map(of_hour).sum()
 }
 
-/// The chart of a range. `range` is its key in [`RANGES`], or empty if it was selected in a chart.
+/// Draws the chart of a time range. `range` is the range's key in [`RANGES`]. It is empty if the
+/// viewer selected a custom range in a chart.
 pub(super) fn chart(history: &History, range: &str, events: &[Event], now: Now<'_>) -> Markup {
     let mut axis = Axis::of(history);
     axis.add_events(events, now);
@@ -203,7 +207,7 @@ fn of_zone(zone: &Series) -> Markup {
     lane(&html! { (zone.name()) " " small { "p95" } }, &drawing, &value)
 }
 
-/// The slots of each zone in the range of the chart.
+/// A table of each zone's good, bad, excused and missed runs in the time range of the chart.
 pub(super) fn zone_counts(history: &History) -> Markup {
     const COLUMNS: [&str; 4] = ["Good", "Bad", "Excused", "Missed"];
     html! {

@@ -14,9 +14,9 @@ use crate::words::text;
 pub struct NewsEditor {
     /// The namespace of the incident.
     pub namespace: String,
-    /// Its number.
+    /// The number of the incident.
     pub incident: u64,
-    /// Whether it is over.
+    /// Whether the incident is over.
     pub is_resolved: bool,
     /// The name of its service on the status page.
     pub service: String,

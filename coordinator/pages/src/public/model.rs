@@ -23,7 +23,7 @@ pub struct PublicStatus {
     pub planned: Vec<PlannedWork>,
 }
 
-/// Whether users can use a service. Worse states are greater.
+/// Whether users can use a service. The variants are ordered from best to worst.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub enum ServiceState {
@@ -36,7 +36,7 @@ pub enum ServiceState {
     Unknown,
     /// Some targets are down, or cannot be reached from some zones.
     Partly,
-    /// All targets of one of its probes are down.
+    /// At least one probe of the service has a target that is down, and no target that is up.
     Down,
 }
 
@@ -48,12 +48,12 @@ pub struct Service {
     pub name: String,
     /// Whether it works.
     pub state: ServiceState,
-    /// The headline of the page while only this service is down, or empty.
+    /// The page's headline for when this is the only service that is down. Empty if not configured.
     #[serde(skip)]
     pub when_down: String,
     /// The regions from which the service cannot be reached.
     pub regions: Vec<String>,
-    /// The last days, oldest first.
+    /// The service's outages on each recent day, oldest day first.
     pub days: Vec<Day>,
 }
 

@@ -10,7 +10,7 @@ use crate::shell::{Tone, skeleton};
 use crate::times::{Now, Zone, date, moment};
 use crate::words::{duration, names, text};
 
-/// The most entries in the section "Earlier".
+/// The maximum number of entries in the section "Earlier" of the status page.
 const EARLIER_MAX: usize = 20;
 
 /// Builds the status page. `style` is the address of the style sheet.
@@ -95,7 +95,8 @@ fn entry(headline: &str, more: &str) -> Markup {
     html! { div { b { (text(headline)) } " " (text(more)) } }
 }
 
-/// The length of an outage. It is an estimate from runs, so it has no seconds.
+/// Formats the length of an outage in whole minutes, because the length is only estimated from
+/// runs.
 fn length(seconds: u64) -> String {
     match seconds {
         ..60 => "less than a minute".to_owned(),

@@ -10,9 +10,11 @@ use crate::times::{Now, moment};
 use crate::view::Slo;
 use crate::words::{count, duration, percent, thousands};
 
-/// The number of chart steps for the past window. The forecast has this many steps plus a tenth.
+/// The number of chart steps for the past SLO window. The forecast part of the chart has 10 % more
+/// steps than this.
 const STEPS: usize = 240;
-/// Maximum number of failures that are labelled with a letter. The most expensive ones are chosen.
+/// The maximum number of failures that are labelled with a letter. The failures that spent the most
+/// budget are chosen.
 const SPENDERS_MAX: usize = 10;
 
 /// A failure that spent a part of the budget.
@@ -21,7 +23,8 @@ struct Spender<'a> {
     letter: char,
     runs: f64,
     share: f64,
-    /// When its last bad run leaves the window.
+    /// When this part of the budget comes back, because the failure's last bad run leaves the SLO
+    /// window.
     comes_back: Timestamp,
 }
 
@@ -138,7 +141,8 @@ fn keys(axis: &Axis, plot: &Plot, spending: &Spending, spenders: &[Spender<'_>])
     }
 }
 
-/// Draws the whole budget as one bar, split into lettered failures, other bad runs, and the rest.
+/// Draws the whole budget as one bar. It has a part for each failure with a letter, one for the
+/// other bad runs, and one for the remaining budget.
 fn shares(slo: &Slo, spenders: &[Spender<'_>]) -> Markup {
     let (spent, left) = (1.0 - slo.left(), slo.left().max(0.0));
     let named = spenders.iter().map(|s| (s.share, s.class(), s.letter.to_string()));

@@ -10,7 +10,7 @@ use crate::{Group, Incident, Overview, Site, SloPage, Trend};
 
 const NOW: &str = "2026-12-23T03:12:00Z";
 const BEGAN: &str = "2026-12-23T03:04:00Z";
-/// Fields whose words decide what a page draws.
+/// The fields whose values are keywords, such as `down`, that decide what a page draws.
 const WORDS: [&str; 10] = [
     "verdict",
     "voice",
@@ -28,7 +28,8 @@ pub(super) fn of<T: DeserializeOwned>(sample: Value) -> T {
     serde_json::from_value(sample).expect("a valid sample")
 }
 
-/// Replaces each text except times, also the names of labels. Optionally keeps [`WORDS`].
+/// Replaces every string in a sample with `text`, including label names. Timestamps are kept. With
+/// `keeps_words`, the fields in [`WORDS`] are kept too.
 pub(super) fn fill_with(sample: &mut Value, text: &str, keeps_words: bool) {
     match sample {
         Value::String(old) if old.parse::<jiff::Timestamp>().is_err() => text.clone_into(old),
@@ -219,7 +220,7 @@ pub(super) fn around(name: &str) -> Surroundings {
     }
 }
 
-/// Four hours since midnight. The last one is not over.
+/// A history of four hours that starts at midnight. The last hour is incomplete.
 pub(super) fn history(zone: &str) -> History {
     let durations = vec![Some(0.02), None, Some(0.03), Some(0.04)];
     let total = Series {

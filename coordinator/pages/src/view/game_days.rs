@@ -36,7 +36,7 @@ views! {
     Happening {
         /// When.
         at: Timestamp,
-        /// The same time, in seconds since the game day began.
+        /// When the event happened, in seconds since the game day began.
         offset_seconds: f64,
         /// The kind, such as `first_bad`.
         what: String,
@@ -52,11 +52,11 @@ views! {
         within_seconds: Option<f64>,
         /// The limit, if it is not a duration.
         limit: String,
-        /// How long it took.
+        /// The measured duration, to compare with the time limit.
         measured_seconds: Option<f64>,
         /// The measured value, if it is not a duration.
         text: String,
-        /// Whether it was met.
+        /// Whether the expectation was met.
         ok: bool,
         /// A remark.
         note: String,
@@ -96,7 +96,7 @@ views! {
         subject: String,
         /// The runs of a probe.
         runs: Vec<LaneRuns>,
-        /// How many further runs were not recorded.
+        /// The number of runs that are missing from `runs` because the lane was full.
         left_out: u64,
         /// The burn rates of an alert.
         burns: Vec<BurnSample>,
@@ -122,9 +122,9 @@ views! {
     BurnSample {
         /// When.
         at: Timestamp,
-        /// In the long window.
+        /// The burn rate in the long window.
         long: f64,
-        /// In the short window.
+        /// The burn rate in the short window.
         short: f64,
     }
 }

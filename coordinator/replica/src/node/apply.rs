@@ -84,8 +84,8 @@ impl Replica {
         }
     }
 
-    /// Applies entries that waited for a long command, as many as one step may apply. Returns their
-    /// size.
+    /// Applies the entries that were queued behind a slow command, up to the limit for one step.
+    /// Returns their size in bytes.
     fn apply_waiting(&mut self, out: &mut Outputs) -> Result<u64, Fatal> {
         if self.waiting.is_empty() {
             return Ok(0);
@@ -97,8 +97,8 @@ impl Replica {
         Ok(bytes)
     }
 
-    /// Adds committed entries to the waiting ones, and applies them in order. Returns the bytes
-    /// that were applied. Entries keep waiting while a long command runs on another thread, or once
+    /// Queues committed entries, and applies the queue in order. Returns the number of bytes
+    /// applied. Entries stay queued while a slow command runs on another thread, or once
     /// `apply_bytes` is reached.
     fn apply(&mut self, entries: Vec<eraftpb::Entry>, out: &mut Outputs) -> Result<u64, Fatal> {
         self.waiting.extend(entries);
@@ -172,33 +172,36 @@ impl Replica {
         });
     }
 
-    /// Returns the tag in the context of a proposal or a read. Returns `None` unless this member
-    /// created the context since its last start.
+    /// Extracts the caller's tag from the `context` bytes that raft carries with a proposal or a
+    /// read. Returns `None` if the context comes from another member, or from before this member's
+    /// last start.
     pub(crate) fn own_tag(&self, context: &[u8]) -> Option<u64> {
         let (incarnation, tag) = context.split_first_chunk::<8>()?;
         (u64::from_le_bytes(*incarnation) == self.incarnation)
             .then(|| tag.try_into().ok().map(u64::from_le_bytes))?
     }
 
-    /// Stops a member that no longer understands the cluster's commands, before its state differs
-    /// from the others.
+    /// Fails if the cluster's command version is newer than this build understands. The error stops
+    /// this member before its state can differ from that of the other members.
     pub(crate) fn check_version(&self) -> Result<(), Fatal> {
         let (cluster, build) = (self.state.meta().version, self.config.command_version);
         if cluster > build { Err(Fatal::Version { cluster, build }) } else { Ok(()) }
     }
 
-    /// Sets a callback that applies long commands on another thread. `run` must return at once. The
-    /// caller must pass the result of each job back as [`Input::Applied`](crate::Input::Applied).
+    /// Sets a callback that applies slow ("long") commands on another thread. `run` must return at
+    /// once. The caller must pass the result of each job back as
+    /// [`Input::Applied`](crate::Input::Applied).
     pub fn apply_beside(&mut self, run: impl FnMut(ApplyJob) + Send + 'static) {
         self.beside.run = Some(Box::new(run));
     }
 
-    /// Whether a job holds the state on another thread. [`Replica::state`] must not be read then.
+    /// Whether another thread holds the state to apply a slow command. [`Replica::state`] must not
+    /// be read then.
     pub fn is_applying(&self) -> bool {
         self.beside.is_running()
     }
 
-    /// Whether an entry is so large that it takes long even to decode it.
+    /// Whether an entry is so large that even decoding it is slow.
     pub(crate) fn is_large(&self, entry: &eraftpb::Entry) -> bool {
         self.beside.run.is_some() && entry.data.len() > self.config.apply_in_place_bytes_max
     }
@@ -229,7 +232,8 @@ impl Replica {
         });
     }
 
-    /// Takes the state back from a job.
+    /// Completes a job that applied a slow command on another thread, and takes the state back from
+    /// the job.
     pub(crate) fn finish_job(&mut self, job: AppliedJob, out: &mut Outputs) -> Result<(), Fatal> {
         if self.beside.running.take_if(|running| *running == job.number).is_none() {
             // A snapshot has replaced the state, or the file was opened again.

@@ -8,7 +8,8 @@ use crate::interface::Outputs;
 use crate::segments::{SegmentFiles, Segments};
 
 impl Replica {
-    /// Keeps the segments of the history in `files`. Without this call, the member drops them.
+    /// Makes the member store the segments of the history in `files`. Without this call, the member
+    /// discards the segments.
     pub fn keep_history(&mut self, files: impl SegmentFiles + 'static) {
         self.segments = Some(Segments::new(Box::new(files)));
     }

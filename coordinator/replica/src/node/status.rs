@@ -126,8 +126,10 @@ impl Replica {
         }
     }
 
-    /// At most this many ticks have passed since this follower heard from the leader, or since this
-    /// leader heard from a quorum. `None` while no leader is known.
+    /// On a follower, returns the number of ticks since it last heard from the leader. On the
+    /// leader, returns the ticks since raft last reset its election timer, normally at a quorum
+    /// check. The leader may have last heard from a quorum up to one election time-out before that
+    /// check. Returns `None` while no leader is known.
     pub fn silent_ticks(&self) -> Option<u64> {
         let inner = &self.raft.as_ref()?.raft;
         (inner.leader_id != 0).then_some(inner.election_elapsed as u64)

@@ -1,5 +1,6 @@
-//! Writes the state to the disk in rounds: the state as of one entry, one piece per tick. A round
-//! can also become the snapshot that followers pull.
+//! Writes the state to the disk in rounds. A round saves the state as of one log entry, and writes
+//! one piece (a batch of rows) per tick. The result can also become the snapshot that followers
+//! pull.
 
 use probity_proto::v1::*;
 use raft::RawNode;
@@ -10,13 +11,14 @@ use crate::snapshot::SnapshotSource;
 use crate::store::{RoundEnd, Store};
 use crate::{Fatal, state_chunks};
 
-/// If the log exceeds its limits by this factor, the state is written with every step, not only
-/// with every tick.
+/// If the log exceeds its limits by this factor, every step writes a piece of the state, not only
+/// every tick. This shortens the log sooner, because the log is truncated only after the state is
+/// written.
 const LONG: u64 = 2;
 
 impl Replica {
-    /// Whether the log grows so fast that one piece of the state per tick is not enough to shorten
-    /// it.
+    /// Whether the log is far over its limits. The log is truncated only after the state is
+    /// written, so writing one piece of the state per tick is then too slow.
     pub(super) fn log_is_long(&self) -> bool {
         self.raft.as_ref().is_some_and(|raft| {
             raft.store()
@@ -25,7 +27,8 @@ impl Replica {
         })
     }
 
-    /// Begins a round of writing when it is due, and writes one piece of it.
+    /// Starts a round of writing the state to disk, if one is due. Then writes one piece (a batch
+    /// of rows) of the current round.
     ///
     /// This normally runs once per tick and not once per step, because a busy member has many
     /// steps. Fewer, longer rounds also save writes: a row that changes several times is written
@@ -111,13 +114,15 @@ impl Replica {
         Ok(())
     }
 
-    /// Requests a round of writing before its regular time. It writes one piece per tick.
+    /// Makes the member start writing its state to the disk before the regular time. The write
+    /// still proceeds at one piece (a batch of rows) per tick.
     pub fn write_soon(&mut self) {
         self.write_due = true;
     }
 
-    /// Brings the state on the disk up to date immediately. Does nothing while a long command is
-    /// applied, which is safe because a restart replays the log from the last state on the disk.
+    /// Brings the state on the disk up to date immediately. Does nothing while another thread
+    /// applies a slow command. Skipping the write is safe, because a restart replays the log from
+    /// the last state on the disk.
     pub fn flush(&mut self) -> Result<(), Fatal> {
         if self.is_applying() {
             return Ok(());

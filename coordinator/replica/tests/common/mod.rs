@@ -26,7 +26,8 @@ struct DiskState {
     limit: u64,
     sync_fails: bool,
     syncs: u64,
-    /// The number of writes until one fails because the disk is full. Only that one write fails.
+    /// The number of writes that still succeed. The write after them fails as if the disk were
+    /// full. Later writes succeed again.
     full_after: Option<u64>,
 }
 
@@ -145,9 +146,9 @@ pub struct Net {
     /// The error that stopped each member.
     pub ended: BTreeMap<u64, Fatal>,
     pub replies: Vec<(u64, u64, Reply)>,
-    /// Transfers of leadership that have begun, with the leader of that time.
+    /// The leadership transfers that have begun, each with the id of the leader that began it.
     pub handovers: Vec<(u64, Handover)>,
-    /// Whether members can open their files again while they run.
+    /// Whether a running member can reopen its files, which it needs to survive a full disk.
     pub media: bool,
     /// The time of the next command.
     pub time_us: i64,

@@ -1,6 +1,7 @@
-//! Reads the history of probes, for `/api/v1/history` and for the pages.
+//! Reads the history of probes, for `/api/v1/history` and for the web pages.
 //!
-//! The replica's thread only finds out where the buckets are. Another thread reads the files.
+//! The history is stored in time buckets. The replica's thread only looks up where the requested
+//! buckets are, and another thread reads their files.
 
 mod period;
 mod sums;
@@ -22,7 +23,8 @@ use super::error::{ViewError, not_found};
 use super::incremental::StateReader;
 use crate::node::{Live, ProposeError};
 
-/// The most checks that one read adds up. The probes of the read share this limit equally.
+/// Maximum number of checks that one read sums up. This limit is divided equally among the
+/// requested probes.
 const CHECKS_MAX: usize = 500;
 
 /// A probe, or one of its targets.

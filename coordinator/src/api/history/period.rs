@@ -2,7 +2,7 @@
 
 use probity_core::history::Tier;
 
-/// If a request gives no step length, its answer has at most about this many steps.
+/// The approximate limit for the number of steps in an answer, if the request gives no step length.
 const STEPS_USUAL: i64 = 360;
 
 /// The period that a reader asks for.
@@ -26,7 +26,8 @@ pub(super) struct Steps {
 }
 
 impl Period {
-    /// The newest `length_s` seconds in steps of `step_s`. The last step contains the present.
+    /// Returns the period that covers the last `length_s` seconds, in steps of `step_s` seconds.
+    /// The last step contains the current time.
     pub(crate) fn newest(length_s: i64, step_s: i64) -> Period {
         let (length_us, step_us) = (length_s * 1_000_000, Some(step_s * 1_000_000));
         Period { length_us, until_us: None, step_us }

@@ -79,8 +79,8 @@ impl Fleet {
     }
 }
 
-/// A fleet with `checks` checks, in probes with `targets` targets each. Three probers run each
-/// check, and each has reported results.
+/// Creates a fleet with a total of `checks` checks. Each probe has `targets` targets. Three probers
+/// run each check, and each of them has reported results.
 pub(super) fn fleet(probers: usize, checks: usize, targets: usize) -> Fleet {
     let mut fleet = Fleet { state: State::new(), index: 0, time_us: 1_780_000_000_000_000 };
     fleet.apply(Op::InitCluster(InitCluster {

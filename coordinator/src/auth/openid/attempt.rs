@@ -1,7 +1,8 @@
 //! One login at the identity provider: the authorization code flow with PKCE (RFC 7636).
 //!
-//! The browser keeps one random secret, the verifier, in a cookie. State, nonce and challenge are
-//! different hashes of it. So the coordinator stores nothing, and any member can finish a login.
+//! The browser keeps one random secret, the verifier, in a cookie. The `state` parameter, the nonce
+//! and the challenge are different hashes of the verifier. So the coordinator stores nothing, and
+//! any member can finish a login.
 
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;

@@ -8,7 +8,8 @@ use probity_rpc::config::SecretRef;
 /// The identity provider, and what its users may read.
 #[derive(Debug, Clone)]
 pub struct OpenIdConfig {
-    /// The issuer, exactly as in its tokens. The URL of the discovery document starts with it.
+    /// The issuer URL, exactly as the provider writes it in tokens. The URL of the discovery
+    /// document starts with this URL.
     pub issuer: String,
     /// The audience that the tokens must name.
     pub audience: String,

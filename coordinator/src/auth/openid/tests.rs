@@ -31,7 +31,8 @@ fn config(issuer: &str) -> OpenIdConfig {
     }
 }
 
-/// The token was created once by another implementation. Its private key was deleted.
+/// Another JWT implementation created this token once. The private key that signed the token was
+/// then deleted.
 #[test]
 fn signature_of_another_implementation_is_accepted() {
     let jwk = json!({"kty": "RSA", "kid": "r1", "use": "sig", "alg": "RS256", "e": "AQAB", "n":

@@ -10,7 +10,8 @@ use serde_json::Value;
 
 use super::config::OpenIdConfig;
 
-/// The largest token, in bytes. Providers put the groups of a person into it.
+/// Size limit for a token, in bytes. Tokens can be large, because providers list the user's groups
+/// in them.
 pub(super) const TOKEN_BYTES_MAX: usize = 16 * 1024;
 /// How far the provider's clock and ours may differ, in seconds.
 const SKEW_S: i64 = 60;
@@ -25,8 +26,8 @@ pub(super) enum Key {
 }
 
 impl Key {
-    /// Reads a JSON Web Key (RFC 7517). Returns `None` for keys that are not for supported
-    /// signatures.
+    /// Reads a JSON Web Key (RFC 7517). Returns `None` if the key is not a signing key of a
+    /// supported type.
     pub(super) fn read(jwk: &Value) -> Option<(String, Key)> {
         if jwk["use"].as_str().is_some_and(|u| u != "sig") {
             return None;
@@ -156,7 +157,8 @@ pub(super) fn check_claims(
     })
 }
 
-/// For tests/fuzz: a key or claims as JSON, or a token.
+/// Entry point for tests/fuzz. Tries to parse the input as a JSON Web Key, as claims in JSON, and
+/// as a token.
 #[cfg(feature = "fuzz")]
 pub(crate) fn fuzz(bytes: &[u8]) {
     let config = OpenIdConfig {

@@ -7,8 +7,8 @@ use probity_resources::discovery::{ADDRESS, Found, Inventory};
 
 use crate::egress::Policy;
 
-/// Queries all names. If one query fails, the whole discovery fails, because the missing targets
-/// would look removed.
+/// Queries the SRV records of all names in `srv`. If one query fails, the whole discovery fails,
+/// because a partial result would look as if the missing targets had been removed.
 pub(super) async fn query(policy: Policy, srv: &DnsSrvDiscovery) -> Result<Inventory, String> {
     let resolver = resolver(policy, &srv.servers)?;
     let mut found = Inventory::default();

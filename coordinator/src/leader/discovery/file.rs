@@ -9,13 +9,14 @@ use tokio::io::AsyncReadExt;
 
 use super::sources::{BODY_BYTES_MAX, Sources};
 
-/// The most files that one probe reads.
+/// Maximum number of files that one probe reads.
 const FILES_MAX: usize = 1_000;
-/// The most entries of the directory that are searched.
+/// Maximum number of directory entries that are searched for matching files.
 const ENTRIES_MAX: usize = 100_000;
 
-/// Reads all files. If one cannot be read as a whole, the discovery fails, because a writer that
-/// was stopped may have left half a file.
+/// Reads the targets from all files that `file` selects. If a file cannot be read and parsed
+/// completely, the whole discovery fails. Such a file may be half written, because the program that
+/// wrote it was stopped.
 pub(super) async fn query(sources: &Sources, file: &FileDiscovery) -> Result<Inventory, String> {
     let dir = sources.targets_dir.as_deref();
     let dir = dir.ok_or("no targetsDir is configured on this coordinator")?;
@@ -46,7 +47,8 @@ fn add_file(mut found: Inventory, name: &str, text: &str) -> Result<Inventory, S
     Ok(found)
 }
 
-/// Returns the given names and the names that match the patterns, each once.
+/// Returns the file names that `patterns` select, without duplicates. A pattern without `*` is
+/// returned as it is. A pattern with `*` is matched against the files in `dir`.
 async fn matching(dir: &Path, patterns: &[String]) -> Result<Vec<String>, String> {
     let mut names: std::collections::BTreeSet<String> =
         patterns.iter().filter(|p| !p.contains('*')).cloned().collect();

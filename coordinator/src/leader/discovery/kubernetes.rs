@@ -22,7 +22,8 @@ const PAGE: usize = 500;
 const PAGES_MAX: usize = 100;
 /// At most this many labels, and this many annotations, of one object are used.
 const LABELS_MAX: usize = 100;
-/// Longer annotations are skipped. They hold whole documents, which do not select targets.
+/// Size limit for the value of a label or annotation. Longer values are skipped: they hold whole
+/// documents, which are of no use for selecting targets.
 const VALUE_BYTES_MAX: usize = 1_024;
 
 pub(super) async fn query(
@@ -122,7 +123,8 @@ fn text<'v>(value: &'v Value, path: &str) -> &'v str {
     value.pointer(path).and_then(Value::as_str).unwrap_or_default()
 }
 
-/// Returns the labels that every object has.
+/// Returns the discovery labels that Services and Ingresses have in common. They hold the object's
+/// namespace, name, labels and annotations.
 fn common_labels(item: &Value, kind: &str) -> Found {
     let mut labels = Found::from([
         ("__meta_kubernetes_namespace".to_owned(), text(item, "/metadata/namespace").to_owned()),
@@ -208,7 +210,8 @@ fn ingress(item: &Value, found: &mut Inventory) -> Result<(), String> {
     Ok(())
 }
 
-/// Whether the hosts in an Ingress' TLS section cover a host. A wildcard stands for one label.
+/// Whether `host` matches one of the hosts in the TLS section of an Ingress. A wildcard matches one
+/// DNS label.
 fn covers(secure: &BTreeSet<&str>, host: &str) -> bool {
     let wildcard = host.split_once('.').filter(|(first, _)| !first.is_empty());
     secure.contains(host)

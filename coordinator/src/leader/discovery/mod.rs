@@ -37,9 +37,10 @@ pub(crate) use sources::Sources;
 const ASKED_MAX: usize = 16;
 /// Time limit for one source, including all its pages and names.
 const TIMEOUT: Duration = Duration::from_secs(20);
-/// Interval at which the due sources are determined.
+/// How often the leader checks which sources are due for a query.
 const LOOK_EVERY: Duration = Duration::from_millis(500);
-/// Maximum length of an error. People read it, and it is also logged.
+/// Length limit for the error or note from querying a source. People read these texts, and errors
+/// are also logged.
 const ERROR_CHARS_MAX: usize = 512;
 
 async fn query_source(
@@ -58,7 +59,8 @@ async fn query_source(
     }
 }
 
-/// The reason why a probe with a Kubernetes discovery is rejected.
+/// The error for a probe that discovers targets in Kubernetes, if this build lacks the `kubernetes`
+/// feature.
 #[cfg(not(feature = "kubernetes"))]
 pub(crate) const NO_KUBERNETES: &str =
     "this build has no discovery in Kubernetes (cargo feature kubernetes)";
@@ -125,8 +127,8 @@ pub(crate) async fn run(node: Node, sources: Sources, stop: CancellationToken) {
 }
 
 /// Returns the due sources, in the order in which to query them. The namespace with the fewest
-/// queries goes first, so sources that hang delay only their own namespace. Within a namespace, the
-/// source that has waited longest goes first.
+/// running queries goes first, so sources that hang delay only their own namespace. Within a
+/// namespace, the source that has waited longest goes first.
 fn due_in_turn(
     planned: &mut BTreeMap<(String, String), Planned>,
     now: Instant,
@@ -164,7 +166,8 @@ fn add_job(jobs: &mut Vec<Job>, _: &State, _: &Live<'_>, r: &Resource) {
     }
 }
 
-/// Makes new and changed probes due at once. The others keep their due time.
+/// Replaces the planned jobs with `jobs`. The source of a new or changed probe is due for a query
+/// at once. Unchanged probes keep their due time.
 fn plan(planned: &mut BTreeMap<(String, String), Planned>, jobs: Vec<Job>) {
     let now = Instant::now();
     let mut old = std::mem::take(planned);
@@ -254,7 +257,7 @@ async fn run_job(node: &Node, sources: &Sources, job: &Job, refresh: Duration) {
     }
 }
 
-/// For tests/fuzz.
+/// The entry point through which tests/fuzz fuzzes the Kubernetes discovery.
 #[cfg(feature = "fuzz")]
 pub(crate) fn fuzz_kubernetes(bytes: &[u8]) {
     kubernetes::fuzz(bytes);

@@ -49,7 +49,7 @@ impl Sources {
         self.parsing.run(&caller, parse).await?
     }
 
-    /// The same settings, for a probe of `namespace`.
+    /// Returns a copy of these settings for a probe in `namespace`.
     pub(super) fn of(&self, namespace: &str) -> Sources {
         let (namespace, hidden) = (namespace.to_owned(), Redactor::default());
         Sources { namespace, hidden, ..self.clone() }

@@ -83,10 +83,10 @@ impl Delivery {
         hash.as_ref()[..16].iter().map(|byte| format!("{byte:02x}")).collect()
     }
 
-    /// The key by which a receiver recognises all notifications of one episode. This is the
-    /// episode's id, unless the key of a target makes the id too long. The shorter form also ends
-    /// with the episode's number, which `probity_core::alerting::acknowledgements` uses to find the
-    /// episode.
+    /// The key by which a receiver recognises all notifications of one episode. This is normally
+    /// the episode's id. If a long target key makes the id exceed `bytes_max`, a shorter form is
+    /// used. Both forms end with the episode's number, which
+    /// `probity_core::alerting::acknowledgements` uses to find the episode.
     pub(super) fn key(&self, bytes_max: usize) -> String {
         let EpisodeRecord { id, namespace, rule, number, .. } = &self.episode;
         if id.len() <= bytes_max { id.clone() } else { format!("{namespace}/{rule}#{number}") }
@@ -205,7 +205,8 @@ fn join_lines(parts: &[String]) -> String {
     parts.join("\n")
 }
 
-/// Explains a notification that arrives late, because the receiver did not accept it earlier.
+/// Returns notes that explain delivery problems: this notification is late, or earlier firings of
+/// the alert were never delivered.
 fn delay_notes(row: &OutboxRecord, now_us: i64) -> Vec<String> {
     let mut notes = Vec::new();
     let since_us = row.undelivered_since_us;

@@ -1,5 +1,6 @@
-//! Opsgenie: requests to its Alert API v2. The alias of an alert names its episode. By this alias
-//! Opsgenie recognises repeats, and a resolve closes the alert.
+//! Opsgenie: requests to its Alert API v2. Each Opsgenie alert has an `alias`, which identifies the
+//! episode. Opsgenie uses the alias to recognise repeats, and to find the alert that a resolve
+//! closes.
 
 use std::collections::BTreeMap;
 
@@ -58,7 +59,8 @@ pub(super) fn request(delivery: &Delivery, texts: &Texts) -> Value {
     }
 }
 
-/// The long text. It begins with the full title if the field `message` has only a shortened one.
+/// Builds the `description` field of an Opsgenie alert. If the title is too long for the `message`
+/// field, the description begins with the full title.
 fn description(texts: &Texts) -> String {
     let text = match shorten(&texts.title, OPSGENIE_MESSAGE_MAX) == texts.title {
         true => texts.text.clone(),
@@ -67,7 +69,7 @@ fn description(texts: &Texts) -> String {
     shorten(&text, OPSGENIE_DESCRIPTION_MAX)
 }
 
-/// The first labels that fit into the details.
+/// Returns as many labels as fit into Opsgenie's `details` field, in order of their names.
 fn details(labels: &BTreeMap<String, String>) -> BTreeMap<&String, &String> {
     let mut length = 0;
     let fits = |(name, value): &(&String, &String)| {

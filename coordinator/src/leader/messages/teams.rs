@@ -6,8 +6,8 @@ use serde_json::{Value, json};
 use super::delivery::{Delivery, Event, Texts};
 use crate::leader::limits::{TEAMS_LINES_MAX, TEAMS_TEXT_MAX, TEAMS_TITLE_MAX};
 
-/// The text is in `TextRun`s, which show it as it is. A `TextBlock` would interpret Markdown, so a
-/// text from a target could hide where a link leads.
+/// Builds the Adaptive Card. It uses `TextRun`s, which show text literally. A `TextBlock` would
+/// interpret Markdown, so a text from a target could hide where a link leads.
 pub(super) fn card(delivery: &Delivery, texts: &Texts) -> Value {
     let color = match (delivery.event(), delivery.is_urgent()) {
         (Event::Resolved, _) => "good",

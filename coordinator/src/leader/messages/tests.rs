@@ -1,4 +1,4 @@
-//! Each kind of message with the longest and the most hostile texts.
+//! Tests each kind of message with the longest and the most hostile texts.
 
 use std::collections::BTreeMap;
 

@@ -5,7 +5,8 @@ use serde_json::{Value, json};
 use super::delivery::{Delivery, Event, Texts};
 use crate::api::rfc3339;
 
-/// The id of the event is derived from the episode and its state, so a repeat has the same id.
+/// Builds the CloudEvent for a notification. Its id is derived from the episode and the episode's
+/// state, so a repeat has the same id.
 pub(super) fn cloud_event(delivery: &Delivery, texts: &Texts, explain: Option<Value>) -> Value {
     let (episode, word) = (&delivery.episode, delivery.event().word());
     let mut data = json!({

@@ -7,8 +7,8 @@ fn parsed(text: &str) -> Parsed {
     parse(&[file], "default")
 }
 
-/// Runs a review with the shortest possible turns. Returns the number of turns, whether there
-/// is a command, and the reply.
+/// Runs a review with the shortest possible time slices. Returns the number of slices, whether the
+/// review produced a command, and the reply.
 fn review(state: &State, mut review: Box<Review>) -> (usize, bool, ApplyReply) {
     for pieces in 1.. {
         let draft = review.continue_review(state, &mut TimeSlice::short());

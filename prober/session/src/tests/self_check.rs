@@ -2,7 +2,7 @@
 
 use super::*;
 
-/// Runs slot `s` with a bad outcome after one second. Returns the number of rows in the spool.
+/// Runs slot `s`, and lets the run fail after one second. Returns the number of rows in the spool.
 fn bad_run(session: &mut Session, s: i64) -> usize {
     for start in session.due(s * SECOND) {
         let run = RunDone {

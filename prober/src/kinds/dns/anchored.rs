@@ -1,5 +1,5 @@
-//! Finds the keys of a zone that can be trusted because the zone's trust anchor has signed their
-//! key set (RFC 4035, section 5).
+//! Verifies that a zone's trust anchor has signed the zone's key set, so that all keys in the set
+//! can be trusted (RFC 4035, section 5).
 //!
 //! The DNSSEC validator accepts a zone's keys in only two cases: each key is an anchor, or the
 //! parent zone's DS record lists one of them. The first case fails if the zone has a signing key in
@@ -10,9 +10,9 @@ use hickory_proto::dnssec::rdata::{DNSKEY, DNSSECRData, RRSIG};
 use hickory_proto::dnssec::{TrustAnchors, Verifier};
 use hickory_proto::rr::{DNSClass, LowerName, Name, RData, Record, RecordType, SerialNumber};
 
-/// Returns the zone's keys from the answers to a DNSKEY query, or nothing if no anchor signed them.
-/// The result includes revoked keys (RFC 5011, section 2.1): the validator needs the complete set,
-/// and accepts no signature by a revoked key.
+/// Returns the zone's keys from the answers to a DNSKEY query, or nothing if no anchor signed the
+/// keys. The result includes revoked keys (RFC 5011, section 2.1), because the validator needs the
+/// complete set. This is safe: the validator rejects signatures made with a revoked key.
 pub(super) fn proven_keys<'m>(
     zone: &Name,
     answers: &'m [Record],

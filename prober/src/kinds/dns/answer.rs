@@ -1,6 +1,6 @@
 //! Decides whether received bytes are the answer to a query, and formats records. This module is
-//! pure. It separates foreign or forged messages, which are ignored, from malformed answers of the
-//! server, which fail the run.
+//! pure. A malformed answer from the server fails the run. An unrelated or forged message is
+//! ignored over UDP, but fails the run over the other transports.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -56,9 +56,9 @@ pub(super) fn read(bytes: &[u8], query: &Message) -> ReceivedMessage {
     }
 }
 
-/// The minimum length of a message with as many questions and records as its header announces. The
-/// caller checks this first, because hickory allocates memory for all announced records before it
-/// reads them. A message of 50 bytes could otherwise take 6 MB.
+/// Returns the minimum length that a message needs for the questions and records that its header
+/// announces. The caller checks this length first, because hickory allocates memory for all
+/// announced records before it reads them. A message of 50 bytes could otherwise take 6 MB.
 fn counted_bytes(header: &[u8]) -> usize {
     let count = |at: usize| usize::from(u16::from_be_bytes([header[at], header[at + 1]]));
     HEADER_BYTES + count(4) * QUESTION_BYTES + (count(6) + count(8) + count(10)) * RECORD_BYTES

@@ -103,7 +103,8 @@ impl DnsHandle for Querier {
     }
 }
 
-/// Succeeds only if all records of the answer, or the proof that there are none, are secure.
+/// Validates the answer with DNSSEC. Succeeds only if all its records are secure. If the answer has
+/// no records, the proof of non-existence must be secure.
 pub(super) async fn validate(
     attempt: &mut Attempt<'_>,
     server: &Server,

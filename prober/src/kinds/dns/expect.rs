@@ -223,8 +223,8 @@ fn answer_mismatch(message: String) -> Result<(), Failure> {
     Err(Failure::new(Reason::DnsAnswerMismatch, message))
 }
 
-/// Checks patterns that apply to complete records, as blackbox_exporter does. Returns the first
-/// mismatch.
+/// Matches regular expressions against each whole record (name, TTL, class, type and data), as
+/// blackbox_exporter does. Returns a message for the first rule that fails.
 fn whole_records(
     cache: &Patterns,
     records: &[Record],

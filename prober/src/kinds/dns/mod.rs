@@ -99,8 +99,8 @@ fn default_resolver(net: &NetOptions, transport: DnsTransport) -> Result<Server,
     })
 }
 
-/// Splits `host:port`. Without a port, the default port of the transport applies. A plain IPv6
-/// address is a host.
+/// Splits `host:port`. Without a port, the default port of the transport applies. An IPv6 address
+/// without brackets is not split at its colons.
 fn host_and_port(server: &str, transport: DnsTransport) -> (&str, u16) {
     let default = match transport {
         DnsTransport::Udp | DnsTransport::Tcp => 53,

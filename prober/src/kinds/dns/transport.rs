@@ -25,16 +25,18 @@ use super::answer::{Answer, ReceivedMessage, read, text};
 
 /// ALPN protocols for HTTPS, the preferred one first (RFC 8484, section 5.2).
 pub(super) const ALPN_HTTPS: &[&[u8]] = &[b"h2", b"http/1.1"];
-/// Minimum size of the receive buffer, so that datagrams above the agreed size are still read.
+/// Minimum size of the UDP receive buffer. An answer may be larger than the size that the query
+/// announced, and should still be read.
 const DATAGRAM_BYTES_MIN: usize = 4_096;
 /// Maximum size of a message, set by its length field (RFC 1035, section 4.2.2).
 const MESSAGE_BYTES_MAX: usize = 65_535;
 /// Maximum size of the fact `dns.answers`, which lists the records of the answer.
 const FACT_BYTES_MAX: usize = 1_024;
-/// The query ends this long before its time-out, so that it can report a precise reason.
+/// A UDP query stops waiting this long before the attempt's deadline. The query can then report a
+/// more precise reason than a time-out, such as an overloaded host.
 const TIMEOUT_MARGIN: Duration = Duration::from_millis(5);
 
-/// The failure of a probe whose options this prober cannot use.
+/// Creates the failure for a probe with options that this prober does not support.
 pub(super) fn unsupported(message: String) -> Failure {
     Failure::new(Reason::Unsupported, message)
 }

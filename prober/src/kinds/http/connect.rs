@@ -59,8 +59,8 @@ impl<'u> Endpoint<'u> {
     }
 }
 
-/// Sends one request and returns its response. The status is checked against the step. If the step
-/// follows redirects, a redirect is returned unchecked and without its body.
+/// Sends one request and returns its response. Checks that the status is one that `step` expects.
+/// If the step follows redirects, a redirect is returned unchecked and without its body.
 pub(super) async fn exchange(
     attempt: &mut Attempt<'_>,
     shared: Shared<'_>,
@@ -246,7 +246,8 @@ impl Exchange<'_> {
     }
 }
 
-/// Starts HTTP on a connection, and a task that drives it. `work` counts its processor time.
+/// Starts HTTP on a connection, and spawns a task that drives the connection. `work` counts the
+/// task's processor time.
 async fn spawn_driver(
     opened: NewConnection,
     work: &WorkClock,

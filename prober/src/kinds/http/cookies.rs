@@ -10,8 +10,8 @@
 use http::header::{HeaderMap, HeaderValue, SET_COOKIE};
 use http::{Uri, uri::Scheme};
 
-/// Maximum number of cookies in one chain of redirects, and maximum size of each cookie. Browsers
-/// have the same limits, so servers expect them.
+/// Maximum number of cookies in one chain of redirects. The next constant limits the size of each
+/// cookie. Browsers have the same limits, so servers expect them.
 const COOKIES_MAX: usize = 180;
 const COOKIE_BYTES_MAX: usize = 4_096;
 
@@ -31,7 +31,8 @@ struct Cookie {
 pub(super) struct Cookies(Vec<Cookie>);
 
 impl Cookies {
-    /// Stores the cookies of an answer. Returns the new values.
+    /// Stores the cookies that an answer sets. Returns the values of these cookies, so that the
+    /// caller can hide them in messages.
     pub(super) fn store(&mut self, uri: &Uri, headers: &HeaderMap) -> Vec<String> {
         let mut values = Vec::new();
         for header in headers.get_all(SET_COOKIE) {
@@ -81,7 +82,7 @@ impl Cookie {
     }
 }
 
-/// Whether a host is a subdomain of another.
+/// Whether `host` is a subdomain of `domain`.
 fn is_below(host: &str, domain: &str) -> bool {
     let is_name = host.parse::<std::net::IpAddr>().is_err();
     is_name && host.strip_suffix(domain).is_some_and(|rest| rest.ends_with('.'))

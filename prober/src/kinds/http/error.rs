@@ -54,7 +54,7 @@ fn ended_by_server(error: &h2::Error) -> Option<Failure> {
     })
 }
 
-/// Translates an error of hyper by its cause.
+/// Converts a hyper error to a failure. The underlying cause of the error determines the reason.
 pub(in super::super) fn failure(error: &hyper::Error) -> Failure {
     let mut cause: Option<&(dyn std::error::Error + 'static)> = Some(error);
     let mut text = error.to_string();

@@ -19,8 +19,8 @@ use super::super::{Attempt, Failure};
 use super::error::{Error, HEAD_BYTES_MAX};
 use super::step::content_length;
 
-/// Allowance for bytes of an exchange outside of its head and body: acknowledgements and control
-/// frames.
+/// A QUIC connection limits the received bytes that are not part of a head or body. Each response
+/// raises that limit by this many bytes, to cover acknowledgements and control frames.
 const OVERHEAD_BYTES: usize = 1_024;
 /// How many empty frames in a row a body may contain. More are treated as a protocol error, as with
 /// HTTP/2.

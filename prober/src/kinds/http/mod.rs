@@ -71,9 +71,9 @@ async fn run_step(
     Ok(())
 }
 
-/// Checks the body, and returns the response. A large body is checked on another thread, because
-/// that takes milliseconds or more. On this thread, it would delay other runs and this run's
-/// time-out.
+/// Checks the body, and returns the response. Checking a large body takes milliseconds or more, so
+/// it happens on another thread. On the run's own thread, that work would delay other runs, and
+/// this run's time-out would fire late.
 async fn check_body(
     attempt: &mut Attempt<'_>,
     expect: &HttpExpect,
@@ -107,8 +107,10 @@ async fn capture_value(
         .await?
 }
 
-/// Hides a captured value if the run has used a secret before. The target may have exchanged the
-/// secret for a credential, such as a session id.
+/// Marks the strings in a captured value as secret, so that messages hide them. Strings shorter
+/// than `CAPTURED_SECRET_BYTES_MIN` are skipped. This happens only if the run has already used a
+/// secret, because the target may have exchanged that secret for a credential, such as a session
+/// id.
 fn hide_captured_value(attempt: &Attempt<'_>, value: &Value) {
     if attempt.hidden.is_empty() {
         return;
@@ -196,8 +198,8 @@ pub(super) fn ascii_url(url: &[u8]) -> String {
     url.iter().map(encode).collect()
 }
 
-/// TLS options for another host that the target redirects to. The client certificate, the expected
-/// name and the pins are for the target only.
+/// Returns the TLS options to use after the target redirects to another host. They omit the client
+/// certificate, the expected server name and the pins, which apply only to the target.
 fn tls_for_another_host(tls: &TlsOptions) -> TlsOptions {
     TlsOptions {
         server_name: String::new(),
@@ -299,13 +301,15 @@ fn without_dots(path: &str) -> String {
     format!("/{}", kept.join("/"))
 }
 
-/// For tests/fuzz.
+/// Entry point for tests/fuzz: decompresses the bytes as a response body. The first byte selects
+/// the compression format.
 #[cfg(feature = "fuzz")]
 pub(crate) fn fuzz_coding(bytes: &[u8]) {
     body::fuzz(bytes);
 }
 
-/// For tests/fuzz: a line with the URL that answered, then its `Location`.
+/// Entry point for tests/fuzz. The input is a line with the requested URL, then the `Location`
+/// header of the redirect.
 #[cfg(feature = "fuzz")]
 pub(crate) fn fuzz_redirect(bytes: &[u8]) {
     let text = String::from_utf8_lossy(bytes);

@@ -57,8 +57,8 @@ impl Sender {
         }
     }
 
-    /// Waits until a request can be sent. If the connection is closed before that, the server has
-    /// seen nothing of the request, so any method can be sent again.
+    /// Waits until the connection can take a request. If the connection closes first, the server
+    /// has not seen the request. The caller can then safely retry, whatever the HTTP method.
     pub(super) async fn ready(&mut self) -> Result<(), Error> {
         let ready = match self {
             Sender::H1(sender) => sender.ready().await,
@@ -107,7 +107,8 @@ pub(super) struct PooledConnection {
     pub(super) since: Instant,
 }
 
-/// Connections of probes with `reuse`. The key contains everything that distinguishes connections.
+/// Open connections of probes with `reuse`. The key contains all settings that must be equal for
+/// two requests to share a connection.
 #[derive(Default)]
 pub(crate) struct Pool(Mutex<HashMap<Vec<u8>, Vec<PooledConnection>>>);
 

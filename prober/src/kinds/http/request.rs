@@ -1,5 +1,5 @@
-//! Builds HTTP requests: method, headers and body. After a redirect, it removes what the new target
-//! must not get.
+//! Builds HTTP requests: method, headers and body. After a redirect to another origin, this module
+//! removes the credentials from the request.
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -25,11 +25,12 @@ pub(super) struct Draft {
     pub(super) method: Method,
     headers: HeaderMap,
     body: Bytes,
-    /// Whether the body is a secret of this host.
+    /// Whether the body was read from a secret on this host.
     secret_body: bool,
     /// The cookies that redirects have set.
     pub(super) cookies: Cookies,
-    /// The credentials for a proxy that gets the request without a tunnel.
+    /// The value of the `Proxy-Authorization` header. It is used only if the request goes to a
+    /// proxy without a tunnel.
     pub(super) proxy_authorization: Option<HeaderValue>,
 }
 
@@ -91,15 +92,17 @@ impl Draft {
         })
     }
 
-    /// Adds the client credentials by RFC 6749, section 2.3.1: both are form-encoded first.
+    /// Adds the OAuth 2 client credentials as Basic authentication. The id and the secret are
+    /// form-encoded first (RFC 6749, section 2.3.1).
     pub(super) fn authorize(&mut self, client_id: &str, secret: &str) -> Result<(), Failure> {
         let encode = |t: &str| utf8_percent_encode(t, FORM).to_string().replace("%20", "+");
         self.headers.insert(header::AUTHORIZATION, basic(&encode(client_id), &encode(secret))?);
         Ok(())
     }
 
-    /// Adapts the request to a redirect (RFC 9110, section 15.4). For another origin, it removes
-    /// the headers `Authorization`, `Cookie` and `Host`, and a body that is a secret.
+    /// Adapts the request to a redirect (RFC 9110, section 15.4). A redirect to another origin
+    /// removes the headers `Authorization`, `Cookie` and `Host`. It also removes the body if the
+    /// body is a secret.
     pub(super) fn redirected(&mut self, status: StatusCode, from: &Uri, to: &str) {
         let to_get = status == StatusCode::SEE_OTHER && self.method != Method::HEAD
             || matches!(status, StatusCode::MOVED_PERMANENTLY | StatusCode::FOUND)
@@ -122,7 +125,8 @@ impl Draft {
         }
     }
 
-    /// The header `Cookie` for a URL, if a redirect has set a cookie for it.
+    /// Returns the `Cookie` header for a URL, or `None` if redirects have not set a cookie for that
+    /// URL.
     pub(super) fn cookie(&self, uri: &Uri) -> Option<HeaderValue> {
         self.cookies.header(uri, self.headers.get(header::COOKIE))
     }
@@ -258,7 +262,7 @@ async fn authorization(
     .map(Some)
 }
 
-/// For tests/fuzz: another origin gets no credentials.
+/// Entry point for tests/fuzz: checks that a redirect to another origin gets no credentials.
 #[cfg(feature = "fuzz")]
 pub(super) fn fuzz_redirected(from: &Uri, to: &str) {
     let secret = [header::AUTHORIZATION, header::COOKIE, header::HOST];

@@ -23,7 +23,7 @@ pub(super) struct Step<'c> {
     pub(super) captures: &'c [Capture],
 }
 
-/// Reads the fields that [`HttpCheck`] and [`HttpStep`] share.
+/// Builds a `Step` from the fields that [`HttpCheck`] and [`HttpStep`] have in common.
 macro_rules! step_of {
     ($request:expr, captures: $captures:expr) => {
         Step {
@@ -73,7 +73,7 @@ pub(super) struct Answer {
     pub(super) held: Option<Reservation>,
 }
 
-/// The length that the head of an answer announces.
+/// The value of the `Content-Length` header, if it is present and valid.
 pub(super) fn content_length(headers: &HeaderMap) -> Option<u64> {
     headers.get(CONTENT_LENGTH)?.to_str().ok()?.parse().ok()
 }

@@ -8,7 +8,8 @@ use tokio::time::Instant;
 
 use crate::cache::Cache;
 
-/// Maximum number of tokens in each of the cache's two generations.
+/// Maximum number of tokens in one generation of the cache. The cache keeps two generations: a
+/// young one and an old one.
 const TOKENS_MAX: usize = 1_024;
 
 /// Cached tokens, by namespace and encoded credentials.
@@ -34,7 +35,8 @@ impl Tokens {
     }
 }
 
-/// The cache key. It contains the namespace, because only that namespace may use the secret.
+/// The cache key of a token. The key contains the namespace, so that one namespace never gets a
+/// token that was fetched with another namespace's secret.
 pub(super) fn cache_key(namespace: &str, credentials: &OAuth2ClientCredentials) -> Vec<u8> {
     let mut key = format!("{namespace} ").into_bytes();
     key.extend(credentials.encode_to_vec());

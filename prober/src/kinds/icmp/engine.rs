@@ -29,10 +29,11 @@ use super::socket::{IcmpSocket, PacketOptions};
 
 /// How many batches the reader processes before it yields to other tasks of the thread.
 const BATCHES_PER_TURN: usize = 16;
-/// How many events a run can queue for each packet that it sends. Further duplicates are dropped.
+/// How many events a run can queue for each packet that it sends. Duplicate replies can fill the
+/// queue, and further events are then dropped.
 pub(crate) const EVENTS_PER_PACKET: usize = 8;
-/// How many times a send is tried before it counts as failed. On a datagram socket, the kernel
-/// reports the error of an earlier packet as the result of the next call.
+/// How many times a send is tried before it counts as failed. Retries are needed because, on a
+/// datagram socket, a send can fail with the error of an earlier packet.
 const STALE_ERRORS_MAX: usize = 4;
 /// How many times a run checks whether the reader has caught up, with a pause in between.
 const CATCH_UP_TRIES: usize = 4;
@@ -81,8 +82,8 @@ struct Pending {
 #[derive(Debug)]
 struct Table {
     pending: HashMap<u64, Pending>,
-    /// The latest token of each sequence number. Some ICMP errors quote only the header of a
-    /// packet, which has the sequence number but not the token.
+    /// For each sequence number, the token of the last packet that used it. Some ICMP errors quote
+    /// only the header of a packet, which has the sequence number but not the token.
     tokens: Vec<u64>,
 }
 
@@ -147,7 +148,8 @@ impl Engine {
     }
 }
 
-/// The packets of one run. Dropping the session discards their later answers.
+/// Sends the packets of one run and receives their answers. Answers that arrive after the session
+/// is dropped are discarded.
 #[derive(Debug)]
 pub(crate) struct Session {
     shared: Arc<Shared>,
@@ -346,8 +348,8 @@ fn deliver(shared: &Shared, results: &mut ReadResults, now: Instant, wall_now_ns
     }
 }
 
-/// The duration of a round trip, and whether its send and receive times are the kernel's. Falls
-/// back to the monotonic clock if the wall clock was set in between.
+/// Returns the duration of a round trip, and two flags: whether the send time and the receive time
+/// come from the kernel. Falls back to the monotonic clock if the wall clock was set in between.
 fn round_trip(
     pending: &Pending,
     stamp_ns: Option<i64>,

@@ -6,9 +6,9 @@ use std::sync::{Arc, OnceLock};
 use super::engine::Engine;
 use super::socket::{IcmpSocket, PERMISSION_HINT};
 
-/// The sockets that all runs share. They are opened when they are first needed. Each thread has its
-/// own set of sockets, because the kernel lets only one thread at a time send on a raw socket.
-/// There is at most one set per processor; further threads share them.
+/// The ICMP sockets that all runs share. Each socket is opened on first use. Each thread has its
+/// own set of sockets, because the kernel lets only one thread at a time send on a raw socket. If
+/// there are more threads than processors, some threads share a set.
 #[derive(Debug)]
 pub(crate) struct Sockets {
     of_threads: Vec<Engines>,

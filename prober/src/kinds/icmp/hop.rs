@@ -8,7 +8,7 @@ use super::packet::IcmpError;
 /// A router on the path, or the target.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Hop {
-    /// Distance of the hop, from 1.
+    /// The position of the hop on the path. The first hop is 1.
     pub ttl: u32,
     /// The hosts that answered. There are several if packets take different paths.
     pub hosts: Vec<IpAddr>,
@@ -22,7 +22,8 @@ pub struct Hop {
     pub rtt_mean_ns: u64,
     /// The longest round trip.
     pub rtt_max_ns: u64,
-    /// The error that the host reported, unless it was an exceeded TTL.
+    /// The ICMP error that this hop reported. Empty if the hop reported none. Errors that are
+    /// normal in a trace, such as "TTL exceeded", are left out.
     pub error: String,
     /// Whether this hop is the target.
     pub target: bool,
@@ -81,7 +82,7 @@ pub(super) struct HopReply {
 }
 
 impl HopReply {
-    /// Converts an ICMP error from a router or the target.
+    /// Builds a reply from an ICMP error that a router or the target sent.
     pub(super) fn error(
         trouble: IcmpError,
         from: IpAddr,

@@ -1,10 +1,11 @@
 //! Encodes and parses echo messages: ICMP (RFC 792) and ICMPv6 (RFC 4443). This module is pure, and
 //! no received bytes can make it panic.
 //!
-//! The payload begins and ends with the packet's random 64-bit token. The first copy identifies the
-//! packet in ICMP errors, because routers quote only the beginning of a packet. The last copy
-//! identifies a sent packet that the kernel returns with its transmit stamp, because the kernel
-//! puts a link header of unknown length in front.
+//! Each packet has a random 64-bit token, which is at both the start and the end of the payload.
+//! The first copy identifies the packet in ICMP errors, because routers quote only the beginning of
+//! a packet. The last copy is needed when the kernel returns a sent packet with its transmit stamp.
+//! The kernel puts a link header of unknown length in front, so the token can only be found from
+//! the end.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
@@ -27,7 +28,8 @@ pub(crate) struct Echo {
 /// Why a packet was not delivered.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum IcmpError {
-    /// The destination is unreachable, with the meaning of the ICMP code.
+    /// The destination is unreachable. The text describes the ICMP code, such as "port
+    /// unreachable".
     Unreachable(&'static str),
     /// The packet is larger than the MTU of a link. The value is that MTU, or 0 if the router did
     /// not report it.
@@ -96,7 +98,8 @@ fn token_at(bytes: &[u8], at: usize) -> Option<u64> {
     Some(u64::from_be_bytes(bytes.get(at..at + TOKEN_BYTES)?.try_into().ok()?))
 }
 
-/// The token at the end of a packet that the kernel returned with its transmit stamp.
+/// Reads the token from the end of a sent packet. The kernel returns such packets together with
+/// their transmit time stamps.
 pub(crate) fn token_at_end(bytes: &[u8]) -> Option<u64> {
     token_at(bytes, bytes.len().checked_sub(TOKEN_BYTES)?)
 }

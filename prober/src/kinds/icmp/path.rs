@@ -1,5 +1,6 @@
-//! Traces the path to a target: it sends packets with increasing TTL, and the router where a TTL
-//! reaches zero reports itself (RFC 792, RFC 4443).
+//! Traces the path to a target by sending packets with increasing TTL. When a packet's TTL reaches
+//! zero at a router, that router answers with an ICMP error and so reveals its address (RFC 792,
+//! RFC 4443).
 //!
 //! Several hops (a "window") are probed at once, so that a trace does not wait for each silent
 //! router in turn. The trace ends when the target answers, when a router reports an error other

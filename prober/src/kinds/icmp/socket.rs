@@ -19,17 +19,19 @@ use socket2::{Domain, Protocol, SockFilter, Socket, Type};
 use super::super::Failure;
 use super::super::failure::io_reason;
 
-/// The command that lets processes without root rights ping.
+/// A hint for the user, with the command that allows unprivileged processes to ping.
 pub(crate) const PERMISSION_HINT: &str =
     "allow ping: sudo sysctl net.ipv4.ping_group_range=\"0 2147483647\"";
 
-/// Size of the receive buffer. It is large so that a pause of this process loses no reply: at
-/// 150,000 packets/s of 768 bytes with their overhead, it lasts for about 140 ms.
+/// Requested size of the receive buffer. It is large so that no reply is lost while this process is
+/// paused. At 150,000 packets/s and 768 bytes per packet (including overhead), this size lasts for
+/// about 140 ms. Linux doubles the size that it grants.
 const RECEIVE_BUFFER_BYTES: usize = 16 << 20;
 
 sockopt_impl!(
-    /// `IP_PMTUDISC_PROBE` sets the don't-fragment bit and ignores the known MTU of the path. So
-    /// the router that drops a packet reports it.
+    /// The socket option for path MTU discovery over IPv4. The value `IP_PMTUDISC_PROBE` sets the
+    /// don't-fragment bit and ignores the known MTU of the path. So a packet that is too large
+    /// still leaves this host, and the router that drops it reports the error.
     Ipv4Discover,
     SetOnly,
     libc::IPPROTO_IP,
@@ -37,7 +39,7 @@ sockopt_impl!(
     i32
 );
 sockopt_impl!(
-    /// The same option for IPv6.
+    /// The socket option for path MTU discovery over IPv6. It works like `Ipv4Discover`.
     Ipv6Discover,
     SetOnly,
     libc::IPPROTO_IPV6,
@@ -54,9 +56,9 @@ sockopt_impl!(
     libc::SO_MEMINFO,
     [u32; 9]
 );
-/// The index of the size of the receive queue in [`MemoryInfo`] (`SK_MEMINFO_RCVBUF`).
+/// The index in [`MemoryInfo`] that holds the receive queue's size (`SK_MEMINFO_RCVBUF`).
 const QUEUE_BYTES: usize = 1;
-/// The index of the dropped packets in [`MemoryInfo`] (`SK_MEMINFO_DROPS`).
+/// The index in [`MemoryInfo`] that holds the number of dropped packets (`SK_MEMINFO_DROPS`).
 const DROPS: usize = 8;
 /// The minimum number of bytes that a packet occupies in the receive queue. Linux counts 768 bytes
 /// for a datagram of one byte.
@@ -70,8 +72,8 @@ pub(crate) struct IcmpSocket {
     fd: OwnedFd,
     /// Whether this is an IPv6 socket.
     pub(crate) v6: bool,
-    /// Whether this is a raw socket. A raw socket receives IPv4 packets with their header, and ICMP
-    /// errors as messages.
+    /// Whether this is a raw socket. A raw socket receives IPv4 packets with their IP header. It
+    /// receives ICMP errors as ordinary messages, not through the error queue.
     pub(crate) raw: bool,
     /// The identifier in the echo requests. For a datagram socket, the kernel chooses it.
     pub(crate) id: u16,
@@ -172,7 +174,7 @@ impl IcmpSocket {
         queue(&self.fd).dropped
     }
 
-    /// Memory of packets that wait to be read, in bytes, or 0 if the kernel does not report it.
+    /// The bytes of memory that unread packets occupy, or 0 if the kernel does not report it.
     pub(crate) fn unread(&self) -> u32 {
         getsockopt(&self.fd.as_fd(), MemoryInfo).map_or(0, |info| info[0])
     }
@@ -215,14 +217,14 @@ impl IcmpSocket {
 /// The receive queue of a socket.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct ReceiveQueue {
-    /// The packets that the kernel dropped because the queue was full.
+    /// The number of packets that the kernel dropped because the queue was full.
     pub(crate) dropped: u32,
-    /// An upper limit for the packets that wait in the queue.
+    /// An upper bound on the number of packets that the queue can hold.
     pub(crate) packets_max: u32,
 }
 
-/// The receive queue of a socket. If the kernel gives no data, the result has no drops and no
-/// limit.
+/// Returns the drop count and the capacity of a socket's receive queue. If the kernel does not
+/// report them, the count is 0 and the capacity is unlimited.
 pub(crate) fn queue(socket: &impl AsFd) -> ReceiveQueue {
     getsockopt(&socket.as_fd(), MemoryInfo).map_or(
         ReceiveQueue { dropped: 0, packets_max: u32::MAX },
@@ -268,8 +270,8 @@ const IF_EQUAL: u16 = 0x15;
 const RETURN: u16 = 0x06;
 const WHOLE: u32 = u32::MAX;
 
-/// Accepts echo replies with our identifier, and errors. Errors are matched to requests in user
-/// space.
+/// A socket filter for IPv4 that accepts ICMP errors, and echo replies with the identifier `id`.
+/// The prober, not the filter, matches the errors to its requests.
 fn filter_v4(id: u16) -> [SockFilter; 10] {
     [
         SockFilter::new(X_FROM_IP_HEADER, 0, 0, 0),
@@ -285,7 +287,7 @@ fn filter_v4(id: u16) -> [SockFilter; 10] {
     ]
 }
 
-/// The same filter for ICMPv6, where the socket gets no IP header.
+/// Like `filter_v4`, but for an ICMPv6 socket, which receives packets without their IP header.
 fn filter_v6(id: u16) -> [SockFilter; 10] {
     [
         SockFilter::new(LOAD_BYTE, 0, 0, 0),

@@ -68,8 +68,8 @@ impl Stats {
         self.packets.iter().all(|p| p.rtt_ns.is_some() || p.failed)
     }
 
-    /// Returns a failure as soon as the packets with ICMP errors alone exceed the allowed loss. The
-    /// run can then end early.
+    /// Returns a failure as soon as ICMP errors alone have caused more packet loss than the probe
+    /// allows. The run can then end early.
     pub(super) fn early_failure(&self, check: &IcmpCheck) -> Option<Failure> {
         let failed = self.packets.iter().filter(|p| p.failed && p.rtt_ns.is_none()).count() as u64;
         let (trouble, from) = self.trouble?;

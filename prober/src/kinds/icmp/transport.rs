@@ -1,5 +1,6 @@
-//! Sends one packet of a trace over UDP or TCP. The kernel reports in the socket's error queue
-//! which host rejected it. Unlike ICMP sockets, this needs no privileges.
+//! Sends one packet of a path trace over UDP or TCP. If a host rejects the packet, the kernel
+//! reports that host in the socket's error queue. Unlike ICMP sockets, UDP and TCP sockets need no
+//! privileges.
 
 use std::io::{self, IoSliceMut};
 use std::net::{IpAddr, SocketAddr};

@@ -17,9 +17,10 @@ use rustls::{ClientConfig, DigitallySignedStruct, RootCertStore, SignatureScheme
 use super::super::{Failure, certificate};
 use crate::cache::Cache;
 
-/// Size of each generation of the configuration cache. A configuration takes a few kilobytes.
+/// Maximum number of TLS configurations in each of the cache's two generations. A configuration
+/// takes a few kilobytes.
 const CONFIGS_MAX: usize = 512;
-/// Size of each generation of the cache for the facts of certificate chains.
+/// Maximum number of parsed certificate chains in each of the cache's two generations.
 const CHAINS_MAX: usize = 2_048;
 
 pub(super) type ConfigKey = (TlsOptions, Vec<Vec<u8>>, String);
@@ -33,7 +34,8 @@ pub(super) struct TlsConfig {
     pub(super) verifier: Arc<RecordingVerifier>,
 }
 
-/// The trusted authorities of this host, and the caches.
+/// The certificate authorities that this host trusts, and the caches of TLS configurations and
+/// parsed certificate chains.
 #[derive(Debug)]
 pub(crate) struct Tls {
     pub(super) roots: RootCertStore,
@@ -145,14 +147,15 @@ impl ServerIdentity {
     }
 }
 
-/// Records what the server sends, and the result of its verification. If `skip` is set, the
-/// handshake continues whatever the result is.
+/// Verifies a server's certificates, and records them with the result. If `skip` is set, the
+/// handshake continues even if the verification fails.
 #[derive(Debug, Clone)]
 pub(super) struct RecordingVerifier {
     pub(super) inner: Arc<WebPkiServerVerifier>,
     pub(super) skip: bool,
-    /// Where the server's certificates are recorded, if this verifier serves a single connection.
-    /// `None`: in `LAST_SEEN`, for the handshake that is being polled on this thread.
+    /// Where to record the server's certificates if this verifier serves a single connection. If
+    /// `None`, they are recorded in `LAST_SEEN`, for the handshake that is being polled on this
+    /// thread.
     pub(super) recipient: Option<ServerIdentity>,
 }
 

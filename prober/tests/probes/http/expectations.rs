@@ -10,7 +10,8 @@ use crate::common::*;
 const STATUS_BODY: &str =
     r#"{"status": "ok", "items": [{"price": 5}, {"price": 9}], "text": "abc"}"#;
 
-/// Starts a server, and returns a function that adds expectations to a probe of it.
+/// Starts a server. Returns a function that takes expectations and builds the YAML of a probe for
+/// that server.
 async fn start_status_server() -> impl Fn(&str) -> String {
     let server =
         start_server(|_| ok_with(STATUS_BODY.as_bytes(), "x-a: one\r\nx-a: two\r\n")).await;

@@ -14,8 +14,8 @@ use super::start_echo_server;
 use crate::common::tls::Authority;
 use crate::common::*;
 
-/// Starts an HTTP proxy for CONNECT and for whole URLs. It requires the user `me` with the password
-/// `pw`.
+/// Starts an HTTP proxy that accepts CONNECT requests and requests with an absolute URL. It
+/// requires the user `me` with the password `pw`.
 async fn http_proxy() -> SocketAddr {
     serve(|mut stream, _| async move {
         let head = read_request(&mut stream).await;

@@ -1,4 +1,4 @@
-//! Redirects, with their cookies and forbidden addresses.
+//! Tests of redirects, including cookies that they set and redirects to forbidden addresses.
 
 use probity_prober::policy::AddressPolicy;
 use probity_proto::v1::Reason;

@@ -61,8 +61,8 @@ async fn secrets_are_sent_but_never_reported() {
     }
 }
 
-/// Without this check, any user who may apply a probe could send a secret to their own server. The
-/// host that stores the secret decides which probes may use it.
+/// The host that stores a secret decides which probes may use it. Otherwise, any user who may apply
+/// a probe could send the secret to their own server.
 #[tokio::test]
 async fn secrets_are_sent_only_to_allowed_hosts_and_namespaces() {
     let secrets = tempfile::tempdir().expect("a directory");
@@ -119,7 +119,8 @@ async fn secrets_are_sent_only_to_allowed_hosts_and_namespaces() {
     }
 }
 
-/// Like credentials, a secret body is only for the first host.
+/// A request body that comes from a secret is sent only to the host of the original URL, just like
+/// credentials.
 #[tokio::test]
 async fn secret_body_is_not_sent_to_another_host_after_a_redirect() {
     let secrets = tempfile::tempdir().expect("a directory");

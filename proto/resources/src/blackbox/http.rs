@@ -21,11 +21,11 @@ pub struct Http {
     pub headers: BTreeMap<String, String>,
     /// Further request headers, which can have several values and can be secret.
     pub http_headers: Vec<(String, Secret)>,
-    /// URL of the proxy: http:// or socks5://. It can contain a name and a password.
+    /// URL of the proxy: http:// or socks5://. It can contain a user name and a password.
     pub proxy_url: Option<Secret>,
     /// Limit for the body, in bytes. 0: only the prober's own limit applies.
     pub body_size_limit: u64,
-    /// gzip, br, deflate, identity, or empty.
+    /// The expected compression of the response body: gzip, br, deflate, identity, or empty.
     pub compression: String,
     /// Whether redirects are followed.
     pub follow_redirects: bool,
@@ -37,9 +37,9 @@ pub struct Http {
     pub fail_if_body_matches: Vec<String>,
     /// The run is bad unless all of these match the body.
     pub fail_if_body_not_matches: Vec<String>,
-    /// The run is bad if one of these matches.
+    /// The run is bad if one of these rules matches a response header.
     pub fail_if_header_matches: Vec<HeaderMatch>,
-    /// The run is bad unless all of these match.
+    /// The run is bad unless all of these rules match the response headers.
     pub fail_if_header_not_matches: Vec<HeaderMatch>,
     /// TLS options.
     pub tls: Tls,

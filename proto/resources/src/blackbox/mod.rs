@@ -72,7 +72,7 @@ pub enum Prober {
 }
 
 impl Prober {
-    /// The value of `prober:`.
+    /// The name of this probe type, as written after `prober:` in `blackbox.yml`.
     pub fn label(&self) -> &'static str {
         match self {
             Prober::Http(_) => "http",

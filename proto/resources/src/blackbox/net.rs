@@ -87,7 +87,7 @@ fn step(at: &At<'_>, used: bool, mistakes: &mut Mistakes) -> Option<QueryRespons
 /// Limit for the labels of one step.
 const LABELS_MAX: usize = 100;
 
-/// Reads `[{name, value}]`.
+/// Reads the `labels` of a `query_response` step: `[{name, value}]`.
 fn labels(at: &At<'_>, mistakes: &mut Mistakes) -> Vec<(String, String)> {
     let mut found: Vec<(String, String)> = Vec::new();
     for item in at.items_up_to(LABELS_MAX, "labels", mistakes) {
@@ -136,7 +136,7 @@ pub struct Dns {
     pub tls_config: Tls,
     /// The RD flag: the server may ask other servers.
     pub recursion_desired: bool,
-    /// The class of the query, as a number of RFC 1035.
+    /// The class of the query, as its number in RFC 1035 (1 is `IN`).
     pub query_class: u32,
     /// The name to query.
     pub query_name: String,

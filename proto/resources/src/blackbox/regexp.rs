@@ -1,9 +1,15 @@
 //! Translates Go's regular expressions (RE2 syntax) to the syntax of Rust's `regex` crate.
 //!
 //! Both use automata without backtracking and share almost all syntax. These rules of Go need a
-//! translation: a `{` that does not begin a repetition is literal; `\d`, `\w`, `\s` and `\b` only
-//! know ASCII; `\Q...\E` encloses literal text; escapes can be octal; and inside a class, `[`,
-//! `&&`, `--` and `~~` are literal. `\C` (any byte) is rejected.
+//! translation:
+//!
+//! - A `{` that does not begin a repetition is literal.
+//! - `\d`, `\w`, `\s` and `\b` only know ASCII.
+//! - `\Q...\E` encloses literal text.
+//! - Escapes can be octal.
+//! - Inside a character class, `[`, `&&`, `--` and `~~` are literal.
+//!
+//! Go's `\C` (any byte) is rejected.
 
 use std::iter::Peekable;
 use std::str::Chars;

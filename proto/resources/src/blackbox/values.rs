@@ -60,7 +60,9 @@ pub struct Tls {
     pub cert: Option<Secret>,
     /// The private key of the client's certificate.
     pub key: Option<Secret>,
-    /// The name in the server's certificate. Empty: the name of the target.
+    /// The name that the server's certificate must contain. If empty, an HTTP probe uses its `Host`
+    /// header, and a TCP probe uses the request's `hostname` parameter. In all other cases, the
+    /// target's name is used.
     pub server_name: String,
     /// The lowest TLS version: "1.2", "1.3" or empty.
     pub min_version: &'static str,
@@ -103,7 +105,7 @@ pub(super) fn tls(f: &mut Fields<'_>, mistakes: &mut Mistakes) -> Tls {
 pub struct Ip {
     /// Whether IPv4 is preferred.
     pub v4: bool,
-    /// Whether the other protocol is used if the preferred one has no address.
+    /// Whether the other IP version is used if the target has no address of the preferred version.
     pub fallback: bool,
 }
 

@@ -29,7 +29,8 @@ pub fn parse(text: &[u8]) -> Result<Value, String> {
     serde_json::from_slice(text).map_err(|e| e.to_string())
 }
 
-/// Estimates the memory of a text's tree, rounded up.
+/// Estimates how many bytes the JSON text takes in memory once it is parsed. The estimate errs on
+/// the high side.
 fn tree_bytes(text: &[u8]) -> usize {
     let mut bytes = text.len();
     let mut rest = text.iter();

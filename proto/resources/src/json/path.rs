@@ -1,8 +1,8 @@
-//! Estimates how many steps a JSONPath (RFC 9535) takes on a document, at most.
+//! Estimates the maximum number of steps needed to evaluate a JSONPath (RFC 9535) on a document.
 //!
-//! The evaluator has no limit of its own, and `$[0,0][0,0][0,0]...` selects twice as many values
-//! with each step. So the steps are estimated before the evaluation, from the text of the path and
-//! the size of the document.
+//! The evaluator does not limit its work, and a short path can be expensive: in
+//! `$[0,0][0,0][0,0]...`, each `[0,0]` doubles the selected values. So the steps are estimated
+//! before the evaluation, from the text of the path and the size of the document.
 
 use serde_json::Value;
 
@@ -12,16 +12,17 @@ const STEPS_MAX: u64 = 20_000_000;
 /// regular expression again for each value.
 const REGEX_STEPS: u64 = 1_000;
 
-/// The properties that make a path slow.
+/// Counts of the features that make a JSONPath slow to evaluate.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Effort {
-    /// How many times lists of selectors, such as `[0,0]`, can select the same value.
+    /// How often the path can select the same value through selector lists such as `[0,0]`.
     repeats: u64,
-    /// The number of `..` (descendant segments). Each one after the first can visit a value again
-    /// for each level above that value.
+    /// The number of `..` (descendant segments). Each `..` after the first multiplies the work by
+    /// the depth of the document, because it can visit a value once per ancestor.
     descents: u32,
-    /// The number of queries inside filters that begin at the root (`$`). Such a query can visit
-    /// the whole document for each value that is filtered.
+    /// The number of root queries (`$`) inside filters. Such a query can visit the whole document
+    /// for each value that is filtered. The count is 0 if the path has no `..`, `*` or slice, and
+    /// at most one filter.
     whole: u32,
     /// The number of calls to functions that compile a regular expression.
     regexes: u64,
@@ -57,7 +58,7 @@ impl Effort {
         effort
     }
 
-    /// Rejects a document on which the path can take too many steps.
+    /// Returns an error if evaluating the JSONPath on `document` could take too many steps.
     pub fn check(&self, document: &Value) -> Result<(), String> {
         let size = Size::of(document);
         let steps = size

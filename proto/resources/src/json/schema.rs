@@ -1,34 +1,36 @@
-//! Estimates the maximum number of schema evaluations that a JSON Schema causes on one value.
+//! Estimates the maximum work that a JSON Schema causes for each value of a JSON document. The unit
+//! is an evaluation: applying one subschema to one value.
 //!
-//! References let a short schema stand for a long one: thirty definitions that each use the next
-//! one twice cause 2^30 evaluations. A definition that uses itself twice doubles the evaluations
-//! with each level of the document. So the evaluations are counted with all references followed,
-//! over the first levels of a document.
+//! With references, a short schema can cause much work. If each of thirty definitions uses the next
+//! one twice, they cause 2^30 evaluations. A definition that uses itself twice doubles the
+//! evaluations with each nesting level of the document. So the count follows all references, and
+//! covers the first nesting levels of a document.
 
 use std::collections::BTreeMap;
 
 use serde_json::Value;
 
-/// Limit for the number of evaluations on one value and on its ancestors in the document, over at
-/// most `LEVELS` levels.
+/// Limit for the schema evaluations of one JSON value and all the values that enclose it. At most
+/// `LEVELS` nesting levels are counted.
 pub const EVALUATIONS_MAX: u64 = 10_000;
-/// Limit for the schemas in one JSON Schema.
+/// Limit for the number of subschemas in one JSON Schema, including the root.
 const SCHEMAS_MAX: usize = 10_000;
 /// Limit for the nesting depth of schemas, with references followed. The validator recurses for
 /// each level.
 const NESTED_MAX: usize = 200;
-/// How many levels of a document are considered. If the evaluations double with each level, they
-/// exceed `EVALUATIONS_MAX` within this many levels.
+/// How many nesting levels of a document the count of evaluations covers. This is deep enough to
+/// reject a schema whose evaluations double with each level: its count exceeds `EVALUATIONS_MAX`.
 const LEVELS: usize = 16;
 
-/// How a keyword applies its schemas.
+/// Which JSON values the subschemas of a JSON Schema keyword apply to.
 #[derive(Clone, Copy)]
 enum Applies {
-    /// To the same value. The keyword has one schema, or a list or object of schemas.
+    /// The subschemas apply to the current value itself. The keyword holds one schema, or a list or
+    /// object of schemas.
     Here,
-    /// Each schema to a different member or item.
+    /// Each subschema applies to a different member or item, as in `properties`.
     ToOneEach,
-    /// Each schema to all members or items.
+    /// Each subschema can apply to all members or items, as in `items`.
     ToAll,
 }
 
@@ -123,8 +125,9 @@ pub fn evaluations(schema: &Value) -> Result<u64, String> {
 struct Counter<'s> {
     root: &'s Value,
     anchors: BTreeMap<&'s str, &'s serde_json::Map<String, Value>>,
-    /// Cached counts. The key is the schema's memory address and the number of remaining levels.
-    /// The value is `None` while the schema is being counted, which reveals a cycle of references.
+    /// Cached counts of evaluations. The key is the schema's memory address and the number of
+    /// remaining levels. The value is `None` while the schema is being counted. So a lookup that
+    /// finds `None` has found a cycle of references.
     known: BTreeMap<(usize, usize), Option<u64>>,
     nested: usize,
 }

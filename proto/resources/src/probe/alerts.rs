@@ -9,9 +9,9 @@ use super::super::alerting::severity_or;
 use super::super::mistakes::Mistakes;
 use super::super::read::{At, Fields};
 
-/// Limit for the alerts of one probe. Each target has all of them.
+/// Limit for the alerts of one probe. Every alert applies to each of the probe's targets.
 const ALERTS_MAX: usize = 20;
-/// The window of a `slowerThan` alert must cover at least this many runs of each prober.
+/// The minimum number of runs per prober in the window of a `slowerThan` alert.
 const WINDOW_RUNS_MIN: u64 = 2;
 const DEFAULT_WINDOW_US: u64 = 10 * 60 * 1_000_000;
 const CONDITIONS: [&str; 3] = ["downFor", "certificateExpiresWithin", "slowerThan"];

@@ -15,7 +15,8 @@ const JSON_PATH_BYTES_MAX: usize = 1_024;
 const JSON_PATH_DEPTH_MAX: usize = 8;
 const JSON_PATH_SQUARE_DEPTH_MAX: usize = 4;
 
-/// The comparisons for the values of a JSONPath, with their keys in YAML.
+/// The comparisons that an assertion can apply to the results of a JSONPath, each with its YAML
+/// key.
 const COMPARISONS: &[(&str, JsonComparison)] = &[
     ("equals", JsonComparison::Equals),
     ("notEquals", JsonComparison::NotEquals),

@@ -1,4 +1,4 @@
-//! Reads `targets:` of a probe: a static list, or a source from which the leader discovers them.
+//! Reads `targets:` of a probe: a static list, or a source from which the leader discovers targets.
 
 use std::collections::BTreeSet;
 
@@ -280,8 +280,8 @@ fn file_name(text: &str) -> Result<String, String> {
     }
 }
 
-/// Reports a mistake for each `$(target.labels.NAME)` in a probe whose label the discovery does not
-/// keep.
+/// Reports a mistake for each `$(target.labels.NAME)` in a probe that refers to a dropped label. A
+/// label is dropped if the probe's discovery does not keep it.
 pub(super) fn dropped_labels(spec: &ProbeSpec, at: &At<'_>, mistakes: &mut Mistakes) {
     let Some(discovery) = &spec.discovery else { return };
     let kept = |name: &str| {

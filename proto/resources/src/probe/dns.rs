@@ -7,7 +7,8 @@ use super::super::read::Fields;
 use super::fields::target_or;
 use super::{dns_types, tls};
 
-/// The payload size that RFC 9715 recommends, so that responses are not fragmented.
+/// The default UDP payload size for EDNS. DNS Flag Day 2020 recommends this size, so that responses
+/// are not fragmented. It is below the maximum of 1,400 bytes that RFC 9715 recommends.
 const EDNS_BYTES: u64 = 1_232;
 const FLAGS: [&str; 6] = ["aa", "tc", "rd", "ra", "ad", "cd"];
 const CLASSES: [(&str, u32); 5] = [("IN", 1), ("CH", 3), ("HS", 4), ("NONE", 254), ("ANY", 255)];
@@ -70,7 +71,7 @@ fn class(text: &str) -> Result<u32, String> {
     })
 }
 
-/// Reads `edns`. Returns the payload size and the DO bit.
+/// Reads `edns`. Returns the UDP payload size and the "DNSSEC OK" (DO) bit.
 fn edns(f: &mut Fields<'_>, mistakes: &mut Mistakes) -> (u32, bool) {
     let Some(at) = f.get("edns") else { return (EDNS_BYTES as u32, false) };
     if at.scalar() == Some("none") {

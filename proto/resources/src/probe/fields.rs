@@ -26,7 +26,8 @@ pub(super) fn duration_in(
     })
 }
 
-/// Reads a field whose default is the probe's target.
+/// Reads the text under `key`. If the key is missing, returns `$(target.address)`, which stands for
+/// the address of the probe's target.
 pub(super) fn target_or(f: &mut Fields<'_>, key: &'static str, mistakes: &mut Mistakes) -> String {
     f.text(key, mistakes).unwrap_or_else(|| "$(target.address)".to_owned())
 }

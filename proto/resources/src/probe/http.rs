@@ -97,8 +97,8 @@ fn http_version(text: &str) -> Result<HttpVersion, String> {
     }
 }
 
-/// Rejects options that do not work with QUIC: proxies, which forward only TCP, and TLS before 1.3
-/// (RFC 9001, section 4.2).
+/// Rejects the two options that do not work with QUIC. One is a proxy, because proxies forward only
+/// TCP. The other is a maximum TLS version below 1.3 (RFC 9001, section 4.2).
 fn fits_quic(f: &Fields<'_>, check: &HttpCheck, mistakes: &mut Mistakes) {
     if check.proxy.is_some() {
         mistakes.add(
@@ -128,7 +128,7 @@ pub(super) fn scheme_fits(check: &HttpCheck, url: &str) -> Result<(), String> {
     }
 }
 
-/// Checks the name of a content coding.
+/// Checks the name of an HTTP content encoding, such as `gzip`.
 pub fn coding(text: &str) -> Result<String, String> {
     let known = ["gzip", "br", "zstd", "deflate"];
     if known.contains(&text) {
@@ -202,7 +202,8 @@ fn requests(at: &At<'_>, mistakes: &mut Mistakes) -> Vec<HttpStep> {
     steps
 }
 
-/// The texts of a request that can refer to captured values.
+/// Returns the parts of a request that can refer to captured values: the URL, the body, and the
+/// values of headers and form fields.
 fn texts(step: &HttpStep) -> impl Iterator<Item = &str> {
     let pairs = step.headers.iter().chain(&step.form).map(|h| h.value.as_str());
     [step.url.as_str(), step.body.as_str(), step.json_body.as_str()].into_iter().chain(pairs)

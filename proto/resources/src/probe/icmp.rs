@@ -83,7 +83,8 @@ fn trace(at: &At<'_>, mistakes: &mut Mistakes) -> Option<TraceOptions> {
     Some(options)
 }
 
-/// Reads the type-of-service byte, as a whole (`tos`) or by its upper six bits (`dscp`).
+/// Reads the IP type-of-service byte. `tos` gives the whole byte. Alternatively, `dscp` gives its
+/// upper six bits.
 fn tos(f: &mut Fields<'_>, mistakes: &mut Mistakes) -> u32 {
     let whole = f.int("tos", 0..=255, mistakes);
     let Some(at) = f.get("dscp") else { return whole.unwrap_or(0) as u32 };

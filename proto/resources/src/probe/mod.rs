@@ -35,7 +35,8 @@ use target_check::lowered;
 pub use target_check::target_check;
 pub use tls::{STARTTLS, pin};
 
-/// The phases that `maxDuration` can limit. Each has its name in YAML and its name in run results.
+/// The phases of a run that `maxDuration` can limit, as pairs: the name in YAML, and the name in
+/// run results.
 const PHASES: &[(&str, &str)] = &[
     ("total", "total"),
     ("resolve", "resolve"),
@@ -103,8 +104,8 @@ pub(super) fn read(mut fields: Fields<'_>, mistakes: &mut Mistakes) -> Option<Pr
     Some(spec)
 }
 
-/// The targets come from `target` or from `targets`. A probe with neither has one target without an
-/// address.
+/// Reads a probe's targets from `target` or `targets`. A probe with neither key gets one target
+/// without an address.
 fn targets(
     default_target: Option<String>,
     targets_at: Option<&At<'_>>,
@@ -136,7 +137,8 @@ fn check_packets_fit(spec: &ProbeSpec, path: &str, place: (u32, u32), mistakes: 
     }
 }
 
-/// Checks that an inverted probe contacts one host only.
+/// Checks that a probe with `invert` contacts only one host. Such a probe expects a host to be
+/// unreachable, and with several hosts it is unclear which one.
 fn check_inversion(spec: &ProbeSpec, invert_at: &At<'_>, mistakes: &mut Mistakes) {
     let Some(what) = spec.kind.as_ref().and_then(more_than_one_target) else { return };
     mistakes.add(

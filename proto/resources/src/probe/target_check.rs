@@ -1,5 +1,5 @@
-//! Validates the values of a probe that are only known after its `$(target...)` references are
-//! replaced, such as URLs and addresses.
+//! Validates a probe's values, such as URLs and addresses, after its `$(target...)` references are
+//! replaced. These values are not known earlier.
 
 use probity_proto::lower;
 use probity_proto::v1::check_kind::Kind;

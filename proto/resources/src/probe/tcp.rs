@@ -50,7 +50,7 @@ pub(super) fn tcp(f: &mut Fields<'_>, mistakes: &mut Mistakes) -> TcpCheck {
     check
 }
 
-/// Reads a conversation line by line: `[{expect, send}]`.
+/// Reads the steps of a line-based conversation: `[{expect, send}]`.
 fn lines(at: &At<'_>, mistakes: &mut Mistakes) -> Vec<LineStep> {
     let mut steps = Vec::new();
     for item in at.items_up_to(STEPS_MAX, "steps", mistakes) {

@@ -1,5 +1,5 @@
-//! Reads `tls:` of a probe. The key either holds the TLS options of a probe kind such as `http`, or
-//! is itself the probe kind, which watches a certificate.
+//! Reads `tls:` of a probe. The key has two uses. Inside a probe kind such as `http`, it holds the
+//! TLS options. On its own, it is the probe kind that watches a certificate.
 
 use probity_proto::v1::*;
 
@@ -7,7 +7,8 @@ use super::super::mistakes::Mistakes;
 use super::super::read::Fields;
 use super::fields::{secret_field, target_or};
 
-/// The default for `minDays` of a `tls` probe. It gives a person time to renew the certificate.
+/// The default for `minDays` of a `tls` probe: how many days the certificate must still be valid.
+/// This leaves a person time to renew the certificate.
 const WATCH_DAYS: u32 = 14;
 /// Limit for the public key pins of one probe.
 const PINS_MAX: usize = 16;

@@ -9,7 +9,8 @@ use probity_resources::{SourceFile, parse};
 
 const HEAD: &str = "apiVersion: probity/v1\nkind: Probe\nmetadata: {name: test}\nspec:\n";
 
-/// The problems of a probe with this YAML as its `spec`. Lines and columns are relative to it.
+/// The problems of a probe with this YAML as its `spec`. Lines and columns count from the start of
+/// that YAML.
 pub(crate) fn problems(spec: &str) -> Vec<String> {
     let indented: String = spec.lines().map(|l| format!("  {l}\n")).collect();
     let parsed =
@@ -26,7 +27,7 @@ pub(crate) fn check(spec: &str, expected: &[&str]) {
     assert_eq!(problems(spec), expected, "{spec}");
 }
 
-/// Checks the problems of a probe of one kind with these fields.
+/// Builds a probe of type `kind` with `fields`, and asserts that it has the `expected` problems.
 #[track_caller]
 pub(crate) fn check_kind(kind: &str, fields: &str, expected: &[&str]) {
     check(

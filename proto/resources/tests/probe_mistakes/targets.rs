@@ -1,4 +1,4 @@
-//! Targets that are discovered.
+//! Mistakes in the target discovery of a probe.
 
 use crate::check;
 

@@ -174,8 +174,8 @@ fn certificate_is_valid_from_the_time_of_the_first_request() {
     assert_eq!(issue(now - 10, now - 5).not_before_s, now - 9);
 }
 
-/// If the issuer expires soon, the certificate is shorter. Its renewal gets the intended
-/// lifetime again.
+/// If the issuer expires soon, the certificate gets a shorter lifetime. The renewed certificate has
+/// the intended lifetime again.
 #[test]
 fn renewal_restores_the_lifetime_that_an_issuer_shortened() {
     let (_, root, _) = authorities(&[]);

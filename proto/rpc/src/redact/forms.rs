@@ -8,8 +8,8 @@ use serde_json::Value;
 
 /// A fragment of a secret is hidden too if it has at least this many bytes.
 pub(super) const PART_BYTES: usize = 8;
-/// How many bytes at the beginning of a value are hidden. Longer values are files that a probe
-/// sends as a body.
+/// Limit for the bytes at the beginning of a secret value that are hidden. The rest of a longer
+/// value is not searched for. Such values are files that a probe sends as a request body.
 const VALUE_BYTES_MAX: usize = 64 << 10;
 /// Secrets of up to this many bytes are searched for in all encodings. A longer secret is only
 /// found as plain text and in JSON, because each encoding takes memory.
@@ -91,8 +91,9 @@ fn base64_after(secret: &str, shift: usize) -> String {
     text[(shift * 8).div_ceil(6)..whole].to_owned()
 }
 
-/// The secret parts of a value. The BEGIN and END lines of a PEM file, the keys of a JSON document
-/// and the host of a URL are not secret, and are needed in messages.
+/// Extracts the parts of a value that must be hidden. Leaves out the BEGIN and END lines of a PEM
+/// file, the keys of a JSON document and the host of a URL. These are not secret, and messages need
+/// to show them.
 fn secrets_in(value: &str) -> Vec<String> {
     if value.contains("-----BEGIN ") {
         let lines: Vec<&str> = value.lines().filter(|line| !line.starts_with("-----")).collect();
@@ -120,9 +121,9 @@ fn secrets_in(value: &str) -> Vec<String> {
     std::iter::once(value.to_owned()).chain(inner).collect()
 }
 
-/// User name, password, and the parts of path and query that can be secrets. Plain words, such as
-/// `services` in the path of a webhook, are left out. Otherwise they would be hidden everywhere in
-/// the log.
+/// Extracts the secrets of a URL: the user name, the password, and the parts of the path and query
+/// that can be secrets. Plain words, such as `services` in the path of a webhook, are left out.
+/// Otherwise they would be hidden everywhere in the log.
 fn of_url(rest: &str) -> Vec<String> {
     // People write `?` and `#` in passwords without escaping them, and `@` in queries. So such text
     // counts as both.

@@ -6,22 +6,23 @@ use std::ops::Range;
 
 use super::forms::fold;
 
-/// Limit for the layers of nested escapes that are undone, as for a URL in JSON in a log line. Each
-/// layer takes another search.
+/// Limit for the layers of nested escapes that are undone. For example, a URL inside JSON inside a
+/// log line has several layers. Each layer needs one more search.
 const LAYERS_MAX: usize = 4;
-/// The names that HTML libraries use when they escape a text.
+/// The named HTML entities that libraries use to escape a text, each with its character.
 const ENTITIES: [(&[u8], u8); 5] =
     [(b"&amp;", b'&'), (b"&lt;", b'<'), (b"&gt;", b'>'), (b"&quot;", b'"'), (b"&apos;", b'\'')];
 
 /// A text that `fold` has normalised, with its escapes decoded.
 pub(super) struct Unescaped {
     pub(super) bytes: Vec<u8>,
-    /// The place of each byte in the original text.
+    /// For each decoded byte, the range of the original text that it came from.
     places: Vec<Range<usize>>,
 }
 
 impl Unescaped {
-    /// Where a part of this text is in the original text. The part must not be empty.
+    /// Maps the range `part` of the decoded text to its range in the original text. `part` must not
+    /// be empty.
     pub(super) fn original(&self, part: &Range<usize>) -> Range<usize> {
         self.places[part.start].start..self.places[part.end - 1].end
     }
@@ -35,7 +36,8 @@ pub(super) fn layers(folded: &[u8]) -> impl Iterator<Item = Unescaped> {
         .take(LAYERS_MAX)
 }
 
-/// Undoes one layer. `original` returns the place of a part of `text` in the original text.
+/// Decodes one layer of escapes in `text`. The callback `original` maps a range of `text` to its
+/// range in the original text.
 fn unescape(text: &[u8], original: impl Fn(&Range<usize>) -> Range<usize>) -> Option<Unescaped> {
     if !text.iter().any(|byte| matches!(byte, b'%' | b'&' | b'\\')) {
         return None;
@@ -62,7 +64,8 @@ fn unescape(text: &[u8], original: impl Fn(&Range<usize>) -> Range<usize>) -> Op
     (bytes.len() < text.len()).then_some(Unescaped { bytes, places })
 }
 
-/// The byte that an escape at the beginning of a folded text stands for, and the escape's length.
+/// Decodes the escape at the beginning of a text that `fold` has normalised. Returns the decoded
+/// byte and the length of the escape.
 fn escaped_byte(text: &[u8]) -> Option<(u8, usize)> {
     let digit = |byte: u8| char::from(byte).to_digit(16);
     let byte = |high, low| u8::try_from(digit(high)? << 4 | digit(low)?).ok();

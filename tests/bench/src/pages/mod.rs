@@ -22,7 +22,8 @@ use system::{Error, FAILING, System, probe_name};
 
 const REQUESTS_PER_PAGE: usize = 20;
 const ROUNDS: usize = 4;
-/// How long viewers watch: five updates, and one report of each prober.
+/// How long viewers watch a page. This is long enough for five page updates, and for one report
+/// from each prober.
 const WATCH_TIME: Duration = Duration::from_secs(10);
 
 pub(crate) async fn run(probity: &Path, probes: usize, viewers: usize) -> Result<(), Error> {
@@ -50,8 +51,8 @@ pub(crate) async fn run(probity: &Path, probes: usize, viewers: usize) -> Result
     measure_updates(&system, (0..viewers).map(probe_path).collect()).await
 }
 
-/// Measures the leader's processor time per update. Its other work varies, so periods with and
-/// without viewers alternate.
+/// Measures the leader's processor time per page update. The leader's other work varies over time,
+/// so the benchmark alternates between periods with and without viewers.
 async fn measure_updates(system: &System, probe_paths: Vec<String>) -> Result<(), Error> {
     let header = format!("{} viewers", probe_paths.len());
     let loads = [

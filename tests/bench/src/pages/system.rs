@@ -1,5 +1,5 @@
-//! The system whose pages are measured: three coordinators, a prober in each of three zones, and
-//! many probes in twenty namespaces. Some probes fail and page.
+//! The system whose web pages are measured: three coordinators, a prober in each of three zones,
+//! and many probes in twenty namespaces. Some probes fail and fire paging alerts.
 
 use std::path::Path;
 use std::process::{Command, Stdio};
@@ -18,14 +18,15 @@ pub(super) type Error = Box<dyn std::error::Error>;
 
 const ZONES: [&str; 3] = ["fra", "iad", "sin"];
 const NAMESPACES: usize = 20;
-/// How many probes fail. These are the first ones, and run in all zones. The others run in one.
+/// How many probes fail. The failing probes have the lowest numbers, and run in all zones. The
+/// remaining probes run in one zone each.
 pub(super) const FAILING: usize = 5;
 const PROBES_PER_APPLY: usize = 1_000;
 /// How long the probes can take to get their verdicts.
 const VERDICT_TIMEOUT: Duration = Duration::from_secs(65);
 
 pub(super) struct System {
-    /// The HTTP address and the process of the leader.
+    /// The HTTP address of the leader. `pid` is the leader's process id.
     pub(super) address: String,
     pub(super) pid: u32,
     _parts: (Vec<Process>, Cluster, TempDir),

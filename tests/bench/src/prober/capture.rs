@@ -1,10 +1,9 @@
 //! Captures pings on the loopback interface, as a reference for the round-trip times that the
 //! prober reports.
 //!
-//! A packet socket receives every packet, as in `tcpdump`, with a time stamp of the kernel. The
-//! stamp of a request is taken when it is handed to the device, so it does not come from the same
-//! place as the prober's own stamp. The stamp of a reply is taken at its arrival. Opening the
-//! socket needs CAP_NET_RAW.
+//! A packet socket receives every packet with a kernel time stamp, as in `tcpdump`. The kernel
+//! stamps a request when it hands the request to the device. The prober's own stamp comes from a
+//! different place. A reply is stamped when it arrives. Opening the socket needs CAP_NET_RAW.
 
 use std::collections::HashMap;
 use std::io::{self, IoSliceMut};
@@ -29,7 +28,8 @@ const OUTGOING: u8 = 4;
 /// The size of the socket's receive buffer. It holds more than a second of pings at 10,000 pings/s,
 /// so that a pause of this process loses none.
 const BUFFER_BYTES: usize = 64 << 20;
-/// The size of the IP header with options and the ICMP header.
+/// How many bytes of each packet are captured: enough for an IP header with options, plus the ICMP
+/// header.
 const HEAD_BYTES: u32 = 68;
 /// How often the thread checks whether the capture should end.
 const STOP_CHECK: Duration = Duration::from_millis(100);

@@ -38,9 +38,10 @@ type Error = Box<dyn std::error::Error>;
 
 /// The pattern that a good response body matches.
 pub(crate) const BODY_PATTERN: &str = r#""status":\s*"ok""#;
-/// One in this many HTTP runs expects another body, fails, and is traced.
+/// One in this many HTTP runs fails on purpose, and is traced. Such a run expects a body that the
+/// target does not send.
 const BAD_ONE_IN: usize = 100;
-/// How long after their assignment the first slots are due.
+/// The delay between assigning the checks and their first slots.
 const START_DELAY_US: i64 = 2_000_000;
 /// The time between the first slots and the measurement.
 const WARM_UP: Duration = Duration::from_secs(2);

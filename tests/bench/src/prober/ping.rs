@@ -25,18 +25,22 @@ type Error = Box<dyn std::error::Error>;
 
 const PACKETS_PER_RUN: u32 = 100;
 const PACKET_INTERVAL_US: u64 = 10_000;
-/// Pings per second while a capture runs.
+/// Pings per second in the benchmark that compares the prober's round-trip times with a packet
+/// capture.
 const COMPARED_PER_S: u64 = 10_000;
 /// The most packets that one call of fping sends.
 const FPING_PACKETS_MAX: u64 = 60_000;
 
-/// Sends pings at a rate, spread over 127.0.0.0/16 in runs of 100, as a prober with many targets
-/// does.
+/// Sends `rate` pings per second, as a prober with many targets does. The targets are spread over
+/// 127.0.0.0/16, and each run sends 100 pings.
 ///
-/// Prints one line of numbers: pings per second, pings sent, pings lost by targets, microseconds of
-/// processor time per ping, percentage with kernel timestamps, the 50th and the 99th percentile of
-/// the runs' mean round trips in microseconds, and pings lost by this host (in runs that are
-/// missed(overloaded)).
+/// Prints one line with these numbers:
+///
+/// - pings per second, pings sent, and pings lost by targets
+/// - microseconds of processor time per ping
+/// - the percentage of runs with kernel timestamps
+/// - the 50th and the 99th percentile of the runs' mean round trips, in microseconds
+/// - pings lost by this host, in runs that count as missed because of overload
 pub(crate) async fn flood(rate: u64, seconds: u64) {
     let runners = (rate * PACKET_INTERVAL_US / 1_000_000).max(1);
     let context = Arc::new(ProbeContext::new(ContextConfig {
@@ -100,10 +104,11 @@ pub(crate) async fn flood(rate: u64, seconds: u64) {
     );
 }
 
-/// Sends pings at a rate, each as a run of its own, while a capture records them.
+/// Sends `rate` pings per second, one per run, while a capture records them. The prober and the
+/// capture each measure the round trip of every ping.
 ///
-/// Prints one line of numbers: compared pings, pings that only one side saw, and the 50th, 99th and
-/// 100th percentile of the difference between the two round trips of a ping, in microseconds.
+/// Prints one line of numbers: compared pings, pings that only one of the two saw, and the 50th,
+/// 99th and 100th percentile of the difference between their measurements, in microseconds.
 pub(crate) async fn compare(rate: u64, seconds: u64) -> Result<(), Error> {
     let runners = (rate * PACKET_INTERVAL_US / 1_000_000).max(1);
     let context = Arc::new(ProbeContext::new(ContextConfig {
@@ -175,7 +180,8 @@ fn check(host: Ipv4Addr, count: u32) -> CheckSpec {
     }
 }
 
-/// Runs one of the two measurements in a separate process and returns its numbers.
+/// Runs the measurement `what` (`flood` or `compare`) in a separate process, and returns the
+/// numbers that it prints.
 async fn ours<const N: usize>(what: &str, rate: u64, seconds: u64) -> Result<[f64; N], Error> {
     let output = tokio::process::Command::new(std::env::current_exe()?)
         .args([what, &rate.to_string(), &seconds.to_string()])

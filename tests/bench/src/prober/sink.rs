@@ -1,5 +1,5 @@
 //! A simulated coordinator that commits nothing. It assigns checks to the prober, acknowledges
-//! every row at once, and counts.
+//! every row at once, and counts the rows.
 
 use std::pin::Pin;
 use std::sync::{Arc, Mutex, PoisonError};

@@ -1,7 +1,8 @@
-//! Short connections: clients that connect, exchange 100 bytes and close, and their echo servers.
+//! A load of short connections. Each client connects, exchanges 100 bytes with an echo server, and
+//! closes the connection.
 //!
-//! One thread runs all clients and servers. With a thread for each, waking the threads takes more
-//! processor time than a proxy does, and the benchmark measures itself.
+//! One thread runs all clients and servers. With one thread each, waking the threads would take
+//! more processor time than the proxy does, and the benchmark would measure its own overhead.
 
 use std::io::{self, ErrorKind, Read, Write};
 use std::net::SocketAddr;
@@ -24,7 +25,7 @@ enum Socket {
     Waiting(TcpStream, usize),
 }
 
-/// The echo servers, and the clients while they run.
+/// The load of short connections: the echo servers, and the clients that are currently running.
 pub(super) struct Exchanges {
     poll: Poll,
     /// The sockets, indexed by file descriptor. The descriptor is also the socket's poll token.
@@ -32,7 +33,8 @@ pub(super) struct Exchanges {
     pub(super) servers: Vec<SocketAddr>,
     /// The number of clients that have a connection at the same time.
     pub(super) clients: usize,
-    /// Connections that clients have opened, and those that got their whole answer.
+    /// The number of connections that clients have opened. `answered` counts the connections that
+    /// received a complete answer.
     opened: usize,
     answered: usize,
 }

@@ -7,11 +7,12 @@ use std::time::{Duration, Instant};
 
 use socket2::{Domain, Socket, Type};
 
-/// The servers, each for one stream at a time.
+/// The servers that receive the streams. Each server handles one stream at a time.
 pub(super) struct Streams {
     pub(super) servers: Vec<SocketAddr>,
-    /// The congestion control of clients and servers, instead of the host's default. BBR sends
-    /// small portions at even intervals, so a proxy wakes up more often.
+    /// The TCP congestion control algorithm that clients and servers use instead of the host's
+    /// default. The algorithm affects the results: BBR sends small portions at even intervals, so a
+    /// proxy wakes up more often.
     congestion: Option<&'static str>,
 }
 

@@ -1,4 +1,4 @@
-//! Messages of members and probers.
+//! Fuzz entries for the messages that cluster members and probers send.
 
 use std::cell::RefCell;
 

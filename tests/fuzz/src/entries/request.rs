@@ -1,4 +1,4 @@
-//! Requests, and the credentials in them.
+//! Fuzz entries for requests and the credentials in them.
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD_NO_PAD;
@@ -20,7 +20,7 @@ pub(crate) fn query_seeds() -> Vec<Vec<u8>> {
     ])
 }
 
-/// Certificates that peers present, and requests for a certificate.
+/// Parses the bytes as a peer's certificate chain, and as a certificate signing request.
 pub(crate) fn shown_certificate(bytes: &[u8]) {
     let _ = probity_rpc::tls::Certified::of_chain(&[bytes.to_vec().into(), bytes.to_vec().into()]);
     let _ = probity_rpc::pki::Checked::read(&text(bytes)).map(|request| request.key_hash());

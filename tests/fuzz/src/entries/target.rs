@@ -1,4 +1,4 @@
-//! Answers of targets.
+//! Seed inputs for fuzzing the answers from probed targets.
 
 use std::io::Write;
 

@@ -1,4 +1,4 @@
-//! Text that people and inventories write.
+//! Fuzz entries for text that is written by people or by inventory systems.
 
 use probity_proto::v1::check_kind::Kind;
 use probity_proto::v1::*;
@@ -174,7 +174,7 @@ pub(crate) fn value_seeds() -> Vec<Vec<u8>> {
     ])
 }
 
-/// Answers from the source of a discovery.
+/// Fuzzes the parsing of target lists from a discovery source.
 pub(crate) fn discovery(bytes: &[u8]) {
     let Ok(found) = parse_groups(&text(bytes)) else { return };
     let discovery = Discovery {

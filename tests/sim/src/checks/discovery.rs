@@ -1,7 +1,8 @@
 //! Checks discovered targets, using only the committed log.
 //!
-//! A set of targets may be used only if it was found and is not much smaller than the present set,
-//! or if an operator accepted it. A failed or empty discovery changes nothing.
+//! A probe may switch to a new set of targets in only two cases. Either discovery found the set and
+//! it is not much smaller than the present set, or an operator accepted the set. A failed or empty
+//! discovery changes nothing.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,7 +13,7 @@ use crate::report::Counts;
 
 type Keys = Vec<String>;
 
-/// A committed command that may change the set.
+/// A committed command that may change the set of discovered targets.
 #[derive(Debug, Clone, PartialEq, Eq)]
 enum Step {
     Found(Keys),
@@ -50,9 +51,9 @@ impl Discovered {
         }
     }
 
-    /// Checks the change of a member's targets between two indexes. Returns an error if no command
-    /// in between explains it. The check does not know which commands were refused, so it allows
-    /// all of them.
+    /// Checks how a member's discovered targets changed between two log indexes. Returns an error
+    /// if the commands in between cannot explain the change. The check does not know which commands
+    /// were refused, so it assumes that any of them may have taken effect.
     pub(crate) fn check_change(
         &mut self,
         (from, before): (u64, &DiscoveryRecord),

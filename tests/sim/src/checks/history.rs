@@ -5,7 +5,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-/// The most configurations that one search visits. Beyond this limit the key counts as undecided.
+/// How many intermediate states (configurations) the linearizability search may visit for one key.
+/// Beyond this limit, the key counts as undecided.
 const CONFIGURATIONS_MAX: usize = 400_000;
 
 /// The kind of an operation.

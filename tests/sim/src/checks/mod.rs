@@ -34,7 +34,7 @@ struct MemberView {
     applied: u64,
     /// The highest term that the member sent to others.
     term: u64,
-    /// The discovered targets that the member knew at `applied`.
+    /// The discovered targets in the member's state at the log index `applied`.
     found: DiscoveryRecord,
 }
 
@@ -56,7 +56,7 @@ pub(crate) struct Checks {
     hashes: BTreeMap<u64, u32>,
     acked_changes: Vec<(u64, String)>,
     delivered: BTreeMap<(String, String), Vec<bool>>,
-    /// For each revision of a notification, whether it reported a resolve.
+    /// For each delivered revision of a notification: whether it said that the alert is resolved.
     notified: BTreeMap<(String, String, u32), bool>,
     pub(crate) rows: Rows,
     pub(crate) discovered: discovery::Discovered,
@@ -229,7 +229,8 @@ impl Checks {
         }
     }
 
-    /// R3: equal state at equal index. Also checks the invariants of the single state.
+    /// R3: members must have the same state at the same log index. Also checks the invariants of
+    /// that state.
     fn check_state(&mut self, m: usize, replica: &Replica, now: u64) {
         let (state, applied) = (replica.state(), replica.status().applied);
         let sum = checksum(state);

@@ -1,5 +1,6 @@
-//! Checks that the cluster makes progress after all faults are repaired. The demands are one
-//! leader, the same state on every member, and no open work. Then checks the final state.
+//! Checks that the cluster makes progress after all faults are repaired. Progress means one leader,
+//! the same state on every member, and no unfinished work. When these conditions are met, the
+//! module checks the final state.
 
 use probity_core::State;
 use probity_proto::v1::OutboxRecord;
@@ -9,7 +10,7 @@ use super::{Checks, checksum};
 use crate::plan::Fault;
 use crate::world::{Event, Phase, World};
 
-/// How often the demands are checked.
+/// How often the conditions for progress are checked.
 const CHECK_EVERY_US: u64 = 500_000;
 /// How many unacknowledged rows a prober may have in a healthy fleet.
 const UNACKED_ROWS_MAX: u64 = 8;
@@ -107,7 +108,7 @@ impl World {
         None
     }
 
-    /// The first demand on a prober that is not met yet.
+    /// Describes the first condition for progress that prober `p` does not meet yet.
     fn unmet_by_prober(&self, p: usize, state: &State) -> Option<String> {
         let prober = &self.probers[p];
         let Some(process) = &prober.process else {
@@ -124,7 +125,7 @@ impl World {
         process.engine.disturbs().then(|| format!("prober {p} still has an active fault"))
     }
 
-    /// All demands are met. Checks the final state.
+    /// Checks the final state, once all conditions for progress are met.
     fn final_checks(&mut self) {
         self.phase = Phase::Done;
         let excuses = Excuses {

@@ -99,7 +99,8 @@ impl Rows {
     }
 }
 
-/// The number of runs that the cluster has counted in any way.
+/// The number of runs that the cluster has counted: good, bad and extra runs, and runs of sick
+/// probers.
 fn counted(state: &State) -> u64 {
     let total = account::total(state, state.now());
     let sick = total.missed.get(&(Reason::ProberSick as u32)).copied().unwrap_or(0);
@@ -120,12 +121,12 @@ pub(crate) struct Excuses {
     pub(crate) probers_stopped: bool,
     pub(crate) clocks_set: bool,
     pub(crate) spools_lost: bool,
-    /// The most slots that probers may have skipped because their idea of cluster time jumped
-    /// ahead.
+    /// An upper bound on the slots that probers skipped because their estimate of cluster time
+    /// jumped ahead.
     pub(crate) skipped_max: u64,
 }
 
-/// R9: finds slots that were missed for a reason that no event in this simulation explains.
+/// R9: reports missed slots that the events of this simulation do not explain.
 pub(crate) fn unexplained_misses(state: &State, excuses: Excuses) -> Option<String> {
     let Excuses { probers_stopped, clocks_set, spools_lost, skipped_max } = excuses;
     let removed = state.probers.iter().any(|p| was_removed(state, &p.name));
