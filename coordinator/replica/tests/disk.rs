@@ -67,19 +67,6 @@ fn follower_with_a_full_disk_does_not_disturb_the_others() {
 }
 
 #[test]
-fn member_stays_out_while_only_its_redb_file_has_free_space() {
-    let mut net = Net::on_media(&[1, 2, 3]);
-    fill_and_empty(&mut net);
-    let follower = (1..=3).find(|id| net.leader() != Some(*id)).expect("a follower");
-    // This entry is larger than the unused end of any log file.
-    net.disks[&follower].limit(net.disks[&follower].len());
-    net.write(&"x".repeat(3 << 20));
-    net.isolate(follower, true);
-    net.ticks(100);
-    assert!(net.member(follower).disk_full(), "the log still cannot grow");
-}
-
-#[test]
 fn single_member_with_a_full_disk_answers_reads_and_recovers() {
     let mut net = Net::on_media(&[1]);
     net.write("acknowledged");

@@ -44,3 +44,21 @@ impl StoreFiles {
         txn.commit().map_err(error)
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use redb::backends::FileBackend;
+
+    use super::*;
+
+    #[test]
+    fn space_for_the_state_alone_is_not_enough() {
+        let mut files = StoreFiles::in_memory().expect("created");
+        assert!(files.have_room(4_096));
+        assert_eq!(files.log[0].len().expect("a size"), 0, "the log file has its old size again");
+
+        let read_only = std::fs::File::open("/dev/null").expect("opened");
+        files.log[0] = Box::new(FileBackend::new(read_only).expect("a backend"));
+        assert!(!files.have_room(4_096), "the log cannot grow");
+    }
+}
