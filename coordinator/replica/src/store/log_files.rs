@@ -60,7 +60,7 @@ impl LogFiles {
         LogFiles { files, extent: LogFilesRecord { tag, ..LogFilesRecord::default() }, capacity: 0 }
     }
 
-    /// Whether a file begins with anything but zeros.
+    /// Whether one of the files may hold records. A file without records begins with zeros.
     pub(super) fn have_content(&self) -> io::Result<bool> {
         for file in &self.files {
             let mut header = vec![0; file.len()?.min(HEADER_BYTES as u64) as usize];
@@ -72,8 +72,8 @@ impl LogFiles {
         Ok(false)
     }
 
-    /// Gives both files their first size. A file is never empty afterwards, so an empty file shows
-    /// that the real one was lost.
+    /// Sets both files to their initial size. From then on, an empty file means that the log was
+    /// deleted or emptied.
     pub(super) fn create(&self) -> io::Result<()> {
         self.files.iter().try_for_each(|file| {
             file.set_len(GROWTH_BYTES_MIN)?;
@@ -138,8 +138,8 @@ impl LogFiles {
     }
 
     /// Shrinks the newer file before it is overwritten, if the file has more than twice the needed
-    /// size. The needed size is the number of bytes that the previous turn used, but at least 1
-    /// MiB. Returns the size of the file.
+    /// size. The needed size is the number of bytes that the previous turn used, but at least
+    /// 1 MiB. Returns the size of the file.
     fn shrink_newer_file(&self) -> io::Result<u64> {
         let file = self.file(self.extent.tag);
         let (size, needed) = (file.len()?, self.extent.older_bytes.max(GROWTH_BYTES_MAX));
