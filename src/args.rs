@@ -298,8 +298,8 @@ pub(crate) struct ApplyArgs {
     /// Delete resources that match --selector but are not in the files
     #[arg(long, requires = "selector")]
     pub(crate) prune: bool,
-    /// Labels, as key=value,key2=value2
-    #[arg(short = 'l', long, value_name = "SELECTOR")]
+    /// Limit --prune to resources with these labels, as key=value,key2=value2
+    #[arg(short = 'l', long, value_name = "SELECTOR", requires = "prune")]
     pub(crate) selector: Option<String>,
 }
 

@@ -24,8 +24,9 @@ const WATCHES: usize = 12;
 const RECEIVERS: usize = 1_500;
 /// Number of changes of a large probe while others read.
 const CHANGES: usize = 40;
-/// How long a call waits for a leader (`PATIENCE`), and a watch for the last change (`WAIT`).
+/// How long a call waits for the cluster to have a leader.
 const PATIENCE: Duration = Duration::from_secs(30);
+/// How long a watch waits to see the test's final update.
 const WAIT: Duration = Duration::from_secs(120);
 /// Size limit for an answer. A page has about 1 MiB, and ends with a complete item.
 const ANSWER_BYTES: usize = 2 << 20;

@@ -186,19 +186,26 @@ impl Probes {
     /// The next requested probe.
     fn next<'a>(&mut self, state: &'a State) -> Option<&'a Resource> {
         if self.inside.is_some() {
-            let resource = state.resources.get(&self.after);
+            // The client chooses the `continue` value, which can name a probe of any namespace.
+            let resource = state.resources.get(&self.after).filter(|r| self.is_requested(r));
             if resource.is_some() {
                 return resource;
             }
-            // The probe was deleted since the previous page.
+            // The probe was deleted since the previous page, or it does not belong to this list.
             self.inside = None;
         }
         if let Some(only) = &self.only {
             return state.resources.get(only).filter(|_| self.after != *only);
         }
-        let wanted =
-            |r: &&Resource| self.query.includes(&r.namespace) && self.query.selects(&r.labels);
-        state.resources.after(&self.after).take_while(|r| r.kind == "Probe").find(wanted)
+        let mut probes = state.resources.after(&self.after).take_while(|r| r.kind == "Probe");
+        probes.find(|r| self.is_requested(r))
+    }
+
+    fn is_requested(&self, probe: &Resource) -> bool {
+        match &self.only {
+            Some(only) => probe.key() == *only,
+            None => self.query.includes(&probe.namespace) && self.query.selects(&probe.labels),
+        }
     }
 
     fn begin(&mut self, state: &State, resource: &Resource, spec: &ProbeSpec) -> Current {

@@ -36,10 +36,10 @@ impl Scope {
         Scope { rights, who: caller.described(), queue: caller.name.clone() }
     }
 
-    /// A copy of this scope for the reads of watches. Several callers share such a read, so it
-    /// waits in a separate queue and not in the caller's own.
+    /// Returns the scope for a watch. Several callers can share one watch. So the watch's reads
+    /// wait in a separate queue, and its errors do not name a caller.
     pub(crate) fn for_watches(&self) -> Scope {
-        Scope { queue: format!("{} (watches)", self.queue), ..self.clone() }
+        Scope { queue: format!("{} (watches)", self.queue), ..self.clone() }.nameless()
     }
 
     /// This scope without the caller's name in its error messages, for a page that several viewers
@@ -184,5 +184,38 @@ mod tests {
                 && !degraded(&["viewer:shop"]).contains("of-search")
         );
         assert!(degraded(&["viewer:shop"]).contains("of-shop"));
+    }
+
+    #[test]
+    fn continue_value_does_not_reveal_a_probe_of_another_namespace() {
+        let mut state = State::new();
+        state.resources.put(Resource {
+            kind: "Probe".to_owned(),
+            namespace: "search".to_owned(),
+            name: "web".to_owned(),
+            spec: Some(resource::Spec::Probe(ProbeSpec::default())),
+            ..Resource::default()
+        });
+        let still = FixedState::of(state);
+        let read = |path: &str, grant: &str| {
+            still.read(&format!("/api/v1/{path}?continue=Probe/search/web%0Ax"), &scope(&[grant]))
+        };
+
+        let allowed = read("probes", "viewer:search").expect("a list");
+        let list = read("probes", "viewer:shop").expect("a list");
+        let one = read("probes/shop/missing", "viewer:shop");
+
+        assert_eq!(allowed["items"][0]["metadata"]["name"], "web", "{allowed}");
+        assert_eq!(list["items"], serde_json::json!([]), "{list}");
+        assert_eq!(one.map_err(|e| e.code), Err("not_found"));
+    }
+
+    #[test]
+    fn error_of_a_shared_read_does_not_name_the_first_caller() {
+        let shared = scope(&["viewer:shop", "operator:billing"]).for_watches();
+
+        let refused = shared.must_see("search").expect_err("another namespace");
+
+        assert!(!refused.message.contains("billing"), "{refused:?}");
     }
 }

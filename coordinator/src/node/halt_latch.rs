@@ -4,71 +4,97 @@
 //! These halts are independent of each other: if the leader refuses one, the others stay in force.
 //! If a request to lift the halts fails, all halts stay in force.
 
+use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-/// Maximum number of halts that wait to be committed. At the limit, a new halt replaces the oldest.
-/// This is safe, because any one of them halts the cluster.
+/// Maximum number of halts that wait to be committed. Above this limit, the caller with the most
+/// waiting halts loses its oldest one. So a flood of halts from one caller cannot push out the halt
+/// of another caller.
 const WAITING_MAX: usize = 64;
 
 /// The halts that this member has accepted and that are not committed yet. While there is one, this
 /// member's probers are halted.
 #[derive(Debug, Default)]
 pub(crate) struct HaltLatch {
-    /// A pair: the number of the newest halt, and a map from each waiting halt's number to its
-    /// request id.
-    waiting: Mutex<(u64, BTreeMap<u64, String>)>,
+    halts: Mutex<Halts>,
+}
+
+#[derive(Debug, Default)]
+struct Halts {
+    /// The number of the newest halt. The latch numbers the halts as it accepts them.
+    newest: u64,
+    /// The halts that wait to be committed, by number.
+    waiting: BTreeMap<u64, Halt>,
+}
+
+#[derive(Debug, PartialEq)]
+struct Halt {
+    caller: String,
+    request_id: String,
+}
+
+impl Halts {
+    /// Finds the caller with the most waiting halts, and removes that caller's oldest halt.
+    fn evict_one(&mut self) {
+        let count = |caller: &str| self.waiting.values().filter(|h| h.caller == caller).count();
+        let victim = self.waiting.iter().min_by_key(|(_, halt)| Reverse(count(&halt.caller)));
+        if let Some((&id, _)) = victim {
+            self.waiting.remove(&id);
+        }
+    }
 }
 
 impl HaltLatch {
-    fn lock(&self) -> MutexGuard<'_, (u64, BTreeMap<u64, String>)> {
-        self.waiting.lock().unwrap_or_else(PoisonError::into_inner)
+    fn lock(&self) -> MutexGuard<'_, Halts> {
+        self.halts.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Accepts a halt. Returns the halt's number, and whether the halt is new. A halt is not new if
-    /// an uncommitted halt has the same request id. Such repeats occur because a coordinator that
-    /// forwards a halt retries until the commit.
-    pub(crate) fn take(&self, request_id: &str) -> (u64, bool) {
-        let mut waiting = self.lock();
+    /// a waiting halt has the same caller and request id. Such repeats are normal: a coordinator
+    /// forwards a halt again and again until it is committed.
+    pub(crate) fn take(&self, caller: &str, request_id: &str) -> (u64, bool) {
+        let halt = Halt { caller: caller.to_owned(), request_id: request_id.to_owned() };
+        let mut halts = self.lock();
         let known =
-            waiting.1.iter().find(|(_, known)| !request_id.is_empty() && *known == request_id);
+            halts.waiting.iter().find(|(_, known)| !request_id.is_empty() && **known == halt);
         if let Some((id, _)) = known {
             return (*id, false);
         }
-        waiting.0 += 1;
-        let id = waiting.0;
-        waiting.1.insert(id, request_id.to_owned());
-        if waiting.1.len() > WAITING_MAX {
-            waiting.1.pop_first();
+        halts.newest += 1;
+        let id = halts.newest;
+        halts.waiting.insert(id, halt);
+        if halts.waiting.len() > WAITING_MAX {
+            halts.evict_one();
         }
         (id, true)
     }
 
     /// Removes a halt that was committed or refused.
     pub(crate) fn settle(&self, id: u64) {
-        self.lock().1.remove(&id);
+        self.lock().waiting.remove(&id);
     }
 
     /// Returns the number of the newest halt.
     pub(crate) fn newest(&self) -> u64 {
-        self.lock().0
+        self.lock().newest
     }
 
     /// Removes the halts with numbers up to `up_to`, after a command to lift the halts was
     /// committed. `up_to` is the number of the halt that was newest when that command was
     /// requested.
     pub(crate) fn lift(&self, up_to: u64) {
-        self.lock().1.retain(|id, _| *id > up_to);
+        self.lock().waiting.retain(|id, _| *id > up_to);
     }
 
     /// Whether the halt with the number `id` still waits to be committed.
     pub(crate) fn waits(&self, id: u64) -> bool {
-        self.lock().1.contains_key(&id)
+        self.lock().waiting.contains_key(&id)
     }
 
     /// Whether any halt waits to be committed.
     pub(crate) fn is_on(&self) -> bool {
-        !self.lock().1.is_empty()
+        !self.lock().waiting.is_empty()
     }
 }
 
@@ -80,7 +106,7 @@ mod tests {
     fn refused_halt_does_not_end_another() {
         let latch = HaltLatch::default();
         assert!(!latch.is_on());
-        let ((first, _), (second, _)) = (latch.take("a"), latch.take("b"));
+        let ((first, _), (second, _)) = (latch.take("anna", "a"), latch.take("anna", "b"));
         latch.settle(second);
         assert!(
             latch.is_on() && latch.waits(first) && !latch.waits(second),
@@ -90,10 +116,10 @@ mod tests {
         assert!(latch.is_on(), "settling another halt twice does not end it");
         latch.settle(first);
         assert!(!latch.is_on());
-        latch.take("c");
-        latch.take("d");
+        latch.take("anna", "c");
+        latch.take("anna", "d");
         let asked_for = latch.newest();
-        let (later, _) = latch.take("e");
+        let (later, _) = latch.take("anna", "e");
         latch.lift(asked_for);
         assert!(latch.waits(later), "a halt after the request for the lift stays in force");
         latch.lift(latch.newest());
@@ -103,18 +129,36 @@ mod tests {
     #[test]
     fn number_of_waiting_halts_is_limited() {
         let latch = HaltLatch::default();
-        let ids: Vec<u64> = (0..WAITING_MAX + 3).map(|n| latch.take(&n.to_string()).0).collect();
+        let ids: Vec<u64> =
+            (0..WAITING_MAX + 3).map(|n| latch.take("anna", &n.to_string()).0).collect();
         assert_eq!(ids.iter().filter(|id| latch.waits(**id)).count(), WAITING_MAX);
         assert!(latch.waits(ids[ids.len() - 1]) && !latch.waits(ids[0]));
     }
+
+    #[test]
+    fn flood_of_halts_does_not_push_out_the_halt_of_another_caller() {
+        let latch = HaltLatch::default();
+        let (first, _) = latch.take("bob", "0");
+
+        let flood: Vec<u64> =
+            (0..2 * WAITING_MAX).map(|n| latch.take("anna", &n.to_string()).0).collect();
+        flood.into_iter().for_each(|id| latch.settle(id));
+
+        assert!(latch.waits(first), "Bob's halt is still in force");
+    }
+
     #[test]
     fn retried_halt_keeps_its_number() {
         let latch = HaltLatch::default();
-        let (first, fresh) = latch.take("a");
+        let (first, fresh) = latch.take("anna", "a");
         assert!(fresh);
-        assert_eq!(latch.take("a"), (first, false));
+        assert_eq!(latch.take("anna", "a"), (first, false));
         latch.settle(first);
         assert!(!latch.is_on(), "one result settles a retried halt");
-        assert_ne!(latch.take(""), latch.take(""), "halts without a request id are always new");
+        assert_ne!(
+            latch.take("anna", ""),
+            latch.take("anna", ""),
+            "halts without a request id are always new"
+        );
     }
 }

@@ -396,8 +396,8 @@ impl Node {
 
     /// Puts a halt into effect on this member before the halt is committed. The halt stays latched
     /// until its command is committed or refused, or until all halts are lifted.
-    pub(crate) fn take_halt(&self, request_id: &str) -> (u64, bool) {
-        let taken = self.shared.halt_latch.take(request_id);
+    pub(crate) fn take_halt(&self, caller: &str, request_id: &str) -> (u64, bool) {
+        let taken = self.shared.halt_latch.take(caller, request_id);
         self.shared.fleet.wake(&Touched::Everybody);
         taken
     }

@@ -53,7 +53,7 @@ impl OperatorService {
     ) -> Result<HaltReply, Status> {
         // Accept it on any coordinator, even without a quorum. The probers hear of it with their
         // next heartbeat.
-        let (id, fresh) = self.node.take_halt(&asked.request_id);
+        let (id, fresh) = self.node.take_halt(&admitted.caller.name, &asked.request_id);
         let probers_told = self.node.shared.fleet.lock().len() as u32;
         let all_ended_by_us = self.node.now_us() + probity_core::gameday::LEASE_US + 5_000_000;
         let op = Op::SetHalt(SetHalt { reason: asked.reason.clone() });
@@ -132,10 +132,14 @@ impl OperatorService {
         sender: Option<Sender>,
         asked: HaltRequest,
     ) {
-        while self.node.shared.halt_latch.waits(id) {
+        loop {
             tokio::select! {
                 () = self.stop.cancelled() => return,
                 () = tokio::time::sleep(RETRY_INTERVAL) => {}
+            }
+            // An operator may have lifted the halt during the sleep.
+            if !self.node.shared.halt_latch.waits(id) {
+                return;
             }
             if let Err(status) =
                 self.commit_halt(id, command.clone(), sender.as_ref(), &asked).await
