@@ -1,5 +1,6 @@
-//! The CLI's connection to the coordinators. A read returns JSON. A request that changes something
-//! carries a request id.
+//! The CLI's connection to the coordinators. Requests that read data return JSON. Requests that
+//! change data carry an id, so that the cluster can recognise a retry and does not apply the change
+//! twice.
 
 use std::time::{Duration, Instant};
 
@@ -66,8 +67,9 @@ impl Api {
         self.stale
     }
 
-    /// Calls a method that changes something. `call` can run several times, so its request must
-    /// contain a request id.
+    /// Sends a gRPC request that changes data in the cluster. The closure does the sending, and may
+    /// be retried. So the request must contain a request id, which lets the cluster recognise a
+    /// retry.
     pub(crate) async fn call<T, F>(&mut self, call: F) -> Result<T, Fail>
     where
         F: AsyncFn(OperatorClient<OperatorChannel>) -> Result<tonic::Response<T>, Status>,
@@ -75,7 +77,8 @@ impl Api {
         self.operator.call(call).await.map_err(|status| self.fail(&status))
     }
 
-    /// Reads a path of the read API, with all pages of a list.
+    /// Fetches the JSON at the URL path `path`. If the result is paginated, fetches all pages and
+    /// joins them.
     pub(crate) async fn read(&mut self, path: &str) -> Result<Value, Fail> {
         let mut value = self.page(path).await?;
         while let Some(next) = value.as_object_mut().and_then(|o| o.remove("continue")) {
@@ -92,7 +95,8 @@ impl Api {
         Ok(value)
     }
 
-    /// Reads a path of the read API, with only the first page of a list.
+    /// Fetches the JSON at the URL path `path`. If the result is paginated, returns only the first
+    /// page.
     pub(crate) async fn page(&mut self, path: &str) -> Result<Value, Fail> {
         let request = ReadRequest { path: path.to_owned(), stale: self.stale };
         let reply = self.operator.read(async |mut c| c.read(request.clone()).await).await;
@@ -110,8 +114,9 @@ impl Api {
         Ok(Watch { stream })
     }
 
-    /// Restarts a watch after its coordinator went away. A watch runs until the user stops it, so
-    /// this waits for another leader without a time limit.
+    /// Subscribes again to the changes at `path`, after the previous subscription has ended. While
+    /// the cluster is unreachable, retries without a time limit, because a watch should last until
+    /// the user stops it.
     pub(crate) async fn watch_on(&mut self, path: &str) -> Result<Watch, Fail> {
         self.watch_within(path, None).await
     }
@@ -141,7 +146,7 @@ impl Api {
         }
     }
 
-    /// Converts a status to a message for people and an exit code.
+    /// Converts a gRPC error into a `Fail`, which holds an exit code and a readable message.
     pub(crate) fn fail(&self, status: &Status) -> Fail {
         // A connection that broke during a call has various codes, and the message "transport
         // error".
@@ -173,8 +178,9 @@ impl Api {
     }
 }
 
-/// Appends the page `more` to the earlier pages in `value`. If the checks of one item span two
-/// pages, both parts are merged into one item.
+/// Joins the pages of a paginated API result. `value` holds the pages so far, and `more` is the
+/// next page. A probe with many checks can be split across two pages. Its two parts are merged into
+/// one entry.
 fn append(value: &mut Value, mut more: Value) {
     if let Some(next) = more.as_object_mut().and_then(|o| o.remove("continue")) {
         value["continue"] = next;

@@ -62,15 +62,15 @@ pub(crate) struct Global {
     /// connections are plain text, which works only on loopback
     #[arg(long, global = true, env = "PROBITY_TLS_DIR", value_name = "DIR")]
     pub(crate) tls_dir: Option<PathBuf>,
-    /// Namespace [default: from the context, or default]
+    /// Namespace to use [default: the context's namespace, or else the namespace named "default"]
     #[arg(short, long, global = true, env = "PROBITY_NAMESPACE", value_name = "NAMESPACE")]
     pub(crate) namespace: Option<String>,
-    /// Context that supplies servers, TLS files, namespace and token (see `probity context`;
-    /// PROBITY_TOKEN sets only a token)
+    /// Use the servers, TLS files, namespace and token saved under this name (see `probity
+    /// context`). The environment variable PROBITY_TOKEN overrides the saved token
     #[arg(long, global = true, env = "PROBITY_CONTEXT", value_name = "NAME")]
     pub(crate) context: Option<String>,
-    /// Read from a single coordinator, also without a quorum; standard error shows how old the data
-    /// can be
+    /// Read from a single coordinator, even if the cluster has no quorum. A note on stderr says how
+    /// old the data may be
     #[arg(long, global = true)]
     pub(crate) stale: bool,
     /// Output format
@@ -86,7 +86,7 @@ pub(crate) enum Format {
     Wide,
     /// JSON of the read API (docs/api.md)
     Json,
-    /// The same data as YAML
+    /// Like `json`, but written as YAML
     Yaml,
 }
 
@@ -175,7 +175,7 @@ pub(crate) enum Command {
     /// Explain service level objectives and their error budgets
     #[command(subcommand)]
     Slo(SloCommand),
-    /// Run scenarios and measure their effects
+    /// Run game days: inject the faults of a scenario, and measure their effects
     #[command(subcommand, name = "gameday")]
     GameDay(GameDayCommand),
     /// Inject faults into this host, and undo them; needs no cluster
@@ -211,9 +211,10 @@ pub(crate) enum Command {
     /// Manage contexts: named connection settings in your own configuration file
     #[command(subcommand)]
     Context(ContextCommand),
-    /// Replace Prometheus' blackbox_exporter: same blackbox.yml, paths, metrics and flags
+    /// Run in place of Prometheus' blackbox_exporter: same blackbox.yml, paths, metrics and flags
     Blackbox(BlackboxArgs),
-    /// Run proxies that disturb connections, controlled by the API and the clients of Toxiproxy
+    /// Run fault proxies that disturb connections. They offer Toxiproxy's API, so Toxiproxy's
+    /// clients can control them
     Proxy(ProxyArgs),
     /// Convert another tool's configuration into resources
     #[command(subcommand)]
@@ -231,14 +232,15 @@ pub(crate) enum Command {
 #[command(after_help = "Examples:\n  probity up --demo\n  probity up -f probes.yaml --data-dir \
         ./my-data\n  probity up -f scenario.yaml --proxy db=127.0.0.1:15432,127.0.0.1:5432")]
 pub(crate) struct UpArgs {
-    /// Also run a small shop with probes, an SLO, a receiver for pages, and game days
+    /// Also run a small example shop. It comes with probes, an SLO, game days, and a receiver that
+    /// prints notifications
     #[arg(long)]
     pub(crate) demo: bool,
     /// Apply these resources at the start (file or directory); repeatable
     #[arg(short, long, value_name = "PATH")]
     pub(crate) file: Vec<PathBuf>,
-    /// Run a fault proxy for game days: its name, the address that it listens on, and the service;
-    /// repeatable
+    /// Run a fault proxy for game days. The proxy is called NAME, listens on ADDR, and forwards to
+    /// SERVICE (host:port); repeatable
     #[arg(long, value_name = "NAME=ADDR,SERVICE", value_parser = proxy::proxy)]
     pub(crate) proxy: Vec<probity_chaos::ProxyConfig>,
     /// Faults that game days can inject, such as proxy.latency or 'network.*'; separate several
@@ -312,7 +314,7 @@ pub(crate) struct GetArgs {
     /// Include all namespaces
     #[arg(short = 'A', long)]
     pub(crate) all_namespaces: bool,
-    /// Labels, as key=value,key2=value2
+    /// List only objects with these labels, such as team=shop,env=prod
     #[arg(short = 'l', long, value_name = "SELECTOR")]
     pub(crate) selector: Option<String>,
     /// Keep running, and show changes
@@ -333,20 +335,21 @@ pub(crate) struct DeleteArgs {
     /// Kind of the objects
     #[arg(required_unless_present = "file")]
     pub(crate) kind: Option<String>,
-    /// Names of the objects; all are deleted, or none
+    /// Names of the objects; if one cannot be deleted, none is deleted
     #[arg(value_name = "NAME", required_unless_present = "file")]
     pub(crate) names: Vec<String>,
-    /// Delete the resources of this file, directory or - for standard input; repeatable
+    /// Delete the resources in this file or directory; use `-` for standard input; repeatable
     #[arg(short, long, value_name = "PATH", conflicts_with_all = ["kind", "names"])]
     pub(crate) file: Vec<PathBuf>,
-    /// Also delete measured data (the ledger of an SLO)
+    /// Also delete an SLO's error budget history now; by default it is kept for one SLO window
     #[arg(long)]
     pub(crate) purge: bool,
 }
 
 #[derive(Debug, Args)]
 pub(crate) struct ExplainArgs {
-    /// A kind, coordinator, prober, injector, or the path of a field such as probe.spec.http
+    /// What to explain: a resource kind such as `probe`, or a field such as `probe.spec.http`. The
+    /// words `coordinator`, `prober` and `injector` explain the configuration files
     #[arg(required_unless_present = "schema")]
     pub(crate) path: Option<String>,
     /// Print the JSON Schema of all kinds
@@ -366,13 +369,13 @@ pub(crate) struct EventsArgs {
 
 #[derive(Debug, Args)]
 pub(crate) struct AnnotateArgs {
-    /// What has changed
+    /// Text of the annotation: describe the change that you made, such as "deployed v2"
     pub(crate) text: String,
-    /// The changed object: service/NAME, probe/NAME or slo/NAME; incident/NUMBER for a note
-    /// [default: the whole namespace]
+    /// Name the object that you changed: service/NAME, probe/NAME or slo/NAME. To write a note on
+    /// an incident instead, give incident/NUMBER [default: the whole namespace]
     #[arg(long = "for", value_name = "KIND/NAME")]
     pub(crate) subject: Option<String>,
-    /// Page with details
+    /// Link to details of the change, such as a pull request
     #[arg(long)]
     pub(crate) url: Option<String>,
     /// Command that undoes the change; alerts show it
@@ -396,11 +399,11 @@ pub(crate) enum ReceiverCommand {
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum TargetsCommand {
-    /// Accept a held set of targets; a set is held if it is more than 30 % smaller than the current
-    /// one
+    /// Approve a probe's new list of discovered targets. A new list needs approval if it is more
+    /// than 30 % shorter than the list in use
     #[command(
-        after_help = "Examples:\n  probity describe probe tills          shows the held set, and \
-            which targets would be removed\n  probity targets accept tills -n shop"
+        after_help = "Examples:\n  probity describe probe tills          shows which targets the \
+            new list would remove\n  probity targets accept tills -n shop"
     )]
     Accept {
         /// Name of the probe
@@ -463,7 +466,7 @@ pub(crate) enum ContextCommand {
 pub(crate) struct ContextAddArgs {
     /// Name of the context
     pub(crate) name: String,
-    /// File with a token for reading, or - for standard input
+    /// File that contains a read-only access token; use - for standard input
     #[arg(long, value_name = "FILE")]
     pub(crate) token_file: Option<PathBuf>,
 }

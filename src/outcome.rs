@@ -2,7 +2,7 @@
 
 use std::process::ExitCode;
 
-/// Exit codes of the whole command.
+/// The exit codes of the `probity` program, shared by all subcommands.
 pub(crate) mod exit {
     /// The request was refused, the object was not found, or the cluster is degraded.
     pub(crate) const NO: u8 = 1;

@@ -86,12 +86,14 @@ pub(crate) struct Column {
     content: Content,
 }
 
-/// How to make a cell.
+/// Says how a table column gets its text from a JSON object. Each object fills one line of the
+/// table.
 #[derive(Debug, Clone, Copy)]
 enum Content {
     /// Formats the value at this path, for example with [`cell`] or [`age`].
     Field(fn(&Value, &str) -> String, &'static str),
-    /// Formats the whole item.
+    /// Computes the cell's text with a function. The function receives the entire JSON object, so
+    /// it can combine several fields.
     Computed(fn(&Value) -> String),
 }
 
@@ -176,8 +178,8 @@ impl Table {
     }
 }
 
-/// Cancelled when the program that reads the output closes the pipe, as `| head` does. Commands
-/// that run until they are stopped then exit.
+/// This token is cancelled when the reader of standard output closes the pipe, as `| head` does. It
+/// tells long-running commands, such as `probity up`, to exit.
 pub(crate) static OUTPUT_CLOSED: LazyLock<CancellationToken> =
     LazyLock::new(CancellationToken::new);
 
@@ -207,7 +209,8 @@ pub(crate) fn print_question(question: &str) {
     let _ = write!(out, "{} ", printable(question)).and_then(|()| out.flush());
 }
 
-/// Prints one escaped line to standard output. Replaces `println!` in this command.
+/// Prints one line to standard output, with control characters escaped. The CLI uses this macro
+/// instead of `println!`.
 macro_rules! print_out {
     ($($text:tt)*) => { $crate::output::print_lines(&[format!($($text)*)]) };
 }
@@ -254,7 +257,8 @@ pub(crate) fn print_json(value: &Value) {
     print_text(&json_text(value));
 }
 
-/// Prints a value as YAML. A list is one document for each item, which `apply -f -` can read.
+/// Prints a value as YAML. If the value is a list, each item becomes a separate YAML document, so
+/// that `apply -f -` can read the output.
 pub(crate) fn print_yaml(value: &Value) {
     match value["items"].as_array() {
         Some(items) if !items.is_empty() => {
@@ -333,7 +337,8 @@ pub(crate) fn duration(value: &Value, path: &str) -> String {
     at(value, path).as_f64().map_or("-".to_owned(), seconds)
 }
 
-/// How long ago the time at a path was.
+/// Reads a timestamp from the JSON field that `path` names. Returns the time that has passed since
+/// then, as text.
 pub(crate) fn age(value: &Value, path: &str) -> String {
     let Some(text) = at(value, path).as_str() else { return "-".to_owned() };
     let Ok(then) = text.parse::<jiff::Timestamp>() else { return text.to_owned() };
@@ -341,14 +346,15 @@ pub(crate) fn age(value: &Value, path: &str) -> String {
     if passed < 1.0 { "now".to_owned() } else { seconds(passed.floor()) }
 }
 
-/// The time at a path, relative to now: `2 min ago`. After 30 days, it is shown as a date.
+/// Reads a timestamp from the JSON field that `path` names, and formats it like `2 min ago`. A
+/// timestamp older than 30 days is shown as a date.
 pub(crate) fn ago(value: &Value, path: &str) -> String {
     let Some(text) = at(value, path).as_str() else { return "-".to_owned() };
     let Ok(then) = text.parse::<jiff::Timestamp>() else { return text.to_owned() };
     time_ago(then, jiff::Timestamp::now())
 }
 
-/// The time that remains until the time at a path.
+/// Reads a deadline from the JSON field that `path` names. Returns the time that is left, as text.
 pub(crate) fn remaining(value: &Value, path: &str) -> String {
     let Some(text) = at(value, path).as_str() else { return "-".to_owned() };
     let Ok(then) = text.parse::<jiff::Timestamp>() else { return text.to_owned() };
@@ -376,20 +382,22 @@ pub(crate) fn date(time: jiff::Timestamp) -> String {
     time.strftime("%Y-%m-%d").to_string()
 }
 
-/// Formats the time at a path in UTC, with seconds: `2026-12-17 06:12:40`. Used for lists that
-/// people compare with logs, and for times in the future.
+/// Reads a timestamp from the JSON field that `path` names, and formats it in UTC: `2026-12-17
+/// 06:12:40`. This format is used for future times, and for lists that people compare with logs.
 pub(crate) fn date_time(value: &Value, path: &str) -> String {
     let Some(text) = at(value, path).as_str() else { return "-".to_owned() };
     let Ok(time) = text.parse::<jiff::Timestamp>() else { return text.to_owned() };
     time.strftime("%Y-%m-%d %H:%M:%S").to_string()
 }
 
-/// The time at a path, if there is one.
+/// Reads a timestamp from the JSON field that `path` names. Returns `None` if the field is missing
+/// or invalid.
 pub(crate) fn time_at(value: &Value, path: &str) -> Option<jiff::Timestamp> {
     at(value, path).as_str()?.parse().ok()
 }
 
-/// The parts per million at a path, as a percentage.
+/// Reads a number from the JSON field that `path` names, and converts it from parts per million to
+/// a percentage. For example, 999000 becomes `99.9%`.
 pub(crate) fn percent(value: &Value, path: &str) -> String {
     ppm_as_percent(at(value, path).as_f64().unwrap_or(0.0))
 }

@@ -23,12 +23,14 @@ const WRAP_ON: &str = "\u{1b}[?7h";
 /// The part of a terminal that a command redraws.
 #[derive(Debug, Default)]
 pub(crate) struct Screen {
-    /// Whether the drawing begins at the top, and not below the prompt.
+    /// Whether the command uses the whole terminal window. If false, the command draws below the
+    /// shell prompt.
     is_whole: bool,
     /// The terminal's columns and rows at the last drawing, and the number of lines drawn.
     drawn: Option<((usize, usize), usize)>,
     lines: Vec<Line>,
-    /// When the lines were last known to be up to date.
+    /// When the displayed text was last shown or confirmed as current. If updates stop, the screen
+    /// shows this time in a "NOT LIVE since" note.
     shown_at: Timestamp,
 }
 
@@ -40,7 +42,8 @@ impl Screen {
         (std::io::stdout().is_terminal() && !is_dumb).then(Screen::default)
     }
 
-    /// Like `below_prompt`, but uses the whole terminal.
+    /// Creates a screen that uses the whole terminal window. Returns `None` if the output is not a
+    /// terminal that can move its cursor.
     pub(crate) fn whole() -> Option<Screen> {
         Some(Screen { is_whole: true, ..Screen::below_prompt()? })
     }

@@ -24,7 +24,9 @@ fn now_us() -> i64 {
 }
 
 impl CommandTrace {
-    /// Begins the trace. All calls of `api` belong to it.
+    /// Starts tracing the current CLI command. Every request that `api` sends from now on becomes
+    /// part of the trace. Without an OTLP endpoint or a valid `TRACEPARENT`, the command has no
+    /// trace.
     pub(crate) fn begin(api: &mut Api) -> CommandTrace {
         let header = std::env::var("TRACEPARENT").unwrap_or_default();
         let parent = SpanIds::parse(&header);

@@ -62,7 +62,9 @@ impl PagerDuty {
         write!(stream, "HTTP/1.1 {status}\r\ncontent-length: 0\r\nconnection: close\r\n\r\n")
     }
 
-    /// Waits until this action arrives `times` times, and returns its deduplication key.
+    /// Waits for a PagerDuty event with the given action, such as `trigger`, and returns the
+    /// event's deduplication key. `times` chooses the event: 1 means the first with that action, 2
+    /// the second.
     fn wait_for(&self, action: &str, times: usize) -> String {
         wait_for(action, || {
             let events = self.0.lock().expect("not poisoned");
@@ -76,7 +78,8 @@ impl PagerDuty {
     }
 }
 
-/// Three coordinators under TLS with the secrets of a PagerDuty service, and a prober.
+/// A cluster of three coordinators and one prober, which use TLS. Each coordinator has two
+/// PagerDuty secrets: a routing key and a webhook secret.
 struct Cluster {
     group: Group,
     _prober: Server,
@@ -137,7 +140,8 @@ impl Cluster {
     }
 }
 
-/// A webhook of PagerDuty, version 3.
+/// Returns the JSON body that PagerDuty posts to a webhook when an incident changes. The format is
+/// version 3 of PagerDuty's webhooks.
 fn incident_event(event_type: &str, occurred_at: &str, incident_key: &str) -> String {
     let event = json!({"event": {
         "id": "01DFK6TB4JEUCH3KZSRDFQ8YZA",

@@ -11,11 +11,12 @@ use common::{Server, answers_text, assert_account, free_ports, wait_for};
 use nix::sys::signal::Signal;
 
 const CHECKS: usize = 100;
-/// The coordinator stays slow for this many rounds of one second. This is long enough to merge the
-/// reports of three flushes.
+/// How many seconds the test keeps the coordinator slow. Probers report a steadily good check every
+/// 10 s, so the slow period covers three such reports.
 const ROUNDS: usize = 30;
-/// How much more memory the coordinator may use while it is slow. The extra memory holds four
-/// messages of rows per prober, and the log of accepted rows.
+/// How much the coordinator's memory may grow while the test slows the coordinator down. Some
+/// growth is normal: the coordinator queues up to four messages from each prober, and its log
+/// stores the accepted rows.
 const EXTRA_KIB_MAX: u64 = 64 * 1024;
 
 /// Sums a prober's metric over the series that have any of `labels`. If `labels` is empty, sums all
@@ -49,7 +50,8 @@ fn start_prober(dir: &Path, group: &Group, i: usize, port: u16) -> Server {
     )
 }
 
-/// A probe with many targets. Half of them answer, so that good and bad outcomes must arrive.
+/// Returns the YAML of a probe with many targets. Half of the targets accept connections and half
+/// refuse them, so the probe has both good and bad outcomes.
 fn probe_of_many(open_port: u16) -> String {
     let targets: Vec<String> = (0..CHECKS)
         .map(|i| {

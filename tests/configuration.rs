@@ -40,7 +40,8 @@ const END: &str = "
 - [Probers](fleet.md): labels, placement and the spool
 ";
 
-/// A section of the page: an example, then a table with all keys of the file.
+/// Returns the section of docs/configuration.md that describes one configuration file, such as
+/// `prober.yaml`. The section has an example, then a table of all keys.
 fn section(name: &str, example: &str, rows: &[FieldRow]) -> String {
     let mut text = format!("\n## {name}.yaml\n\n```yaml\n{example}```\n\n");
     text.push_str("| Key | Type | Default | Meaning |\n|---|---|---|---|\n");

@@ -20,11 +20,11 @@ use nix::sys::resource::{Resource, getrlimit, setrlimit};
 use probity_rpc::v1::ReadRequest;
 use prost::Message;
 
-/// The limit on open files. It is so low that the outsiders (clients without a credential) could
-/// use up all file descriptors.
+/// The open-file limit for the Probity processes under test. It is low on purpose: the test opens
+/// more connections than a process has file descriptors.
 const OPEN_FILES_MAX: u32 = 512;
-/// The number of source addresses that the outsiders use, and the number of connections that each
-/// address tries to open to each port.
+/// How many source addresses the test uses for its clients without a credential. Each address tries
+/// to open `CONNECTIONS_PER_ADDRESS` connections to each port.
 const ADDRESSES: u8 = 5;
 const CONNECTIONS_PER_ADDRESS: usize = 110;
 
@@ -210,8 +210,8 @@ fn answer_pings(held: &mut IdleConnection) {
 /// connection.
 type Way = (&'static str, Box<dyn FnOnce() + Send>);
 
-/// Clients without a credential try to hold a connection open, each in a different way and all at
-/// once. Each client returns only when the server closes its connection.
+/// The server must close the connection of a client that stalls. Several clients without a
+/// credential connect at once, and each stalls in a different way.
 #[test]
 fn clients_that_stall_are_closed() {
     let dir = tempfile::tempdir().expect("a directory");
@@ -273,8 +273,8 @@ fn clients_that_stall_are_closed() {
     }
 }
 
-/// An HTTP/2 client can leave the answer to one call unread, while its connection looks healthy.
-/// The server must still close that connection.
+/// An HTTP/2 client makes a call and never reads the response. The connection still looks healthy,
+/// but the server must close it anyway.
 #[test]
 fn call_that_is_never_read_ends_its_connection() {
     let dir = tempfile::tempdir().expect("a directory");

@@ -103,8 +103,10 @@ fn root() -> PathBuf {
     PathBuf::from(env!("CARGO_MANIFEST_DIR"))
 }
 
-/// Reads the metrics from the source files, and returns them by name. The strings in these files
-/// contain no quotes. So when a file is split at its quotes, every second part is a string literal.
+/// Finds the metrics that the Rust files in `SOURCES` declare, and returns them by name.
+///
+/// To find the string literals, it splits each file at every `"` and takes every second part. This
+/// works because none of the literals contains an escaped quote.
 fn metrics() -> BTreeMap<String, Metric> {
     let mut found = BTreeMap::new();
     for source in SOURCES {
@@ -162,7 +164,8 @@ fn unit(name: &str) -> &'static str {
     }
 }
 
-/// The queries of the panel of one metric.
+/// Returns the queries for the Grafana panel that shows one metric. Grafana calls a panel's queries
+/// "targets".
 fn targets(name: &str, metric: &Metric, source: &Value) -> Vec<Value> {
     let mut targets = Vec::new();
     for ((expr, legend), id) in query(name, metric.kind).into_iter().zip('A'..) {

@@ -1,5 +1,5 @@
-//! Discovers targets from real files, a real HTTP server and a real DNS server. Then the sources
-//! fail, shrink and grow back.
+//! Tests target discovery with real files, a real HTTP server and a real DNS server. It checks what
+//! happens when discovery fails, when targets disappear, and when they return.
 
 mod common;
 
@@ -212,7 +212,8 @@ impl System {
         self.client.run(&["delete", "probe", "k8s"]);
     }
 
-    /// Each source returns its targets.
+    /// Checks that the three probes discover their initial targets: one probe over HTTP, one from
+    /// files, and one from DNS.
     fn check_first_targets(&self) {
         self.client.wait_json("four tills", &["get", "probe", "tills"], |v| up(v, 4));
         self.client.wait_json("two targets from files", &["get", "probe", "files"], |v| up(v, 2));
@@ -235,7 +236,8 @@ impl System {
         );
     }
 
-    /// The source fails: all targets stay, and the error is reported.
+    /// Makes the HTTP discovery server answer with an error, and then with an empty list. Checks
+    /// both times that the probe keeps its four targets and reports the problem.
     fn check_failing_source(&self) {
         *self.answer.lock().expect("not poisoned") = (500, String::new());
         let failing = self.client.wait_json("a failure", &["get", "probe", "tills"], |v| {
@@ -258,8 +260,8 @@ impl System {
         });
     }
 
-    /// Checks that losing half of the targets fires an alert. The smaller set is held back until an
-    /// operator accepts it.
+    /// Makes the HTTP discovery server list only two of its four targets. Checks that an alert
+    /// fires, and that the probe keeps all four targets until an operator accepts the shorter list.
     fn check_held_set(&self) {
         *self.answer.lock().expect("not poisoned") = (200, groups(&self.ports[..2]));
         let held = self.client.wait_json("a held set", &["get", "probe", "tills"], |v| {
@@ -293,8 +295,9 @@ impl System {
         }
     }
 
-    /// Accepts the smaller set of targets that was held back, as an operator would. Returns the
-    /// number of good runs before this step.
+    /// Approves a shorter list of targets with `probity targets accept`. Discovery has found only
+    /// two of the probe's four targets, and Probity holds that change back until an operator
+    /// approves it. Returns how many good runs the probe had before the approval.
     fn accept_held_set(&self) -> u64 {
         let before = good(&self.client.json(&["get", "probe", "tills"]).expect("a probe"));
         let accepted = self.client.run(&["targets", "accept", "tills", "--yes"]);
@@ -310,8 +313,9 @@ impl System {
         before
     }
 
-    /// Checks that the missing targets come back, and that the probe still counts at least `before`
-    /// good runs.
+    /// Makes the HTTP discovery server list all four targets again, and checks that the probe uses
+    /// them. The probe must also keep its history: its count of good runs must not fall below the
+    /// earlier count, `before`.
     fn check_returned_targets(&self, before: u64) {
         *self.answer.lock().expect("not poisoned") = (200, groups(&self.ports));
         let back =
@@ -331,8 +335,9 @@ impl System {
         common::assert_account(&self.client.json(&["status"]).expect("a status"));
     }
 
-    /// Checks that deleting a file does not remove its target immediately. Losing 1 of 2 targets is
-    /// too much, so the smaller set is held back.
+    /// Deletes one of two discovery files, and checks that the probe keeps both targets. Losing
+    /// more than 30 % of the targets needs an operator's approval. Also checks that a malformed
+    /// file is reported.
     fn check_files(&self) {
         std::fs::remove_file(self.data.join("targets/eu-1.json")).expect("removed");
         self.client.wait_json("a held set of files", &["get", "probe", "files"], |v| {

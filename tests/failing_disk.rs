@@ -15,7 +15,9 @@ use common::{Server, wait_for};
 struct SyncFault(Child);
 
 impl SyncFault {
-    /// Attaches strace to `server`. `effect` is applied to each sync, in the syntax of strace.
+    /// Attaches strace to `server`, to disturb every `fsync` and `fdatasync` call. The argument
+    /// `effect` describes the disturbance in strace's `inject` syntax. Returns `None` if strace is
+    /// missing or cannot attach.
     fn with(server: &Server, effect: &str) -> Option<SyncFault> {
         let pid = server.id().to_string();
         let inject = format!("inject=fdatasync,fsync:{effect}");

@@ -1,6 +1,10 @@
-//! Stops and kills probers that hold a fault. The coordinators must learn how the fault ended, at
-//! once or after the prober's next start. The game day must report how long the fault was in force.
-//! Other tests stop coordinators while a `probity` command shows the progress of a game day.
+//! Tests what happens to a game day when a process stops.
+//!
+//! Some tests stop or kill a prober during a fault. The prober must tell the coordinators how the
+//! fault ended. It does so immediately, or after its next start. The game day must report how long
+//! the fault was active.
+//!
+//! The remaining tests stop coordinators while a `probity` command shows a game day's progress.
 
 mod common;
 
@@ -11,7 +15,8 @@ use common::{Client, Server, free_ports, wait_for};
 use nix::sys::signal::Signal;
 use serde_json::Value;
 
-/// Coordinators, and a prober with a fault proxy in front of the shop.
+/// The processes of one test: coordinators, a prober, and a demo service (`probity shop`). The
+/// prober runs a fault proxy, which forwards to the demo service.
 struct System {
     group: Group,
     prober: Option<Server>,
@@ -104,7 +109,8 @@ impl System {
         self.client().wait_json(what, &args, wanted)
     }
 
-    /// Waits for the end of the game day, and checks its result and how its fault ended.
+    /// Waits for the game day to end. Checks that its result is "inconclusive" and that its fault
+    /// was undone. The fault's `detail` text must end with the string `how`.
     fn assert_inconclusive(&self, how: &str) {
         let day = self.day("the end", |day| day["status"]["phase"] == "ended");
         let status = &day["status"];

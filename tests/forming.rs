@@ -13,10 +13,11 @@ use probity_rpc::v1::peer_client::PeerClient;
 
 /// The length of the preface that an HTTP/2 client sends first.
 const PREFACE_BYTES: usize = 24;
-/// The type of HTTP/2 frames with the messages of a call.
+/// The type code of an HTTP/2 DATA frame. These frames carry the gRPC messages.
 const DATA: u8 = 0;
-/// The largest size of a request for a coordinator's identity. The test treats any longer request
-/// as the request to form a cluster.
+/// The size limit by which the test's proxy tells two gRPC requests apart without decoding them. A
+/// request up to this size asks a coordinator for its identity. A larger request asks the
+/// coordinator to form a cluster.
 const QUESTION_BYTES_MAX: usize = 100;
 
 /// Starts a proxy in front of a coordinator. The proxy forwards everything except requests to form

@@ -1,5 +1,7 @@
-//! Followers forward requests that only the leader can answer. Tests three real processes, with
-//! mutual TLS and in plain text, using clients that do not follow the leader.
+//! Tests that followers forward a request when only the leader can answer it.
+//!
+//! The tests start three real coordinators. Some tests use mutual TLS, and others use plain text.
+//! Most tests use a client that talks to one coordinator, and never switches to the leader.
 
 mod common;
 
@@ -90,14 +92,15 @@ impl Direct {
     }
 }
 
-/// The index of a follower, and that of the leader.
+/// Picks one follower. Returns the positions of that follower and of the leader in `group.servers`.
 fn follower(group: &Group) -> (usize, usize) {
     let leader = group.leader();
     ((0..3).find(|i| *i != leader).expect("a follower"), leader)
 }
 
-/// Starts a group without TLS. Returns a client of a follower that has forwarded a change, and the
-/// indexes of that follower and the leader.
+/// Starts three coordinators without TLS, and creates a probe by sending the request to a follower.
+/// Returns the group, a client of that follower, the follower's position in the group, and the
+/// leader's position.
 fn plain(dir: &Path) -> (Group, Direct, usize, usize) {
     let group = Group::start(dir, 3, 3);
     group.wait_for_members(&["c1", "c2", "c3"]);
@@ -206,7 +209,8 @@ fn client_switches_to_a_configured_leader() {
     }
 }
 
-/// A group in plain text on loopback loses its leader.
+/// Kills the leader and one of the two followers. The remaining follower must refuse to apply a
+/// resource, and report that the cluster has no quorum. It must still accept a halt.
 #[test]
 fn missing_leader_is_reported() {
     let dir = tempfile::tempdir().expect("a directory");
@@ -262,8 +266,8 @@ fn outcome_is_unknown_if_the_leader_dies_during_a_change() {
     assert_eq!(audit["items"].as_array().map(Vec::len), Some(1), "{audit}");
 }
 
-/// A retry of a delete whose answer was lost gets the first answer, although the resource no longer
-/// exists.
+/// A client repeats a delete request, as it would after losing the reply. The repeat must get the
+/// same reply as the first request, although the resource is already gone.
 #[test]
 fn retried_delete_succeeds() {
     let dir = tempfile::tempdir().expect("a directory");
@@ -297,7 +301,8 @@ fn revoke(what: &str) -> RevokeRequest {
     }
 }
 
-/// Each method that changes something works through a follower.
+/// Calls the gRPC methods that change something, such as delete and halt. Both clients talk to a
+/// follower, and every call must succeed.
 fn change_everything(anna: &Direct, me: &Direct) {
     let deleted = anna.operator(async |mut c| {
         c.delete(DeleteRequest {
@@ -334,7 +339,9 @@ fn change_everything(anna: &Direct, me: &Direct) {
     assert_eq!((renewed.name.as_str(), renewed.grants.len()), ("anna", 2));
 }
 
-/// Checks that the audit log records the user's name and address, not those of the follower `at`.
+/// Checks that the audit log records the name and address of the user who made each change. A
+/// follower forwarded the changes, but must not appear as their author. The argument `at` is that
+/// follower's position in the group.
 fn check_audit(group: &Group, at: usize) {
     let audit = group.client.json(&["audit"]).expect("the audit");
     let items: Vec<_> =

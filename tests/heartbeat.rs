@@ -1,5 +1,6 @@
-//! Dead man's switches of a real coordinator. A switch that hangs and a receiver that rejects
-//! notifications must not stop the switches of other teams.
+//! Tests that a real coordinator keeps calling each team's dead man's switch when another team has
+//! a problem. The test has two such problems: a dead man's switch never answers, and a receiver
+//! rejects notifications.
 
 mod common;
 
@@ -66,8 +67,8 @@ impl Counter {
     }
 }
 
-/// Returns the YAML of a probe of a closed port, an SLO for that probe, and a receiver with its
-/// route. The SLO's alert fires within seconds.
+/// Returns YAML resources that raise an alert within seconds. A probe tests the port `closed`, so
+/// its SLO fails. A route sends the SLO's alert to a receiver, whose spec is `receiver`.
 fn outage(namespace: &str, closed: u16, receiver: &str) -> String {
     let meta = |name: &str| format!("metadata: {{name: {name}, namespace: {namespace}}}");
     format!(
@@ -98,8 +99,8 @@ fn team(namespace: &str, receiver: &str) -> String {
     )
 }
 
-/// Starts a coordinator with four switches, and a prober. `at` is the server that the switches
-/// call.
+/// Starts a coordinator and a prober. The coordinator is configured to call four dead man's
+/// switches. `at` is the address of the HTTP server that plays all four.
 fn start(dir: &Path, at: SocketAddr, grpc: &str, http: u16) -> (Server, Server) {
     let secrets = dir.join("secrets");
     std::fs::create_dir(&secrets).expect("a directory");

@@ -1,6 +1,6 @@
-//! Tests untrusted names and texts, using real processes and clients that send arbitrary bytes. A
-//! name must not reach into another namespace, and a text must not control the terminal of the user
-//! who reads it.
+//! Tests that real Probity processes handle hostile input safely. The API must reject invalid
+//! namespace names, so that a client cannot access another namespace with one. Untrusted text, such
+//! as a target's answer, must not be able to control the user's terminal when Probity prints it.
 
 mod common;
 

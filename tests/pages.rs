@@ -9,7 +9,8 @@ use std::process::Command;
 use common::group::Group;
 use common::{Pager, Server, free_ports, wait_for};
 
-/// A coordinator and a prober under TLS. A probe fails, and its alert has fired.
+/// A test cluster in which a probe is failing and its alert has fired. The cluster has one
+/// coordinator and one prober, and both use TLS.
 struct Outage {
     group: Group,
     _prober: Server,

@@ -67,8 +67,9 @@ fn run_reports_its_reason_and_phases() {
     }
 }
 
-/// Pauses the probe process after it has connected, for longer than its time-out. The result must
-/// not blame the target.
+/// Pauses `probity probe` while it waits for the target's answer. The pause lasts longer than the
+/// time-out. The outcome must be "missed" rather than "bad", because the target did not cause the
+/// delay.
 #[test]
 fn probe_that_was_stopped_blames_no_target() {
     let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");

@@ -14,7 +14,8 @@ fn text(path: &Path) -> String {
     path.display().to_string()
 }
 
-/// A prober under TLS with a token for scrapes, but without a coordinator.
+/// A running prober that has no coordinator. It uses TLS, and accepts a token from HTTP clients
+/// that scrape it.
 struct Prober {
     dir: tempfile::TempDir,
     port: u16,

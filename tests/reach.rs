@@ -1,5 +1,6 @@
-//! Checks with real processes that Probity reports alerts that would reach no person. It must do so
-//! both before and after an outage.
+//! Probity must warn the operator when an alert cannot notify anybody, for example because the
+//! alert has no route. The warning must appear both before the alert fires and while it is firing.
+//! These tests check that with real processes.
 
 mod common;
 
@@ -127,8 +128,8 @@ fn alert_that_reaches_nobody_is_named_until_a_receiver_accepts_it() {
     assert!(deleted.code == 0 && deleted.out.contains(silent), "{deleted:?}");
 }
 
-/// Every step that should turn a failure into a notification is misconfigured. Probity must report
-/// these problems before any probe fails.
+/// Sets up a probe, a route and receivers with deliberate mistakes that would prevent
+/// notifications. Checks that Probity reports these mistakes before any probe fails.
 #[test]
 fn broken_links_are_named_before_the_outage() {
     let dir = tempfile::tempdir().expect("a directory");

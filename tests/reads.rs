@@ -1,9 +1,9 @@
-//! Tests reads at a real cluster: large answers and many watches must not keep a coordinator from
-//! its work.
+//! Tests that heavy reading does not block the coordinators of a real cluster. Clients fetch large
+//! answers and keep many watches open.
 //!
-//! The coordinators are debug builds, in which a slow read of the state ends the process
-//! (coordinator/src/node/query_times.rs). So the test does not depend on the wall clock, and is
-//! reliable on a busy host.
+//! The coordinators are debug builds, which panic if one read of the state uses too much processor
+//! time (coordinator/src/node/query_times.rs). The test looks for that panic. It does not time the
+//! reads by the wall clock, so it is reliable on a busy host.
 
 mod common;
 
@@ -22,17 +22,19 @@ use probity_rpc::v1::{ApplyRequest, ReadRequest, SourceFile};
 const READERS: usize = 8;
 const WATCHES: usize = 12;
 const RECEIVERS: usize = 1_500;
-/// Number of changes of a large probe while others read.
+/// How many times the test updates one large probe while its clients keep reading from the cluster.
 const CHANGES: usize = 40;
 /// How long a call waits for the cluster to have a leader.
 const PATIENCE: Duration = Duration::from_secs(30);
 /// How long a watch waits to see the test's final update.
 const WAIT: Duration = Duration::from_secs(120);
-/// Size limit for an answer. A page has about 1 MiB, and ends with a complete item.
+/// The size limit that the test expects every API answer to keep. A coordinator splits long lists
+/// into pages of about 1 MiB. The last item can push a page over that size, so the test allows 2
+/// MiB.
 const ANSWER_BYTES: usize = 2 << 20;
 
-/// Returns a client that follows the leader, as the `probity` command does. This is needed because
-/// on a busy host the leader can change even without load from readers.
+/// Returns a client that finds the current leader by itself, as the `probity` command does. The
+/// test cannot use one fixed address, because on a busy host the leader can change at any time.
 fn client(group: &Group, who: &str) -> Operator {
     let addresses = (0..3).map(|i| group.address(i)).collect();
     let tls = TlsFiles::new(group.tls.as_ref().expect("TLS").join(who));
@@ -77,8 +79,9 @@ async fn read(client: &mut Operator, path: &str) -> (usize, usize) {
     }
 }
 
-/// Watches until a result contains the text. A watch ends when its coordinator loses the
-/// leadership.
+/// Watches an API path until a result contains `text`. If the stream ends early, for example
+/// because the leader changes, this function opens a new stream. Panics if the text does not arrive
+/// in time.
 async fn watch(mut client: Operator, path: &str, text: &str) {
     let seen = async {
         loop {
@@ -153,7 +156,8 @@ fn large_probe(n: usize) -> String {
 const SEEN_BY_ALL: &str = "apiVersion: probity/v1\nkind: Receiver\nmetadata: {name: r0000, labels: \
     {seen: by-all}}\nspec: {webhook: {url: \"http://127.0.0.1:9/0\"}}\n";
 
-/// Checks that no coordinator ended, and that none logged a slow read of the state.
+/// Checks that every coordinator is still running, and that none has logged a panic or a slow read
+/// of the state.
 fn assert_quiet(group: &mut Group) {
     for i in 0..3 {
         let log = group.server(i).log();

@@ -41,8 +41,8 @@ fn receiver(name: &str, spec: &str) -> String {
     )
 }
 
-/// Returns the YAML of the receivers pd, genie, slack and teams. They all send to `server`, which
-/// enforces the rules of these services.
+/// Returns the YAML of four receivers: `pd` (PagerDuty), `genie` (Opsgenie), `slack` and `teams`.
+/// They all send to `server`, a fake that enforces the rules of each vendor's API.
 fn services(server: SocketAddr) -> String {
     let key = "{secretRef: key}";
     [
@@ -63,7 +63,8 @@ fn services(server: SocketAddr) -> String {
     .concat()
 }
 
-/// The secrets of [`services`].
+/// Returns the secrets that the PagerDuty, Opsgenie, Slack and Teams receivers need, as (name,
+/// value) pairs. The function [`services`] defines these receivers.
 fn secrets_of_services(server: SocketAddr) -> Vec<(&'static str, String)> {
     vec![
         ("key", format!("{ROUTING_KEY}\n")),
@@ -145,8 +146,9 @@ fn receiver_test_shows_the_answer_of_the_receiver() {
     assert_eq!(status["degraded"].as_array().map(Vec::len), Some(4), "{problems}");
 }
 
-/// An operator can point a receiver at any host that the coordinators reach (docs/security.md). So
-/// an error must not reveal the whole answer of that host.
+/// When a receiver answers with an error, Probity must show only the beginning of that answer. An
+/// operator can point a receiver at any host that the coordinators reach (docs/security.md).
+/// Showing the whole answer would let the operator read internal web pages.
 #[test]
 fn only_the_beginning_of_an_error_page_is_repeated() {
     let dir = tempfile::tempdir().expect("a directory");

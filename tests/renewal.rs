@@ -9,15 +9,17 @@ use common::group::Group;
 use common::{Server, assert_account, run, wait_for};
 use probity_rpc::tls::{Certified, TlsFiles};
 
-/// The lifetime of the certificates. Renewal is due at the latest when a third of the lifetime is
-/// left. That third is long enough for an election, even on a busy machine.
+/// The lifetime of the certificates. A renewal needs a leader, and the test kills the leader just
+/// when renewals are due. At that time at least a third of the lifetime is left. That is enough to
+/// elect a new leader, even on a busy machine.
 const LIFETIME: &str = "36s";
 
 fn text(path: &Path) -> String {
     path.display().to_string()
 }
 
-/// Enrols a host with a short-lived certificate in a directory of its own.
+/// Enrols a host in the cluster, and writes the host's new, short-lived certificate to `dir`.
+/// `host` holds the flags that name the host, such as `--prober e1`.
 fn enrol(group: &Group, host: &[&str], dir: &Path) {
     let result = group.client.run(&[&["ca", "token", "--lifetime", LIFETIME], host].concat());
     assert_eq!(result.code, 0, "{result:?}");

@@ -55,8 +55,9 @@ fn send_back(mut stream: TcpStream) {
     );
 }
 
-/// Returns all substrings of `PART_BYTES` bytes of each secret, including the base64 form of the
-/// Basic credentials.
+/// Returns every fragment of the test's secrets that counts as a leak. A fragment is any
+/// `PART_BYTES` consecutive bytes. The base64 form of the HTTP Basic credentials counts as a secret
+/// too.
 fn parts() -> HashSet<Vec<u8>> {
     use base64::Engine;
     use base64::engine::general_purpose::STANDARD;
@@ -127,7 +128,8 @@ fn start_prober(
     )
 }
 
-/// Probes and a receiver that send secrets to the target.
+/// Returns the YAML of the test's resources. They include four probes and a receiver, which all
+/// send secrets to `target`.
 fn resources(target: SocketAddr) -> String {
     let probe = |name: &str, kind: &str| {
         format!(

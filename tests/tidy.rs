@@ -72,8 +72,8 @@ fn long_functions(lines: &[&str]) -> Vec<usize> {
     found
 }
 
-/// Whether the line contains one of `PHRASES`. The first phrase is allowed directly after "there"
-/// or directly before "longer", because those wordings are common.
+/// Whether the line contains one of the discouraged `PHRASES`. Two common wordings do not count:
+/// "there is no" and "no longer".
 fn has_phrase(line: &str) -> bool {
     let line = line.to_lowercase().replace("there is no ", "").replace("is no longer", "");
     PHRASES.iter().any(|phrase| line.contains(phrase))
@@ -120,7 +120,8 @@ fn findings() -> Findings {
     found
 }
 
-/// Reads the allow-list: one line for each rule and file, with a number.
+/// Parses the list of tolerated style violations. Each line has the form `<rule> <file> <count>`.
+/// The count says how many times the file may break the rule.
 fn allowed(text: &str) -> BTreeMap<(String, String), usize> {
     let entry = |line: &str| {
         let mut words = line.split(' ').map(str::to_owned);

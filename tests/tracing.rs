@@ -42,7 +42,8 @@ fn change_is_one_trace_from_the_command_to_the_apply() {
     collector.wait_for_paths("probity", &parts.map(path));
 }
 
-/// Starts the shop, and a prober that reaches it through a fault proxy. Returns the proxy's port.
+/// Starts the demo shop (`probity shop`) and a prober. The prober has a fault proxy in front of the
+/// shop. Returns both processes, and the port of the proxy.
 fn start_prober(dir: &Path, group: &Group, environment: &[(String, String)]) -> (Vec<Server>, u16) {
     let ports = free_ports(4);
     let address = |i: usize| format!("127.0.0.1:{}", ports[i]);

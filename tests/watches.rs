@@ -1,5 +1,8 @@
-//! Tests the limit on watches per identity at a real coordinator. An identity cannot exceed the
-//! limit by using more connections. Closing a watch makes room for a new one.
+//! Tests that a real coordinator limits how many watches one user may have open. A watch is a read
+//! that sends its result again whenever the result changes.
+//!
+//! A user cannot exceed the limit by opening more connections. Closing a watch makes room for a new
+//! one.
 
 mod common;
 

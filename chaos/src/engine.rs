@@ -71,7 +71,8 @@ pub struct Engine {
     task: JoinHandle<()>,
 }
 
-/// Verifies that a fault of an earlier process has ended.
+/// Verifies that the fault in a journal entry has ended. An earlier prober process injected this
+/// fault, but did not record its end.
 async fn verify_leftover(
     entry: &Entry,
     journal: &Journal,
@@ -157,8 +158,9 @@ impl Engine {
         let _ = self.orders.send(Order::EndAll(reason.to_owned())).await;
     }
 
-    /// The faults that this host supports and allows, and its pods. The value is updated when the
-    /// injector's answer changes.
+    /// Returns a watch channel that says which faults this host supports and allows. The value also
+    /// lists the host's pods. If host faults are allowed, the engine asks the injector regularly
+    /// and keeps the value up to date.
     pub fn announcement(&self) -> watch::Receiver<Announcement> {
         self.announcement.clone()
     }
@@ -168,7 +170,8 @@ impl Engine {
         self.proxies.clone()
     }
 
-    /// Toxiproxy's API for the fault proxies.
+    /// Returns a handle that serves a Toxiproxy-compatible API. Clients of this API can control the
+    /// engine's fault proxies.
     pub fn api(&self) -> Api {
         self.api.clone()
     }

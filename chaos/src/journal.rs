@@ -29,7 +29,7 @@ pub(crate) struct Entry {
 #[serde(rename_all = "lowercase")]
 pub(crate) enum Step {
     Intent,
-    /// Only earlier versions wrote this step.
+    /// The fault was injected. Only journals from older Probity versions contain this step.
     Applied,
     Undone,
 }
@@ -85,8 +85,8 @@ impl Journal {
         Ok((Journal { file, boot }, open.into_values().collect(), ago))
     }
 
-    /// Returns the process that injected a fault, unless it is the current process or no longer
-    /// runs. The returned process may still hold the fault.
+    /// Returns the process that injected the fault in `entry`, if that process is still alive. In
+    /// that case the fault might still be active. Never returns the current process.
     pub(crate) fn holder(&self, entry: &Entry) -> Option<Process> {
         let is_other = |process: &Process| process.pid != std::process::id() as i32;
         let is_alive = |process: &Process| find_process(process.pid) == Some(*process);
@@ -108,14 +108,14 @@ impl Journal {
         self.file.sync_data()
     }
 
-    /// Records that the faults are still active, by setting the file's modification time to now. If
-    /// that fails, the file keeps its previous time.
+    /// Sets the journal file's modification time to now, and ignores errors. After a crash, this
+    /// time tells the next prober process when the recorded faults were last active.
     pub(crate) fn record_alive(&self) {
         let _ = self.file.set_modified(SystemTime::now());
     }
 
-    /// Empties the journal, so that it does not grow without limit. Call it only when no fault is
-    /// open.
+    /// Empties the journal, so that it does not grow without limit. Call this only when no fault in
+    /// the journal still needs an undo.
     pub(crate) fn clear(&mut self) -> io::Result<()> {
         self.file.set_len(0)?;
         self.file.rewind()?;

@@ -1,10 +1,12 @@
-//! The fault proxy: a proxy in user space, for TCP or UDP. It forwards all traffic until it gets
-//! toxics, which delay, limit, discard or end the traffic of one direction.
+//! The fault proxy: a proxy in user space, for TCP or UDP. By default it forwards all traffic
+//! unchanged. Each toxic disturbs one direction, for example by delaying or discarding data.
 //!
-//! `proxy/tcp.rs` serves all clients of TCP, `proxy/connection.rs` one connection, and
-//! `proxy/direction.rs` one of its directions. Without toxics, `proxy/relay.rs` moves the data;
-//! with toxics, `proxy/chain.rs` decides when each part of it leaves. `proxy/udp.rs` serves clients
-//! of UDP.
+//! - `proxy/tcp.rs` serves all TCP clients.
+//! - `proxy/connection.rs` handles one connection.
+//! - `proxy/direction.rs` handles one direction of a connection.
+//! - `proxy/relay.rs` forwards data when there are no toxics.
+//! - `proxy/chain.rs` decides when to forward data when there are toxics.
+//! - `proxy/udp.rs` serves all UDP clients.
 
 mod address;
 mod buffer;

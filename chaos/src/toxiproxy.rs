@@ -40,7 +40,8 @@ const REQUESTS_MAX: usize = 64;
 /// The result of an API request: an answer or an error.
 type Answered = Result<Answer, ApiError>;
 
-/// A request, for the task that owns the proxies.
+/// A client's request to the Toxiproxy API, with a channel for the reply. The HTTP handler sends it
+/// to the task that owns the proxies.
 #[derive(Debug)]
 pub(crate) struct Question {
     request: registry::Request,
@@ -53,12 +54,14 @@ impl Question {
     }
 }
 
-/// Serves the API for the proxies that another task owns.
+/// The HTTP server for the Toxiproxy API. It passes requests through a queue to a separate task,
+/// which owns the proxies and answers each request.
 #[derive(Debug, Clone)]
 pub struct Api(mpsc::Sender<Question>);
 
 impl Api {
-    /// Creates the API, and the queue of requests that the task with the proxies must answer.
+    /// Creates the API server and its request queue. The caller must read the queue and answer each
+    /// request.
     pub(crate) fn new() -> (Api, mpsc::Receiver<Question>) {
         let (questions, inbox) = mpsc::channel(REQUESTS_MAX);
         (Api(questions), inbox)
@@ -114,8 +117,8 @@ impl Proxies {
     }
 }
 
-/// Runs the task that owns the proxies: answers requests and ends expired disturbances, until the
-/// API stops.
+/// Answers the Toxiproxy API requests from `inbox`. Also removes toxics and re-enables disabled
+/// proxies when their time limit is reached. Stops all proxies when `inbox` closes.
 async fn own(mut registry: Registry, mut inbox: mpsc::Receiver<Question>) {
     loop {
         let next_end = registry.next_end();
@@ -130,7 +133,7 @@ async fn own(mut registry: Registry, mut inbox: mpsc::Receiver<Question>) {
     registry.stop().await;
 }
 
-/// Waits until a time. `None` is never reached.
+/// Waits until the given time. With `None`, waits for ever.
 pub(crate) async fn reached(at: Option<Instant>) {
     match at {
         Some(at) => tokio::time::sleep_until(at).await,

@@ -15,8 +15,8 @@ use crate::config::CoordinatorConfig;
 use crate::node::disk::DataFiles;
 
 const MAGIC: &[u8] = b"probity backup 1\n";
-/// Size limit for one part when a backup file is read. Real parts are much smaller: each has up to
-/// half a MiB of rows, plus at most one more row.
+/// The size limit for one part of a backup file. A file with a larger part is rejected as damaged.
+/// A normal part has only about half a MiB.
 const PART_BYTES_MAX: usize = 64 * 1024 * 1024;
 
 /// Why a backup file could not be written, read or restored.

@@ -40,19 +40,21 @@ pub struct CoordinatorConfig {
     /// The `host:port` that probers, members and users connect to for gRPC. If it is empty, they
     /// use the listening address in `grpc`.
     pub advertise: String,
-    /// Names and addresses of the first members. They are used to form the cluster, and the members
-    /// find each other by them.
+    /// The founding members of the cluster, as a map from name to address. These members use the
+    /// addresses to find each other and form the cluster.
     pub initial_members: BTreeMap<String, String>,
     /// The files for mutual TLS. Without them the coordinator uses plain text, which is allowed on
     /// loopback only.
     pub tls: Option<TlsFiles>,
     /// The directory with the secrets.
     pub secrets_dir: Option<PathBuf>,
-    /// Whether resources may use a secret only if a file `NAME.allow` is next to it.
+    /// If true, resources cannot use a secret that has no allow file. For the secret `NAME`, the
+    /// file `NAME.allow` says which resources may use it.
     pub secrets_need_allow: bool,
     /// The directory with target files. A probe can discover its targets from these files.
     pub targets_dir: Option<PathBuf>,
-    /// The dead man's switches.
+    /// The outside services to which the leader sends regular heartbeats. Each service is a dead
+    /// man's switch: it raises an alarm when the heartbeats stop.
     pub heartbeats: Vec<HeartbeatConfig>,
     /// Additional host names that the HTTP port accepts, besides IP addresses and the name in
     /// `advertise`.
@@ -67,8 +69,8 @@ pub struct CoordinatorConfig {
     pub auto_init: bool,
     /// The addresses that the coordinator may connect to, for receivers and discovery.
     pub address_policy: AddressPolicy,
-    /// How long a prober collects the rows of a steady check before sending them. A check is steady
-    /// if its last runs were all good.
+    /// How long a prober collects the outcomes of a steady check before it reports them. A check is
+    /// steady if its last five runs were good.
     pub flush: Duration,
     /// The share of good runs that are traced, in parts per million.
     pub trace_ppm: u32,
@@ -93,9 +95,11 @@ impl LinkConfig {
     }
 }
 
-/// A dead man's switch: a URL that the coordinator calls regularly. The switch covers a set of
-/// receivers, and the calls stop when one of them cannot be notified. For a cluster-wide switch,
-/// the calls stop only when none of them can be notified.
+/// The settings of a dead man's switch: an outside service that raises an alarm when its heartbeats
+/// stop. The leader sends a heartbeat regularly, but only while alert receivers can be notified.
+///
+/// By default, one working receiver in the cluster is enough. The fields `namespace` and `receiver`
+/// can select specific receivers instead. Then all the selected receivers must work.
 #[derive(Debug, Clone, Default)]
 pub struct HeartbeatConfig {
     /// The name of the secret that holds the URL.
@@ -104,12 +108,14 @@ pub struct HeartbeatConfig {
     pub every: Duration,
     /// The namespace whose receivers the switch covers. Empty: those of the whole cluster.
     pub namespace: String,
-    /// The one receiver of `namespace` that the switch covers. Empty: all of them.
+    /// The name of one receiver in `namespace`. Heartbeats are sent only while this receiver can be
+    /// notified. If the name is empty, all receivers in the namespace must work.
     pub receiver: String,
 }
 
 impl HeartbeatConfig {
-    /// Describes the receivers that the switch covers, for a log line.
+    /// Returns the name of this dead man's switch for log lines. The name says which receivers it
+    /// monitors: `cluster`, `NAMESPACE` or `NAMESPACE/RECEIVER`.
     pub(crate) fn stands_for(&self) -> String {
         match (self.namespace.as_str(), self.receiver.as_str()) {
             ("", _) => "cluster".to_owned(),
@@ -148,22 +154,26 @@ config_object! {
         tls: Option<TlsDir>,
         /// Directory with one file for each secret.
         secrets_dir: Option<PathBuf>,
-        /// Reject a secret that has no file `NAME.allow`.
+        /// Require an allow file next to each secret that resources use. For the secret `NAME`, the
+        /// file `NAME.allow` says which resources may use it.
         secrets_need_allow: bool = "false",
         /// Directory with files for `fileSD`, which discovers targets.
         targets_dir: Option<PathBuf>,
         /// Calls a URL regularly while alerts can be delivered (a dead man's switch).
         /// One object, or a list of objects.
         heartbeat: OneOrMany<Heartbeat> = "[]",
-        /// Further host names of the HTTP port, for example of a proxy.
+        /// Further host names that HTTP requests may use, for example the name of a proxy. IP
+        /// addresses, `localhost` and the hosts in `advertise` and `externalUrl` are always
+        /// accepted.
         http_names: Vec<String> = "[]",
-        /// URL of this web page, as people reach it.
-        /// Each notification then links to the page of its incident.
+        /// URL at which people open the cluster's web interface. If it is set, each notification
+        /// links to its incident there.
         external_url: Option<WebUrl>,
         /// URL of a trace, for example `https://jaeger.example.com/trace/{traceId}`.
         /// Notifications then link to the trace of a failed run.
         trace_url: Option<TraceUrl>,
-        /// Identity provider whose users may read over HTTP.
+        /// OpenID identity provider whose users may use the web interface and read the HTTP API. A
+        /// user's access depends on the roles of the user's groups.
         openid: Option<OpenIdFile>,
         /// Public page that tells users whether chosen services work.
         status_page: Option<StatusPageFile>,
@@ -187,12 +197,13 @@ config_object! {
     struct Heartbeat {
         /// Secret that contains the URL.
         url: SecretRef,
-        /// Time between two calls, at least 1s.
+        /// Time between two heartbeat requests to `url`, at least 1s.
         every: Time = "60s",
-        /// Call only while the receivers of this namespace work.
-        /// Without it, the calls stop when no receiver of the cluster works.
+        /// Send heartbeats only while every receiver in this namespace can be notified. By default,
+        /// heartbeats continue while at least one receiver in the cluster can be notified.
         namespace: Option<String>,
-        /// Call only while this receiver of `namespace` works.
+        /// Send heartbeats only while this one receiver can be notified. Requires the `namespace`
+        /// setting.
         receiver: Option<String>,
     }
 }
@@ -225,8 +236,11 @@ impl Heartbeat {
 }
 
 impl CoordinatorConfig {
-    /// Reads a configuration file. The error has one line for each problem. Plain text needs
-    /// `insecure` (the option `--insecure`).
+    /// Reads a configuration file. The error has one line for each problem. A configuration without
+    /// TLS is rejected unless `insecure` is true (the option `--insecure`).
+    // The parser is large. With `inline`, a release build compiles it in the caller's crate, which
+    // is not optimised.
+    #[inline]
     pub fn load(path: &Path, insecure: bool) -> Result<CoordinatorConfig, String> {
         let text = std::fs::read_to_string(path)
             .map_err(|e| format!("cannot read {}: {e}", path.display()))?;

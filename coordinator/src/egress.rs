@@ -16,7 +16,8 @@ use tokio::sync::OnceCell;
 /// Time limit for one HTTP request, from the connection to the end of the answer.
 const TIMEOUT: Duration = Duration::from_secs(10);
 
-/// The address policy, applied to HTTP.
+/// Decides which IP addresses the coordinator may connect to, and builds HTTP clients that obey
+/// this rule.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Policy(pub(crate) AddressPolicy);
 

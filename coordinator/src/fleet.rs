@@ -34,13 +34,14 @@ pub(crate) const HEARTBEAT: Duration = Duration::from_secs(1);
 pub(crate) const SILENT: Duration = Duration::from_secs(3);
 /// Maximum number of messages that wait for one prober's stream.
 const OUTGOING: usize = 64;
-/// Maximum number of row messages of one prober that wait for their commit. Further rows wait in
-/// the prober's spool.
+/// How many reports from one prober may queue up to be committed. While the queue is full, the
+/// prober keeps further rows in its spool.
 const ROWS_WAITING: usize = 4;
 
 /// Maximum number of hellos in one command. A hello is the first message of a prober that connects.
 const JOINED_AT_ONCE: usize = 64;
-/// Once the hellos of a command have this many bytes, no further hello is added.
+/// Size limit for a batch of hellos, in bytes. A hello is the first message of a prober that
+/// connects. Once a batch reaches this size, further hellos wait for the next batch.
 const JOINED_BYTES: usize = 64 << 10;
 
 /// The gRPC service for probers.
@@ -55,7 +56,8 @@ pub(crate) struct FleetService {
     pub(crate) stop: CancellationToken,
 }
 
-/// A hello, and the channel for the outcome of its commit.
+/// A prober's request to join. Holds the prober's first message (its hello), and a channel that
+/// reports whether the join was committed.
 type Joining = (ProberHello, oneshot::Sender<Result<(), ProposeError>>);
 
 /// Batches the hellos of probers. Hellos that arrive while one command is being committed go
@@ -398,7 +400,11 @@ impl FleetService {
         Ok(())
     }
 
-    /// Reads the whole desired set of a prober incrementally.
+    /// Returns the whole desired set of a prober. Builds the set in several short reads of the
+    /// state, so that no single read takes long.
+    ///
+    /// `latched` is true if this coordinator has accepted an order to halt all faults, but the
+    /// order is not committed yet. The set is then marked as halted.
     async fn whole_set(&self, prober: &str, latched: bool) -> Result<DesiredSet, ProposeError> {
         let (mut whole, trace_ppm) = (WholeSet::default(), self.trace_ppm);
         loop {
@@ -418,9 +424,12 @@ impl FleetService {
         }
     }
 
-    /// Sends a prober the changes to its desired set: first those since revision `follows`, and
-    /// then each new change. If the changes since the prober's revision are not known, sends the
-    /// whole set.
+    /// Keeps a prober's desired set up to date. `follows` is the revision of the set that the
+    /// prober already has. Sends the changes after that revision, and then each new change as it
+    /// happens.
+    ///
+    /// If the coordinator does not know those changes, it sends the whole set. This happens, for
+    /// example, if the prober has no set yet or is too far behind.
     async fn tell_desired(&self, tx: &Outgoing, prober: &str, follows: u64) -> Result<(), Status> {
         let woken = self.node.shared.fleet.listen(prober);
         let mut leadership = self.node.leadership();

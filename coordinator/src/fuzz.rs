@@ -26,7 +26,8 @@ pub fn authorization(text: &str) {
     crate::auth::fuzz_authorization(text);
 }
 
-/// Requests the input as a path of the read API, on an empty state.
+/// Uses the fuzz input as a URL path, and asks the read API for that path. The cluster state is
+/// empty.
 pub fn read_path(bytes: &[u8]) {
     let path = String::from_utf8_lossy(bytes);
     let _ = api::FixedState::of(State::new())

@@ -1,11 +1,12 @@
-//! A non-blocking limiter: a total limit, and a limit per key. For example, it limits the watches
-//! and the large requests of each caller.
+//! A non-blocking limiter: a total limit, and a limit per key. For example, with the caller's name
+//! as the key, it limits the large requests in progress, both in total and per caller.
 
 use std::collections::HashMap;
 use std::hash::Hash;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-/// A limit for all keys together, and one for each key.
+/// Limits how many permits can be held at once, both in total and per key. For example, each large
+/// request needs a permit, and the key is the caller's name.
 #[derive(Debug)]
 pub(crate) struct KeyedLimit<K> {
     total_max: usize,
@@ -21,19 +22,20 @@ struct Taken<K> {
     per_key: HashMap<K, usize>,
 }
 
-/// A permit. It counts towards both limits until it is dropped.
+/// One permit from a `KeyedLimit`. Until the permit is dropped, it counts towards the total limit
+/// and towards the limit of its key.
 #[derive(Debug)]
 pub(crate) struct Permit<K: Eq + Hash> {
     room: Arc<KeyedLimit<K>>,
     key: K,
 }
 
-/// Which limit is reached.
+/// Why a `KeyedLimit` refused a permit: either the limit per key or the total limit is reached.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum LimitReached {
     /// The key already has this many permits.
     Each(usize),
-    /// All keys together have this many permits.
+    /// The total limit is reached. The number says how many permits are in use.
     All(usize),
 }
 

@@ -1,12 +1,13 @@
-//! Converts the schedule of a maintenance to times since the Unix epoch, and describes its windows
-//! to people.
+//! Converts the schedule of a maintenance to Unix timestamps, and describes its windows in readable
+//! text.
 //!
-//! The apply step knows neither time zones nor cron. So the conversion happens before a command is
-//! proposed: once for a single window, and again and again for recurring ones
-//! (`leader/maintenance.rs`). `probity validate` uses the same functions without a cluster.
+//! The state machine knows neither time zones nor cron, so it must get timestamps in its commands.
+//! A one-off window is converted once. For a recurring schedule, the leader keeps computing the
+//! next windows (`leader/maintenance.rs`). `probity validate` also uses this module, without a
+//! cluster.
 //!
-//! When the clocks change, a time that does not exist becomes the moment of the change, and a time
-//! that occurs twice means its first occurrence.
+//! Daylight saving time can skip or repeat a local time. If the clocks jump from 02:00 to 03:00,
+//! then 02:30 means 03:00. If 02:30 occurs twice, the first occurrence counts.
 
 use std::cmp::Ordering;
 
@@ -26,11 +27,12 @@ const OCCURRENCES_MAX: usize = 400;
 /// How many years ahead the search for the next occurrence of a cron pattern goes. This is enough
 /// for the 29th of February, which occurs at least once in eight years.
 const SEARCHED_YEARS: i32 = 10;
-/// After this many problems, further schedules are not examined.
+/// Validation of maintenance schedules stops when the parsed files have this many problems.
 const PROBLEMS_MAX: usize = 100;
 /// The most windows that may begin within a day.
 const WINDOWS_PER_DAY_MAX: usize = 24;
-/// Limit for the length of a single window. A `duration` has the same limit.
+/// The maximum length of a one-off maintenance window that has an end time: 31 days. A window with
+/// a `duration` has the same limit, but the parser enforces that one.
 const WINDOW_MAX: SignedDuration = SignedDuration::from_hours(31 * 24);
 
 /// A mistake in a schedule, with the path of its field.
@@ -45,8 +47,9 @@ fn mistake(path: &'static str, message: impl Into<String>, hint: &'static str) -
     Mistake { path, message: message.into(), hint }
 }
 
-/// Checks the schedule of each maintenance in `parsed`, and sets the start and end times of single
-/// windows. Adds each mistake to `parsed.problems`.
+/// Validates the schedule of each maintenance in `parsed`, and adds any mistakes to
+/// `parsed.problems`. If a schedule does not recur, also converts its start and end from text to
+/// timestamps.
 pub fn resolve_all(parsed: &mut Parsed, now: Timestamp) {
     for resource in &mut parsed.resources {
         if parsed.problems.len() >= PROBLEMS_MAX {
@@ -59,7 +62,8 @@ pub fn resolve_all(parsed: &mut Parsed, now: Timestamp) {
     }
 }
 
-/// Checks a schedule. For a single window, also sets its times.
+/// Validates the schedule in `spec`. If the schedule does not recur, also converts its start and
+/// end from text to timestamps, and stores them in `spec`.
 fn resolve(spec: &mut MaintenanceSpec, now: Timestamp) -> Result<(), Mistake> {
     if !spec.cron.is_empty() {
         return Recurring::of(spec)?.check(now);
@@ -126,9 +130,10 @@ fn time(text: &str, zone: Option<&TimeZone>, path: &'static str) -> Result<Times
     time.ok_or_else(|| mistake(path, format!("the time {text:?} is out of range"), ""))
 }
 
-/// The local time type with which the croner crate searches for a cron pattern's next occurrence.
-/// This type stops the search after `year_max`. Otherwise croner would search until the year 5000,
-/// which takes seconds.
+/// A date and time that cannot advance past the year `year_max`.
+///
+/// The croner crate advances this value until it matches a cron pattern. Without the limit, croner
+/// could search until the year 5000, which takes seconds.
 #[derive(Debug, Clone)]
 struct SearchTime {
     time: Zoned,
@@ -263,7 +268,8 @@ impl Recurring {
     }
 }
 
-/// Returns the windows of a recurring maintenance that end after `from`, at most `max`.
+/// Returns up to `max` windows of a recurring maintenance. Only windows that end after the time
+/// `from` are included.
 pub(crate) fn windows(spec: &MaintenanceSpec, from: Timestamp, max: usize) -> Vec<TimeWindow> {
     Recurring::of(spec).map_or_else(|_| Vec::new(), |recurring| recurring.windows(from, max).0)
 }

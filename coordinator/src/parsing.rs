@@ -1,13 +1,13 @@
-//! Parses large input texts on separate threads: the files of an apply, and the inventories of a
-//! discovery.
+//! Parses large texts on separate threads. The texts are files from `probity apply`, and lists of
+//! discovered targets.
 //!
-//! A text of several megabytes can take seconds to parse. So only one text per caller is parsed at
-//! a time, and only a few in total. The other texts wait in order of arrival. A large apply is
-//! refused if too many large applies are already waiting.
+//! A text of several megabytes can take seconds to parse. So the coordinator parses only one text
+//! per client at a time, and only a few in total. The other texts wait in order of arrival. A large
+//! `probity apply` is refused if too many large ones are already waiting.
 //!
-//! Handing a short text to a thread takes longer than parsing it. So a caller gets a thread for a
-//! few milliseconds, called a turn. In one turn, the thread parses as many of the caller's waiting
-//! texts as it can.
+//! Short texts are parsed in batches, because one hand-over to a thread costs more than parsing one
+//! short text. Each client gets a thread for a few milliseconds, called a turn. During a turn, the
+//! thread parses as many of that client's texts as it can.
 
 use std::collections::{HashMap, VecDeque};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
@@ -23,25 +23,28 @@ const PARSES_MAX: usize = 3;
 /// How many texts of one caller are parsed at the same time. The limit keeps one caller from
 /// delaying other callers.
 const PARSES_PER_CALLER_MAX: usize = 1;
-/// Limit for one caller's large texts that are waiting or being parsed. Each has up to 16 MiB.
+/// Maximum number of large texts that one client may have in the parser, including those that wait.
+/// One text can be up to 16 MiB.
 const LARGE_TEXTS_PER_CALLER_MAX: usize = 8;
-/// Limit for the large texts that are waiting or being parsed, over all callers.
+/// Maximum number of large texts that are being parsed or waiting to be parsed. All clients share
+/// this limit.
 const LARGE_TEXTS_MAX: usize = 32;
-/// A text above this size counts as large. Smaller texts have no limit on their number, because
-/// they use little memory while they wait.
+/// An input text above this size counts as large. Only a limited number of large texts may wait to
+/// be parsed. Small texts need no such limit, because they use little memory.
 const LARGE_BYTES: usize = 64 << 10;
-/// The length of a caller's turn on a thread. After this time, the thread does not start parsing
-/// another text.
+/// How long a parser thread works through one client's texts. After this time, the thread finishes
+/// its current text, and the client must wait for another turn.
 const TURN: Duration = Duration::from_millis(2);
 
 /// A closure that parses one text. It is `None` once a thread has taken it.
 type Job = Mutex<Option<Box<dyn FnOnce() + Send>>>;
 
-/// The waiting texts of one caller.
+/// One client's input texts that are waiting to be parsed.
 #[derive(Debug)]
 struct Queue {
     turns: Arc<Semaphore>,
-    /// Weak references: each request owns its job, so a cancelled request frees its text at once.
+    /// The parse jobs, oldest first, one for each text. The references are weak: the request that
+    /// submitted a job owns it. So cancelling a request frees its text at once.
     jobs: Mutex<VecDeque<Weak<Job>>>,
 }
 
@@ -69,7 +72,8 @@ pub(crate) struct Parsing(Arc<Turns>);
 struct Turns {
     waiting: Arc<KeyedLimit<String>>,
     all: Arc<Semaphore>,
-    /// The queue of each caller that has a turn or waits for one.
+    /// Maps a client's name to its queue of texts to parse. A queue exists only while the client
+    /// uses a parser thread or waits for one.
     each: Mutex<HashMap<String, Weak<Queue>>>,
 }
 
@@ -84,8 +88,9 @@ impl Default for Parsing {
 }
 
 impl Parsing {
-    /// Reserves a place in the queue for a large text, or refuses the text if a limit is reached.
-    /// The caller keeps the place until the text is parsed.
+    /// Admits a text for parsing. A small text needs no permit, and gets `None`. A large text gets
+    /// a permit, or an error if too many large texts are already in the parser. Keep the permit
+    /// until the text is parsed.
     pub(crate) fn begin(
         &self,
         caller: &str,
@@ -109,8 +114,9 @@ impl Parsing {
         place.map(Some)
     }
 
-    /// Runs `parse` on a separate thread when it is the caller's turn. The turn lasts until the
-    /// parse ends, even if the caller has gone.
+    /// Runs `parse` on a separate thread and returns its result. Clients take turns on a few
+    /// threads, and `caller` names the client. Once `parse` has started, it occupies its thread to
+    /// the end, even if the request is cancelled.
     pub(crate) async fn run<T: Send + 'static>(
         &self,
         caller: &str,
@@ -129,8 +135,8 @@ impl Parsing {
         }
     }
 
-    /// Repeatedly waits for a turn and parses the caller's queued texts in it, until the future is
-    /// dropped.
+    /// Works through `queue` in a loop: waits for a free parser thread, then lets that thread parse
+    /// texts for a few milliseconds. To stop the loop, drop the future that this function returns.
     async fn take_turns(&self, queue: &Arc<Queue>) -> Result<(), AcquireError> {
         loop {
             let own = queue.turns.clone().acquire_owned().await?;

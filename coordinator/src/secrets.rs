@@ -15,9 +15,11 @@ use probity_rpc::secrets::{self, allowed};
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Secrets {
     dir: Option<PathBuf>,
-    /// The names of the secrets in the coordinator's own configuration.
+    /// The names of the secrets that are reserved for the coordinator, because its configuration
+    /// names them. Resources may never use these secrets.
     own: BTreeSet<String>,
-    /// Whether resources may use only secrets with an `.allow` file.
+    /// Whether a secret needs a file `NAME.allow` before any resource may use it. That file lies
+    /// next to the secret, and says which resources have access.
     need_allow: bool,
 }
 
@@ -26,9 +28,9 @@ impl Secrets {
         Secrets { dir, own, need_allow }
     }
 
-    /// Reads a secret for a resource in `namespace`. `host` is the destination to which the
-    /// resource sends the secret. `host` is `None` if the resource names no destination, for
-    /// example because the secret contains the URL.
+    /// Reads a secret for a resource in `namespace`. Fails if the resource may not use the secret,
+    /// or may not send it to `host`. Pass `None` as `host` if the resource names no destination,
+    /// for example when the secret itself is a webhook URL.
     pub(crate) async fn read_for(
         &self,
         name: &str,

@@ -81,8 +81,8 @@ pub enum StartError {
         #[source]
         source: redb::DatabaseError,
     },
-    /// The file is damaged or is not a Probity store. This is the case in which redb panics instead
-    /// of returning an error.
+    /// The database library, redb, panicked while opening the file. This means that the file is
+    /// damaged or is not a Probity store.
     #[error(
         "{} is not a store of probity, or it is damaged; it is left as it is (with several \
          members: start this one with an empty data directory and run `probity cluster replace`; \
@@ -223,7 +223,7 @@ async fn start_parts(
     Ok(Running { node, http_addr, grpc_addr, driver, tasks, otel: config.otel, stop })
 }
 
-/// The bound addresses, with the certificates to serve there.
+/// The coordinator's listening sockets for HTTP and gRPC, each with its address and TLS settings.
 struct Listeners {
     http: TcpListener,
     grpc: TcpListener,
@@ -382,7 +382,8 @@ impl Member {
         self.spawn(keep_own_record(node.clone(), own, tls(), endpoints, unreachable, stop));
     }
 
-    /// Serves both listeners. Returns the service for operators.
+    /// Starts the gRPC server and the HTTP server in the background. Returns the service that
+    /// handles operators' requests, so that the start-up code can call it directly.
     async fn serve(
         &self,
         config: &CoordinatorConfig,
@@ -438,7 +439,8 @@ fn own_record(config: &CoordinatorConfig, listeners: &Listeners, id: u64) -> Mem
     }
 }
 
-/// Runs the replica. redb blocks, so it has its own thread with a single-threaded runtime.
+/// Starts a thread that runs this coordinator's replica of the cluster state, on a single-threaded
+/// runtime. The replica needs its own thread because calls to the redb database are blocking.
 fn spawn_driver(
     thread: ReplicaThread,
     stop: CancellationToken,

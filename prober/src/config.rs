@@ -25,7 +25,8 @@ use crate::selfcheck::SelfCheckConfig;
 /// Upper limit for `spool.maxAge`. Coordinators wait at most this long for the outcome of a run.
 pub const SPOOL_AGE_MAX: Duration = Duration::from_secs(24 * 3_600);
 
-/// Lower limit for `bodies.maxBytes`. One body of the default `maxBodyBytes` must fit.
+/// The smallest allowed memory budget for all response bodies together (`bodies.maxBytes`). The
+/// budget must fit one body of the default `maxBodyBytes`.
 const BODIES_BYTES_LEAST: u64 = 1 << 20;
 
 /// The configuration of a prober.
@@ -41,10 +42,11 @@ pub struct ProberConfig {
     pub data_dir: PathBuf,
     /// The address that serves `/metrics` and `/healthz`.
     pub http: Option<SocketAddr>,
-    /// Host names that requests to the HTTP server may use, besides its addresses.
+    /// Extra host names under which clients may reach the prober's HTTP server. IP addresses and
+    /// localhost are always accepted.
     pub http_names: Vec<String>,
-    /// The name of a secret. Scrapers of the HTTP server can send it instead of a client
-    /// certificate.
+    /// The name of the secret that holds a bearer token. A metrics scraper can authenticate with
+    /// that token instead of a client certificate.
     pub http_token: Option<String>,
     /// Files for mutual TLS. Without them, the prober uses plain text, on loopback only.
     pub tls: Option<TlsFiles>,
@@ -95,14 +97,14 @@ pub fn docs() -> Vec<FieldRow> {
 
 config_object! {
     struct File {
-        /// Name of the prober, unique in the cluster.
-        /// With TLS, the common name of its certificate.
+        /// Name of the prober, unique in the cluster. With TLS, it must equal the common name in
+        /// the prober's certificate.
         name: Option<String> => "the host's name",
         /// gRPC addresses of the coordinators.
         /// The prober uses one, and changes to another if it fails.
         coordinators: Vec<HostPort>,
-        /// Labels that `placement` of probes and `targets` of game days can select, for example
-        /// `{zone: a, role: edge}`.
+        /// Labels of this prober, for example `{zone: a, role: edge}`. Probes select probers by
+        /// label in `placement`, and game days do so in `targets`.
         labels: BTreeMap<String, String> = "{}",
         /// Directory of the schedule, the unsent results and the fault journal.
         data_dir: PathBuf,
@@ -119,27 +121,29 @@ config_object! {
         tls: Option<TlsDir>,
         /// Directory with one file for each secret.
         secrets_dir: Option<PathBuf>,
-        /// Reject a secret that has no file `NAME.allow`.
+        /// Let probes use a secret `NAME` only if it has a file `NAME.allow`. That file says which
+        /// probes may use the secret.
         secrets_need_allow: bool = "false",
         /// Limits of the results that no coordinator has confirmed yet.
         spool: Spool = "{}",
         /// Limits of the response bodies that the prober holds in memory.
         bodies: Bodies = "{}",
-        /// Checks the network of this host.
-        /// While a check fails, the results of the prober do not count.
+        /// How the prober tests its own network. While this self-check fails, the prober's results
+        /// do not count.
         self_check: SelfCheck = "{}",
         /// Faults that game days can inject on this host.
         faults: Faults = "{}",
         /// Proxies that can inject faults into connections and datagrams.
         proxies: Vec<Proxy> = "[]",
-        /// Serves the API of Toxiproxy, with which programs on this host can disturb `proxies` and
-        /// create others.
+        /// Settings for a Toxiproxy-compatible API. With this API, local programs can add toxics to
+        /// the configured `proxies`, and create more proxies.
         toxiproxy: Option<Toxiproxy>,
         /// Allow probes to connect to this host's own addresses, such as loopback.
         allow_loopback: bool = "false",
         /// Allow probes to connect to link-local addresses and metadata services.
         allow_link_local: bool = "false",
-        /// Serves the paths of blackbox_exporter on `listen.http`.
+        /// Settings for a built-in blackbox_exporter. The prober serves the exporter's URLs, such
+        /// as `/probe`, on `listen.http`.
         blackbox: Option<Blackbox>,
     }
 }
@@ -156,7 +160,8 @@ config_object! {
         /// Maximum size.
         /// Beyond it, the oldest results are dropped.
         max_bytes: Size = "256MiB",
-        /// Maximum age of a result, up to 24h.
+        /// How long the prober keeps a result that it could not deliver. Older results are dropped.
+        /// Must not exceed 24h.
         max_age: Time = "24h",
     }
 }
@@ -172,7 +177,7 @@ config_object! {
 
 config_object! {
     struct SelfCheck {
-        /// Time between two checks, at least `timeout`.
+        /// Time between two self-checks. Must not be shorter than `timeout`.
         every: Time = "5s",
         /// How long to wait for an answer, 100ms to 60s.
         timeout: Time = "1s",
@@ -235,9 +240,10 @@ impl ConfigValue for ProxyListen {
 
 config_object! {
     struct Toxiproxy {
-        /// Address of the API, only on this host.
+        /// Address that the API listens on. Must be a loopback address.
         listen: ListenAddress = "\"127.0.0.1:8474\"",
-        /// Remove toxics, and enable disabled proxies, after this time without a change.
+        /// How long a disturbance made through the API lasts. After this time, a toxic is removed,
+        /// and a disabled proxy is switched back on. Changing a toxic restarts its timer.
         max_age: Time = "10m",
     }
 }
@@ -269,7 +275,7 @@ impl ProberConfig {
 
     /// Parses a configuration, without checking its values or reading the files that it names.
     // The parser is large. With `inline` here and at `load`, a release build compiles it in the
-    // caller's crate, which is optimised for size.
+    // caller's crate, which is not optimised.
     #[inline]
     pub fn parse(text: &str) -> Result<ProberConfig, String> {
         probity_rpc::yaml::parse(text).map(File::into_config).map_err(|e| e.to_string())
@@ -288,7 +294,8 @@ impl ProberConfig {
         self.coordinators.iter().cloned().chain(collectors).collect()
     }
 
-    /// The secret that scrapers can send.
+    /// Returns the token with which a metrics scraper can authenticate to the prober's HTTP server.
+    /// Returns `None` unless both `http_token` and `secrets_dir` are set.
     pub(crate) fn scrape_token(&self) -> Option<ScrapeToken> {
         Some(ScrapeToken::new(self.secrets_dir.as_ref()?.join(self.http_token.as_ref()?)))
     }
@@ -310,7 +317,8 @@ impl ProberConfig {
         token.read().err().map(|error| format!("httpToken: {error}"))
     }
 
-    /// Finds problems in the values that parsing the file does not detect.
+    /// Validates the parsed configuration, and returns one message for each problem. `insecure`
+    /// allows a configuration without TLS.
     fn problems(&self, insecure: bool) -> Vec<String> {
         let mut found = Vec::new();
         found.extend(names::check_party(&self.name).err().map(|m| format!("name: {m}")));

@@ -7,14 +7,15 @@ use probity_session::{Session, StoreError, Written};
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
 
-/// Minimum time between the starts of two batches. Each batch costs one disk flush, whatever its
-/// size. A batch skips this delay if a fault is waiting for it to be written.
+/// Minimum time between the starts of two disk writes. Each write costs one flush, whatever its
+/// size, so it pays to collect changes first. The prober skips this delay when it would hold up the
+/// start of a fault.
 const BATCH_GAP: Duration = Duration::from_millis(20);
 
 #[derive(Debug)]
 pub(crate) struct Disk {
     writing: Option<JoinHandle<Result<Written, StoreError>>>,
-    /// The earliest time for the next batch.
+    /// The earliest time at which the next disk write may start, unless that write is urgent.
     next: Instant,
 }
 
@@ -23,8 +24,9 @@ impl Disk {
         Disk { writing: None, next: Instant::now() }
     }
 
-    /// Starts to write pending changes, unless a batch is under way. Returns how long to wait if
-    /// the next batch has to be delayed.
+    /// Starts to write the session's unsaved changes in the background, unless a write is already
+    /// running. Writes are spaced out, so it may be too early for the next one. In that case,
+    /// returns how long to wait. In all other cases, returns `None`.
     pub(crate) fn write(&mut self, session: &mut Session) -> Option<Duration> {
         let (pending, urgent) = session.unwritten();
         if self.writing.is_some() || !pending {
@@ -41,7 +43,8 @@ impl Disk {
         None
     }
 
-    /// Waits for the batch under way. Never returns if there is none.
+    /// Waits for the running disk write to finish. If no write is running, waits forever, so that a
+    /// `select!` takes one of its other branches.
     pub(crate) async fn written(&mut self) -> Result<Written, StoreError> {
         let Some(writing) = &mut self.writing else { return std::future::pending().await };
         let result = writing.await;

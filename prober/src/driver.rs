@@ -52,8 +52,9 @@ const OUTCOME_WAIT_MAX: Duration = Duration::from_millis(20);
 /// Minimum sleep between two timer wake-ups. Otherwise, ten thousand slots per second would cause
 /// as many wake-ups.
 const WAKE_INTERVAL_MIN: Duration = Duration::from_millis(10);
-/// How early a slot is handed to the threads that execute runs. This is twice the minimum sleep, so
-/// that the driver can wake up one minimum sleep late without delaying a slot.
+/// How long before its planned time a run is handed to the worker threads. The driver sleeps for at
+/// least `WAKE_INTERVAL_MIN` at a time, so it can wake up late by that much. Twice that interval
+/// lets the run still start on time.
 const AHEAD_US: i64 = 2 * WAKE_INTERVAL_MIN.as_micros() as i64;
 
 struct Driver {
@@ -199,8 +200,8 @@ async fn listen(address: SocketAddr) -> Result<TcpListener, Error> {
     TcpListener::bind(address).await.map_err(|source| Error::Listen { address, source })
 }
 
-/// Starts the parts of a prober that do not belong to its schedule: the fault engine, the HTTP
-/// server, the connection to the coordinators and the self-checks.
+/// The values needed to start a prober's background services: the fault engine, the HTTP server,
+/// the connection to the coordinators and the self-checks.
 struct Services {
     config: ProberConfig,
     health: Health,
@@ -290,7 +291,8 @@ impl Driver {
         self.start_wall_us + self.start.elapsed().as_micros() as u64
     }
 
-    /// Cluster time.
+    /// Returns the current time on the coordinators' clock, in microseconds, as this prober
+    /// estimates it.
     fn now(&self) -> i64 {
         self.clock.cluster_us(self.mono_us())
     }
@@ -317,8 +319,9 @@ impl Driver {
         Ok(())
     }
 
-    /// Does everything that is due: starts slots, takes outcomes, closes rows, writes to the disk,
-    /// orders faults and sends messages.
+    /// Does all the work that is due now. Starts new runs, and records the outcomes of finished
+    /// runs in rows. Then starts a disk write, gives orders to the fault engine, and sends messages
+    /// to the coordinator.
     async fn process_due(&mut self) {
         let now = self.now();
         let slots = self.session.due(now);
@@ -338,7 +341,8 @@ impl Driver {
         self.send();
     }
 
-    /// Sends reports and rows until the stream is full. The session keeps the rest.
+    /// Sends fault reports and then rows to the coordinator, until the send queue is full. The
+    /// session keeps the rest for later.
     fn send(&mut self) {
         let Some(outgoing) = self.outgoing.clone().filter(|_| self.welcomed) else { return };
         while let Ok(permit) = outgoing.try_reserve() {

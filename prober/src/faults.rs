@@ -1,5 +1,8 @@
-//! Passes the session's decisions about faults on to the fault engine, and traces each order: how
-//! long it waited for the disk of this host, and how long the engine took.
+//! Passes the session's orders to the fault engine: start, renew or end a fault.
+//!
+//! Each start is traced with OpenTelemetry. The prober must write a fault's id to disk before the
+//! fault starts. The trace shows how long the fault waited for the disk, and how long the engine
+//! took.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -10,17 +13,18 @@ use probity_proto::v1::{FaultState, FaultWish};
 use probity_session::FaultAction;
 use tracing::{Span, info_span};
 
-/// The spans of an order to start a fault. Both are disabled if traces are not exported.
+/// The two tracing spans that time the start of a fault. Both are disabled if traces are not
+/// exported.
 #[derive(Debug)]
 struct OrderTrace {
     /// The span that lasts from the arrival of the order until the fault is active or refused.
     start: Span,
-    /// The child span of `start` that covers the work of the fault engine.
+    /// The span that times the fault engine's work. Its parent is the span in the `start` field.
     engine: Span,
 }
 
-/// Executes orders to start, renew and end faults. Keeps a trace for each fault that the newest
-/// desired set marks as wanted.
+/// Executes the orders that start, renew and end faults. Also records an OpenTelemetry trace for
+/// each fault that the cluster wants to start.
 #[derive(Debug, Default)]
 pub(crate) struct FaultOrders {
     /// The trace of each order, by fault id. The value is `None` once the engine has answered the
@@ -73,7 +77,9 @@ impl FaultOrders {
         }
     }
 
-    /// Ends the trace of an order when the engine sends its first event for that fault.
+    /// Finishes the OpenTelemetry trace of a start order when the fault engine first answers that
+    /// order. The trace is marked as failed unless `event` says that the fault is active. Later
+    /// events about the fault are ignored.
     pub(crate) fn on_event(&mut self, event: &FaultEvent) {
         let Some(trace) = self.traces.get_mut(&event.fault_id).and_then(Option::take) else {
             return;

@@ -37,7 +37,8 @@ struct Shown {
     spool: (u64, u64, u64),
     assignments: usize,
     connected: bool,
-    /// The number of runs in each lag bucket. The last bucket has no upper bound.
+    /// A histogram of how late runs started: the number of runs in each bucket. The last bucket has
+    /// no upper bound.
     lag: [u64; LAG_BUCKETS_US.len() + 1],
     lag_sum_us: u64,
     failed_attempts: u64,
@@ -96,7 +97,8 @@ impl Health {
         }
     }
 
-    /// Records the lag and the failed attempts of a run that was executed.
+    /// Adds one run to the prober's metrics: how late the run started, and how many of its attempts
+    /// failed. Call it after the run has finished.
     pub(crate) fn started(&self, lag_us: u64, failed_attempts: usize) {
         let Ok(mut shown) = self.0.lock() else { return };
         shown.lag[LAG_BUCKETS_US.partition_point(|bound| *bound < lag_us)] += 1;
@@ -164,8 +166,9 @@ impl Health {
     }
 }
 
-/// Returns the samples of `probity_probe_runs_total`. Each sample is a pair: the formatted labels
-/// that come after the `prober` label, and the number of runs.
+/// Returns the samples of `probity_probe_runs_total`. Each sample is a label string and a number of
+/// runs. The string holds the labels `namespace`, `probe`, `outcome` and `reason`. The caller puts
+/// the `prober` label in front.
 fn run_counts(runs: &BTreeMap<String, Runs>) -> Vec<(String, u64)> {
     let mut samples = Vec::new();
     for (name, probe_runs) in runs {
@@ -183,7 +186,7 @@ fn run_counts(runs: &BTreeMap<String, Runs>) -> Vec<(String, u64)> {
     samples
 }
 
-/// Writes the histograms.
+/// Writes two Prometheus histograms to `out`: how long runs took, and how late they started.
 fn durations(shown: &Shown, out: &mut String) {
     let name = "probity_probe_duration_seconds";
     let _ = writeln!(

@@ -144,8 +144,9 @@ fn now_s() -> i64 {
     SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs() as i64
 }
 
-/// Checks a client certificate. Metrics name the probes of all namespaces, so the client must be a
-/// viewer of the whole cluster.
+/// Checks whether a client certificate gives access to the prober's HTTP server. The server's
+/// metrics reveal probe names from all namespaces. So the client needs the viewer role for the
+/// whole cluster.
 fn by_certificate(certified: &Arc<Certified>, now_s: i64) -> Result<Owner, Refused> {
     if certified.not_after_s < now_s {
         return Err(Refused::Unauthenticated(format!(

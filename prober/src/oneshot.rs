@@ -53,8 +53,8 @@ pub fn parse_target(target: &str, options: &ProbeOptions) -> Result<CheckSpec, S
     })
 }
 
-/// Splits a target into its scheme and the rest. A target without a scheme is `host:port` for tcp,
-/// or a host for https.
+/// Splits a target into its scheme and the rest. If the scheme is missing, assumes `tcp` for a
+/// target of the form `host:port`, and `https` otherwise.
 fn scheme(target: &str) -> Result<(&str, &str), String> {
     let (scheme, rest) = match target.split_once("://") {
         Some(found) => found,

@@ -11,7 +11,7 @@ pub struct ProbeOptions {
     pub http: HttpCheck,
     /// Accepted statuses. Empty: 2xx and 3xx.
     pub status: Vec<StatusRange>,
-    /// Expectations on the body.
+    /// Conditions that the body of an HTTP response must meet.
     pub body: Vec<BodyAssertion>,
     /// Expectations on the headers.
     pub headers: Vec<HeaderAssertion>,

@@ -1,5 +1,6 @@
-//! Resolves host names. If a DNS server fails, the run gets a `dns_*` reason, because the target
-//! did not cause the failure.
+//! Resolves host names. If a lookup fails, the run is bad, and its reason starts with `dns_`, as in
+//! `dns_timeout`. An operator can then tell a DNS problem from a failure of the target itself. If
+//! the lookup fails because this host lacks resources, the run counts as missed instead.
 //!
 //! Answers are never cached, so that a probe sees the current addresses. Connections for DNS over
 //! TLS and DNS over HTTPS stay open between runs.
@@ -16,8 +17,9 @@ use probity_proto::v1::{NetOptions, Reason, ResolverServer, ResolverTransport};
 
 use crate::cache::Cache;
 
-/// Maximum number of resolvers in each of the cache's two generations. The cache is for probes that
-/// have their own DNS servers. An evicted resolver is created again when a run needs it.
+/// Limits the cache of resolvers for probes that name their own DNS servers. The cache has two
+/// generations, each with up to this many resolvers. An evicted resolver is created again when a
+/// run needs it.
 const RESOLVERS_MAX: usize = 256;
 /// How many times a failed query is retried within a run.
 const RETRIES: usize = 1;

@@ -15,20 +15,25 @@ use tokio::sync::mpsc;
 
 use crate::precise_timer::Alarm;
 
-/// How many batches of slots can be queued for a lane. The scheduler sends at most one batch per
-/// iteration of its loop, so the queue takes more than a second to fill.
+/// How many batches of slots can wait for one lane (a thread that executes runs). The scheduler
+/// sends at most one batch each time it wakes up, and it normally sleeps for 10 ms or more. So the
+/// queue takes more than a second to fill.
 const BATCHES_MAX: usize = 256;
-/// The length of the time slices that assign slots to lanes. Slots that are due in the same slice
-/// go to the same lane, while the other lanes sleep. These runs then share one wakeup and find the
-/// processor's caches warm. If a slice has too much work for one processor, its lane keeps working
-/// while other lanes take the next slices.
+/// The length of the time slices by which runs are spread over threads. All runs that are due in
+/// one slice go to the same thread. The runs of the next slice go to the next thread.
+///
+/// The runs of a slice thus share one wakeup and warm processor caches, while idle threads can
+/// sleep. A thread may keep working after its slice has ended, in parallel with the next thread.
 const SLICE_US: i64 = 20_000;
-/// After any wakeup, a lane sets its alarm for the next slot at least this far ahead. Slots that
-/// become due in between start together. A new batch can still wake the lane earlier.
+/// After a lane (a thread that executes runs) wakes up, its timer does not wake it again for at
+/// least this long. Runs that become due during this pause then start together. New slots from the
+/// scheduler can still wake the lane earlier.
 const START_GAP: Duration = Duration::from_micros(200);
-/// Interval of a dummy timer that runs while a lane starts slots, to save system calls. tokio needs
-/// a system call whenever a new timer expires before all others of the runtime. The dummy timer
-/// usually expires first, so adding the timeout of a run rarely needs such a call.
+/// Interval of a dummy timer that saves system calls. Each thread that executes runs keeps such a
+/// timer while it is busy.
+///
+/// tokio makes a system call whenever a newly added timer is the next to expire. Every run adds a
+/// timer for its timeout. The dummy timer usually expires sooner, so tokio rarely needs that call.
 const PULSE_INTERVAL: Duration = Duration::from_millis(50);
 
 /// Work that starts at a given time.
@@ -36,18 +41,20 @@ pub(crate) trait Scheduled: Send + 'static {
     /// When to start.
     fn at(&self) -> Instant;
 
-    /// Starts the work, on the lane's runtime.
+    /// Starts the work. The caller is the thread that will execute the work, inside its tokio
+    /// runtime.
     fn start(self);
 }
 
-/// All lanes of the prober.
+/// The threads that execute the prober's runs. Each thread is called a lane, and has its own queue
+/// of work.
 #[derive(Debug)]
 pub(crate) struct Lanes<T> {
     queues: Vec<mpsc::Sender<Vec<T>>>,
 }
 
 impl<T: Scheduled> Lanes<T> {
-    /// Starts one lane per processor.
+    /// Starts the lanes, which are the threads that execute runs. There is one lane per processor.
     pub(crate) fn spawn() -> io::Result<Lanes<T>> {
         let count = std::thread::available_parallelism().map_or(1, usize::from);
         Ok(Lanes { queues: (0..count).map(spawn_lane).collect::<io::Result<_>>()? })
@@ -57,8 +64,11 @@ impl<T: Scheduled> Lanes<T> {
         self.queues.len()
     }
 
-    /// Returns the lane for a slot that is due at `due_us`. With two lanes, a check that runs every
-    /// second always gets the same lane, because a second has an even number of time slices.
+    /// Returns the index of the thread that should execute a run that is due at `due_us`.
+    ///
+    /// The threads take turns of 20 ms each. With two threads, the pattern repeats every 40 ms,
+    /// which fits exactly into a second. So a check that runs every second then always gets the
+    /// same thread.
     pub(crate) fn thread_for(&self, due_us: i64) -> usize {
         (due_us.max(0) / SLICE_US) as usize % self.queues.len()
     }
@@ -74,8 +84,8 @@ impl<T: Scheduled> Lanes<T> {
     }
 }
 
-/// Starts a lane, and returns the sender of its queue. The lane ends and drops its runs when all
-/// senders are gone.
+/// Starts a lane, which is a thread that executes runs. Returns the sender for the lane's queue of
+/// work. When all senders are dropped, the thread cancels its unfinished runs and ends.
 fn spawn_lane<T: Scheduled>(number: usize) -> io::Result<mpsc::Sender<Vec<T>>> {
     let (queue, batches) = mpsc::channel(BATCHES_MAX);
     let runtime = Builder::new_current_thread().enable_all().build()?;

@@ -22,15 +22,20 @@ use crate::run_threads::{Lanes, Scheduled};
 /// Maximum number of concurrent runs. Further slots count as missed(overloaded). They are not
 /// queued, because their runs would start late.
 const RUNS_MAX: usize = 4_096;
-/// How late a run may start after its slot was due. If the delay is longer, the slot counts as
-/// missed(overloaded). This keeps a busy thread from starting old slots in a burst.
+/// How long after its planned time a run may still start. If the delay is longer, the run is
+/// skipped, and counts as missed with the reason `overloaded`. This keeps a busy thread from
+/// starting many overdue runs in a burst.
 const LATENESS_MAX_US: u64 = 1_000_000;
 
-/// A decoded check is cached between runs only if its interval is at most this long.
+/// The prober caches a check in decoded form if the check's interval is at most this long. The
+/// prober stores all checks encoded, so it decodes a check with a longer interval again for each
+/// run.
 const KEPT_INTERVAL_MAX_US: u64 = 2_000_000;
-/// Maximum number of decoded checks, about 2 KiB each, in each of the cache's two generations. This
-/// is enough for all checks with short intervals that one prober can run. With a smaller cache, the
-/// checks would evict each other before their next run.
+/// Limits the cache of decoded checks. The cache has two generations, each with up to this many
+/// checks. A check takes about 2 KiB.
+///
+/// Only checks with short intervals are cached. One generation fits as many of these checks as a
+/// prober can run, so a check is not evicted before its next run.
 const KEPT_MAX: usize = 16_384;
 
 /// A decoded check, ready to run.
@@ -65,7 +70,8 @@ struct Shared {
 }
 
 impl Shared {
-    /// Decodes the check of a slot, or takes it from the cache.
+    /// Returns the check to run in `slot`. The slot carries the check in encoded form. Decodes the
+    /// check, unless a decoded copy is already cached.
     fn prepare(&self, slot: &SlotStart) -> Result<Arc<Prepared>, DecodeError> {
         if let Some(kept) = self
             .prepared
@@ -130,8 +136,8 @@ impl Runs {
         self.active > 0
     }
 
-    /// Starts a run for each slot when it is due. `now_us` is the current cluster time. Slots above
-    /// the limit of concurrent runs are missed.
+    /// Schedules one run for each slot, and returns without waiting. `now_us` is the current
+    /// cluster time. If too many runs are already active, a slot gets no run and counts as missed.
     pub(crate) fn start(&mut self, slots: Vec<SlotStart>, now_us: i64) {
         let now = Moment { at: Instant::now(), cluster_us: now_us };
         let mut of_lanes: Vec<Vec<Start>> = (0..self.lanes.count()).map(|_| Vec::new()).collect();

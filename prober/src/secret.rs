@@ -13,21 +13,24 @@ use probity_rpc::secrets::{self, allowed};
 
 use crate::cache::Cache;
 
-/// Maximum number of temporary secrets in each of the cache's two generations. These secrets come
-/// from the modules of a blackbox configuration.
+/// Limits the cache of secrets that come from a blackbox_exporter configuration. The cache has two
+/// generations, each with up to this many secrets.
 const LENT_MAX: usize = 1_024;
 
 /// The secrets of a host.
 #[derive(Clone)]
 pub(crate) struct Secrets {
     dir: Option<PathBuf>,
-    /// Whether a secret without `NAME.allow` is refused.
+    /// Whether probes may only use secrets that have an allow file. For a secret `NAME`, the file
+    /// `NAME.allow` says which probes may use it.
     need_allow: bool,
-    /// The names of the prober's own secrets. No probe may use these secrets.
+    /// The names of the secrets that are reserved for the prober itself, such as the token that
+    /// protects its HTTP server. No probe may use them.
     own: BTreeSet<String>,
     /// Secrets that the user passed to a one-shot probe, by name.
     given: BTreeMap<String, String>,
-    /// Temporary secrets by name.
+    /// A cache of the secrets that come from a blackbox_exporter configuration. Each secret is
+    /// stored under a generated name, so that a run can look it up like any other secret.
     lent: Arc<Cache<String, Arc<str>>>,
 }
 
@@ -47,7 +50,8 @@ impl Secrets {
         Secrets { dir, need_allow, own, given, lent: Arc::new(Cache::new(LENT_MAX)) }
     }
 
-    /// Makes the secrets named in `own` unavailable to all probes.
+    /// Reserves the secrets named in `own` for the prober itself, so that no probe can read them.
+    /// An example is the token that protects the prober's HTTP server.
     pub(crate) fn without(self, own: BTreeSet<String>) -> Secrets {
         Secrets { own, ..self }
     }

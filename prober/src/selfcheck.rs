@@ -43,7 +43,8 @@ pub struct SelfCheckConfig {
     pub route: bool,
     /// Require an answer from a name server of /etc/resolv.conf.
     pub resolver: bool,
-    /// Addresses (host:port). At least one of them must accept or refuse a connection.
+    /// Addresses (host:port) to connect to over TCP. The self-check fails if none of them answers.
+    /// A refused connection counts as an answer, because it shows that the network works.
     pub reach: Vec<String>,
 }
 
@@ -89,7 +90,9 @@ struct WorkedBefore {
     resolver: bool,
 }
 
-/// Runs checks at the configured interval, and whenever `asked` is notified, until `stop`.
+/// Tests this host's network repeatedly, and sends the result of each self-check to `results`. A
+/// self-check starts at the configured interval, and also when `asked` is notified. Returns when
+/// `stop` is cancelled.
 pub(crate) async fn run(
     config: SelfCheckConfig,
     asked: Arc<Notify>,
@@ -118,7 +121,11 @@ pub(crate) async fn run(
     }
 }
 
-/// Runs one check, with retries. Returns its error.
+/// Tests this host's network, and retries on failure. Returns `None` if the network works, and the
+/// last error otherwise.
+///
+/// `worked_before` remembers which parts of the network have ever worked. For example, a missing
+/// default route is only an error if the host once had one.
 async fn check(config: &SelfCheckConfig, worked_before: &mut WorkedBefore) -> Option<String> {
     let mut failed = None;
     for _ in 0..ATTEMPTS_MAX {
@@ -184,7 +191,8 @@ async fn check_once(config: &SelfCheckConfig, worked_before: &mut WorkedBefore) 
     None
 }
 
-/// The result of the first check that succeeds. Does not wait for the others.
+/// Polls all futures concurrently, and returns as soon as one of them yields `Some`. Returns `None`
+/// if they all yield `None`.
 async fn first_success<T>(
     checks: impl Iterator<Item = impl Future<Output = Option<T>>>,
 ) -> Option<T> {

@@ -1,8 +1,8 @@
-//! Opens the file of a prober's store and checks every page. A damaged file is renamed, and a new
-//! one replaces it.
+//! Opens the prober's database file, and checks the whole file for damage. A damaged file is
+//! renamed, and a new one replaces it.
 //!
-//! A prober continues without the old file, because its future results are worth more than the lost
-//! ones. The coordinators know what was planned, so lost results count as missed (rule R1).
+//! The prober then continues, because new results matter more than the lost ones. The coordinators
+//! know which runs were planned, so lost results count as missed (rule R1).
 
 use std::fs::OpenOptions;
 use std::io;
@@ -56,8 +56,9 @@ pub(crate) fn replace(dir: &Path, damage: &StoreError) -> Result<Database, Error
     open_file(dir)
 }
 
-/// Logs that the store, or the coordinators' state, was restored from an older copy. The session
-/// has already begun a new spool.
+/// Logs that the prober and the coordinators disagree on which rows were reported. This happens
+/// when one side was restored from a backup. The prober has already recovered by starting a new
+/// spool, which numbers its rows from 1 again.
 pub(crate) fn log_old_copy(old: &OldCopy) {
     tracing::error!(
         spool = old.spool_id,
@@ -194,8 +195,8 @@ mod tests {
         std::fs::read(dir.path().join(NAME)).expect("the file")
     }
 
-    /// Opens a file with these bytes. Returns the id of the spool, and whether the file was
-    /// renamed.
+    /// Writes `bytes` to a store file, and opens the store. Returns the spool's id, and whether the
+    /// prober set the file aside as damaged.
     fn opened(bytes: &[u8]) -> (String, bool) {
         let dir = tempfile::tempdir().expect("a directory");
         std::fs::write(dir.path().join(NAME), bytes).expect("written");

@@ -23,7 +23,8 @@ const TLS_CHECK_INTERVAL: Duration = Duration::from_secs(5);
 /// How long a prober can be without a coordinator before it logs the reason. Elections take less
 /// time.
 const LOG_AFTER: Duration = Duration::from_secs(5);
-/// How many different reasons are logged during one outage.
+/// While no coordinator accepts this prober, the prober logs each distinct connection error once.
+/// It logs at most this many errors until it is connected again.
 const LOGGED_REASONS_MAX: usize = 16;
 
 /// Logs why no coordinator accepts this prober. Each reason is logged only once per outage.
@@ -66,11 +67,12 @@ pub(crate) enum StreamEvent {
     Connected(mpsc::Sender<ProberMessage>),
     /// The coordinator sent a message.
     Message(Box<CoordinatorMessage>),
-    /// The stream ended, with the reason for the log.
+    /// The stream ended. The string says why, and is used in a log message.
     Disconnected(String),
 }
 
-/// Keeps a stream open until `stop`.
+/// Keeps this prober connected to the leading coordinator, and forwards the coordinator's messages
+/// to `events`. Reconnects whenever the stream ends. Returns when `stop` is cancelled.
 pub(crate) async fn run(
     prober: String,
     addresses: Vec<String>,

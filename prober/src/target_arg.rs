@@ -180,11 +180,14 @@ fn percent_decode(text: &str) -> String {
 /// Keys whose values are always text, even if they look like a YAML mapping or list: `{"id": 7}`,
 /// `[0-9]+`.
 const TEXT_KEYS: [&str; 2] = ["send", "expect"];
-/// The kinds to which `TEXT_KEYS` applies. In other kinds `expect` is a mapping.
+/// The probe kinds whose `send` and `expect` options this module treats as plain text. In DNS and
+/// gRPC probes, the `expect` option is a YAML mapping.
 const KINDS_WITH_TEXT_KEYS: [&str; 2] = ["udp", "websocket"];
 
-/// Formats a value as YAML. Text that looks like a list or mapping is inserted as it is, other text
-/// is quoted.
+/// Formats a value as YAML. Strings are quoted, with one exception: a string that starts with `[`
+/// or `{` is meant as a YAML list or mapping, so it stays unquoted.
+///
+/// The exception does not apply to the values of the top-level keys in `text_keys`.
 fn yaml(value: &Value, text_keys: &[&str]) -> String {
     match value {
         Value::Object(map) => {

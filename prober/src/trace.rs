@@ -267,7 +267,8 @@ fn url_attributes(url: &str) -> Vec<KeyValue> {
     attributes
 }
 
-/// The facts of a run whose names and values follow OpenTelemetry's semantic conventions.
+/// A run reports details, such as the TLS cipher, as named values called facts. The facts in this
+/// list already follow OpenTelemetry's semantic conventions, so they keep their names in a span.
 const CONVENTIONAL_FACTS: [&str; 10] = [
     "http.response.body.size",
     "http.response.status_code",

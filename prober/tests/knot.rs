@@ -1,5 +1,6 @@
-//! DNSSEC validation against a real server: Knot DNS signs a zone with a secure, an unsigned and a
-//! broken delegation.
+//! Tests DNSSEC validation against a real server, Knot DNS. The server has a signed parent zone
+//! with three child zones. One child is signed correctly, one is unsigned, and one has a broken
+//! chain of trust.
 
 mod common;
 
@@ -62,8 +63,8 @@ fn configuration(dir: &Path, port: u16) -> String {
     text
 }
 
-/// Writes the zone files. `example` delegates to the other zones, and lists a wrong key for
-/// `broken.example`.
+/// Writes the files of the parent zone `example.` and its three child zones. The parent's DS record
+/// for `broken.example.` deliberately names the wrong key, so that validation fails for that child.
 fn write_zones(dir: &Path, config: &Path) {
     // DS records with SHA-256 (digest type 2).
     let keys = keymgr(config, &["shop.example.", "ds"]);

@@ -1,11 +1,12 @@
 //! Deliberate bugs that can be switched on. The simulator must find each of them, which proves that
-//! it can detect such bugs.
+//! it can detect real bugs of the same kind.
 //!
-//! Without the feature `sim-bugs`, [`is_active`] is always false and the compiler removes the code
-//! of the bugs. With the feature, a bug is active only in a thread that switched it on, so a build
-//! of the whole workspace behaves normally.
+//! Without the Cargo feature `sim-bugs`, [`is_active`] is always false and the compiler removes the
+//! bugs. When Cargo builds the whole workspace, it enables the feature for the normal binaries too.
+//! They still behave normally, because a bug is active only in a thread that has switched it on.
 
-/// A plausible mistake that can be switched on.
+/// A realistic bug that was put into the code on purpose. A test switches the bug on to prove that
+/// the simulator finds it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Bug {
     /// A member loses its Raft vote in a crash, so one term can have two leaders.
@@ -39,7 +40,8 @@ pub enum Bug {
     SmallSetTaken,
 }
 
-/// All bugs, with their names on the command line.
+/// All deliberate bugs that the simulator must find. Each has a name, which switches the bug on
+/// from the simulator's command line.
 pub const BUGS: &[(&str, Bug)] = &[
     ("vote-not-persisted", Bug::VoteNotPersisted),
     ("ack-before-commit", Bug::AckBeforeCommit),
@@ -73,7 +75,9 @@ mod switch {
         SMALL_BATCHES.set(on);
     }
 
-    /// Returns 2 if small batches are on in this thread, and `usual` otherwise.
+    /// Returns the size limit for a batch of work, such as the checks that one command places. The
+    /// result is normally `usual`. It is 2 if this thread has called `set_small_batches(true)`, so
+    /// that even a small simulated cluster fills its batches.
     pub fn batch_size(usual: usize) -> usize {
         if SMALL_BATCHES.get() { 2 } else { usual }
     }
@@ -84,7 +88,7 @@ mod switch {
         SALT.set(0);
     }
 
-    /// Whether a bug is active in this thread.
+    /// Whether a test has switched on the deliberate bug `bug` in this thread.
     pub fn is_active(bug: Bug) -> bool {
         ACTIVE.get() == Some(bug)
     }
@@ -110,13 +114,15 @@ mod switch {
         false
     }
 
-    /// The batch size to use: always `usual`.
+    /// Returns `usual` unchanged. With the feature `sim-bugs`, the simulator uses this function to
+    /// make batches of work smaller. This build does not have the feature.
     #[inline(always)]
     pub const fn batch_size(usual: usize) -> usize {
         usual
     }
 
-    /// Leaves the order as it is.
+    /// Does nothing in this build. With the feature `sim-bugs`, this function can reorder the slice
+    /// to simulate a bug.
     #[inline(always)]
     pub fn shuffle<T>(_: Bug, _: &mut [T]) {}
 }

@@ -4,9 +4,11 @@ use std::fmt;
 
 use crate::key;
 
-/// The name of a check, split into its parts. The target's key comes last and is not escaped, so it
-/// can contain slashes. Slashes in the namespace and in the probe's name are escaped. Valid names
-/// contain no slashes, but without escaping, an invalid name could refer to another probe's check.
+/// The name of a check, split into its parts: `namespace/probe/target`. The last part identifies
+/// the target. It is not escaped, so it can contain slashes, as a URL does.
+///
+/// A valid namespace or probe name never contains a slash. Slashes in these two parts are escaped
+/// anyway. Otherwise, the invalid probe name `web/x` would refer to target `x` of the probe `web`.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct CheckName<'a> {
     /// Namespace of the probe.

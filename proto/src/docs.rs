@@ -1,10 +1,10 @@
-//! The documentation of one field of a resource or a configuration file. `probity explain`, the
-//! JSON Schema and docs/configuration.md are generated from such rows.
+//! Defines how the fields of resources and configuration files are documented. `probity explain`,
+//! the JSON Schema and docs/configuration.md are all generated from this field documentation.
 
 use std::borrow::Cow;
 
 /// The documentation of one field: path, type, default and text.
 pub type FieldRow = (Cow<'static, str>, &'static str, &'static str, &'static str);
 
-/// The text in the default column of a required field.
+/// The documentation shows this text in place of a default value if a field is required.
 pub const REQUIRED: &str = "required";

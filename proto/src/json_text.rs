@@ -1,9 +1,8 @@
-//! Changes the strings of a JSON document without parsing the document.
+//! Edits the strings in a JSON document, and leaves all other bytes as they are.
 //!
-//! When a coordinator applies a command, it replaces the `$(...)` references in a probe's JSON
-//! body. A parser would decode and rewrite the numbers too, and their digits would depend on the
-//! features that the parser was built with. Here only strings are decoded, so all members get the
-//! same bytes (rule R3).
+//! Coordinators use this module to fill in the `$(...)` placeholders in a probe's JSON body. All
+//! coordinators must get exactly the same bytes (rule R3). A JSON library cannot guarantee that: it
+//! rewrites numbers, and the digits depend on its Cargo features.
 
 /// The short escapes of JSON: each character, and the letter after its backslash. Other control
 /// characters are written in the form `\u001f`.
@@ -44,7 +43,8 @@ pub(crate) fn change_strings(
     Ok(out)
 }
 
-/// The index of the quote that ends a string.
+/// Returns the byte index of the closing quote of a JSON string. `text` starts just after the
+/// opening quote. Returns `None` if the string is never closed.
 fn string_end(text: &str) -> Option<usize> {
     let mut escaped = false;
     text.bytes().position(|byte| {

@@ -7,9 +7,10 @@
 
 use std::fmt;
 
-/// The separator of keys that people see.
+/// Separates the parts of a human-readable key, as in `shop/web`.
 pub const SLASH: char = '/';
-/// The separator of keys in which one part is a composite key itself.
+/// The ASCII "unit separator" character. It joins whole keys into a longer key: `shop/web` and `e1`
+/// become `shop/web\u{1f}e1`. This way, the slash in `shop/web` needs no escaping.
 pub const UNIT: char = '\u{1f}';
 
 /// Writes the parts, with `separator` between them.
@@ -46,7 +47,8 @@ pub fn joined(parts: &[&str]) -> String {
     key
 }
 
-/// Returns the common prefix of all keys that begin with these parts: `shop/web/`.
+/// Joins `parts` with slashes, and adds a final slash. For example, `["shop", "web"]` becomes
+/// `shop/web/`. The result is a prefix for finding longer keys, such as `shop/web/x`.
 pub fn prefix(parts: &[&str]) -> String {
     let mut prefix = joined(parts);
     prefix.push(SLASH);

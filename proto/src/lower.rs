@@ -16,7 +16,8 @@ const ADDED_BYTES_MAX: usize = 1 << 20;
 /// target.
 const CHECKS_BYTES_MAX: usize = 128 << 20;
 
-/// A running total of the bytes of the checks that one change of resources creates.
+/// Adds up the size of checks, in bytes. The total is used to limit how much data one change to the
+/// resources can create.
 #[derive(Debug, Default)]
 pub struct ChecksSize(usize);
 
@@ -40,8 +41,9 @@ impl ChecksSize {
 /// A function that returns the value of a `$(name)` reference, given its name.
 type Lookup<'l> = &'l dyn Fn(&str) -> Option<String>;
 
-/// Returns the specification of one check. Fails if a reference names a value that the target does
-/// not have.
+/// Builds the specification of the check for one target of `probe`. Placeholders in the probe, such
+/// as `$(target.address)`, are replaced with the target's values. Fails if the target has no value
+/// for a placeholder.
 pub fn check_spec(probe: &ProbeSpec, target: &Target) -> Result<CheckSpec, String> {
     Ok(CheckSpec {
         timeout_us: probe.timeout_us,
@@ -117,7 +119,8 @@ fn resolve_json(text: &mut String, lookup: Lookup<'_>) -> Result<(), String> {
     Ok(())
 }
 
-/// Returns the placement of one target's check, with the references in its selector replaced.
+/// Returns a copy of `placement` for one target. Its prober selector can contain placeholders, such
+/// as `$(target.labels.zone)`. They are replaced with the target's values.
 pub fn placement(placement: &Placement, target: &Target) -> Result<Placement, String> {
     resolved_placement(placement, &|name| lookup(target, name))
 }
@@ -162,7 +165,9 @@ fn lookup(target: &Target, name: &str) -> Option<String> {
     }
 }
 
-/// Replaces every `$(name)`. The error names an unknown reference.
+/// Replaces each `$(name)` placeholder in `text` with the result of `lookup(name)`. Fails if
+/// `lookup` returns `None`. The error then quotes the placeholder. Also fails if the text grows by
+/// more than `ADDED_BYTES_MAX`.
 pub fn substitute(text: &str, lookup: impl Fn(&str) -> Option<String>) -> Result<String, String> {
     let mut out = String::with_capacity(text.len());
     let mut rest = text;

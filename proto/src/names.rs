@@ -1,10 +1,13 @@
-//! The rules for names. Two rules cover all names.
+//! Defines which names are valid. There are two kinds of names.
 //!
-//! [`Name`] is for names that operators choose: of namespaces, resources, rules and steps. It is a
-//! DNS label, so it can be used in keys, paths, labels and file names without escaping.
-//! [`check_party`] is for hosts and people: the common name of a certificate. Code that receives a
-//! name from outside (from a file, a message or a certificate) checks it with one of the two rules.
-//! Each member checks it again when it applies a command, because the leader can run another build.
+//! A [`Name`] identifies something that operators create, such as a namespace, a resource, an alert
+//! rule or a scenario step. It is a DNS label, so keys, paths, labels and file names can contain it
+//! without escaping. Hosts and people are identified by the common name in their certificate, and
+//! [`check_party`] validates these names.
+//!
+//! Code validates every name that it receives from a file, a message or a certificate. Each cluster
+//! member validates names again when it applies a command, because the leader may be a different
+//! version of Probity that accepts different names.
 
 use std::fmt;
 use std::ops::Deref;
@@ -28,7 +31,8 @@ const SHOWN_CHARS: usize = 64;
 pub struct Name(String);
 
 impl Name {
-    /// Checks a name. The error is for people.
+    /// Converts `text` to a `Name`. If the text is not a valid name, the error message tells the
+    /// user which length and characters are allowed.
     pub fn parse(text: &str) -> Result<Name, String> {
         Name::check(text).map(|()| Name(text.to_owned()))
     }
@@ -110,8 +114,8 @@ pub fn target_key(text: &str) -> Result<(), String> {
     }
 }
 
-/// Checks the id by which a client recognises its own request. An empty id is valid: it means that
-/// the request has none.
+/// Checks that a request id is not too long, and has only visible ASCII characters. An empty text
+/// is valid: it means that the request has no id.
 pub fn request_id(text: &str) -> Result<(), String> {
     if text.len() <= REQUEST_ID_BYTES_MAX && text.bytes().all(|b| b.is_ascii_graphic()) {
         Ok(())

@@ -44,8 +44,9 @@ impl Reason {
     }
 }
 
-/// Converts a number to its reason. A number that this version does not know becomes a reason of
-/// the same class; it never counts as good.
+/// Returns the reason that has this number. An unknown number never counts as good. If it is
+/// between 1 and 99, it becomes `ProtocolError`, which counts as bad. Any other unknown number
+/// becomes `Unsupported`, which counts as missed.
 pub fn from_number(number: i32) -> Reason {
     Reason::try_from(number).unwrap_or(match number {
         1..=99 => Reason::ProtocolError,

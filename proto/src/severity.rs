@@ -27,7 +27,8 @@ const CAN_WAIT: [&str; 12] = [
     "none",
 ];
 
-/// Checks a severity that a person wrote. The error is for people.
+/// Validates an alert severity that a user wrote, and returns it unchanged. The error message tells
+/// the user what is wrong, and gives valid examples.
 pub fn parse(text: &str) -> Result<String, String> {
     let problem = if text.is_empty() {
         "is empty".to_owned()

@@ -1,8 +1,9 @@
-//! Slot arithmetic. Slot `n` of a check on a prober is due at `phase + n * interval`, in cluster
-//! time since the Unix epoch.
+//! Computes slots: the times at which a prober should run a check. Slot `n` is due `phase + n *
+//! interval` microseconds after the Unix epoch, by the cluster's clock. `phase` is a fixed offset,
+//! shorter than the interval.
 //!
-//! All values are integers, so that the core and the probers always agree about which slots were
-//! planned.
+//! All values are integers, so that the coordinators and the probers always agree about which slots
+//! were planned.
 
 /// The schedule of one check on one prober.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -20,7 +21,8 @@ impl Schedule {
             .unwrap_or(i64::MAX)
     }
 
-    /// The first slot that is due at or after `t`. For times before the epoch: slot 0.
+    /// Returns the number of the first slot that is due at time `t` or later. Returns 0 if `t` is
+    /// before the Unix epoch.
     pub fn first_at_or_after(&self, t: i64) -> u64 {
         let t = t.max(0) as u64;
         t.saturating_sub(self.phase_us).div_ceil(self.interval_us)

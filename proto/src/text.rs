@@ -6,7 +6,9 @@
 
 use std::borrow::Cow;
 
-/// Whether a character changes how the text around it is displayed.
+/// Whether a character is "active": it acts on the display instead of showing a symbol. Examples
+/// are a line break, a terminal's escape character, and a Unicode mark that reverses the direction
+/// of text.
 pub fn is_active(c: char) -> bool {
     c.is_control()
         || matches!(
@@ -25,8 +27,8 @@ pub fn is_active(c: char) -> bool {
         )
 }
 
-/// Returns the text on one line. Characters for which `is_active` is true are shown as escapes:
-/// `\n`, `\u{1b}`, `\u{202e}`.
+/// Makes `text` safe to print as a single line. Control characters and invisible formatting
+/// characters (see `is_active`) are replaced with escapes, such as `\n`, `\u{1b}` and `\u{202e}`.
 pub fn printable(text: &str) -> Cow<'_, str> {
     if !text.contains(is_active) {
         return Cow::Borrowed(text);
@@ -84,9 +86,11 @@ fn is_joined(c: char) -> bool {
     )
 }
 
-/// Removes the last word of `kept` if that word is incomplete. `kept` is a prefix of `text`. A very
-/// long word is not removed, and stays cut off. The cut never separates two characters that are
-/// displayed as one.
+/// Shortens `kept`, a prefix of `text`, so that it does not end in the middle of a word.
+///
+/// If that would remove more than about half of `kept`, the partial word stays. Even then, the cut
+/// does not separate a letter from its accent, or an emoji from its skin tone. It also keeps emojis
+/// together if a zero-width joiner links them.
 fn whole_words<'t>(kept: &'t str, text: &str) -> &'t str {
     let rest = &text[kept.len()..];
     if rest.starts_with(char::is_whitespace) {

@@ -41,8 +41,9 @@ fn month_and_day(mut days: u64) -> (usize, u64) {
     (month, days + 1)
 }
 
-/// Formats a duration for display in the largest unit that fits, such as `12 h`. Below 10 days,
-/// hours or minutes, the remainder follows in the next smaller unit, as in `3 h 20 min`.
+/// Formats a duration for display in the largest unit that fits, such as `12 h`. If the number is
+/// less than 10, the next smaller unit is added, as in `3 h 20 min`. Seconds are never followed by
+/// a smaller unit.
 pub fn duration(us: u64) -> String {
     if us < SECOND_US {
         return format!("{} ms", us / 1_000);

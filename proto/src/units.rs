@@ -1,5 +1,5 @@
-//! Converts durations, percentages, ratios and sizes between the text that people write and
-//! integers.
+//! Parses durations, percentages, ratios and sizes into integers, and formats those integers as
+//! readable text.
 //!
 //! The crate humantime is not used: it has only durations, and prints `1h30m` with a space.
 

@@ -4,7 +4,7 @@ use clap::{Args, Subcommand};
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum AlertCommand {
-    /// List alerts that are pending, firing or cooling down
+    /// List alerts that are pending, firing or cooling down (recovered, but not yet resolved)
     List(NamespacesArgs),
     /// List past and current firings, newest first
     History,
@@ -36,8 +36,8 @@ pub(crate) enum AlertCommand {
     },
     /// Hold back the notifications of some alerts for a while
     ///
-    /// A receiver that was notified before the silence is also notified when the alert ends. If an
-    /// alert still fires when the silence ends, the notification is sent then.
+    /// Receivers that already know of an alert still get its "resolved" notification. Alerts that
+    /// still fire when the silence ends notify their receivers then
     #[command(
         after_help = "Examples:\n  probity alert silence checkout/page-1h --for 2h --reason \
             'database upgrade'\n  probity alert silence checkout --for 30m            all alerts \
@@ -70,7 +70,8 @@ pub(crate) struct SilenceArgs {
     /// An alert as SLO/RULE, or an SLO with all its alerts
     #[arg(value_name = "SLO[/RULE]", required_unless_present = "labels")]
     pub(crate) alert: Option<String>,
-    /// Labels that the alerts have, as label=value[,label=value...]; see `alert explain`
+    /// Silence alerts with these labels, such as service=shop,severity=ticket; `alert explain`
+    /// shows an alert's labels
     #[arg(long = "match", value_name = "LABELS")]
     pub(crate) labels: Option<String>,
     /// How long, up to 30d

@@ -70,10 +70,12 @@ pub(crate) struct BlackboxImportArgs {
     /// Configuration file to convert
     #[arg(value_name = "FILE")]
     pub(crate) file: PathBuf,
-    /// Target of a module; can be repeated. Modules without a target get target.invalid
+    /// Set a module's target, such as http_2xx=https://example.com; repeatable. A module without a
+    /// target gets the placeholder host name "target.invalid"
     #[arg(long = "target", value_name = "MODULE=TARGET", value_parser = target)]
     pub(crate) targets: Vec<(String, String)>,
-    /// Interval of the probes: use the scrape_interval of Prometheus
+    /// How often the probes run. Set this to the same value as scrape_interval in your Prometheus
+    /// configuration
     #[arg(
         long,
         default_value = "30s",

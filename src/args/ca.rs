@@ -12,7 +12,8 @@ pub(crate) enum CaCommand {
             --coordinator c2=127.0.0.1 --coordinator c3=127.0.0.1 \\\n      --prober edge-1 \
             --prober edge-2 --admin me")]
     Init(CaInitArgs),
-    /// Create a token: for a single enrolment, for reading, or for adding annotations
+    /// Create an access token for one purpose: to enrol once for a certificate, to read the
+    /// cluster's data, or to add annotations
     #[command(
         after_help = "Examples:\n  probity ca token --prober edge-3 > token\n  probity ca token \
             --client anna=operator:shop,chaos:shop,viewer\n  probity ca token --coordinator \
@@ -26,13 +27,13 @@ pub(crate) enum CaCommand {
             c1.example.com:7601"
     )]
     Enrol(CaEnrolArgs),
-    /// Sign the issuing certificate of a newly joined coordinator with the root key
+    /// Let a coordinator issue certificates: sign its certificate request with the root key
     #[command(
         after_help = "Example:\n  probity ca sign --dir ./tls --name c4 --csr issuer.csr --out \
             issuer.crt"
     )]
     Sign(CaSignArgs),
-    /// Revoke a name, a certificate or a token
+    /// Revoke a certificate, a token, or all certificates of one prober, coordinator or person
     #[command(
         after_help = "Examples:\n  probity ca revoke edge-3 --reason 'stolen'\n  probity ca revoke \
             5f0c2a...\n  probity ca revoke t-1a2b3c4d"
@@ -45,8 +46,8 @@ pub(crate) struct CaInitArgs {
     /// Directory for ca.crt, ca.key, and one directory per certificate
     #[arg(long, default_value = "./tls", value_name = "DIR")]
     pub(crate) dir: PathBuf,
-    /// Coordinator, as name=host[,host...] with the names and addresses under which others connect
-    /// to it; repeatable
+    /// Name of a coordinator with its DNS names and IP addresses, as in c1=c1.example.com,10.0.0.1;
+    /// repeatable
     #[arg(long, value_name = "NAME=HOSTS")]
     pub(crate) coordinator: Vec<String>,
     /// Name of a prober; repeatable
@@ -61,8 +62,8 @@ pub(crate) struct CaInitArgs {
     /// Name of a person with the role chaos, who may run game days; repeatable
     #[arg(long, value_name = "NAME")]
     pub(crate) chaos: Vec<String>,
-    /// Person or program with other roles, as name=role or name=role:namespace, separated by
-    /// commas; repeatable
+    /// Name and roles of a person or program; repeatable. For example, anna=operator:shop,viewer
+    /// makes anna an operator in the namespace shop, and a viewer everywhere
     #[arg(long, value_name = "NAME=ROLES")]
     pub(crate) client: Vec<String>,
     /// Domain or address for which coordinators may issue server certificates; repeatable [default:
@@ -83,18 +84,21 @@ pub(crate) struct CaTokenArgs {
     /// Create a token for a prober with this name
     #[arg(long, value_name = "NAME", group = "who")]
     pub(crate) prober: Option<String>,
-    /// Create a token for a coordinator, as name=host[,host...] with the names and addresses under
-    /// which others connect to it
+    /// Create a token for the coordinator NAME. HOSTS lists the coordinator's DNS names and IP
+    /// addresses, as in c4=c4.example.com,10.0.0.4
     #[arg(long, value_name = "NAME=HOSTS", group = "who")]
     pub(crate) coordinator: Option<String>,
-    /// Create a token for a person or program, as name=role or name=role:namespace, separated by
-    /// commas; roles: viewer, operator, chaos, annotator, admin
+    /// Create a token for a person or program. For example, anna=operator:shop,viewer makes anna an
+    /// operator in the namespace shop, and a viewer everywhere. The roles are viewer, operator,
+    /// chaos, annotator and admin
     #[arg(long, value_name = "NAME=ROLES", group = "who")]
     pub(crate) client: Option<String>,
-    /// Create a token for reading over HTTP, as name[=viewer:namespace,...]
+    /// Create a read-only token for the HTTP API. NAME is the token's owner. To allow only some
+    /// namespaces, add roles, as in grafana=viewer:shop,viewer:web
     #[arg(long, value_name = "NAME[=ROLES]", group = "who")]
     pub(crate) read: Option<String>,
-    /// Create a token that only allows adding annotations, for CI, as name[=annotator:namespace]
+    /// Create a token that can only add annotations. NAME is the token's owner, such as a CI job.
+    /// To allow only one namespace, add a role, as in ci=annotator:shop
     #[arg(long, value_name = "NAME[=ROLES]", group = "who")]
     pub(crate) annotate: Option<String>,
     /// How long the token is valid [default: 1h to enrol, 90d to read or annotate]
@@ -140,8 +144,8 @@ pub(crate) struct CaSignArgs {
 
 #[derive(Debug, Args)]
 pub(crate) struct CaRevokeArgs {
-    /// A name, a serial number or the id of a token; long hexadecimal numbers, and numbers with
-    /// colons, count as serial numbers
+    /// Name of a prober, coordinator or person, serial number of a certificate, or id of a token. A
+    /// hexadecimal value is read as a serial number if it is long or has colons
     pub(crate) what: String,
     /// Treat the argument as a serial number, even if it is short
     #[arg(long, conflicts_with = "name")]

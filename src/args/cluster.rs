@@ -41,7 +41,7 @@ pub(crate) enum ClusterCommand {
         #[arg(long)]
         no_wait: bool,
     },
-    /// Remove a member; a leader hands over leadership first
+    /// Remove a member; if the member is the leader, it transfers leadership first
     #[command(after_help = "Example:\n  probity cluster remove c4")]
     Remove {
         /// Name (or id) of the member

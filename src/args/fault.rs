@@ -26,7 +26,7 @@ pub(crate) enum FaultCommand {
         #[command(flatten)]
         records: RecordsDir,
     },
-    /// End faults on this host, whatever state their processes are in
+    /// End faults on this host, even if the Probity process that runs them hangs or has died
     #[command(
         after_help = "Examples:\n  sudo probity fault undo 4f1c02\n  sudo probity fault undo \
             --all"
@@ -41,12 +41,13 @@ pub(crate) enum FaultCommand {
         #[command(flatten)]
         records: RecordsDir,
     },
-    /// Test each kind of fault without disturbing this host, and show which kinds it supports
+    /// Show which kinds of faults this host supports. Each kind is tested with a harmless trial
     Doctor {
         #[command(flatten)]
         files: HostFileArgs,
     },
-    /// Hold one fault in a worker process; `probity fault run` starts this command
+    /// Inject one fault and keep it active. `probity fault run` starts this command as a child
+    /// process
     #[command(hide = true)]
     Worker,
 }
@@ -72,13 +73,15 @@ pub(crate) struct RecordsDir {
     pub(crate) directory: PathBuf,
 }
 
-/// Paths of files on this host. The injector takes these paths from its configuration instead.
+/// Flags that locate the container runtime's socket and the test certificate authority. The
+/// injector ignores these flags, and takes both paths from its own configuration.
 #[derive(Debug, Args)]
 pub(crate) struct HostFileArgs {
     /// Socket of the container runtime (CRI) [default: that of containerd, k3s or CRI-O]
     #[arg(long, value_name = "SOCKET")]
     runtime_socket: Option<PathBuf>,
-    /// Certificate and key of an authority that clients trust, for tls.expired and tls.wrong-name
+    /// CA certificate and key that sign the bad certificates of tls.expired and tls.wrong-name.
+    /// Your clients must trust this CA
     #[arg(long, value_name = "FILE", default_value = TEST_AUTHORITY)]
     test_authority: PathBuf,
 }
@@ -99,15 +102,17 @@ pub(crate) struct FaultRunArgs {
     /// How long the fault lasts, at most 1h
     #[arg(long = "for", value_name = "DURATION")]
     pub(crate) length: String,
-    /// The weakest undo class that you accept: automatic, supervised or permanent
+    /// Refuse faults that are harder to undo than this class. From safest to riskiest: automatic
+    /// (ends even if Probity is killed), supervised (the injector undoes it), permanent (cannot be
+    /// undone)
     #[arg(long, default_value = "supervised", value_name = "CLASS",
         value_parser = ["automatic", "supervised", "permanent"])]
     pub(crate) undo: String,
     /// Measure latency before, during and after the fault: connect to HOST:PORT, or ping HOST
     #[arg(long, value_name = "HOST[:PORT]")]
     pub(crate) watch: Option<String>,
-    /// Socket of the injector to use [default: the injector of this host, if you are not root or
-    /// if the fault needs it]
+    /// Send the fault to the injector at this socket. Without this flag, this host's injector is
+    /// used only if you are not root, or if the fault is `supervised` (see --undo)
     #[arg(long, value_name = "SOCKET")]
     pub(crate) injector: Option<PathBuf>,
     #[command(flatten)]
@@ -118,23 +123,26 @@ pub(crate) struct FaultRunArgs {
     pub(crate) records: RecordsDir,
 }
 
-/// The parameters of all kinds of faults. The kind decides which of them it has.
+/// The flags that set a fault's parameters, such as `--delay`. Each kind of fault accepts only some
+/// of these flags.
 #[derive(Debug, Args)]
 #[command(next_help_heading = "Parameters of the fault")]
 pub(crate) struct Parameters {
-    /// Peers, separated by commas: HOST, HOST:PORT, NETWORK/BITS or NETWORK/BITS:PORT
+    /// Disturb traffic with these peers, separated by commas: HOST, HOST:PORT, CIDR or CIDR:PORT
     #[arg(long, value_name = "PEERS")]
     to: Option<String>,
-    /// How long packets wait
+    /// Delay to add to packets, DNS answers or HTTP requests
     #[arg(long, value_name = "DURATION")]
     delay: Option<String>,
     /// The delay varies by at most this much in either direction
     #[arg(long, value_name = "DURATION")]
     jitter: Option<String>,
-    /// Share of the packets, or of processor time for cpu.*, such as 10%
+    /// Percentage of packets to disturb, such as 10%. For cpu.* faults, the percentage of processor
+    /// time
     #[arg(long)]
     percent: Option<String>,
-    /// Rate of each direction or of the disk, such as 10Mbit, or 1MiB for bytes per second
+    /// Bandwidth limit per second, such as 10Mbit (bits) or 1MiB (bytes). A network limit applies
+    /// to each direction separately
     #[arg(long)]
     rate: Option<String>,
     /// Direction of the packets: in, out or both [default: both]
@@ -143,50 +151,55 @@ pub(crate) struct Parameters {
     /// Protocol of the packets: tcp, udp or any [default: any]
     #[arg(long)]
     protocol: Option<String>,
-    /// Only packets that pass this interface
+    /// Disturb only packets that go through this network interface
     #[arg(long)]
     interface: Option<String>,
-    /// Only in the container with this id, as `docker ps` or `crictl ps` show it
+    /// Inject the fault only into the container with this id. `docker ps` and `crictl ps` show the
+    /// ids
     #[arg(long, value_name = "ID")]
     container: Option<String>,
     /// Only in this pod: labels such as app=checkout, or a name such as shop/checkout-1
     #[arg(long, value_name = "SELECTOR")]
     pod: Option<String>,
-    /// When the pod is replaced, move the fault to its successor
+    /// With --pod: if Kubernetes replaces the pod, move the fault to the new pod. This flag takes
+    /// no value
     #[arg(long, num_args = 0, default_missing_value = "true")]
     follow: Option<String>,
-    /// Names of hosts, separated by commas, such as db.example.com, *.example.com or *
+    /// Host names whose lookups a dns.* fault disturbs, separated by commas. Wildcards work, as in
+    /// *.example.com or *
     #[arg(long, value_name = "NAMES")]
     name: Option<String>,
-    /// IP address that dns.answer returns for the names
+    /// IP address that the fault dns.answer returns for the hosts in --name
     #[arg(long, value_name = "IP")]
     address: Option<String>,
-    /// Bytes to use up, such as 1GiB
+    /// Memory or disk space to fill, such as 1GiB
     #[arg(long, value_name = "BYTES")]
     size: Option<String>,
-    /// Directory on the file system to fill, or path of the HTTP requests, such as /api/*
+    /// For disk.fill, a directory on the file system to fill. For http.* faults, the URL path to
+    /// disturb, such as /api/*
     #[arg(long)]
     path: Option<String>,
     /// Method of the HTTP requests, such as GET [default: any]
     #[arg(long)]
     method: Option<String>,
-    /// Status with which requests are answered [default: 503]
+    /// HTTP status that the fault http.abort returns [default: 503]
     #[arg(long)]
     status: Option<String>,
-    /// Body of the answers
+    /// Replace the body of each HTTP response with this text, in the fault http.body
     #[arg(long, value_name = "TEXT")]
     body: Option<String>,
-    /// Header of the answers, such as 'Retry-After: 60'
+    /// Response header that the fault http.headers sets, such as 'Retry-After: 60'
     #[arg(long, value_name = "NAME: VALUE")]
     header: Option<String>,
-    /// Processes to disturb: a name, PID, listening :PORT, PID file, cgroup or systemd unit. A
-    /// fault on packets then disturbs only the cgroup of these processes
+    /// Processes to disturb. Give a name, PID, PID file, cgroup or systemd unit, or :PORT for the
+    /// process that listens on that port. With this flag, a network fault affects only traffic of
+    /// the processes' cgroup
     #[arg(long, value_name = "NAME")]
     process: Option<String>,
     /// Name of a systemd unit, such as nginx.service
     #[arg(long)]
     unit: Option<String>,
-    /// Maximum number of matching processes; with more, the fault is refused [default: 1]
+    /// Refuse the fault if --process matches more than this many processes [default: 1]
     #[arg(long, value_name = "NUMBER")]
     max: Option<String>,
 }

@@ -4,9 +4,9 @@ use clap::{Args, Subcommand};
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum GameDayCommand {
-    /// Show which faults a run would inject, and where
+    /// Show which faults a game day would inject, and where
     Plan(GameDayRunArgs),
-    /// Run a scenario; Ctrl-C aborts it and waits until the undo of all faults is verified
+    /// Run a scenario as a game day; Ctrl-C aborts it, and waits until all faults are undone
     #[command(after_help = "Examples:\n  probity gameday run shop-outage\n  probity gameday run \
             shop-slow --set delay=500ms --yes\n\nExit codes: 0 passed, 1 failed, 4 aborted, 5 \
             inconclusive")]
@@ -41,7 +41,7 @@ pub(crate) struct GameDayRunArgs {
     /// Seed for choosing the targets; the same seed chooses the same ones
     #[arg(long, default_value_t = 1)]
     pub(crate) seed: u64,
-    /// `run` only: do not ask for confirmation
+    /// Start the game day without asking for confirmation; `gameday plan` ignores this flag
     #[arg(long)]
     pub(crate) yes: bool,
     /// `run` only: return as soon as the game day has started; it continues in the cluster

@@ -12,11 +12,11 @@ pub(crate) struct HistoryArgs {
     #[arg(long, default_value = "24h", value_name = "DURATION")]
     #[arg(value_parser = probity_proto::units::parse_duration)]
     pub(crate) since: u64,
-    /// Time that one character of the chart covers, rounded up to whole buckets [default: a 48th
-    /// of --since]
+    /// Time per character of the chart; rounded up to a multiple of 5m, or of 1h for older data
+    /// [default: --since divided by 48]
     #[arg(long, value_name = "DURATION", value_parser = probity_proto::units::parse_duration)]
     pub(crate) step: Option<u64>,
-    /// Show only the target with this key
+    /// Show only this target of the probe; a target's key is its address by default
     #[arg(long, value_name = "KEY")]
     pub(crate) target: Option<String>,
 }

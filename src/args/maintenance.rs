@@ -11,7 +11,8 @@ pub(crate) enum MaintenanceCommand {
             maintenance start '*' --for 10m          everything in the namespace"
     )]
     Start(MaintenanceStartArgs),
-    /// End the current window of a maintenance now; later windows still take place
+    /// End a running maintenance now; a recurring maintenance starts again at its next scheduled
+    /// time
     #[command(after_help = "Example:\n  probity maintenance end web")]
     End {
         /// Name of the maintenance [default: the running one]

@@ -21,7 +21,7 @@ type Secrets = BTreeMap<String, String>;
 #[command(after_help = "Targets:
   https://host/path, http://..., host   HTTP: --expect-status, -H, -d, -L; HTTP/3 with --http 3
   host:port, tcp://host:port            TCP: --send, --expect, --tls, --starttls
-  tls://host[:443]                      certificate watch: --min-days, --pin, --starttls
+  tls://host[:443]                      TLS certificate: --min-days, --pin, --starttls
   dns://server/name?type=AAAA           DNS; dns:///name asks this host's resolver
   ping://host?count=10                  ICMP echo
   trace://host?protocol=tcp&port=443    the path to the host, hop by hop
@@ -29,20 +29,22 @@ type Secrets = BTreeMap<String, String>;
   grpc://host:port/service (grpcs://)   gRPC health: -H
   ws://host/path (wss://)               WebSocket: -H, --send, --expect
 
-Options of a target follow a ? (for ws a #), and are separated by &. Write a blank as %20, and a
-list in []. Each option has its default or its possible values here:
+Add options to a target as a URL query, such as ?count=10&ttl=32. For ws, use # instead of ?.
+Write a space as %20, and a list as [a,b]. Options are shown with defaults or possible values here:
   dns    type=A class=IN transport=udp|tcp|tls|https path=/dns-query recursion=true edns.size=1232
          edns.dnssecOk checkingDisabled dnssec dnssec.anchors=[...] expect.rcodes=[NOERROR]
          expect.flags.aa=true expect.minAnswers=0 expect.answers=[...] expect.maxSize
-         expect.sameSerialAs=[...] expect.answer.equals=[...], and of answer, authority and
-         additional: minCount, maxCount, contains, matches, notMatches, ttl.min, ttl.max
+         expect.sameSerialAs=[...] expect.answer.equals=[...]
+         expect.answer, expect.authority and expect.additional each take: .minCount .maxCount
+         .contains .matches .notMatches .ttl.min .ttl.max
   ping   count=1 packetInterval=200ms payloadSize=56 dontFragment ttl=64 tos=0 dscp=ef maxLoss=0%
          maxRtt.min maxRtt.mean maxRtt.p95 maxRtt.max maxJitter noDuplicates noReordering trace
   trace  protocol=icmp|udp|tcp port=443 maxHops=30 queries=3 wait=1s
   udp    send sendHex expect
   grpc   expect.status=[SERVING]
   ws     send expect subprotocols=[...] maxMessageBytes=1MiB
-Their meaning: `probity explain probe.spec.dns`, .icmp, .icmp.trace, .udp, .grpc, .websocket.
+Their meaning: run `probity explain probe.spec.KIND`.
+KIND is dns, icmp (for ping), icmp.trace, udp, grpc or websocket.
 
 Examples:
   probity probe https://example.com
@@ -66,8 +68,8 @@ Examples:
   probity probe grpcs://shop.example.com:443/shop.Cart -H 'x-tenant: shop'
   probity probe 'wss://shop.example.com/live#send=hello&expect=welcome'
 
-A run is good, bad or missed, with a reason. It is missed if this host failed, not the target.
-The phases of a run are in order, and add up to its duration.
+A run is good, bad (the target failed) or missed (a problem on this host left no valid result).
+The output lists the phases of a run, such as connect and tls; their times add up to the total.
 Exit codes: 0 all runs were good, 1 a run was not good, 2 invalid arguments.")]
 pub(crate) struct ProbeArgs {
     /// Targets to probe, in one of the forms below
@@ -104,7 +106,8 @@ pub(crate) struct ProbeArgs {
         value_name = "N"
     )]
     retries: u32,
-    /// Time limit for a good run, such as 800ms, or connect=100ms for one phase; can be repeated
+    /// Count a run as bad if it takes longer than this, such as 800ms. To limit one phase, name it,
+    /// as in connect=100ms; repeatable
     #[arg(long, value_parser = limit, value_name = "[PHASE=]DURATION")]
     max_duration: Vec<PhaseLimit>,
     /// Number of runs, one per second

@@ -32,7 +32,8 @@ pub(crate) struct ProxyArgs {
     /// Repeat the random decisions of an earlier run [default: a new seed, which the log shows]
     #[arg(long, value_name = "NUMBER")]
     pub(crate) seed: Option<u64>,
-    /// Remove toxics, and enable disabled proxies, after this time without a change
+    /// How long a toxic lasts after it was added or last changed, such as 10m. A disabled proxy is
+    /// also enabled again after this time
     #[arg(
         long,
         default_value = "10m",

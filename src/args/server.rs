@@ -9,7 +9,7 @@ pub(crate) struct ServerArgs {
     /// Configuration file
     #[arg(long, value_name = "FILE")]
     pub(crate) config: PathBuf,
-    /// Check the configuration and the given files, and exit
+    /// Check the configuration, and exit; `cluster restore` also checks the backup
     #[arg(long)]
     pub(crate) check: bool,
     /// Use plain text instead of mutual TLS; allowed only if every address is on loopback
@@ -22,8 +22,9 @@ pub(crate) struct ServerArgs {
 pub(crate) struct ProberArgs {
     #[command(flatten)]
     pub(crate) server: ServerArgs,
-    /// File with a join token (`probity ca token --prober NAME`), or - for standard input; it is
-    /// used once, if tls.dir contains no certificate
+    /// Get the prober's first certificate with the token in this file (- for standard input).
+    /// Create the token with `probity ca token --prober NAME`. Ignored if the prober already has a
+    /// certificate
     #[arg(long, value_name = "FILE")]
     pub(crate) token_file: Option<PathBuf>,
 }

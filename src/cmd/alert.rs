@@ -51,7 +51,7 @@ pub(super) async fn explain(api: &mut Api, name: &str, format: Format) -> Outcom
     Ok(if reaches { ExitCode::SUCCESS } else { ExitCode::from(exit::NO) })
 }
 
-/// Finds the alert rule `rule` of the SLO or probe named `of`.
+/// Looks up an alert rule by its name. The argument `of` names the SLO or probe that has the rule.
 async fn find(api: &mut Api, of: &str, rule: &str, only_probes: bool) -> Result<Value, Fail> {
     let (mut rules, mut missing) = (Vec::new(), None);
     let kinds = if only_probes { &[PROBES][..] } else { &[SLOS, PROBES] };

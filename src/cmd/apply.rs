@@ -22,7 +22,8 @@ use crate::{Fail, Outcome, exit};
 /// Limit for the bytes of one file.
 const FILE_BYTES_MAX: u64 = 4 * 1024 * 1024;
 
-/// Reads files, the YAML and JSON files of directories, and standard input.
+/// Reads the files at the given paths. A directory stands for all YAML and JSON files below it. The
+/// path `-` stands for standard input.
 pub(super) fn read_files(paths: &[PathBuf]) -> Result<Vec<SourceFile>, Fail> {
     let mut files = Vec::new();
     for path in paths {
@@ -166,7 +167,8 @@ struct Shape {
     count: usize,
     /// The problems within single resources. References between resources are not checked.
     problems: Vec<probity_resources::Problem>,
-    /// One note for each maintenance, which describes its next window.
+    /// One line of text per maintenance in the files. Each line describes the current or next
+    /// maintenance window, or says that the window has ended.
     notes: Vec<String>,
 }
 

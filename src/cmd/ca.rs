@@ -27,11 +27,12 @@ use crate::{Fail, Outcome, exit};
 /// Limit for the bytes of a token file: a token and some whitespace. A longer file is not a token.
 const TOKEN_BYTES_MAX: u64 = 4_096;
 
-/// The owner of a new certificate or token: a coordinator, a prober, a person or a program.
+/// A participant in the cluster, such as a coordinator, a prober, a person or a program. Each
+/// participant gets its own certificate or token.
 struct Part {
     name: String,
     grants: Vec<Grant>,
-    /// The host names and addresses of a server. Empty for clients.
+    /// A coordinator's host names and IP addresses. Empty for probers, people and programs.
     hosts: Vec<String>,
 }
 
@@ -101,8 +102,8 @@ pub(super) fn init(args: CaInitArgs) -> Outcome {
 
 type Files = Vec<(&'static str, String, u32)>;
 
-/// Creates the keys and certificates for `part`, without ca.crt. Returns the name, content and mode
-/// of each file.
+/// Creates the key files and certificate files for one participant, such as a prober or a person.
+/// Returns the name, content and Unix permissions of each file. The caller adds ca.crt.
 fn make(
     root: &Authority,
     part: &Part,
@@ -177,7 +178,8 @@ fn coordinator(text: &str) -> Result<Part, String> {
     }
 }
 
-/// Returns the certificate owners that the arguments name. The error contains all mistakes.
+/// Returns the participants that need a certificate: the coordinators, probers, people and programs
+/// listed in `args`. If several arguments are invalid, the error reports them all.
 fn parts(args: &CaInitArgs) -> Result<Vec<Part>, Fail> {
     let mut parts = Vec::new();
     let mut problems = Vec::new();

@@ -1,5 +1,5 @@
-//! The services of `up --demo`: the shop behind a fault proxy, a pager that prints notifications,
-//! and the resources of `scenarios/demo.yaml`.
+//! Sets up the demo for `probity up --demo`. The demo has an example shop behind a fault proxy, a
+//! webhook receiver that prints notifications, and the resources in `scenarios/demo.yaml`.
 
 use std::collections::BTreeMap;
 use std::net::{Ipv4Addr, SocketAddr, TcpListener, UdpSocket};
@@ -22,19 +22,21 @@ use crate::output::{Line, cell, paint, print_lines, print_out};
 const RESOURCES: &str = include_str!("../../scenarios/demo.yaml");
 /// The name of the fault proxy in `scenarios/demo.yaml`.
 const PROXY: &str = "shop-http";
-/// Limit for the bytes of a notification.
+/// The demo's webhook receiver accepts a notification (a "page") of at most this many bytes.
 const PAGE_BYTES_MAX: usize = 1 << 20;
 
 /// Finds free ports on loopback, and never returns the same port twice.
 ///
-/// Time passes between finding a free port and using it, and another `up` must not choose that port
-/// meanwhile. So each port has a lock, which the kernel releases when the process ends.
+/// Time passes between finding a free port and using it. A second `probity up` process must not
+/// choose that port meanwhile. So each port has a lock, which the kernel releases when this process
+/// ends.
 #[derive(Default)]
 pub(super) struct Ports(BTreeMap<u16, PortLock>);
 
-/// The lock of a port: an abstract Unix socket, which has a name but no file. Like a port, the name
-/// is unique within the network namespace. Only Linux has such sockets. On other systems, the lock
-/// does nothing.
+/// Reserves a port number, so that another `probity up` process does not choose it too. The lock is
+/// an abstract Unix socket (a socket without a file), named after the port. Only one process in a
+/// network namespace can bind that name. Only Linux has abstract sockets, so the lock does nothing
+/// on other systems.
 #[cfg(target_os = "linux")]
 type PortLock = std::os::unix::net::UnixListener;
 #[cfg(not(target_os = "linux"))]
@@ -122,7 +124,8 @@ impl Demo {
         SourceFile { name: "scenarios/demo.yaml".to_owned(), text }
     }
 
-    /// Starts the shop and the pager. They run until `stop`.
+    /// Starts the demo's example shop, and the webhook receiver that prints notifications. Both run
+    /// until `stop` is cancelled.
     pub(super) async fn start(
         &self,
         tasks: &TaskTracker,

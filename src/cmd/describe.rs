@@ -75,7 +75,8 @@ fn describe_item(kind: Kind, item: &Value) -> Option<Vec<Line>> {
     }
 }
 
-/// The newest events, oldest first. Without events there are no lines.
+/// Formats an object's recent events as a table, in chronological order. `value` is the API's list
+/// of events. Returns no lines if that list is empty.
 fn events(value: &Value) -> Vec<Line> {
     let items: Vec<&Value> = list(value, "items").collect();
     if items.is_empty() {

@@ -17,8 +17,8 @@ use crate::output::{
 };
 use crate::{Fail, Outcome, exit};
 
-/// How long a command tries to reach a leader before it stops following a game day. Without a
-/// running coordinator, faults end after 20 s. So in that case, no fault is left when the command
+/// How long the CLI tries to reach a leader while it shows the progress of a game day. Without a
+/// coordinator, faults end after 20 s. This time-out is longer, so the faults end before the CLI
 /// gives up.
 const RECONNECT_TIMEOUT: Duration = Duration::from_secs(30);
 
@@ -272,8 +272,9 @@ fn time_limit(measurement: &Value) -> String {
     }
 }
 
-/// Formats a measured time, and adds its uncertainty if that is at least 0.05 s. If the measurement
-/// has no time, returns the text that describes the measured state.
+/// Formats one measurement of a game day report. A duration is followed by its uncertainty, if the
+/// uncertainty is at least 0.05 s. Some measurements hold a text instead, such as "did not fire".
+/// That text is returned unchanged.
 fn measured(measurement: &Value) -> String {
     let Some(time) = measurement["measuredSeconds"].as_f64().map(seconds) else {
         return cell(measurement, "text");

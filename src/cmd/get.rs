@@ -34,7 +34,7 @@ pub(super) async fn get(api: &mut Api, args: GetArgs, format: Format) -> Outcome
     super::watch::watch(api, &path, format, |value| view.lines(value)).await
 }
 
-/// The URL path and query with which the read API returns the objects that the user asked for.
+/// Builds the URL path and query for a `probity get` request to the read API.
 fn path(api: &Api, kind: Kind, args: &GetArgs, format: Format) -> Result<String, crate::Fail> {
     let mut query = Vec::new();
     // A table has one line per probe and does not show its checks, of which there may be 100,000.
@@ -106,8 +106,9 @@ pub(super) async fn events(api: &mut Api, args: EventsArgs, format: Format) -> O
     follow(api, kinds::EVENTS, &path, &value, format).await
 }
 
-/// The command restarts its watch of the events or the audit log after this many records. Each
-/// update contains all records since the watch began, so the updates would otherwise keep growing.
+/// When a watch has delivered this many events or audit records, the CLI starts a new watch. Each
+/// message from the coordinator repeats all records since the watch began. Without a restart, the
+/// messages would keep growing.
 const FOLLOWED_MAX: usize = 100;
 
 /// Prints each new event or audit record exactly once, starting after the last record in `shown`. A

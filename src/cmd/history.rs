@@ -74,8 +74,9 @@ fn latency_row(series: &Value) -> [String; 4] {
     [cell(series, "zone"), line, text(lowest), text(highest)]
 }
 
-/// Draws one bar for each value from 0 to 1. Only exactly 0 gets the lowest bar, so even a single
-/// bad run shows as a higher bar.
+/// Draws a one-line bar chart, with one bar per value. Each value is a fraction between 0 and 1,
+/// such as the share of bad runs. Heights are rounded up, so that even a single bad run looks
+/// different from none.
 fn sparkline(values: impl Iterator<Item = Option<f64>>) -> String {
     values.map(|value| value.map_or('·', |v| BARS[((v * 7.0).ceil() as usize).min(7)])).collect()
 }

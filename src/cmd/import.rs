@@ -213,7 +213,8 @@ impl Import {
         found
     }
 
-    /// Converts the headers that are not secret.
+    /// Copies the HTTP request headers of a blackbox_exporter module into `found`, the JSON of the
+    /// new probe. Skips any header that may hold a secret, and adds a note for the user instead.
     fn http_headers(&mut self, http: &Http, found: &mut Value) {
         let secret = |name: &str| SECRET_HEADERS.iter().any(|s| s.eq_ignore_ascii_case(name));
         let headers: BTreeMap<&String, &String> =

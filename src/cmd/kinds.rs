@@ -15,7 +15,8 @@ use crate::output::{
     Column, age, ago, at, cell, date_time, duration, list, pairs, percent, remaining, texts,
 };
 
-/// A kind of object.
+/// Describes one type of API object, such as probes or SLOs: its names on the command line, and the
+/// columns of its table.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Kind {
     /// The plural, which is also the name in the read API.

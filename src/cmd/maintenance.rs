@@ -18,7 +18,8 @@ use crate::{Fail, Outcome, exit};
 /// A new maintenance is named after its selector. The name uses at most this many characters of the
 /// selector.
 const NAME_CHARS_MAX: usize = 40;
-/// How many maintenances of the same selector can exist at a time.
+/// How many maintenances can share a base name. They are told apart by a number: `shop`, `shop-2`,
+/// and so on up to `shop-100`.
 const SAME_NAME_MAX: usize = 100;
 
 pub(super) async fn run(api: &mut Api, command: MaintenanceCommand, format: Format) -> Outcome {
@@ -119,7 +120,9 @@ async fn must_select(api: &mut Api, selector: &str) -> Result<(), Fail> {
     )))
 }
 
-/// Returns a name for a new maintenance: the selector, or the selector with a number.
+/// Returns an unused name for a new maintenance. The name is derived from `selector`, the text that
+/// chooses the affected probes and SLOs. For example, `app=shop` gives `app-shop`, or `app-shop-2`
+/// if that name is taken.
 fn free_name(maintenances: &Value, selector: &str) -> Result<String, Fail> {
     let word = |c: char| if c.is_ascii_alphanumeric() { c.to_ascii_lowercase() } else { '-' };
     let text: String = selector.chars().take(NAME_CHARS_MAX).map(word).collect();

@@ -1,4 +1,5 @@
-//! The cells of a maintenance in tables: when it runs, what it selects, and what it does.
+//! Formats a maintenance for the command line's tables. Each function returns the text of one table
+//! cell: the timing, the selected probes and SLOs, or the effects.
 
 use jiff::Timestamp;
 use probity_coordinator::maintenance::{describe_window, rough};
@@ -7,8 +8,11 @@ use serde_json::Value;
 
 use crate::output::{at, pairs, texts, time_at};
 
-/// When a maintenance runs: `for 20 min: WINDOW` while it runs, `in 20 min: WINDOW` before it
-/// starts, and `20 min ago` after it has ended.
+/// Formats the timing of a maintenance for a table:
+///
+/// - `in 20 min: START to END` if it starts in 20 minutes
+/// - `for 20 min: START to END` if it is running and has 20 minutes left
+/// - `20 min ago` if it ended 20 minutes ago
 pub(super) fn when(item: &Value) -> String {
     let zone = at(item, "spec.schedule.timeZone").as_str().unwrap_or_default();
     let (Some(start), Some(end)) = (time_at(item, "status.start"), time_at(item, "status.end"))
@@ -26,7 +30,8 @@ pub(super) fn when(item: &Value) -> String {
     }
 }
 
-/// What a maintenance selects: names, or labels.
+/// Returns the names and labels by which a maintenance selects its probes and SLOs, as text for a
+/// table.
 pub(super) fn selects(item: &Value) -> String {
     let names = texts(item, "spec.selector.names").join(",");
     let labels = pairs(item, "spec.selector.matchLabels");

@@ -116,7 +116,9 @@ fn lines(check: &CheckSpec, result: &RunResult) -> Vec<Line> {
     lines
 }
 
-/// Formats the value of a fact for display. A time in seconds since 1970 becomes a date.
+/// Formats a fact for display. A fact is a named detail that a run found, such as a certificate's
+/// expiry time. A certificate's times are converted from Unix seconds to dates. Other values stay
+/// unchanged.
 fn fact_text(name: &str, value: &str) -> String {
     let is_time = name.ends_with(".not_after") || name.ends_with(".not_before");
     let seconds = value.parse().ok().filter(|_| is_time);

@@ -19,7 +19,8 @@ use crate::args::ShopArgs;
 use crate::output::print_out;
 use crate::{Fail, Outcome};
 
-/// The shop's listeners. They are bound, but do not accept connections yet.
+/// An example shop with HTTP, TCP and DNS services, on which users can practise probing. Its
+/// sockets are bound, but do not accept connections yet.
 pub(super) struct Shop {
     http: TcpListener,
     tcp: TcpListener,

@@ -1,5 +1,5 @@
-//! The command `slo explain`: shows the target of an objective, when it alerts, and how much budget
-//! is left.
+//! Implements `probity slo explain`. The command shows an SLO's goal (such as 99.9%), its alert
+//! rules, and its remaining error budget.
 
 use std::process::ExitCode;
 

@@ -8,7 +8,9 @@ use std::time::Duration;
 
 use tokio::runtime::Handle;
 
-/// If `PROBITY_TEST_PANIC` is set, starts a thread that watches the file with that name.
+/// Starts a thread that lets a test trigger a panic. The environment variable `PROBITY_TEST_PANIC`
+/// holds a file path. The thread polls that file until the test writes a request for a panic into
+/// it. Does nothing if the variable is unset.
 pub(super) fn wait() {
     let Some(file) = std::env::var_os("PROBITY_TEST_PANIC") else { return };
     let tokio = Handle::current();

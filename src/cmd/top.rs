@@ -17,7 +17,7 @@ use crate::{Fail, Outcome, exit};
 const PERIOD: Duration = Duration::from_secs(2);
 /// If the cluster does not answer for this long, `top` marks the data on the screen as not live.
 const SILENCE_MAX: Duration = Duration::from_secs(5);
-/// A probe with more targets than this is read without the details of its checks.
+/// `probity top` fetches the details of each target only if a probe has at most this many targets.
 const TARGETS_IN_DETAIL: u64 = 50;
 
 /// Redraws the overview until the user ends it. Without a terminal, it prints the overview once.

@@ -28,8 +28,8 @@ use crate::output::{OUTPUT_CLOSED, at, cell, duration, list, print_lines, print_
 use crate::settings::Settings;
 use crate::{Fail, Outcome, exit};
 
-/// How often probers send their results. A single node has few results, and users expect fresh
-/// ones.
+/// How often the probers of `probity up` send their outcomes. Users expect fresh data, so the
+/// interval is short. The cost is low, because a system on one machine produces few outcomes.
 const FLUSH_INTERVAL: Duration = Duration::from_secs(1);
 /// How long `up` waits for the probers to join, and then for verdicts, before it prints its first
 /// table of probes.
@@ -91,8 +91,9 @@ pub(super) async fn run(args: UpArgs) -> Outcome {
     outcome
 }
 
-/// The name of the cluster. An existing data directory keeps its cluster name, because the probers
-/// and rows stored there contain that name.
+/// Returns the cluster's name: `demo` with `--demo`, otherwise `local`. If the data directory is
+/// from an earlier start, returns the earlier name instead. The stored data refers to probers by
+/// names such as `demo-a`, so the cluster's name must not change.
 fn cluster_name(args: &UpArgs) -> String {
     let kept =
         ["demo", "local"].into_iter().find(|name| args.data_dir.join(format!("{name}-a")).is_dir());
@@ -135,9 +136,9 @@ fn secrets_dir(data_dir: &Path) -> Option<PathBuf> {
     Some(data_dir.join("secrets"))
 }
 
-/// The tokens that stop the parts of the system. They are cancelled in the order of the fields, so
-/// the probers stop before the services that they probe. Otherwise the last runs would find closed
-/// ports, and count as bad.
+/// The cancellation tokens that shut down `probity up`. The fields are cancelled from top to
+/// bottom, so the probers stop before the services that they probe. Otherwise the last runs would
+/// find closed ports, and count as bad.
 #[derive(Default)]
 struct Stops {
     probers: CancellationToken,
@@ -402,9 +403,13 @@ async fn wait_until_probing(api: &mut Api) {
     }
 }
 
-/// Whether `up` can stop waiting for the verdict of a probe. True if the probe has a verdict and at
-/// least 9 good or 9 bad runs, which is three for each zone. Also true if a verdict will not come
-/// soon, because the probe missed a run or has an interval of more than 3 s.
+/// Whether `probity up` can stop waiting for this probe's verdict. Any one of these conditions is
+/// enough:
+///
+/// - The probe has a verdict, and at least 9 good or 9 bad runs. (`up` starts three probers, so
+///   that is three runs each.)
+/// - The probe has missed a run, so its probers may be unable to run it.
+/// - The probe's interval is more than 3 s, so waiting would take too long.
 fn settled(probe: &Value) -> bool {
     let status = &probe["status"];
     let missed = at(status, "runs.missed")

@@ -1,5 +1,5 @@
-//! Repeats a read when its result changes. On a terminal, the table is redrawn in place. Elsewhere,
-//! only the changed lines are printed.
+//! Keeps a command's output up to date. A coordinator sends a new result whenever the data changes.
+//! On a terminal, the output is redrawn in place. Elsewhere, only the changed lines are printed.
 
 use std::collections::BTreeSet;
 use std::process::ExitCode;

@@ -8,7 +8,8 @@ pub(crate) fn text(path: &Path) -> String {
     path.display().to_string()
 }
 
-/// A coordinator under mutual TLS, and the client of an admin.
+/// A test cluster with one coordinator, which requires mutual TLS. The field `admin` runs CLI
+/// commands against the cluster with the admin role.
 pub(crate) struct Cluster {
     pub(crate) dir: tempfile::TempDir,
     pub(crate) coordinator: Server,
@@ -136,7 +137,9 @@ impl Cluster {
         Client { server: self.grpc.clone(), tls_dir: Some(bare) }
     }
 
-    /// Creates a token for reading over HTTP, and returns it.
+    /// Creates and returns a read-only token for the HTTP API. The parameter `of` gives the token's
+    /// owner and optional roles, such as `wall=viewer:shop`. The token is also saved in the file
+    /// `name`.
     pub(crate) fn read_token(&self, name: &str, of: &str) -> String {
         let path = self.token(name, &["--read", of]);
         std::fs::read_to_string(path).expect("a token").trim().to_owned()

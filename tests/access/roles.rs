@@ -1,4 +1,4 @@
-//! What people may do with their roles, and what the audit records.
+//! Tests that roles limit what users may do, and that their changes appear in the audit log.
 
 use crate::cluster::{Cluster, error_line, text};
 use crate::common::{Client, CommandOutput};

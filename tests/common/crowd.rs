@@ -74,8 +74,9 @@ pub struct Crowd {
 }
 
 impl Crowd {
-    /// Starts clients on as many source addresses as `addresses` says. Every client keeps `each`
-    /// connections open to every target, and opens a new one when the server closes one.
+    /// Starts one client per source address. The argument `addresses` is the number of source
+    /// addresses, and the argument `each` is the number of connections from one client to one
+    /// target. When a server closes a connection, the client opens a new one.
     pub fn start(authority: &Path, targets: &[Target], addresses: u8, each: usize) -> Crowd {
         let (stop, tried) = (Arc::new(AtomicBool::new(false)), Arc::new(AtomicUsize::new(0)));
         let mut threads = Vec::new();

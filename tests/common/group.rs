@@ -22,20 +22,25 @@ pub struct Group {
 }
 
 impl Group {
-    /// Prepares a group of `room` coordinators, and starts some of them as a cluster. `first` is
-    /// the number to start.
+    /// Starts a cluster of coordinators. The argument `first` says how many coordinators start now.
+    /// The argument `room` says how many get ports, so that a test can start more later.
     pub fn start(dir: &Path, room: usize, first: usize) -> Group {
         Group::start_with(dir, room, first, None, Vec::new())
     }
 
-    /// Like `start`, with these environment variables. All `members` form the cluster.
+    /// Starts a cluster of coordinators with the given environment variables. The argument
+    /// `members` is the size of the cluster.
     pub fn start_in(dir: &Path, members: usize, environment: Vec<(String, String)>) -> Group {
         Group::start_with(dir, members, members, None, environment)
     }
 
-    /// Like `start`, under mutual TLS. Each of the `room` coordinators has a certificate. `who`
-    /// holds further arguments of `probity ca init`, which create more certificates. The group's
-    /// client is the admin "me".
+    /// Starts a cluster that uses mutual TLS. The group's client connects as an administrator named
+    /// "me".
+    ///
+    /// - `room`: how many coordinators get ports and a certificate
+    /// - `first`: how many of those coordinators start now
+    /// - `who`: extra arguments for `probity ca init`, such as `--prober e1`, to create more
+    ///   certificates
     pub fn start_secure(dir: &Path, room: usize, first: usize, who: &[&str]) -> Group {
         let tls = dir.join("tls");
         let at = tls.display().to_string();
@@ -102,7 +107,8 @@ impl Group {
         self.dir.join(format!("c{}.yaml", i + 1)).display().to_string()
     }
 
-    /// Writes the configuration of coordinator `i`, with `first` members in `initialMembers`.
+    /// Writes the configuration file of coordinator `i`. The argument `first` says how many
+    /// coordinators the file lists under `initialMembers`.
     pub fn configure(&self, i: usize, first: usize) {
         let members: Vec<String> =
             (0..first).map(|m| format!("c{}: \"{}\"", m + 1, self.address(m))).collect();
@@ -156,9 +162,9 @@ impl Group {
         index(status["leader"]["name"].as_str().expect("a name"))
     }
 
-    /// Makes a write to the cluster by running `probity halt`, and waits until the write is
-    /// committed. Retries, because the coordinator that accepts the halt may exit before the
-    /// commit.
+    /// Commits one change to the cluster's state. The change is `probity halt`, which ends all
+    /// faults and blocks new ones. That command can succeed before its change is committed, so this
+    /// function repeats the command until it reports a commit.
     pub fn write(&self, reason: &str) {
         wait_for("a halt that is committed", || {
             let said = self.client.run(&["halt", "--reason", reason]);

@@ -1,5 +1,5 @@
-//! Helpers that run real processes on free ports and use them as a user does. They end processes by
-//! their ids.
+//! Test helpers that start real processes on free ports, and operate those processes as a user
+//! would. A process is always stopped by its process id.
 
 #![allow(dead_code, unreachable_pub, reason = "each test file uses its share of it")]
 
@@ -333,7 +333,8 @@ fn take_page(mut stream: TcpStream) -> Option<Value> {
     serde_json::from_slice(&body).ok()
 }
 
-/// Returns an SLO of 99 % for a probe, with a policy that pages within seconds of an outage.
+/// Returns the YAML of a 99 % SLO for a probe, and of its alert policy. The policy fires an urgent
+/// alert within seconds of an outage.
 pub fn quick_slo(namespace: &str, name: &str, probe: &str) -> String {
     format!(
         r#"apiVersion: openslo/v1

@@ -63,7 +63,8 @@ impl Net {
             && ip(&["-n", name, "link", "set", "eth0", "up"])
     }
 
-    /// Whether links can be cut.
+    /// Whether each host has its own network link, which a test can cut. Without root, the hosts
+    /// share the loopback interface and have no such links.
     pub fn has_links(&self) -> bool {
         self.names.iter().all(Option::is_some)
     }

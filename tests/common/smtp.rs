@@ -11,8 +11,8 @@ use base64::engine::general_purpose::STANDARD;
 
 use super::strict::server_config;
 
-/// The longest allowed command (`COMMAND_BYTES_MAX`) and message line (`LINE_BYTES_MAX`). Both
-/// limits include the line end.
+/// The maximum length of an SMTP command, including the line end. The next constant limits each
+/// line of a message, and also counts the line end.
 const COMMAND_BYTES_MAX: usize = 512;
 const LINE_BYTES_MAX: usize = 1_000;
 
@@ -63,7 +63,8 @@ impl Session {
         self.stream.flush()
     }
 
-    /// Reads one line without its end. A line must end with CR and LF, which occur nowhere else.
+    /// Reads one line, and returns it without the final CRLF. Fails if the line does not end in
+    /// CRLF, contains another CR, or is longer than `max` bytes.
     fn line(&mut self, max: usize) -> std::io::Result<String> {
         let mut line = Vec::new();
         while !line.ends_with(b"\n") {

@@ -21,7 +21,8 @@ pub struct Accepted {
     pub body: Value,
 }
 
-/// What the server remembers.
+/// The state of the fake notification server: which requests it accepted, which alerts are open,
+/// and which requests it must throttle.
 #[derive(Debug, Default)]
 struct Memory {
     accepted: Vec<Accepted>,
@@ -82,7 +83,8 @@ fn check_word(body: &Value, path: &str, words: &[&str]) -> Result<(), String> {
     if words.contains(&found) { Ok(()) } else { Err(format!("{path} {found:?} is invalid")) }
 }
 
-/// Alertmanager's API v2: `postableAlerts` in its OpenAPI file.
+/// Checks that `body` is a valid list of alerts for Alertmanager's API v2. Alertmanager's OpenAPI
+/// file defines this format as `postableAlerts`.
 fn check_alertmanager(body: &Value) -> Result<(), String> {
     let alerts = body.as_array().ok_or("the body is not an array")?;
     for alert in alerts {
@@ -100,7 +102,7 @@ fn check_alertmanager(body: &Value) -> Result<(), String> {
     Ok(())
 }
 
-/// PagerDuty's Events API v2.
+/// Checks that `body` is a valid event for PagerDuty's Events API v2.
 fn check_pagerduty(body: &Value) -> Result<(), String> {
     if text(body, "/routing_key").len() != 32 {
         return Err("Length of 'routing_key' is incorrect (should be 32 characters)".to_owned());
@@ -112,7 +114,8 @@ fn check_pagerduty(body: &Value) -> Result<(), String> {
     check_lengths(body, &limits)
 }
 
-/// Opsgenie's Alert API v2.
+/// Checks that a request is valid for Opsgenie's Alert API v2. A request creates or closes an
+/// alert. This function updates the set `open`, which holds the aliases of all open alerts.
 fn check_opsgenie(path: &str, body: &Value, open: &mut BTreeSet<String>) -> Result<(), String> {
     if path == "/v2/alerts" {
         check_lengths(
@@ -147,7 +150,7 @@ fn check_opsgenie(path: &str, body: &Value, open: &mut BTreeSet<String>) -> Resu
     if open.remove(&alias) { Ok(()) } else { Err(format!("no open alert has the alias {alias}")) }
 }
 
-/// Slack's incoming webhooks.
+/// Checks that `body` is a valid message for an incoming webhook in Slack.
 fn check_slack(body: &Value) -> Result<(), String> {
     match text(body, "/text").chars().count() {
         0 => Err("no_text".to_owned()),
@@ -156,7 +159,9 @@ fn check_slack(body: &Value) -> Result<(), String> {
     }
 }
 
-/// A webhook of the Workflows app of Microsoft Teams, which posts the Adaptive Card.
+/// Checks that `body` is a valid message for a Workflows webhook in Microsoft Teams. The message
+/// must contain an Adaptive Card (Microsoft's JSON format for rich messages), and must fit in 28
+/// KiB.
 fn check_teams(bytes: usize, body: &Value) -> Result<(), String> {
     if bytes > 28 * 1_024 {
         return Err(format!("request entity too large: {bytes} bytes"));
@@ -177,7 +182,8 @@ fn check_teams(bytes: usize, body: &Value) -> Result<(), String> {
     if elements.is_empty() { Err("the card is empty".to_owned()) } else { Ok(()) }
 }
 
-/// CloudEvents 1.0 in structured mode.
+/// Checks that a request is a valid CloudEvents 1.0 event in structured mode, where the JSON body
+/// holds the whole event.
 fn check_cloud_event(content_type: &str, body: &Value) -> Result<(), String> {
     if !content_type.starts_with("application/cloudevents+json") {
         return Err(format!("wrong content type {content_type:?}"));
@@ -186,8 +192,9 @@ fn check_cloud_event(content_type: &str, body: &Value) -> Result<(), String> {
     check_lengths(body, &[("/id", 1, 1_000), ("/source", 1, 1_000), ("/type", 1, 1_000)])
 }
 
-/// The shortest time between two messages that a path accepts. Slack allows one in a second, and
-/// Teams four. Both allow short bursts, so this has some tolerance.
+/// Returns the minimum pause between two messages to one URL path. Slack allows one message per
+/// second, and Teams allows four per second. Both services tolerate short bursts, so the pauses
+/// here are a little shorter than those rates imply.
 fn shortest_pause(path: &str) -> Duration {
     match path {
         "/services/T0/B0/x" => Duration::from_millis(700),
@@ -278,8 +285,11 @@ fn answer(mut stream: impl Read + Write, credential: &str, inbox: &Inbox) -> std
     stream.flush()
 }
 
-/// Starts the strict server. If `tls` is set, the server requires TLS and a client certificate.
-/// `tls` is a directory that `probity ca init` created.
+/// Starts an HTTP server that imitates services such as PagerDuty and Slack. The server rejects any
+/// request that breaks the service's documented rules.
+///
+/// To require TLS and a client certificate, set `tls` to a directory that `probity ca init`
+/// created.
 pub fn strict_server(credential: &str, tls: Option<&Path>) -> (SocketAddr, Inbox) {
     let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
     let address = listener.local_addr().expect("its address");

@@ -9,9 +9,11 @@ use crate::host::{sh, wait_until};
 
 /// The address of the host on the network of the pods.
 pub(crate) const GATEWAY: &str = "10.88.0.1";
-/// `NamespaceOption` of the CRI: each container has its own process ids, as in Kubernetes.
+/// The option that gives each container its own process ids, as in Kubernetes. The bytes are an
+/// encoded protobuf message: `NamespaceOption` of the Container Runtime Interface (CRI).
 const OWN_PROCESS_IDS: [u8; 2] = [2 << 3, 1];
-/// The encoded `NamespaceOption` of the CRI that puts a pod on the host's network.
+/// The option that puts a pod on the host's network. The bytes are an encoded protobuf message:
+/// `NamespaceOption` of the Container Runtime Interface (CRI).
 const HOST_NETWORK: [u8; 2] = [1 << 3, 2];
 
 pub(crate) struct Containerd {

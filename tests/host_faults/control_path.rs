@@ -1,4 +1,5 @@
-//! Even with a fault on all peers, the prober reaches its coordinator, name server and collector.
+//! Tests that a prober still reaches its coordinator, its name server and its telemetry collector
+//! while a fault blocks all other traffic.
 
 use std::io::{Read, Write};
 use std::net::{TcpListener, UdpSocket};
@@ -15,7 +16,8 @@ use crate::single::inject_by_prober;
 
 const SHORT: Duration = Duration::from_millis(500);
 
-/// Starts a collector for OTLP over HTTP. Returns the beginning of each request.
+/// Starts a fake OpenTelemetry collector that accepts HTTP requests. Returns a channel that
+/// delivers the first 9 bytes of each request.
 fn collector(address: &str) -> mpsc::Receiver<[u8; 9]> {
     let listener = TcpListener::bind(address).expect("a free port");
     let (sender, requests) = mpsc::sync_channel(1_000);

@@ -8,13 +8,15 @@ use nix::sys::signal::Signal;
 
 use crate::host::{RunningFault, connect, echo_server, on_own_host, packet_filter};
 
-/// The time-out for connections and answers. On loopback, they take far less unless they are cut.
+/// The time-out for connecting and for waiting for an answer. On loopback, both are much faster
+/// than this unless a fault blocks the traffic.
 const SHORT: Duration = Duration::from_millis(700);
 
 /// The addresses of the server: IPv4 and IPv6.
 const SERVERS: [&str; 2] = ["127.0.0.1:0", "[::1]:0"];
 
-/// Stops a fault with Ctrl-C. Checks that the output has `effect`, and that nothing is left.
+/// Stops a fault with Ctrl-C, and checks that the fault left nothing behind on the host. Also
+/// checks that the command printed the text given in `effect`.
 pub(crate) fn undo(fault: RunningFault, effect: &str) {
     fault.signal(Signal::SIGINT);
     let finished = fault.finish();

@@ -1,4 +1,5 @@
-//! Faults have the requested strength, and not more. Prints the requested and the measured values.
+//! Tests that each fault is as strong as requested, and not stronger. The tests print the requested
+//! and the measured values.
 
 use std::io::{Read, Write};
 use std::net::{TcpListener, TcpStream, UdpSocket};
@@ -10,11 +11,11 @@ use crate::common::Server;
 use crate::host::{RunningFault, on_own_host, on_own_hosts};
 
 const PACKETS: u32 = 10_000;
-/// The measured packet loss may differ from the requested loss by this many standard deviations. A
-/// correct fault fails the test about once in 20,000 runs.
+/// How far the measured packet loss may differ from the requested loss, in standard deviations.
+/// With this tolerance, the test fails by pure chance about once in 20,000 times.
 const DEVIATIONS: f64 = 4.3;
 
-/// Sends all packets, and returns how many arrive.
+/// Sends 10,000 packets (`PACKETS`) from `sender` to `receiver`, and returns how many arrive.
 fn send(sender: &UdpSocket, receiver: &UdpSocket) -> u32 {
     let address = receiver.local_addr().expect("its address");
     let mut arrived = 0;

@@ -1,7 +1,9 @@
-//! A cluster on hosts of its own, with the addresses of `scenarios/hosts.yaml`.
+//! Starts a test cluster on three simulated hosts. Each host is a network namespace. The addresses
+//! match `scenarios/hosts.yaml`.
 //!
-//! The test's host is the router, and runs the coordinator, the database and the name server. The
-//! hosts `a` and `b` each have a prober and an injector, and the shop runs on `b`.
+//! The test itself runs on the first host. That host is the router, and runs the coordinator, a
+//! fake database and a name server. The hosts `a` and `b` each run a prober and an injector. Host
+//! `b` also runs "the shop", a small TCP server for the faults to disturb.
 
 use std::path::Path;
 use std::process::Command;
@@ -86,7 +88,8 @@ impl FleetHost {
     }
 }
 
-/// Starts the shop. It is a Perl script, because faults never kill a process of Probity.
+/// Starts "the shop", a small TCP server on port 8080. A test kills this server with a fault, but
+/// faults never kill Probity's own processes. So the server is a Perl script.
 fn start_shop(host: &mut FleetHost, directory: &Path) -> Server {
     let script = "$s = IO::Socket::INET->new(LocalPort => 8080, Listen => 64, ReuseAddr => 1); \
                   close $c while $c = $s->accept";
@@ -131,7 +134,8 @@ impl Fleet {
         });
     }
 
-    /// Applies a scenario with one step. The step targets `group`, which the scenario names `all`.
+    /// Applies a scenario that has one step. `group` is the YAML that selects where the fault is
+    /// injected, such as `{}`. `step` is the YAML of the step's fault and duration.
     pub(crate) fn apply_scenario(&self, name: &str, group: &str, step: &str) {
         let text = format!(
             "{{apiVersion: probity/v1, kind: Scenario, metadata: {{name: {name}, namespace: \
@@ -141,7 +145,8 @@ impl Fleet {
         self.client.apply(self.directory.path(), &text);
     }
 
-    /// Runs a command in the namespace of the scenarios.
+    /// Runs a `probity` command with `-n hosts`. That resource namespace contains the test's
+    /// scenarios.
     pub(crate) fn run(&self, command: &str) -> CommandOutput {
         self.client.run(&command.split(' ').chain(["-n", "hosts"]).collect::<Vec<_>>())
     }

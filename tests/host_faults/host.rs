@@ -18,7 +18,8 @@ use crate::common::{PATIENCE, probity};
 /// test needs all processors.
 static PROCESSORS: RwLock<()> = RwLock::new(());
 
-/// Runs a test on a host of its own. Commands that the test starts run there too.
+/// Runs `test` in a new network namespace, which acts as a separate host. Commands that the test
+/// starts run in that namespace too.
 pub(crate) fn on_own_host(test: impl FnOnce() + Send + 'static) {
     let _shared = PROCESSORS.read();
     on_new_host(test);
@@ -149,7 +150,7 @@ impl RunningFault {
         Pid::from_raw(self.child.id() as i32)
     }
 
-    /// The process that holds the fault.
+    /// Returns the id of the worker: the child process that injects the fault and keeps it active.
     pub(crate) fn worker(&self) -> Pid {
         only_child(self.child.id())
     }

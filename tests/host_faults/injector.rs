@@ -37,8 +37,10 @@ impl RunningInjector {
         RunningInjector::with_crash(rules, "")
     }
 
-    /// Starts an injector that sends a signal to itself or its worker at a crash point. `crash` has
-    /// the form `POINT:SIGNAL`.
+    /// Starts an injector that is set up to crash. `crash` has the form `POINT:SIGNAL`, where POINT
+    /// names a place in the code. The process that reaches this place sends SIGNAL to itself. If
+    /// POINT starts with `worker-`, that process is the injector's worker; otherwise it is the
+    /// injector.
     pub(crate) fn with_crash(rules: &str, crash: &str) -> RunningInjector {
         let directory = tempfile::tempdir().expect("a directory");
         let config = directory.path().join("injector.yaml");

@@ -1,5 +1,6 @@
-//! Kills and stops the processes of a fault. The host must return to its original state. That
-//! should take at most the lease plus one second, but the tests wait up to `PATIENCE`.
+//! Tests that a fault is undone when the processes that inject it die (SIGKILL) or hang (SIGSTOP).
+//! The host should be back in its original state within the lease plus one second. The tests are
+//! more lenient, and wait up to `PATIENCE`.
 
 use std::net::SocketAddr;
 use std::path::Path;
@@ -36,7 +37,8 @@ enum Process {
     Worker,
 }
 
-/// Faults on the network, which disturb the server `PEER`.
+/// The network faults to test, as arguments of `probity fault run`. The test replaces `PEER` with
+/// the address of its echo server.
 const ON_NETWORK: [&str; 5] = [
     "network.latency --delay 2s --to PEER",
     "network.loss --percent 100 --to PEER",
@@ -45,7 +47,9 @@ const ON_NETWORK: [&str; 5] = [
     "network.bandwidth --rate 1B --to PEER",
 ];
 
-/// Other faults. `PROCESS` is a process that the test starts, and `DIR` a directory.
+/// The faults to test besides the `network.*` ones, as arguments of `probity fault run`. The test
+/// replaces `PEER` with a server's address, `PROCESS` with a process id, and `DIR` with a
+/// directory.
 const OTHERS: [&str; 7] = [
     "http.abort --to PEER",
     "process.pause --process PROCESS",
@@ -56,7 +60,8 @@ const OTHERS: [&str; 7] = [
     "disk.fill --size 1MiB --path DIR",
 ];
 
-/// The server and the process that a fault disturbs.
+/// Two things for faults to disturb: an echo server for network faults, and a sleeping process for
+/// process faults.
 pub(crate) struct Victim {
     pub(crate) server: SocketAddr,
     pub(crate) process: Child,
@@ -115,7 +120,8 @@ fn check(records: &Path, fault: &str, case: &str, signals: &[(Process, Signal)])
     let _ = kill(owner, SIGCONT);
 }
 
-/// Runs all cases of some faults at the same time, each on a host of its own.
+/// Tests each of `faults` with each signal sequence in `CASES`. All combinations run at the same
+/// time, in separate network namespaces.
 fn check_all_cases(faults: &[&'static str]) {
     let cases = faults.iter().flat_map(|fault| CASES.map(|case| (*fault, case)));
     on_own_hosts(cases, |(fault, (case, signals))| {
@@ -155,7 +161,8 @@ fn leftover_record_is_listed_and_removed() {
     });
 }
 
-/// The workers on this host: processes in the same network namespace.
+/// Returns the ids of all `probity fault worker` processes in the calling thread's network
+/// namespace.
 pub(crate) fn workers() -> Vec<Pid> {
     let namespace = |process: &Path| std::fs::read_link(process.join("ns/net")).ok();
     let here = namespace(Path::new("/proc/thread-self"));

@@ -1,5 +1,6 @@
-//! Injects faults into hosts of their own (network namespaces), and looks at real connections and
-//! at the packet filter. Needs root; without it, the tests say that they are skipped.
+//! Tests faults by injecting them, and then inspecting real connections and the packet filter. Each
+//! test gets a new network namespace, which acts as a separate host. The tests need root; without
+//! it, they print that they are skipped.
 
 mod authority;
 #[path = "../common/mod.rs"]

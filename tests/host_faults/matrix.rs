@@ -1,10 +1,13 @@
-//! The kill matrix of the injector. During each `automatic` fault, the test sends SIGKILL and
-//! SIGSTOP to the client, the injector and the worker. It tries every order, and every point
-//! between two steps. Afterwards the host must be as before.
+//! Tests that every `automatic` fault is undone when one or more of its processes die (SIGKILL) or
+//! hang (SIGSTOP). Afterwards the host must be as it was before the fault.
 //!
-//! By default each case runs once, with the next fault in the list. With
-//! `PROBITY_KILL_MATRIX=full`, each case runs with each fault. The client is `probity fault run`,
-//! or a prober in a game day.
+//! Three processes take part. The client asks for the fault: it is `probity fault run`, or a prober
+//! in a game day. The injector accepts the request, and its worker injects the fault. Some test
+//! cases signal these processes in every possible order. The other cases cover every point between
+//! two steps of injecting or undoing the fault, and send a signal there.
+//!
+//! By default each case runs with one kind of fault, and the kinds take turns. With
+//! `PROBITY_KILL_MATRIX=full`, each case runs with every kind.
 
 use std::io::Write;
 use std::panic::catch_unwind;
@@ -24,7 +27,8 @@ use crate::single::inject_by_prober;
 
 const HOSTS_AT_A_TIME: usize = 16;
 
-/// The crash points of the injector and of the worker, up to the first renewal.
+/// The places in the code where the test can kill or pause the injector or its worker while a fault
+/// starts. The list ends with the first renewal of the fault's lease.
 const POINTS_OF_START: [&str; 8] = [
     "after-Record",
     "after-worker-start",
@@ -35,7 +39,8 @@ const POINTS_OF_START: [&str; 8] = [
     "worker-renews",
     "worker-renewed",
 ];
-/// The crash points of the undo.
+/// The places in the code where the test can kill or pause the injector or its worker while a fault
+/// is being undone.
 const POINTS_OF_END: [&str; 6] = [
     "worker-undoes",
     ONLY_ON_NETWORK,
@@ -57,13 +62,15 @@ enum Process {
 enum Case {
     /// The processes get these signals, in this order, while the fault is active.
     Signals(Vec<(Process, Signal)>),
-    /// Like `Signals`, but the client is a prober in a game day.
+    /// A prober asks for the fault during a game day. While the fault is active, the listed
+    /// processes get their signals one after another.
     InGameDay(Vec<(Process, Signal)>),
     /// A process gets this signal at a crash point.
     At(&'static str, Signal),
 }
 
-/// Adds all sequences of signals that begin with `first`, and in which no process gets two signals.
+/// Extends the signal sequence `first` in every possible way, and appends the results to `orders`.
+/// Within one sequence, a process gets at most one signal.
 fn add_orders(first: &[(Process, Signal)], orders: &mut Vec<Vec<(Process, Signal)>>) {
     for process in [Process::Client, Process::Injector, Process::Worker] {
         if first.iter().any(|(earlier, _)| *earlier == process) {
@@ -88,8 +95,9 @@ fn describe_host(victim: &Victim) -> String {
     ))
 }
 
-/// Starts the client that asks for the fault, and returns it. If the client is a prober, also
-/// returns the prober's coordinator.
+/// Starts a client process that asks `injector` for a fault. For a game-day case, starts and
+/// returns a prober and its coordinator. For any other case, returns a `probity fault run` process
+/// and `None`.
 fn start_client(
     kind: &Kind,
     case: &Case,

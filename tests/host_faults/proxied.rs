@@ -1,4 +1,4 @@
-//! Faults on HTTP and TLS disturb programs that are not configured to use a proxy.
+//! Tests that HTTP and TLS faults work without any proxy settings in the program that they disturb.
 
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::{SocketAddr, TcpListener, TcpStream};

@@ -6,8 +6,10 @@ use crate::injector::RunningInjector;
 
 const COORDINATOR: &str = "127.0.0.1:7601";
 
-/// Starts a game day with one fault, and waits until the fault is injected. `variables` are the
-/// prober's environment variables. Returns the coordinator and the prober.
+/// Injects one fault through a game day. Starts a coordinator and a prober, and the prober passes
+/// the fault to `injector`. `variables` are the prober's environment variables.
+///
+/// Returns (coordinator, prober) once the fault is injected.
 pub(crate) fn inject_by_prober(
     injector: &RunningInjector,
     (fault, parameters): (&str, &[(&str, String)]),

@@ -74,7 +74,8 @@ pub(crate) fn write(
     written
 }
 
-/// Returns the value of each key in a list of receivers.
+/// Maps each receiver's name to the number at the end of its webhook URL. The test uses receivers
+/// as a key-value store: the name is the key, and that number is the value.
 pub(crate) fn values(receivers: &Value) -> BTreeMap<String, u64> {
     let items = receivers["items"].as_array().cloned().unwrap_or_default();
     let value = |item: &Value| {

@@ -1,4 +1,5 @@
-//! The disturbances of hosts and their processes. Each is undone after a while, and counted.
+//! Disturbs the test cluster at random, for example by killing a process or filling a disk. Undoes
+//! each disturbance after a while, and counts the disturbances for the test's final report.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -26,8 +27,8 @@ pub(crate) enum Harm {
     Watchers,
 }
 
-/// Each disturbance with its name in the table and in `PROBITY_NEMESIS_ONLY`, and its weight in the
-/// random choice.
+/// All disturbances, each with a name and a weight. The name is used in `PROBITY_NEMESIS_ONLY` and
+/// in the test's final report. A disturbance with a higher weight is chosen more often.
 const HARMS: [(Harm, &str, u32); 12] = [
     (Harm::Kill, "kill", 3),
     (Harm::Restart, "restart", 1),

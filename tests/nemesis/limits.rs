@@ -15,13 +15,16 @@ const PROCESSOR_PERCENT: u64 = 10;
 /// `PROCESSOR_PERCENT` percent of each period.
 const PERIOD: Duration = Duration::from_millis(100);
 
-/// A lowered limit. [`Limit::lift`] restores the old one.
+/// A temporary limit on a process's file descriptors, memory or processor time. [`Limit::lift`]
+/// removes it.
 pub(crate) enum Limit {
     /// A limit set by `prlimit`: the process, the name of the option, and the old soft limit.
     Resource(u32, &'static str, String),
-    /// A control group: the process, its new group, and its old one.
+    /// A Linux cgroup limits the process's processor time. The fields are the process id, the
+    /// limiting cgroup, and the process's original cgroup.
     Group(u32, PathBuf, PathBuf),
-    /// A thread that stops and continues the process in turn.
+    /// A thread limits the process's processor time by pausing and resuming the process again and
+    /// again. Setting the flag ends the thread.
     Turns(Arc<AtomicBool>, std::thread::JoinHandle<()>),
 }
 
@@ -77,8 +80,11 @@ pub(crate) fn processor(pid: u32) -> Option<Limit> {
     })
 }
 
-/// Returns the control group that accounts for a process's processor time. Also returns the file
-/// name and the value that set the processor limit of a child group.
+/// Returns what the caller needs to limit a process's processor time with a cgroup:
+///
+/// - the directory of the process's current cgroup, in which the caller creates a new cgroup
+/// - the name of the new cgroup's limit file
+/// - the text to write to that file
 fn cpu_group(pid: u32) -> Option<(PathBuf, &'static str, String)> {
     let groups = std::fs::read_to_string(format!("/proc/{pid}/cgroup")).ok()?;
     let (quota, period) = (PERIOD.as_micros() as u64 * PROCESSOR_PERCENT / 100, PERIOD.as_micros());

@@ -17,8 +17,9 @@ use super::common::Client;
 const IDLE_CONNECTIONS: usize = 100;
 /// How many clients read without a pause.
 const READERS: usize = 4;
-/// How many watches one burst opens. A coordinator allows 32 per identity, and the checks of the
-/// test need some of them.
+/// How many watch requests the test opens at once to put load on the cluster. A coordinator allows
+/// 32 watches per identity. This number is lower, to leave room for the watches that verify the
+/// test's results.
 const WATCHERS: usize = 20;
 /// The paths that are read: lists that grow during the run, the whole status, and the events.
 const PATHS: [&str; 4] =
@@ -58,12 +59,14 @@ impl Crowd {
         Crowd { tls, servers: client.server.split(',').map(str::to_owned).collect() }
     }
 
-    /// Returns a client of all coordinators, which follows the leader.
+    /// Returns a client that knows every coordinator's address. The client finds the current leader
+    /// by itself.
     pub(crate) fn operator(&self) -> Operator {
         Operator::new(self.servers.clone(), Some(self.tls.clone()), Duration::from_secs(1))
     }
 
-    /// Returns one client per coordinator. They do not retry.
+    /// Returns one client per coordinator. Each client knows only that coordinator's address, and
+    /// does not retry failed calls.
     pub(crate) fn operators_of_one(&self) -> Vec<Operator> {
         let one = |server: &String| {
             Operator::new(vec![server.clone()], Some(self.tls.clone()), Duration::ZERO)

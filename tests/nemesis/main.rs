@@ -40,7 +40,8 @@ const WRITERS: usize = 2;
 /// A lost spool or dropped rows are not valid reasons.
 const VALID_MISS_REASONS: [&str; 6] =
     ["prober_off", "overloaded", "assigned_late", "prober_sick", "prober_lost", "prober_error"];
-/// A process without memory may end by a panic whose message contains one of these texts.
+/// Texts that identify a panic caused by a lack of memory. The test tolerates these panics, and
+/// fails on any other.
 const OUT_OF_MEMORY_TEXTS: [&str; 3] = ["memory allocation", "Cannot allocate memory", "spawn"];
 
 /// Starts a target that counts its connections.
@@ -159,8 +160,9 @@ fn check_runs(client: &Client, came: &AtomicU64) -> Value {
     runs
 }
 
-/// Checks that a new desired set reaches the probers: every eligible prober runs a new probe. A
-/// prober that was silent becomes eligible for checks only after it has been back for a while.
+/// Checks that the probers still receive new desired sets. Applies a new probe, and waits until the
+/// probers run it. Does not wait for a prober that has only just come back, because such a prober
+/// gets no assignments for a while.
 fn check_desired_sets(client: &Client, dir: &Path, target: SocketAddr) {
     client.apply(dir, &probe("last", target));
     let deleted = client.run(&["delete", "probe", "target"]);

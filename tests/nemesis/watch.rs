@@ -1,5 +1,6 @@
-//! Watches that stay open during all disturbances. The test checks their results against the
-//! guarantees in docs/api.md. A separate task records which coordinator leads.
+//! Keeps API watches open while the cluster is disturbed. A watch is a request that streams
+//! changes. The test then checks that the streams kept the guarantees in docs/api.md. A separate
+//! task records when the cluster has a leader.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -12,26 +13,28 @@ use serde_json::Value;
 use super::common::{Client, Server, wait_for};
 use super::load::{Burst, Crowd, Task, run};
 
-/// The audit watch restarts with a newer `after` once a message (a reading) has more than this many
-/// records. Otherwise the messages would keep growing, because each contains all records since
-/// `after`.
+/// Limits the size of the messages that the test gets while it watches the audit log. Each message
+/// repeats all records since the watch began, so the messages keep growing. When a message has more
+/// than this many records, the test starts a new watch after the newest record.
 const AUDIT_READING: usize = 100;
 
-/// What the watch of the audit has received.
+/// What the test has learnt from streaming the audit log.
 #[derive(Debug, Default)]
 pub(crate) struct Audit {
     last: Option<u64>,
     index: u64,
     pub(crate) readings: u64,
     pub(crate) streams: u64,
-    /// How many times each value was written to each key.
+    /// Counts how often each change by the test appears in the audit log. The test changes a
+    /// receiver by putting a number into its URL, so the key is (receiver name, number).
     pub(crate) recorded: BTreeMap<(String, u64), u64>,
     wrong: Option<String>,
 }
 
 impl Audit {
-    /// Checks a reading: the new records follow the known ones without a gap, and the index never
-    /// goes back. Records that were seen before are skipped.
+    /// Processes `reading`, one message from the audit log's stream, and skips records that were
+    /// seen before. Notes an error if the records' sequence numbers have a gap. Also notes an error
+    /// if `index`, the message's log index, is lower than the previous one.
     fn take(&mut self, index: u64, reading: &Value) {
         if index < self.index {
             self.wrong = Some(format!("index {index} after {}", self.index));
@@ -55,7 +58,9 @@ impl Audit {
     }
 }
 
-/// Returns the key and the value that an audit record is about.
+/// Extracts one of the test's writes from the `status` of an audit record. Returns the name of the
+/// changed receiver, and the number written into its URL. Returns `None` if the record is about
+/// something else.
 fn written(status: &Value) -> Option<(String, u64)> {
     let name = status["subject"].as_str()?.strip_prefix("Receiver/")?;
     let after = status["after"].to_string();
@@ -71,7 +76,8 @@ pub(crate) struct Leaders {
     pub(crate) terms: std::collections::BTreeSet<u64>,
 }
 
-/// The watches of a run.
+/// The watches that stay open for the whole test. They observe four things in the cluster: its
+/// audit log, its receivers, its events and its changes of leader.
 pub(crate) struct Watches {
     pub(crate) audit: Arc<Mutex<Audit>>,
     pub(crate) leaders: Arc<Mutex<Leaders>>,
@@ -108,8 +114,9 @@ impl Watches {
         }
     }
 
-    /// Checks that each watch has received the last change, in order. Call this when the cluster
-    /// has recovered and no client writes any more. Returns the number of readings.
+    /// Checks that every watch has caught up with the cluster, and that its messages arrived in
+    /// order. Call this after the cluster has recovered and all clients have stopped writing.
+    /// Returns how many messages the audit watch and the receiver watch got in total.
     pub(crate) fn check(mut self, client: &Client) -> u64 {
         wait_for("the last audit record to reach its watch", || {
             let newest = client.json(&["audit"]).and_then(|a| sequences(&a).last().copied())?;
@@ -131,8 +138,8 @@ impl Watches {
         self.audit.lock().expect("whole").readings + states.len() as u64
     }
 
-    /// Checks that the event watch missed no event after the first one that it saw. The watch
-    /// command prints the existing list, and then one event per line.
+    /// Checks that `probity events -w` printed each event once and in order. Ignores events that
+    /// are older than the first printed one.
     fn check_events(&self, client: &Client) {
         wait_for("the last event to reach its watch", || {
             let all = sequences(&client.json(&["events"])?);

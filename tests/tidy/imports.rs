@@ -16,17 +16,20 @@ struct Module {
     file: String,
     /// The names that `use` gives to items, with their paths as written.
     names: BTreeMap<String, ItemPath>,
-    /// The paths in the code, each with its line.
+    /// The Rust paths that this module mentions, such as `crate::api::lists`. Each comes with its
+    /// line number.
     paths: Vec<(usize, ItemPath)>,
 }
 
 /// The dependency cycles that were found among the source files.
 #[derive(Default)]
 pub(crate) struct Circles {
-    /// The files that are part of a cycle, each with its first line that uses another file of the
-    /// cycle.
+    /// Maps each file in a cycle to a line number. The number shows where the file first uses
+    /// another file of the cycle.
     pub(crate) files: BTreeMap<String, usize>,
-    /// Allowed dependencies that are not part of any cycle, as pairs of (file, file that it uses).
+    /// The needless entries in the list of exceptions. An exception allows one file to use another
+    /// even though this forms a cycle. It is needless if that cycle does not exist. Each pair is
+    /// (file, file that it uses).
     pub(crate) needlessly_allowed: Vec<(String, String)>,
 }
 
@@ -74,7 +77,7 @@ fn uses<'a>(
     module.paths.iter().filter_map(target).collect()
 }
 
-/// Whether a chain of uses leads from one file to another.
+/// Whether the file `from` depends on the file `to`, directly or through other files.
 fn reaches(uses: &BTreeMap<&str, Vec<(usize, &str)>>, from: &str, to: &str) -> bool {
     let (mut seen, mut next) = (BTreeSet::new(), vec![from]);
     while let Some(file) = next.pop() {
@@ -88,8 +91,11 @@ fn reaches(uses: &BTreeMap<&str, Vec<(usize, &str)>>, from: &str, to: &str) -> b
     false
 }
 
-/// Finds the file that defines `item`, a path as written in the module `within`. Returns `None` for
-/// items of other crates, for modules, and for local names.
+/// Returns the file that defines an item. `item` is a Rust path, such as `super::Foo`. `within` is
+/// the module in which that path appears.
+///
+/// Returns `None` if the path names a module, or an item of another crate. Also returns `None` for
+/// a plain name that the module has not imported.
 fn defining_file<'a>(
     modules: &'a BTreeMap<ItemPath, Module>,
     within: &[String],

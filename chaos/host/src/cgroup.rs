@@ -1,5 +1,6 @@
-//! Finds the cgroups of processes, and lets the worker join those of a container. Probity creates
-//! no cgroup, and changes no cgroup's limits (rule R7).
+//! Finds the cgroups of processes. Also moves a process into a container's cgroups, so that the
+//! container's limits apply to a fault. Probity never creates a cgroup, and never changes a
+//! cgroup's limits (rule R7).
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -19,7 +20,8 @@ pub(crate) fn cgroups_of(pid: i32) -> String {
     fs::read_to_string(format!("/proc/{pid}/cgroup")).unwrap_or_default()
 }
 
-/// The cgroup of a process in the hierarchy of a controller.
+/// Returns the path of the process's cgroup. `controller` names a cgroup controller, such as `cpu`.
+/// With cgroup v1, a process can be in a different cgroup for each controller.
 fn path_of(process: Process, controller: &str) -> Option<String> {
     cgroups_of(process.pid).lines().find_map(|line| {
         let (controllers, path) = line.split_once(':')?.1.split_once(':')?;

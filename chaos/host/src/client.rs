@@ -23,10 +23,11 @@ pub const SOCKET: &str = "/run/probity/injector.sock";
 /// How long to wait for a plan or an injection. Both can be slow: planning resolves names and tests
 /// whether the host supports the fault, and an injection can wait for a systemd unit to stop.
 const PLAN_TIMEOUT: Duration = Duration::from_secs(15);
-/// How long to wait for the list of supported faults (an `Offer`), or for a check for leftovers.
-/// Both are quick: at worst, the injector has to ask the container runtime.
+/// How long to wait when asking the injector which faults it supports, or whether a fault is fully
+/// undone. Both answers come quickly: at worst, the injector has to ask the container runtime.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(3);
-/// How long to wait for an undo. The injector starts a stopped unit again before it answers.
+/// How long to wait for the injector to undo a fault. An undo can be slow: if the fault stopped a
+/// systemd unit, the injector answers only after restarting the unit.
 const END_TIMEOUT: Duration = Duration::from_secs(25);
 
 fn ask(
@@ -89,7 +90,8 @@ pub fn verify_undone(socket: &Path, label: &str) -> Result<(), String> {
     }
 }
 
-/// A fault that the injector has planned for this process.
+/// A fault that this process has requested from the injector. The injector plans the fault first,
+/// and injects it when this process calls `inject`.
 pub struct RemoteFault {
     /// The injector's plan.
     pub plan: Plan,

@@ -65,7 +65,7 @@ pub(crate) fn find_container(id: &str) -> Result<Container, String> {
     check_own_network(Container { name, sandbox: main, main, ids, successors: None })
 }
 
-/// A pod whose processes run.
+/// A Kubernetes pod that is running on this host.
 #[derive(Debug)]
 pub(crate) struct RunningPod {
     /// The id of its sandbox.

@@ -1,8 +1,9 @@
-//! Asks the container runtime for its pods, over the socket of the Container Runtime Interface. The
-//! kubelet copies the labels of a pod to the runtime, so this needs no rights in Kubernetes.
+//! Asks the container runtime which pods run on this host, using the Container Runtime Interface
+//! (CRI). The runtime also knows each pod's labels, because the kubelet passes them on. So Probity
+//! needs no Kubernetes permissions.
 //!
-//! Two calls are enough. Their messages are declared here with only the fields that Probity reads,
-//! because the crates for this interface need `protoc` to build.
+//! The existing CRI crates need `protoc` to build. Probity only lists pods and containers, so this
+//! module declares the gRPC messages by hand, with only the fields that Probity reads.
 
 use std::collections::BTreeMap;
 use std::os::unix::net::UnixStream;

@@ -14,13 +14,14 @@ const ANY: u16 = 255;
 const NO_ERROR: u8 = 0;
 const SERVER_FAILURE: u8 = 2;
 const NO_SUCH_NAME: u8 = 3;
-/// Limit for the labels of a DNS name, which has at most 255 bytes.
+/// The maximum number of labels in a DNS name. For example, `example.com` has two labels. A name
+/// has at most 255 bytes, and each label takes at least two bytes.
 const LABELS_MAX: usize = 128;
 
 /// What to do with a packet.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Change {
-    /// The packet is not an answer that the fault disturbs.
+    /// Let the packet pass unchanged.
     Keep,
     Drop,
     Delay(u64),

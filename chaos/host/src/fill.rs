@@ -21,7 +21,7 @@ const END_ME_FIRST: &str = "1000";
 const BLOCK_BYTES: u64 = 512;
 /// Memory is filled in pieces of this size.
 const PIECE_BYTES: u64 = 16 << 20;
-/// A disk is written in pieces of this size.
+/// The number of bytes per write, when a fault uses up disk space by writing a file.
 const WRITE_BYTES: u64 = 256 << 10;
 
 /// Memory or disk space that a fault occupies. Dropping this value frees it.

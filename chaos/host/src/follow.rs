@@ -22,9 +22,9 @@ pub(crate) struct Placed {
     held: Option<Held>,
     /// The effect that the fault had in earlier pods.
     earlier: Option<Observation>,
-    /// A socket that reserves the successor pod for this fault. The socket's name can be bound only
-    /// once in that pod's network namespace. So if two pods with the same kind of fault are
-    /// replaced, the two faults cannot both move to the same new pod.
+    /// A socket that reserves a replacement pod after this fault has moved there. The socket is
+    /// named after the kind of fault, and each name can be bound only once per pod. So two faults
+    /// of one kind cannot both move to the same new pod.
     reservation: Option<UnixDatagram>,
 }
 
@@ -52,7 +52,9 @@ impl Placed {
         Ok(None)
     }
 
-    /// Injects the fault into a successor, if one runs. Otherwise, the next renewal tries again.
+    /// Moves the fault to a new pod, after the fault's old pod has ended. Does nothing if no
+    /// matching pod is running yet. The caller then tries again when it next renews the fault's
+    /// lease.
     fn move_to_successor(&mut self, successors: &Successors, lease_ms: u64) -> io::Result<()> {
         let pods = running_pods(self.plan.files.runtime_socket.as_deref()).unwrap_or_default();
         let name = SocketAddr::from_abstract_name(format!("probity/{}", self.plan.kind))?;
@@ -75,7 +77,8 @@ impl Placed {
         Ok(())
     }
 
-    /// The effect of the fault so far, including that in earlier pods.
+    /// Returns the fault's total effect so far. A fault can move to a new pod when its pod is
+    /// replaced, and the total includes the previous pods.
     pub(crate) fn observe(&mut self) -> io::Result<Option<Observation>> {
         let Some(held) = &mut self.held else { return Ok(self.earlier) };
         let mut observation = held.observe()?;
@@ -85,7 +88,8 @@ impl Placed {
         Ok(Some(observation))
     }
 
-    /// Undoes the fault where it is currently in force, and keeps the observation of its effect.
+    /// Undoes the fault. Saves the fault's measured effect in `self.earlier`, so that `observe` can
+    /// still report it afterwards.
     pub(crate) fn undo(&mut self) -> io::Result<()> {
         let observation = self.observe();
         self.reservation = None;

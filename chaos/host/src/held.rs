@@ -1,5 +1,6 @@
-//! Injects a fault of any kind and holds it in this process. Also renews the fault's lease in the
-//! kernel, observes its effect, and undoes it.
+//! Injects a fault of any kind, and keeps the fault active from within this process. Also measures
+//! what the fault does, and undoes the fault. For a network fault, the kernel enforces the lease,
+//! and this module renews that lease.
 
 use std::io;
 
@@ -35,9 +36,11 @@ pub(crate) enum Held {
 }
 
 impl Held {
-    /// Injects the fault. If one step fails, the earlier steps are undone, with two exceptions.
-    /// Killed processes stay dead, and the supervisor must start a systemd unit again after a
-    /// failed stop.
+    /// Injects the fault. If the injection fails halfway, undoes the changes made so far, with two
+    /// exceptions:
+    ///
+    /// - Killed processes stay dead.
+    /// - A systemd unit may be left stopped. The parent process must then restart the unit.
     pub(crate) fn inject(plan: &Plan, lease_ms: u64) -> io::Result<Held> {
         if let (Some(container), Fault::Load { .. } | Fault::Fill { .. }) =
             (&plan.container, &plan.fault)
@@ -71,9 +74,9 @@ impl Held {
         }
     }
 
-    /// Extends the fault's lease in the kernel to `lease_ms` from now. Only network faults have
-    /// such a lease. Other faults need no renewal here, because this process ends them when its own
-    /// lease expires.
+    /// Tells the kernel to keep a network fault active for `lease_ms` from now. Does nothing for
+    /// other kinds of fault: the kernel does not track their leases, and this process ends those
+    /// faults itself.
     pub(crate) fn renew(&mut self, lease_ms: u64) -> io::Result<()> {
         match self {
             Held::Network(fault) => fault.renew(lease_ms),

@@ -37,7 +37,8 @@ impl Host {
         used.map(|(name, _)| name.clone()).collect()
     }
 
-    /// Looks at this host.
+    /// Reads this host's network interfaces, ssh ports and name servers. Also finds out whether
+    /// this process runs as root.
     pub fn look() -> io::Result<Host> {
         let mut interfaces = BTreeMap::new();
         for found in getifaddrs()? {

@@ -34,15 +34,17 @@ use crate::support::try_kind;
 use crate::wait::wait_until;
 use crate::worker::{LEASE, Order, Report, us};
 
-/// How often the thread of a connection checks whether its fault must end.
+/// How often the injector checks whether an active fault must end, for example because the fault's
+/// lease has expired.
 const LOOK: Duration = Duration::from_millis(100);
 /// Timeout for each read from a client and each write to it. A client sends its request right after
 /// it connects.
 const QUESTION_TIMEOUT: Duration = Duration::from_secs(5);
-/// Limit for connected clients, whether they only ask or hold a fault. More are refused.
+/// The maximum number of clients that can be connected at once. The injector refuses further
+/// clients. Every client counts, even a client without an active fault.
 const CLIENTS_MAX: usize = 64;
-/// How long a stopping injector waits for its faults to end. Most end much sooner, but a systemd
-/// unit can be slow to start again.
+/// How long the injector waits at shutdown for its faults to be undone. Most undos are quick. But
+/// if a fault stopped a systemd unit, the undo must restart the unit, which can be slow.
 const STOP_TIMEOUT: Duration = Duration::from_secs(30);
 const STOPS: &str = "the injector is stopping";
 
@@ -53,7 +55,8 @@ pub struct Injector {
     /// The directory in which the injector records each fault, so that its leftovers can be undone
     /// after a crash.
     pub records: PathBuf,
-    /// Finds the coordinators that this host must still reach.
+    /// Returns the addresses of the coordinators and OTLP collectors. This host must be able to
+    /// reach them even during a fault.
     pub coordinators: Box<dyn Fn() -> Vec<String> + Send + Sync>,
     /// Becomes true when the injector should end all faults and stop.
     pub stop: Arc<AtomicBool>,
@@ -207,9 +210,9 @@ impl Service {
         }
     }
 
-    /// Whether anything is left of the fault with this label. Only faults with a record need
-    /// checking: a record is written before the fault is injected, and is kept until the undo is
-    /// verified.
+    /// Whether the fault with this label is still active or has left changes on the host. The
+    /// injector records each fault on disk before injecting it, and deletes the record only after
+    /// verifying the undo. So if a fault has no record, nothing of it is left.
     fn is_left(&self, label: &str) -> io::Result<bool> {
         for record in Record::all(&self.injector.records)? {
             if record.label == label && record.state()? != State::Gone {

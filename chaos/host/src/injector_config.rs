@@ -45,14 +45,18 @@ config_object! {
         pub socket: PathBuf = "/run/probity/injector.sock",
         /// Socket of the container runtime (CRI), which lists the pods.
         pub runtime_socket: Option<PathBuf> => "the usual sockets",
-        /// File with the certificate and key of an authority that programs on this host trust.
-        /// Only `tls.expired` and `tls.wrong-name` need it.
+        /// File with the certificate and key of a certificate authority. The programs on this host
+        /// must trust that authority. Only the faults `tls.expired` and `tls.wrong-name` need the
+        /// file.
         pub test_authority: PathBuf = "/etc/probity/test-authority.pem",
     }
 }
 
 impl InjectorConfig {
     /// Reads a configuration file. The error has one line per problem.
+    // The parser is large. With `inline` here and at `allowing`, a release build compiles it in the
+    // caller's crate, which is not optimised.
+    #[inline]
     pub fn load(path: &Path) -> Result<InjectorConfig, String> {
         let text = std::fs::read_to_string(path)
             .map_err(|e| format!("cannot read {}: {e}", path.display()))?;
@@ -69,6 +73,7 @@ impl InjectorConfig {
     }
 
     /// A configuration that allows these kinds, and has the defaults of all other keys.
+    #[inline]
     pub fn allowing(allow: Vec<String>, socket: PathBuf) -> InjectorConfig {
         let defaults = probity_rpc::yaml::parse("allow: []").expect("the defaults are valid");
         InjectorConfig { allow, socket, ..defaults }

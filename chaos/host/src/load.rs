@@ -10,8 +10,9 @@ use nix::time::{ClockId, clock_gettime};
 
 /// The length of one cycle of computing and sleeping.
 const PERIOD: Duration = Duration::from_millis(10);
-/// The most processor time that a thread catches up on, in multiples of `PERIOD`. A thread falls
-/// behind when other programs keep it from running, and then computes longer to catch up.
+/// Limits how far a load thread can fall behind its planned processor time, in multiples of
+/// `PERIOD`. A thread falls behind when other programs occupy its processor. It later computes for
+/// longer to make up the lost time, but only up to this limit.
 const DEBT_PERIODS: u32 = 5;
 
 /// A load on the processors. It ends when this is dropped.

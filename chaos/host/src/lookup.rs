@@ -12,13 +12,16 @@ use crate::{cgroup, container, fill, resolve, select, unit};
 /// The default path of the test CA's certificate and key, which some TLS faults sign with.
 pub const TEST_AUTHORITY: &str = "/etc/probity/test-authority.pem";
 
-/// Paths that only root may configure. Neither a client of the injector nor a scenario can set
-/// them.
+/// The paths of two files that some faults need: the container runtime's socket and a test CA. Only
+/// root may configure these paths. Scenarios and the injector's clients cannot set them.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub struct HostFiles {
-    /// The socket of the container runtime. `None`: the usual sockets are tried.
+    /// The path of the container runtime's socket. If `None`, Probity tries the default sockets of
+    /// k3s, CRI-O, containerd and cri-dockerd.
     pub runtime_socket: Option<PathBuf>,
-    /// The certificate and key of an authority that the programs on this host trust.
+    /// The path of a PEM file that contains a test CA's certificate and key. Some TLS faults use
+    /// this CA to sign a bad certificate, such as an expired one. The programs on this host must
+    /// trust the CA.
     pub test_authority: PathBuf,
 }
 

@@ -1,5 +1,6 @@
-//! Connections and packets that the worker itself sends. They carry a mark, so that the packet
-//! filter does not hand them to the worker again.
+//! Opens connections and sends packets on behalf of a fault, for example to duplicate a packet.
+//! This traffic carries a firewall mark, which tells the packet filter to skip it. Without the
+//! mark, the fault would intercept its own traffic.
 
 use std::io;
 use std::net::{IpAddr, Ipv6Addr, SocketAddr};

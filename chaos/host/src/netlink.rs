@@ -17,7 +17,7 @@ use nix::sys::time::{TimeVal, TimeValLike};
 
 /// The subsystem of nftables within netfilter.
 pub(crate) const NFTABLES: u16 = 10;
-/// The subsystem that tracks connections.
+/// The id of netfilter's connection tracking subsystem (conntrack).
 pub(crate) const CONNECTIONS: u16 = 1;
 /// The subsystem that hands packets to user space.
 pub(crate) const QUEUE: u16 = 3;
@@ -62,7 +62,7 @@ impl Attributes {
         self.bytes(kind, &value.to_be_bytes())
     }
 
-    /// Adds a text, which ends with a zero byte.
+    /// Adds a string attribute, and appends the terminating zero byte.
     pub(crate) fn text(self, kind: u16, value: &str) -> Attributes {
         self.bytes(kind, &[value.as_bytes(), &[0]].concat())
     }
@@ -98,7 +98,8 @@ pub(crate) struct Request {
     /// The message type within the subsystem.
     pub(crate) message: u16,
     pub(crate) flags: u16,
-    /// The family of addresses, or 0.
+    /// The address family that the request applies to, such as nftables' `inet`. 0 means
+    /// unspecified.
     pub(crate) family: u8,
     /// The number of the object that the request is about, such as a queue number. Usually 0.
     pub(crate) resource: u16,
@@ -220,7 +221,8 @@ impl Netfilter {
         self.send(&bytes)
     }
 
-    /// Reads a list, and returns the attributes of each item.
+    /// Asks the kernel for a list of objects, such as all nftables tables. Netlink calls this a
+    /// dump. Returns the attributes of each object.
     pub(crate) fn list(&mut self, request: &Request) -> io::Result<Vec<Vec<u8>>> {
         self.sequence += 1;
         let kind = request.subsystem << 8 | request.message;
@@ -241,8 +243,9 @@ impl Netfilter {
         }
     }
 
-    /// Waits until the kernel acknowledges the last of these sequence numbers, or reports an error
-    /// for any of them.
+    /// Waits until the kernel acknowledges the last request in a batch. `requests` is the batch's
+    /// range of sequence numbers. Returns an error as soon as the kernel rejects any of the
+    /// requests.
     fn wait_for(&self, requests: std::ops::RangeInclusive<u32>) -> io::Result<()> {
         let mut buffer = vec![0; MESSAGE_BYTES_MAX];
         loop {

@@ -1,5 +1,5 @@
-//! Injects a fault into the network of this process's namespace, renews it, counts its packets, and
-//! undoes it.
+//! Injects and undoes network faults. A fault applies to the caller's network namespace. While a
+//! fault is active, this module renews the fault's lease and counts the affected packets.
 
 use std::io;
 
@@ -25,7 +25,8 @@ pub(crate) struct NetworkFault {
     tables: Vec<Table>,
     queues: Vec<Queue>,
     redirect: Option<Redirect>,
-    /// The mark of the redirected connections.
+    /// The conntrack mark that tags each connection redirected to the fault's proxy. The undo uses
+    /// this mark to find those connections in the kernel.
     mark: u32,
     deed: Deed,
 }

@@ -1,9 +1,9 @@
-//! Data types for nftables tables, chains and rules, and their encoding as requests to the kernel.
+//! Describes nftables tables, chains and rules, and encodes them as requests to the kernel.
 //!
-//! Each table has a set named `alive`, which acts as the fault's lease. A packet is disturbed only
-//! if the set contains its EtherType (IPv4 or IPv6). The elements have a time-out, so the kernel
-//! itself ends the fault if they are not renewed. The kernel also removes the whole table when the
-//! process that created it dies.
+//! The kernel enforces a fault's lease through an nftables set named `alive`. Each table has this
+//! set, with two entries: the EtherTypes of IPv4 and IPv6. The rules disturb a packet only if the
+//! packet's EtherType is in the set. Both entries expire unless they are renewed, and the fault
+//! then ends. The kernel also removes a whole table if the table's creator process dies.
 
 use std::io;
 
@@ -29,8 +29,9 @@ const DELETE_CONNECTION: u16 = 2;
 /// A table flag: the kernel removes the table when the socket that created it closes.
 const TABLE_HAS_OWNER: u32 = 2;
 const SET_HAS_TIMEOUTS: u32 = 0x10;
-/// The numeric id of the data type `ether_type`. The lease set `alive` declares this type, because
-/// the `nft` program cannot print a set without knowing its type.
+/// The number by which nftables identifies the data type `ether_type`. Probity's set `alive`
+/// contains EtherTypes, and declares this type. Without a declared type, the `nft` program could
+/// not print the set.
 const TYPE_ETHER_TYPE: u32 = 10;
 const ETHER_TYPES: [u16; 2] = [0x0800, 0x86dd];
 
@@ -39,7 +40,8 @@ const ETHER_TYPES: [u16; 2] = [0x0800, 0x86dd];
 pub(crate) enum Family {
     /// IPv4 and IPv6 packets, as the host's network stack sees them.
     Inet = 1,
-    /// Packets of single devices.
+    /// The table's chains attach directly to named network interfaces, such as `eth0`, and see only
+    /// the packets of those interfaces.
     Netdev = 5,
 }
 
@@ -69,7 +71,8 @@ pub(crate) struct Table {
     pub(crate) chains: Vec<Chain>,
 }
 
-/// A comparison with the loaded value.
+/// A comparison operator in an nftables rule. The rule uses it to compare a value, such as a
+/// packet's port, with a constant.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Comparison {
     Equal = 0,
@@ -85,7 +88,8 @@ pub(crate) enum Header {
     Transport = 2,
 }
 
-/// One step of a rule. Steps that load a value put it into the same register.
+/// One step of an nftables rule. All steps share one register: a "load" step writes a value into
+/// the register, and later steps read the value from there.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Expression {
     /// Loads the type of the packet, such as 0x0800 for IPv4.
@@ -105,13 +109,17 @@ pub(crate) enum Expression {
     /// Loads the id of the cgroup that contains the packet's socket. Cgroups are nested, so the
     /// number says at which depth of the cgroup tree to look.
     LoadCgroup(u32),
-    /// Loads a port, for [`Expression::Redirect`].
+    /// Writes this port number into the nftables register. A following [`Expression::Redirect`]
+    /// reads the port from there.
     LoadPort(u16),
-    /// Loads a mark, for [`Expression::MarkConnection`].
+    /// Writes this number into the nftables register. A following [`Expression::MarkConnection`]
+    /// then tags the packet's connection with the number.
     LoadConnectionMark(u32),
-    /// Gives the connection the loaded mark, so that [`forget_connections`] finds it.
+    /// Tags the packet's connection with a conntrack mark, so that [`forget_connections`] can find
+    /// the connection later. A preceding `LoadConnectionMark` step supplies the mark.
     MarkConnection,
-    /// Redirects the connection to the loaded port of this host.
+    /// Redirects the packet's connection to a port on this host. A preceding `LoadPort` step
+    /// supplies the port number.
     Redirect,
     /// Loads a random number below this limit.
     LoadRandom(u32),
@@ -122,14 +130,16 @@ pub(crate) enum Expression {
     /// Compares the loaded value with these bytes. The rule continues only if the comparison is
     /// true.
     Compare(Comparison, Vec<u8>),
-    /// The rule goes on if the lease of the fault has not expired.
+    /// Checks the fault's lease. If the lease has expired, the kernel skips the remaining steps of
+    /// the rule.
     Alive,
     /// Counts the packet.
     Count,
     Drop,
     Return,
     Jump(&'static str),
-    /// Jumps, and does not come back.
+    /// Sends the packet to the nftables chain with this name. Unlike with `Jump`, the packet does
+    /// not return to the current chain afterwards.
     Goto(&'static str),
     /// Answers with a TCP reset.
     RejectWithReset,
@@ -152,7 +162,8 @@ pub(crate) struct QueueTarget {
 pub(crate) enum QueueForm {
     /// The statement `queue` of nftables.
     Native,
-    /// The target `NFQUEUE` of iptables, through its compatibility layer.
+    /// The iptables action `NFQUEUE`. An nftables rule can use this action through the kernel's
+    /// compatibility layer for iptables.
     Iptables,
 }
 
@@ -343,8 +354,10 @@ impl Table {
         ]
     }
 
-    /// The requests that end the lease by deleting the elements of the set `alive`. They add the
-    /// elements first, because deleting an expired element is an error.
+    /// Returns the requests that end the fault's lease. The lease lasts while the nftables set
+    /// `alive` has entries, so the requests empty that set. The entries may already have expired,
+    /// and deleting a missing entry is an error. So the first request adds the entries again, and
+    /// the second deletes them.
     pub(crate) fn end_lease(&self) -> Vec<Request> {
         vec![self.elements(NEW_ELEMENT, Some(1_000)), self.elements(DELETE_ELEMENT, None)]
     }

@@ -13,26 +13,26 @@ pub enum Observation {
     Packets {
         /// The number of packets to or from the fault's peers.
         matched: u64,
-        /// How many of them the fault disturbed.
+        /// The number of packets that the fault disturbed. These packets also count in `matched`.
         disturbed: u64,
-        /// What happened to them.
+        /// What the fault did to the disturbed packets.
         deed: Deed,
     },
-    /// A fault on HTTP or TLS.
+    /// The number of requests that an HTTP or TLS fault has matched and disturbed.
     Requests {
         /// The number of requests to the fault's peers; for TLS, the number of connections.
         matched: u64,
-        /// How many of them the fault disturbed.
+        /// The number of requests that the fault disturbed. A TLS fault counts connections instead.
         disturbed: u64,
     },
-    /// A fault on processes.
+    /// The number of processes that the fault has paused or killed.
     Processes {
         /// The number of processes that the fault disturbs.
         number: usize,
-        /// What happened to them.
+        /// Whether the fault paused the processes or killed them.
         deed: Deed,
     },
-    /// Memory or disk space.
+    /// How much memory or disk space the fault has used up.
     Space {
         /// The bytes that are used up.
         bytes: u64,
@@ -42,7 +42,7 @@ pub enum Observation {
         /// Whether it is still stopped.
         stopped: bool,
     },
-    /// A limit on the processor time of processes.
+    /// How much processor time the processes have used while the fault throttled them.
     Throttle {
         /// The requested limit, in percent of one processor.
         asked: f64,
@@ -52,7 +52,8 @@ pub enum Observation {
         /// processor time.
         pauses: u64,
     },
-    /// A limit on the disk traffic of processes.
+    /// How fast the processes have read and written data while the fault limited their disk
+    /// traffic.
     Disk {
         /// The bytes per second that were asked for.
         asked: u64,
@@ -70,7 +71,7 @@ pub enum Observation {
     },
 }
 
-/// What happens to a packet or a process.
+/// The action that a fault takes on a packet or a process, such as delaying the packet.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Deed {
@@ -82,7 +83,8 @@ pub enum Deed {
     Rejected,
     /// The packet waits until the rate limit allows it to pass.
     Paced,
-    /// The packet is corrupted, or the DNS answer in it is replaced, delayed or dropped.
+    /// The fault corrupts the packet. All DNS faults also report this value, even if they only
+    /// delay or drop an answer.
     Changed,
     /// The packet arrives twice.
     Duplicated,
@@ -99,7 +101,8 @@ pub enum EffectSeen {
     Seen,
     /// No traffic or process matched the fault.
     NothingMatched,
-    /// The fault found its target, but did not disturb it.
+    /// The fault was active, but had no measurable effect. For example, some packets matched a loss
+    /// fault, but by chance none was dropped.
     WithoutEffect,
 }
 
@@ -130,7 +133,8 @@ impl EffectSeen {
 }
 
 impl Observation {
-    /// Adds the packets or requests that the same fault has counted in an earlier pod.
+    /// Adds the packet or request counts of `earlier` to this observation. A fault can move to a
+    /// new pod when its pod is replaced, and the totals must include the old pod.
     pub(crate) fn add(&mut self, earlier: Observation) {
         use Observation::{Packets, Requests};
         let (Packets { matched, disturbed, .. } | Requests { matched, disturbed }) = earlier else {

@@ -30,11 +30,11 @@ impl Delay {
         Delay { delay_us, jitter_us, present_us: delay_us, chosen_at_us: None, last_pass_us: 0 }
     }
 
-    /// Returns when a packet that arrives now may pass. `random` is between 0 and 1.
+    /// Returns the time at which to release a packet that arrives now. `random` is between 0 and 1.
     ///
-    /// The delay changes at most once in `2 * jitter_us`. If each packet had its own random delay,
-    /// packets would wait behind a slower one to keep their order. With dense traffic, the average
-    /// delay would then be too high.
+    /// Packets keep their order, so one long delay also holds up the packets behind it. That raises
+    /// the average delay. To limit this effect, each random delay is reused for `2 * jitter_us`.
+    /// Packets that arrive so far apart cannot hold each other up.
     fn pass_at(&mut self, now_us: u64, random: f64) -> u64 {
         let is_old = |chosen_at_us| now_us - chosen_at_us >= 2 * self.jitter_us;
         if self.chosen_at_us.is_none_or(is_old) {
@@ -51,7 +51,8 @@ impl Delay {
 #[derive(Debug, Clone)]
 pub(crate) struct Rate {
     bytes_per_s: u64,
-    /// The time at which all packets accepted so far will have passed.
+    /// The time at which the simulated slow link finishes sending its queued packets, and is free
+    /// for the next packet.
     free_at_us: u64,
 }
 
@@ -71,7 +72,8 @@ impl Rate {
 }
 
 impl Pace {
-    /// When a packet that arrives now may pass. `None` if it must be dropped.
+    /// Returns the time at which a newly arrived packet may pass. Returns `None` if the packet must
+    /// be dropped.
     pub(crate) fn pass_at(&mut self, now_us: u64, bytes: u64, random: f64) -> Option<u64> {
         match self {
             Pace::Delay(delay) => Some(delay.pass_at(now_us, random)),

@@ -17,7 +17,8 @@ pub(crate) struct Layout {
     pub(crate) payload: usize,
 }
 
-/// Finds the parts of a packet. `None` for other protocols, and for damaged packets.
+/// Finds where the headers end and the payload begins in an IP packet. Returns `None` if the packet
+/// is damaged, or carries neither TCP nor UDP.
 pub(crate) fn layout(packet: &[u8]) -> Option<Layout> {
     let (transport, protocol) = match packet.first()? >> 4 {
         4 => (usize::from(packet[0] & 15) * 4, *packet.get(9)?),

@@ -1,5 +1,6 @@
-//! Pauses processes as a debugger does. The kernel lets them continue when the thread that paused
-//! them ends, so no other process has to undo the pause.
+//! Pauses processes by attaching a thread to them with ptrace, as a debugger does. If that thread
+//! ends, the kernel resumes the processes automatically. So a pause needs no clean-up after a
+//! crash.
 
 use std::collections::BTreeMap;
 use std::fs;

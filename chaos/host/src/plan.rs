@@ -34,7 +34,8 @@ pub struct Wish {
     pub parameters: BTreeMap<String, String>,
     /// How long the fault lasts.
     pub length_us: u64,
-    /// The weakest undo class that is accepted.
+    /// The least reliable undo class that the requester accepts. For example, `supervised` also
+    /// allows `automatic` faults, but not `permanent` ones.
     #[serde(serialize_with = "write_undo", deserialize_with = "read_undo")]
     pub undo: UndoClass,
     /// HOST:PORT of the coordinators and OTLP collectors that this host must still reach.
@@ -42,8 +43,8 @@ pub struct Wish {
     /// Peers that no fault may disturb. Only the injector sets them.
     #[serde(skip)]
     pub protected_peers: Vec<String>,
-    /// The paths of the runtime socket and the test CA. The injector always takes these paths from
-    /// its own configuration.
+    /// The paths of the container runtime's socket and of the CA file for TLS faults. A client does
+    /// not send this field. The injector fills it in from the injector's configuration.
     #[serde(skip)]
     pub files: HostFiles,
     /// The id of the fault in its game day. Empty if a person requests the fault outside a game
@@ -75,8 +76,8 @@ pub struct Plan {
     pub(crate) label: String,
     pub(crate) files: HostFiles,
     pub(crate) surroundings: Surroundings,
-    /// The form of rule with which this kernel sends packets to a queue in user space. `None` if
-    /// the fault does not need a queue.
+    /// How the fault's nftables rules pass packets to a queue in user space. There are two ways,
+    /// and not every kernel supports both. `None` if the fault does not need a queue.
     pub(crate) queue_form: Option<QueueForm>,
 }
 
@@ -249,9 +250,15 @@ fn interface_problem(traffic: &Traffic, host: &Host) -> Option<Problem> {
     Some(Problem::new("interface", message))
 }
 
-/// Reports a problem if the fault names a peer that it must not disturb: ssh, DHCP, a coordinator,
-/// a collector, a name server or a protected peer. A fault may still name a whole host or network
-/// that includes such a peer, because the packet filter's rules exempt that peer's traffic.
+/// Returns a problem for each forbidden peer in `traffic`. A peer is an address or network, with an
+/// optional port. A fault must not name:
+///
+/// - the ports of ssh and DHCP
+/// - the coordinators, OTLP collectors and name servers in `surroundings`
+/// - peers that the host's owner has protected
+///
+/// A fault may name a whole network that contains a coordinator, for example. The packet filter
+/// then leaves the coordinator's traffic alone.
 fn control_path_problems(traffic: &Traffic, surroundings: &Surroundings) -> Vec<Problem> {
     let mut problems = Vec::new();
     for peer in &traffic.peers {

@@ -10,9 +10,10 @@ use crate::plan::{Plan, Wish};
 /// The first line that a client writes.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) enum Question {
-    /// Asks for a plan of this fault. The injector injects the fault only when the client sends its
-    /// first lease renewal. So an injector that was stuck cannot inject a fault after its client
-    /// has given up.
+    /// Asks the injector to validate and plan this fault, without injecting it yet. The client must
+    /// confirm the plan by sending `Order::Renew`, and only then does the injector inject the
+    /// fault. A client that has given up waiting never confirms, so a slow injector cannot inject
+    /// an unwanted fault.
     Plan(Box<Wish>),
     /// What does this host support and allow?
     Offer,
@@ -20,7 +21,8 @@ pub(crate) enum Question {
     IsLeft(String),
 }
 
-/// The first line that the injector writes.
+/// The injector's answer to a client's `Question`. It is the first line that the injector sends on
+/// a connection.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) enum Answer {
     Planned(Box<Plan>),
@@ -29,10 +31,11 @@ pub(crate) enum Answer {
     Refused(Vec<Problem>),
 }
 
-/// What a host supports and allows.
+/// The injector's answer when a client asks which faults it can request on this host.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct Offer {
-    /// For each kind of fault: its mechanism, or why the injector refuses it.
+    /// Maps each kind of fault to the technique that injects it, such as "nftables" or "ptrace". An
+    /// error says why the injector refuses that kind.
     pub mechanisms: BTreeMap<String, Result<String, String>>,
     /// The maximum duration of a fault on this host.
     pub duration_max_us: u64,
@@ -40,7 +43,8 @@ pub struct Offer {
     pub pods: Result<Vec<OfferedPod>, String>,
 }
 
-/// A pod that runs on the host.
+/// A Kubernetes pod on the injector's host. The injector lists these pods in its `Offer`, so that a
+/// client knows which pods it could disturb.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct OfferedPod {
     /// Its namespace in Kubernetes.

@@ -48,7 +48,8 @@ const NOTE_BYTES_MAX: usize = 1 << 17;
 /// The queue numbers to try. Other programs usually take the lowest numbers.
 const NUMBERS: std::ops::Range<u16> = 24_000..24_512;
 
-/// A queue that this process reads.
+/// A netfilter packet queue. The kernel keeps each packet in the queue until this process decides
+/// what happens to the packet.
 #[derive(Debug)]
 pub(crate) struct Queue {
     netfilter: Arc<Netfilter>,
@@ -57,7 +58,7 @@ pub(crate) struct Queue {
     disturbed: Arc<AtomicU64>,
 }
 
-/// A packet that waits.
+/// A delayed packet. It waits in the kernel's queue until the time `pass_at_us`.
 struct Waiting {
     id: u32,
     pass_at_us: u64,
@@ -149,7 +150,9 @@ impl Queue {
         self.disturbed.load(Ordering::Relaxed)
     }
 
-    /// Lets all waiting packets pass now. Call it when no new ones can arrive.
+    /// Releases all waiting packets at once. End the fault's lease first, so that the kernel stops
+    /// adding packets to the queue. Otherwise, later packets would stay queued, and be dropped when
+    /// the fault is undone.
     pub(crate) fn release(&self) {
         let id = self.last_id.load(Ordering::Relaxed);
         // The kernel answers with an error if no packet waits.

@@ -1,8 +1,10 @@
-//! Records of faults, written before the host is touched (rule R6): which processes hold a fault,
-//! and what it changes. With them, any later process can look for leftovers and undo them.
+//! Records each fault before the fault changes the host (rule R6). A record names the processes
+//! that run the fault, and says what the fault changes. After a crash, any process can use the
+//! records to find and undo leftover changes.
 //!
-//! The records are on disk, because a stopped unit can stay stopped after a reboot. A reboot ends
-//! all other faults, so the process ids in a record from an earlier boot are ignored.
+//! The records are on disk so that they survive a reboot. A reboot ends most faults, but a stopped
+//! systemd unit can stay stopped. Process ids from before a reboot are ignored, because they may
+//! now belong to other processes.
 
 use std::fs;
 use std::io::{self, Write};
@@ -36,7 +38,7 @@ const DRAFT_AGE_MAX: Duration = Duration::from_secs(60);
 /// Which process asked for a fault.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Owner {
-    /// `probity fault run`, which has only this fault.
+    /// The command `probity fault run`. It runs a single fault, and exits when that fault ends.
     Command,
     /// The injector, which keeps running after the fault has ended.
     Injector,
@@ -47,7 +49,7 @@ pub(crate) enum Owner {
 pub struct Record {
     /// The id of the fault.
     pub id: String,
-    /// Its kind.
+    /// The kind of fault, such as `network.loss`.
     pub kind: String,
     /// What it does, in words.
     pub text: String,
@@ -58,12 +60,13 @@ pub struct Record {
     pub(crate) owner_is: Owner,
     /// The worker process that holds the fault. `None` until the worker has started.
     pub worker: Option<Process>,
-    /// The network namespace of the fault's owner. A fault on a container or a pod disturbs another
-    /// namespace.
+    /// The network namespace of the `owner` process, even if the fault is in a container. The
+    /// clean-up code searches for leftover nftables tables only if it runs in this namespace.
     pub namespace: String,
     /// The host's boot id at the time when the fault's processes were started.
     boot: String,
-    /// The systemd unit that the fault stops. It stays stopped if the owner and the worker die.
+    /// The systemd unit that the fault stops, if any. If the fault's processes crash, another
+    /// process uses this name to restart the unit.
     stopped_unit: Option<String>,
     /// The id of the fault in its game day. Empty if a person requested the fault outside a game
     /// day.
@@ -76,10 +79,11 @@ pub struct Record {
 /// The state of a recorded fault, as found on the host.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum State {
-    /// The process that asked for the fault still runs.
+    /// The fault counts as active, because its owner is still alive. The owner is either `probity
+    /// fault run` or the injector.
     Active,
-    /// The process that asked for the fault has died, but the fault's worker, tables or stopped
-    /// unit remain.
+    /// The fault's owner has died, but the fault is not fully undone: its worker still runs, its
+    /// nftables tables still exist, or its systemd unit is still stopped.
     LeftOver,
     /// Nothing of the fault is left.
     Gone,
@@ -134,7 +138,8 @@ impl Record {
         fs::File::open(directory)?.sync_all()
     }
 
-    /// Removes the record of a fault of which nothing is left.
+    /// Deletes this record from the disk. The caller must first make sure that the fault is fully
+    /// undone.
     pub(crate) fn remove(&self, directory: &Path) -> io::Result<()> {
         match fs::remove_file(path(directory, &self.id)) {
             Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
@@ -190,8 +195,9 @@ impl Record {
         results.into_iter().filter_map(Result::transpose).collect()
     }
 
-    /// Refuses a plan that claims the same object as another active fault on this host. The other
-    /// fault can belong to any process.
+    /// Returns an error if the planned fault conflicts with an active fault on this host. For
+    /// example, two faults cannot pause the same process. All recorded faults count, no matter
+    /// which process requested them.
     pub fn check_conflicts(plan: &Plan, directory: &Path) -> io::Result<()> {
         let claims = plan.claims();
         for other in Record::all(directory)? {
@@ -231,8 +237,11 @@ impl Record {
         self.stopped_unit.as_ref().map_or(Ok(false), |name| Ok(!unit::is_running(name)?))
     }
 
-    /// The fault's nftables tables that still exist. Tables in another network namespace cannot be
-    /// seen from here, but the kernel removes them when the worker ends.
+    /// Returns the address family and name of each of the fault's nftables tables that still
+    /// exists.
+    ///
+    /// Normally the kernel removes a table when the process that created it exits, so this search
+    /// is only a safeguard. It covers only the caller's network namespace.
     fn tables(&self) -> io::Result<Vec<(u8, String)>> {
         if self.boot != boot_id() || self.namespace != network_namespace() {
             return Ok(Vec::new());
@@ -242,7 +251,9 @@ impl Record {
         Ok(tables)
     }
 
-    /// Ends the fault, whatever state its processes are in, and checks whether anything is left.
+    /// Ends the fault, undoes its changes to the host, and deletes its record. If a Probity process
+    /// that runs the fault hangs, kills that process. Returns an error if the fault cannot be fully
+    /// undone.
     pub fn undo(&self, directory: &Path) -> io::Result<()> {
         // An injector is not signalled: it notices that the worker has ended, and keeps running.
         let owner = (self.owner_is == Owner::Command).then_some(self.owner);
@@ -281,7 +292,8 @@ impl Record {
         self.forget_redirects()
     }
 
-    /// Makes the kernel forget the connections that it redirected to the proxy of a dead worker.
+    /// Deletes the kernel's conntrack entries for connections that were redirected to the fault's
+    /// proxy. The proxy has ended, and an old entry could still redirect a new connection to it.
     fn forget_redirects(&self) -> io::Result<()> {
         let has_proxy = self.claims.iter().any(|claim| matches!(claim, Claim::Connections { .. }));
         let container = self.container.as_ref();

@@ -82,8 +82,9 @@ impl Redirect {
         Ok(Redirect { port, counts, ends_when_dropped: sender, thread })
     }
 
-    /// Closes all connections through the proxy. Call it while the packet filter still redirects
-    /// their packets. Otherwise the clients would not notice that their connections are closed.
+    /// Stops the proxy, and closes all its connections. Call this method before removing the
+    /// fault's nftables rules. The packets that close a connection reach the client only while the
+    /// redirect is in place.
     pub(crate) fn end(self) {
         drop(self.ends_when_dropped);
         let _ = self.thread.join();

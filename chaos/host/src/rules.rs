@@ -1,12 +1,17 @@
-//! The packet filter's rules for a fault on the network.
+//! Builds the nftables rules for a network fault.
 //!
-//! In each direction, a packet passes three chains. The hook's chain checks the lease. Then
-//! `peers_in` or `peers_out` selects the packets of the fault's peers. Then `effect_in` or
-//! `effect_out` disturbs them. The peer chains and the effect chains count packets, so the fault
-//! can tell "no traffic matched" from "matched without effect".
+//! In each direction, a packet passes three chains of rules:
 //!
-//! Traffic that keeps the host reachable is exempt: ssh, the discovery of IPv6 neighbours, DHCP,
-//! and the coordinators, name servers and OTLP collectors of the host's probers.
+//! 1. The first chain checks that the fault's lease is still valid.
+//! 2. `peers_in` or `peers_out` selects packets by address and port.
+//! 3. `effect_in` or `effect_out` disturbs the selected packets.
+//!
+//! The last two chains count packets, so the fault can tell "no traffic matched" from "matched
+//! without effect".
+//!
+//! The host must stay reachable, so ssh, DHCP and IPv6 neighbour discovery are exempt. The host's
+//! probers can also still reach their coordinators and OTLP collectors. Their name servers are
+//! exempt too, except in DNS faults and in faults in a container.
 
 use probity_scenario::host::{Effect, LOOPBACK, Peer, Protocol, Traffic, Way};
 use serde::{Deserialize, Serialize};
@@ -39,22 +44,25 @@ const FILTER: i32 = 0;
 const LAST: i32 = 300;
 const DESTINATION_NAT: i32 = -100;
 
-/// What the rules need to know about this host.
+/// The facts about this host that are needed to build a fault's nftables rules: the network
+/// interfaces, and the traffic that must not be disturbed.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Surroundings {
     /// The interfaces that have addresses. Packets to a peer leave through one of them.
     pub(crate) interfaces: Vec<String>,
     /// The TCP ports of ssh.
     pub(crate) ssh_ports: Vec<u16>,
-    /// The coordinators and the OTLP collectors of the probers on this host.
+    /// The addresses to which this host's probers send data: coordinators and OTLP collectors.
     pub(crate) coordinators: Vec<Peer>,
     /// The name servers that the probers on this host use.
     pub(crate) name_servers: Vec<Peer>,
-    /// Other peers that no fault may disturb.
+    /// The peers that the host's owner has protected in the injector's configuration. No fault may
+    /// disturb them.
     pub(crate) protected: Vec<Peer>,
 }
 
-/// The queues to user space for the packets of one fault.
+/// Identifies a fault's two netfilter queues, one for each direction. The kernel uses these queues
+/// to hand packets to Probity, which can then delay or change them.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Queues {
     /// The number of the queue for incoming packets. Outgoing packets use the next number.
@@ -75,7 +83,9 @@ impl Queues {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Handler {
     Queues(Queues),
-    /// A proxy that listens on this port. Its connections get this mark.
+    /// A local proxy that listens on `port`. The packet filter redirects connections to the proxy,
+    /// and tags them with the conntrack mark `mark`. The undo uses the mark to find those
+    /// connections.
     Proxy {
         port: u16,
         mark: u32,
@@ -103,8 +113,8 @@ fn protocol_is(protocol: u8) -> [Expression; 2] {
     [Expression::LoadProtocol, is(&[protocol])]
 }
 
-/// Builds a rule that matches packets from or to the peer's network, depending on the direction
-/// `way`.
+/// Returns nftables expressions that test whether a packet's address is in the network of `peer`.
+/// They test the source address for `Way::In`, and the destination address for `Way::Out`.
 fn address_matches(peer: &Peer, way: Way, family: Family) -> Vec<Expression> {
     let (version, source, destination, length) = match (peer.address.is_ipv4(), family) {
         (true, Family::Inet) => (vec![2], 12, 16, 4),
@@ -212,7 +222,8 @@ fn own_answers() -> Vec<Vec<Expression>> {
     rules
 }
 
-/// The rules that disturb a packet after it has matched a peer.
+/// Builds the nftables rules that apply `effect` to a packet, for example by dropping it. Earlier
+/// rules have already selected which packets to disturb.
 fn effect_rules(effect: &Effect, handler: Option<Handler>, way: Way) -> Vec<Vec<Expression>> {
     match effect {
         Effect::Latency { .. }
@@ -255,7 +266,8 @@ fn effect_rules(effect: &Effect, handler: Option<Handler>, way: Way) -> Vec<Vec<
     }
 }
 
-/// The hooks at which packets are disturbed: (family, chain name, hook number, priority).
+/// Chooses the netfilter hooks for a fault. A hook is a point where the kernel lets rules see
+/// packets. Each entry is (family, chain name, hook number, priority).
 fn hooks(
     effect: &Effect,
     traffic: &Traffic,
@@ -286,9 +298,11 @@ fn hooks(
     }
 }
 
-/// Builds the rule that decides whether a packet goes from a hook's chain on to the peer chain. The
-/// rule checks the lease. It also checks the interface and the cgroup, if the fault names them. A
-/// `netdev` chain needs no interface check, because it is attached only to the named interface.
+/// Builds the first nftables rule that a packet meets. While the fault's lease is valid, this rule
+/// sends packets on to the chain that matches the fault's peers.
+///
+/// If the fault names an interface or a cgroup, the packet must match that too. The `netdev` family
+/// needs no interface test, because its chains see only the named interface.
 fn entrance(traffic: &Traffic, family: Family, way: Way) -> Vec<Expression> {
     let mut rule = vec![Expression::LoadEtherType, Expression::Alive];
     if let (Family::Inet, Some(interface)) = (family, &traffic.interface) {
@@ -308,7 +322,7 @@ fn entrance(traffic: &Traffic, family: Family, way: Way) -> Vec<Expression> {
     rule
 }
 
-/// The tables of a fault on the network.
+/// Builds the nftables tables that implement a network fault.
 pub(crate) fn tables(
     id: &str,
     effect: &Effect,

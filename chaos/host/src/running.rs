@@ -9,7 +9,8 @@ use crate::lines::{read_lines, write_line};
 use crate::observation::Observation;
 use crate::worker::{Order, Report};
 
-/// A holder that does not answer a renewal within this time is considered hung.
+/// How long to wait for an answer after asking another process to renew a fault's lease. After this
+/// time, that process is considered hung.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// A fault that is in force. It ends at the latest when this process ends.
@@ -35,7 +36,8 @@ pub enum Status {
     Lost(String),
 }
 
-/// The connection to the process that holds a fault.
+/// A connection for controlling a fault that runs in another process. That process is called the
+/// holder. It is either the injector or a worker (a child process that runs one fault).
 pub(crate) struct Holder {
     /// The holder's name in error messages: `its worker` or `the injector`.
     name: &'static str,
@@ -44,7 +46,8 @@ pub(crate) struct Holder {
     /// When the oldest renewal without an answer was sent.
     unanswered_since: Option<Instant>,
     pub(crate) observation: Option<Observation>,
-    /// The holder has reported a verified undo.
+    /// Whether the other process has reported that it undid the fault and found no leftover changes
+    /// on the host.
     pub(crate) is_undone: bool,
 }
 
@@ -108,7 +111,8 @@ impl Holder {
         }
     }
 
-    /// Reads the answers to earlier renewals, and sends the next one.
+    /// Asks the other process to renew the fault's lease, and returns the fault's status. Does not
+    /// wait for the answer: each call first reads the answers to earlier calls.
     pub(crate) fn renew(&mut self) -> Status {
         let status = self.read_status(Duration::ZERO);
         if status != Status::Active {

@@ -17,11 +17,12 @@ use crate::observation::Observation;
 use crate::pause::{Paused, threads_of};
 use crate::queue::run_first;
 
-/// How often the kernel's counters of disk bytes are read. The interval is short, because a process
-/// can write a few megabytes to the page cache even in this time.
+/// How often to measure the disk traffic of the limited processes. A process can exceed the rate
+/// limit unnoticed between two measurements. The interval must be short, because a process can
+/// write a few megabytes to the page cache in just 1 ms.
 const LOOK: Duration = Duration::from_millis(1);
-/// Limits the burst after an idle time. Processes can save up unused bytes, but at most as many as
-/// the rate allows in this many seconds.
+/// After an idle time, processes may exceed their disk rate limit in a short burst. The burst is at
+/// most this many seconds' worth of bytes. At a limit of 1 MB/s, that is 50 kB.
 const BURST_S: f64 = 0.05;
 
 #[derive(Debug, Default)]

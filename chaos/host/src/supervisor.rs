@@ -1,6 +1,6 @@
-//! Runs faults for `probity fault run` and for the injector. `Lifecycle` (`rules` in the code)
-//! decides the next step, and the supervisor carries it out. The supervisor writes the fault's
-//! record, starts a worker, renews the lease, and undoes the worker's leftovers.
+//! Runs faults for `probity fault run` and for the injector. The state machine `Lifecycle` decides
+//! each step, and the supervisor carries it out. The supervisor writes the fault's record, starts a
+//! worker process, renews the lease, and undoes the worker's leftovers.
 //!
 //! Each fault has a thread of its own, because the kernel kills a worker when the thread that
 //! started the worker ends. The threads share one `Lifecycle`, and never do I/O while they hold its
@@ -69,7 +69,8 @@ impl Supervisor {
         decide(&mut rules, us(self.begin.elapsed()))
     }
 
-    /// Injects a fault. Call it from a thread that lives as long as the fault.
+    /// Injects a fault by starting a worker process for it. The calling thread must stay alive
+    /// until the fault ends, because the kernel kills the worker when that thread exits.
     pub fn inject(&self, plan: &Plan) -> io::Result<Supervised> {
         let record = Record::new(plan, self.owner)?;
         // The worker's lease and duration begin only when it has started, so allow for that time.
@@ -94,7 +95,9 @@ impl Supervised {
         self.supervisor.decide(|rules, now_us| rules.end_reason(self.id(), now_us).map(Into::into))
     }
 
-    /// Carries out steps until the fault is in force or over. Returns the last error.
+    /// Starts or ends the fault, by running the steps that `Lifecycle` asks for: record, apply,
+    /// undo and forget. Continues after a failed step, so that a failed injection is still undone.
+    /// If any step failed, returns the most recent error.
     fn run_steps(&mut self) -> io::Result<()> {
         let mut outcome = Ok(());
         loop {

@@ -174,7 +174,8 @@ impl Plan {
     }
 }
 
-/// Tries a kind of fault, using the example value of each required parameter.
+/// Finds out whether this host supports a kind of fault. Most kinds are tested with a harmless
+/// trial injection. The trial uses an example value for each required parameter.
 pub(crate) fn try_kind(kind: &'static Kind, files: &HostFiles) -> Support {
     let needed = kind.parameters().into_iter().filter(|parameter| parameter.default.is_none());
     let examples = needed.map(|p| (p.name.to_owned(), p.example.to_owned())).collect();
@@ -186,7 +187,8 @@ pub(crate) fn try_kind(kind: &'static Kind, files: &HostFiles) -> Support {
     }
 }
 
-/// Tries each kind of fault.
+/// Returns, for each kind of fault, whether this host supports it. Most kinds are tested with a
+/// harmless trial injection.
 pub fn supported(files: &HostFiles) -> Vec<Support> {
     KINDS.iter().map(|kind| try_kind(kind, files)).collect()
 }

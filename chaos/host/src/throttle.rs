@@ -18,7 +18,7 @@ use crate::host::is_alive;
 use crate::pause::Paused;
 
 const PERIOD: Duration = Duration::from_millis(100);
-/// How often the used processor time is read.
+/// How often to check how much processor time the throttled processes have used.
 const LOOK: Duration = Duration::from_millis(1);
 
 /// A limit on the processor time of processes. Dropping this value ends the limit.
@@ -51,8 +51,9 @@ impl Counts {
         self.is_over.load(Ordering::Relaxed)
     }
 
-    /// Waits until the processes have used `left_s` more seconds of processor time, or until the
-    /// period ends. `before` is the used time from which the count starts.
+    /// Waits until the target processes have used `left_s` more seconds of processor time, but no
+    /// later than `ends_at`. The count starts from `before`, an earlier reading of their total
+    /// processor time.
     fn wait(&self, targets: &[Target], before: Duration, left_s: f64, ends_at: Instant) {
         let used_s = || used_time(targets).saturating_sub(before).as_secs_f64();
         while used_s() < left_s && Instant::now() < ends_at && !self.is_over() {

@@ -31,7 +31,8 @@ const WRONG_NAME: &str = "wrong-name.invalid";
 /// Signs certificates that the programs on this host trust.
 pub(crate) type Authority = Issuer<'static, KeyPair>;
 
-/// Reads the test authority, if the fault needs it.
+/// Reads from `file` the certificate authority that signs expired and wrong-name certificates.
+/// Returns `None` if `fault` needs neither kind of certificate.
 pub(crate) fn read_authority(fault: TlsFault, file: &Path) -> io::Result<Option<Authority>> {
     let read = || -> Result<Authority, Box<dyn std::error::Error>> {
         let pem = std::fs::read(file)?;
@@ -79,8 +80,11 @@ fn bad_server(
         .map_err(Error::other)
 }
 
-/// Serves one client. If the client accepts the bad certificate, the fault has no effect on it. The
-/// proxy then counts the connection as not disturbed, and closes it.
+/// Poses as a broken TLS server to one client. Depending on `fault`, the proxy presents a bad
+/// certificate or never answers. It never forwards data.
+///
+/// A client may accept the bad certificate. The fault has then had no effect, so `counts` does not
+/// count that client as disturbed.
 pub(crate) async fn serve(
     mut client: TcpStream,
     server: &str,

@@ -1,5 +1,6 @@
-//! Decides what to do with each packet in a queue: by time or chance for network faults, and by
-//! content for DNS faults.
+//! Decides what a fault does to each packet that waits in the kernel's packet queue. A network
+//! fault decides from the current time or a random number. A DNS fault decides from the packet's
+//! content.
 
 use probity_scenario::host::{DnsEffect, Effect, Names};
 
@@ -21,16 +22,16 @@ pub(crate) enum Decision {
     Duplicate,
 }
 
-/// The rule for the packets of one queue.
+/// How a fault disturbs the packets that wait in the kernel's packet queue.
 #[derive(Debug, Clone)]
 pub(crate) enum Treatment {
     Pace(Pace),
     Dns(Names, DnsEffect),
     /// Delays some packets: (delayed packets per million, delay in microseconds).
     Reorder(u32, u64),
-    /// Packets per million that are changed.
+    /// Corrupts the payload of random packets. The value is the probability, in parts per million.
     Corrupt(u32),
-    /// Packets per million that are copied.
+    /// Delivers random packets twice. The value is the probability, in parts per million.
     Duplicate(u32),
 }
 
@@ -39,8 +40,8 @@ fn is_chosen(ppm: u32, random: f64) -> bool {
 }
 
 impl Treatment {
-    /// Returns the treatment that implements an effect. `None` if the packet filter needs no queue
-    /// for the effect.
+    /// Returns the treatment for an effect. A treatment works on packets that wait in a kernel
+    /// queue. Returns `None` for effects that need no queue, such as packet loss.
     pub(crate) fn of(effect: &Effect) -> Option<Treatment> {
         match effect {
             Effect::Latency { delay_us, jitter_us } => {
@@ -57,7 +58,8 @@ impl Treatment {
         }
     }
 
-    /// How many bytes of each packet the decision needs.
+    /// Returns how many bytes of each packet the kernel must copy to this process. For example,
+    /// `network.latency` needs only the first 20 bytes, but corruption needs the whole packet.
     pub(crate) fn needed_bytes(&self) -> u32 {
         match self {
             Treatment::Pace(_) | Treatment::Reorder(..) => 20,
@@ -65,8 +67,9 @@ impl Treatment {
         }
     }
 
-    /// Whether this treatment replaces or copies packets. If so, the kernel must split large
-    /// packets and complete the checksums before the packets enter the queue.
+    /// Whether this treatment can replace or duplicate packets. If so, this process builds new
+    /// packets from the originals. The kernel must then split large originals and complete their
+    /// checksums before it queues them.
     pub(crate) fn replaces_packets(&self) -> bool {
         match self {
             Treatment::Pace(_) | Treatment::Reorder(..) => false,

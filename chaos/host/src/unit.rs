@@ -7,9 +7,9 @@ use std::time::Duration;
 use crate::select::{processes_in, protected_name};
 use crate::wait::wait_until;
 
-/// How long to wait for a unit to leave the running state. A unit that is still shutting down
-/// counts as stopped. If the unit takes longer, it is started again and the fault is refused. This
-/// timeout must be shorter than the fault's lease.
+/// How long to wait for a systemd unit to begin its shutdown. If the shutdown has not begun by
+/// then, the fault fails. The shutdown itself may take longer. This timeout must be shorter than
+/// the fault's lease.
 const STOP_TIMEOUT: Duration = Duration::from_secs(4);
 const START_TIMEOUT: Duration = Duration::from_secs(20);
 

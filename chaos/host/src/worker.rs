@@ -1,9 +1,13 @@
-//! The process that holds one fault. It is a child of the process that asked for the fault, and
-//! runs the same program.
+//! The worker: a child process that injects one fault and keeps it active. The parent process asks
+//! for the fault and renews its lease. Both processes run the same program.
 //!
-//! If the worker dies, the kernel removes its nftables tables, which undoes the fault. The worker
-//! also ends the fault when its parent says so, dies, or does not renew the lease in time. If the
-//! worker itself hangs, the lease in the kernel ends the fault.
+//! The fault ends in each of these cases:
+//!
+//! - The parent orders the end, or renews the lease too late. The worker then undoes the fault.
+//! - The parent dies. The kernel then kills the worker.
+//! - The worker dies. The kernel then removes the worker's nftables tables. A stopped systemd unit
+//!   stays stopped until another process restarts it.
+//! - The worker hangs. The kernel also tracks the lease, and ends the fault when the lease expires.
 
 use std::io;
 use std::process::ExitCode;
@@ -47,7 +51,8 @@ pub(crate) enum Order {
 pub(crate) enum Report {
     /// The fault is in force.
     Injected,
-    /// The answer to a renewal.
+    /// What the fault has done so far, for example how many packets it has disturbed. The worker
+    /// sends this report each time the fault's lease is renewed.
     Observed(Option<Observation>),
     /// The worker or the injector has undone the fault, and has checked the host for leftovers.
     Undone {

@@ -13,7 +13,8 @@ use crate::host::{self, Scope};
 pub enum AnyKind {
     /// The prober injects it into one of its fault proxies.
     Proxy(&'static FaultKind),
-    /// The injector injects it into the host.
+    /// A kind of fault that disturbs the host itself. The prober asks the injector to inject these
+    /// faults.
     Host(&'static host::Kind),
 }
 
@@ -98,7 +99,8 @@ pub fn allows(allow: &[String], kind: &str) -> bool {
     })
 }
 
-/// Whether an allow list has a kind that needs the injector.
+/// Whether the list `allow` permits at least one kind of host fault. A prober needs the injector
+/// only for host faults.
 pub fn allows_host_faults(allow: &[String]) -> bool {
     host::KINDS.iter().any(|kind| allows(allow, kind.name))
 }

@@ -18,9 +18,11 @@ pub enum Claim {
     Process(Target),
     /// The unit of systemd with this name.
     Unit(String),
-    /// The connections to a peer, which the kernel can redirect to only one proxy.
+    /// The connections to one peer. HTTP and TLS faults each start their own proxy, but the kernel
+    /// can redirect a connection to only one proxy.
     Connections {
-        /// A process that identifies a container's network namespace. `None`: the host's network.
+        /// The network that the connections belong to. For a container's network, this is a process
+        /// in that network namespace. For the host's network, it is `None`.
         sandbox: Option<Process>,
         /// The peer.
         peer: Peer,
@@ -28,7 +30,8 @@ pub enum Claim {
 }
 
 impl Claim {
-    /// The claims of a fault on a host.
+    /// Returns the objects that a host fault cannot share with another fault, such as the processes
+    /// that it pauses.
     pub fn of(fault: &Fault, container: Option<&Container>) -> Vec<Claim> {
         match fault {
             Fault::Network { effect: Effect::Proxy(_), traffic } => {

@@ -145,7 +145,8 @@ fn known_kinds() -> String {
     KINDS.iter().map(|k| k.name).collect::<Vec<_>>().join(", ")
 }
 
-/// The given parameters of a specification, together with the defaults of its kind.
+/// The parameters of one proxy fault. `given` has the values that the user wrote, and `kind`
+/// supplies the defaults.
 struct Params<'s> {
     kind: &'static FaultKind,
     given: &'s BTreeMap<String, String>,
@@ -197,12 +198,13 @@ pub enum Fault {
         /// The delay varies by at most this much in either direction.
         jitter_us: u64,
     },
-    /// `proxy.cut`
+    /// `proxy.cut`: the proxy closes all open connections, and closes each new connection at once.
     Cut {
         /// Name of the proxy.
         proxy: String,
     },
-    /// `proxy.reset`
+    /// `proxy.reset`: the proxy aborts all open connections with a TCP reset. It accepts new
+    /// connections, but resets them at once.
     Reset {
         /// Name of the proxy.
         proxy: String,
@@ -219,7 +221,8 @@ pub enum Fault {
         /// Bytes per second.
         rate: u64,
     },
-    /// `proxy.loss`
+    /// `proxy.loss`: the proxy drops UDP packets in one direction. TCP data is not dropped, but
+    /// waits until the fault ends.
     Loss {
         /// Name of the proxy.
         proxy: String,

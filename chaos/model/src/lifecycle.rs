@@ -9,8 +9,9 @@
 use crate::claim::{Claim, check_conflict};
 use crate::lease::Lease;
 
-/// Limit for how long an undo waits for the undo of a newer fault. Faults that end together are
-/// undone from the newest to the oldest, but each must still end within its lease plus 1 s.
+/// The longest time that a fault waits for its turn to be undone. Faults that end together are
+/// undone from the newest to the oldest. Without this limit, one slow undo could keep an older
+/// fault active for longer than its lease plus 1 s.
 const TURN_WAIT_US: u64 = 300_000;
 
 /// What a driver must do for a fault.
@@ -28,9 +29,10 @@ pub enum Step {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Stage {
-    /// This step comes next. An undo step does not start until the fault ends.
+    /// The fault waits for this step to start. For example, an active fault stays in
+    /// `Before(Step::Undo)` until it is time to undo the fault.
     Before(Step),
-    /// The driver carries out this step.
+    /// This step is in progress: it has started, and its result is not yet known.
     In(Step),
 }
 
@@ -59,7 +61,7 @@ impl Entry {
 /// The faults of one process, from their admission to their undo.
 #[derive(Debug)]
 pub struct Lifecycle {
-    /// The oldest fault is first.
+    /// One entry for each current fault, sorted from the oldest to the newest.
     entries: Vec<Entry>,
     faults_max: usize,
 }
@@ -75,7 +77,8 @@ impl Lifecycle {
         self.entries.is_empty()
     }
 
-    /// Whether a fault is admitted, and has steps left.
+    /// Whether this lifecycle tracks the fault `id`. A fault is tracked from its admission until
+    /// its undo and clean-up are over.
     pub fn contains(&self, id: &str) -> bool {
         self.position(id).is_some()
     }

@@ -15,7 +15,8 @@ use siphasher::sip::SipHasher13;
 use crate::any_kind::AnyKind;
 use crate::host::PodSelector;
 
-/// An error message lists the reasons of at most this many targets that would refuse the fault.
+/// The most refusals that one error message lists. A refusal says why one host or pod cannot get a
+/// fault.
 const REFUSALS_NAMED_MAX: usize = 3;
 
 /// A host of the fleet.
@@ -34,7 +35,8 @@ pub struct Candidate {
     pub prober: String,
     /// The name of the pod, and the labels by which the group chose it.
     pub pod: Option<PodSelector>,
-    /// The mechanism that would inject the fault, or why the target would refuse.
+    /// `Ok` says how the fault would be injected, for example through a fault proxy. `Err` says why
+    /// this host or pod cannot get the fault.
     pub mechanism: Result<String, String>,
     /// Whether this host or pod gets the fault.
     pub is_chosen: bool,
@@ -53,15 +55,17 @@ impl Candidate {
     }
 }
 
-/// The fault that a host must support for a step: its kind, parameters and duration.
+/// The fault that one step of a scenario asks for. A host qualifies for the step only if it
+/// supports this kind of fault, these parameters and this duration.
 pub(crate) struct Need<'s> {
     pub(crate) kind: AnyKind,
     pub(crate) params: &'s BTreeMap<String, String>,
     pub(crate) hold_us: u64,
 }
 
-/// Checks a step's parameters, and that they fit the step's target group. Returns each problem as
-/// (field of the step, message).
+/// Validates the fault parameters of a scenario step. If the step targets pods, also checks that
+/// the fault can disturb pods. Returns each problem as a pair: the name of the invalid field, and a
+/// message.
 pub(crate) fn check_parameters(
     kind: AnyKind,
     group: Option<&TargetGroup>,

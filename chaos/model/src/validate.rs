@@ -17,7 +17,7 @@ pub struct SpecProblem {
     pub path: String,
     /// The problem.
     pub message: String,
-    /// A valid alternative. Can be empty.
+    /// A suggestion for fixing the problem, such as `at least 5m`. Can be empty.
     pub hint: String,
 }
 

@@ -19,8 +19,9 @@ const PODS: &str = "target/pods";
 /// What a host supports and allows.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct Announcement {
-    /// The kinds of faults. Host faults are listed only if the prober allows them. This keeps the
-    /// list short, because the coordinators store it with every report of the prober.
+    /// The kinds of faults, and whether each is available. The coordinators store this list each
+    /// time the prober reports, so it must be short. It therefore omits host faults that the prober
+    /// does not allow.
     pub capabilities: Vec<Capability>,
     /// The pods that run on the host.
     pub pods: Vec<Pod>,
@@ -69,8 +70,9 @@ async fn ask_injector(config: &EngineConfig) -> Announcement {
     announce(config, offer.ok())
 }
 
-/// Returns a channel that holds the first announcement. If host faults are allowed, a background
-/// task updates the announcement as long as the channel has a receiver.
+/// Finds out which faults this host supports and which pods it runs. Returns the result in a watch
+/// channel. If host faults are allowed, a background task keeps the result up to date until the
+/// channel is closed.
 pub(super) async fn start(config: EngineConfig) -> watch::Receiver<Announcement> {
     if !allows_host_faults(&config.allow) {
         return watch::channel(announce(&config, None)).1;

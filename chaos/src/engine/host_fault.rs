@@ -1,7 +1,9 @@
-//! A game day's fault on the host. The injector holds the fault for the prober.
+//! Runs a host fault for a game day. The prober asks the injector to inject the fault and keep it
+//! active.
 //!
-//! A thread talks to the injector, so a slow injector delays no other fault. The thread renews the
-//! injector's lease only when the engine says so. If the engine hangs, the fault therefore ends.
+//! Each fault has its own thread that talks to the injector, so a slow answer delays no other
+//! fault. The thread renews the fault's lease only when the engine says so. If the engine hangs,
+//! the lease expires and the fault ends.
 
 use std::path::{Path, PathBuf};
 use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
@@ -14,17 +16,19 @@ use tokio::sync::mpsc;
 
 /// How often the thread renews the fault's lease at the injector. That lease lasts 5 s.
 const RENEWAL: Duration = Duration::from_secs(1);
-/// The renewal interval before the fault's first effect is seen. Each renewal returns the effect so
-/// far, so a shorter interval detects the first effect sooner.
+/// How often a fault's lease is renewed until the fault has disturbed something. The injector
+/// answers each renewal with what the fault has disturbed so far. So frequent renewals reveal the
+/// first disturbance sooner.
 const EARLY_RENEWAL: Duration = Duration::from_millis(200);
-/// How long the thread waits for the engine's permit to inject. The engine sends a permit every
-/// 20 ms. Without one, the fault is not injected.
+/// How long a planned host fault waits for the engine to confirm that the fault is still wanted. A
+/// healthy engine confirms this every 20 ms. After a timeout, the fault is not injected.
 const PERMIT_TIMEOUT: Duration = Duration::from_secs(2);
-/// How long the thread keeps asking the injector to verify an undo, after the injector has failed.
-/// This leaves time for systemd, which restarts the injector after 1 s.
+/// How long to keep asking the injector whether a fault is undone, after the request to end the
+/// fault has failed. The injector may have crashed, and systemd restarts it after 1 s.
 const RESTART_WAIT: Duration = Duration::from_secs(10);
 
-/// What the thread reports to the engine.
+/// A message to the engine about one host fault. Each host fault has its own thread, which sends
+/// these messages.
 #[derive(Debug)]
 pub(super) enum News {
     /// The description of the injected fault, or why it was not injected.
@@ -32,16 +36,19 @@ pub(super) enum News {
     Observed(Observation),
     /// The fault has ended by itself, for this reason.
     Lost(String),
-    /// Whether the undo is verified.
+    /// The attempt to undo the fault has finished. `Ok` means that nothing is left of the fault. An
+    /// error says why that could not be confirmed.
     Undone(Result<(), String>),
 }
 
-/// The engine's handle on the thread. Dropping it undoes the fault.
+/// The engine's handle on one host fault, which runs in its own thread. Dropping the handle undoes
+/// the fault.
 pub(super) struct HostFault(SyncSender<()>);
 
 impl HostFault {
-    /// Starts the thread that asks the injector for the fault. The thread tags each of its reports
-    /// with `wish.label`.
+    /// Starts a thread that asks the injector to inject the fault described in `wish`. The thread
+    /// reports the fault's progress to the engine through `news`. Each message carries
+    /// `wish.label`, which identifies the fault.
     pub(super) fn apply(
         socket: PathBuf,
         wish: Wish,
@@ -102,7 +109,8 @@ impl Thread {
         Ok(fault)
     }
 
-    /// Injects the fault, and renews it until it is lost or the engine ends it.
+    /// Injects the fault, and then keeps renewing its lease. Returns when the injection fails, when
+    /// the engine wants to end the fault, or when the fault has ended by itself.
     fn hold(&self, fault: &mut RemoteFault) {
         if let Err(error) = fault.inject() {
             return self.report(News::Applied(Err(error.to_string())));

@@ -20,7 +20,8 @@ pub struct EngineConfig {
     pub allow: Vec<String>,
     /// A toxic that was added through Toxiproxy's API ends after this time, unless it is changed.
     pub toxic_age_max: Duration,
-    /// The socket of the injector, which holds the faults on the host.
+    /// The path of the injector's socket. The engine connects to this socket to request host
+    /// faults.
     pub injector: PathBuf,
     /// HOST:PORT of the coordinators and collectors that no fault may cut off (rule R8).
     pub control_path: Vec<String>,

@@ -16,8 +16,8 @@ use super::proxy_fault::ProxyFault;
 use crate::journal::{self, Journal};
 use crate::toxiproxy::{Question, Registry, reached};
 
-/// How often the engine checks active faults for a first effect on traffic and for an expired
-/// lease.
+/// How often the engine checks each active fault. The engine looks for two things: whether the
+/// fault has begun to disturb traffic, and whether its lease has expired.
 const CHECK_INTERVAL: Duration = Duration::from_millis(20);
 /// How often the journal records that faults are still active. If this process dies, the next one
 /// learns from the journal when they were last active.
@@ -40,23 +40,24 @@ struct Active {
     /// The parsed fault if it is a proxy fault. `None` for a fault on the host.
     on_proxy: Option<Fault>,
     applied: Option<Applied>,
-    /// The last state that was reported: wanted, active or seen.
+    /// The last state that the fault reached: `Wanted` (not yet injected), `Active` (injected) or
+    /// `Seen` (it has disturbed something). The value does not change when the fault ends.
     state: FaultState,
     /// The effect so far, in words.
     effect: Option<String>,
     /// When the fault was last known to be in force.
     confirmed_at: Instant,
-    /// The earliest time at which the fault can have ended. The verification of its undo can come
-    /// much later.
+    /// When the fault ended, or `None` while it lasts. If the exact time is unknown, this is the
+    /// earliest possible time. The undo may be verified much later.
     undo_at: Option<Instant>,
 }
 
 impl Active {
-    /// Records that the fault is in force now.
+    /// Sets `confirmed_at` to the current time.
     ///
-    /// If the previous confirmation of a host fault is older than one lease, this process was
-    /// hanging and the injector has ended the fault. That confirmation then counts as the fault's
-    /// earliest possible end.
+    /// If this is a host fault, a gap of more than one lease between confirmations means that the
+    /// injector has ended it. The exact time of that end is unknown. So `undo_at` gets the earliest
+    /// possible time: the start of the gap.
     fn confirm(&mut self) {
         if self.on_proxy.is_none() && self.confirmed_at.elapsed() > LEASE {
             self.undo_at.get_or_insert(self.confirmed_at);
@@ -176,8 +177,9 @@ impl Task {
         }
     }
 
-    /// Admits a fault. Returns the parsed fault if it is a proxy fault. Returns `None` for a host
-    /// fault, because the injector checks those.
+    /// Checks an order, and starts to track its fault. An error says why the fault is refused. On
+    /// success, returns `Some` with the parsed fault for a proxy fault. Returns `None` for a host
+    /// fault, because the injector parses host faults.
     fn admit(&mut self, order: &FaultOrder) -> Result<Option<Fault>, String> {
         let on_proxy = match AnyKind::find(&order.spec.kind) {
             Some(AnyKind::Host(_)) => None,
@@ -318,8 +320,9 @@ impl Task {
         }
     }
 
-    /// Checks whether proxy faults have had their first effect, and permits host faults to
-    /// continue.
+    /// Does the periodic work for all active faults. For a proxy fault, checks whether any traffic
+    /// has been disturbed. For a host fault that is still wanted, allows the fault's thread to
+    /// renew the lease.
     async fn check_active(&mut self) {
         if self.journaled_at.elapsed() >= JOURNAL_INTERVAL {
             self.journaled_at = Instant::now();

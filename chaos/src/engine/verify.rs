@@ -35,7 +35,9 @@ async fn observe(address: &str) -> ConnectionState {
     }
 }
 
-/// Verifies an undo: a connection through the proxy must behave like a direct one to the upstream.
+/// Verifies that the proxy no longer injects a fault. For TCP, opens one connection through the
+/// proxy and one directly to the upstream, and compares whether they stay open. Both `Ok` and `Err`
+/// describe the finding in words.
 pub(super) async fn verify(proxy: &Proxy) -> Result<String, String> {
     if proxy.has_toxics() {
         return Err("the proxy still injects a fault".to_owned());

@@ -11,7 +11,8 @@ thread_local! {
     static BUFFER: RefCell<Vec<u8>> = RefCell::new(vec![0; CHUNK_BYTES]);
 }
 
-/// Calls a function with the empty buffer.
+/// Lends this thread's reusable read buffer to the function `use_it`. The buffer starts out empty
+/// on each call.
 pub(super) fn with_buffer<T>(use_it: impl FnOnce(&mut ReadBuf<'_>) -> T) -> T {
     BUFFER.with_borrow_mut(|buffer| use_it(&mut ReadBuf::new(buffer)))
 }

@@ -31,7 +31,7 @@ pub(super) enum Event {
     Close,
 }
 
-/// An event, and when it leaves the proxy.
+/// A chunk of data or a close signal, together with the time at which the proxy should forward it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Departure {
     pub(super) arrived_us: u64,
@@ -99,7 +99,9 @@ impl Chain {
         self.stages.iter().filter_map(Stage::cut).min_by_key(|(at_us, _)| *at_us)
     }
 
-    /// Passes an event through the toxics, and queues the resulting departures.
+    /// Applies the toxics to `event`, which is a chunk of data or a close signal. The toxics may
+    /// delay, split or discard the data. Appends each resulting piece to `queue`, together with its
+    /// send time.
     pub(super) fn push(&mut self, now_us: u64, event: Event, queue: &mut VecDeque<Departure>) {
         self.plan(now_us, event, queue);
         self.set_accepts_at(now_us);
@@ -120,9 +122,11 @@ impl Chain {
         self.accepts_at_us = now_us.saturating_add(backlog_us.saturating_sub(BACKLOG_US));
     }
 
-    /// Changes the toxics. Queued data is scheduled again under the new toxics, starting from its
-    /// original arrival time. Returns false if the connection must be closed, because a removed
-    /// toxic has discarded data.
+    /// Replaces the current toxics with `toxics`. Queued data is scheduled again under the new
+    /// toxics, starting from its original arrival time.
+    ///
+    /// Returns false if the connection must be closed. This happens when the change removes a toxic
+    /// that may already have discarded data. The stream would otherwise continue with a gap.
     pub(super) fn change(
         &mut self,
         toxics: &[Toxic],
@@ -163,7 +167,8 @@ impl Chain {
     }
 }
 
-/// Passes a departure through the stages. The output of the last stage goes to `leave`.
+/// Passes a chunk of data or a close signal through each toxic in `stages`, in sequence. Calls
+/// `leave` for each piece that comes out of the last toxic.
 fn pass(stages: &mut [Stage], departure: Departure, leave: &mut dyn FnMut(Departure)) {
     match stages.split_first_mut() {
         Some((stage, rest)) => stage.take(departure, &mut |later| pass(rest, later, leave)),
@@ -221,7 +226,8 @@ impl Stage {
         }
     }
 
-    /// Applies the toxic to a departure.
+    /// Applies this stage's toxic to a chunk of data or a close signal. The toxic may delay, split
+    /// or discard the data. Calls `next` for each resulting piece.
     fn take(&mut self, mut departure: Departure, next: &mut dyn FnMut(Departure)) {
         self.first_us.get_or_insert(departure.due_us);
         match self.toxic.effect {
@@ -264,8 +270,9 @@ impl Stage {
         }
     }
 
-    /// Sends data in pieces. `size` chooses the size of each piece. For that size, `times_us`
-    /// returns the delay before the piece leaves, and the pause after it.
+    /// Splits data into pieces, and passes each piece to `next` with its own send time. The closure
+    /// `size` chooses the length of each piece. The closure `times_us` takes that length and
+    /// returns two pauses: one before the piece, and one after the piece.
     fn cut_up(
         &mut self,
         departure: Departure,

@@ -1,4 +1,5 @@
-//! One connection through a fault proxy, from the accepted client to the end.
+//! Handles one TCP connection through a fault proxy, from the moment it is accepted until it
+//! closes.
 //!
 //! No function here waits. The proxy's task calls [`Connection::advance`] when a socket is ready or
 //! a timer expires.
@@ -60,9 +61,9 @@ enum Upstream {
         deadline_us: u64,
     },
     Connected(Endpoint),
-    /// The upstream is not needed, because toxics discard all data. If a socket to the upstream was
-    /// open, it stays open but is not read. So the client does not notice if the upstream closes
-    /// the connection.
+    /// Toxics discard all data, so the proxy does not talk to the upstream. An existing socket
+    /// stays open, but the proxy deliberately never reads it. The client must see only silence,
+    /// even if the upstream closes the connection.
     Unused(Option<Endpoint>),
 }
 
@@ -75,8 +76,8 @@ impl Upstream {
         }
     }
 
-    /// Removes and returns the socket to the upstream, so that the caller can put it into the next
-    /// state.
+    /// Takes the socket out of this value, and leaves `Unused(None)` behind. The caller can then
+    /// build a different `Upstream` variant with that socket.
     fn take_socket(&mut self) -> Option<Endpoint> {
         match std::mem::replace(self, Upstream::Unused(None)) {
             Upstream::Resolving => None,
@@ -124,12 +125,14 @@ impl Connection {
         self.up.read_first(&mut self.client).map_err(|_| Cut::Reset)
     }
 
-    /// Whether the connection waits for [`Connection::connect`].
+    /// Whether the connection still needs the upstream's IP addresses. The caller supplies them by
+    /// calling [`Connection::connect`].
     pub(super) fn needs_address(&self) -> bool {
         matches!(self.upstream, Upstream::Resolving)
     }
 
-    /// Begins to connect to the upstream, unless toxics discard all data.
+    /// Begins to connect to the upstream, and tries `addresses` one after another. Does nothing if
+    /// toxics discard all data, because the proxy then has nothing to forward.
     pub(super) fn connect(&mut self, addresses: Vec<SocketAddr>) -> Result<(), Cut> {
         if !self.needs_address() {
             return Ok(());
@@ -158,7 +161,9 @@ impl Connection {
         Ok(())
     }
 
-    /// Changes the toxics. An error says how the connection must end.
+    /// Replaces the connection's toxics. Returns `Err` if the connection cannot continue, for
+    /// example because an old toxic has already discarded part of the stream. The error says
+    /// whether to close or reset the connection.
     pub(super) fn change_toxics(&mut self, toxics: &[Toxic]) -> Result<(), Cut> {
         self.is_counted.store(false, Ordering::Relaxed);
         self.up.change_toxics(toxics)?;

@@ -11,7 +11,8 @@ use super::toxic::{Effect, Stream, Toxic};
 pub(super) struct DatagramToxics(Vec<(Effect, ChaCha8Rng)>);
 
 impl DatagramToxics {
-    /// Selects the toxics that apply to a client.
+    /// Selects the toxics for one UDP client's traffic in the direction `stream`. Each toxic
+    /// applies only with a certain probability, and `dice` makes this random choice for the client.
     pub(super) fn new(toxics: &[Toxic], stream: Stream, dice: Dice) -> DatagramToxics {
         let own = toxics.iter().filter(|toxic| toxic.stream == stream);
         DatagramToxics(own.filter_map(|t| Some((t.effect, dice.roll(t)?))).collect())
@@ -53,7 +54,8 @@ impl DatagramToxics {
     }
 }
 
-/// Limit for the copies of one datagram. Each toxic can double their number.
+/// The most copies of one datagram that the proxy sends. Without a limit, every additional
+/// `Duplicate` toxic could double the number of copies.
 const COPIES_MAX: usize = 16;
 
 fn happens(rng: &mut ChaCha8Rng, ppm: u32) -> bool {

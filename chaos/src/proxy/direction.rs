@@ -22,8 +22,9 @@ const HELD_BYTES_MAX: usize = 4 << 20;
 /// Limit for the bytes that toxics hold back in all connections of a proxy. Once this limit is
 /// reached, a direction reads more data only if its own queue holds less than [`CHUNK_BYTES`].
 const HELD_BYTES_TOTAL_MAX: usize = 256 << 20;
-/// Limit for the entries in a direction's queue. The direction stops reading while its queue is
-/// full.
+/// Limit for the pieces of data that are queued for one direction of a connection. At this limit,
+/// the proxy stops reading from the sender. The queue can exceed the limit, because a toxic can
+/// split one read into many pieces.
 const PIECES_MAX: usize = 64 * 1024;
 /// The maximum number of writes that a direction makes before other connections get their turn.
 const TURN_WRITES_MAX: usize = 64;
@@ -53,8 +54,8 @@ impl Queue {
         self.link.held_bytes.fetch_sub(bytes, Ordering::Relaxed);
     }
 
-    /// Counts newly queued departures as held bytes. `first` is the index of the first new
-    /// departure.
+    /// Adds the size of newly queued data to the byte counts of this queue and of the whole proxy.
+    /// `first` is the index of the first new queue entry.
     fn count_from(&mut self, first: usize) {
         let added = self.departures.range(first..).map(Departure::bytes).sum();
         self.add_bytes(added);
@@ -77,7 +78,8 @@ pub(super) struct Direction {
     relay: Relay,
     /// The sender has closed its direction.
     has_ended: bool,
-    /// The sender has closed its direction, and it is time to tell the receiver.
+    /// Whether the sender has finished sending, and toxics no longer delay any data or the close
+    /// signal. The proxy can then tell the receiver that the stream has ended.
     is_finished: bool,
     /// Whether the connection has been counted as disturbed since the toxics last changed. Both
     /// directions share this flag.
@@ -103,7 +105,9 @@ impl Direction {
         }
     }
 
-    /// Changes the toxics. An error says how the connection must end.
+    /// Replaces the toxics of this direction. Returns `Err` if the connection cannot continue, for
+    /// example because an old toxic has already discarded part of the stream. The error says
+    /// whether to close or reset the connection.
     pub(super) fn change_toxics(&mut self, toxics: &[Toxic]) -> Result<(), Cut> {
         let now_us = self.queue.link.now_us();
         let queue = &mut self.queue;
@@ -143,8 +147,9 @@ impl Direction {
         self.chain.is_empty() && self.queue.departures.is_empty()
     }
 
-    /// Reads the data that a new client has already sent. Does nothing if this direction has
-    /// toxics.
+    /// Reads and buffers any data that a new client has already sent. The proxy can then forward
+    /// this data as soon as it connects to the upstream. Does nothing if this direction has toxics,
+    /// because the data must not bypass them.
     pub(super) fn read_first(&mut self, from: &mut Endpoint) -> io::Result<()> {
         if !self.is_direct() {
             return Ok(());
@@ -152,8 +157,11 @@ impl Direction {
         self.relay.read_first(from, self.queue.link.counter(self.stream))
     }
 
-    /// The data that [`Direction::read_first`] has read and that is not yet sent. Empty if toxics
-    /// were added meanwhile, because the data has then moved to their queue.
+    /// Returns the buffered bytes that still have to be sent to the upstream.
+    /// [`Direction::read_first`] fills the buffer when a client connects.
+    ///
+    /// The result is empty if this direction has toxics, because the bytes then wait in a separate
+    /// queue.
     pub(super) fn unsent(&self) -> &[u8] {
         self.relay.unsent()
     }
@@ -198,8 +206,8 @@ impl Direction {
         sends_at_us.into_iter().chain(cut_at_us).fold(self.receives_at_us(from), u64::min)
     }
 
-    /// The earliest time to read from the sender. `NEVER` if there is nothing to read, or the queue
-    /// is full.
+    /// Returns when the proxy may next read from the socket `from`. Returns `NEVER` if the socket
+    /// has nothing to read, or if the queue of delayed data is full.
     fn receives_at_us(&self, from: &Endpoint) -> u64 {
         let can_receive = from.can_read() && !self.has_ended && self.queue.has_room();
         if can_receive { self.chain.accepts_at_us } else { NEVER }

@@ -16,7 +16,8 @@ use socket2::Socket;
 
 use super::buffer::with_buffer;
 
-/// The expected result of the next read, according to epoll and earlier reads.
+/// Whether a socket has anything to read. The proxy infers this from epoll events and earlier
+/// reads.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Input {
     Nothing,
@@ -26,13 +27,13 @@ enum Input {
     End,
 }
 
-/// Whether a write may succeed.
+/// Whether a socket is ready to send data, as far as the proxy knows.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Output {
     Open,
     /// The handshake is in progress, or the kernel's buffer is full.
     Blocked,
-    /// The proxy has closed its direction.
+    /// The proxy has shut down this socket for writing.
     Closed,
 }
 
@@ -53,7 +54,7 @@ impl Endpoint {
         Endpoint { input: Input::Data, ..Endpoint::connected(socket) }
     }
 
-    /// Wraps a socket to the upstream that has completed its handshake.
+    /// Creates an endpoint from a socket that is already connected to the upstream.
     pub(super) fn connected(socket: Socket) -> Endpoint {
         Endpoint { socket, input: Input::Nothing, output: Output::Open, watched: None }
     }
@@ -143,7 +144,9 @@ impl Endpoint {
         self.write_with(|socket| socket.send_with_flags(data, MsgFlags::MSG_NOSIGNAL.bits()))
     }
 
-    /// Makes a system call that puts data into the socket, unless the socket is blocked.
+    /// Writes to the socket with the system call in `call`, and returns the number of bytes
+    /// written. Returns 0 if the socket cannot take data now, for example because its send buffer
+    /// is full.
     pub(super) fn write_with(
         &mut self,
         call: impl FnOnce(&Socket) -> io::Result<usize>,

@@ -29,7 +29,8 @@ pub struct Traffic {
     pub sent: u64,
 }
 
-/// The shared state that each connection needs.
+/// The state that all connections of one proxy share: the upstream's address, the toxics and the
+/// traffic counters.
 #[derive(Debug)]
 pub(super) struct Link {
     pub(super) upstream: String,
@@ -68,8 +69,9 @@ impl Link {
         }
     }
 
-    /// Counts a connection as disturbed, at most once until its toxics change. Both directions of
-    /// the connection pass the same `is_counted` flag.
+    /// Counts a connection as disturbed, unless its flag `is_counted` is already set. The two
+    /// directions of a connection share this flag, so the connection counts only once. Changing the
+    /// toxics clears the flag.
     pub(super) fn count_connection(&self, is_counted: &AtomicBool) {
         if !is_counted.swap(true, Ordering::Relaxed) {
             self.disturbed.fetch_add(1, Ordering::Relaxed);

@@ -9,8 +9,9 @@ use nix::fcntl::{FcntlArg, OFlag, SpliceFFlags, fcntl, splice};
 use super::buffer::CHUNK_BYTES;
 use super::endpoint::Endpoint;
 
-/// How much a pipe should hold. A larger pipe needs fewer system calls. By default, Linux lets an
-/// unprivileged user have about 60 pipes of this size. Further pipes hold as little as 8 KiB.
+/// The size that the proxy requests for each kernel pipe. A larger pipe needs fewer system calls.
+/// By default, Linux lets an unprivileged user have about 60 pipes of this size. After that, a new
+/// pipe may get only 8 KiB, and the proxy then copies the data instead.
 const PIPE_BYTES: i32 = 1 << 20;
 
 #[derive(Debug)]

@@ -13,17 +13,18 @@ use super::endpoint::Endpoint;
 use super::link::Counter;
 use super::pipe::Pipe;
 
-/// A direction gets a pipe after it has forwarded this many bytes. For less data, creating the pipe
-/// costs more than it saves.
+/// The number of bytes that a `Relay` copies before it switches to a kernel pipe. A pipe moves data
+/// between sockets without copying, but creating one pays off only for large transfers.
 const PIPE_AFTER_BYTES: u64 = 256 * 1024;
-/// How many times a direction reads before other connections have their turn.
+/// Maximum number of socket reads in one call of `Relay::advance`. The limit keeps one busy
+/// connection from blocking the other connections.
 const TURN_READS_MAX: usize = 4;
 
 /// Forwards one direction, and holds the data that was read but not yet written.
 #[derive(Debug, Default)]
 pub(super) struct Relay {
     copied: u64,
-    /// Data that the receiver did not accept at once.
+    /// Data that still has to be written, because the destination socket was not ready for it.
     rest: BytesMut,
     pipe: Option<Pipe>,
 }
@@ -120,7 +121,8 @@ impl Relay {
         from.read(copy)?.transpose()
     }
 
-    /// Takes out the data that has not reached the receiver.
+    /// Empties the relay's buffer and pipe, and returns their content: the data that was read but
+    /// not yet written.
     pub(super) fn take_rest(&mut self) -> io::Result<Bytes> {
         let mut rest = std::mem::take(&mut self.rest);
         if let Some(pipe) = self.pipe.take() {

@@ -54,9 +54,11 @@ impl Listener {
     }
 }
 
-/// Begins to connect to the upstream, and tries to send `first`, the data that the client has
-/// already sent. Returns the socket and the number of bytes that were written to it. If that number
-/// is 0, the handshake may still fail.
+/// Starts a TCP connection to the upstream server, and tries to send the client's first data
+/// without waiting. Returns the socket and the number of bytes written.
+///
+/// A successful write proves that the connection is established. If no bytes were written, the
+/// connection attempt may still fail.
 pub(super) fn connect(address: SocketAddr, first: &[u8]) -> io::Result<(Socket, usize)> {
     let socket = open(address).inspect_err(warn_if_out_of_files)?;
     if !first.is_empty() {

@@ -1,8 +1,10 @@
 //! The fault proxy for TCP. One task owns the listener and all connections of a proxy.
 //!
-//! The task watches their sockets with its own epoll instance, which Tokio sees as one file
-//! descriptor. With a task for each connection, a short connection took 10 to 20 % more processor
-//! time. The drawback of a single task is that one proxy uses at most one core.
+//! The task watches all sockets with its own epoll instance, which Tokio sees as one file
+//! descriptor.
+//!
+//! The alternative is one task per connection, but that took 10 to 20 % more processor time for
+//! short connections. The drawback of a single task is that one proxy uses at most one core.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -43,8 +45,9 @@ pub(super) struct Server {
     toxics: Arc<[Toxic]>,
     epoll: AsyncFd<Poll>,
     listener: Listener,
-    /// The next time at which the task accepts clients. It is [`NEVER`] until epoll reports a new
-    /// client.
+    /// The time at which the task next tries to accept clients. The value is [`NEVER`] while no
+    /// client waits, and 0 (at once) when epoll reports a client. After a failed attempt, the value
+    /// is the time of the retry.
     accepts_at_us: u64,
     /// The address of the upstream. `None` for a host name, which each connection looks up.
     upstream: Option<SocketAddr>,
@@ -52,7 +55,8 @@ pub(super) struct Server {
     /// The open connections by their numbers.
     connections: BTreeMap<u64, Box<Connection>>,
     next_number: u64,
-    /// When connections must advance even without an event: (time, connection number).
+    /// The wake-up times of connections, as pairs of time and connection number. A timer lets a
+    /// connection work without a socket event, for example to send delayed data.
     timers: BTreeSet<(u64, u64)>,
 }
 

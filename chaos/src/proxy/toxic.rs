@@ -80,8 +80,9 @@ pub enum Effect {
     Reset {
         /// The time until the reset.
         after_us: u64,
-        /// If true, `after_us` counts from the arrival of the first data, or of the end of the
-        /// stream. Otherwise it counts from when the toxic is first applied to the connection.
+        /// Whether the countdown to the reset waits for the first data. The end of the stream also
+        /// counts as data. If false, the countdown starts when the toxic is first applied to the
+        /// connection.
         waits_for_data: bool,
     },
     /// Cuts data into pieces, which are sent one by one.
@@ -100,9 +101,9 @@ pub enum Effect {
     },
     /// Simulates packet loss. On UDP, each datagram is lost with the probability `ppm`.
     ///
-    /// TCP retransmits lost packets, so its data would arrive late rather than get lost. On TCP,
-    /// the toxic therefore holds all data back until the toxic is removed. This is like a network
-    /// that is cut in one direction.
+    /// On TCP, only a loss of 100 % is allowed, like a network that is cut in one direction. Real
+    /// TCP would resend the lost packets until the network works again. So the proxy holds all data
+    /// back, and delivers the data when the toxic is removed.
     Loss {
         /// The probability that a datagram is lost, in parts per million.
         ppm: u32,
@@ -115,7 +116,8 @@ pub enum Effect {
 }
 
 impl Effect {
-    /// Refuses an effect that proxies for this protocol cannot have.
+    /// Returns an error if this effect does not work with `protocol`. For example, a reset works
+    /// only with TCP.
     pub(crate) fn check(self, protocol: Protocol) -> Result<(), &'static str> {
         match (protocol, self) {
             (Protocol::Tcp, Effect::Duplicate { .. }) => {

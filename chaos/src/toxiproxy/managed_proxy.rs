@@ -1,5 +1,5 @@
-//! A proxy that clients of the API control: its addresses, its toxics, and when each disturbance
-//! ends.
+//! A fault proxy that is controlled through the Toxiproxy API. This module keeps the proxy's
+//! addresses and toxics. After a time limit, it removes each toxic and re-enables a disabled proxy.
 
 use std::hash::{Hash, Hasher};
 use std::io;
@@ -16,8 +16,8 @@ use crate::proxy::{Protocol, Proxy, ProxyAddress, ProxyConfig, Stream, Toxic, Tr
 /// Limit for the toxics of one proxy. A client that needs more has a bug, such as a test that never
 /// removes its toxics.
 const TOXICS_MAX: usize = 100;
-/// Time-out for resolving the host name of a listen address. It is short, because the lookup blocks
-/// the task that owns the proxies, and this task must end other disturbances in time.
+/// Time-out for resolving the host name of a listen address. One task manages all proxies, and
+/// cannot remove expired toxics while it waits for the lookup. So the time-out is short.
 const LOOKUP_TIMEOUT: Duration = Duration::from_millis(500);
 /// The pause before another attempt to re-enable a disabled proxy. An attempt fails if another
 /// program uses the proxy's port.
@@ -27,8 +27,10 @@ const ENABLE_RETRY_DELAY: Duration = Duration::from_secs(1);
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Settings {
     pub(crate) seed: u64,
-    /// The maximum age of a disturbance that a client has caused (a toxic, or a disabled proxy).
-    /// Changing a toxic resets its age.
+    /// How long a disturbance lasts if the client does not end it:
+    ///
+    /// - A toxic is removed this long after it was added or last changed.
+    /// - A disabled proxy is enabled again after this long.
     pub(crate) age_max: Duration,
 }
 
@@ -56,7 +58,8 @@ pub(crate) struct ManagedProxy {
     toxics_ever: u64,
     /// The number of attempts to start the proxy. Each start derives its random seed from this.
     starts: u64,
-    /// The proxy's byte counts up to its last stop, for each direction.
+    /// The number of bytes that the proxy moved before it was last disabled. There is one entry for
+    /// each direction.
     earlier: [Traffic; 2],
     /// Whether a prober's configuration defines the proxy. If so, clients cannot change its
     /// addresses or delete it.
@@ -215,7 +218,8 @@ impl ManagedProxy {
         Ok(())
     }
 
-    /// Whether a client may delete the proxy, or change its addresses.
+    /// Checks that a client may delete the proxy or change its addresses. Fails if the prober's
+    /// configuration defines the proxy, or if a game day's fault is active on the proxy.
     pub(super) fn check_replaceable(&self) -> Result<(), ApiError> {
         if self.is_configured {
             let message = "the prober's configuration defines this proxy, so it cannot be moved \

@@ -90,7 +90,8 @@ impl Registry {
         Registry { settings, proxies: BTreeMap::new() }
     }
 
-    /// Adds a proxy of a prober's configuration. Clients can disturb it, but not delete it.
+    /// Adds a proxy that is defined in the prober's configuration. API clients can add toxics to
+    /// this proxy and disable it, but cannot delete it.
     pub(crate) fn add_configured(&mut self, proxy: Proxy) {
         let name = proxy.config().name.clone();
         self.proxies.insert(name, ManagedProxy::configured(self.settings, proxy));
@@ -261,12 +262,14 @@ impl Registry {
         text
     }
 
-    /// When the next disturbance ends.
+    /// Returns the earliest time at which a toxic expires or a disabled proxy must be enabled
+    /// again. Returns `None` if neither is scheduled.
     pub(crate) fn next_end(&self) -> Option<Instant> {
         self.proxies.values().filter_map(ManagedProxy::next_end).min()
     }
 
-    /// Ends the disturbances whose time is over.
+    /// Removes expired toxics, and re-enables the proxies that have been disabled for too long.
+    /// `Settings::age_max` is the time limit for both.
     pub(crate) async fn end_expired(&mut self, now: Instant) {
         for proxy in self.proxies.values_mut() {
             proxy.end_expired(now).await;

@@ -14,7 +14,8 @@ impl Api {
         Api(Registry::new(Settings { seed: 1, age_max: Duration::from_secs(600) }))
     }
 
-    /// Sends a request. The status is 204 for an empty answer.
+    /// Passes a request directly to the registry, without HTTP. Returns the status and the body.
+    /// Like the real server, this helper turns an empty answer into status 204.
     async fn call(&mut self, method: &str, path: &str, body: &str) -> (u16, Value) {
         let method = method.parse::<Method>().expect("a method");
         let path = path.split('/').map(str::to_owned).collect();

@@ -69,8 +69,9 @@ impl Core {
         })) + self.settle()
     }
 
-    /// Reports probers as lost, in the same way as a leader: applies all commands that report them,
-    /// then sends ticks until no placement work is left.
+    /// Simulates the loss of the named probers. Applies the commands that a leader would propose,
+    /// then sends ticks until no placement work is left. Returns the processing time of all these
+    /// commands and ticks.
     fn leave(&mut self, names: &[String]) -> Duration {
         let change = |left: &[String]| {
             Op::FleetChange(FleetChange { left: left.to_vec(), ..FleetChange::default() })

@@ -16,8 +16,9 @@ pub const TOKENS_KEPT: usize = 10_000;
 pub const REVOCATIONS_KEPT: usize = 10_000;
 /// How long a used or expired token is kept, so that an error can say why it is rejected.
 const TOKEN_KEPT_US: i64 = 30 * 86_400 * 1_000_000;
-/// How long a join token can be used again with the same public key. The client may have to retry
-/// because the first response was lost.
+/// How long a client can retry with a join token, counted from the token's first use. The retry
+/// must present the same public key as the first request. A client needs to retry if the
+/// coordinator's response gets lost.
 const RETRY_US: i64 = 15 * 60 * 1_000_000;
 
 /// Adds a new token.
@@ -78,7 +79,8 @@ pub fn use_word(token_use: TokenUse) -> &'static str {
     }
 }
 
-/// Drops tokens whose expiry and first use are both more than [`TOKEN_KEPT_US`] ago.
+/// Deletes each access token once its expiry and its first use are both more than [`TOKEN_KEPT_US`]
+/// ago. For an unused token, only the expiry matters.
 fn drop_old_tokens(state: &mut State) {
     let now = state.now();
     let old =
@@ -174,8 +176,9 @@ pub(crate) fn use_token(
     Ok(used)
 }
 
-/// Whether `what` looks like a serial number: at least 16 hexadecimal digits. To revoke a name that
-/// happens to look like this, the operator sets `Revoke.kind`.
+/// Whether the text looks like the serial number of a certificate: at least 16 lowercase
+/// hexadecimal digits. The name in a certificate can also look like this. To revoke by such a name,
+/// the operator sets `Revoke.kind` to `name`.
 fn is_serial(what: &str) -> bool {
     what.len() >= 16 && what.bytes().all(|b| b.is_ascii_digit() || (b'a'..=b'f').contains(&b))
 }
@@ -241,8 +244,9 @@ pub(crate) fn revoke(
     Ok(kind)
 }
 
-/// When `name` was last revoked, or 0 if it never was. Certificates for this name are rejected if
-/// they were issued in the same second or earlier.
+/// Returns the last time at which all certificates with this name were revoked, or 0 if that never
+/// happened. A revocation covers every certificate issued up to and including the second of the
+/// revocation.
 pub(crate) fn name_revoked_us(state: &State, name: &str) -> i64 {
     state.revocations.get(&format!("name/{name}")).map_or(0, |r| r.at_us)
 }

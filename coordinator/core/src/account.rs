@@ -1,10 +1,14 @@
-//! Accounts for every slot (rules R1 and R10): planned = good + bad + missed(reason) + pending.
+//! Checks that every planned run is counted (rules R1 and R10): planned = good + bad + missed +
+//! pending. A set of these counts is called an account.
 //!
-//! `planned` is computed from the intervals of assignments. The outcomes are counted from rows
-//! ([`crate::rows`]). The two counts are independent, so `unexplained` can reveal a bug. An ended
-//! assignment stays in the state until each of its slots is reported, or given up as
-//! missed(prober_lost). Then its sums move to the account of its check. When the check is removed,
-//! they move to the account of the cluster.
+//! `planned` is computed from the start and end of each assignment. The outcomes come from the
+//! probers' reports ([`crate::rows`]). The two sources are independent, so a difference
+//! (`unexplained`) reveals a bug.
+//!
+//! An ended assignment stays in the state until each of its slots has an outcome. A slot that is
+//! never reported finally counts as missed, with the reason `prober_lost`. The assignment's counts
+//! then move to its check's account. When a check is removed, its counts move to the cluster's
+//! account.
 
 use std::collections::BTreeMap;
 
@@ -14,7 +18,8 @@ use crate::closing::{fold_if_done, merge_counts};
 use crate::state::State;
 use crate::{assign, checks, number_key, rows};
 
-/// The slot counts of an account. If they do not add up, `unexplained` has the difference.
+/// The number of planned runs, and what became of them. Good, bad, missed and pending should add up
+/// to `planned`. Any difference is in `unexplained`.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct AccountView {
     /// Slots that were due.
@@ -23,13 +28,13 @@ pub struct AccountView {
     pub good: u64,
     /// Runs that failed.
     pub bad: u64,
-    /// Slots that are neither good nor bad, keyed by the numeric value of their [`Reason`].
+    /// The number of missed slots for each [`Reason`]. The key is the reason's numeric value.
     pub missed: BTreeMap<u32, u64>,
     /// Slots that were due but are not reported yet.
     pub pending: u64,
-    /// Runs outside the interval of their assignment.
+    /// The number of unplanned runs, such as runs before their assignment began or after it ended.
     pub extra: u64,
-    /// Good runs that needed more than one attempt.
+    /// How many of the runs in `good` needed more than one attempt.
     pub retried: u64,
     /// Bad runs, keyed by the numeric value of their [`Reason`].
     pub bad_by_reason: BTreeMap<u32, u64>,
@@ -43,7 +48,8 @@ impl AccountView {
         self.missed.values().sum()
     }
 
-    /// Adds the slot counts of ended assignments, which are summed up in `account`.
+    /// Adds the counts in `account` to this view. An `Account` stores the totals of assignments
+    /// that have ended.
     pub fn add_closed(&mut self, account: &Account) {
         self.planned += account.planned;
         self.good += account.good;
@@ -122,7 +128,8 @@ pub fn add_retired(state: &State, namespace: &str, probe: &str, t: i64, view: &m
     }
 }
 
-/// Adds the slot counts of one check to `view`. The check's target must still exist.
+/// Adds one check's planned runs and outcomes, up to time `t`, to `view`. Do not use this function
+/// after the check's target was removed from its probe: the counts would be incomplete.
 pub fn add_check(state: &State, check: &str, t: i64, view: &mut AccountView) {
     if let Some(closed) = state.checks.get(check).and_then(|c| c.closed.as_ref()) {
         view.add_closed(closed);
@@ -132,8 +139,11 @@ pub fn add_check(state: &State, check: &str, t: i64, view: &mut AccountView) {
     }
 }
 
-/// Handles the assignments whose deadline has passed. Slots that can no longer be reported become
-/// missed(prober_lost), and the sums of complete assignments move to their check's account.
+/// Stops waiting for overdue reports, and cleans up ended assignments.
+///
+/// A slot that stays unreported for too long counts as missed, with the reason `prober_lost`. An
+/// ended assignment is removed once all its slots have an outcome. Its counts are then added to its
+/// check's totals.
 pub(crate) fn apply_deadlines(state: &mut State) {
     let now = state.now();
     let due: Vec<u64> =

@@ -15,7 +15,8 @@ pub use crate::resource_change::{AdmissionProblem, Change};
 use crate::state::{State, resource_key};
 use crate::table::Key;
 
-/// Finds all problems of a change in one call.
+/// Returns all problems that prevent storing the resources in `puts` and deleting those in
+/// `deletes`. Checks both the capacity limits and the references between resources.
 pub fn problems(
     state: &State,
     puts: &[Resource],
@@ -27,8 +28,8 @@ pub fn problems(
     found
 }
 
-/// Finds conflicts between a change and other resources, such as missing references. Does not check
-/// the capacity limits.
+/// Returns the conflicts that `change` would cause between resources. For example, a resource might
+/// refer to one that does not exist. Does not check the capacity limits.
 pub(crate) fn reference_problems(state: &State, change: &Change<'_>) -> Vec<AdmissionProblem> {
     let mut found: Vec<_> =
         change.puts.iter().flat_map(|r| put_problems(state, change, r)).collect();
@@ -50,11 +51,9 @@ pub fn put_problems(
     found.chain(policy_problems(change, resource)).collect()
 }
 
-/// Checks the rules of an SLO's burn rate policy, and reports each rule that can never fire for
-/// this SLO. Reports nothing unless the change creates or updates that policy.
-///
-/// The search starts from the SLO. A search from each policy through all SLOs would take (policies
-/// x SLOs) steps.
+/// Checks that a new or updated burn rate policy suits one SLO. Returns a problem for each rule
+/// that could never fire for the SLO. Returns no problems if `change` leaves the SLO's policy
+/// alone.
 fn policy_problems(change: &Change<'_>, slo: &Resource) -> Vec<AdmissionProblem> {
     let Some(Spec::Slo(spec)) = &slo.spec else { return Vec::new() };
     let policy = change.put("BurnRatePolicy", &slo.namespace, &spec.policy);
@@ -76,9 +75,12 @@ fn policy_problems(change: &Change<'_>, slo: &Resource) -> Vec<AdmissionProblem>
     rules.rules.iter().enumerate().filter_map(never_fires).collect()
 }
 
-/// Finds the problems that a change causes for a stored resource that is not part of the change.
-/// The change must not delete anything that the resource refers to. For an SLO, the rules of a
-/// changed policy must still be able to fire.
+/// Returns the problems that `change` causes for a resource that itself stays unchanged. There are
+/// two kinds:
+///
+/// - The resource refers to something that is being deleted.
+/// - The resource is an SLO, and its burn rate policy is being updated with an alert rule that can
+///   never fire for this SLO.
 pub fn stay_problems(
     state: &State,
     change: &Change<'_>,
@@ -117,8 +119,8 @@ pub fn stay_problems(
     problems
 }
 
-/// A problem that the validation has found. If a missing resource is the cause, `missing` has its
-/// key.
+/// A problem found in a resource. If that resource refers to something that does not exist,
+/// `missing` identifies what is missing.
 struct Found {
     problem: AdmissionProblem,
     missing: Option<Key>,

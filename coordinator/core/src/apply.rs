@@ -1,8 +1,8 @@
 //! Applies one committed command to the replicated state. This is the only way to change that
 //! state.
 //!
-//! [`apply`] checks the command, hands it to the module of its subject, and then runs the rules
-//! that follow from the new time and state (`follow_up`).
+//! [`apply`] checks the command, advances the state's clock, and calls the module that handles this
+//! kind of command. Then `follow_up` does any work that has become due, such as evaluating alerts.
 
 use probity_proto::v1::command::Op;
 use probity_proto::v1::*;
@@ -15,8 +15,8 @@ use crate::{
     resources, rows, slo,
 };
 
-/// The newest command version that this build understands. A cluster runs the lowest version that
-/// all of its members understand.
+/// The newest command version that this build understands. A cluster can use a version only if
+/// every member understands it.
 pub const COMMAND_VERSION: u32 = 1;
 
 /// Applies the command at `index` of the log. It never fails: a refusal is a result, too.

@@ -31,7 +31,8 @@ pub(crate) struct SlotSpan<'a> {
     pub(crate) count: u64,
     /// The outcome.
     pub(crate) reason: Reason,
-    /// For good runs, the number of the assignment's duration limits that each run exceeded.
+    /// For good runs: how many latency thresholds each run exceeded. With thresholds of 100 ms and
+    /// 500 ms, this is 1 for a run of 200 ms.
     pub(crate) slower_than: u32,
 }
 
@@ -40,8 +41,8 @@ pub fn schedule(a: &AssignmentRecord) -> Schedule {
     Schedule { interval_us: a.interval_us.max(1), phase_us: a.phase_us }
 }
 
-/// The number of the assignment's first slot that is not due before `t`. If the assignment ends
-/// before `t`, its end time is used instead of `t`.
+/// Returns the slot number of the first slot at or after time `t`. If the assignment ends before
+/// `t`, its end time is used instead of `t`.
 pub fn end_n(a: &AssignmentRecord, t: i64) -> u64 {
     let until = if a.until_us == 0 { t } else { a.until_us.min(t) };
     schedule(a).first_at_or_after(until).max(a.first_n)
@@ -58,8 +59,10 @@ pub(crate) fn is_complete(a: &AssignmentRecord) -> bool {
     a.until_us != 0 && a.next_n >= last_end_n(a)
 }
 
-/// The time at which [`crate::account::apply_deadlines`] must process this assignment, unless a row
-/// arrives first.
+/// Returns when [`crate::account::apply_deadlines`] next has work to do for this assignment.
+///
+/// Usually that work is to stop waiting for the oldest unreported slot, and to count it as missed.
+/// If the assignment has ended and all outcomes are known, the work is to remove the assignment.
 pub(crate) fn next_action_at(a: &AssignmentRecord) -> i64 {
     // `end_n` counts slots due before a time, so a slot is given up one microsecond after its
     // limit.
@@ -70,8 +73,9 @@ pub(crate) fn next_action_at(a: &AssignmentRecord) -> i64 {
     }
 }
 
-/// Returns the end time, by the prober's clock, of the first run in the slots `from..to` for which
-/// `row` has details. Without such a run, returns the time at which slot `from` was due.
+/// Returns the end time of the first run in the slots `from..to`, by the prober's clock. Only runs
+/// with details in `row` are considered, because the details hold the timing. If no run has
+/// details, returns the planned time of slot `from` as an estimate.
 pub(crate) fn ended_at(a: &AssignmentRecord, row: Option<&ReportRow>, from: u64, to: u64) -> i64 {
     let detail = row.and_then(|r| r.details.iter().find(|d| d.n >= from && d.n < to));
     detail.map_or_else(
@@ -80,8 +84,8 @@ pub(crate) fn ended_at(a: &AssignmentRecord, row: Option<&ReportRow>, from: u64,
     )
 }
 
-/// Returns a copy of an assignment with only the fields that are needed to count rows. The counts
-/// and the check's specification are left out, because they are larger than the rest.
+/// Returns a cheap copy of an assignment, for use while rows are processed. The copy leaves out the
+/// largest fields: the outcome totals and the check's specification.
 pub(crate) fn outline(a: &AssignmentRecord) -> AssignmentRecord {
     // All fields are listed, so that a new field does not compile before it is considered here.
     let AssignmentRecord {
@@ -176,7 +180,7 @@ fn ids<'a>(
     ids.into_iter().flatten().filter_map(|id| state.assignments.get(&number_key(*id)))
 }
 
-/// Starts an assignment. Its first slot is due after [`LEAD_US`] at the earliest.
+/// Starts an assignment. Its first slot is at least [`LEAD_US`] from now.
 pub(crate) fn start(state: &mut State, check: &CheckRecord, prober: &str) {
     let from_us = state.now() + LEAD_US;
     let meta = state.meta_mut();

@@ -1,7 +1,8 @@
-//! The audit log: a bounded history of changes and their authors, kept in the state.
+//! The audit log: a history of who changed what. It is part of the replicated state.
 //!
-//! All namespaces share the limit. When it is reached, the namespace with the most records loses
-//! its oldest one. So many changes in one namespace cannot remove the records of another.
+//! The log keeps a limited number of records for the whole cluster. When it is full, the namespace
+//! with the most records loses its oldest one. This way, a busy namespace cannot push out the
+//! records of a quiet one.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,9 +15,9 @@ use crate::table::{Key, number_key};
 /// Maximum number of records.
 pub const AUDIT_KEPT: usize = 2_000;
 
-/// Limit in bytes for each of a record's two texts: the old value and the new value. Longer reasons
-/// and names are cut. Documents stay below the limit, because only their changed fields are kept
-/// (`difference.rs`).
+/// Maximum size in bytes of the "before" text of an audit record, and also of its "after" text. A
+/// longer text is cut. A change to a resource stays below this limit, because only the changed
+/// fields are stored (`difference.rs`).
 pub const TEXT_BYTES_KEPT: usize = 8 * 1024;
 
 /// Records a change of the whole cluster that `command` asked for.
@@ -71,13 +72,16 @@ fn push_kept(field: &mut String, text: &str) {
     }
 }
 
-/// The sequence numbers of all audit records, in groups called shares. When the audit log is full,
-/// the largest share loses its oldest record. There is one share per namespace, and one each for
-/// halts, certificate renewals and all other cluster-wide records.
+/// The sequence numbers of all audit records, sorted into groups called shares. When the audit log
+/// is full, the share with the most records loses its oldest one.
+///
+/// Each namespace has one share. Cluster-wide records have three shares: one for halts (emergency
+/// stops of all faults), one for certificate renewals, and one for the rest.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Shares {
     records: BTreeMap<Key, BTreeSet<u64>>,
-    /// The size and key of each share, ordered by size.
+    /// One entry per share: how many audit records it has, and its key (usually a namespace). The
+    /// largest share comes last.
     sizes: BTreeSet<(usize, Key)>,
 }
 
@@ -86,8 +90,8 @@ impl Shares {
         self.change(&share(record), |records| records.insert(record.sequence));
     }
 
-    /// Removes the oldest record of the largest share, and returns its sequence number. Among
-    /// equally large shares, the last one by name is chosen.
+    /// Finds the group with the most audit records, and removes its oldest record. Returns the
+    /// sequence number of that record. In a tie, takes the group whose name sorts last.
     fn take_oldest_of_largest(&mut self) -> Option<u64> {
         let (_, largest) = self.sizes.last()?.clone();
         self.change(&largest, BTreeSet::pop_first)
@@ -106,13 +110,14 @@ impl Shares {
     }
 }
 
-/// Returns the key of the share that a record belongs to. The key is the record's namespace, which
-/// is empty for cluster-wide records.
+/// Returns the key of the group that an audit record belongs to. Records are grouped by namespace,
+/// and cluster-wide records have the empty key. When the audit log is full, the largest group loses
+/// a record.
 ///
-/// Halts and certificate renewals have their own shares, so that they cannot push other
-/// cluster-wide records out of the audit log. This matters because even a user with a role in only
-/// one namespace can cause a halt or a renewal. The keys of these two shares begin with a slash, so
-/// they cannot collide with a namespace.
+/// Two cluster-wide actions have groups of their own: `/renew` for certificate renewals, and
+/// `/halt` for emergency stops of all faults. Even a user who is limited to one namespace can
+/// repeat these actions. Without separate groups, that user could push all other cluster-wide
+/// records out of the log. The slash keeps the two keys distinct from namespaces.
 fn share(record: &AuditRecord) -> Key {
     match record.action.as_str() {
         own @ ("halt" | "renew") if record.namespace.is_empty() => Key::from("/") + own,

@@ -1,16 +1,18 @@
 //! Checks the names and sizes of everything that a command brings into the replicated state (rule
 //! R12).
 //!
-//! Each member keeps the whole state in memory and on disk, so each field needs a lower limit than
-//! a whole message has. A name, an id or a list that is too long is refused, with the reason. Text
-//! for people (a reason, an error) is cut instead: a halt must never fail because its reason is too
-//! long.
+//! Each member keeps the whole state in memory and on disk. Limiting the size of a message is
+//! therefore not enough: each field has its own limit. A command is refused if it has an oversized
+//! name, id or list, and the refusal says why. Text for people, such as a reason, is cut instead.
+//! For example, an emergency stop of all faults must never fail because its reason is too long.
 //!
 //! The leader calls [`fit`] before it proposes a command, which keeps large commands out of the
-//! log. Apply checks the same limits again with `fit_borrowed`, because the leader may run a
-//! different build. A name that a command only looks up has a size limit, but need not be valid:
-//! the lookup just fails. The limits for resource documents are in the parser (probity-resources).
-//! Report rows have further limits in `rows.rs`.
+//! log. Each member checks again with `fit_borrowed` when it applies the command, because the
+//! leader may run a different build.
+//!
+//! If a command only looks up a name, only the size of that name is checked. An invalid name simply
+//! finds nothing. The limits for resource documents are in the parser (probity-resources). Report
+//! rows have further limits in `rows.rs`.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -29,22 +31,25 @@ pub const NAME_BYTES_MAX: usize = 253;
 /// Limit for ids of requests, spools, tokens, certificates and traces. Probity's own ids have up to
 /// 40 bytes.
 pub const ID_BYTES_MAX: usize = 128;
-/// Limit for actors, credentials and addresses. An OpenID Connect subject has up to 255 bytes, and
-/// its issuer is stored with it.
+/// Maximum length in bytes of a caller's name, a credential or an address. It leaves room for
+/// OpenID Connect, where a user id can have 255 bytes and the URL of the issuer is stored too.
 pub const ACTOR_BYTES_MAX: usize = 1_024;
 /// Limit for the id of an episode, which can contain the escaped key of a target.
 pub const EPISODE_BYTES_MAX: usize = 4_096;
 /// Limit for text that people read: reasons, errors, details. Longer text is cut.
 pub const TEXT_BYTES_MAX: usize = 4_096;
-/// Maximum number of capabilities of a prober. There is one per kind of probe or fault, about 50.
+/// Maximum number of capabilities of a prober. A prober has one capability per kind of probe or
+/// fault, and there are about 50 kinds.
 pub const CAPABILITIES_MAX: usize = 256;
 /// Maximum number of fault proxies of a prober.
 pub const PROXIES_MAX: usize = 256;
 /// Maximum number of members (voters and learners) of a cluster.
 pub const MEMBERS_MAX: usize = 64;
-/// The most receivers that a coordinator may report as impossible to notify.
+/// Each coordinator lists the receivers that it would be unable to notify as the leader. This is
+/// the maximum length of that list.
 pub const UNUSABLE_RECEIVERS_MAX: usize = 100;
-/// Maximum number of roles of a token. It also limits a token's hosts and a certificate's issuers.
+/// Maximum number of roles that one token grants. Two other lists use this limit too: the host
+/// names in a token, and the issuers of a certificate.
 pub const GRANTS_MAX: usize = 64;
 /// Maximum number of discovered targets of a probe, even if the `max` of its discovery is higher.
 pub const TARGETS_MAX: usize = 10_000;
@@ -359,7 +364,7 @@ impl FieldChecks {
     }
 }
 
-/// Refuses a command if a new name is invalid, or if a name, an id or a list is too long.
+/// Refuses a command that would store an invalid name, or that has an oversized name, id or list.
 fn check(command: &Command) -> Result<(), Refused> {
     let mut checks = FieldChecks::default();
     checks
@@ -428,7 +433,8 @@ fn texts(op: &mut Op) -> Vec<&mut String> {
     }
 }
 
-/// Whether [`texts`] finds any text. Rows, ticks and hellos, which are most of the log, have none.
+/// Whether `op` has text fields that may be cut, such as a reason or an error message. [`texts`]
+/// returns those fields. Rows, ticks and hellos have none, and they make up most of the log.
 fn has_text(op: &Op) -> bool {
     match op {
         Op::FleetChange(op) => !op.sickness.is_empty(),
@@ -468,7 +474,9 @@ fn has_text(op: &Op) -> bool {
     }
 }
 
-/// Prepares a command for the log: refuses it if a field is too long, and cuts its texts.
+/// Makes a command fit the size limits of the log. Cuts reasons, error messages and similar texts
+/// if they are too long. Refuses the command if any other field is too long, or if a new name is
+/// invalid.
 pub fn fit(mut command: Command) -> Result<Command, Refused> {
     check(&command)?;
     command.op.iter_mut().flat_map(texts).for_each(truncate);
@@ -483,8 +491,8 @@ pub(crate) fn fit_borrowed(command: &Command) -> Result<Cow<'_, Command>, Refuse
     check(command).map(|()| Cow::Borrowed(command))
 }
 
-/// Truncates free text to [`TEXT_BYTES_MAX`] and appends its original length. A second call changes
-/// nothing.
+/// Cuts `text` if it is longer than [`TEXT_BYTES_MAX`]. A cut text ends with its original length,
+/// as in `... (5000 bytes)`. The result fits the limit, so a second call changes nothing.
 pub fn truncate(text: &mut String) {
     if text.len() > TEXT_BYTES_MAX {
         *text = shortened(text, TEXT_BYTES_MAX);

@@ -13,12 +13,13 @@ use crate::resource_change::{AdmissionProblem, Change, resource_key_of};
 use crate::state::State;
 use crate::table::Key;
 
-/// Maximum number of resources in one namespace. A single apply can contain at most 10,000.
+/// Maximum number of resources in one namespace. This is twice the 10,000 resources that an
+/// operator can apply in one request.
 pub const NAMESPACE_RESOURCES_MAX: usize = 20_000;
 /// Maximum number of resources in the cluster. One namespace can use only a part of this limit.
 pub const CLUSTER_RESOURCES_MAX: usize = 100_000;
-/// Maximum total size of the resources in one namespace. For comparison, a single apply can create
-/// at most 128 MiB of checks.
+/// Maximum total size of the resources in one namespace. This leaves room for a very large request,
+/// which can create up to 128 MiB of checks.
 pub const NAMESPACE_BYTES_MAX: usize = 256 << 20;
 /// Maximum total size of all resources in the cluster.
 pub const CLUSTER_BYTES_MAX: usize = 512 << 20;
@@ -71,8 +72,10 @@ impl Sizes {
     }
 }
 
-/// The size of a resource in bytes, which is the size of its document. For a probe, the size of its
-/// options is added once per listed target. Discovered targets do not count.
+/// Returns how many bytes a resource counts towards the size limits.
+///
+/// Every resource counts the size of its document. A probe also counts its options once per listed
+/// target, because each target's check has a copy of them. Discovered targets do not count.
 fn bytes(resource: &Resource) -> usize {
     let options = match &resource.spec {
         Some(Spec::Probe(probe)) => {
@@ -91,8 +94,11 @@ fn bytes(resource: &Resource) -> usize {
     resource.document_json.len() + options
 }
 
-/// A quick test without lookups: whether the whole cluster, with `puts` added, is still within the
-/// limits for one namespace. If so, no limit can be exceeded. Most changes need only this test.
+/// Whether the new and updated resources in `puts` clearly fit. This is a shortcut without lookups,
+/// and is enough for most changes.
+///
+/// It pretends that all resources of the cluster, plus `puts`, are in a single namespace. If even
+/// that namespace would be within its limits, then so are the real namespaces and the cluster.
 fn surely_fit(state: &State, puts: &[Resource]) -> bool {
     let mut size = state.index.sizes.cluster;
     puts.iter().for_each(|new| size.add(bytes(new)));

@@ -1,8 +1,8 @@
 //! Creates, changes and removes checks when a probe or its targets change.
 //!
-//! When the probe's options or its interval change, the check gets a new generation of its
-//! schedule. When a target is removed, its check's account (the counts of its runs) is kept,
-//! because the target may come back.
+//! Each check has a version number, called its generation. The number goes up when the check's
+//! options, interval or latency thresholds change, and when a removed target comes back. When a
+//! target is removed, the outcome counts of its check are kept, because the target may come back.
 
 use std::collections::BTreeSet;
 

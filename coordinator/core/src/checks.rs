@@ -106,7 +106,9 @@ pub fn placement_of(
     Ok(Placement { needs: ranking::needs(check), ..placement })
 }
 
-/// Returns the duration limits of a probe's alerts and SLOs: ascending and distinct.
+/// Returns the latency thresholds that a probe's alerts and SLOs use, in microseconds. A run is too
+/// slow if it takes longer than a threshold. The list is sorted in ascending order, without
+/// duplicates.
 fn thresholds(state: &State, namespace: &str, probe: &str, spec: &ProbeSpec) -> Vec<u64> {
     let of_slos = crate::slo::of_probe(state, namespace, probe).map(|(_, slo)| slo.max_duration_us);
     let of_alerts = spec.alerts.iter().map(|alert| match &alert.condition {

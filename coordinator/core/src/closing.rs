@@ -9,8 +9,10 @@ use probity_proto::v1::*;
 use crate::state::State;
 use crate::{assign, desired_log, number_key, slo};
 
-/// Ends an assignment now, or after its last reported slot if that is later. Slots that were due
-/// before the end must still be reported.
+/// Ends an assignment now. Its prober must still report the slots that were due before the end.
+///
+/// The prober's clock may be ahead, so it may already have reported a slot that lies in the future.
+/// In that case, the assignment ends just after that slot.
 pub(crate) fn end(state: &mut State, id: u64) {
     let now = state.now();
     let Some(prober) = state.assignments.get(&number_key(id)).map(|a| a.prober.clone()) else {
@@ -46,8 +48,9 @@ fn remove(state: &mut State, id: u64) -> Option<AssignmentRecord> {
     Some(a)
 }
 
-/// Removes an ended assignment once the outcome of each slot is known. Its run counts are added to
-/// its check's totals (the `closed` account).
+/// Removes an assignment if it has ended and all of its outcomes are known. Adds its outcome counts
+/// to the check's totals, in the field `closed`. If the state has no record of the check any more,
+/// adds them to the cluster's totals.
 pub(crate) fn fold_if_done(state: &mut State, id: u64) {
     let Some(a) = state.assignments.get(&number_key(id)) else { return };
     // The SLO ledgers count planned slots from assignments, so they must first read this one to its
@@ -74,7 +77,8 @@ pub(crate) fn fold_if_done(state: &mut State, id: u64) {
     }
 }
 
-/// Adds run counts to the cluster's totals for removed checks.
+/// Adds the outcome counts in `account` to a cluster-wide total. That total covers the checks of
+/// which the state has no record any more.
 pub(crate) fn fold_closed(state: &mut State, account: &Account) {
     merge(state.meta_mut().closed.get_or_insert_default(), account);
 }

@@ -5,7 +5,8 @@
 use crate::state::State;
 use crate::{account, alerting, fleet, gameday, maintenance, probe_alerts, rebalance, slo};
 
-/// The log time at which the leader must propose the next tick, if any.
+/// Returns the next time at which timed work is due, or `None` if nothing is scheduled. At that
+/// time the leader must propose a tick: an empty command that advances the state's clock.
 pub fn next_deadline(state: &State) -> Option<i64> {
     [
         rebalance::next_deadline(state),

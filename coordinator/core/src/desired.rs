@@ -1,10 +1,11 @@
 //! The desired set of a prober (its assignments and faults), and how it changes.
 //!
-//! A revision identifies one state of all desired sets. The revision counter is part of the
-//! replicated state, so it means the same on every member. A prober that reconnects to another
-//! member can therefore continue from the revision that it has.
+//! One counter, the revision, goes up whenever any desired set changes. The counter is replicated,
+//! so a revision means the same on every member. A prober can therefore reconnect to another
+//! member, and get only the changes since its last revision.
 //!
-//! The changes since a revision come from a log that is not replicated (`desired_log.rs`).
+//! The list of recent changes is not replicated. Each member builds its own while it applies
+//! commands (`desired_log.rs`).
 
 use std::collections::BTreeSet;
 
@@ -36,8 +37,9 @@ pub(crate) fn traces_changed(state: &mut State, namespace: &str, probes: &BTreeS
     }
 }
 
-/// The message for a prober that has `revision`: the changes since then, or the whole set if the
-/// changes are not known.
+/// Builds the message that brings a prober's desired set up to date. `revision` is the version of
+/// the set that the prober has now. The message contains only the later changes if they are known,
+/// and otherwise the whole set.
 pub fn desired_since(state: &State, prober: &str, revision: u64, trace_ppm: u32) -> DesiredSet {
     let meta = state.meta();
     let mut set = DesiredSet {
@@ -66,8 +68,9 @@ pub fn desired_since(state: &State, prober: &str, revision: u64, trace_ppm: u32)
 /// Builds the whole desired set of a prober in batches, because the set may have tens of thousands
 /// of assignments.
 ///
-/// The set has the revision at which the first batch was read. Any later change is sent again as a
-/// change since that revision, so the prober misses nothing.
+/// Assignments may change between two batches. So the finished set carries the revision (version
+/// number) from the time of the first batch. The prober later gets all changes after that revision,
+/// and misses nothing.
 #[derive(Debug, Default)]
 pub struct WholeSet {
     set: DesiredSet,
@@ -76,7 +79,9 @@ pub struct WholeSet {
 }
 
 impl WholeSet {
-    /// Adds assignments while `more` returns true. Returns whether the set is complete.
+    /// Continues to build the prober's desired set where the previous call stopped. Calls `more`
+    /// after each assignment, and pauses if the answer is false. Returns true once the whole set is
+    /// built.
     pub fn go_on(
         &mut self,
         state: &State,

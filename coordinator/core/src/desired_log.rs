@@ -11,16 +11,17 @@ use crate::state::State;
 /// gets the whole set, which is then about as large as the list of changes.
 pub const CHANGES_KEPT: usize = 1_024;
 
-/// The recent changes of each prober.
+/// The recent changes to each prober's desired set.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Log {
     /// Changes up to this revision are forgotten.
     floor: u64,
-    /// The revision of the newest change that affects all probers: a new leader, the start or end
-    /// of a halt, or a change of a game day's faults.
+    /// The revision at which all desired sets last changed together. This happens when a new leader
+    /// starts, when a halt begins or ends, and when a game day's faults change.
     everybody: u64,
     probers: BTreeMap<String, Changes>,
-    /// One entry per prober: the revision of its newest change, and its name.
+    /// One (revision, prober name) pair per prober. The revision says when that prober's
+    /// assignments last changed.
     newest: BTreeSet<(u64, String)>,
 }
 
@@ -28,7 +29,8 @@ pub(crate) struct Log {
 struct Changes {
     floor: u64,
     newest: u64,
-    /// (revision, assignment), oldest first.
+    /// The recent changes to one prober's assignments, oldest first. Each entry holds the revision
+    /// of the change and the id of the assignment.
     assignments: VecDeque<(u64, u64)>,
 }
 
@@ -42,7 +44,8 @@ pub enum Touched {
 }
 
 impl Log {
-    /// An empty log for a state that was loaded at this revision.
+    /// Creates an empty history of changes, for a state that was just loaded. `floor` is the
+    /// revision of the desired sets in that state. Earlier changes are unknown.
     pub(crate) fn from_revision(floor: u64) -> Log {
         Log { floor, everybody: floor, ..Log::default() }
     }
@@ -60,8 +63,8 @@ impl Log {
         }
     }
 
-    /// The assignments of a prober that changed after a revision, each once. `None` if the log does
-    /// not reach back that far.
+    /// Returns the ids of the prober's assignments that have changed since version `revision` of
+    /// its desired set. Returns `None` if some of those changes are already forgotten.
     fn since(&self, prober: &str, revision: u64) -> Option<BTreeSet<u64>> {
         let changes = self.probers.get(prober);
         if revision < self.floor.max(changes.map_or(0, |c| c.floor)) {
@@ -82,7 +85,8 @@ pub(crate) fn changed(state: &mut State, prober: &str, assignment: u64) {
     state.desired.note(revision, prober, assignment);
 }
 
-/// Records a change that concerns all probers: the fence, a halt, or faults.
+/// Marks the desired sets of all probers as changed, so that every prober gets an update. This is
+/// needed when the fence or a fault changes, and when a halt begins or ends.
 pub(crate) fn mark_all_changed(state: &mut State) {
     let meta = state.meta_mut();
     meta.desired_revision += 1;
@@ -104,8 +108,11 @@ pub fn touched_since(state: &State, revision: u64) -> Touched {
     )
 }
 
-/// The assignments of a prober that changed since `revision`. `None` if the prober has no desired
-/// set yet (revision 0), or if the changes are not known.
+/// Returns the ids of the prober's assignments that have changed since version `revision` of its
+/// desired set.
+///
+/// Returns `None` if `revision` is 0, which means that the prober has no set yet. Also returns
+/// `None` if `revision` is outside the history that this member remembers.
 pub(crate) fn changes(state: &State, prober: &str, revision: u64) -> Option<BTreeSet<u64>> {
     if revision == 0 || revision > state.meta().desired_revision {
         None
@@ -114,7 +121,8 @@ pub(crate) fn changes(state: &State, prober: &str, revision: u64) -> Option<BTre
     }
 }
 
-/// Whether there are changes to send to a prober that has `revision`.
+/// Whether a prober needs an update of its desired set. `revision` is the version of the set that
+/// the prober already has.
 pub fn is_news(state: &State, prober: &str, revision: u64) -> bool {
     changes(state, prober, revision).is_none_or(|c| !c.is_empty())
         || state.desired.everybody > revision

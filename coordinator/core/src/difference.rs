@@ -9,22 +9,24 @@ use std::borrow::Cow;
 
 use smallvec::SmallVec;
 
-/// Nested objects are compared field by field up to this depth. Deeper objects are compared as a
-/// whole. The limit bounds how many times each byte is read.
+/// How many levels of nested JSON objects are compared field by field. Deeper objects are compared
+/// as a whole. Each level scans its part of the document again, so this limit keeps the comparison
+/// fast.
 const DEPTH_MAX: usize = 8;
 /// Maximum size of a value that is shown in full. Longer values show their beginning and length.
 const VALUE_BYTES_MAX: usize = 512;
-/// How many bytes of a longer value are shown: enough to recognise the value.
+/// When a value is too long for the audit log, only this many bytes from its beginning are shown.
+/// That is enough to recognise the value.
 const VALUE_BYTES_SHOWN: usize = 120;
-/// Approximate size limit for a difference: its old and new fields together. Fields that do not fit
-/// are counted, but not shown.
+/// Approximate size limit for the result of comparing two documents. It covers the old and the new
+/// values together. Changed fields that do not fit are counted, but not shown.
 const BYTES_MAX: usize = 4 * 1024;
-/// Estimated overhead per field, besides its name and value: the punctuation, and the length that
-/// is appended to a shortened value.
+/// Estimated extra bytes that each changed field needs in the audit log, besides its name and
+/// value. They cover JSON punctuation, and a note like `... (900 bytes)` after a shortened value.
 const FIELD_BYTES: usize = 32;
 
-/// Initial capacity of the two buffers for the old and the new fields. It is enough for most
-/// changes.
+/// Comparing two documents produces two strings: the "before" side and the "after" side. This is
+/// the initial capacity of each string, and is enough for most changes.
 const SIDE_BYTES: usize = 384;
 
 /// The names and values of an object, sorted by name. Most objects need no allocation.
@@ -55,13 +57,15 @@ fn or_empty(document: &str) -> &str {
     if document.is_empty() { "{}" } else { document }
 }
 
-/// The old and the new side of a difference that is being built.
+/// Collects the fields that differ between two JSON documents. The old values go into `before`, and
+/// the new values into `after`.
 struct Difference {
     before: String,
     after: String,
-    /// How many more bytes may be added to both sides together.
+    /// How many bytes are left for the output. The strings `before` and `after` share this
+    /// allowance.
     room: usize,
-    /// How many fields did not fit.
+    /// How many changed fields were left out because the output had reached its size limit.
     left_out: usize,
 }
 
@@ -115,7 +119,8 @@ impl Difference {
         }
     }
 
-    /// Adds both lists, without the leading and trailing elements that they have in common.
+    /// Compares two lists, and writes the part that differs to the output. Equal elements at the
+    /// start and at the end are skipped. For example, `[1,2,4]` and `[1,3,4]` give `[2]` and `[3]`.
     fn compare_lists(&mut self, old: &[&str], new: &[&str]) {
         let same = |pairs: &mut dyn Iterator<Item = (&&str, &&str)>| {
             pairs.take_while(|(old, new)| old == new).count()
@@ -133,14 +138,18 @@ impl Difference {
     }
 }
 
-/// Returns the placeholder that `value` is compared with when the other document lacks the field:
-/// `{}` for an object, otherwise `null`.
+/// Returns an empty counterpart for the JSON text `value`: `{}` for an object, otherwise `null`.
+/// When a field was added or removed, this counterpart stands in for the missing value in the
+/// comparison.
 fn nothing_like(value: &str) -> &'static str {
     if value.starts_with('{') { "{}" } else { "null" }
 }
 
-/// Returns `value` if it fits, or else a JSON string with its beginning and its length. Subtracts
-/// the bytes that are shown from `room`.
+/// Shortens a long JSON value to a string like `"abc... (900 bytes)"`. Returns a short value
+/// unchanged.
+///
+/// `room` is the number of bytes left for the output. The function keeps at most that many bytes of
+/// the value, and reduces `room` accordingly.
 fn shorten<'v>(value: &'v str, room: &mut usize) -> Cow<'v, str> {
     if value.len() <= VALUE_BYTES_MAX.min(*room) {
         *room -= value.len();
@@ -198,7 +207,8 @@ fn elements(list: &str) -> Option<Vec<&str>> {
     Some(elements)
 }
 
-/// The end of the value that begins at `at`: the next comma outside of it, or the end of the text.
+/// Returns the position just after a JSON value. The value begins at position `at` in `text`.
+/// Returns `None` if its brackets or quotes are unbalanced.
 fn end_of_value(text: &str, mut at: usize) -> Option<usize> {
     let mut open = 0usize;
     while let Some(byte) = text.as_bytes().get(at) {

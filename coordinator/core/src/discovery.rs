@@ -1,12 +1,12 @@
-//! Targets that a probe's discovery found.
+//! Keeps the targets that a probe discovers in an external inventory.
 //!
-//! The leader queries the source outside the log, and proposes the answer if it differs from the
-//! known set. If the query fails or finds nothing, the known targets stay. If the new set is much
-//! smaller than the present one, it is held until a person accepts it. Probity cannot tell an
-//! intended removal from a broken inventory that lost half of its entries.
+//! The leader queries the inventory, and proposes a command only if the answer has changed. If the
+//! query fails or finds nothing, the probe keeps its current targets. If the query finds far fewer
+//! targets than before, a person must accept the new list first. This is because Probity cannot
+//! tell an intended removal from a broken inventory.
 //!
-//! These rules are part of apply, so they are the same on every member and after every change of
-//! leader.
+//! These rules run when the command is applied. So they give the same result on every member, even
+//! after a change of leader.
 
 use std::collections::BTreeMap;
 
@@ -30,7 +30,8 @@ pub fn of_probe<'a>(state: &'a State, namespace: &str, probe: &str) -> Option<&'
     state.discoveries.get(&path_key([namespace, probe]))
 }
 
-/// Whether a change from `before` to `after` targets has to wait for a person.
+/// Whether a probe would lose so many targets that a person must approve the change. `before` is
+/// the current number of targets, and `after` is the new number.
 pub fn shrinks_too_much(before: usize, after: usize) -> bool {
     after * 100 < before * (100 - SHRINK_PERCENT) && !bugs::is_active(Bug::SmallSetTaken)
 }
@@ -119,7 +120,8 @@ fn note_failure(state: &mut State, mut record: DiscoveryRecord, error: &str) {
     store(state, record);
 }
 
-/// Holds a much smaller set until a person accepts it. The known targets stay.
+/// Sets newly discovered `targets` aside, because they are far fewer than the probe has now. The
+/// probe keeps its current targets until a person accepts the new list.
 fn hold(state: &mut State, mut record: DiscoveryRecord, targets: &[Target]) {
     if record.held != targets {
         record.held_revision += 1;
@@ -159,8 +161,8 @@ pub fn is_news(state: &State, op: &DiscoverTargets) -> bool {
     known.failing_since_us != 0 || known.note != op.note || other
 }
 
-/// Makes the held set of discovered targets the probe's targets, because a person accepted that
-/// set.
+/// Handles a person's approval of a list of discovered targets. The list needed approval because it
+/// is much shorter than the probe's current list. The probe now uses the new list.
 pub(crate) fn accept(
     state: &mut State,
     command: &Command,
@@ -198,8 +200,9 @@ pub(crate) fn accept(
     Ok(())
 }
 
-/// Makes `targets` the probe's targets. New targets get checks, the checks of removed targets are
-/// removed, and any held set is discarded.
+/// Replaces the probe's discovered targets with `targets`. Creates checks for the new targets, and
+/// removes the checks of the targets that are gone. If another list of targets was waiting for
+/// approval, discards that list.
 fn take(state: &mut State, mut record: DiscoveryRecord, targets: Vec<Target>) {
     let old: BTreeMap<String, Target> = std::mem::replace(&mut record.targets, targets)
         .into_iter()

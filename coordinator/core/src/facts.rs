@@ -1,8 +1,9 @@
-//! Facts: the things that happened during a command, recorded for modules that only observe them.
+//! Facts: short-lived notes about what happened while a command was applied, such as "this alert
+//! fired".
 //!
-//! Rows, verdicts, alerts and the outbox record facts while a command is applied. At the end of the
-//! command, game days read them (see [`crate::gameday`]). So the parts that record facts do not
-//! depend on game days. Facts are never stored.
+//! Facts come from the code that handles rows, verdicts, alerts and notifications. That code never
+//! has to call the game day code. Instead, game days read the facts at the end of the command (see
+//! [`crate::gameday`]). Facts are never stored.
 
 use probity_proto::v1::*;
 
@@ -19,7 +20,8 @@ pub(crate) struct Moment {
 }
 
 impl Moment {
-    /// A moment in log time, which has no error by definition.
+    /// Creates a moment with a clock error of zero. Use it for times from the leader's clock, which
+    /// counts as exact.
     pub(crate) fn exact(at_us: i64) -> Moment {
         Moment { at_us, clock_error_us: 0 }
     }
@@ -30,20 +32,22 @@ impl Moment {
 pub(crate) enum Fact {
     /// A run failed.
     BadRun { check: String, prober: String, ended: Moment, reason: Reason },
-    /// A check has a new verdict. `down` of `probers` votes say that it is down.
+    /// A check has a new verdict. `probers` is the number of votes, and `down` is how many of them
+    /// say that the check is down.
     VerdictChanged { check: String, verdict: Verdict, seen: Moment, down: usize, probers: usize },
     /// An alert fired. `alert` has the form `SLO/RULE` or `PROBE/RULE`.
     AlertFired { namespace: String, alert: Key },
     /// An alert stopped firing.
     AlertResolved { namespace: String, alert: Key },
-    /// A receiver got the newest state of an episode for the first time.
+    /// A receiver accepted the news that an alert has fired or resolved. Repeats of the same
+    /// notification do not produce this fact.
     Notified {
         namespace: String,
         alert: Key,
         receiver: String,
         /// The status code of the receiver's answer.
         status: u32,
-        /// Whether the notification said that the alert is over.
+        /// True if the notification said "resolved", false if it said "firing".
         resolved: bool,
         at_us: i64,
     },
@@ -51,7 +55,8 @@ pub(crate) enum Fact {
     LateSlots(Box<LateSlots>),
 }
 
-/// Slots whose outcome arrived late: they were due before the latest start or end of a game day.
+/// Consecutive slots whose outcome arrived late or was changed later. A game day may already have
+/// counted the outcomes for that period, so its totals may need a correction.
 #[derive(Debug, Clone)]
 pub(crate) struct LateSlots {
     assignment: AssignmentRecord,
@@ -59,7 +64,8 @@ pub(crate) struct LateSlots {
     count: u64,
     reason: Reason,
     slower_than: u32,
-    /// Whether these slots were already counted, and are now reclassified as missed(prober_sick).
+    /// True if these slots were already counted, but must now count as missed because their prober
+    /// was sick. False if the slots are counted for the first time.
     pub(crate) became_missed: bool,
 }
 
@@ -76,14 +82,14 @@ impl LateSlots {
     }
 }
 
-/// Records a fact for the end of the current command.
+/// Remembers a fact, so that game days can read it after the current command has been applied.
 pub(crate) fn record(state: &mut State, fact: Fact) {
     state.current.facts.push(fact);
 }
 
-/// Records a `LateSlots` fact if the slots were due before the latest start or end of a game day.
-/// The outcomes of such slots can still change the game day's results. Such slots are rare, because
-/// most outcomes arrive on time.
+/// Records a `LateSlots` fact if the outcomes in `span` are late, so that game days can correct
+/// their totals. Here, "late" means that the first slot was due before the latest start or end of a
+/// game day. Late outcomes are rare.
 pub(crate) fn record_late_slots(state: &mut State, span: &SlotSpan<'_>, became_missed: bool) {
     let SlotSpan { assignment, first_n, count, reason, slower_than } = *span;
     if assign::schedule(assignment).due(first_n) < state.index.game_days_until_us {

@@ -1,14 +1,16 @@
-//! The fleet: which probers are alive. Heartbeats stay in the leader's memory. They cause a command
-//! only when a prober joins, falls silent, or reports a new result of its self-check.
+//! The fleet: which probers are alive. Probers send heartbeats, which the leader tracks only in
+//! memory. The leader proposes a command only when a prober joins, falls silent, or has a new
+//! result of its self-check.
 //!
-//! The command that marks a prober as silent also moves its checks to other suitable probers. If
-//! none is suitable, the assignment stays open. The silent prober may still run probes (rule R9),
-//! or report on its return that it was not running. Either way each slot is explained (rule R1).
+//! When a prober falls silent, the same command moves its checks to other suitable probers. If none
+//! is suitable, the silent prober keeps its assignments. It might still be running them (rule R9).
+//! If not, it reports the gap when it comes back. Either way, each slot is accounted for (rule R1).
 //!
-//! A prober that returns must stay alive for a while before it gets checks again. This wait grows
-//! with each flap, and is skipped if no other prober is eligible. After a restart of the whole
-//! fleet, no prober has to wait. Probers that return soon after the first one keep their
-//! assignments.
+//! A prober that comes back must stay alive for a while before it gets checks again. The wait grows
+//! each time the prober drops out. The prober does not wait if no other prober can take checks.
+//!
+//! A restart of the whole fleet is a special case: no prober has to wait. Once one prober is back,
+//! the others have a short time to reconnect and keep their assignments.
 
 use std::collections::BTreeSet;
 
@@ -26,22 +28,30 @@ use crate::{
     account, assign, closing, events, placement, prober_health, ranking, rebalance, votes,
 };
 
-/// How long a returned prober must stay alive before it gets checks again: two leases. Each flap
-/// doubles the time.
+/// When a silent prober comes back, it must stay alive this long before it gets checks again. This
+/// is as long as two fault leases. The wait doubles each time the prober drops out and comes back.
 const RETURN_US: i64 = 30 * 1_000_000;
-/// The upper limit of the wait that starts at `RETURN_US` and doubles with each flap.
+/// The longest that a prober must wait for checks after it comes back. The wait is `RETURN_US` the
+/// first time, and doubles each time the prober drops out again.
 const RETURN_MAX_US: i64 = 600 * 1_000_000;
-/// A prober that stayed alive this long starts again with zero flaps.
+/// The cluster counts how often each prober drops out and comes back ("flaps"). That count is reset
+/// to zero if the prober stays alive this long.
 const FLAPS_RESET_US: i64 = 600 * 1_000_000;
 /// Maximum number of removed probers for which the state remembers the last accepted row. A prober
 /// that returns may have missed the acknowledgement of that row, and would send it again.
 pub const DEPARTED_KEPT: usize = 1_000;
-/// How long to wait before trying again to drop a prober that still has open slots.
+/// The record of a long-silent prober cannot be deleted while the prober still has assignments. The
+/// deletion is tried again after this long.
 const FORGET_RETRY_US: i64 = 24 * 3_600 * 1_000_000;
 
-/// Applies the changes to probers that became due between `before` and now. A returned prober
-/// becomes eligible for checks. A silent prober loses its remaining checks, causes an alert, or is
-/// forgotten.
+/// Handles the prober timers that expired when the current command advanced the clock. `before` is
+/// the clock's old value. Each timer has one of these effects:
+///
+/// - A prober that came back becomes eligible for checks again.
+/// - An alert reports a silent prober.
+/// - The record of a long-silent prober is deleted.
+/// - A prober loses its checks, because it did not reconnect in time after a restart of all
+///   probers.
 pub(crate) fn apply_due_changes(state: &mut State, before: i64) {
     let now = state.now();
     let turns = state
@@ -88,8 +98,9 @@ fn open_silent_ticket(state: &mut State, prober: &str) {
     tickets::open(state, Ticket::ProberSilent { prober }, &message);
 }
 
-/// Drops the record of a prober that was silent for a long time. If some of its slots are not
-/// accounted for yet, the next attempt follows after [`FORGET_RETRY_US`].
+/// Tries to delete the record of a prober that has been silent for a long time. The record must
+/// stay while some of the prober's slots have no outcome. In that case, schedules another attempt
+/// after [`FORGET_RETRY_US`].
 fn forget(state: &mut State, prober: ProberRecord) {
     if assign::of_prober(state, &prober.name).next().is_some() {
         let forget_at_us = state.now().saturating_add(FORGET_RETRY_US);

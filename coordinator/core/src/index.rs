@@ -17,19 +17,23 @@ use crate::maintenance::index::WindowIndex;
 use crate::slo::ledger::{self, NEVER};
 use crate::{Key, Record, assign, presence};
 
-/// All indexes.
+/// In-memory lookup structures that find records in the state without scanning a whole table.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Index {
     pub(crate) by_check: BTreeMap<String, BTreeSet<u64>>,
     pub(crate) by_prober: BTreeMap<String, BTreeSet<u64>>,
-    /// Assignments by their next deadline (`assign::next_action_at`). A new row postpones the
-    /// deadline of its assignment.
+    /// The next deadline and the id of each assignment, earliest first (`assign::next_action_at`).
+    /// The assignment needs attention at that time, for example because a report is overdue. Each
+    /// new report postpones the deadline.
     pub(crate) attention: BTreeSet<(i64, u64)>,
-    /// Probers by the times at which their state changes without a command.
+    /// The timers of all probers, as (time, prober name), earliest first. For example, one timer
+    /// raises an alert when a prober has been absent for too long.
     pub(crate) turns: BTreeSet<(i64, String)>,
-    /// Answered requests, oldest first.
+    /// The time and the key of each client request whose result is stored for retries, oldest
+    /// first.
     pub(crate) requests: BTreeSet<(i64, Key)>,
-    /// Ledgers by the time at which their SLO must be evaluated or dropped.
+    /// The due time and the key of each ledger, earliest first. When a ledger is due, its SLO is
+    /// evaluated. If the SLO has been deleted, the ledger is removed instead.
     pub(crate) evaluations_due: BTreeSet<(i64, Key)>,
     /// Names of the SLOs of a probe. The key is the namespace and name of the probe.
     pub(crate) slos_of_probe: BTreeMap<(String, String), BTreeSet<String>>,
@@ -37,13 +41,14 @@ pub(crate) struct Index {
     pub(crate) check_alerts_due: BTreeSet<(i64, Key)>,
     /// Number and size of the resources.
     pub(crate) sizes: Sizes,
-    /// Audit records, grouped by namespace. Three more groups hold halts, certificate renewals and
-    /// other cluster-wide records.
+    /// The audit records, in groups. When the audit log is full, the largest group loses its oldest
+    /// record. Each namespace has one group. Three more groups hold the cluster-wide records: one
+    /// for emergency stops of all faults, one for certificate renewals, and one for the rest.
     pub(crate) audit: Shares,
-    /// The latest start or end time of any game day. A late outcome can change the numbers of a
-    /// game day only if its slot was due before this time.
+    /// The most recent time at which a game day started or ended. A late outcome can change the
+    /// results of a game day only if its slot was due before this time.
     pub(crate) game_days_until_us: i64,
-    /// The windows of maintenances.
+    /// Finds maintenance windows by namespace, and by the time of their next change.
     pub(crate) windows: WindowIndex,
 }
 
@@ -79,7 +84,7 @@ impl Index {
             && self.attention.contains(&(assign::next_action_at(a), a.id))
     }
 
-    /// How many assignments each of the three assignment indexes has.
+    /// Returns the number of assignments in `by_check`, `by_prober` and `attention`, in that order.
     pub(crate) fn assignments(&self) -> [usize; 3] {
         let count = |map: &BTreeMap<String, BTreeSet<u64>>| map.values().map(BTreeSet::len).sum();
         [count(&self.by_check), count(&self.by_prober), self.attention.len()]
@@ -114,8 +119,8 @@ impl Index {
                 )
     }
 
-    /// Records the start or end time of a game day, if it is the latest so far. Removing a game day
-    /// needs no index update, because only the oldest game days are removed.
+    /// Updates `game_days_until_us`, the latest time at which any game day started or ended.
+    /// Removing a game day needs no update, because only the oldest game days are removed.
     pub(crate) fn add_game_day(&mut self, day: &GameDayRecord) {
         self.game_days_until_us =
             self.game_days_until_us.max(day.started_at_us).max(day.ended_at_us);
@@ -143,12 +148,13 @@ impl Index {
         self.evaluations_due.remove(&(ledger::due_at(ledger), ledger.key()));
     }
 
-    /// Adds the time at which the alerts of a check must be evaluated.
+    /// Schedules the next evaluation of a check's alerts, by adding an entry to `check_alerts_due`.
     pub(crate) fn add_check_alerts(&mut self, record: &CheckAlertsRecord) {
         self.move_check_alerts(&record.check, NEVER, record.evaluate_at_us);
     }
 
-    /// Removes the time at which the alerts of a check must be evaluated.
+    /// Cancels the next evaluation of a check's alerts, by removing its entry from
+    /// `check_alerts_due`.
     pub(crate) fn remove_check_alerts(&mut self, record: &CheckAlertsRecord) {
         self.move_check_alerts(&record.check, record.evaluate_at_us, NEVER);
     }
@@ -185,7 +191,8 @@ impl Index {
         }
     }
 
-    /// Adds an answered request.
+    /// Indexes the stored result of a client request by its time, so that the oldest results can be
+    /// removed first.
     pub(crate) fn add_request(&mut self, request: &RequestRecord) {
         self.requests.insert((request.at_us, request.key()));
     }

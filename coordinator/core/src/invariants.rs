@@ -1,12 +1,12 @@
-//! Checks that a state satisfies the rules of the design (R1 to R14). Tests and the simulation run
-//! these checks, and production counts the violations.
+//! Verifies that the state obeys the design rules R1 to R14. Tests and the simulation use this
+//! module, and production counts the violations that it finds.
 //!
-//! Only rules that one state can show are checked here. Other rules need several observations:
-//! replicas agree (R3), acknowledged changes stay (R2), and a host is restored after a fault (R5,
-//! R6). The simulation and the tests on real hosts check these.
+//! This module sees only one state at a time, so it cannot verify every rule. The simulation and
+//! the tests on real hosts verify the rest: coordinators agree with each other (R3), acknowledged
+//! changes are never lost (R2), and a host is restored after a fault (R5, R6).
 //!
-//! Production checks 200 table rows per tick. Checking a large state all at once would take as long
-//! as an election.
+//! Production verifies 200 records per tick. Verifying a large state all at once would take as long
+//! as a leader election.
 
 use probity_proto::check::CheckName;
 use probity_proto::v1::resource::Spec;
@@ -52,9 +52,12 @@ pub struct Patrol {
     last_round: Vec<(Place, Violation)>,
 }
 
-/// A position in the patrol's pass over the state. The first step checks all small tables. Each
-/// other variant names a large table, and the key after which the next step continues. Each
-/// violation is also stored with the position at which it was found.
+/// A position in the scan that searches the state for broken rules. Each violation is stored with
+/// the position where the scan found it.
+///
+/// The scan goes through the variants from top to bottom. It examines all small tables at once. It
+/// examines a large table in batches, so the variant for that table holds the key of the last
+/// record visited.
 #[derive(Debug, Default, Clone, PartialEq, Eq, PartialOrd, Ord)]
 enum Place {
     #[default]
@@ -66,8 +69,8 @@ enum Place {
 }
 
 impl Patrol {
-    /// Checks the next rows of the state. `rows` is their approximate number. Returns true at the
-    /// end of a round.
+    /// Searches the next part of the state for broken rules. One call visits about `rows` records.
+    /// Returns true when the scan reaches the end of the state.
     pub fn walk(&mut self, state: &State, rows: usize) -> bool {
         let found = &mut self.found;
         self.at = match std::mem::take(&mut self.at) {
@@ -117,8 +120,8 @@ impl Patrol {
         false
     }
 
-    /// Returns the latest known violations: all that this round has found so far, plus the previous
-    /// round's violations in the part of the state that this round has not reached yet.
+    /// Returns the violations that the current scan of the state has found so far. For records that
+    /// it has not reached yet, returns the violations from the previous scan.
     pub fn found(&self) -> impl Iterator<Item = &Violation> {
         let not_reached =
             |(place, _): &&(Place, Violation)| self.at == Place::SmallTables || *place > self.at;
@@ -130,9 +133,11 @@ impl Patrol {
     }
 }
 
-/// Calls `look` for each record after the key `after`. `look` returns how many rows it checked, and
-/// the visit stops when the total reaches `rows`. Returns the key of the last visited record, or
-/// `None` at the end of the table.
+/// Calls `look` on the records of `table` that follow the key `after`, until a budget is spent.
+/// `rows` is the budget, and `look` returns the cost of each record.
+///
+/// Returns the key of the last visited record, or `None` if the table ends before the budget is
+/// spent.
 fn visit_after<R: Record>(
     table: &Table<R>,
     after: Key,
@@ -168,7 +173,8 @@ fn check_small_tables(state: &State, found: &mut Found) {
 struct Found(Vec<(Place, Violation)>);
 
 impl Found {
-    /// Runs the checks in `look`, and tags the violations that they find with `place`.
+    /// Calls `look`, which may add violations to this list. Then marks each new violation with
+    /// `place`, the position in the state where it was found.
     fn at(&mut self, place: impl FnOnce() -> Place, look: impl FnOnce(&mut Found)) {
         let before = self.0.len();
         look(self);
@@ -271,7 +277,8 @@ fn probe_has_checks(
     });
 }
 
-/// R2: a retired spool is never used again.
+/// Verifies that no prober has gone back to a spool that it had replaced. Otherwise, rows from the
+/// old spool could be counted twice (rule R2).
 fn spools(state: &State, found: &mut Found) {
     for p in state.probers.iter() {
         found.unless(!p.retired_spools.contains(&p.spool_id), "R2", || {
@@ -280,12 +287,12 @@ fn spools(state: &State, found: &mut Found) {
     }
 }
 
-/// R4 and R5: a fault may be marked as `wanted` only if all of this holds:
+/// Verifies rules R4 and R5 for each fault that a prober should have in force (`wanted`):
 ///
 /// - The fault has not ended, and its game day still runs.
-/// - The cluster is not in a halt.
+/// - No emergency stop of all faults (a halt) is active.
 /// - The fault has an end time.
-/// - The fault's fence is not above the cluster's fence.
+/// - The fault's fence is not above the cluster's current fence, because it was copied from there.
 fn faults(state: &State, found: &mut Found) {
     for fault in state.faults.iter().filter(|f| f.wanted) {
         let id = &fault.id;
@@ -359,8 +366,9 @@ fn bounds(state: &State, found: &mut Found) {
     }
 }
 
-/// R3: derived data must equal what a restart would derive. For assignments only the number is
-/// compared here, because [`assignment`] checks each of them.
+/// Rebuilds the indexes from the tables, as a restart would, and verifies that the live indexes
+/// match (rule R3). For the assignment indexes, verifies only the number of entries. The function
+/// [`assignment`] verifies the entries themselves.
 fn derived(state: &State, found: &mut Found) {
     let mut index = Index::default();
     state.probers.iter().for_each(|p| index.add_prober(p));

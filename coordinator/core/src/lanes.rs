@@ -1,7 +1,8 @@
-//! Records single runs and burn rates during a game day, for the chart in its report.
+//! Records individual runs and burn rates during a game day, for the chart in its report. The
+//! normal history is too coarse for this chart, because a game day lasts only minutes.
 //!
-//! A game day lasts minutes, so the buckets of the history are too wide for it. Each probe and each
-//! alert that it watches gets a *lane*, which is removed with the game day.
+//! A *lane* is one data series of the chart. Each watched probe gets a lane for its runs, and each
+//! watched alert gets a lane for its burn rate. Removing a game day also removes its lanes.
 
 use probity_proto::check::CheckName;
 use probity_proto::key;
@@ -13,13 +14,18 @@ use crate::slo;
 use crate::state::State;
 use crate::table::{Key, Record, path_key};
 
-/// Maximum number of probe lanes of one game day. The same limit applies to its alert lanes.
+/// Maximum number of probes in the chart of one game day. The chart can also show this many alerts.
+/// Each probe or alert gets its own data series, called a lane.
 const LANES_MAX: usize = 8;
-/// Maximum number of entries in a lane: changes of the outcome, or samples of the burn rate.
+/// Maximum number of entries in one data series (lane) of a game day's chart. For a probe, an entry
+/// is a streak of runs with the same outcome. For an alert, an entry is one sample of the burn
+/// rate.
 const ENTRIES_MAX: usize = 200;
 const SAMPLE_PAUSE_US: i64 = 500_000;
 
-/// Creates the lanes of a game day when it starts.
+/// Creates the empty data series (lanes) for the chart of a new game day. Each of `probes` gets
+/// one, and so does each expected burn rate alert. At most `LANES_MAX` probes and `LANES_MAX`
+/// alerts get a lane.
 pub(crate) fn open(state: &mut State, plan: &GameDayPlan, probes: impl Iterator<Item = String>) {
     let limit_of = |alert: &str| {
         let (name, rule) = alert.split_once('/')?;
@@ -48,7 +54,8 @@ fn expected_alerts(plan: &GameDayPlan) -> impl Iterator<Item = &str> {
     alerts.take(LANES_MAX)
 }
 
-/// Returns the lanes of a game day.
+/// Returns the data series (lanes) for the chart of a game day. Each series describes one probe or
+/// one alert.
 pub fn of_game_day<'a>(
     state: &'a State,
     plan: &'a GameDayPlan,
@@ -57,14 +64,15 @@ pub fn of_game_day<'a>(
     of_namespace.filter(|lane| lane.game_day == plan.name)
 }
 
-/// Removes the lanes of a game day.
+/// Removes the data that was recorded for the chart of a game day.
 pub(crate) fn remove(state: &mut State, plan: &GameDayPlan) {
     for key in of_game_day(state, plan).map(Record::key).collect::<Vec<Key>>() {
         state.game_day_lanes.remove(&key);
     }
 }
 
-/// Adds slots to the lanes of the game days that were running when the slots were due.
+/// Adds the outcomes in `span` to the chart of each game day that watches their probe. A chart gets
+/// only the slots that were due during its game day.
 pub(crate) fn on_slots(state: &mut State, span: &SlotSpan<'_>) {
     if state.game_day_lanes.is_empty() {
         return;

@@ -1,8 +1,10 @@
-//! The replicated core: the state, the commands, and their consequences.
+//! The replicated core of the coordinator: its state, its commands, and the code that applies a
+//! command to the state.
 //!
-//! Architecture invariant: apply is a pure function of (state, command) (rule R3). No clock, no
-//! randomness, no I/O, no float, no hash-map order, no YAML or JSON parsing. At equal cluster
-//! version and equal index, every replica has the same state hash.
+//! Architecture invariant: applying a command is a pure function of the state and the command (rule
+//! R3). It uses no clock, no randomness, no I/O, no floats, no hash-map order, and no YAML or JSON
+//! parsing. At the same log index and command version, all coordinators therefore have the same
+//! state hash.
 
 pub mod access;
 pub mod account;

@@ -15,10 +15,12 @@ use crate::{audit, slo};
 /// Maximum number of news items in the cluster. At the limit, a new item replaces the oldest item
 /// of its namespace. If that namespace has no items, the oldest item of the cluster is removed.
 pub const NEWS_KEPT: usize = 1_000;
-/// Maximum number of news items in one namespace.
+/// Maximum number of news items in one namespace. A news item is an update about an incident,
+/// written for the public status page.
 pub const NAMESPACE_NEWS_KEPT: usize = 200;
 
-/// The news of a namespace, oldest first.
+/// Returns the incident updates that people in a namespace wrote for the public status page, oldest
+/// first.
 pub fn of_namespace<'a>(state: &'a State, namespace: &str) -> Vec<&'a NewsRecord> {
     state.news.prefix(&key::prefix(&[namespace])).collect()
 }
@@ -32,7 +34,7 @@ pub fn probe_of<'a>(state: &'a State, episode: &'a EpisodeRecord) -> Option<&'a 
     }
 }
 
-/// Adds, corrects or withdraws a piece of news.
+/// Adds, corrects or withdraws an incident update on the public status page.
 pub(crate) fn publish(
     state: &mut State,
     command: &Command,
@@ -61,8 +63,9 @@ fn find(state: &State, op: &PublishNews) -> Result<NewsRecord, Refused> {
     })
 }
 
-/// Returns a new news record, still without headline and text. If a limit on news is reached,
-/// removes an old record to make room.
+/// Returns the record for a new incident update on the status page. The caller fills in the
+/// headline and the text. If the namespace or the cluster already has its maximum number of
+/// updates, removes an old update to make room.
 fn begin(state: &mut State, op: &PublishNews) -> Result<NewsRecord, Refused> {
     if op.headline.is_empty() {
         let message = "the headline is missing: say what users notice".to_owned();

@@ -1,10 +1,12 @@
 //! Placement: starts and ends assignments, so that each check runs on the probers that match it
-//! best (`ranking.rs`).
+//! best. A score says how well a prober matches a check (`ranking.rs`).
 //!
-//! The cost of a command depends on how many checks move, not on how many exist. When a prober
-//! leaves, only its own checks are placed again. When a prober joins, its score for each check is
-//! compared with the cached scores of the check's present probers (`CachedScores`). A check is
-//! placed again only if the new prober could be chosen for it.
+//! The cost of a command depends on how many checks move, not on how many exist:
+//!
+//! - When a prober leaves, only its own checks need new probers.
+//! - When a prober joins, most checks can be skipped. A cache holds the scores of each check's
+//!   current probers (`CachedScores`). These scores show quickly whether the new prober could be
+//!   chosen instead.
 
 use std::ops::Bound;
 
@@ -58,8 +60,8 @@ pub fn explain_unplaceable(state: &State, placement: &Placement) -> Option<Strin
 pub(crate) struct Fleet {
     /// Probers that may be given checks.
     eligible: Vec<Candidate>,
-    /// Probers that returned a short time ago and must stay alive for longer before they get
-    /// checks.
+    /// Probers that have just come back after being absent. They get checks only after they have
+    /// stayed alive for a waiting period.
     waiting: Vec<Candidate>,
 }
 
@@ -129,15 +131,17 @@ pub(crate) fn place(state: &mut State, fleet: &Fleet, check: &str) {
     verdict::update(state, check, state.now(), 0);
 }
 
-/// Returns the probers that should run a check. Also returns their scores if the check got as many
-/// probers as it asks for.
+/// Chooses the probers that should run a check. Uses the first of these groups that has a suitable
+/// prober:
 ///
-/// The first of these groups that has a suitable prober is used:
+/// 1. Live probers that may get checks. After an outage of all probers, the check's current probers
+///    count as live for a grace period.
+/// 2. Probers that have just come back, and would normally have to wait before they get checks.
+/// 3. As a last resort, the check's current probers, although they are disconnected. They may still
+///    be running the check (rule R9). If not, they report the gap when they come back.
 ///
-/// 1. The eligible probers, together with absent probers that still keep their checks.
-/// 2. Probers that have returned and are still in their waiting period.
-/// 3. The absent probers that the check is assigned to. They may still be running it (rule R9), or
-///    will report that they were not running.
+/// If group 1 has enough suitable probers, also returns the scores of the chosen probers. A score
+/// says how well a prober matches the check.
 fn choose_probers(
     state: &State,
     fleet: &Fleet,
@@ -165,20 +169,23 @@ fn choose_probers(
     }
 }
 
-/// A cursor over the cached placement scores of all checks. The caller looks up checks in the order
-/// of their names, which avoids one search per check.
+/// A cursor over the cached scores, which say how well each check matches its current probers. The
+/// caller must look up checks in name order. The cursor then only moves forward, and never has to
+/// search.
 pub(crate) struct ScoreCursor<'a>(
     std::iter::Peekable<std::collections::btree_map::Range<'a, String, CachedScores>>,
 );
 
-/// Returns a cursor over the cached scores that starts at the first check after `check`.
+/// Returns a cursor over the cache of placement scores. Placement gives a check to the probers with
+/// the best scores. The cache is sorted by check name, and the cursor starts after `check`.
 pub(crate) fn scores_after<'a>(state: &'a State, check: &str) -> ScoreCursor<'a> {
     ScoreCursor(state.placed.range::<str, _>((Bound::Excluded(check), Bound::Unbounded)).peekable())
 }
 
 impl ScoreCursor<'_> {
-    /// Whether placement might choose one of the new probers (`newcomers`) for a check. If false,
-    /// the caller can skip the check. If true, the caller must place the check again.
+    /// Whether `check` might move to one of `newcomers`, the probers that have just become
+    /// available. If true, the caller must choose the probers for `check` again. If false, the
+    /// caller can skip it.
     pub(crate) fn may_want(&mut self, check: &str, newcomers: &[&Candidate]) -> bool {
         while self.0.next_if(|(other, _)| other.as_str() < check).is_some() {}
         let numbers = self.0.next_if(|(other, _)| *other == check);

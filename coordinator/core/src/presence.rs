@@ -8,11 +8,13 @@ use crate::state::State;
 
 /// How long a prober must be silent before an alert fires. A reboot takes less time.
 pub(crate) const SILENT_ALERT_AFTER_US: i64 = 600 * 1_000_000;
-/// How long a prober must be silent before its record is dropped, if all its slots are accounted
-/// for. Short-lived probers therefore leave no records behind.
+/// How long a prober must be absent before its record is deleted. This keeps the records of
+/// short-lived probers from piling up. A record stays longer if some of the prober's slots are not
+/// accounted for yet.
 pub(crate) const FORGET_AFTER_US: i64 = 7 * 24 * 3_600 * 1_000_000;
-/// The value of `kept_until_us` that lets an absent prober keep its checks without a deadline. All
-/// probers get this value while no prober is alive.
+/// A special value of `kept_until_us`: the absent prober keeps its checks without a deadline. All
+/// probers get this value when the whole fleet is down, because no prober could take the checks
+/// over. When the first prober comes back, the others get a real deadline.
 pub(crate) const UNTIL_ANY_RETURNS: i64 = i64::MAX;
 
 /// Whether the prober may be given checks at `now`.
@@ -20,13 +22,15 @@ pub(crate) fn eligible(prober: &ProberRecord, now: i64) -> bool {
     prober.alive && prober.eligible_at_us <= now
 }
 
-/// Whether an absent prober keeps its checks, although other probers could run them.
+/// Whether the prober is absent, but still has a grace period in which its checks do not move away.
+/// Probers get this period after the whole fleet was down, so that they have time to come back.
 pub(crate) fn keeps_checks(prober: &ProberRecord, now: i64) -> bool {
     !prober.alive && prober.kept_until_us > now
 }
 
-/// The times at which a prober's state changes without a command: it becomes eligible, loses its
-/// kept checks, causes an alert, or is forgotten.
+/// Returns the times at which the timers of a prober expire. A live prober has one timer: the end
+/// of its wait before it may get checks. An absent prober has up to three: its checks move to other
+/// probers, an alert fires, and its record is deleted.
 pub(crate) fn change_times(prober: &ProberRecord) -> impl Iterator<Item = i64> {
     let eligible = prober.alive.then_some(prober.eligible_at_us);
     let kept = (!prober.alive && prober.kept_until_us != UNTIL_ANY_RETURNS)

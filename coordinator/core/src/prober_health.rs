@@ -1,16 +1,21 @@
-//! Sick probers: probers whose own network is broken, so that their results say nothing about the
+//! Detects sick probers. A sick prober has a broken network, so its outcomes say nothing about the
 //! targets.
 //!
-//! A prober is sick while its own self-check fails. It is also sick while most of its checks fail
-//! on this prober alone. Only checks with at least three probers are compared. A single failing
-//! check suggests a broken path to that target, not a sick prober. If all probers of a zone fail in
-//! the same way, the zone's network path is broken. Users in that zone see the failures too, so
-//! these probers are not sick and their runs count.
+//! A prober is sick in two cases:
 //!
-//! From the start of the sickness (its onset), runs count as missed(prober_sick) (rule R10). Runs
-//! that were counted before the sickness was noticed are corrected too, if they are still among the
-//! recent outcomes stored with the prober's vote. A sick prober keeps its checks, because otherwise
-//! its recovery could not be noticed.
+//! - Its self-check fails. The self-check is the prober's test of its own network.
+//! - Most of its checks fail, although other probers find the same targets up. Only checks with at
+//!   least three probers count here. One failing check is not enough, because the route to that one
+//!   target may be broken.
+//!
+//! The second case has an exception: all probers of a zone fail in the same way. Then users in that
+//! zone see the failures too, so the probers are not sick and their runs count.
+//!
+//! From the start of a sickness, the prober's runs count as missed, with the reason `prober_sick`
+//! (rule R10). A sickness takes time to notice, so some runs are already counted by then. They are
+//! corrected if they are still among the recent outcomes that each vote stores.
+//!
+//! A sick prober keeps its checks, because their outcomes show when it recovers.
 
 use std::collections::BTreeSet;
 
@@ -22,8 +27,8 @@ use crate::assign::SlotSpan;
 use crate::state::State;
 use crate::{assign, events, facts, history, pair_key, presence, probe_alerts, slo, verdict};
 
-/// The comparison with other probers finds a prober sick only if at least this many checks fail on
-/// that prober alone. A single failing check could mean a broken path to one target.
+/// Minimum number of checks that must fail on one prober, while they are up elsewhere, to mark that
+/// prober as sick. One check is not enough, because only the route to its target may be broken.
 const ALONE_MIN: usize = 2;
 /// A prober's vote on a check is compared with the other votes only if at least this many other
 /// probers have a vote.
@@ -36,7 +41,8 @@ pub(crate) fn sick_period(state: &State, prober: &str) -> Option<(i64, i64)> {
     Some((prober.sick_since_us, if prober.sick { i64::MAX } else { prober.sick_until_us }))
 }
 
-/// Applies a prober's report about its own self-check.
+/// Stores the result of a self-check, in which a prober tests its own network. A prober is sick
+/// while its self-check fails.
 pub(crate) fn on_self_check(state: &mut State, op: &ProberSickness) {
     let Some(prober) = state.probers.get(&op.prober).filter(|p| p.self_sick != op.sick).cloned()
     else {
@@ -54,14 +60,17 @@ pub(crate) fn on_self_check(state: &mut State, op: &ProberSickness) {
 /// How a prober's votes compare with those of other probers.
 #[derive(Debug, Default)]
 struct Compared {
-    /// Checks on which enough other probers have a vote.
+    /// The number of checks that can be compared: this prober and at least two other probers have a
+    /// vote on them.
     comparable: usize,
-    /// The number of comparable checks that are down on this prober and up on most others.
+    /// The number of checks that this prober finds down while most other probers find them up. Only
+    /// the checks counted in `comparable` are included.
     down_alone: usize,
     /// One entry for each check that fails on this prober and is up elsewhere: the time at which
     /// its failures began. Includes checks that have not failed often enough for a down vote.
     failing_since: Vec<i64>,
-    /// The longest interval of the checks in `failing_since`.
+    /// The longest time between two runs, among the checks that fail on this prober and are up
+    /// elsewhere.
     interval_us: i64,
 }
 
@@ -70,16 +79,21 @@ impl Compared {
         self.down_alone >= ALONE_MIN && 2 * self.down_alone > self.comparable
     }
 
-    /// Whether the prober agrees with the others again: at most a quarter of the comparable checks
-    /// are down on this prober alone. This limit is lower than the one in `most_fail_alone`, so
-    /// that the prober does not flap between sick and healthy.
+    /// Whether a sick prober agrees with the other probers again. A disagreement is a check that
+    /// this prober finds down while most others find it up.
+    ///
+    /// A prober recovers when it disagrees on at most a quarter of the comparable checks. It
+    /// becomes sick only above half (`most_fail_alone`). The gap between the two limits prevents
+    /// flapping.
     fn has_recovered(&self) -> bool {
         4 * self.down_alone <= self.comparable
     }
 
-    /// Estimates when the sickness began. First finds the time by which most checks were failing.
-    /// Then looks back one interval from that time, and returns when the earliest failure in that
-    /// span began.
+    /// Estimates the time at which the prober became sick.
+    ///
+    /// A broken network makes all checks fail within one `interval_us`. So this function finds the
+    /// moment when most checks had begun to fail, and looks back by one interval. It returns the
+    /// earliest start of a failure in that period. Older failures probably have another cause.
     fn onset(&self) -> i64 {
         let mut since = self.failing_since.clone();
         since.sort_unstable();
@@ -123,9 +137,11 @@ fn compare_votes(state: &State, prober: &str) -> Compared {
     found
 }
 
-/// Compares suspect probers with the others again, after votes on the checks in `turned` changed. A
-/// prober is a suspect if it votes down on one of these checks. It is also a suspect if an earlier
-/// comparison found it sick.
+/// Decides whether each suspect prober is sick, by comparing its votes with the votes of other
+/// probers. `turned` lists the checks that have a changed vote.
+///
+/// A prober is a suspect if it finds one of these checks down. A prober that an earlier comparison
+/// found sick is a suspect too, because it may have recovered.
 pub(crate) fn compare_suspects(state: &mut State, turned: &BTreeSet<String>) {
     if turned.is_empty() {
         return;
@@ -161,9 +177,12 @@ pub(crate) fn compare_suspects(state: &mut State, turned: &BTreeSet<String>) {
     }
 }
 
-/// Whether the other probers in this prober's zone also fail on most checks, while those checks are
-/// up elsewhere. Ignores probers that are silent, fail their self-check, or have no comparable
-/// check. False if no other prober remains, or if this prober has no zone.
+/// Whether all other probers in the zone of `prober` are failing. Here, a prober is failing if most
+/// of its checks are down for it but up elsewhere.
+///
+/// Ignores probers that are offline or fail their own network test. Also ignores probers that share
+/// too few votes with others for a comparison. Returns false if no other prober remains, or if
+/// `prober` has no zone.
 fn whole_zone_fails(state: &State, prober: &ProberRecord) -> bool {
     let zone = prober.labels.get("zone");
     let others = state.probers.iter().filter(|p| {
@@ -174,9 +193,11 @@ fn whole_zone_fails(state: &State, prober: &ProberRecord) -> bool {
     zone.is_some() && compared.peek().is_some() && compared.all(|c| c.most_fail_alone())
 }
 
-/// Stores a prober's record after its self-check, or the comparison with other probers, gave a new
-/// result. If the prober became sick or recovered, this also records the event, updates the alert
-/// and corrects counts and verdicts.
+/// Decides from the flags in `prober` whether the prober is sick, and stores the record.
+///
+/// If the prober has just become sick or recovered, records an event and updates the verdicts of
+/// its checks. A new sickness also opens an alert, and changes the runs since `since_us` to missed.
+/// A recovery resolves that alert.
 fn update_sickness(state: &mut State, mut prober: ProberRecord, since_us: i64, reason: String) {
     let now = state.now();
     let (was, is) = (prober.sick, prober.self_sick || prober.lonely);
@@ -218,8 +239,8 @@ fn update_sickness(state: &mut State, mut prober: ProberRecord, since_us: i64, r
     }
 }
 
-/// Recounts one prober's runs of a check as missed(prober_sick), from the start of the prober's
-/// sickness (`onset`).
+/// Changes a sick prober's recent runs of `check` to missed, with the reason `prober_sick`. This
+/// affects both good and bad runs, from the start of the sickness (`onset`).
 fn recount_since_onset(state: &mut State, check: &str, prober: &str, onset: i64) {
     let open =
         assign::of_check(state, check).find(|a| a.until_us == 0 && a.prober == prober).cloned();
@@ -249,8 +270,11 @@ fn recount_since_onset(state: &mut State, check: &str, prober: &str, onset: i64)
     }
 }
 
-/// Recounts up to `count` runs with this reason as missed(prober_sick). Returns how many runs were
-/// recounted. That is fewer than `count` if some of the runs belong to an earlier assignment.
+/// Moves up to `count` runs from the assignment's counter for `reason` to its counter for
+/// `prober_sick`. These runs then count as missed.
+///
+/// Returns the number of moved runs. It is less than `count` if some of the runs belong to the
+/// prober's previous assignment.
 fn move_to_sick(a: &mut AssignmentRecord, reason: Reason, count: u64) -> u64 {
     let moved = match reason.class() {
         Class::Good => {

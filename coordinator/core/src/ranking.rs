@@ -12,11 +12,14 @@ use siphasher::sip::SipHasher13;
 
 /// How many probers run a check whose placement has no count.
 pub(crate) const DEFAULT_COUNT: usize = 3;
-/// The label that separates zones, unless the placement names another one.
+/// The prober label that names a prober's zone. Placement spreads the probers of a check over
+/// different zones. A probe can choose a different label for this purpose.
 const SPREAD_BY: &str = "zone";
 
-/// How well a prober matches a check. The formula must never change, because all replicas must
-/// agree.
+/// Returns the score of a prober for a check: a hash of the two names. Placement prefers probers
+/// with higher scores.
+///
+/// Never change the formula. Coordinators of different versions must choose the same probers.
 pub(crate) fn score(check: &str, prober: &str) -> u64 {
     mix(hash(check), hash(prober))
 }
@@ -62,7 +65,8 @@ pub(crate) fn needs(spec: &CheckSpec) -> Vec<String> {
     }
 }
 
-/// The capabilities of [`NEEDED`] that a prober has.
+/// Returns the names of the prober's available capabilities that matter for placement. [`NEEDED`]
+/// lists the capabilities that matter.
 pub(crate) fn needed_capabilities(capabilities: &[Capability]) -> Vec<&'static str> {
     NEEDED
         .into_iter()
@@ -86,7 +90,7 @@ pub(crate) struct Candidate {
 }
 
 impl Candidate {
-    /// Extracts the candidate from the record of a prober.
+    /// Copies the data that placement needs from a prober's record.
     pub(crate) fn of(prober: &ProberRecord) -> Candidate {
         let zone = hash(prober.labels.get(SPREAD_BY).map_or("", String::as_str));
         Candidate {
@@ -181,14 +185,17 @@ pub(crate) fn selects(placement: &Placement, labels: &BTreeMap<String, String>) 
         .is_none_or(|s| s.match_labels.iter().all(|(k, v)| labels.get(k) == Some(v)))
 }
 
-/// The scores of a check's present probers, for a quick comparison with a new prober. The scores
-/// are a cache in memory and are never stored. A check without cached scores is placed again from
-/// scratch.
+/// The placement scores of the probers that run one check. Placement prefers probers with higher
+/// scores. When a prober joins the cluster, these scores show quickly whether it should take over
+/// the check.
+///
+/// This cache exists only in memory. Without it, the check's probers are chosen again from scratch.
 #[derive(Debug, Clone)]
 pub(crate) struct CachedScores {
     hash: u64,
     placement: Placement,
-    /// (zone, score) of each prober that runs the check.
+    /// One pair for each prober that runs the check: the hash of its zone name, and its placement
+    /// score.
     chosen: Vec<(u64, u64)>,
 }
 
@@ -199,7 +206,8 @@ impl CachedScores {
         CachedScores { hash: hash(check), placement, chosen }
     }
 
-    /// Whether placement would choose this new prober if it joined.
+    /// Whether placement would choose the prober `new` for the check, instead of one of the check's
+    /// current probers.
     pub(crate) fn wants(&self, new: &Candidate) -> bool {
         if !new.fits(&self.placement) {
             return false;
@@ -278,9 +286,11 @@ mod tests {
     }
 
     proptest::proptest! {
-        /// For any zones and count: when a prober leaves, a check loses at most that prober. When a
-        /// prober joins, a check gains at most that prober. A zone is used twice only when every
-        /// other zone with a free prober is used.
+        /// Tests three properties of placement, with random probers:
+        ///
+        /// - When a prober leaves, a check keeps all its other probers.
+        /// - When a prober joins, a check gains no prober except the new one.
+        /// - A check's probers are spread over the zones as evenly as possible.
         #[test]
         fn join_or_leave_moves_only_its_own_share(
             zones in proptest::collection::vec(0..4usize, 2..16),
@@ -312,8 +322,8 @@ mod tests {
     }
 
     proptest::proptest! {
-        /// The cached scores accept a new prober if and only if a placement over the whole fleet
-        /// chooses it.
+        /// Placement has a shortcut that predicts from cached scores whether a new prober gets a
+        /// check. The prediction must always agree with a full placement over all probers.
         #[test]
         fn cached_scores_agree_with_full_placement(
             zones in proptest::collection::vec(0..4usize, 3..16),

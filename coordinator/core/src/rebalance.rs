@@ -1,15 +1,16 @@
-//! The placement pass: moves checks in batches after a large change of the fleet.
+//! Moves checks between probers after a large change, for example when many probers join.
 //!
-//! One such change can move many thousand checks, and one raft step can contain hundreds of
-//! commands. The command that starts a pass therefore places a limited number of checks. The
-//! following tick commands work through all other checks, one batch each. So no raft step delays
-//! the other members for too long.
+//! Such a change can move many thousands of checks. Moving them all in one command would take 0.8
+//! to 4 s, longer than a Raft election. So a job called the placement pass visits all checks in
+//! batches.
 //!
-//! Architecture invariant: a command's progress through the pass depends on the replicated state
-//! alone. The scores in `state.placed` exist on some replicas only. They save work and never change
-//! a result.
+//! The command that causes the change handles the first batch. Each later timer command (a tick)
+//! handles one more. Other commands handle none: one Raft step can apply hundreds of commands, and
+//! hundreds of batches would again take too long.
 //!
-//! One command for all checks of a large fleet would take 0.8 to 4 s, longer than an election.
+//! Architecture invariant: only the replicated state decides how far a command advances the pass.
+//! `state.placed` caches how the probers rank for each check. This cache is not replicated, so a
+//! coordinator may lack it. It saves work and never changes a result.
 
 use probity_proto::bugs;
 use probity_proto::v1::PlacementPassRecord;
@@ -21,14 +22,15 @@ use crate::verdict;
 
 /// Maximum number of checks that one command places: about 50 ms of work.
 const PLACED_PER_COMMAND: usize = 1_000;
-/// Maximum number of checks that one command examines. A replica without cached scores has to place
-/// each check that it examines.
+/// Maximum number of checks that one command examines to see whether they need different probers.
+/// Examining a check is usually quick, thanks to a cache. But a coordinator without this cache must
+/// run the slow, full placement for each check.
 const EXAMINED_PER_COMMAND: usize = 2_000;
-/// Maximum number of new probers that are compared with each check. With more, every check is
-/// placed again, which costs less than the comparisons.
+/// Maximum number of new probers that placement compares, one by one, with each check's current
+/// probers. If more probers join, it is cheaper to place every check from scratch.
 const COMPARED_NEWCOMERS_MAX: usize = 16;
-/// If more than one in this many probers is new, every check is placed again. With so many new
-/// probers, most checks have a better match among them.
+/// If more than an eighth of the probers are new, every check is placed from scratch. Most checks
+/// would get different probers anyway.
 const PLACE_ALL_SHARE: usize = 8;
 
 /// Places a check and updates its verdict. If this command has reached its limit of placements,
@@ -48,8 +50,8 @@ pub(crate) fn place_or_defer(state: &mut State, fleet: &Fleet, check: &str) {
     }
 }
 
-/// Adds new probers to the placement pass. The pass compares them with the present probers of every
-/// check, because a new prober can be a better match for any check.
+/// Queues new probers for rebalancing. The rebalancing then visits every check, because a new
+/// prober can be a better match for any check.
 pub(crate) fn compare_newcomers(state: &mut State, newcomers: Vec<String>) {
     extend_pass(state, |pass| {
         pass.newcomers.extend(newcomers);
@@ -63,8 +65,9 @@ pub(crate) fn place_all(state: &mut State) {
     extend_pass(state, |pass| pass.everything = true);
 }
 
-/// Adds work to the pass. The pass then goes once around all checks, starting from its present
-/// position.
+/// Starts or extends the placement pass, which visits all checks in batches and updates their
+/// probers. `add_work` records what the pass must do, such as considering a new prober. The pass
+/// then visits every check once more, starting from its current position.
 fn extend_pass(state: &mut State, add_work: impl FnOnce(&mut PlacementPassRecord)) {
     state.current.pass_goes_on = true;
     let mut pass = state.passes.get("").cloned().unwrap_or_default();
@@ -74,7 +77,9 @@ fn extend_pass(state: &mut State, add_work: impl FnOnce(&mut PlacementPassRecord
     state.passes.put(pass);
 }
 
-/// Runs the next batch of the pass, if this command is a tick or has added work to the pass.
+/// Rebalances the next batch of checks, if any are waiting. Only two kinds of command do this work:
+/// a timer command (a tick), and a command that requests rebalancing. For other commands, this
+/// function does nothing.
 pub(crate) fn continue_rebalance(state: &mut State) {
     let Some(mut pass) = state.passes.get("").filter(|_| state.current.pass_goes_on).cloned()
     else {
@@ -133,7 +138,8 @@ fn place_now(state: &mut State, fleet: &Fleet, check: &str) {
     verdict::update(state, check, state.now(), 0);
 }
 
-/// While a pass is unfinished, the next tick is due at once.
+/// Returns the current time while checks are still being rebalanced, so that the next batch runs at
+/// once. Otherwise returns `None`.
 pub(crate) fn next_deadline(state: &State) -> Option<i64> {
     (!state.passes.is_empty()).then(|| state.now())
 }

@@ -1,5 +1,8 @@
-//! Remembers the results of requests by their ids, for 15 minutes of log time. A client that lost
-//! the reply retries with the same id, and the change is applied only once.
+//! Makes it safe for a client to retry a request. Each request has an id, and the cluster remembers
+//! the request's result for 15 minutes. A retry with the same id gets the remembered result, so the
+//! change is applied only once.
+//!
+//! The timestamps in the Raft log serve as the clock.
 
 use probity_proto::bugs::{self, Bug};
 use probity_proto::names;
@@ -9,13 +12,16 @@ use prost::Message;
 use crate::state::State;
 use crate::table::{Key, Record, pair_key};
 
-/// How long a result is remembered, in microseconds of log time.
+/// How long the result of a client's request is remembered, in case the client retries. The
+/// timestamps in the Raft log serve as the clock.
 const KEPT_US: i64 = 15 * 60 * 1_000_000;
-/// How many results are remembered. If there are more, the oldest are forgotten first.
+/// Maximum number of client requests whose results are remembered for retries. Above this limit,
+/// the oldest requests are forgotten first.
 pub(crate) const REQUESTS_KEPT: usize = 20_000;
 
-/// Returns the key of a stored result. The key contains the actor, so two people may use the same
-/// request id. Otherwise one of them could store a result that the other gets as an answer.
+/// Returns the key under which the result of a request is stored. The key includes the request's
+/// sender (`actor`). So two people can use the same request id, and neither gets the other's
+/// result.
 fn key_of(actor: &str, id: &str) -> Key {
     pair_key(actor, id)
 }
@@ -30,8 +36,10 @@ pub fn find(state: &State, actor: &str, id: &str) -> Option<CommandResult> {
     CommandResult::decode(known.result.as_slice()).ok()
 }
 
-/// Remembers the result of a command. A conflict with a concurrent change is not remembered: the
-/// client evaluates the new state and retries with the same id.
+/// Stores the result of a command under its request id, so that a retry gets the same result.
+///
+/// A conflict with a concurrent change is not stored. After a conflict, the client retries with the
+/// same id, and that retry must be able to succeed.
 pub(crate) fn remember(state: &mut State, command: &Command, result: &CommandResult) {
     let id = &command.request_id;
     let conflict = matches!(
@@ -54,7 +62,8 @@ pub(crate) fn remember(state: &mut State, command: &Command, result: &CommandRes
     }
 }
 
-/// Forgets expired results.
+/// Forgets the results of old client requests. Removes the oldest first, until the limits on age
+/// and number are met.
 pub(crate) fn prune(state: &mut State) {
     let now = state.now();
     let due =

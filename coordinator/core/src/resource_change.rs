@@ -1,5 +1,6 @@
-//! A change of resources, in the form that is validated before it is applied. Also provides a view
-//! of the resources as they would be after the change.
+//! Types for validating a change of resources before the change is applied. `Change` lists the
+//! resources to create, replace and delete. `After` shows all resources as they would be after the
+//! change.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -25,7 +26,8 @@ pub struct AdmissionProblem {
     pub hint: String,
 }
 
-/// The puts and deletes of one change, with their keys indexed once for all validations.
+/// One change of resources: the resources to create or replace, and the resources to delete. Both
+/// lists have an index, so validation can quickly find a resource by its name.
 #[derive(Debug, Default)]
 pub struct Change<'a> {
     /// The resources to create or replace.
@@ -38,7 +40,8 @@ pub struct Change<'a> {
 }
 
 impl<'a> Change<'a> {
-    /// Creates a change. If a key is put twice, the last resource wins, as in apply.
+    /// Creates a change. If `puts` lists a resource twice, the later entry wins. The same happens
+    /// when the cluster applies the change.
     pub fn new(puts: impl Into<Cow<'a, [Resource]>>, deletes: Vec<ResourceKey>) -> Change<'a> {
         let puts = puts.into();
         let mut put_at = BTreeMap::new();
@@ -54,27 +57,30 @@ impl<'a> Change<'a> {
         self.deletes.push(key);
     }
 
-    /// Truncates the list of deletions to `first` entries.
+    /// Truncates the list of deletions. `first` is the number of deletions to keep. The resources
+    /// to create or replace are not affected.
     pub fn deletes_only(&mut self, first: usize) {
         self.deletes.truncate(first);
         self.deleted.retain(|_, i| *i < first);
     }
 
-    /// Whether resources outside the change must be validated too. They can refer to a resource
-    /// that the change deletes, or to a burn-rate policy that it creates or replaces.
+    /// Whether resources outside the change must be validated too. This is true if the change
+    /// deletes any resource, or writes a burn-rate policy. Resources that refer to the deleted
+    /// resource or to the policy might become invalid.
     pub fn concerns_others(&self) -> bool {
         !self.deletes.is_empty() || self.puts.iter().any(|r| r.kind == "BurnRatePolicy")
     }
 
-    /// Whether the change could stop the alerts of other SLOs or probes from reaching a receiver.
-    /// Creating or replacing a receiver cannot do that, so such a change needs no scan of all other
-    /// resources.
+    /// Whether the change could leave existing alerts without a route to a receiver. This is true
+    /// if it writes a route, deletes a route, or deletes a receiver. Only then does validation need
+    /// to check the routing of all SLOs and probes.
     pub fn reroutes(&self) -> bool {
         self.deletes.iter().any(|key| matches!(key.kind.as_str(), "Route" | "Receiver"))
             || self.puts.iter().any(|r| r.kind == "Route")
     }
 
-    /// The resource that the change puts under this name.
+    /// Returns the new version of the named resource. Returns `None` if the change neither creates
+    /// nor replaces that resource.
     pub fn put(&self, kind: &str, namespace: &str, name: &str) -> Option<&Resource> {
         self.put_at.get(&resource_key(kind, namespace, name)).and_then(|i| self.puts.get(*i))
     }
@@ -84,7 +90,7 @@ impl<'a> Change<'a> {
         self.deleted.contains_key(&key_of(resource))
     }
 
-    /// Whether the change puts this resource.
+    /// Whether the change creates or replaces `resource`.
     pub fn puts(&self, resource: &Resource) -> bool {
         self.put_at.contains_key(&key_of(resource))
     }
@@ -109,11 +115,12 @@ pub(crate) struct After<'a> {
     pub(crate) change: &'a Change<'a>,
 }
 
-/// Maximum number of names in a hint.
+/// Maximum number of resource names that an error message suggests when a resource is not found.
 const NAMES_MAX: usize = 20;
 
 impl<'a> After<'a> {
-    /// The resource with this name.
+    /// Returns the named resource as it would be after the change. Returns `None` if it would not
+    /// exist then.
     pub(crate) fn get(&self, kind: &str, namespace: &str, name: &str) -> Option<&'a Resource> {
         let key = resource_key(kind, namespace, name);
         match self.change.put_at.get(&key) {
@@ -139,9 +146,11 @@ impl<'a> After<'a> {
         put.chain(stays)
     }
 
-    /// Whether `name` is a probe with alerts, and is not also the name of an SLO. A probe that the
-    /// change deletes counts too, so that a scenario that uses its alerts gets an error about the
-    /// missing probe.
+    /// Whether `name` refers to a probe with alerts. A scenario can name either an SLO or a probe
+    /// as the source of an alert. If both have this name, the SLO wins and the result is false.
+    ///
+    /// The result is true even if the change deletes the probe. The caller then reports a missing
+    /// probe, rather than a missing SLO.
     pub(crate) fn has_alerts(&self, namespace: &str, name: &str) -> bool {
         let deleted = self.state.resources.get(&resource_key("Probe", namespace, name));
         let probe = self.get("Probe", namespace, name).or(deleted);

@@ -16,7 +16,8 @@ use crate::{
     admission, alerting, audit, capacity, check_sync, discovery, events, maintenance, slo,
 };
 
-/// Applies a checked change as a whole.
+/// Applies a change of resources that has already been validated. Either the whole change is
+/// applied, or none of it.
 pub(crate) fn apply(
     state: &mut State,
     command: &Command,

@@ -1,14 +1,16 @@
 //! Turns the state of a backup into the first state of a new cluster.
 //!
-//! The backup does not show what the old cluster did later, so nothing counts as still running.
-//! Faults are recorded as ended, and whether they were undone is recorded as unknown. On the hosts,
-//! they end when their leases expire. Game days are aborted, and the new cluster starts halted.
+//! The old cluster may have kept working after the backup, so the fate of its faults is unknown.
+//! They are recorded as ended, but not as undone. On the hosts, they end when their leases expire.
+//! Running game days are aborted. The new cluster refuses to start game days until an operator runs
+//! `probity halt lift`.
 //!
 //! Probers see a new cluster id. They drop the assignments, rows and fences of the old cluster and
-//! start a new spool. Runs that were reported after the backup become missed(prober_lost).
+//! start a new spool. The backup lacks the runs that probers reported to the old cluster later.
+//! These runs count as missed, with the reason `prober_lost`.
 //!
-//! Receivers may have seen numbers that the old cluster issued after the backup, such as episode
-//! numbers. These counters jump ahead, so that no number is used twice.
+//! Some ids come from counters, such as the ids of episodes. Receivers may have seen ids that are
+//! newer than the backup. So the counters jump ahead, and no id is used twice.
 
 use probity_proto::v1::*;
 
@@ -20,8 +22,8 @@ use crate::{audit, events, gameday};
 /// with it. The jump must be larger than the old cluster's progress after the backup, so that no
 /// number is used twice.
 pub const INDEX_JUMP: u64 = 1_000_000_000;
-/// How far the numbers of alert episodes jump ahead of the backup, so that no number of the old
-/// cluster is used again.
+/// The amount that a restore adds to the counter for episode ids. The old cluster may have issued
+/// more ids after the backup, and the new cluster must not reuse them.
 const EPISODE_JUMP: u64 = 1_000_000;
 
 /// Turns the state of a backup, taken at log index `index`, into the first state of cluster

@@ -1,9 +1,10 @@
 //! Applies the rows that probers report, exactly once and in order (rule R2). Slots that a prober
 //! leaves out count as missed, with a reason (rule R1).
 //!
-//! The cost of a row depends only on its length. Rows are validated before they count: an invalid
-//! row is rejected as a whole and counted in `refused_rows`. Its slots then appear as a gap before
-//! the next row.
+//! An invalid row is rejected as a whole, and counted in `refused_rows`. When the next row arrives,
+//! the slots of the rejected row count as missed.
+//!
+//! The time needed to apply a row depends only on the size of that row.
 
 use std::ops::Range;
 
@@ -59,12 +60,12 @@ fn slots(row: &ReportRow) -> u64 {
     row.outcomes.iter().map(|o| u64::from(o.count)).sum()
 }
 
-/// Returns the sequence number of the last row accepted from a spool, for the answer to a prober's
-/// hello. If the prober's store cannot continue after that row, the store is outdated, for example
-/// because it was restored from a backup.
+/// Returns an acknowledgement of the last row that the cluster accepted from a spool. A prober gets
+/// it when it connects, and compares the row's sequence number with its own spool. This reveals an
+/// outdated spool, such as one restored from a backup.
 ///
-/// Returns `u64::MAX` for a spool that was replaced by a newer one. Its rows are never accepted
-/// again, so the prober must begin a new spool.
+/// The sequence number is `u64::MAX` if a newer spool has replaced this spool. Rows from a replaced
+/// spool are never accepted, so the prober must begin a new spool.
 pub fn position(state: &State, prober: &str, spool_id: &str) -> RowsAck {
     let sequence = match state.probers.get(prober) {
         Some(known) if known.spool_id == spool_id => known.last_sequence,
@@ -159,14 +160,15 @@ fn good_runs(state: &State, assignment: u64) -> u64 {
     state.assignments.get(&number_key(assignment)).map_or(0, |a| a.good)
 }
 
-/// The number of runs in `count` slots with this reason: 0 if the slots were missed, and otherwise
-/// `count`.
+/// Returns how many runs took place in a series of slots. `count` is the number of slots, and
+/// `reason` is their outcome. A missed slot does not count as a run.
 fn runs(reason: Reason, count: u64) -> u64 {
     if reason.class() == Class::Missed { 0 } else { count }
 }
 
-/// Counts the slots between the previous row and this one as missed. Slots that were due before the
-/// prober replaced its spool get `SpoolReplaced`, and later ones get `SpoolDropped`.
+/// Counts the slots between the previous row and `row` as missed, normally with the reason
+/// `SpoolDropped`. If the prober has replaced its spool, slots that are older than the new spool
+/// get the reason `SpoolReplaced` instead.
 fn count_gap(state: &mut State, a: &AssignmentRecord, row: &ReportRow) {
     let spool = state.probers.get(&row.prober);
     let spool_since_us =
@@ -177,8 +179,9 @@ fn count_gap(state: &mut State, a: &AssignmentRecord, row: &ReportRow) {
     count_missed(state, a, a.next_n.max(replaced_end)..end, Reason::SpoolDropped);
 }
 
-/// Counts the outcomes of a row. Slots that an earlier row covered are skipped, and runs outside
-/// the interval of the assignment are extra runs.
+/// Counts the outcomes of a row. Skips the slots that are already counted. A run from before the
+/// start or after the end of the assignment was not planned, so it only adds to the counter
+/// `extra`.
 fn count_outcomes(state: &mut State, a: &AssignmentRecord, row: &ReportRow) {
     let end = assign::last_end_n(a);
     let known_end = if bugs::is_active(Bug::DuplicateRowApplied) { 0 } else { a.next_n };
@@ -195,7 +198,8 @@ fn count_outcomes(state: &mut State, a: &AssignmentRecord, row: &ReportRow) {
     }
 }
 
-/// The outcomes of a row, each with its slots.
+/// Returns each entry of `row.outcomes` with its range of slot numbers. One entry stands for
+/// consecutive slots that have the same outcome.
 fn numbered_outcomes(row: &ReportRow) -> impl Iterator<Item = (Range<u64>, &OutcomeRun)> {
     let mut next_n = row.first_n;
     row.outcomes.iter().map(move |run| {
@@ -224,8 +228,8 @@ struct Outcome<'a> {
     row: Option<&'a ReportRow>,
 }
 
-/// Counts one outcome for some slots. Runs during a sickness of the prober count as
-/// missed(prober_sick) (rule R10).
+/// Counts the same outcome for each of `slots`. If the prober was sick at the time of a run, that
+/// run counts as missed instead, with the reason `prober_sick` (rule R10).
 fn count_slots(state: &mut State, a: &AssignmentRecord, slots: Range<u64>, outcome: Outcome<'_>) {
     if slots.is_empty() {
         return;
@@ -246,9 +250,11 @@ fn count_slots(state: &mut State, a: &AssignmentRecord, slots: Range<u64>, outco
     count_as(state, a, start_of(sick.end)..slots.end, outcome.reason, outcome);
 }
 
-/// Adds slots to the counts of their assignment, the SLO ledgers, the history and all other
-/// counters. The slots are counted under `reason`, which differs from the reason in `reported`
-/// while the prober is sick.
+/// Adds `slots` to all outcome counters, such as those in the assignment, the SLO ledgers and the
+/// history.
+///
+/// The slots are counted under `reason`. This is normally the same as `reported.reason`, but it is
+/// `ProberSick` if the prober was sick. The prober's vote always uses `reported.reason`.
 fn count_as(
     state: &mut State,
     a: &AssignmentRecord,

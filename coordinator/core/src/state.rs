@@ -7,7 +7,7 @@ use probity_proto::v1::*;
 use crate::facts::Fact;
 use crate::table::{Change, Key, Record, Table, number_key, pair_key, path_key};
 
-/// A stored row could not be loaded.
+/// An error in loading a stored record into a table of the state.
 #[derive(Debug, thiserror::Error)]
 pub enum LoadError {
     /// A table number that this version does not know.
@@ -18,7 +18,7 @@ pub enum LoadError {
     Decode {
         /// Table number.
         table: u32,
-        /// Key of the row.
+        /// The key of the record in its table.
         key: String,
         /// The error of the decoder.
         #[source]
@@ -30,23 +30,26 @@ pub enum LoadError {
 /// commands, and never stored.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct CurrentCommand {
-    /// Number of checks that the command has placed.
+    /// The number of checks for which `rebalance::place_or_defer` has chosen probers during this
+    /// command. The count enforces a limit on this work per command.
     pub(crate) placed_now: usize,
-    /// Whether this command continues the placement pass, which moves checks after a change of the
-    /// fleet (`rebalance.rs`).
+    /// Whether this command should rebalance the next batch of checks. Rebalancing moves checks
+    /// between probers, for example after new probers have joined (`rebalance.rs`).
     pub(crate) pass_goes_on: bool,
-    /// Checks on which a prober's vote changed.
+    /// The names of the checks that got a changed vote during this command.
     pub(crate) turned: BTreeSet<String>,
     /// Events of this command that running game days need to know.
     pub(crate) facts: Vec<Fact>,
-    /// Selects the episodes whose holds must be evaluated again. Each entry is a prefix of episode
-    /// ids.
+    /// The alerts for which this command may have started or ended a hold. A later step delays or
+    /// releases their notifications. Each entry is a prefix of episode ids, and selects a whole
+    /// namespace or one alert source, such as an SLO.
     pub(crate) held_alerts: BTreeSet<String>,
 }
 
 impl CurrentCommand {
-    /// Marks firing alerts so that their holds are evaluated again. `alerts` selects a namespace
-    /// (`[namespace]`), or one alert source such as an SLO (`[namespace, source]`).
+    /// Asks a later step of the command to decide again whether some firing alerts are on hold.
+    /// Pass `[namespace]` to select all alerts in a namespace. Pass `[namespace, source]` to select
+    /// the alerts of one source, such as an SLO.
     pub(crate) fn recheck_holds(&mut self, alerts: &[&str]) {
         self.held_alerts.insert(probity_proto::key::prefix(alerts));
     }
@@ -63,15 +66,17 @@ macro_rules! state {
             pub(crate) placed: std::collections::BTreeMap<String, crate::ranking::CachedScores>,
             /// The working area of the command that is being applied.
             pub(crate) current: CurrentCommand,
-            /// New segments of the history, until the replica takes them. They are not replicated.
+            /// New history segments that still have to be written to disk. The coordinator collects
+            /// them after each command. This queue is local, and not part of the replicated state.
             pub(crate) sealed: Vec<SegmentData>,
             hash: u64,
-            /// How much the tables written so far in the current round of writing change the state
-            /// hash. This sum is added to `hash` when the round ends.
+            /// The amount to add to `hash` when the current save to disk is complete. A save goes
+            /// table by table, and each finished table adds its share here.
             round_sum: u64,
         }
 
-        /// A revision of each table: see [`State::revisions`].
+        /// One pair for each table: the table's number and its revision. A revision is a counter
+        /// that grows whenever the table may have changed. See [`State::revisions`].
         pub type Revisions = [(u32, u64); [$($number),*].len()];
 
         $(impl Record for $record {
@@ -83,19 +88,22 @@ macro_rules! state {
         })*
 
         impl State {
-            /// Begins a round of writing the state to disk. The round covers every row if `all` is
-            /// set, and otherwise the rows that changed since the last round began.
-            /// [`State::drain`] then returns these rows in batches, with the values that they have
-            /// now. The previous round must have been drained completely.
+            /// Begins to save the state to disk. The save covers every record if `all` is set.
+            /// Otherwise it covers only the changes since the previous save began.
+            ///
+            /// [`State::drain`] then returns the records in batches. Each record has the value that
+            /// it had when `freeze` was called. Drain all batches before calling `freeze` again.
             pub fn freeze(&mut self, all: bool) {
                 $(self.$field.freeze(all);)*
                 self.round_sum = 0;
             }
 
-            /// Returns the next batch of rows in the current round of writing, and whether it is
-            /// the last batch. A batch has a size of about `bytes`. Tables come in order. A round
-            /// of all rows is sorted by key, except for rows that changed after the freeze. The
-            /// last batch brings [`State::hash`] up to date.
+            /// Returns the next batch of records to save to disk, and whether it is the last batch.
+            /// Call `freeze` first. `bytes` is the approximate size of a batch. The last batch
+            /// brings [`State::hash`] up to date.
+            ///
+            /// The records come table by table. If `freeze` was called with `all` set, each table
+            /// comes in key order. Only a record that changed after `freeze` can come out of order.
             pub fn drain(&mut self, bytes: usize) -> (Vec<Change>, bool) {
                 let (mut left, mut out) = (bytes, Vec::new());
                 $(match self.$field.drain(&mut left, &mut out) {
@@ -106,7 +114,8 @@ macro_rules! state {
                 (out, true)
             }
 
-            /// Returns all changes since the last round of writing, in one batch.
+            /// Returns all unsaved changes in one batch. They count as saved afterwards, so the
+            /// next call does not return them again.
             pub fn take_changes(&mut self) -> Vec<Change> {
                 self.freeze(false);
                 self.drain(usize::MAX).0
@@ -118,7 +127,8 @@ macro_rules! state {
                 [$(($number, self.$field.revision())),*]
             }
 
-            /// Whether a row exists. An unknown table has no rows.
+            /// Whether the table numbered `table` has a record with this key. Returns `false` for
+            /// an unknown table.
             pub fn holds(&self, table: u32, key: &str) -> bool {
                 match table {
                     $($number => self.$field.holds(key),)*
@@ -126,7 +136,7 @@ macro_rules! state {
                 }
             }
 
-            /// Loads one stored row.
+            /// Decodes one stored record and adds it to the state.
             pub fn load(&mut self, table: u32, key: &str, value: &[u8]) -> Result<(), LoadError> {
                 let hash = match table {
                     $($number => self.$field.load(key, value),)*
@@ -138,7 +148,8 @@ macro_rules! state {
                 Ok(())
             }
 
-            /// All rows, encoded, in (table, key) order. Snapshots and backups contain them.
+            /// Returns every record of the state, encoded. The records come table by table, sorted
+            /// by key. Snapshots and backups contain these records.
             pub fn rows(&self) -> impl Iterator<Item = (u32, Key, Vec<u8>)> + '_ {
                 let rows: Box<dyn Iterator<Item = (u32, Key, Vec<u8>)> + '_> =
                     Box::new(std::iter::empty());
@@ -154,7 +165,8 @@ macro_rules! state {
 
 // Table numbers and the format of keys must never change.
 state! {
-    /// One row: identity, log time, counters, halt.
+    /// A single record about the whole cluster. It holds, for example, the cluster's name, the log
+    /// time, the counters for new ids, and whether faults are halted.
     meta: MetaRecord = 1, key |_| Key::default();
     /// The coordinators.
     members: MemberRecord = 2, key |r| number_key(r.id);
@@ -168,14 +180,19 @@ state! {
     voters: VoterRecord = 6, key |r| pair_key(&r.check, &r.prober);
     /// Which prober runs which check, from when until when.
     assignments: AssignmentRecord = 7, key |r| number_key(r.id);
-    /// Integer counts behind each SLO.
+    /// The ledger of each SLO: its counts of outcomes, in time buckets.
     ledgers: LedgerRecord = 8, key |r| path_key([&r.namespace, &r.slo]);
-    /// The alerts: one for each rule of an SLO or a check, and one for each open ticket about a
-    /// prober or about held targets.
+    /// The alerts. An alert rule has one record for each SLO or check that the rule watches.
+    ///
+    /// Two more kinds of alert exist only while their problem lasts:
+    ///
+    /// - A prober has a problem.
+    /// - A discovery has found far fewer targets than before, and an operator must approve the
+    ///   change.
     alerts: AlertRecord = 9, key |r| path_key([&r.namespace, &r.slo, &r.rule]);
     /// Firings of alerts. Only the newest are kept.
     episodes: EpisodeRecord = 10, key |r| Key::from(&r.id);
-    /// The notifications that receivers should get: one row for each episode and receiver.
+    /// The notifications that receivers should get. Each episode has one record per receiver.
     outbox: OutboxRecord = 11, key |r| pair_key(&r.episode, &r.receiver);
     /// Runs of scenarios. Only the newest are kept.
     game_days: GameDayRecord = 12,
@@ -194,20 +211,23 @@ state! {
     revocations: RevocationRecord = 41, key |r| Key::from(&r.subject);
     /// The targets that were discovered for a probe.
     discoveries: DiscoveryRecord = 70, key |r| path_key([&r.namespace, &r.probe]);
-    /// The run counts of targets that were removed from their probes.
+    /// The outcome totals of checks whose target was removed from its probe. If the target returns,
+    /// counting resumes from these totals.
     retired_checks: RetiredCheckRecord = 71, key |r| Key::from(&r.check);
     /// Probers that are gone. Only the newest are kept.
     departed: DepartedProberRecord = 73, key |r| Key::from(&r.name);
-    /// Changes that people announced. Only the newest are kept.
+    /// Notes in which people announce a change to their systems, such as a deploy. Only the newest
+    /// notes are kept.
     annotations: AnnotationRecord = 98, key |r| number_key(r.sequence);
     /// News items for the status page. Only the newest are kept.
     news: NewsRecord = 99, key |r| path_key([r.namespace.as_str(), &number_key(r.number)]);
     /// The windows of maintenances. A window stays here for some time after it has ended.
     maintenance_windows: MaintenanceWindowRecord = 95, key |r| crate::maintenance::index::key_of(r);
-    /// The unfinished placement pass, which moves checks after a change of the fleet. At most one
-    /// row.
+    /// After the fleet changes, the coordinators go through all checks and move some to other
+    /// probers. This table holds the progress of that work, in at most one record.
     passes: PlacementPassRecord = 72, key |_| Key::default();
-    /// The data behind the alerts of a check. Checks without alerts have none.
+    /// The data that a check's alert rules need, such as counts of slow runs. A check has a record
+    /// here only if its probe has alert rules.
     check_alerts: CheckAlertsRecord = 90, key |r| Key::from(&r.check);
     /// Silences that are in force.
     silences: SilenceRecord = 92, key |r| path_key([&r.namespace, &r.id]);
@@ -223,7 +243,8 @@ state! {
     /// Maintenance windows that have ended. Only the newest are kept.
     past_maintenance: PastMaintenanceRecord = 123,
         key |r| path_key([&number_key(r.end_us.max(0) as u64), &r.namespace, &r.maintenance]);
-    /// The runs and burn rates during game days.
+    /// The timelines of each game day, called lanes. A lane holds the outcomes of one probe, or the
+    /// burn rates of one alert.
     game_day_lanes: GameDayLaneRecord = 124,
         key |r| path_key([&r.namespace, &r.subject, &r.game_day]);
 }
@@ -294,8 +315,8 @@ impl State {
         }
     }
 
-    /// The state hash as of the last completed round of writing. All replicas have the same hash at
-    /// the same log index.
+    /// Returns the hash of the state as it was last saved to disk. All coordinators have the same
+    /// hash at the same log index.
     pub fn hash(&self) -> u64 {
         self.hash
     }

@@ -1,16 +1,14 @@
-//! Sorted tables of records, with a log of changes and a state hash.
+//! Sorted tables of records. A table tracks its unsaved changes, and its share of the state hash.
 //!
-//! A table tracks each changed row until the row is written to disk. The state hash is the sum of
-//! the hashes of all rows. So updating it costs time only for the changed rows, and the order of
-//! changes does not matter.
+//! The state hash is the sum of the hashes of all records. So an update hashes only the changed
+//! records, and the order of changes does not matter.
 //!
-//! A large table is written in batches while it continues to change. Such a *round of writing*
-//! begins with a *freeze*, which sets the point in time that the round captures. If a row is about
-//! to change before the round has reached it, its old value is encoded first. So the batches
-//! together hold the rows as of the freeze, and no single step has to encode the whole table.
+//! A table is saved to disk in *rounds*, and a round writes its records in batches. Writing 200,000
+//! checks in one step would block the coordinator for longer than a leader election takes.
 //!
-//! The batches are needed because writing a table of 200,000 checks at once took longer than an
-//! election.
+//! A round begins with a *freeze*, and saves the records as they were at that moment. The table can
+//! still change between batches. If the round has not reached a record yet, the table encodes the
+//! record before changing it. So the round still gets the old value.
 
 mod row_map;
 
@@ -24,20 +22,21 @@ use siphasher::sip::SipHasher13;
 
 use row_map::{RowId, RowMap};
 
-/// The key of a row. Up to 24 bytes are stored inline, so that a search in a large table does not
-/// go to the heap for each comparison.
+/// The key of a record in a table. A key of up to 24 bytes is stored inline, so a search can
+/// compare keys without following a pointer to the heap.
 pub type Key = CompactString;
 
 /// A row of the replicated state.
 pub trait Record: prost::Message + Default + Clone + PartialEq {
-    /// Number of the table. It is part of the store's keys, so it must never change.
+    /// The number that identifies this record type's table. It is part of the keys on disk, so it
+    /// must never change.
     const TABLE: u32;
     /// The key of the row, unique in the table. Numbers are zero-padded (see [`number_key`]) so
     /// that they sort.
     fn key(&self) -> Key;
 }
 
-/// A number as a key, with the same order as the number.
+/// Turns a number into a key. The key is padded with zeros, so that keys sort in numeric order.
 pub fn number_key(n: u64) -> Key {
     // Without the formatter, which takes ten times as long: several keys are made for each row of a
     // report.
@@ -50,18 +49,19 @@ pub fn number_key(n: u64) -> Key {
     Key::from_utf8_lossy(&digits)
 }
 
-/// The key of a row that is identified by several names, for example `shop/web`. Different lists of
-/// names always give different keys (see [`probity_proto::key`]).
+/// Joins `parts` into one key, for example `shop/web`. Different lists of parts always give
+/// different keys (see [`probity_proto::key`]).
 pub fn path_key<const N: usize>(parts: [&str; N]) -> Key {
     join(parts, key::SLASH)
 }
 
-/// The key of a row that belongs to two other rows, made of their keys.
+/// Joins two keys into one. For example, the key of a vote joins the keys of a check and a prober.
 pub fn pair_key(a: &str, b: &str) -> Key {
     join([a, b], key::UNIT)
 }
 
-/// The common prefix of the keys of all pairs whose first part is `a`.
+/// Returns the prefix that `pair_key(a, b)` has for every `b`. A search for this prefix finds, for
+/// example, all votes on one check.
 pub fn pair_prefix(a: &str) -> Key {
     pair_key(a, "")
 }
@@ -72,13 +72,13 @@ fn join<const N: usize>(parts: [&str; N], separator: char) -> Key {
     joined
 }
 
-/// A row that changed between two rounds of writing. `value` is the row's value at the start of the
-/// later round, or `None` if the row was removed.
+/// One record to write to disk or to delete from disk. `value` holds the record as it was when the
+/// save began, or `None` if the record was removed.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Change {
-    /// [`Record::TABLE`].
+    /// The number of the record's table (see [`Record::TABLE`]).
     pub table: u32,
-    /// [`Record::key`].
+    /// The record's key in its table (see [`Record::key`]).
     pub key: Key,
     /// The encoded record.
     pub value: Option<Vec<u8>>,
@@ -87,28 +87,32 @@ pub struct Change {
 #[derive(Debug, Clone)]
 struct Row<R> {
     record: R,
-    /// The row's contribution to the state hash when it was last encoded; 0 before the first time.
+    /// The hash of the record's last saved value. It is this record's share of the state hash. 0 if
+    /// the record has never been saved.
     hash: u64,
-    /// The round of writing that the row's last change belongs to. 0 if the row has not changed
-    /// since it was loaded.
+    /// Saves to disk are numbered. When the record changes, this field is set to the number of the
+    /// next save, which must write the change. 0 if the record has not changed since it was loaded.
     changed: u32,
-    /// The last round of writing for which the row was encoded. For a new row, this starts as the
-    /// number of the previous round, so that a round in progress skips the row.
+    /// The number of the last save to disk that encoded this record. A save skips every record that
+    /// already has the save's number here.
+    ///
+    /// A record that is added during save 7 starts with 7, so save 7 skips it and save 8 writes it.
     written: u32,
 }
 
-/// The remaining work of a round of writing.
+/// The records that still have to be visited while a table is being saved to disk.
 #[derive(Debug, Clone)]
 enum Rest {
-    /// The ids of the changed rows. An id can occur twice. If its row was removed, the id is now
-    /// unused or belongs to a newer row.
+    /// Only changed records are saved. The list holds the ids that are still to be visited. An id
+    /// can occur twice: a removed record leaves its id in the list, and a new record can reuse that
+    /// id.
     Changed(std::vec::IntoIter<RowId>),
-    /// Every row from this bound on.
+    /// The whole table is saved, in key order. The bound marks the key at which saving continues.
     All(Bound<Key>),
 }
 
 impl Rest {
-    /// The id of the next row to write.
+    /// Returns the id of the next record to save to disk, and moves past that record.
     fn next<V>(&mut self, rows: &RowMap<V>) -> Option<RowId> {
         match self {
             Rest::Changed(ids) => ids.next(),
@@ -121,13 +125,16 @@ impl Rest {
     }
 }
 
-/// A round of writing in progress.
+/// The progress of saving a table to disk. The save sees the table as frozen: it writes the records
+/// as they were when it began.
 #[derive(Debug, Clone)]
 struct Frozen {
     rest: Rest,
-    /// Rows that were encoded early, because they were about to change.
+    /// Records that are encoded and wait to be written. They were about to change before the save
+    /// reached them, so their old values were captured here.
     early: VecDeque<Change>,
-    /// The amount to add to the state hash when the round is complete, as summed up so far.
+    /// The amount to add to the state hash when this save is complete. Each saved record adds its
+    /// new hash and subtracts its old one.
     sum: u64,
 }
 
@@ -135,15 +142,16 @@ struct Frozen {
 #[derive(Debug, Clone)]
 pub struct Table<R> {
     rows: RowMap<Row<R>>,
-    /// The ids of changed rows, in the order of the changes.
+    /// The ids of the records that changed since the last save to disk began, in the order of the
+    /// changes.
     dirty: Vec<RowId>,
-    /// The key and last hash of each row that was removed after it had been written. A new row with
-    /// the same key may be added before the next freeze.
+    /// Records that were removed here but are still on disk, each with its key and saved hash. The
+    /// next save deletes them. A key in this list may already belong to a new record.
     removed: Vec<(Key, u64)>,
-    /// The round that new changes belong to.
+    /// The sequence number that the next save to disk will have. New changes are marked with this
+    /// number.
     round: u32,
-    /// The round that is being written, which is the one before `round`. `None` once it is
-    /// complete.
+    /// The progress of the current save to disk. `None` if the table is not being saved.
     frozen: Option<Frozen>,
     /// Grows with each change.
     revision: u64,
@@ -166,8 +174,11 @@ impl<R> Default for Table<R> {
 }
 
 impl Frozen {
-    /// Encodes a row for the round that is being written (`round - 1`). Returns `None` if that
-    /// round does not cover the row, or has already encoded it.
+    /// Encodes a record for the current save to disk. Returns `None` if this save does not need the
+    /// record, or has already encoded it.
+    ///
+    /// Saves are numbered, and `round` is the number of the next save. The function marks the
+    /// record as encoded by the current save, `round - 1`.
     fn encode<R: Record>(&mut self, key: &str, row: &mut Row<R>, round: u32) -> Option<Change> {
         let due = row.written < round - 1
             && (row.changed == round - 1 || matches!(self.rest, Rest::All(_)));
@@ -196,19 +207,22 @@ impl<R: Record> Table<R> {
         self.touch(self.rows.find(key)?)
     }
 
-    /// Returns the only record of a single-row table, without a search. That row must never be
-    /// removed.
+    /// Returns the record of a one-record table, or `None` if the table is empty. Instead of
+    /// searching, it reads the first storage position. The record must stay in that position, so
+    /// never remove it.
     pub(crate) fn only(&self) -> Option<&R> {
         self.record_at(RowId::FIRST)
     }
 
-    /// Mutable access to the record of [`Table::only`].
+    /// Returns the record of a one-record table, like [`Table::only`], but mutable.
     pub(crate) fn only_mut(&mut self) -> Option<&mut R> {
         self.touch(RowId::FIRST)
     }
 
-    /// Prepares a row for a change. If a round of writing is in progress and still needs the row's
-    /// old value, encodes that value first.
+    /// Marks a record as changed and returns it for editing. Returns `None` if `id` is unused.
+    ///
+    /// A save to disk must not include edits that were made after the save began. So if a running
+    /// save still needs this record, the function first encodes the old value.
     fn touch(&mut self, id: RowId) -> Option<&mut R> {
         let (key, row) = self.rows.at_mut(id)?;
         self.revision += 1;
@@ -257,14 +271,15 @@ impl<R: Record> Table<R> {
 
     /// Removes a record, and keeps its memory for the next [`Table::blank`].
     ///
-    /// A table at its size limit, such as the audit log, removes its oldest record for each new
-    /// one. If that memory were freed, the allocator would hand it out for the next allocation.
-    /// That is slow, because such old memory has left the processor's cache.
+    /// This speeds up a full table such as the audit log, which drops an old record for each new
+    /// one. The new record reuses the old record's strings, so they need not be freed and allocated
+    /// again.
     pub(crate) fn recycle(&mut self, key: &str) {
         self.spare = self.remove(key);
     }
 
-    /// A record with default values, whose strings may have allocated capacity already.
+    /// Returns an empty record. It reuses the memory of the last record that `recycle` removed, if
+    /// there is one.
     pub(crate) fn blank(&mut self) -> R {
         let mut record = self.spare.take().unwrap_or_default();
         record.clear();
@@ -315,10 +330,12 @@ impl<R: Record> Table<R> {
         self.rows.find(key).is_some()
     }
 
-    /// Begins a round of writing. The previous round must be complete. The new round covers every
-    /// row if `all` is set, and otherwise the changes since the previous round. Without `all`, a
-    /// key that was removed and added again occurs twice in the round: first as removed, then with
-    /// its new value.
+    /// Begins to save the table to disk. `drain` then returns the records with their values frozen
+    /// at the time of this call. The previous save must be complete.
+    ///
+    /// If `all` is set, the save covers every record. Otherwise it covers only the changes since
+    /// the previous save began. In that case, a key that was removed and added again occurs twice:
+    /// first as removed, then with its new value.
     pub(crate) fn freeze(&mut self, all: bool) {
         self.round += 1;
         let changed = std::mem::take(&mut self.dirty);
@@ -336,9 +353,11 @@ impl<R: Record> Table<R> {
         self.frozen = Some(frozen);
     }
 
-    /// Moves the next rows of the round to `out`, up to a size of about `bytes`, and subtracts
-    /// their size from `bytes`. When no row is left, returns the amount to add to the state hash
-    /// (with wrapping).
+    /// Continues a save to disk by appending the next records to `out`. Subtracts the size of each
+    /// record from `bytes`. If `bytes` reaches 0, stops and returns `None`.
+    ///
+    /// Once the table is completely saved, returns the difference between its new hash and its old
+    /// hash. The caller must add this difference to the state hash (with wrapping).
     pub(crate) fn drain(&mut self, bytes: &mut usize, out: &mut Vec<Change>) -> Option<u64> {
         let Some(frozen) = &mut self.frozen else { return Some(0) };
         let mut take = |change: Change| {
@@ -363,7 +382,8 @@ impl<R: Record> Table<R> {
         self.frozen.take().map(|frozen| frozen.sum)
     }
 
-    /// Loads a stored row without marking it as changed; returns its part of the hash.
+    /// Decodes a stored record and inserts it, without marking it as changed. Returns the record's
+    /// hash, which the caller adds to the state hash.
     pub(crate) fn load(&mut self, key: &str, value: &[u8]) -> Result<u64, prost::DecodeError> {
         let record = R::decode(value)?;
         let hash = row_hash(R::TABLE, key, value);
@@ -381,7 +401,7 @@ impl<R: Record> Table<R> {
 /// Approximate size of a row besides its key and its value.
 const ROW_OVERHEAD: usize = 12;
 
-/// Returns one row's contribution to the state hash.
+/// Returns the hash of one record. The state hash is the sum of these hashes.
 fn row_hash(table: u32, key: &str, value: &[u8]) -> u64 {
     let mut hasher = SipHasher13::new();
     hasher.write_u32(table);

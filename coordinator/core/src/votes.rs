@@ -1,7 +1,8 @@
-//! Tracks each prober's vote on a check, and keeps its newest runs for operators to read.
+//! Tracks each prober's vote on a check. Also keeps the prober's newest runs of that check, for
+//! operators to read.
 //!
-//! A vote changes after several equal outcomes in a row. A new prober abstains until then. A prober
-//! that misses too many runs in a row abstains again.
+//! A vote changes after several consecutive runs are all good or all bad. A new prober abstains
+//! until it has such a streak. A prober abstains again if it misses too many consecutive runs.
 
 use probity_proto::reason::Class;
 use probity_proto::v1::*;
@@ -13,14 +14,14 @@ use crate::{assign, pair_key, pair_prefix, verdict};
 
 /// Outcomes older than this still count for the error budget, but never change a verdict.
 const LATE_US: i64 = 120 * 1_000_000;
-/// After this many missed runs in a row a prober abstains.
+/// A prober abstains from voting on a check after it misses this many consecutive runs.
 const MISSED_ABSTAINS: u32 = 3;
 /// How many outcomes are kept per check and prober.
 pub const RECENT_KEPT: u64 = 60;
 /// How many run details are kept per check and prober.
 pub const DETAILS_KEPT: usize = 4;
 
-/// Counts consecutive slots that have the same outcome towards the prober's vote. If the vote
+/// Updates a prober's vote with `span`, a series of slots that share one outcome. If the vote
 /// changes, the check's verdict can change too.
 pub(crate) fn on_slots(state: &mut State, span: &SlotSpan<'_>, row: Option<&ReportRow>) {
     let a = span.assignment;
@@ -65,8 +66,9 @@ pub(crate) fn on_slots(state: &mut State, span: &SlotSpan<'_>, row: Option<&Repo
     verdict::update(state, &a.check, seen_at_us, row.map_or(0, |r| r.clock_error_us));
 }
 
-/// Updates the voter's counts of consecutive good, bad and missed runs. Returns the resulting vote,
-/// and how many slots of `span` it takes to reach that vote.
+/// Adds the outcomes in `span` to the voter's counts of consecutive good, bad and missed runs.
+/// Returns the resulting vote, and a number of slots. If the vote changes, this number says where:
+/// 2 means at the second slot of `span`.
 fn count_streak(
     voter: &mut VoterRecord,
     span: &SlotSpan<'_>,
@@ -98,7 +100,8 @@ fn assigned(state: &State, check: &str, prober: &str) -> bool {
     assign::of_check(state, check).any(|a| a.until_us == 0 && a.prober == prober)
 }
 
-/// Makes a silent prober abstain until it reports again.
+/// Withdraws a prober's votes on all its checks. Called when the cluster has lost contact with the
+/// prober. New reports let the prober vote again.
 pub(crate) fn abstain(state: &mut State, prober: &str) {
     let checks: Vec<String> = assign::of_prober(state, prober)
         .filter(|a| a.until_us == 0)
@@ -153,7 +156,8 @@ fn keep_outcome(voter: &mut VoterRecord, span: &SlotSpan<'_>) {
     voter.recent.drain(..whole);
 }
 
-/// Keeps the newest run details for operators.
+/// Stores the run details from `row`, such as durations and error messages, for operators to read.
+/// Drops older details to stay within `DETAILS_KEPT` per check and prober.
 pub(crate) fn keep_details(state: &mut State, a: &AssignmentRecord, row: &ReportRow) {
     if row.details.is_empty() {
         return;
@@ -176,8 +180,9 @@ struct DetailOutline {
     path: String,
 }
 
-/// Drops the oldest details. The newest bad run and the newest traced path stay, because people
-/// ask for them after the target has recovered.
+/// Drops the oldest run details when `voter` has too many. Two runs always keep their details: the
+/// newest bad run, and the newest run with a traceroute. People ask for these after the target has
+/// recovered.
 fn drop_old_details(voter: &mut VoterRecord) {
     let surplus = voter.details.len().saturating_sub(DETAILS_KEPT);
     // Most checks never failed, so their details need not be decoded.

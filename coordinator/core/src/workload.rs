@@ -1,8 +1,9 @@
 //! Estimates how much work a command is.
 //!
-//! A member applies most commands in less than a millisecond. An `apply` of 10,000 resources takes
-//! as long as an election. The member must recognise such a command in advance, to apply it on
-//! another thread (`replica/src/apply_job.rs`).
+//! A coordinator applies most commands in less than a millisecond. But a command that changes
+//! 10,000 resources takes as long as a leader election, and would delay the coordinator's
+//! heartbeats. So the coordinator recognises such a command in advance, and applies it on another
+//! thread (`replica/src/apply_job.rs`).
 
 use probity_proto::v1::command::Op;
 use probity_proto::v1::resource::Spec;
@@ -12,7 +13,8 @@ use crate::state::State;
 use crate::table::path_key;
 use crate::{checks, maintenance};
 
-/// Whether a command changes more than about `rows_max` checks, resources and ledgers.
+/// Whether a command will take long to apply. The function estimates how many checks, resources and
+/// ledgers the command changes in total. The command is long if that total exceeds `rows_max`.
 pub fn is_long(state: &State, command: &Command, rows_max: usize) -> bool {
     let checks_of = |namespace: &str, probe: &str| {
         checks::records_of_probe(state, namespace, probe).take(rows_max + 1).count()

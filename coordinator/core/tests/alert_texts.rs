@@ -1,4 +1,4 @@
-//! What an alert says to the person who is paged, and when it is over.
+//! Tests the text that an alert sends to the person on call. Also tests when an alert resolves.
 
 mod common;
 

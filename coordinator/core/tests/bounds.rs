@@ -19,8 +19,11 @@ use protox::prost_reflect::{
 const HUGE: usize = 2 << 20;
 /// More elements than any list may have.
 const MANY: usize = 20_000;
-/// Maximum size in bytes of a command after [`bounds::fit`], if only one of its fields is set. The
-/// plan of a game day has its own limit, `PLAN_BYTES_MAX`.
+/// The size limit in bytes for a command that [`bounds::fit`] returns in this test. The test gives
+/// each command one huge field, so `fit` must shorten the field or refuse the command.
+///
+/// There is one exception: if the huge field is in a game day's plan, the limit is
+/// `PLAN_BYTES_MAX`.
 const SMALL: usize = TEXT_BYTES_MAX + 100;
 
 /// Fields whose size is limited elsewhere. Each entry has the field and a note on what limits it.
@@ -44,7 +47,9 @@ fn command_descriptor() -> MessageDescriptor {
     pool.get_message_by_name("probity.v1.Command").expect("commands")
 }
 
-/// Collects the path from a command to each text, each bytes field and each list.
+/// Searches a protobuf message type for fields that can grow: strings, bytes, lists and maps. Adds
+/// the path of each to `found`. A path is a chain of nested fields, such as
+/// `start_game_day.plan.name`.
 fn collect_paths(
     of: &MessageDescriptor,
     path: &[FieldDescriptor],

@@ -1,4 +1,4 @@
-//! Commands that are refused, retried, or change resources.
+//! Tests how commands are refused, how they are retried, and how they change resources.
 
 mod common;
 

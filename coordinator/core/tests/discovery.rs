@@ -1,5 +1,6 @@
-//! Tests target discovery. A failed discovery changes nothing. A much smaller set of targets is
-//! held until an operator accepts it. A target that comes back keeps its account.
+//! Tests target discovery. A failed discovery changes nothing. A much smaller set of targets takes
+//! effect only after an operator accepts it. A target that comes back keeps its earlier outcome
+//! counts.
 
 mod common;
 
@@ -280,12 +281,13 @@ fn invalid_target_sets_are_refused() {
 proptest! {
     #![proptest_config(ProptestConfig { cases: 64, ..ProptestConfig::default() })]
 
-    /// For any order of discoveries, failures, acceptances and changes of the fleet:
+    /// Takes random steps: a discovery succeeds or fails, an operator accepts a set of targets,
+    /// probers report runs, a prober joins or leaves. After each step:
     ///
     /// - The checked targets are the complete result of one discovery.
-    /// - The set of targets never shrinks by more than the limit, unless an operator accepted the
+    /// - The set of targets has shrunk by at most `SHRINK_PERCENT`, unless an operator accepted the
     ///   smaller set.
-    /// - Every slot is accounted for (the world checks this after each command).
+    /// - Every planned run is accounted for (`World` asserts this after each command).
     /// - An alert fires exactly while a smaller set waits to be accepted.
     #[test]
     fn targets_are_never_lost_silently(

@@ -107,7 +107,7 @@ fn single(field: &FieldDescriptor, variant: usize, seed: &mut u64) -> Value {
     }
 }
 
-/// Collects a message and all messages inside it.
+/// Adds a protobuf message type to `found`. Then adds the message types of its fields, recursively.
 fn reachable(descriptor: &MessageDescriptor, found: &mut BTreeMap<String, MessageDescriptor>) {
     if found.insert(descriptor.full_name().to_owned(), descriptor.clone()).is_some() {
         return;
@@ -144,8 +144,10 @@ fn fixture(name: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/fixtures").join(name)
 }
 
-/// Reads the lines of the fixture file `name`. If the file lacks a line of the current schema
-/// (`now`), the test fails. With `PROBITY_BLESS`, the missing lines are appended instead.
+/// Returns the lines of the fixture file `name`, after checking that the file is up to date.
+///
+/// The file must contain every line in `now`, which the test generates from the current schema. A
+/// missing line fails the test. With `PROBITY_BLESS` set, the line is appended to the file instead.
 fn committed(name: &str, now: &[String]) -> Vec<String> {
     let text = std::fs::read_to_string(fixture(name)).unwrap_or_default();
     let mut lines: Vec<String> = text.lines().map(str::to_owned).collect();

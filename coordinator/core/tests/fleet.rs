@@ -1,5 +1,5 @@
-//! Which prober runs which check when probers join and leave. No slot is planned twice, and no
-//! planned slot is forgotten.
+//! Tests how checks are assigned as probers join and leave. No slot may be planned twice, and no
+//! planned slot may be forgotten.
 
 mod common;
 #[path = "fleet/large_moves.rs"]

@@ -47,7 +47,8 @@ fn world_with_unseen_fault() -> World {
     world
 }
 
-/// Lets the prober `p0` report that its fault entered `state`, `ago_us` before now.
+/// Sends a report from the prober `p0`. The report says that the fault entered `state` a while ago,
+/// and `ago_us` says how long ago.
 fn report_state(world: &mut World, state: FaultState, detail: &str, ago_us: i64) {
     let report = FaultReport {
         fault_id: FAULT.to_owned(),

@@ -1,4 +1,5 @@
-//! The history: it agrees with the accounts, survives the move into segments, and fits its limits.
+//! Tests the stored history of outcomes. Its counts must equal each check's own totals. It must
+//! lose nothing when its buckets move into segments, and it must stay within its size limits.
 
 mod common;
 

@@ -17,7 +17,8 @@ struct Alerting {
     world: World,
     /// The receivers that do not accept notifications.
     down: Vec<&'static str>,
-    /// What the receivers accepted: "pager: page fires".
+    /// One line for each notification that a receiver accepted. A line names the receiver, the
+    /// alert rule and the event, for example `chat: ticket fires`.
     heard: Vec<String>,
 }
 
@@ -59,7 +60,8 @@ impl Alerting {
         alerting
     }
 
-    /// Passes time. Each second, the probe has this outcome, and the leader sends what is due.
+    /// Advances the clock one second at a time. Each second, the prober reports one run whose
+    /// outcome is `reason`, and the leader sends the notifications that are due.
     fn run(&mut self, seconds: i64, reason: Reason) {
         for _ in 0..seconds {
             self.world.pass(S);

@@ -45,7 +45,8 @@ fn world() -> World {
     world
 }
 
-/// Lets time pass while all runs have one outcome.
+/// Advances the clock one second at a time. The prober reports `reason` as the outcome of every
+/// run.
 fn run(world: &mut World, seconds: i64, reason: Reason) {
     for _ in 0..seconds {
         world.pass(S);
@@ -55,8 +56,8 @@ fn run(world: &mut World, seconds: i64, reason: Reason) {
     }
 }
 
-/// Returns three counts of bad runs: those in the budget report, those excluded from it, and those
-/// that alert rules see.
+/// Counts bad runs in three ways. Returns how many the budget report includes, how many it excludes
+/// because of maintenance, and how many the alert rules see.
 fn bad(world: &World) -> (u64, u64, u64) {
     let explain = slo::explain(&world.state, "default", "web").expect("an SLO");
     let all = slo::window_counts(&world.state, "default", "web").expect("an SLO");

@@ -1,5 +1,5 @@
-//! Checks that apply refuses invalid names, even if the leader that proposed the command accepted
-//! them. Also checks that keys of different records never collide.
+//! Tests that a command with an invalid name is refused when it is applied, even if the leader let
+//! it through. Also tests that the keys of different records never collide.
 
 mod common;
 
@@ -109,8 +109,9 @@ fn keys_with_separators_in_their_parts_do_not_collide() {
     assert_ne!(pair_key("a\u{1f}b", "c"), pair_key("a", "b\u{1f}c"));
 }
 
-/// Regression test. Before namespaces were validated, deleting a probe in namespace `a/b` removed a
-/// check in namespace `a`.
+/// The invariants must detect that probes and checks do not match. A bug once caused such a
+/// mismatch: before namespaces were validated, deleting a probe in namespace `a/b` removed a check
+/// in namespace `a`.
 #[test]
 fn invariants_notice_a_probe_without_its_check_and_a_check_without_its_probe() {
     let mut world = World::new();

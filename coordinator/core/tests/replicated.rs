@@ -35,8 +35,8 @@ proptest! {
         ..ProptestConfig::default()
     })]
 
-    /// R3: the same log gives the same state, no matter how often a replica writes it or when it
-    /// restarts.
+    /// Rule R3: coordinators that apply the same log reach the same state. It does not matter how
+    /// often they save to disk, or when they restart.
     #[test]
     fn replicas_agree_on_the_state(
         steps in prop::collection::vec(step(), 1..90),
@@ -76,8 +76,8 @@ proptest! {
         prop_assert_eq!(rows_of(&stored), rows_of(&eager));
     }
 
-    /// One round of writes to the store saves the rows and the hash as they were when the round
-    /// began, even if the state changes during the round.
+    /// The state is saved to disk in batches, and can change between them. The saved records and
+    /// the state hash must still be those from the moment when the save began.
     #[test]
     fn round_of_writing_stores_the_state_of_one_index(
         steps in prop::collection::vec(step(), 1..90),

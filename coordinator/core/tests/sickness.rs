@@ -1,4 +1,5 @@
-//! When a prober counts as sick, how its runs count then, and which alert it raises.
+//! Tests sick probers: how they are detected, how their runs are counted, and which alert they
+//! raise.
 
 mod common;
 
@@ -11,7 +12,10 @@ use probity_proto::v1::*;
 
 const SICK: u32 = Reason::ProberSick as u32;
 
-/// A world with four checks that are up and run on all given probers. The first check has an SLO.
+/// Creates a test cluster with four checks. Every prober runs every check, and all verdicts are
+/// "up". The first check has an SLO.
+///
+/// `zones` lists the probers to create, as (name, zone).
 fn watched(zones: &[(&str, &str)]) -> World {
     let mut world = World::new();
     for (name, zone) in zones {

@@ -59,7 +59,8 @@ fn row(world: &World) -> OutboxRecord {
     rows[0].clone()
 }
 
-/// The receiver answers the notifications that are due.
+/// Simulates an attempt to send each notification that is due. `delivered` says whether the attempt
+/// succeeds. A failed attempt is retried after a second, unless `given_up` is set.
 fn answer(world: &mut World, delivered: bool, given_up: bool) {
     let now = world.time_us;
     let answered = |row: &OutboxRecord| EffectDone {

@@ -1,10 +1,10 @@
 //! Connects prober sessions to the core over a network that loses, repeats and reorders messages.
-//! Every planned slot must be accounted for (R1), once, with the outcome that the prober reported
-//! (R2).
+//! Every planned slot must be accounted for (R1). It must count only once, with the outcome that
+//! the prober reported (R2).
 //!
-//! The expected result is computed by a ledger that knows the rules but shares no code with the
-//! core. It reads planned slots from the assignments, and outcomes from the rows that arrive in the
-//! order of their spool.
+//! A separate model computes the expected counts, and shares no code with the core. The model takes
+//! the planned slots from the assignments. It takes the outcomes from the rows, but ignores any row
+//! that arrives out of sequence.
 
 mod common;
 #[path = "with_session/disk.rs"]
@@ -51,7 +51,7 @@ enum Step {
     Connect {
         prober: usize,
     },
-    /// Kills the process (kill -9). It starts again at the next connect.
+    /// Kills the prober's process (kill -9). The next `Connect` step starts it again.
     Crash {
         prober: usize,
     },
@@ -63,23 +63,27 @@ enum Step {
     Copy {
         prober: usize,
     },
-    /// Kills the process and restores its disk from the last `Copy`.
+    /// Kills the prober's process, and restores its disk from the backup that the last `Step::Copy`
+    /// made.
     Restore {
         prober: usize,
     },
-    /// Delivers a message of rows a second time.
+    /// Duplicates a message that is on its way from a prober to the coordinator.
     Repeat {
         pick: usize,
     },
-    /// Delivers a message of rows early.
+    /// Swaps two messages in the queue to the coordinator: the first message, and the message at
+    /// index `pick` (modulo the queue's length).
     Swap {
         pick: usize,
     },
-    /// Loses a message of rows.
+    /// Drops a message that is on its way from a prober to the coordinator, and cuts that prober's
+    /// connection.
     Lose {
         pick: usize,
     },
-    /// Drops the next changes of the desired set that the coordinator sends to a prober.
+    /// Makes a prober miss the pending changes to its desired set. The coordinator acts as if it
+    /// had already sent them.
     Deafen {
         prober: usize,
     },
@@ -274,7 +278,8 @@ impl Net {
         }
     }
 
-    /// Commits one message of rows. The acknowledgement arrives if the stream still exists.
+    /// Delivers one message from a prober to the coordinator, which commits the rows in it. The
+    /// prober gets the acknowledgement only if it is connected.
     fn deliver(&mut self, rows: Vec<ReportRow>) {
         let prober = rows[0].prober.clone();
         for row in rows {

@@ -63,9 +63,12 @@ impl<'a> Handling<'a> {
         self.receivers.iter().any(|receiver| receiver.delivered)
     }
 
-    /// How much attention the alert needs. An urgent alert counts as handled if a person has
-    /// acknowledged it. It also counts as handled while a hold, such as a silence, delays its
-    /// notification and no receiver has accepted that notification.
+    /// Returns how much attention the alert needs. An urgent alert that fires is an `Alarm`. It
+    /// drops to `Taken` in two cases:
+    ///
+    /// - A person has acknowledged the alert.
+    /// - A hold, such as a silence, keeps the notification back on purpose. The hold counts only if
+    ///   no receiver has accepted the notification yet.
     pub(crate) fn tone(&self) -> Tone {
         let is_held = !self.held_by.is_empty() && !self.is_accepted();
         match (self.state == "firing", is_urgent(self.severity)) {
@@ -89,8 +92,8 @@ impl<'a> Handling<'a> {
         }
     }
 
-    /// For each receiver, whether it accepted the alert, and a sentence such as
-    /// `PagerDuty accepted it at 03:04.`
+    /// Returns one pair for each receiver. The flag is true if the receiver accepted the alert. The
+    /// markup is a sentence for the viewer, such as `PagerDuty accepted it at 03:04.`
     pub(crate) fn receivers(&self, now: Now<'_>) -> Vec<(bool, Markup)> {
         let knows = |delivery: &Delivery| {
             let known = html! {
@@ -153,9 +156,12 @@ pub(crate) fn outage(probe: &Object<Probe>, now: Now<'_>) -> String {
     format!("{} has been down for {since}{space}{place}.", capitalized(&name))
 }
 
-/// Says from where a probe is down: `in all 5 zones` or `in fra and ams`. Empty if the probe is
-/// down and runs in only one zone. If the probe fails from some places but its verdict is still up,
-/// says `from fra only`.
+/// Returns a phrase that names the locations where a probe fails:
+///
+/// - `in all 5 zones` or `in ams and fra`, if the probe is down.
+/// - `from fra only`, if the probe is up but some probers cannot reach its target.
+/// - An empty string, if the probe runs in only one zone and is down, or if the function finds no
+///   location to name.
 pub(crate) fn place(probe: &Probe) -> String {
     let cut_off = probe.cut_off().map(|v| if v.zone.is_empty() { &*v.prober } else { &*v.zone });
     let cut_off: BTreeSet<&str> = cut_off.collect();

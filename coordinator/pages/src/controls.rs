@@ -23,7 +23,7 @@ impl Default for Namespaces {
 }
 
 impl Namespaces {
-    /// Whether the viewer has the role in this namespace.
+    /// Whether this set includes `namespace`.
     pub fn contains(&self, namespace: &str) -> bool {
         self.0.as_ref().is_none_or(|all| all.contains(namespace))
     }
@@ -36,7 +36,8 @@ impl Namespaces {
 /// What a viewer may change.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Hash)]
 pub struct Permissions {
-    /// Where the viewer may publish news and silence alerts.
+    /// The namespaces in which the viewer may silence alerts and post updates on the public status
+    /// page.
     pub publish: Namespaces,
     /// Where the viewer may write notes.
     pub annotate: Namespaces,

@@ -12,7 +12,8 @@ use crate::words::{between, count, names_of, thousands};
 
 type Rows = Vec<Vec<String>>;
 
-/// The overview without markup.
+/// The content of the dashboard's overview page as plain text. `probity top` shows this text in a
+/// terminal.
 #[derive(Debug, Clone)]
 pub struct Digest {
     /// How much attention the overall state needs.
@@ -21,7 +22,8 @@ pub struct Digest {
     pub sentence: String,
     /// The time, and the counts of probes and probers.
     pub facts: String,
-    /// The header and the rows of each table, the most urgent first.
+    /// The tables to print, with the most urgent table first. Each table is a pair: its column
+    /// headers and its rows.
     pub tables: Vec<(&'static [&'static str], Rows)>,
 }
 

@@ -1,4 +1,5 @@
-//! The table cells that describe an incident or a game day, on the pages of its probe and its SLO.
+//! Renders table cells for an incident or a game day, such as when it began and how long it lasted.
+//! The probe page and the SLO page both use these cells to list failures.
 
 use jiff::Timestamp;
 use maud::{Markup, html};
@@ -15,7 +16,8 @@ pub(crate) fn link(event: &Event) -> Markup {
     html! { a href=(event.path) data-row { (capitalized(&text(&event.name))) } }
 }
 
-/// The headers of [`cells`].
+/// Renders the column headers for a table of incidents and game days. [`cells`] renders the
+/// matching cells.
 pub(crate) fn headers() -> Markup {
     html! { th { "Began" } th { "Lasted" } th { "Alert" } th { "Acknowledged" } }
 }

@@ -29,11 +29,15 @@ pub struct Overview {
     pub troubled: Vec<Object<Probe>>,
     /// The number of probes in trouble that did not fit into `troubled`.
     pub troubled_more: usize,
-    /// The probes that are up, by the name of their group.
+    /// The probes, divided into groups and keyed by group name. The viewer chooses how to group
+    /// them, for example by namespace or by team.
     pub groups: BTreeMap<String, Group>,
-    /// The last 24 hours of the troubled probes, and also of the healthy ones if there are few.
+    /// Data for small charts that each show the last 24 hours of one probe. Each probe in
+    /// `troubled` gets a chart. The healthy probes get charts only if at most 100 probes are
+    /// healthy.
     pub trends: Vec<Trend>,
-    /// The running and past windows of maintenances.
+    /// The maintenance periods that are in progress, followed by the most recent ones that have
+    /// ended.
     pub windows: Vec<Event>,
     /// The alerts that are pending, firing or cooling down.
     pub alerts: List<Alert>,
@@ -43,20 +47,22 @@ pub struct Overview {
     pub episodes: List<Episode>,
     /// The newest game days.
     pub game_days: List<GameDay>,
-    /// The newest announced changes.
+    /// The newest notes about changes to services, such as "checkout v2 was deployed".
     pub changes: List<Annotation>,
     /// The maintenances.
     pub maintenances: List<Maintenance>,
 }
 
 impl Overview {
-    /// How many probes are up and reachable from all places.
+    /// Returns the number of healthy probes. A probe is healthy if it is up and has no broken
+    /// network path between a prober and a target.
     pub(crate) fn up(&self) -> usize {
         self.total.saturating_sub(self.troubled.len() + self.troubled_more)
     }
 }
 
-/// A firing alert, with its SLO and its probe. `probe` is `None` unless the probe is in trouble.
+/// A firing alert, together with the SLO and the probe that the alert is about. The field `probe`
+/// is set only if that probe is down, unknown or partly unreachable.
 pub(crate) struct Firing<'a> {
     pub(crate) alert: &'a Object<Alert>,
     pub(crate) slo: Option<&'a Object<Slo>>,
@@ -126,14 +132,18 @@ impl<'a> Firing<'a> {
 
 /// The problems that the overview shows, sorted by urgency.
 pub(crate) struct Findings<'a> {
-    /// The alerts that need a person at once, one for each probe. Unhandled alerts come first, then
-    /// those whose probe is down, then the oldest.
+    /// The alerts that a person must handle immediately.
+    ///
+    /// Unhandled alerts come first. Ties are broken by putting alerts about a down probe first, and
+    /// then by age, oldest first. If a probe has several alerts, only its first alert in this order
+    /// is kept.
     pub(crate) urgent: Vec<Firing<'a>>,
     /// The firing alerts that are not urgent.
     pub(crate) tickets: Vec<Firing<'a>>,
     /// The number of urgent alerts that do not match the search.
     pub(crate) elsewhere: usize,
-    /// Probes in trouble without an urgent alert.
+    /// The probes that have a problem but no urgent alert. Each of these probes is down, unknown or
+    /// partly unreachable.
     pub(crate) probes: Vec<&'a Object<Probe>>,
 }
 
@@ -159,8 +169,11 @@ impl<'a> Findings<'a> {
         Findings { urgent, tickets, elsewhere, probes }
     }
 
-    /// The urgent alerts that the page's head mentions in its second line: all except the first.
-    /// The result is empty unless the first alert is the only one whose probe is down.
+    /// Returns the urgent alerts to mention below the headline of the overview page.
+    ///
+    /// The result is empty unless the headline describes a single outage. That happens when the
+    /// first urgent alert reports a down probe, and no other urgent alert reports any down probe.
+    /// The result is then every urgent alert except the first.
     pub(crate) fn beside_the_outage(&self) -> &[Firing<'a>] {
         match &self.urgent[..] {
             [first, rest @ ..] if first.is_down() && !rest.iter().any(Firing::is_down) => rest,
@@ -168,7 +181,8 @@ impl<'a> Findings<'a> {
         }
     }
 
-    /// The alerts that can wait, except those whose probe the page already shows as troubled.
+    /// Returns the tickets that need their own entry on the page. A ticket is a firing alert that
+    /// is not urgent. A ticket is skipped if the page already lists its probe as having a problem.
     pub(crate) fn other_tickets(&self) -> impl Iterator<Item = &Firing<'a>> {
         let is_shown = |firing: &&Firing<'_>| firing.probe.is_some();
         self.tickets.iter().filter(move |firing| !is_shown(firing))

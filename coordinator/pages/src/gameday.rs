@@ -19,7 +19,8 @@ fn at(day: &GameDay, what: &str) -> Option<f64> {
     day.first(what).map(|event| event.offset_seconds)
 }
 
-/// Says how long it took until a receiver accepted the alert.
+/// Returns the headline of a game day, such as `On-call was paged 40 s after the fault began.` If
+/// no notification has been sent, the headline says how far the game day got.
 pub(crate) fn sentence(day: &GameDay) -> String {
     let injected = at(day, "injected").or(at(day, "effect_seen"));
     let notified = at(day, "delivered").or(at(day, "notified"));
@@ -114,7 +115,8 @@ fn head(day: &Object<GameDay>, now: Now<'_>) -> Head {
     head
 }
 
-/// The content that the page and the report share.
+/// Renders the main content for a game day. The game day's web page and its downloadable report
+/// both show this content.
 fn body(day: &GameDay, trend: &Markup, now: Now<'_>) -> Markup {
     let hosts: BTreeSet<&str> = day.faults.iter().map(|fault| fault.prober.as_str()).collect();
     html! {
@@ -195,7 +197,8 @@ fn timeline(events: &[Happening], zero_s: f64) -> Markup {
     }
 }
 
-/// A bar that splits the time from the fault to the notification into its stages.
+/// Draws a bar that shows where the time went between a game day's fault and the notification. Each
+/// stage of this delay is one part of the bar, for example the wait for the alert to fire.
 fn went(day: &GameDay) -> Markup {
     let steps = [
         ("first_bad", "until the next run"),
@@ -252,7 +255,8 @@ fn went(day: &GameDay) -> Markup {
     }
 }
 
-/// Suggests an alert on the probe itself, if the alert of an SLO fired long after the verdict.
+/// Renders a tip on how to get notified sooner: add an alert directly to the probe. The tip appears
+/// if, in this game day, an SLO's alert fired more than 20 s after the probe went down.
 fn how_to_page_sooner(day: &GameDay) -> Markup {
     const DOWN_FOR_S: f64 = 10.0;
     let waited_s = at(day, "firing").zip(at(day, "down")).map_or(0.0, |(to, from)| to - from);

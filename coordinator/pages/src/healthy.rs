@@ -1,4 +1,5 @@
-//! The probes that are up, in groups that can be expanded. If there are many, each is only a dot.
+//! Renders the healthy probes on the overview page, in groups that the viewer can expand. If there
+//! are many healthy probes, each probe is drawn as just a dot.
 
 use std::collections::BTreeMap;
 
@@ -14,8 +15,9 @@ use crate::words::{count, text, thousands};
 pub const TRENDS_MAX: usize = 100;
 /// Maximum number of probe names in all groups together, so that the page stays small.
 const NAMES_MAX: usize = 400;
-/// Maximum number of columns in the drawing of a group. A column has 8 dots. If the largest group
-/// does not fit, each dot stands for several probes.
+/// A group of probes is drawn as a grid of dots, with 8 dots per column and at most this many
+/// columns. Normally one dot is one probe. If the largest group would not fit, each dot stands for
+/// several probes.
 const COLUMNS_MAX: usize = 110;
 
 /// The probes of one namespace, service, team or zone on the overview.
@@ -23,7 +25,8 @@ const COLUMNS_MAX: usize = 110;
 pub struct Group {
     /// How many probes of the group are up.
     pub count: usize,
-    /// The namespaces and names of the first probes that are up.
+    /// A sample of the group's healthy probes, as pairs of namespace and name. The sample holds the
+    /// first 24 that the search finds.
     pub first: Vec<(String, String)>,
     /// How many probes of the group are down.
     pub down: usize,

@@ -12,13 +12,14 @@ use serde::Serialize;
 #[derive(Debug, Clone, Default, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct History {
-    /// When the first step begins.
+    /// When the history begins. From this time on, the history is divided into equal time
+    /// intervals, called steps.
     pub from: Timestamp,
     /// How long each step is.
     pub step_seconds: i64,
     /// The counts summed over all zones. Each step has the percentiles of its slowest zone.
     pub total: Series,
-    /// Each zone by itself.
+    /// A separate series of run counts and latencies for each zone in which probers run the probe.
     pub zones: Vec<Series>,
     /// How many of the probe's targets are left out, because the probe has too many targets.
     pub targets_left_out: usize,
@@ -26,10 +27,13 @@ pub struct History {
     pub missing_files: usize,
 }
 
-/// A duration in seconds for each step. `None` for a step without a good run.
+/// Durations of good runs in seconds, one value for each time interval. The values can also
+/// describe a single phase of a run, such as `connect`. A value is `None` if its interval had no
+/// good run.
 pub type Durations = Vec<Option<f64>>;
 
-/// The runs from one zone, or from all.
+/// A probe's run counts and latencies over time. A series covers either one zone (a location of
+/// probers) or all zones together.
 #[derive(Debug, Clone, Default, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Series {
@@ -65,7 +69,8 @@ impl Series {
         self.good.iter().zip(&self.bad).map(share).collect()
     }
 
-    /// The share of good runs in the newest `steps` steps, if they have runs.
+    /// Returns good / (good + bad) for the runs in the newest time intervals. `steps` is the number
+    /// of intervals to include. Returns `None` if these intervals have neither good nor bad runs.
     pub fn uptime(&self, steps: usize) -> Option<f64> {
         let sum = |counts: &[u64]| counts.iter().rev().take(steps).sum::<u64>() as f64;
         let (good, bad) = (sum(&self.good), sum(&self.bad));

@@ -32,7 +32,7 @@ pub struct Incident {
     pub held_by: Vec<Hold>,
     /// The probe that the incident is about, if the probe still exists.
     pub probe: Option<Object<Probe>>,
-    /// What happened around the incident's probe, such as changes and other incidents.
+    /// Background on the affected probe, such as its other incidents and recent deployments.
     pub around: Surroundings,
     /// The history of the incident's probe, from before the incident until after it.
     pub history: History,
@@ -51,13 +51,16 @@ pub struct Incident {
 pub struct Link {
     /// The text of the link.
     pub name: String,
-    /// The address, `http` or `https`.
+    /// The URL that the link opens.
     pub url: String,
 }
 
 impl Incident {
-    /// When the failure began. While the failure lasts, the probers' runs give the exact time.
-    /// Otherwise the time comes from the alert, and is only as precise as one time bucket.
+    /// Returns when the failure began.
+    ///
+    /// The probe's current streak of bad runs gives the exact time, but that streak is known only
+    /// while the probe is down. Otherwise the time comes from the alert. That time is less exact,
+    /// because the alert counts runs in time buckets.
     fn first_bad(&self) -> Timestamp {
         let episode = &self.episode.status;
         let exact = self.around.failing_since.filter(|first| *first <= episode.fired_at);
@@ -68,8 +71,9 @@ impl Incident {
         self.episode.status.annotations.get(name).map_or("", String::as_str)
     }
 
-    /// The probe, while the incident is open. Afterwards, the probe's newest runs say nothing about
-    /// the incident.
+    /// Returns the present status of the affected probe, if that probe still exists. Returns `None`
+    /// once the incident is resolved, because the probe's newest runs then say nothing about the
+    /// incident.
     fn present(&self) -> Option<&Probe> {
         let is_open = self.episode.status.resolved_at.is_none();
         self.probe.as_ref().filter(|_| is_open).map(|probe| &probe.status)
@@ -115,8 +119,9 @@ pub fn incident(site: &Site, view: &Incident) -> String {
     document(site, &head, &main)
 }
 
-/// Shows from where the probe fails: the newest runs of each prober while the incident is open, and
-/// the history of each zone afterwards.
+/// Renders the section "For whom", which shows the locations that the incident affects. For an open
+/// incident, the section shows each prober's newest runs. For a resolved incident, it shows each
+/// zone's bad runs over time.
 fn for_whom(view: &Incident, now: Now<'_>) -> Markup {
     let mut axis = Axis::of(&view.history);
     axis.add_events(&view.around.events, now);

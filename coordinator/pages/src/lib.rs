@@ -1,12 +1,13 @@
-//! The web pages: pure functions from answers of the read API to HTML.
+//! The web pages: pure functions that turn answers of the read API into HTML.
 //!
-//! Each page begins with its head: one sentence that answers the page's main question. Good data is
-//! a thin flat line, and problems stand out. Colour is never the only signal: a shape or a word
-//! says the same.
+//! Each page begins with a headline that answers the page's main question in one sentence. Charts
+//! draw healthy periods as a thin flat line, so that problems stand out. Colour is never the only
+//! signal: a shape or a word always gives the same information.
 //!
-//! All texts come from people, probers and targets, so templates escape them. The pages use neither
-//! `style` attributes nor inline scripts, so their content security policy forbids both
-//! ([`CONTENT_POLICY`]). Without the script, each page still shows everything.
+//! All texts come from people, probers and targets, so the templates escape them. The pages use
+//! neither `style` attributes nor inline scripts, and their content security policy forbids both
+//! ([`CONTENT_POLICY`]). The pages load one JavaScript file, but show all their content even
+//! without JavaScript.
 
 mod attention;
 mod charts;

@@ -11,7 +11,8 @@ use crate::words::{capitalized, text};
 pub struct Login {
     /// The name and the roles of a person who is logged in.
     pub person: Option<String>,
-    /// Whether the browser has a credential in a cookie.
+    /// Whether the browser sent a session cookie, valid or not. If so, the page shows a "Log out"
+    /// button.
     pub has_session: bool,
     /// Why the last login attempt failed. Empty if no attempt has failed.
     pub problem: String,

@@ -10,8 +10,10 @@ use crate::times::Now;
 use crate::view::{Outcomes, Voter};
 use crate::words::{reason, text};
 
-/// Renders a sentence, with the text between backticks as code. Code gets no non-breaking spaces,
-/// so that a copied command works.
+/// Renders a sentence as HTML. Text between backticks becomes code.
+///
+/// Normal text gets a non-breaking space between a number and its unit. Code keeps its plain
+/// spaces, so that a copied command works.
 pub(crate) fn with_commands(line: &str) -> Markup {
     html! {
         @for (i, part) in line.split('`').enumerate() {
@@ -25,19 +27,20 @@ pub(crate) fn with_commands(line: &str) -> Markup {
 pub(crate) enum Mark {
     Up,
     Down,
-    /// The target is unreachable from some places, but not from all.
+    /// A network path is broken: some probers cannot reach the target, but others can.
     Path,
-    /// A finding that can wait.
+    /// A problem that is not urgent: a person should look at it soon, but not immediately.
     Soon,
     /// Too little data.
     Unknown,
     /// A problem that has ended.
     Past,
-    /// Caused by a game day.
+    /// A game day: a failure that was made on purpose.
     Made,
 }
 
-/// The mark of a state, with a hidden text for screen readers.
+/// Renders a status icon. A hidden text, such as "down", gives the icon's meaning to screen
+/// readers.
 pub(crate) fn mark(mark: Mark) -> Markup {
     let (class, word) = match mark {
         Mark::Up => ("s up", "up"),
@@ -51,7 +54,7 @@ pub(crate) fn mark(mark: Mark) -> Markup {
     html! { i class=(class) {} span.vh { (word) ": " } }
 }
 
-/// How many of the newest runs a row shows.
+/// The small chart of a prober's newest runs shows at most this many runs.
 const RUNS_SHOWN: usize = 30;
 
 /// The outcome of each of a prober's newest runs, oldest first: `good`, or the reason why the run
@@ -138,12 +141,15 @@ const HOUR_S: i64 = 3_600;
 /// How far back the timeline of recent events goes.
 pub(crate) const HORIZON_S: i64 = 12 * HOUR_S;
 
-/// The height of a bar's row, in pixels.
+/// The vertical space for each bar on the timeline of recent events, in pixels.
 const ROW: usize = 17;
 /// Maximum number of characters in the label of a bar.
 const NAME_MAX: usize = 32;
 
-/// The last 12 hours: a row for each problem, maintenance and game day, and a mark for each change.
+/// Draws a timeline of the last 12 hours.
+///
+/// - `bars` are the problems, maintenances and game days. Each bar gets its own line.
+/// - `changes` are the times of changes, such as deployments. They appear as small triangles.
 pub(crate) fn horizon(now: Now<'_>, bars: &[Bar], changes: &[Timestamp]) -> Markup {
     let start = now.at.as_second() - HORIZON_S;
     let x = |at: Timestamp| {

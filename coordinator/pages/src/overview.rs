@@ -14,7 +14,7 @@ use crate::troubled::{actions, needs_you, not_paging};
 use crate::view::{Alert, Object, Probe};
 use crate::words::{capitalized, count, names, names_of, text, thousands};
 
-/// Builds the first page.
+/// Builds the overview, which is the home page of the dashboard.
 pub fn overview(site: &Site, view: &Overview) -> String {
     let (now, found) = (site.now(), Findings::of(view));
     let remarks = remarks(site, view);

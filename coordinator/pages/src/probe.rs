@@ -30,12 +30,13 @@ pub struct ProbePage {
     pub definition: String,
     /// The SLOs of its namespace.
     pub slos: List<Slo>,
-    /// The alerts of its namespace that are not inactive.
+    /// All active alerts in the probe's namespace. The page picks out the alerts that are about
+    /// this probe.
     pub alerts: List<Alert>,
-    /// The probe's events, such as incidents and changes, and other context.
+    /// Background on the probe, such as its incidents and recent deployments.
     pub around: Surroundings,
-    /// Whether this is a live update that leaves the history in the browser unchanged. If so,
-    /// `hours`, `chosen` and `range` are empty.
+    /// Whether the browser keeps the history charts that it already shows. This is true for most
+    /// live updates of the page. If true, the fields `hours`, `chosen` and `range` are empty.
     pub keeps_history: bool,
     /// The last 90 days, in steps of an hour.
     pub hours: History,
@@ -51,7 +52,8 @@ impl ProbePage {
         self.slos.items.iter().filter(|slo| slo.status.probe == self.probe.metadata.name)
     }
 
-    /// Whether an alert with this source is about the probe.
+    /// Whether an alert is about the probe that this page shows. `source` names the object that the
+    /// alert watches. An alert on one of the probe's SLOs also counts.
     fn concerns(&self, source: AlertSource<'_>) -> bool {
         match source {
             AlertSource::Probe { probe, .. } | AlertSource::Targets(probe) => {
@@ -97,8 +99,9 @@ pub fn probe(site: &Site, view: &ProbePage) -> String {
     document(site, &head(view, now), &main)
 }
 
-/// Wraps a part of the page that is drawn from the history. With `keeps_history`, the part is left
-/// empty and marked so that the browser keeps its old content.
+/// Renders a `<div>` for content that is based on the probe's past runs. Normally `draw` fills the
+/// `<div>`. If `view.keeps_history` is true, the `<div>` stays empty, and an attribute tells the
+/// browser to keep the old content.
 fn of_history(view: &ProbePage, id: &str, draw: impl FnOnce() -> Markup) -> Markup {
     html! { div id=(id) data-keep[view.keeps_history] { @if !view.keeps_history { (draw()) } } }
 }

@@ -13,7 +13,8 @@ use crate::times::{Now, ago};
 use crate::view::{Annotation, Object};
 use crate::words::text;
 
-/// Incidents, maintenances, game days and changes on one time axis.
+/// Draws the timeline of the last 12 hours for the overview page. The timeline shows incidents,
+/// maintenances, game days, and announced changes such as deployments.
 pub(crate) fn last_hours(now: Now<'_>, view: &Overview) -> Markup {
     const ROWS: usize = 8;
     let is_within = |end: Timestamp| end.as_second() > now.at.as_second() - HORIZON_S;
@@ -40,9 +41,12 @@ pub(crate) fn last_hours(now: Now<'_>, view: &Overview) -> Markup {
     horizon(now, &bars, &changes)
 }
 
-/// Returns a bar for each probe that is down, even if no alert fired, and for each incident. If
-/// bars about the same subject overlap, only one is kept. The bar of a probe that is down is
-/// preferred, then that of the first urgent alert, then that of the first other alert.
+/// Returns the timeline bars that show outages. Each incident gets a bar. Each probe that is down
+/// also gets a bar, even if no alert fired.
+///
+/// If bars have the same namespace and name, and overlap in time, only one is kept. The bar for a
+/// down probe wins. Next comes the oldest urgent incident, and then the oldest incident that is not
+/// urgent.
 fn outages(now: Now<'_>, view: &Overview) -> Vec<Bar> {
     let down = view.troubled.iter().filter(|probe| probe.status.verdict == "down");
     let down = down.map(|Object { metadata, status }| {
@@ -73,7 +77,8 @@ fn outages(now: Now<'_>, view: &Overview) -> Vec<Bar> {
     kept.into_iter().map(|(_, bar)| bar).collect()
 }
 
-/// Announced changes, maintenances and game days, newest first.
+/// Renders the section "What changed" of the overview page, newest entry first. The section lists
+/// maintenances, game days, and the changes that were announced with `probity annotate`.
 pub(crate) fn what_changed(now: Now<'_>, view: &Overview) -> Markup {
     const SHOWN: usize = 8;
     let mut all: Vec<(Timestamp, Markup)> = Vec::new();

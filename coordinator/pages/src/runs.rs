@@ -1,4 +1,5 @@
-//! Draws bad runs: the step in which they failed, and how long each phase took.
+//! Draws the details of bad runs. The drawings show where a run failed (for example in DNS or TLS),
+//! and how the run spent its time.
 
 use maud::{Markup, html};
 use probity_proto::reason::Class;
@@ -44,7 +45,8 @@ pub(crate) fn failure(kind: &str, run: &Run) -> (&'static str, String) {
     }
 }
 
-/// The steps of a run before the failed one, and how long they took.
+/// Returns the steps that a bad run completed, such as `DNS` and `TCP`. Each step comes with its
+/// duration in seconds. `failed` names the step at which the run failed.
 fn passed<'a>(run: &'a Run, failed: &'a str) -> impl Iterator<Item = (&'static str, f64)> + 'a {
     let steps = run.phases.iter().filter_map(|phase| {
         let name = match phase.name.as_str() {
@@ -58,7 +60,8 @@ fn passed<'a>(run: &'a Run, failed: &'a str) -> impl Iterator<Item = (&'static s
     steps.take_while(move |(name, _)| *name != failed)
 }
 
-/// How far a run got, on one line.
+/// Renders a one-line summary of a bad run: the steps that succeeded, and then the step that
+/// failed. For example: `DNS`, `TCP`, `HTTP 502`.
 pub(crate) fn reach(kind: &str, run: &Run) -> Markup {
     let (failed, what) = failure(kind, run);
     html! {
@@ -83,7 +86,8 @@ pub(crate) fn ladder(kind: &str, run: &Run) -> Markup {
     }
 }
 
-/// The newest bad run of a target, and its prober.
+/// Returns the newest bad run in any of the `checks`, together with the prober that made the run.
+/// Only runs with recorded details count.
 pub(crate) fn newest_bad(checks: &[Check]) -> Option<(&Voter, &Run)> {
     bad_runs(checks).into_iter().next()
 }
@@ -135,7 +139,9 @@ pub(crate) fn newest_bad_runs(
     }
 }
 
-/// The phases of a run. A cross says where it failed.
+/// Draws a bad run as a horizontal bar, with one part for each phase, such as connecting. An X at
+/// the end marks the moment of failure. `longest` sets the scale: it is the duration of the longest
+/// run shown, in seconds.
 fn bar(run: &Run, longest: f64) -> Markup {
     // The rest of the width is for the cross.
     let x = |seconds: f64| format!("{:.2}%", seconds / longest * 92.0);

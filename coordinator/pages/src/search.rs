@@ -1,4 +1,5 @@
-//! The viewer's search on the overview. It is part of the URL, so it can be sent to others.
+//! The search that a person enters on the dashboard's overview page. The search is stored in the
+//! URL, so that it can be shared as a link.
 
 use std::fmt::Write;
 

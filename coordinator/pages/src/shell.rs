@@ -1,4 +1,5 @@
-//! The frame of each page: navigation, head, and a footer that shows how reliable the data is.
+//! The layout that the dashboard's pages share: the navigation, a banner with the headline, and a
+//! footer. The footer shows how reliable the data is.
 
 use maud::{DOCTYPE, Markup, html};
 use probity_proto::text::printable_lines;
@@ -14,7 +15,8 @@ use crate::words::{capitalized, count, duration, text, thousands};
 pub struct Site {
     /// The state of the cluster.
     pub status: Status,
-    /// Whether the data is confirmed by a quorum.
+    /// Whether the data is known to be up to date, because a quorum of coordinators confirmed it.
+    /// If false, the data may be stale.
     pub is_live: bool,
     /// The addresses of the style sheet and the script.
     pub assets: [String; 2],
@@ -25,7 +27,8 @@ pub struct Site {
 }
 
 impl Site {
-    /// The time that the page describes.
+    /// Returns the moment that the page treats as "now", together with the viewer's time zone. This
+    /// moment is the timestamp of the cluster's status.
     pub(crate) fn now(&self) -> Now<'_> {
         Now { at: self.status.as_of.time, zone: &self.zone }
     }
@@ -98,7 +101,9 @@ pub(crate) fn game_day_path(day: &Metadata) -> String {
     format!("/gamedays/{}/{}", day.namespace, day.name)
 }
 
-/// The address of an incident, from its id `NAMESPACE/...#NUMBER`.
+/// Returns the URL path of an incident's web page. `episode` is the incident's id, which starts
+/// with a namespace and ends with a number. For example, `shop/checkout/fast#7` gives
+/// `/incidents/shop/7`. Returns `None` if the id lacks a `#`.
 pub(crate) fn incident_path(episode: &str) -> Option<String> {
     let (key, number) = episode.rsplit_once('#')?;
     let namespace = key.split('/').next()?;

@@ -39,7 +39,8 @@ pub(crate) fn tone(slo: &Object<Slo>, alerts: &List<Alert>) -> Tone {
 pub struct SloPage {
     /// The SLO.
     pub slo: Object<Slo>,
-    /// The alerts of its namespace that are not inactive.
+    /// All active alerts in the SLO's namespace. The page picks out the alerts that are about this
+    /// SLO.
     pub alerts: List<Alert>,
     /// The history of its budget: the bad runs in each hour.
     pub spending: Spending,

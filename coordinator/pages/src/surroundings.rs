@@ -3,7 +3,8 @@
 
 use jiff::Timestamp;
 
-/// What happened around one probe.
+/// Background on one probe that helps to explain its failures, such as its incidents, maintenances
+/// and recent deployments.
 #[derive(Debug, Clone, Default)]
 pub struct Surroundings {
     /// Its events, newest first.
@@ -30,15 +31,19 @@ pub struct Event {
     pub to: Option<Timestamp>,
     /// What happened, in words.
     pub name: String,
-    /// The address of its page, if it has one.
+    /// The URL path of the web page about this event. Empty if the event does not have a page.
     pub path: String,
-    /// When the first alert fired.
+    /// When the first alert about this event fired. `None` if no alert fired, and always `None` for
+    /// a maintenance or a change.
     pub fired_at: Option<Timestamp>,
     /// When a person acknowledged an alert.
     pub acknowledged_at: Option<Timestamp>,
     /// For a change, the command that undoes it.
     pub rollback: String,
-    /// The sender of a change. A rollback command is only as trustworthy as its sender.
+    /// The user or program that reported this change to Probity. Empty for other kinds of events.
+    ///
+    /// The incident page shows the sender next to the `rollback` command, so that a person can
+    /// decide whether to trust that command.
     pub sender: String,
 }
 
@@ -54,7 +59,8 @@ pub enum EventKind {
     GameDay,
     /// A window of a maintenance.
     Maintenance,
-    /// An announced change of the probe, its service or its SLO.
+    /// A change, typically a deployment, that was recorded with `probity annotate`. The change
+    /// concerns one specific probe, service or SLO, rather than a whole namespace.
     Deploy,
     /// An announced change that applies to the probe's whole namespace.
     NamespaceChange,
@@ -78,7 +84,8 @@ impl Surroundings {
         self.events.iter().filter(|event| event.kind.is_failure())
     }
 
-    /// The last change in the 24 hours before `at`. A deploy of the service itself is preferred.
+    /// Returns the newest deployment in the 24 hours before `at`. If there was none, returns the
+    /// newest namespace-wide change in those hours.
     pub(crate) fn change_before(&self, at: Timestamp) -> Option<&Event> {
         let is_before = |e: &&Event| e.from <= at && at.as_second() - e.from.as_second() < 86_400;
         let last = |kind| self.events.iter().filter(is_before).find(|event| event.kind == kind);
@@ -93,7 +100,8 @@ pub struct Spending {
     pub since: Timestamp,
     /// The share of the budget that one bad run spends.
     pub share_of_run: f64,
-    /// The hours with bad runs in the last two windows, as (hours since 1970, bad runs).
+    /// The hours that had bad runs. Each pair is an hour (counted since 1970) and its number of bad
+    /// runs. The list goes back up to twice the SLO's window, for example 60 days for a 30-day SLO.
     pub hours: Vec<(i64, u64)>,
     /// The length of the window in hours.
     pub window_hours: i64,
@@ -102,19 +110,25 @@ pub struct Spending {
 }
 
 impl Spending {
-    /// The hours with bad runs in the window that ends at `at_s`, which is in seconds since 1970.
+    /// Returns the entries of `hours` that count against the budget at the time `at_s` (seconds
+    /// since 1970). For a 30-day SLO, these are the entries from the preceding 30 days. Each entry
+    /// is an hour and its number of bad runs.
     fn window_at(&self, at_s: f64) -> impl Iterator<Item = &(i64, u64)> {
         let newest = at_s as i64 / 3_600;
         self.hours.iter().filter(move |(hour, _)| (0..self.window_hours).contains(&(newest - hour)))
     }
 
-    /// The share of the budget that is left at a time. A forecast assumes that no more runs fail.
+    /// Returns the fraction of the budget that remains. `at_s` is the time to compute it for, in
+    /// seconds since 1970. For a time in the future, the result assumes that no more runs fail.
     pub(crate) fn left_at(&self, at_s: f64) -> f64 {
         1.0 - self.window_at(at_s).map(|(_, bad)| *bad).sum::<u64>() as f64 * self.share_of_run
     }
 
-    /// The number of bad runs that each failure caused in the current window. Failures in the same
-    /// hour split that hour's bad runs in proportion to their durations.
+    /// Returns each incident and game day that spent budget, with the number of bad runs that it
+    /// caused. Only the current SLO window counts, such as the last 30 days.
+    ///
+    /// Bad runs are only known as a total for each hour. If several events fall into one hour, they
+    /// share that total in proportion to their durations.
     pub(crate) fn costs<'a>(
         &self,
         around: &'a Surroundings,

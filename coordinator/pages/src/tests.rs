@@ -29,8 +29,12 @@ fn head(page: &str) -> [String; 4] {
     ]
 }
 
-/// Builds the overview from these probes and alerts. `expected` holds its CSS class, its title, and
-/// its headline followed by the paragraph below.
+/// Builds the overview page from `probes` and `alerts`, and asserts that the page matches
+/// `expected`. The three expected texts are:
+///
+/// - The CSS class of `<body>`.
+/// - The title of the page.
+/// - The headline and the paragraph after it, joined by a space.
 fn check(probes: &[(usize, &str)], alerts: &[&Value], expected: [&str; 3]) {
     let page = overview(&site(), &view(probes, alerts));
     let [class, title, sentence, more] = head(&page);

@@ -34,7 +34,7 @@ impl Zone {
     }
 }
 
-/// The time that a page describes, and the zone of its viewer.
+/// The moment that a web page treats as "now", and the time zone in which the page shows times.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Now<'a> {
     pub(crate) at: Timestamp,
@@ -58,7 +58,8 @@ impl Now<'_> {
         Time { at, text: self.local(at).strftime(pattern).to_string() }
     }
 
-    /// Whether a time is so far away that it needs a date.
+    /// Whether `at` is more than two days before or after now. A page shows such a time as a date,
+    /// instead of a text like `8 min ago`.
     fn is_far(self, at: Timestamp) -> bool {
         self.at.as_second().abs_diff(at.as_second()) > 2 * 86_400
     }

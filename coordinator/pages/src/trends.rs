@@ -1,5 +1,6 @@
-//! Draws the healthy probes on the overview, each with its last 24 hours. The overview does not use
-//! this drawing if there are too many probes.
+//! Draws the healthy probes on the overview page. Each probe gets a small chart of its bad runs in
+//! the last 24 hours. If more than `TRENDS_MAX` probes are up, the overview draws them as dots
+//! instead (`healthy.rs`).
 
 use std::collections::BTreeMap;
 
@@ -25,15 +26,17 @@ pub struct Trend {
     pub namespace: String,
     /// Its name.
     pub name: String,
-    /// Its kind and its first target.
+    /// The probe's kind and first target, such as `tcp db:5432`. The kind is left out if the target
+    /// is a URL.
     pub target: String,
     /// The remaining share of the error budget, for the probe's worst SLO. `None` if the probe has
     /// no SLO.
     pub budget_left: Option<f64>,
-    /// The share of good runs in 30 days. Set only if there are at most [`FEW_PROBES`] probes.
+    /// The share of good runs in the last 30 days. It is calculated only for a small overview, with
+    /// at most [`FEW_PROBES`] probes. On a larger overview it is `None`.
     pub uptime: Option<f64>,
-    /// Whether one of its urgent alerts can reach a receiver. Set only if there are at most
-    /// [`FEW_PROBES`] probes.
+    /// Whether an urgent alert of this probe can reach a receiver. This is checked only if the
+    /// overview loads the history of at most [`FEW_PROBES`] probes. Otherwise the field is false.
     pub can_page: bool,
     /// The last 24 hours.
     pub day: Series,
@@ -42,7 +45,8 @@ pub struct Trend {
     pub groups: Vec<(String, Series)>,
 }
 
-/// Draws the last 24 hours of several probes as one strip. Each step shows the worst probe.
+/// Draws one narrow chart of the last 24 hours for several probes. For each time interval, the
+/// chart shows the highest share of bad runs among these probes.
 pub(crate) fn day_strip<'a>(days: impl Iterator<Item = &'a Series>) -> Markup {
     let worse = |a: Vec<Option<f64>>, b: Vec<Option<f64>>| {
         a.into_iter().zip(b).map(|(a, b)| if a > b { a } else { b }).collect()

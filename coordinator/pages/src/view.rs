@@ -20,7 +20,7 @@ impl<S> Default for List<S> {
     }
 }
 
-/// An object with its status.
+/// One item that the read API returns, such as a probe or an alert. `S` is the type of its status.
 #[derive(Debug, Clone, Default, Deserialize)]
 pub struct Object<S> {
     /// Its name and namespace.
@@ -54,7 +54,7 @@ views! {
         namespace: String,
     }
 
-    /// The moment that an answer describes.
+    /// Says how recent the data in an API response is.
     AsOf {
         /// The time of the cluster.
         time: Timestamp,
@@ -160,7 +160,8 @@ views! {
         findings: Vec<Finding>,
     }
 
-    /// A conclusion from the votes of several probers.
+    /// A diagnosis of why runs fail, based on the votes of several probers. It blames the target, a
+    /// network path or a prober.
     Finding {
         /// `target_down`, `path_broken` or `prober_sick`.
         what: String,
@@ -172,7 +173,7 @@ views! {
     Voter {
         /// Its name.
         prober: String,
-        /// Where it is.
+        /// The zone in which the prober runs.
         zone: String,
         /// Its vote: `up`, `down` or `unknown`.
         voice: String,
@@ -248,7 +249,7 @@ views! {
         severity: String,
         /// When the alert entered its current state.
         since: Timestamp,
-        /// The id of its incident, which ends in `#NUMBER`.
+        /// The id of the alert's episode. The id ends in `#NUMBER`.
         episode: String,
         /// The texts of its notifications.
         annotations: BTreeMap<String, String>,
@@ -277,7 +278,8 @@ views! {
         rule: String,
         /// When the failure began, if that is known.
         began_at: Option<Timestamp>,
-        /// When the alert began to cool down, if it is cooling down.
+        /// When the problem seemed to be over. The alert then "cools down": it waits before it
+        /// resolves, in case the problem comes back. `None` while the alert fires.
         cooling_since: Option<Timestamp>,
         /// When it fired.
         fired_at: Timestamp,
@@ -287,7 +289,8 @@ views! {
         annotations: BTreeMap<String, String>,
         /// The acknowledgement, if a person is handling the alert.
         acknowledged: Option<Acknowledged>,
-        /// The state of the delivery to each receiver.
+        /// One entry per receiver. Each entry says whether the receiver has accepted the newest
+        /// notification about this incident.
         receivers: Vec<Delivery>,
     }
 
@@ -311,8 +314,8 @@ views! {
         receiver: String,
         /// Whether the receiver accepted the newest notification.
         delivered: bool,
-        /// When the receiver last accepted a notification of this alert. If `delivered` is false,
-        /// that was an earlier notification.
+        /// When the receiver last accepted a notification about this alert. A newer notification
+        /// may still be waiting, and then `delivered` is false.
         delivered_at: Option<Timestamp>,
         /// The error of the last failed attempt.
         last_error: String,
@@ -330,7 +333,7 @@ views! {
         window_seconds: f64,
         /// The remaining error budget.
         budget: Budget,
-        /// The runs in the window.
+        /// The run counts for the period that the SLO covers, such as the last 30 days.
         window: Window,
         /// Its burn-rate rules.
         rules: Vec<Rule>,
@@ -349,7 +352,7 @@ views! {
         total_seconds: f64,
     }
 
-    /// The runs in the window of an SLO.
+    /// The run counts for the period that an SLO covers, such as the last 30 days.
     Window {
         /// Good runs.
         good: u64,
@@ -357,7 +360,8 @@ views! {
         bad: u64,
         /// Runs that a maintenance excludes.
         excluded: u64,
-        /// The number of planned runs in a full SLO window.
+        /// The number of runs that were planned in the period. If the SLO is newer than the start
+        /// of the period, this includes an estimate for the time before the SLO existed.
         planned: u64,
     }
 
@@ -385,21 +389,23 @@ views! {
         full_outage_fires_after_seconds: Option<f64>,
     }
 
-    /// An announced change.
+    /// A note that records a change to a service, such as "checkout v1.2.3 was deployed". A person
+    /// or a CI job sends the note to Probity.
     Annotation {
         /// When it happened.
         at: Timestamp,
         /// The description of the change.
         text: String,
-        /// The sender of the announcement.
+        /// The user or CI job that sent this note to Probity.
         actor: String,
-        /// The person who made the change, according to the sender.
+        /// The person who made the change, according to the sender of the note.
         author: String,
     }
 
     /// A planned or running maintenance.
     Maintenance {
-        /// `planned`, `running` or `over`.
+        /// `running` during a window of the maintenance, `planned` while it waits for its next
+        /// window, and `over` after its last window has ended.
         phase: String,
         /// When it begins.
         start: Option<Timestamp>,
@@ -409,7 +415,8 @@ views! {
 }
 
 impl Probe {
-    /// The probers that cannot reach a target which is up.
+    /// Returns the probers that have a broken network path to a target. They vote "down" while
+    /// other probers can reach that target.
     pub(crate) fn cut_off(&self) -> impl Iterator<Item = &Voter> {
         let is_broken = |check: &&Check| check.findings.iter().any(|f| f.what == "path_broken");
         self.checks.iter().filter(is_broken).flat_map(|c| &c.probers).filter(|v| v.voice == "down")
@@ -417,8 +424,11 @@ impl Probe {
 }
 
 impl Slo {
-    /// Returns when the budget will run out at the burn rate of the shortest window. Returns `None`
-    /// unless an alert fires and the remaining budget is shrinking.
+    /// Predicts the time at which the error budget will be used up. The prediction uses the burn
+    /// rate from the shortest time window of the SLO's rules.
+    ///
+    /// There is a prediction only if a rule fires, some budget is left, and that burn rate is above
+    /// 1.
     pub(crate) fn gone_at(&self, now: Timestamp) -> Option<Timestamp> {
         self.rules.iter().find(|rule| rule.state == "firing")?;
         let fastest = self.rules.iter().min_by_key(|rule| rule.short_seconds as u64)?;

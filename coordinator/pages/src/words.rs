@@ -55,7 +55,8 @@ pub(crate) fn names<'a>(all: impl IntoIterator<Item = &'a str>) -> String {
     names_of(&all, all.len())
 }
 
-/// Like `names`, but for a list of `total` names. `first` holds only the start of that list.
+/// Formats a list of names as `a, b and 3 more`. The caller passes only the start of the list in
+/// `first`, and the list's full length in `total`.
 pub(crate) fn names_of(first: &[&str], total: usize) -> String {
     match first {
         [] => String::new(),

@@ -1,24 +1,28 @@
-//! Long commands, which are applied on another thread, so that ticks and messages do not wait.
+//! Applies slow commands on another thread, so that ticks and messages do not have to wait.
 //!
-//! An `apply` of 10,000 resources can take longer than an election. The member moves its state into
-//! an [`ApplyJob`], which the driver runs on another thread. The state and the command's result
-//! come back as [`Input::Applied`](crate::Input::Applied). Until then the member still votes, sends
-//! heartbeats and stores entries. It applies no other entry, confirms no read, and writes no state
-//! to the disk.
+//! For example, a command that stores 10,000 resources can take longer than the election time-out.
+//! So the member moves its state into an [`ApplyJob`], and the driver runs this job on another
+//! thread. The state and the command's result come back as
+//! [`Input::Applied`](crate::Input::Applied). Meanwhile the member still votes, sends heartbeats
+//! and stores log entries. It applies no other entry, confirms no read, and writes no state to
+//! disk.
 //!
-//! So the state has one owner at each moment, apply stays one pure function, and no reader sees
-//! half of a change. If the driver cannot run jobs, the member applies commands on its own thread.
+//! This way, only one thread owns the state at a time, and no reader sees half of a change.
+//! Applying a command also remains one pure function. If the driver cannot run jobs, the member
+//! applies all commands on its own thread.
 
 use bytes::Bytes;
 use probity_core::State;
 use probity_proto::v1::*;
 use prost::Message as _;
 
-/// A long command, and the state that it changes.
+/// A job that applies one slow command on another thread. The job owns the member's state while it
+/// runs.
 #[derive(Debug)]
 pub struct ApplyJob {
-    /// Identifies the job. The log index cannot do that: after recovering from a full disk, the
-    /// member can apply the same entry again in a second job.
+    /// A serial number that identifies this job. The log index would not be unique: after a full
+    /// disk, the member reloads its state and replays its log. A second job may then apply the same
+    /// entry.
     pub(crate) number: u64,
     pub(crate) index: u64,
     pub(crate) data: Bytes,
@@ -47,7 +51,8 @@ impl ApplyJob {
     }
 }
 
-/// Starts the jobs of a member, and remembers which job holds the member's state.
+/// Runs slow commands beside the member's own thread, each as an `ApplyJob`. It also remembers
+/// which job is running, because that job holds the member's state.
 #[derive(Default)]
 pub(crate) struct Beside {
     pub(crate) run: Option<Box<dyn FnMut(ApplyJob) + Send>>,

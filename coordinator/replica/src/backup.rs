@@ -1,5 +1,6 @@
-//! Backups: every row of the state as of one log index. A backup reads a snapshot of the store
-//! (MVCC), so the member continues to work meanwhile. It can be restored as a new cluster.
+//! Makes backups, and restores a backup as a new cluster. A backup holds every record of the state
+//! at one log index. It is read from a snapshot of the store (MVCC), so the member can keep working
+//! meanwhile.
 
 use probity_core::restore::{INDEX_JUMP, into_new_cluster};
 use std::ops::Range;
@@ -16,22 +17,23 @@ use crate::node::Replica;
 use crate::state_chunks::{self, Loader, PieceError};
 use crate::store::{OpenError, Store, StoreFiles, read_piece};
 
-/// A backup that is being read.
+/// A backup in progress. It reads the state from the store, and hands it to the caller part by
+/// part.
 #[derive(Debug)]
 pub struct Backup {
     read: ReadTransaction,
     header: Option<BackupHeader>,
-    /// The numbers of the pieces that the backup has not read yet. The state is stored in numbered
-    /// pieces, each a list of rows. The backup reads the newest piece first.
+    /// The ids of the pieces that are still to be copied. The store keeps the state's records in
+    /// batches, called pieces. The newest piece is copied first.
     pieces: Range<u64>,
     rows: u64,
     done: bool,
 }
 
 impl Replica {
-    /// Backs up all changes that this member has applied. This may first have to write the whole
-    /// state to disk. A member that must not block uses [`Replica::write_soon`] and
-    /// [`Replica::backup_written`] instead.
+    /// Starts a backup that includes every change that this member has applied. A backup is read
+    /// from disk, so this method first writes the state to disk, which can be slow. To avoid
+    /// blocking, call [`Replica::write_soon`] and later [`Replica::backup_written`] instead.
     pub fn backup(&mut self) -> Result<Backup, Fatal> {
         if let Err(error) = self.flush() {
             if self.medium.is_some() && is_full(&error) {
@@ -42,8 +44,8 @@ impl Replica {
         self.backup_written()
     }
 
-    /// Backs up the state that was last written to disk. Its log index is
-    /// [`Status::hashed`](crate::Status::hashed).
+    /// Starts a backup of the state that is already on disk. The backup includes all changes up to
+    /// the log index in [`Status::hashed`](crate::Status::hashed).
     pub fn backup_written(&self) -> Result<Backup, Fatal> {
         let Some(raft) = self.raft.as_ref().filter(|_| !self.is_applying()) else {
             let why = if self.is_applying() {
@@ -100,23 +102,25 @@ impl Backup {
 /// Why a backup cannot be used.
 #[derive(Debug, thiserror::Error)]
 pub enum BackupError {
-    /// A part is missing, out of order, or surplus.
+    /// The backup's structure is wrong. A backup must consist of a header, all its records, and an
+    /// end marker, in this order. The string says what is wrong.
     #[error("the backup is incomplete or damaged: {0}")]
     Parts(&'static str),
-    /// A row is invalid, or a newer version wrote it.
+    /// A record in the backup is invalid, or was written by a newer version of Probity.
     #[error(transparent)]
     Row(#[from] probity_core::LoadError),
-    /// The rows are not the ones that were backed up.
+    /// The backup is damaged: the hash of its content differs from the hash in its header.
     #[error(
         "the backup is damaged: its state hash is {found:016x}, but {expected:016x} was backed up"
     )]
     Hash {
-        /// The hash of the rows.
+        /// The hash that was calculated from the backup's content.
         found: u64,
         /// The hash in the header.
         expected: u64,
     },
-    /// The backup cannot become a new cluster.
+    /// The backup is intact, but restoring it is not allowed. The string gives the reason, for
+    /// example that the destination store is not empty.
     #[error("{0}")]
     Refused(String),
     /// The new store cannot be opened.
@@ -137,7 +141,8 @@ pub struct Checked {
 }
 
 impl Checked {
-    /// Checks and stores the next part.
+    /// Adds the next part of the backup to the data collected in memory. Fails if the part is
+    /// damaged or arrives in the wrong order.
     pub fn part(&mut self, part: BackupPart) -> Result<(), BackupError> {
         match (part.part, &self.header) {
             _ if self.ended => return Err(BackupError::Parts("more data follows its end")),
@@ -171,8 +176,8 @@ impl Checked {
         Ok(())
     }
 
-    /// The header and the number of rows. Fails unless the backup is complete and its hash is
-    /// right.
+    /// Checks that the whole backup has arrived with the correct hash. Returns the backup's header
+    /// and its number of records.
     pub fn whole(&self) -> Result<(&BackupHeader, u64), BackupError> {
         let header = self
             .header
@@ -182,9 +187,11 @@ impl Checked {
         Ok((header, self.loader.rows()))
     }
 
-    /// Writes the backup to a new store, as a cluster whose only member is `member`. The store
-    /// derives the tags of its log records from `random`. A tag distinguishes valid records from
-    /// leftover data in the log files.
+    /// Restores the backup into an empty store. The result is a new cluster with `member` as its
+    /// only member.
+    ///
+    /// The store marks its log records with a tag, to tell them from leftover data in the log
+    /// files. It derives the tags from `random`.
     pub fn restore(
         self,
         files: StoreFiles,

@@ -1,8 +1,9 @@
 //! Checks that bytes are a valid command, without keeping the whole decoded command in memory.
 //!
-//! A follower checks each entry on the replica's thread, and answers no heartbeat meanwhile. A
-//! large `apply` has 10,000 resources. As one list they take tens of megabytes, and allocating that
-//! memory took several times as long as decoding. So resources are decoded one by one, and dropped.
+//! A follower checks each log entry that it receives. The check must be fast, because the follower
+//! answers no heartbeat meanwhile. A large command has 10,000 resources, which need tens of
+//! megabytes when decoded. Allocating that memory takes several times as long as the decoding. So
+//! the check decodes one resource at a time, and frees it before decoding the next.
 
 use probity_proto::v1::{ApplyResources, Command, Resource};
 use prost::bytes::{Buf, BufMut};
@@ -19,13 +20,15 @@ pub(crate) fn is_command(data: &[u8]) -> bool {
     WithoutResources::<Command>::decode(data).is_ok()
 }
 
-/// Decodes a `T`, but drops its resources.
+/// A wrapper for decoding the protobuf message `T` with little memory. Any `Resource` inside the
+/// message is checked, but not kept.
 #[derive(Debug, Default)]
 struct WithoutResources<T>(T);
 
 /// A message that contains resources.
 trait HasResources: Message + Default {
-    /// Decodes a field that contains resources. Returns `None` for other fields.
+    /// Checks that the resources in the protobuf field `tag` can be decoded, without keeping them.
+    /// Returns `None` if this field is not meant for resources.
     fn check_resources(
         tag: u32,
         wire_type: WireType,

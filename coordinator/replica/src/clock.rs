@@ -1,9 +1,12 @@
-//! Cluster time, which never goes back. Log time is the time in the newest applied command. A new
-//! leader starts from log time or from its wall clock, whichever is later. From then on, the
-//! leader's monotonic clock advances log time.
+//! The cluster's clock, whose time never goes back.
 //!
-//! The caller passes both clocks of the host: `mono_us` only grows, `wall_us` may change at any
-//! time.
+//! The leader stamps each command with this clock's time. The timestamp of the newest applied
+//! command is called log time. A new leader sets the cluster's clock to log time or to its own
+//! wall-clock time, whichever is later. From then on, the cluster's clock advances with the
+//! leader's monotonic clock.
+//!
+//! The caller passes in both of the machine's clocks. `mono_us` only grows, while `wall_us` may
+//! jump at any time.
 
 /// Cluster time as this member knows it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -13,17 +16,21 @@ pub struct ClusterClock {
 }
 
 impl ClusterClock {
-    /// Starts from the host's wall clock, because log time is not known yet.
+    /// Creates a clock that starts at this machine's wall-clock time. The member has not yet
+    /// learned the cluster's time from the Raft log.
     pub fn new(wall_us: i64, mono_us: u64) -> ClusterClock {
         ClusterClock { base_us: wall_us, base_mono_us: mono_us }
     }
 
-    /// Starts to advance log time as the leader.
+    /// Sets the clock when this member becomes the leader. `log_time_us` is the timestamp of the
+    /// newest applied command. The clock continues from that timestamp or from `wall_us`, whichever
+    /// is later.
     pub fn lead_from(&mut self, log_time_us: i64, wall_us: i64, mono_us: u64) {
         *self = ClusterClock { base_us: log_time_us.max(wall_us), base_mono_us: mono_us };
     }
 
-    /// Adopts the log time that a follower just applied.
+    /// Sets the clock to `log_time_us`, the timestamp of the newest applied command. A follower
+    /// calls this to keep up with the leader's clock. A timestamp of 0 is ignored.
     pub fn follow(&mut self, log_time_us: i64, mono_us: u64) {
         if log_time_us > 0 {
             *self = ClusterClock { base_us: log_time_us, base_mono_us: mono_us };

@@ -18,8 +18,8 @@ use crate::node::Replica;
 
 /// Wall clocks agree if they differ by at most this much.
 const AGREE_US: u64 = 1_000_000;
-/// The maximum round trip of a request for a voter's wall clock. A slower answer is too inaccurate
-/// and is ignored.
+/// How long another member may take to answer when the leader asks it for the time. A later answer
+/// is ignored, because its time is too inaccurate.
 const ROUND_TRIP_MAX_US: u64 = 1_000_000;
 /// The number of ticks after which the leader asks the voters for their clocks again.
 const ASK_TICKS: u64 = 2;
@@ -34,8 +34,8 @@ pub struct HostTime {
 }
 
 impl HostTime {
-    /// Converts the monotonic time `mono_us` to wall-clock time. This assumes that the wall clock
-    /// is not changed in between.
+    /// Converts the monotonic time `mono_us` to wall-clock time. The conversion assumes that the
+    /// two clocks keep the offset that they have in `self`.
     fn wall_at(self, mono_us: u64) -> i64 {
         self.wall_us.saturating_add_unsigned(mono_us).saturating_sub_unsigned(self.mono_us)
     }
@@ -45,33 +45,45 @@ impl HostTime {
 #[derive(Debug, Default)]
 pub(crate) struct ClockQuorum {
     term: u64,
-    /// This host's clocks at the moment when a quorum agreed. They are saved because the wall clock
-    /// may be changed before the leader starts to propose.
+    /// The leader's own clock readings at the moment when a quorum confirmed its wall clock. `None`
+    /// until then.
+    ///
+    /// The leader sets the cluster's clock from these saved readings. So a later jump of its wall
+    /// clock has no effect.
     agreed: Option<HostTime>,
     asked_at: u64,
-    /// Each voter's wall clock, calculated back to the moment when this host's monotonic clock was
-    /// 0. This host's wall clock cannot be the reference, because it may be changed between two
-    /// answers.
+    /// What each voter's wall clock showed when this machine's monotonic clock was at zero. The key
+    /// is the member id.
+    ///
+    /// The leader calculates these values from the voters' replies. The replies arrive at different
+    /// moments, so comparing them needs a common reference point. The monotonic clock provides that
+    /// point, because the wall clock may jump between two replies.
     wall_at_0_us: BTreeMap<u64, i64>,
 }
 
 impl Replica {
-    /// Whether this leader may propose, because the wall clocks of a quorum agree with its own. The
-    /// check is skipped if the host has never passed its clocks to this member.
+    /// Whether a quorum has confirmed this leader's wall clock. The leader must not propose
+    /// commands before that. Always true if this member has never received an `Input::Clock`,
+    /// because there is then nothing to compare.
     pub fn clocks_agree(&self) -> bool {
         let Some(raft) = &self.raft else { return true };
         let settled = self.council.agreed.is_some() && self.council.term == raft.raft.term;
         self.host.is_none() || settled || bugs::is_active(Bug::WallClockUnchecked)
     }
 
-    /// Converts the monotonic time `mono_us` to the wall-clock time that the quorum agreed on. If
-    /// no quorum has agreed, it uses the host's own wall clock.
+    /// Converts the monotonic time `mono_us` to wall-clock time. Returns `None` if this member has
+    /// never received an `Input::Clock`.
+    ///
+    /// The conversion needs a reading of both clocks. It uses the reading that was saved when a
+    /// quorum confirmed this member's wall clock. Without a confirmation, it uses the latest
+    /// reading.
     pub fn agreed_wall_us(&self, mono_us: u64) -> Option<i64> {
         self.council.agreed.or(self.host).map(|then| then.wall_at(mono_us))
     }
 
-    /// Runs at the end of each step. A leader asks the other voters and compares their clocks. It
-    /// transfers leadership if a quorum agrees on a time that differs from its own.
+    /// Compares a new leader's wall clock with those of the other voting members, and asks them for
+    /// their time if needed. If a quorum agrees on a different time, the leader hands leadership
+    /// over. Called at the end of `Replica::step`.
     pub(crate) fn check_clock_quorum(&mut self, out: &mut Outputs) {
         let (Some(raft), Some(host)) = (&self.raft, self.host) else { return };
         let (term, own_id) = (raft.raft.term, raft.raft.id);
@@ -147,8 +159,8 @@ impl Replica {
         }
     }
 
-    /// Stores the wall clock that a voter has reported. Replies that took too long or belong to an
-    /// earlier term are ignored.
+    /// Records the wall-clock time that the member `from` has reported. Ignores a reply that took
+    /// too long or belongs to an earlier Raft term.
     pub(crate) fn on_clock_reply(&mut self, from: u64, tell: &ClockReply) {
         let (Some(raft), Some(host)) = (&self.raft, self.host) else { return };
         let member = raft.store().is_member(from);

@@ -16,7 +16,8 @@ pub(crate) enum BadMessage {
     /// The message type is unknown, or peers may not send it.
     #[error("message type {0} is not accepted from a peer")]
     Type(u32),
-    /// The entry is neither a command nor a change of members.
+    /// The message contains a log entry of an unsupported type. The number is that type. Only
+    /// commands and membership changes are supported.
     #[error("entry type {0} is not supported")]
     Entry(u32),
     /// The change of members cannot be decoded, or is invalid.

@@ -1,17 +1,17 @@
-//! Handles a full disk, and shrinks a store file that is mostly empty.
+//! Handles a full disk, and shrinks the state file when it is mostly empty.
 //!
-//! A full disk is the only store error that a member survives. After any error redb refuses to use
-//! its open file again. So the member behaves as if it had crashed and restarted. It keeps only the
-//! data needed to serve reads, transfers leadership, and reopens its file once there is space. This
-//! is safe because everything that the member has acknowledged is on disk, and unwritten changes
-//! have no effect.
+//! A member survives a full disk, but stops on any other store error. After a failed write, redb
+//! refuses to use the open state file again. So the member acts as if it had crashed and restarted.
+//! It hands leadership over, closes its files, and keeps only the data needed to serve reads. It
+//! reopens the files once there is space. This is safe: everything that the member has acknowledged
+//! is on disk, and unwritten changes have no effect.
 //!
 //! A failed sync always stops the member, whatever the error code. After such a failure, earlier
 //! writes may be lost even though they can still be read.
 //!
-//! redb shrinks its file only by a compaction, which blocks the member. So a member compacts its
-//! file at start-up, before it takes part in the group. Later the followers take turns to compact.
-//! Each turn lasts one minute of log time.
+//! redb shrinks the state file only by compacting it, which blocks the member. So a member compacts
+//! only when a pause is harmless: at start-up, and later as a follower. The followers take turns,
+//! so that only one pauses at a time. Each turn lasts one minute on the cluster's clock.
 
 use crate::Fatal;
 use crate::interface::{Input, Outputs, Reply, Role, Status};
@@ -20,8 +20,11 @@ use crate::store::{OpenError, Store, StoreFiles, is_disk_full};
 
 /// The place where a member keeps its files, such as a data directory.
 pub trait Medium: Send {
-    /// Opens the files. A failed sync must not return an error of kind `StorageFull` or
-    /// `QuotaExceeded`, because these kinds mean that nothing was written.
+    /// Opens the member's state file and log files.
+    ///
+    /// When syncing one of these files fails, the error kind must not be `StorageFull` or
+    /// `QuotaExceeded`. The member treats these two kinds as a harmless full disk, and carries on.
+    /// But a failed sync may have lost earlier writes, so the member must stop.
     fn open(&mut self) -> Result<StoreFiles, redb::DatabaseError>;
     /// The size of the redb file in bytes.
     fn bytes(&self) -> u64;
@@ -29,14 +32,15 @@ pub trait Medium: Send {
 
 /// How many ticks to wait before checking a full disk again.
 const RETRY_TICKS: u64 = 20;
-/// The disk counts as free again when this many bytes can be written. That is enough for several
-/// seconds of writes, so the member does not flap between full and free.
+/// After its disk was full, a member resumes only when it can write this many bytes. That is enough
+/// for several seconds of writes, so the disk is not full again at once.
 const FREE_BYTES_MIN: usize = 1 << 20;
 /// A file is compacted only if it is at least this many times as large as the data in use.
 const COMPACT_RATIO: u64 = 2;
-/// Followers take turns to compact their files. This is the length of one turn, in log time.
+/// Followers take turns to compact their state files. One turn lasts this long on the cluster's
+/// clock.
 const TURN_US: i64 = 60_000_000;
-/// How often a follower checks whether it is its turn to compact, in ticks.
+/// The number of ticks between two checks of whether this member should compact its state file.
 const CHECK_TURN_TICKS: u64 = 100;
 
 /// The state that a member keeps while its disk is full.
@@ -51,8 +55,9 @@ pub(crate) fn is_full(error: &Fatal) -> bool {
 }
 
 impl Replica {
-    /// Opens a member with a `medium` through which it can reopen its files. Such a member
-    /// survives a full disk and compacts its redb file.
+    /// Opens a member that can recover from a full disk. To recover, the member must reopen its
+    /// files, and `medium` provides that access. The member also compacts its state file when
+    /// needed.
     pub fn open_on(
         config: crate::Config,
         mut files: StoreFiles,
@@ -136,7 +141,8 @@ impl Replica {
         Ok(())
     }
 
-    /// Opens the files again if there is enough space.
+    /// Tries to recover from a full disk. The member closed its state file and log files when the
+    /// disk filled up. If there is enough space now, the member reopens them and restarts Raft.
     fn reopen_if_free(&mut self, out: &mut Outputs) -> Result<(), Fatal> {
         let Some(medium) = &mut self.medium else { return Ok(()) };
         // A backup that is still being read keeps the file open. The next check tries again.
@@ -165,7 +171,8 @@ impl Replica {
         Ok(())
     }
 
-    /// Compacts the file of a follower when it is the follower's turn.
+    /// Compacts this member's state file if the file is large and mostly empty. Compacting blocks
+    /// the member, so only followers do it, and they take turns.
     pub(crate) fn compact_in_turn(&mut self) -> Result<(), Fatal> {
         if !self.ticks.is_multiple_of(CHECK_TURN_TICKS) || !self.may_pause() {
             return Ok(());
@@ -184,9 +191,10 @@ impl Replica {
         Ok(())
     }
 
-    /// Whether this member may pause to compact its file. The member must be a follower, so that
-    /// the pause delays no request. It must also be this member's turn, so that no other member
-    /// pauses at the same time.
+    /// Whether this member may compact its state file now. Compacting blocks the member, so the
+    /// member must be a follower: then no request is delayed. It must also have the current turn,
+    /// so that only one member is blocked at a time. The turn passes to the next voting member
+    /// every minute.
     fn may_pause(&self) -> bool {
         let status = self.status();
         let followed =
@@ -199,7 +207,8 @@ impl Replica {
         status.voters.iter().position(|id| *id == status.identity.id) == Some(turn as usize)
     }
 
-    /// How many times the file was compacted since the start.
+    /// Returns how many times this member has compacted its state file while running. A compaction
+    /// at start-up is not counted.
     pub fn compactions(&self) -> u64 {
         self.compactions
     }

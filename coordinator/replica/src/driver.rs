@@ -27,11 +27,11 @@ use crate::node::Replica;
 use crate::proposal_batcher::ProposalBatcher;
 use crate::propose::Draft;
 
-/// The maximum number of events that a host should pass to one step. The limit is needed because
-/// more events can queue up while the previous step is written to disk.
+/// The maximum number of events to pass to one call of `Driver::step`. Events pile up during a slow
+/// disk write, and this limit keeps the next step short.
 pub const EVENTS_MAX: usize = 512;
-/// How long an elected member waits for its wall clock to agree with a quorum's. After this time,
-/// the driver reports that the clocks disagree.
+/// A new leader cannot propose commands until a quorum has confirmed its wall clock. If the
+/// confirmation takes longer than this, the driver reports that the clocks disagree.
 const CLOCKS_PATIENCE_US: u64 = 5_000_000;
 
 /// An event for a member. `C` is the type of a caller, which gets the reply to its request.
@@ -42,18 +42,21 @@ pub enum DriverEvent<C> {
     Tick,
     /// The 99th percentile of the commit times of this member's disk. See [`Input::Persistence`].
     Persistence {
-        /// The time in microseconds.
+        /// 99% of the recent disk commits took at most this many microseconds.
         p99_us: u64,
     },
     /// A message from another member.
     Peer(PeerMessage),
     /// The member with this id cannot be reached now.
     Unreachable(u64),
-    /// A long command was applied. See [`Replica::apply_beside`].
+    /// Another thread has finished applying a slow command, and returns the state with the result.
+    /// See [`Replica::apply_beside`].
     Applied(Box<AppliedJob>),
     /// Proposes a change.
     Propose(Proposal, C),
-    /// A linearizable read barrier. It may be dropped without a reply, so the caller has to retry.
+    /// Asks for a reply as soon as this member's state contains every change committed so far. The
+    /// caller can then read without seeing stale data. Raft may drop this request silently, so the
+    /// caller must retry if no reply comes.
     Read(C),
     /// Changes the members. See [`Input::Configure`].
     Configure(Box<Command>, C),
@@ -67,9 +70,9 @@ type FromState = dyn FnOnce(&State) -> Option<Draft> + Send;
 pub enum Proposal {
     /// A command that is already built and does not depend on the leader's state.
     Command(Draft),
-    /// A closure that reads the leader's state and returns the command to propose. If the closure
-    /// returns `None`, nothing is proposed and the caller is dropped without a reply. The closure
-    /// runs only on the leader.
+    /// A closure that builds the command from the current state. It runs only on the leader. If it
+    /// returns `None`, the driver proposes nothing and discards the request without sending a
+    /// reply.
     FromState(Box<FromState>),
 }
 
@@ -119,19 +122,21 @@ pub enum Notice {
     },
 }
 
-/// The actions that the host must carry out after a step, in the order of the fields.
+/// The work that `Driver::step` leaves to the calling code, such as sending messages. That code
+/// must handle the fields from top to bottom.
 #[derive(Debug)]
 pub struct Actions<C> {
-    /// What happened.
+    /// Noteworthy events to log and count, such as a full disk.
     pub notices: Vec<Notice>,
-    /// The new cluster time, if it has changed.
+    /// The cluster's clock, if this step has adjusted it. It replaces the clock from earlier steps.
     pub clock: Option<ClusterClock>,
-    /// Whether a command was applied or the state was replaced.
+    /// True if the replicated state may have changed, for example because a command was applied.
+    /// Any published view of the state must then be refreshed.
     pub applied: bool,
     /// Messages to other members. The host may send them at once, because all data that they
     /// acknowledge or depend on is already on disk.
     pub messages: Vec<PeerMessage>,
-    /// Replies to callers.
+    /// The replies to send. Each reply is paired with the caller that made the request.
     pub replies: Vec<(C, Reply)>,
     /// The new leadership, if it has changed.
     pub leadership: Option<Leadership>,
@@ -165,10 +170,11 @@ enum Phase {
 /// The state of the leader's `Tick` command. That command processes the deadlines that have passed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum TickCommand {
-    /// At the next tick, the driver checks whether a deadline has passed.
+    /// No `Tick` command is in progress. The driver waits for its timer, and then checks whether a
+    /// new `Tick` is needed.
     Idle,
-    /// The last `Tick` left work to do. So the driver checks the deadlines at the next step,
-    /// without waiting for a tick.
+    /// The last `Tick` command left work unfinished. So the driver checks at once whether another
+    /// `Tick` is needed, without waiting for its timer.
     Due,
     /// A `Tick` command was proposed, and is not answered yet.
     Proposed,
@@ -224,8 +230,8 @@ impl<C> Driver<C> {
         &self.replica
     }
 
-    /// Mutable access to the replica, for changes that need no step. These are forming a group,
-    /// joining a group, and writing the state to disk.
+    /// Returns the replica for direct changes that do not go through `Driver::step`. Use it to form
+    /// a Raft group, to join one, or to write the state to disk.
     pub fn replica_mut(&mut self) -> &mut Replica {
         &mut self.replica
     }
@@ -295,7 +301,8 @@ impl<C> Driver<C> {
         Leadership { leading, term: self.term, leader: self.leader }
     }
 
-    /// Turns the events into inputs. Proposals go to the batcher instead.
+    /// Converts `events` into a batch of inputs for the replica. Proposals are not part of this
+    /// batch: they are queued in `self.proposals` and handled later.
     fn collect(
         &mut self,
         now: HostTime,
@@ -353,14 +360,17 @@ impl<C> Driver<C> {
         self.propose(&Draft::of(command), waiter, batch);
     }
 
-    /// Whether this member was elected, and its wall clock agrees with a quorum's.
+    /// Whether this member may now start to act as the leader. It must have won the election, and a
+    /// quorum must have confirmed its wall clock. It also waits until any slow command has been
+    /// applied.
     fn may_start(&self) -> bool {
         matches!(self.phase, Phase::Elected { .. })
             && !self.replica.is_applying()
             && self.replica.clocks_agree()
     }
 
-    /// Lets an elected member set the cluster's time and propose `LeaderStarted`.
+    /// Starts this member's leadership, once it has won the election and a quorum has confirmed its
+    /// wall clock. Sets the cluster's clock and proposes the `LeaderStarted` command.
     fn start_leading(&mut self, batch: &mut Batch<C>) {
         let Phase::Elected { since_us, reported } = self.phase else { return };
         if self.replica.is_applying() {
@@ -380,7 +390,8 @@ impl<C> Driver<C> {
         }
     }
 
-    /// Lets a leader propose a `Tick` if a deadline in the state has passed.
+    /// Proposes a `Tick` command if this member leads and some scheduled work is due, such as the
+    /// end of a silence. Applying the `Tick` carries out that work.
     fn propose_tick(&mut self, batch: &mut Batch<C>) {
         let looks = match self.phase {
             Phase::Leading(TickCommand::Due) => true,
@@ -435,7 +446,8 @@ impl<C> Driver<C> {
         waiters.filter(|(_, waiter)| matches!(waiter, Waiter::Change(_))).count()
     }
 
-    /// Updates the phase if the term or the leader has changed.
+    /// Reacts to a new Raft term or a new leader. Sets `self.phase` to `Elected` if this member is
+    /// now the leader, and to `Following` otherwise.
     fn follow_leader(&mut self, now: HostTime) {
         let (term, leader) = (self.replica.term(), self.replica.leader());
         if (self.term, self.leader) == (term, leader) {

@@ -1,17 +1,21 @@
-//! Forms a group from its first members, and lets `cluster init` be repeated until it succeeds.
+//! Forms a Raft group from its first members. An operator can repeat `cluster init` until it
+//! succeeds.
 //!
-//! `cluster init` stores the same [`Formation`] (the cluster id, the first members and an attempt
-//! number) on all first members, and then commits `InitCluster`. The group accepts no data before
-//! this command. If `cluster init` is interrupted, the next call continues the formation. But a
-//! member that lost its data has a new id, and the old formation may have no quorum without it. In
-//! that case [`next_attempt`] replaces the formation.
+//! A [`Formation`] describes one attempt to form the group: a cluster id, the first members and an
+//! attempt number. `cluster init` stores the formation on all first members, and then commits the
+//! `InitCluster` command. The group accepts no data before this command.
 //!
-//! Two rules prevent a second cluster from forming while one with data exists:
-//! - A member with `InitCluster` in its log never leaves its group, because a majority may have
-//!   committed the command. It is proposed only when all first members have joined, and the next
-//!   attempt needs all of them, too. So at most one of two attempts completes.
-//! - A member forgets its votes when it leaves a group. It only leaves for an attempt with a
-//!   greater number, so it never returns to that group.
+//! If `cluster init` is interrupted, the next call continues the same attempt. But a member that
+//! has lost its data comes back with a new id, so the old group may lack a quorum. In that case
+//! [`next_attempt`] starts a new attempt, and the members leave the old group.
+//!
+//! Two rules ensure that a new attempt never creates a second cluster beside one with data:
+//!
+//! - A member never leaves its group once `InitCluster` is in its log, because the command may be
+//!   committed. An attempt proposes `InitCluster` only after every first member has joined. So one
+//!   member that stays in the old group blocks every new attempt.
+//! - A member leaves its group only for an attempt with a higher number. So the member never
+//!   returns to a group that it has left, and can safely forget how it voted there.
 
 use std::collections::BTreeSet;
 
@@ -26,21 +30,25 @@ use crate::node::Replica;
 use crate::store::FormError;
 use crate::validate_message::conf_problem;
 
-/// One of the group's first members, with the data that it reported about itself.
+/// One of the first members of a new cluster. The fields hold what this member has reported about
+/// itself.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Founder {
     /// The member's id, name and addresses. A member that lost its data has a new id.
     pub record: MemberRecord,
     /// The id of the member's cluster. Empty if the member does not belong to a cluster.
     pub cluster_id: String,
-    /// The member's current formation. `None` if the member has none, or may no longer leave its
-    /// group. See [`Replica::formation`].
+    /// The member's current attempt to form a cluster. `None` if the member takes part in no
+    /// attempt. Also `None` once its log contains `InitCluster`, which makes the attempt final. See
+    /// [`Replica::formation`].
     pub formation: Option<Formation>,
 }
 
-/// Returns the number of the formation attempt that `founders` should complete. If their newest
-/// formation has exactly these members, its number is reused. Otherwise the next number is
-/// returned. The error lists all reasons why the members cannot form a group.
+/// Chooses the attempt number for forming a cluster from `founders`.
+///
+/// The founders may have begun earlier attempts. If the newest attempt lists exactly the ids that
+/// the founders have now, its number is reused. Otherwise the next number is returned. An error
+/// lists every reason why the founders cannot form a cluster.
 pub fn next_attempt(founders: &[Founder]) -> Result<u32, Vec<String>> {
     let names: BTreeSet<&str> = founders.iter().map(|f| f.record.name.as_str()).collect();
     let mut problems = Vec::new();
@@ -75,8 +83,9 @@ pub fn next_attempt(founders: &[Founder]) -> Result<u32, Vec<String>> {
 }
 
 impl Replica {
-    /// Returns the formation of this member's group while the member may still leave the group. The
-    /// member may leave until its log contains an `InitCluster` command.
+    /// Returns the unfinished attempt to form a cluster that this member has joined. A newer
+    /// attempt may still replace it. Once the member's log contains `InitCluster`, the attempt is
+    /// final, and this method returns `None`.
     pub fn formation(&self) -> Option<&Formation> {
         if !self.state.meta().cluster_id.is_empty() {
             return None;
@@ -86,8 +95,12 @@ impl Replica {
         store.formation.as_ref().filter(|_| !unapplied.iter().any(is_init))
     }
 
-    /// Makes this member a voter of a new group. A repeated call for the same group does nothing.
-    /// A call for a later attempt replaces the group, if [`Replica::formation`] allows it.
+    /// Makes this member a voter in the new Raft group that `formation` describes. Does nothing if
+    /// the member is already in that group.
+    ///
+    /// Forming a cluster can take several numbered attempts. The member leaves an unfinished
+    /// attempt (see [`Replica::formation`]) to join an attempt with a higher number. The call fails
+    /// if the member belongs to any other group.
     pub fn form(&mut self, formation: &Formation) -> Result<(), FormError> {
         let identity = self.identity();
         if identity.cluster_id == formation.cluster_id {

@@ -63,9 +63,9 @@ impl Replica {
         }
     }
 
-    /// Hands leadership over when the disk is full and raft therefore cannot run. This member sends
-    /// `MsgTimeoutNow`, which makes the successor start an election at once. Any leader can safely
-    /// send this message at any time.
+    /// Hands leadership over when the disk is full. Raft's normal transfer cannot run then. So this
+    /// member picks a successor and sends it `MsgTimeoutNow` directly. This shortcut is always
+    /// safe, because the message only makes the successor start an election at once.
     pub(crate) fn hand_over_without_raft(&self, out: &mut Outputs) {
         let reason = HandoverReason::FullDisk;
         let Some(to) = self.successor(reason) else { return };

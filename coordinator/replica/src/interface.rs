@@ -21,28 +21,34 @@ pub struct Config {
     /// The state is written to disk after this many applied entries, or after `flush_ticks` if that
     /// comes first.
     pub flush_entries: u64,
-    /// The state is written to disk after this many ticks, or after `flush_entries` if that comes
-    /// first.
+    /// The number of ticks between two writes of the state to disk. The write comes earlier if the
+    /// number of newly applied entries reaches `flush_entries`.
     pub flush_ticks: u64,
     /// A step stops applying committed entries once it has applied this many bytes. The limit keeps
     /// a long backlog from delaying ticks.
     pub apply_bytes: u64,
-    /// A command that changes more than about this many rows is applied on another thread (see
+    /// A command counts as slow if it changes more records than this, by a rough estimate. Slow
+    /// commands are applied on another thread (see
     /// [`Replica::apply_beside`](crate::Replica::apply_beside)).
     pub apply_rows_max: usize,
-    /// A command with more bytes than this is applied on another thread, too.
+    /// The size of the largest command that the member applies on its own thread. A larger command
+    /// is applied on another thread.
     pub apply_in_place_bytes_max: usize,
     /// The approximate size in bytes of the part of the state that one tick writes to disk. Other
     /// inputs wait for this write.
     pub piece_bytes: usize,
-    /// Changed rows are appended to the state on disk. When the appended changes grow too large,
-    /// the whole state is rewritten. Their size triggers a rewrite only above this many bytes.
+    /// A size in bytes that limits how often the member rewrites its whole state on disk.
+    ///
+    /// The member normally appends only the changed records. It rewrites the whole state when the
+    /// appended data exceeds both this size and twice the size of the last full write. It also
+    /// rewrites the state after `ROUNDS_MAX` appends, whatever their size.
     pub changes_bytes_min: u64,
     /// The log is truncated when it has more entries than this limit. The newest entries, up to a
     /// quarter of the limit, are kept for followers that lag a little.
     pub log_entries_max: u64,
-    /// The log is also truncated when its entries have more bytes than this. Reports of large
-    /// fleets make large entries, and the log is kept in memory too.
+    /// The log is truncated when its total size exceeds this many bytes. The log is held in memory,
+    /// and reports from many probers make large entries. So limiting the number of entries is not
+    /// enough.
     pub log_bytes_max: u64,
     /// A store file smaller than this is not compacted.
     pub compact_bytes_min: u64,
@@ -101,8 +107,9 @@ pub enum Input {
         /// The encoded command: see [`Draft`](crate::Draft).
         command: Vec<u8>,
     },
-    /// A linearizable read barrier (ReadIndex). It may be dropped without a reply, so the caller
-    /// has to retry.
+    /// Asks for a reply as soon as this member's state contains every change committed so far
+    /// (Raft's ReadIndex). The caller can then read without seeing stale data. Raft may drop this
+    /// request silently, so the caller must retry if no reply comes.
     Read {
         /// A number that the caller chooses. The reply contains it.
         tag: u64,
@@ -169,8 +176,8 @@ impl Reply {
 /// The identity of a member. It is created with the data directory and never changes.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Identity {
-    /// The member's random id. Raft counts the member's vote only if this id is a voter in the
-    /// group's configuration.
+    /// The member's id in Raft. It is chosen at random when the data directory is created. The
+    /// member's vote in an election counts only if the cluster lists this id among its voters.
     pub id: u64,
     /// The id of the member's cluster. Empty until the member belongs to one.
     pub cluster_id: String,
@@ -225,17 +232,20 @@ pub struct Handover {
     pub reason: HandoverReason,
 }
 
-/// The results of a step, for the driver to carry out. The driver may send the messages at once,
-/// because the log entries and votes that they confirm are already on the disk.
+/// The results of one call of `Replica::step`, which the driver must act on. The driver may send
+/// the messages at once: any data that a message acknowledges is already on disk.
 #[derive(Debug, Default)]
 pub struct Outputs {
     /// Messages to other members.
     pub messages: Vec<PeerMessage>,
     /// Replies to callers, as (tag, reply).
     pub replies: Vec<(u64, Reply)>,
-    /// Whether a command was applied or the state was replaced. While a slow command runs on
-    /// another thread, this flag stays false, even if the step applied other commands first. The
-    /// step that completes the slow command sets the flag for all of these commands.
+    /// True if the replicated state may have changed, because a command was applied or the state
+    /// was replaced.
+    ///
+    /// While another thread applies a slow command, the state cannot be read, so this flag stays
+    /// false. The flag is set after that command has finished. It then also covers earlier changes
+    /// that were not yet reported.
     pub applied: bool,
     /// Whether another step is needed at once, even without new inputs.
     pub more: bool,
@@ -269,11 +279,13 @@ pub struct Status {
     pub commit: u64,
     /// The index of the newest applied entry.
     pub applied: u64,
-    /// The log index at which `state_hash` was taken. This index catches up with `applied` each
-    /// time the state has been written to disk.
+    /// The log index of the newest change in the state on disk. `state_hash` is the hash of that
+    /// state. This index can lag behind `applied`, because the state is written only from time to
+    /// time.
     pub hashed: u64,
-    /// The hash of the state on disk, as of the log index `hashed`. All members have the same hash
-    /// at the same index. `State::hash` may belong to a later index.
+    /// The hash of the state on disk, which includes all changes up to the log index in `hashed`.
+    /// All members have the same hash at the same index. To compare members, use this field:
+    /// `State::hash` may already include later changes.
     pub state_hash: u64,
     /// The index of the last entry in its log.
     pub last: u64,
@@ -288,10 +300,12 @@ pub struct Status {
     pub disk_full: bool,
     /// How far each member has replicated the log. Empty unless this member is the leader.
     pub progress: BTreeMap<u64, Progress>,
-    /// The voter to which this leader would hand leadership over, if one could take over at once.
+    /// The id of the best member to take over from this leader. `None` if no voting member is ready
+    /// to take over, or if this member is not the leader.
     pub successor: Option<u64>,
-    /// The formation of this member's group. It is set only while the member may still leave the
-    /// group. See [`Replica::formation`].
+    /// This member's unfinished attempt to form a cluster. `None` if the member has not joined an
+    /// attempt. Also `None` once the member's log contains `InitCluster`, which makes the attempt
+    /// final. See [`Replica::formation`].
     ///
     /// [`Replica::formation`]: crate::Replica::formation
     pub formation: Option<Formation>,

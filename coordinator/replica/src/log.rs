@@ -1,7 +1,8 @@
-//! Keeps the newest part of the Raft log in memory.
+//! Keeps the newest part of the Raft log in memory. `store/log_files.rs` keeps the same entries on
+//! disk.
 //!
-//! The log is limited by entries and by bytes, because the reports of a large fleet make entries of
-//! 100 KiB. `store/log_files.rs` keeps the same entries on disk.
+//! One limit applies to the number of entries, and another to their total size. A count alone is
+//! not enough, because the reports of a large fleet make entries of 100 KiB.
 
 use std::collections::VecDeque;
 
@@ -22,13 +23,15 @@ pub(crate) fn bytes<'e>(entries: impl IntoIterator<Item = &'e Entry>) -> u64 {
 }
 
 impl Log {
-    /// An empty log that continues after `truncated`.
+    /// Creates a log without entries. `truncated` is the index and term of the last discarded
+    /// entry, so the next entry gets the following index.
     pub(crate) fn after(truncated: (u64, u64)) -> Log {
         Log { truncated, ..Log::default() }
     }
 
-    /// Replays a stored [`Log::append`] when the member starts. Skips entries that were truncated
-    /// after that append. Fails with the index of a missing entry if the log would have a gap.
+    /// Adds a batch of entries from the disk to the log at start-up, as [`Log::append`] did before
+    /// the restart. Skips entries that lie before the start of the log. If the log would have a
+    /// gap, returns the first missing index as the error.
     pub(crate) fn replay(&mut self, mut entries: Vec<Entry>) -> Result<(), u64> {
         let Some(first) = entries.first().map(|e| e.index) else { return Ok(()) };
         let expected = first.min(self.last().0 + 1)..;
@@ -103,8 +106,11 @@ impl Log {
         self.entries.len() as u64 > entries || self.bytes > bytes
     }
 
-    /// Returns the first index to keep if the log exceeds `entries_max` or `bytes_max`. The log
-    /// keeps the newest entries up to a quarter of each limit, and all unapplied entries.
+    /// Returns the index at which the log should begin after it is shortened. Returns `None` if the
+    /// log is within both limits.
+    ///
+    /// The log keeps as many of its newest entries as fit into a quarter of each limit. It also
+    /// keeps all unapplied entries.
     pub(crate) fn keep_from(&self, applied: u64, entries_max: u64, bytes_max: u64) -> Option<u64> {
         if !self.is_longer(entries_max, bytes_max) {
             return None;

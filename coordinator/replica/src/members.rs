@@ -1,11 +1,12 @@
-//! Changes the members of the group: joining, promotion and removal.
+//! Changes the members of the Raft group: joining, promotion and removal.
 //!
-//! Voters change by joint consensus only. The member's record changes in the same log entry as
-//! raft's configuration, or neither changes.
+//! A single log entry updates both raft's configuration and Probity's record of the member. So the
+//! two cannot disagree.
 //!
-//! A change first enters the joint configuration. On a later tick the leader, which may be a new
-//! one by then, proposes to leave that configuration. raft's automatic leave is not used, because
-//! it gets lost when the leader changes.
+//! A change of voters always uses joint consensus, which has two steps. First the group enters a
+//! joint configuration, with the old and new voters together. On a later tick, the current leader
+//! proposes to leave that configuration. raft can take the second step automatically, but it loses
+//! that step if the leader changes. So Probity does not use that feature.
 
 use probity_core::{number_key, requests};
 use probity_proto::v1::command::Op;
@@ -21,13 +22,17 @@ use crate::node::Replica;
 use crate::store::FormError;
 use crate::validate_message::{Claim, NUMBER_MAX};
 
-/// How long a member keeps running after it has applied its own removal. The other members may not
-/// know of the removal yet, so their elections still need the removed member's vote. Without this
-/// delay, the loss of one more member could leave them without a quorum for ever.
+/// How long a member keeps running after it has applied its own removal.
+///
+/// The other members may not know of the removal yet. Until they do, they still count this member
+/// as a voter, and may need its vote to elect a leader. Without a leader, they would never learn of
+/// the removal.
 const LINGER_TICKS: u64 = 200;
-/// For how many election time-outs other members must keep replying "not a member" before this
-/// member believes that it was removed. A removed member without a leader gets that reply each time
-/// it asks for votes, which is every one to two time-outs.
+/// How long "not a member" replies must keep arriving before a member believes that it was removed.
+/// The unit is election time-outs.
+///
+/// A member without a leader asks for votes every one to two time-outs. So a removed member gets
+/// the reply several times in this period.
 const REMOVED_ELECTIONS: u64 = 5;
 /// Another member may claim that this member was removed or has lost log entries. This member
 /// forgets such a claim if it is not repeated for this many election time-outs.
@@ -57,8 +62,9 @@ impl Replica {
 
     /// Whether a message may be passed to raft.
     ///
-    /// Requests from unknown members are accepted, because this member may not yet have applied the
-    /// change that added those members. raft drops votes from ids outside the configuration.
+    /// An unknown sender may be a new member that this member has not learnt of yet. So its
+    /// requests, such as heartbeats, are accepted. Its votes do not count, because raft counts only
+    /// the votes of known voters.
     pub(crate) fn accepts(
         &mut self,
         from: u64,
@@ -102,10 +108,12 @@ impl Replica {
             .any(is))
     }
 
-    /// Compares the commit index in a leader's heartbeat with this member's log. Returns false if
-    /// the index is beyond the end of the log, because such a heartbeat must not reach raft. If the
-    /// leader repeats such an index, this member's disk has lost acknowledged entries, and the
-    /// member stops.
+    /// Checks the commit index in a leader's heartbeat. Returns false if the index is beyond
+    /// `last`, the end of this member's log. Such a heartbeat would make raft panic.
+    ///
+    /// A leader sends a commit index only if this member has acknowledged the entries up to that
+    /// index. So if several heartbeats point beyond the end of the log, the disk has lost entries.
+    /// The function then returns a fatal error.
     fn check_claimed_commit(
         &mut self,
         leader: u64,
@@ -127,15 +135,18 @@ impl Replica {
         Ok(false)
     }
 
-    /// For how many ticks a `Claim` of another member stays valid without being repeated.
+    /// Returns the number of ticks after which this member forgets a `Claim` that is not repeated.
+    /// A claim is another member's statement that this member was removed or has lost log entries.
     fn claim_ticks(&self) -> u64 {
         FORGOTTEN_ELECTIONS * self.config.election_ticks as u64
     }
 
-    /// Handles a reply which says that this member does not belong to the sender's group. The reply
-    /// is ignored if the sender has applied fewer entries than this member, because such a sender
-    /// cannot have seen the removal. This member accepts its removal if the reply repeats for
-    /// several election time-outs while it has no leader.
+    /// Handles a "not a member" reply, which suggests that this member was removed from the Raft
+    /// group. This member stops if it has no leader and keeps getting these replies for several
+    /// election time-outs.
+    ///
+    /// A reply is ignored if its sender has applied fewer entries than this member. The sender's
+    /// list of members may then be outdated.
     pub(crate) fn on_not_member(&mut self, told: &NotMember) -> Result<(), Fatal> {
         let led = self.raft.as_ref().is_some_and(|r| r.raft.leader_id != raft::INVALID_ID);
         if self.joining() || led || told.applied < self.applied || told.applied > NUMBER_MAX {
@@ -186,7 +197,8 @@ impl Replica {
         }
     }
 
-    /// Returns the change of raft's configuration for a command, or why it is not possible.
+    /// Translates a command that adds, promotes or removes a member into a raft configuration
+    /// change. If the change is not possible, the error explains why.
     fn conf_change_for(&self, command: &Command) -> Result<eraftpb::ConfChangeV2, String> {
         use eraftpb::ConfChangeType::*;
         let Some(raft) = &self.raft else {
@@ -288,9 +300,11 @@ impl Replica {
         }
     }
 
-    /// Whether this member has heard from `id` within two election time-outs. raft has its own flag
-    /// for recent activity, but clears it at every quorum check. With that flag, every member would
-    /// look silent for a moment.
+    /// Whether this member has heard from the member `id` within the last two election time-outs.
+    ///
+    /// The raft crate has its own "recently active" flag, which this function does not use. The
+    /// crate clears that flag at regular intervals, and every member then looks silent for a
+    /// moment.
     pub(crate) fn answers(&self, id: u64) -> bool {
         let lately = 2 * self.config.election_ticks as u64;
         self.heard.get(&id).is_some_and(|at| self.ticks.saturating_sub(*at) <= lately)

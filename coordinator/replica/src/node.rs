@@ -30,7 +30,8 @@ pub(crate) const MESSAGE_BYTES: usize = 1 << 20;
 /// because an offer may be lost.
 const SNAPSHOT_RETRY_TICKS: u64 = 100;
 
-/// A leader counts as busy once it has applied this many entries within one tick.
+/// A leader counts as busy once it has applied this many entries within one tick. To reduce
+/// traffic, a busy leader sends no separate messages to announce commits.
 const BUSY_ENTRIES: u64 = 4;
 
 /// A callback that sends messages to other members before this member's disk write. It gets only
@@ -40,13 +41,14 @@ struct Early(Box<dyn FnMut(PeerMessage) + Send>);
 /// Receives the index, the term and the data of each applied entry.
 type Watch = dyn FnMut(u64, u64, &[u8]) + Send;
 
-/// A round of writing, which saves the state as of one log entry to the disk. Each tick writes one
-/// piece (a batch of rows).
+/// One save of the state to disk. The saved state is the state after one particular log entry. The
+/// save is spread over time: each tick writes one batch of table rows.
 struct Round {
     index: u64,
     term: u64,
     conf_state: ConfStateRecord,
-    /// Whether every row is written, not only the changes.
+    /// Whether the whole state is written. If false, only the changes since the previous write are
+    /// written.
     whole: bool,
     /// Whether the written state also becomes a snapshot for followers.
     snapshot: bool,
@@ -57,7 +59,8 @@ pub struct Replica {
     early: Option<Early>,
     watch: Option<Box<Watch>>,
     pub(crate) config: Config,
-    /// Holds the store while this member has no group. After that, raft owns the store.
+    /// Holds the store until this member forms or joins a Raft group. The store then moves into the
+    /// `raft` field.
     pub(crate) unformed: Option<Store>,
     pub(crate) raft: Option<RawNode<Store>>,
     pub(crate) state: State,
@@ -65,7 +68,8 @@ pub struct Replica {
     /// Committed entries that are not applied yet, for example because an earlier, slow command is
     /// still being applied on another thread.
     waiting: VecDeque<eraftpb::Entry>,
-    /// Applies slow ("long") commands on another thread.
+    /// Hands slow commands to another thread, so that this member can continue its other work. An
+    /// example is a command that changes very many checks.
     pub(crate) beside: Beside,
     /// A number that is new at each start. It distinguishes new proposals from those before a
     /// restart.
@@ -73,11 +77,12 @@ pub struct Replica {
     ticks_since_flush: u64,
     /// The applied index at the last tick.
     applied_at_tick: u64,
-    /// The round of writing in progress.
+    /// The unfinished write of the state to disk, if there is one. A write can take several ticks.
     round: Option<Round>,
     /// Whether raft has requested a snapshot, which the next round of writing must produce.
     snapshot_due: bool,
-    /// Whether the state must be written before its regular time.
+    /// Whether a caller has asked this member to write its state to disk soon, without waiting for
+    /// the next periodic write.
     write_due: bool,
     pub(crate) ticks: u64,
     pub(crate) staging: Option<SnapshotDownload>,
@@ -87,14 +92,16 @@ pub struct Replica {
     snapshots_made: u64,
     /// The files of the history.
     segments: Option<Segments>,
-    /// Opens the store's files again after the disk was full. If this is `None`, a full
-    /// disk stops the member like any other error.
+    /// The place that holds the store's files, such as a data directory. After a "disk full" error,
+    /// redb refuses to use its open file, so the member reopens the files from here. If this is
+    /// `None`, a full disk stops the member.
     pub(crate) medium: Option<Box<dyn Medium>>,
     /// Set while the disk is full. Raft does not run then.
     pub(crate) full: Option<Full>,
     pub(crate) compactions: u64,
-    /// The number of the last turn (time slot) in which this member checked whether to compact its
-    /// store file. Compaction pauses a member, so the members take turns.
+    /// The number of the last turn in which this member checked whether its store file needs
+    /// compacting. Members take turns, because compacting pauses a member. The check walks through
+    /// the file, so a member makes it only once per turn.
     pub(crate) looked_in_turn: i64,
     pub(crate) disks: Disks,
     /// When this member last heard from each other member, in ticks.
@@ -102,16 +109,19 @@ pub struct Replica {
     /// The index of the entry that removed this member, and the tick at which it was applied.
     pub(crate) removed_at: Option<(u64, u64)>,
     pub(crate) leaps: TermLimiter,
-    /// The claim of other members that this member was removed.
+    /// Tracks how often and for how long other members have said "you were removed" to this member.
     pub(crate) said_removed: Claim,
-    /// A leader's claim that this member has lost log entries, as ((leader id, term), claim).
+    /// Counts the heartbeats that suggest that this member has lost log entries. Such a heartbeat
+    /// has a commit index beyond the end of this member's log.
+    ///
+    /// The two numbers are the id and the term of the leader that sent the heartbeats.
     pub(crate) said_lost: ((u64, u64), Claim),
     /// The latest readings of this host's monotonic clock and wall clock.
     pub(crate) host: Option<HostTime>,
     pub(crate) council: ClockQuorum,
-    /// The index of the last entry that was applied without waiting for its commit. Only the bug
-    /// `ApplyBeforeCommit`, which the simulator reintroduces, applies entries so early. Such an
-    /// entry may never be committed.
+    /// The index of the last entry that was applied without waiting for its commit. Such an entry
+    /// may never be committed. This happens only when the simulator turns on the deliberate bug
+    /// `ApplyBeforeCommit`.
     #[cfg(feature = "sim-bugs")]
     pub(crate) rash: u64,
 }
@@ -123,10 +133,13 @@ impl std::fmt::Debug for Replica {
 }
 
 impl Replica {
-    /// Opens a member on its store. `incarnation` distinguishes the member's new proposals from
-    /// those of earlier starts, so it must be different for every start of every member. In
-    /// production it must be random, because a new store also derives the tags of its log records
-    /// from it.
+    /// Opens a member from its stored files.
+    ///
+    /// `incarnation` must differ for every start of every member. It separates new proposals from
+    /// those made before a restart.
+    ///
+    /// In production, `incarnation` must also be random, to prevent forged log records. A new store
+    /// marks its log records as valid with this number, so users must not be able to guess it.
     pub fn open(config: Config, files: StoreFiles, incarnation: u64) -> Result<Replica, OpenError> {
         let (store, state) = Store::open(files, config.new_id, incarnation)?;
         let (cluster, build) = (state.meta().version, config.command_version);
@@ -290,9 +303,9 @@ impl Replica {
         Ok(())
     }
 
-    /// Decides whether the leader announces each commit in a separate message. A busy leader does
-    /// not, and so sends half as many messages. Followers then learn of a commit with the next
-    /// entries, or with the next heartbeat.
+    /// Chooses whether the leader announces each commit in a separate message. A busy leader skips
+    /// these announcements, and so sends half as many messages. Followers still learn of a commit
+    /// from the next entries or the next heartbeat.
     fn choose_commit_messages(&mut self) {
         let is_busy = self.applied >= self.applied_at_tick + BUSY_ENTRIES;
         if let Some(raft) = &mut self.raft {
@@ -300,10 +313,11 @@ impl Replica {
         }
     }
 
-    /// Whether this member could win an election before its entries are on the disk. Such a win
-    /// makes raft panic. It is possible if this member is the only voter, still follows another
-    /// leader, and has not persisted all entries from that leader. Any input may then start an
-    /// election.
+    /// Whether this member could elect itself before all its log entries are on disk, which would
+    /// make raft panic.
+    ///
+    /// This happens when the leader has been removed and leaves this member as the only voter. The
+    /// member then needs only its own vote, so any input could make it the leader at once.
     fn may_win_alone(&self) -> bool {
         self.raft.as_ref().is_some_and(|raft| {
             let (log, conf) = (&raft.raft.raft_log, &raft.store().conf_state);
@@ -392,8 +406,9 @@ impl Replica {
     }
 }
 
-/// Makes raft resume replication to the followers that still wait for a snapshot, so that it offers
-/// the snapshot again. Otherwise a lost offer would leave them stuck.
+/// Makes raft offer a snapshot again to each follower that still waits for one. It does this by
+/// telling raft that the transfer has failed. Without a retry, a follower would wait for ever if
+/// the first offer was lost.
 fn retry_snapshots(raft: &mut RawNode<Store>) {
     let waiting: Vec<u64> = raft
         .raft

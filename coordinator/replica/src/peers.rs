@@ -120,7 +120,8 @@ impl Replica {
         }
     }
 
-    /// Converts a message for raft, or records why it is invalid.
+    /// Validates a message from another member, and converts it to the raft library's type. If the
+    /// message is rejected, records the reason in `out`.
     fn convert_raft_message(
         &mut self,
         message: PeerMessage,

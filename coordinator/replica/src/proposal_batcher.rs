@@ -1,9 +1,10 @@
 //! A queue that batches proposals.
 //!
-//! A step with proposals costs each member a disk write and a message or two, however many
-//! proposals the step contains. So new proposals wait in a queue while earlier ones are in
-//! progress. The queue is sent when the earlier proposals are answered, or when as many proposals
-//! wait as are in progress. A lone caller never waits, and no caller waits longer than a tick.
+//! Each batch costs every member one disk write and a message or two, whatever its size. So new
+//! proposals wait in the queue while earlier ones are unanswered. The queue is sent once it holds
+//! as many proposals as are unanswered. For example, if 10 are unanswered, the queue waits until it
+//! holds 10. A queue of 512 is always sent. A lone caller never waits, and no caller waits longer
+//! than a tick.
 
 /// A batch of this size is sent without further waiting.
 const BATCH_MAX: usize = 512;

@@ -19,8 +19,8 @@ use crate::node::{MESSAGE_BYTES, Replica};
 pub struct Draft {
     version: u32,
     body: Bytes,
-    /// The extra command fields that were appended with the method `and`, in encoded form. They can
-    /// follow `body`, because protobuf allows fields in any order.
+    /// Encoded fields that `Draft::and` has added to the command. These bytes can simply be
+    /// appended to `body`, because protobuf allows fields in any order.
     more: Vec<u8>,
 }
 
@@ -30,18 +30,19 @@ impl Draft {
         Draft::of_borrowed(&mut command)
     }
 
-    /// Like [`Draft::of`], for a caller that still needs the command's operation. This clears the
-    /// version and time in `command`.
+    /// Encodes a command as [`Draft::of`] does, but lets the caller keep the command. Sets the
+    /// version and time in `command` to 0, so that the encoding leaves them out.
     pub fn of_borrowed(command: &mut Command) -> Draft {
         let version = std::mem::take(&mut command.version);
         command.time_us = 0;
         Draft { version, body: command.encode_to_vec().into(), more: Vec::new() }
     }
 
-    /// Appends the fields of `more` to this draft. `more` must have the same kind of operation as
-    /// the draft, because protobuf decoding merges the two. A caller can thus encode the large part
-    /// of a command early. Later, while the caller reads the state, it adds the part that depends
-    /// on the state.
+    /// Adds the fields of `more` to this draft. This lets a caller encode the large part of a
+    /// command early, and add the part that depends on the state later.
+    ///
+    /// Both commands must have the same kind of operation. Protobuf merges two operations of one
+    /// kind, but otherwise keeps only the second.
     pub fn and(mut self, more: Command) -> Draft {
         let more = Command { version: 0, time_us: 0, ..more };
         // A `Vec` has no size limit, so the encoding cannot fail.
@@ -49,14 +50,17 @@ impl Draft {
         self
     }
 
-    /// Its size in the log, without version and time.
+    /// Returns the size of the encoded command. The leader later adds a timestamp and a command
+    /// version, which are not counted here.
     pub fn bytes(&self) -> usize {
         self.body.len() + self.more.len()
     }
 
-    /// Encodes the command for [`Input::Propose`](crate::Input::Propose), and adds the leader's
-    /// time and a command version. The version is the one that the command needs, clamped to
-    /// `1..=newest`.
+    /// Returns the complete encoded command for [`Input::Propose`](crate::Input::Propose), with the
+    /// leader's time and a command version.
+    ///
+    /// The version is this draft's own version, clamped to `1..=newest`. `newest` is the highest
+    /// version that this build understands.
     pub fn stamped(&self, newest: u32, time_us: i64) -> Vec<u8> {
         let stamp =
             Command { version: self.version.clamp(1, newest), time_us, ..Command::default() };

@@ -41,7 +41,7 @@ pub(crate) struct Segments {
     /// A counter that selects the member to ask for a segment. It advances when that member does
     /// not deliver.
     turn: usize,
-    /// How many members did not deliver the current segment.
+    /// How many members have failed to send the segment that this member is trying to fetch.
     failures: usize,
     /// How many more ticks this member waits for the segment that it has requested.
     waiting_ticks: u64,

@@ -1,5 +1,6 @@
-//! Compares the disks of the group. Every commit waits for the leader's own disk, but it does not
-//! wait for a slow follower. So a leader whose disk stays slow hands leadership over.
+//! Makes a leader hand over leadership if its disk stays slow and another member's disk is much
+//! faster. A slow disk matters most on the leader: every Raft commit waits for the leader's disk,
+//! but not for a slow follower.
 
 use std::collections::BTreeMap;
 
@@ -10,10 +11,11 @@ use probity_proto::v1::*;
 use crate::interface::{HandoverReason, Outputs, Role};
 use crate::node::Replica;
 
-/// Commit times of the disks in the group: 99th percentiles in microseconds.
+/// How long a disk sync takes on each cluster member. Each latency is a 99th percentile, in
+/// microseconds.
 #[derive(Debug, Default)]
 pub(crate) struct Disks {
-    /// The latest commit latency of this leader's disk.
+    /// The sync latency of this leader's own disk: the most recently measured 99th percentile.
     own_us: u64,
     /// The tick at which this leader's disk became slow.
     slow_since: Option<u64>,
@@ -26,7 +28,8 @@ pub(crate) struct Disks {
 const FRESH_TICKS: u64 = 100;
 
 impl Disks {
-    /// The commit time that another member reported recently.
+    /// Returns how long a disk sync takes on the member `id` (99th percentile, in microseconds).
+    /// Returns `None` if that member has not reported a value recently.
     pub(crate) fn commit_us(&self, id: u64, now: u64) -> Option<u64> {
         let (p99_us, at) = self.others.get(&id)?;
         (now.saturating_sub(*at) < FRESH_TICKS).then_some(*p99_us)
@@ -78,8 +81,9 @@ impl Replica {
         }
     }
 
-    /// Whether another member's commit time is below the threshold for slow disks, and less than
-    /// half of this leader's. Without this margin, leadership would move back and forth.
+    /// Whether member `id` has a much faster disk than the leader. Its disk must be more than twice
+    /// as fast, and its write time must be below the limit for slow disks. If a small difference
+    /// were enough, leadership would move back and forth.
     pub(crate) fn has_much_faster_disk(&self, id: u64) -> bool {
         self.disks.commit_us(id, self.ticks).is_some_and(|p99_us| {
             p99_us < self.config.slow_persist_us && p99_us.saturating_mul(2) < self.disks.own_us

@@ -1,11 +1,11 @@
 //! Transfers snapshots from the leader to followers.
 //!
-//! The raft message contains only a manifest, and the follower pulls the chunks. It checks each
-//! chunk by its checksum, and the whole state by its hash.
+//! The raft message contains only a manifest, which lists the snapshot's chunks. The follower
+//! requests the chunks. It verifies a checksum for each chunk, and a hash for the whole state.
 //!
-//! The chunks are the pieces of the state on the leader's disk. They are read from an MVCC view of
-//! one index, so a slow follower needs no memory on the leader. Making a snapshot costs as much as
-//! writing the state once more.
+//! A snapshot costs the leader one extra save of its state. The leader then reads the chunks
+//! straight from its disk, through a read transaction that does not see later writes (MVCC). So it
+//! keeps no copy in memory for a slow follower.
 
 use probity_core::State;
 use probity_proto::v1::*;
@@ -23,12 +23,12 @@ const PULL_TICKS: u32 = 20;
 /// snapshot exists, the store cannot free the pages that the snapshot's read transaction uses.
 const IDLE_TICKS: u32 = 1_200;
 
-/// The snapshot on the leader that followers pull.
+/// A snapshot that the leader offers. Followers download it chunk by chunk.
 pub(crate) struct SnapshotSource {
     pub(crate) manifest: SnapshotManifest,
     read: ReadTransaction,
-    /// The number of the snapshot's first piece (a batch of state rows) in the store. This piece is
-    /// sent as chunk 0.
+    /// The database key of the snapshot's first chunk. Chunk `n` is stored under the key `first +
+    /// n`.
     first: u64,
     idle: u32,
 }
@@ -40,8 +40,8 @@ impl std::fmt::Debug for SnapshotSource {
 }
 
 impl SnapshotSource {
-    /// Creates a source that reads the snapshot from the transaction `read`. `first` is the number
-    /// of the stored piece that is sent as chunk 0.
+    /// Creates a snapshot source that reads its chunks through a database transaction. `first` is
+    /// the database key of chunk 0.
     pub(crate) fn new(
         read: ReadTransaction,
         first: u64,
@@ -117,7 +117,8 @@ impl SnapshotDownload {
         self.now += 1;
     }
 
-    /// Returns the requests for chunks that are due now.
+    /// Returns the chunk requests to send now. Only the first few missing chunks are requested. A
+    /// request is repeated if its chunk has not arrived after `PULL_TICKS` ticks.
     pub(crate) fn pulls(&mut self) -> Vec<SnapshotPull> {
         let mut pulls = Vec::new();
         let missing: Vec<usize> =

@@ -1,11 +1,12 @@
-//! The format of the state on the disk: a sequence of pieces.
+//! The format of the state on the disk: a sequence of numbered pieces.
 //!
-//! A piece is a list of rows with a checksum, and pieces are numbered in the order in which they
-//! were written. If a row occurs several times, the newest one is valid. From time to time all rows
-//! are written again, and older pieces are deleted.
+//! The state consists of tables, and a piece is a batch of table rows. Each piece has a checksum. A
+//! normal write appends pieces with only the changed table rows. If a table row occurs several
+//! times, its newest copy counts. From time to time the whole state is written again, and older
+//! pieces are deleted.
 //!
-//! A write appends only the changed rows, as one value. Storing each row under its own key would
-//! need a tree search and a page write for each row.
+//! Each piece is a single value in the redb database. A separate key for each table row would cost
+//! a tree search and a disk page write each time.
 
 use std::collections::HashSet;
 use std::ops::Range;
@@ -18,32 +19,35 @@ use prost::Message;
 /// message.
 pub(crate) const PIECE_BYTES: usize = 512 << 10;
 
-/// The whole state is rewritten when the changes appended since the last full write are more than
-/// this many times as large as the full write.
+/// Limits how many bytes of changes pile up on disk, as a multiple of the last full copy of the
+/// state. Above this limit, a new full copy is written. The changes must also exceed
+/// `Config::changes_bytes_min`.
 const CHANGES_RATIO: u64 = 2;
-/// The whole state is rewritten after this many rounds that wrote only changes. Removed rows use
-/// disk space until then.
+/// After this many writes that stored only changes, the whole state is written again. Until then,
+/// deleted records still use disk space.
 const ROUNDS_MAX: u64 = 256;
 
-/// Tracks the pieces (batches of rows) that hold the state on the disk.
+/// The state is stored on disk in numbered parts, called pieces. This struct tracks which pieces
+/// are in use, and their total size.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Pieces {
-    /// The numbers of the valid pieces. Pieces before this range are obsolete. Pieces after it
-    /// belong to a round (one write of the state) that is not complete.
+    /// The range of piece numbers that make up the saved state. Pieces with lower numbers are
+    /// obsolete. Pieces with higher numbers belong to an unfinished write.
     pub(crate) live: Range<u64>,
-    /// The size in bytes of the pieces from the last write of the whole state.
+    /// How many bytes were written when the state was last saved in full.
     whole_bytes: u64,
-    /// The size in bytes of the pieces written since the last write of the whole state. They hold
-    /// only changed rows.
+    /// How many bytes of changes have been appended since the state was last saved in full.
     changes_bytes: u64,
-    /// How many rounds (writes of the state) have stored only changed rows since the last write of
-    /// the whole state.
+    /// How many times changes have been appended since the state was last saved in full.
     rounds: u64,
 }
 
 impl Pieces {
-    /// Records that a round (one write of the state) is complete. Its last piece has the number `to
-    /// - 1`.
+    /// Records that the state has been saved to disk, as a series of numbered pieces.
+    ///
+    /// - `to` is the number at which the next save will start.
+    /// - `bytes` is the size of this save.
+    /// - `whole` is true for a full copy of the state, and false if only changes were saved.
     pub(crate) fn add_round(&mut self, to: u64, bytes: u64, whole: bool) {
         if whole {
             *self =
@@ -55,7 +59,9 @@ impl Pieces {
         }
     }
 
-    /// Whether the next write of the state should include every row, not only the changed rows.
+    /// Whether the next write should store the whole state instead of appending changes. This is
+    /// the case if nothing is stored yet, or if the appended changes have grown too large or too
+    /// numerous.
     pub(crate) fn outgrown(&self, changes_bytes_min: u64) -> bool {
         self.live.is_empty()
             || self.rounds >= ROUNDS_MAX
@@ -82,7 +88,7 @@ impl Pieces {
     }
 }
 
-/// Encodes changes as a piece.
+/// Encodes a batch of state changes as one value for the database. Such a value is called a piece.
 pub(crate) fn encode(changes: Vec<Change>) -> Vec<u8> {
     let row = |change: Change| StateRow {
         table: change.table,
@@ -93,7 +99,7 @@ pub(crate) fn encode(changes: Vec<Change>) -> Vec<u8> {
     StateRows { rows: changes.into_iter().map(row).collect() }.encode_to_vec()
 }
 
-/// Encodes every row of a state as pieces.
+/// Encodes the whole state, split into parts of about `PIECE_BYTES` bytes each.
 pub(crate) fn of_whole(state: &mut State) -> Vec<Vec<u8>> {
     let mut pieces = Vec::new();
     state.freeze(true);
@@ -106,7 +112,9 @@ pub(crate) fn of_whole(state: &mut State) -> Vec<Vec<u8>> {
     }
 }
 
-/// Builds a state from pieces. The caller passes the newest piece first.
+/// Rebuilds a state from its stored parts, called pieces. Several pieces can contain the same
+/// record, and the loader keeps the first copy that it sees. So the caller must pass the most
+/// recently written piece first.
 #[derive(Debug, Default)]
 pub(crate) struct Loader {
     state: State,
@@ -114,7 +122,7 @@ pub(crate) struct Loader {
     rows: u64,
 }
 
-/// Why a piece cannot be loaded.
+/// Why a stored part of the state (a piece) cannot be loaded.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum PieceError {
     #[error("a piece of the state cannot be decoded")]
@@ -126,12 +134,15 @@ pub(crate) enum PieceError {
 }
 
 impl Loader {
-    /// Loads the next older piece.
+    /// Decodes and loads one stored part of the state. The caller must pass the parts from newest
+    /// to oldest.
     pub(crate) fn piece(&mut self, bytes: &[u8]) -> Result<(), PieceError> {
         self.piece_of(StateRows::decode(bytes)?)
     }
 
-    /// Loads a decoded piece. Reads its rows from last to first, because the newest rows come last.
+    /// Loads one decoded part of the state. `rows` is ordered from oldest to newest, and can hold
+    /// several copies of a record. The newest copy must win, but the loader keeps the first copy
+    /// that it sees. So this function reads `rows` backwards.
     pub(crate) fn piece_of(&mut self, rows: StateRows) -> Result<(), PieceError> {
         rows.rows.into_iter().rev().try_for_each(|row| self.row(row))
     }
@@ -155,8 +166,8 @@ impl Loader {
         self.state
     }
 
-    /// Whether the loaded rows include the metadata row. Other code relies on every state having
-    /// this row.
+    /// Whether the loaded data is a usable state, which means that it includes the metadata record.
+    /// `State::meta` panics without that record.
     pub(crate) fn is_state(&self) -> bool {
         self.state.meta.get("").is_some()
     }

@@ -1,9 +1,9 @@
-//! The store of a member: its state in a redb file, and its log and vote in two log files
-//! (`log_files.rs`). The log is also in memory.
+//! Stores a member's data on disk. The state is in a redb database file. The Raft log and the
+//! member's election vote are in two log files (`log_files.rs`). The log is also kept in memory.
 //!
-//! Every value carries a crc32c, because redb checks its pages on repair but not on reads. A
-//! damaged page could also make whole rows disappear, which no checksum would show. So loading also
-//! verifies the stored state hash, and checks that every piece of the state exists.
+//! Every value carries a crc32c, because redb verifies its own checksums only during a repair, not
+//! on reads. Disk damage could also make a value vanish together with its checksum. So loading also
+//! checks that every part of the state exists, and verifies the state's hash.
 
 mod errors;
 mod files;
@@ -36,24 +36,28 @@ use crate::log::Log;
 use crate::snapshot::SnapshotSource;
 use crate::state_chunks::Pieces;
 
-/// Maximum number of obsolete pieces that one write deletes.
+/// One write deletes at most this many obsolete parts of the stored state.
 const DROPPED_AT_ONCE: u64 = 16;
 
-/// The index and term at which every log begins. Starting above index 0 forces a new member to
-/// fetch a snapshot first. The new member needs the snapshot to learn which members vote.
+/// The index and term at which a new cluster's log begins.
+///
+/// The index is above 0 to force a snapshot for every member that joins later. A joining member
+/// starts at index 0, before the leader's log begins, so the leader has to send a snapshot. That
+/// snapshot tells the new member which members vote.
 const FORMED_AT: (u64, u64) = (1, 1);
 
-/// The metadata that completes a round (one write of the state). It is stored with the round's last
-/// piece. Without it, the round is not valid.
+/// The metadata that marks a save of the state as complete. A save, also called a round, is written
+/// to disk in parts. This metadata is stored with the last part. Without it, the save is not valid.
 #[derive(Debug)]
 pub(crate) struct RoundEnd {
-    /// The index of the entry at which the round began. The pieces hold the state after this entry.
+    /// The index of the last log entry whose changes are included in the written state.
     pub(crate) index: u64,
     pub(crate) term: u64,
-    /// The configuration of the group at that index.
+    /// The voters and learners of the Raft group at the log entry `index`.
     pub(crate) conf_state: ConfStateRecord,
     pub(crate) state_hash: u64,
-    /// Whether the round holds every row, not only the changed ones.
+    /// Whether the whole state was written. If false, only the changes since the previous write
+    /// were written.
     pub(crate) whole: bool,
     /// The first log index to keep. Older entries are deleted.
     pub(crate) keep_from: u64,
@@ -76,14 +80,17 @@ pub(crate) struct Store {
     /// state yet.
     state_hash: Option<u64>,
     pub(crate) pieces: Pieces,
-    /// The number that the next written piece gets. Pieces of an incomplete round use up numbers,
-    /// too.
+    /// The state is stored in numbered parts, called pieces. This is the number for the next piece.
+    /// It advances with every piece, even while a write of the state is unfinished.
     next_piece: u64,
-    /// The number of bytes that the current round has written so far.
+    /// The bytes written so far in the current round. A round saves the state to disk, one part at
+    /// a time. This is 0 between rounds.
     round_bytes: u64,
-    /// The number of the oldest piece that is still on the disk.
+    /// The state is stored in numbered parts, called pieces. This is the lowest number still on
+    /// disk. That piece may be obsolete and waiting for deletion.
     first_piece: u64,
-    /// The checksums of all pieces from the oldest valid one to the newest.
+    /// The checksums of the state's parts on disk, oldest first. The list starts with the parts of
+    /// the current saved state, and ends with the parts of any unfinished save.
     crcs: VecDeque<u32>,
     /// The snapshot that followers pull. It is kept only while a follower needs it.
     pub(crate) source: Option<SnapshotSource>,
@@ -92,8 +99,10 @@ pub(crate) struct Store {
 }
 
 impl Store {
-    /// Opens a store. If the store is new, `new_id` becomes the member's id, and `random` becomes
-    /// the first of the tags that mark valid records in the log files.
+    /// Opens a store and loads its state.
+    ///
+    /// `new_id` and `random` matter only for a new store. `new_id` becomes the member's id.
+    /// `random` becomes the initial tag, a number that marks the valid records in a log file.
     pub(crate) fn open(
         files: StoreFiles,
         new_id: u64,
@@ -163,9 +172,14 @@ impl Store {
         Ok(())
     }
 
-    /// Writes raft's hard state, the position after which the log begins, and `extent`, which says
-    /// how much of the log files is in use. These values must be written together. After a restart,
-    /// only log records beyond `extent` count as newer than this hard state and replace it.
+    /// Writes three values that must change together:
+    ///
+    /// - raft's hard state (term, vote and commit index)
+    /// - the index and term of the last entry that was discarded from the log
+    /// - `extent`, which says how far the log files are filled at this moment
+    ///
+    /// Each record in the log files also contains a hard state. A record beyond `extent` was
+    /// appended after this call, so after a restart its hard state replaces the one written here.
     fn put_log(
         txn: &redb::WriteTransaction,
         hard_state: &eraftpb::HardState,
@@ -196,8 +210,8 @@ impl Store {
         Self::put_meta(txn, "conf_state", self.conf_state.encode_to_vec())
     }
 
-    /// Makes this member one of the voters of a new group. Everything that it stored for an earlier
-    /// formation is deleted in the same transaction.
+    /// Makes this member one of the first voters of a new Raft group. The same transaction deletes
+    /// any data left from an earlier attempt to form a group.
     pub(crate) fn form(&mut self, formation: &Formation) -> Result<(), redb::Error> {
         let mut voters: Vec<u64> = formation.members.iter().map(|m| m.id).collect();
         voters.sort_unstable();
@@ -287,12 +301,15 @@ impl Store {
         self.conf_state.voters.is_empty()
     }
 
-    /// Writes the entries and the hard state of one `Ready` as one record.
+    /// Appends new entries and raft's hard state (term, vote and commit index) to the log, as one
+    /// record.
     ///
-    /// If only the commit index has changed, nothing is written, because the index can be recovered
-    /// from the logs of a majority. But every record with entries includes the commit index, so
-    /// that a restarted member knows which membership changes in its log are committed. Otherwise
-    /// the member would stand for election with an outdated set of voters.
+    /// The record includes the commit index so that a restarted member knows which membership
+    /// changes are committed. Otherwise the member could start an election with an outdated set of
+    /// voters.
+    ///
+    /// The function skips the disk write if there are no entries and only the commit index has
+    /// changed. A majority of the members can work that index out again.
     pub(crate) fn append(
         &mut self,
         entries: Vec<eraftpb::Entry>,
@@ -317,9 +334,11 @@ impl Store {
         self.hard_state.commit = commit;
     }
 
-    /// Writes one piece of a round, unless the piece is empty. For the last piece, `end` is set:
-    /// the call then also writes the metadata that makes the round valid, and truncates the log.
-    /// Each call deletes some obsolete pieces.
+    /// Writes one part of the state (a piece) to the database. An empty piece is skipped. Each call
+    /// also deletes a few obsolete pieces, if there are any.
+    ///
+    /// Saving the state can take several calls. The caller passes `end` in the last one. That call
+    /// marks the save as complete, and discards old log entries.
     pub(crate) fn write_piece(
         &mut self,
         piece: Vec<u8>,
@@ -373,24 +392,26 @@ impl Store {
         Ok(())
     }
 
-    /// Returns the hash of the state on the disk, as of the log index `flushed`. Before the state
-    /// is first written, returns 0, which is the hash of a new state.
+    /// Returns the hash of the state that was last saved to disk. If no state has been saved yet,
+    /// the result is 0, which is also the hash of a new state.
     pub(crate) fn state_hash(&self) -> u64 {
         self.state_hash.unwrap_or_default()
     }
 
-    /// Whether obsolete pieces are still on the disk.
+    /// Whether parts of an old copy of the state are still on disk, waiting for deletion.
     pub(crate) fn has_useless_pieces(&self) -> bool {
         self.first_piece < self.pieces.live.start
     }
 
-    /// Returns the checksums of the valid pieces, oldest first.
+    /// Returns one checksum for each part of the saved state, oldest first. Leaves out obsolete
+    /// parts, and parts from an unfinished write.
     pub(crate) fn crcs(&self) -> Vec<u32> {
         let live = (self.pieces.live.end - self.pieces.live.start) as usize;
         self.crcs.iter().take(live).copied().collect()
     }
 
-    /// Replaces the whole store by a snapshot, whose chunks are `pieces`.
+    /// Replaces the stored state with a snapshot, and empties the log. The argument `pieces` holds
+    /// the snapshot's data, and `manifest` describes the snapshot.
     pub(crate) fn install(
         &mut self,
         manifest: &SnapshotManifest,

@@ -1,23 +1,23 @@
 //! Decides which messages of other members reach raft.
 //!
-//! raft-rs treats an invalid message as a bug of its own, and panics. A member whose memory or disk
-//! is damaged may send such messages, so [`check`] looks at every field of every message type
-//! before raft does. The rules follow the code of raft-rs 0.7, so compare them again when the crate
-//! changes. [`conf_problem`] checks the voters in a snapshot. [`TermLimiter`] checks terms: a
-//! message with a term far ahead of ours must not use up the numbers that later elections need.
+//! raft-rs treats an invalid message as a bug of its own, and panics. A member with damaged memory
+//! or a damaged disk may send such messages. So [`check`] looks at every field of every message
+//! type before raft does. The rules follow the code of raft-rs 0.7: review them when you upgrade
+//! that crate. [`conf_problem`] checks the voters in a snapshot. [`TermLimiter`] limits how fast
+//! the term grows, so that a huge term cannot use up the numbers that later elections need.
 //!
-//! Raft trusts its members. One member that lies on purpose, in valid messages, can still:
-//! - take leadership, or cause endless elections, with growing terms;
-//! - put false entries and snapshots into the group, and mark entries as committed that are not,
-//!   once other members follow it;
-//! - claim to have stored entries that it has not, or vote twice in a term, so that an acknowledged
-//!   change is lost;
-//! - answer reads (ReadIndex) of its followers with an old index;
-//! - end another member by repeated false claims ([`Claim`]): a follower by heartbeats that claim
-//!   lost entries, or a member without a leader by saying that it was removed.
+//! Raft trusts its members. A member that lies on purpose, in valid messages, can still:
+//! - become the leader or cause endless elections, by raising the term;
+//! - spread false entries and snapshots as the leader, and falsely mark entries as committed;
+//! - cause the loss of an acknowledged change, by voting twice in a term or by confirming entries
+//!   that it has not stored;
+//! - give its followers an outdated index for their reads (ReadIndex);
+//! - shut down a follower, by repeatedly telling the follower that its log has lost entries
+//!   ([`Claim`]);
+//! - shut down a member that has no leader, by repeatedly telling that member that it was removed.
 //!
-//! Remove such a member with `probity cluster remove`, and revoke its certificate with
-//! `probity ca revoke`.
+//! Remove a lying member with `probity cluster remove`, and revoke its certificate with `probity ca
+//! revoke`.
 
 use std::collections::BTreeSet;
 
@@ -38,13 +38,15 @@ const SNAPSHOT_PIECES_MAX: usize = 65_536;
 /// The most members in one configuration. Real clusters have at most nine voters.
 pub(crate) const MEMBERS_MAX: usize = 64;
 
-/// A message whose term is more than this far ahead of ours counts as a leap. Normally, terms grow
-/// by one with each election.
+/// The largest rise of the Raft term that one message may cause without being rate-limited. A
+/// larger rise is called a leap. Normally, the term grows by one with each election.
 const LEAP_FROM: u64 = 1_024;
-/// The maximum amount by which one leap raises this member's term.
+/// The largest amount by which one incoming message may raise this member's Raft term.
 const LEAP_MAX: u64 = 1 << 32;
-/// The minimum number of ticks between two leaps (half a second). At this rate, it takes 30 years
-/// of false messages to use up all terms.
+/// The minimum number of ticks between two large jumps of this member's Raft term (half a second).
+///
+/// A faulty member could push the term to its maximum, and then no election could follow. With this
+/// pause between jumps, that takes 30 years.
 const LEAP_TICKS: u64 = 10;
 
 /// Checks whether raft can handle `m`. The error says why not.
@@ -81,7 +83,8 @@ pub(crate) fn check(raft: &Raft<impl Storage>, m: &Message) -> Result<(), String
     }
 }
 
-/// Checks that raft can calculate with the terms and indexes.
+/// Checks that the terms and log indexes in a message are consistent, and small enough that raft's
+/// arithmetic cannot overflow.
 fn check_numbers(m: &Message) -> Result<(), String> {
     // raft forwards reads without a term. It treats any other message without a term as a local
     // one, and skips its checks.
@@ -105,8 +108,8 @@ fn check_numbers(m: &Message) -> Result<(), String> {
     Ok(())
 }
 
-/// Checks that context, entries and snapshot occur only in message types that have them, and are
-/// not too large.
+/// Checks the payload of a message. The `context` field must not be too large. Entries and
+/// snapshots must suit the message type: for example, a heartbeat must not carry entries.
 fn check_extent(m: &Message) -> Result<(), String> {
     if m.context.len() > CONTEXT_BYTES_MAX {
         return Err(format!("a context of {} bytes", m.context.len()));
@@ -209,7 +212,8 @@ pub(crate) fn conf_problem(conf: &ConfStateRecord) -> Option<String> {
     None
 }
 
-/// Limits how fast the messages of others raise this member's term.
+/// Limits how fast incoming messages raise this member's Raft term. Without a limit, one faulty
+/// message could raise the term to its maximum, and leave no numbers for later elections.
 #[derive(Debug, Default)]
 pub(crate) struct TermLimiter {
     next_at: u64,
@@ -218,18 +222,26 @@ pub(crate) struct TermLimiter {
 /// What to do about the term of a message.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum Term {
-    /// raft handles the message: its term is close to ours, or within the limits for a leap.
+    /// Pass the message to raft. Its term is not far ahead of ours, or the rate limit allows the
+    /// jump to that term. Pre-vote requests and granted pre-votes always pass, because raft does
+    /// not adopt their term.
     Near,
-    /// Drop the message, but adopt this term. The sender repeats the message, and after some
-    /// repetitions both members have the same term.
+    /// The sender's term is too far ahead to reach in one jump. Drop the message, and raise our
+    /// term only part of the way, to the given value. Each time the sender retries, our term can
+    /// move closer.
     Leap(u64),
-    /// Drop the message, because it is too early for another leap, or the message asks for a vote.
+    /// Drop the message, and keep our term. The message would raise our term by a large amount, and
+    /// that is not allowed in two cases:
+    ///
+    /// - Our term had a large rise very recently.
+    /// - The message is a vote request.
     Far,
 }
 
 impl TermLimiter {
-    /// Compares the term of a message with this member's own. A request for votes never causes a
-    /// leap.
+    /// Decides what to do with a message whose Raft term may be higher than this member's term,
+    /// `own`. Messages that would raise the term by a large amount are rate-limited. Vote requests
+    /// that would do so are always dropped.
     pub(crate) fn check_term(&mut self, own: u64, m: &Message, now: u64) -> Term {
         use MessageType::{MsgRequestPreVote, MsgRequestPreVoteResponse, MsgRequestVote};
         let ahead = m.term.saturating_sub(own);
@@ -252,18 +264,26 @@ impl TermLimiter {
 /// it in between.
 #[derive(Debug, Default)]
 pub(crate) struct Claim {
-    /// The first and the last tick in which the claim was heard.
+    /// The ticks in which this member received the claim for the first time and for the most recent
+    /// time.
     heard: Option<(u64, u64)>,
     times: u32,
 }
 
-/// The member believes a claim only after it was heard in this many different ticks.
+/// How many times a member must be told to shut down before it obeys, for example after its removal
+/// from the cluster. A single message could be false. Messages that arrive in the same tick count
+/// as one.
 const CLAIM_TIMES: u32 = 3;
 
 impl Claim {
-    /// Records that the claim was heard in tick `now`, and returns whether the member believes it.
-    /// The claim must have been repeated over at least `ticks` ticks. If it was not heard for more
-    /// than `forgotten` ticks, the count starts again.
+    /// Records a message that tells this member to shut down. Returns true if the member should now
+    /// obey, which requires both of these:
+    ///
+    /// - The member has received at least `CLAIM_TIMES` messages. Messages in the same tick count
+    ///   as one.
+    /// - The time from the first message to the latest is at least `ticks`.
+    ///
+    /// A pause longer than `forgotten` restarts the count. All times are measured in ticks.
     pub(crate) fn record(&mut self, now: u64, ticks: u64, forgotten: u64) -> bool {
         match &mut self.heard {
             Some((_, last)) if now.saturating_sub(*last) <= forgotten => {
@@ -276,12 +296,16 @@ impl Claim {
         self.times >= CLAIM_TIMES && stood >= ticks
     }
 
-    /// Whether the claim was heard recently.
+    /// Whether another member has recently told this member to shut down. Such a message expires
+    /// once its age, in ticks, exceeds `forgotten`.
     pub(crate) fn is_recent(&self, now: u64, forgotten: u64) -> bool {
         self.heard.is_some_and(|(_, last)| now.saturating_sub(last) <= forgotten)
     }
 
-    /// Forgets the claim, because something contradicts it.
+    /// Forgets the claim that this member must shut down. Call this when the claim proves false.
+    ///
+    /// For example, another member claims that this member was removed from the cluster. If this
+    /// member then finds a leader, the claim was false.
     pub(crate) fn refute(&mut self) {
         self.heard = None;
     }

@@ -1,5 +1,5 @@
-//! Tests snapshots and backups. Both show the state at one index, and are read while the group
-//! continues to work.
+//! Tests snapshots and backups. Each must show the state at a single log index, even if the cluster
+//! commits more changes while the copy is being read.
 
 mod common;
 

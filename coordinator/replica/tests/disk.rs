@@ -12,7 +12,8 @@ fn reasons(net: &Net, id: u64) -> String {
     net.member(id).state().meta().halt.as_ref().map(|h| h.reason.clone()).unwrap_or_default()
 }
 
-/// Writes at the leader until the disk of `id` is full.
+/// Fills the disk of member `id`. Limits that disk to its current size, and then proposes large
+/// commands until the member runs out of space.
 fn fill_up(net: &mut Net, id: u64) {
     let limit = net.disks[&id].len();
     net.disks[&id].limit(limit);

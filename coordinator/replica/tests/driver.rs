@@ -1,4 +1,5 @@
-//! Tests the driver: which member may act as the leader, and which proposals share a step.
+//! Tests the `Driver`, which runs a replica. The tests cover when an elected member may start to
+//! lead, and how the driver batches proposals.
 
 mod common;
 
@@ -47,7 +48,8 @@ impl Group {
         group
     }
 
-    /// A group with a leader that may act.
+    /// Creates a group, and runs it for 60 ticks, so that one member is elected and starts to lead.
+    /// Returns the group and the leader's id.
     fn led() -> (Group, u64) {
         let mut group = Group::with_clocks([0; 3]);
         group.ticks(60);

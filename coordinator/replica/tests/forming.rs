@@ -1,4 +1,5 @@
-//! Forms groups with interrupted and concurrent `cluster init`, while members lose their data.
+//! Tests that `cluster init` forms exactly one cluster, even when things go wrong. The tests
+//! interrupt the command, run it concurrently, and erase members' data.
 
 mod common;
 
@@ -8,19 +9,20 @@ use probity_proto::v1::*;
 use probity_replica::{Config, Founder, Input, Replica, Reply, Role, next_attempt};
 use prost::Message as _;
 
-/// The hosts of the founding members. A host is named after its index. Its member gets a new id
-/// whenever the host gets a new disk.
+/// The simulated hosts that form a new cluster. They are named `c0`, `c1` and so on. Each host runs
+/// one member. When a host gets a new disk, its member gets a new id.
 struct Hosts {
     net: Net,
     ids: Vec<u64>,
     next_id: u64,
 }
 
-/// One run of `cluster init`, which can stop after each step.
+/// A simulated `cluster init` command. A test advances the command one request at a time, and so
+/// can interrupt it at any point.
 struct Init {
     formation: Option<Formation>,
-    /// The identities that the members have reported in the current round of requests. `init` may
-    /// ask all members twice, and then `seen_first` keeps the answers of the first round.
+    /// The identities of the members that have answered so far. `cluster init` asks the members one
+    /// by one. If it asks them all a second time, this list holds only the new answers.
     seen: Vec<Founder>,
     seen_first: Option<Vec<Founder>>,
     formed: usize,
@@ -30,7 +32,7 @@ struct Init {
 #[derive(Debug, PartialEq)]
 enum Progress {
     Continues,
-    /// It formed this cluster.
+    /// The command has formed a cluster. The string is the cluster's id.
     Done(String),
     Refused(String),
 }
@@ -45,7 +47,8 @@ impl Hosts {
         hosts
     }
 
-    /// Starts a member with an empty disk.
+    /// Simulates the loss of a host's disk. Stops the host's member, and starts a replacement with
+    /// a new id and an empty disk.
     fn lose_data(&mut self, host: usize) {
         self.net.crash(self.ids[host]);
         self.ids[host] = self.next_id;
@@ -83,7 +86,7 @@ impl Hosts {
             .map(|s| s.identity.id)
     }
 
-    /// Proposes a change to the leader of a cluster, once there is one.
+    /// Waits until `cluster` has a leader, and then proposes `op` to that leader.
     fn propose(&mut self, cluster: &str, op: &Op) -> Result<(), String> {
         for _ in 0..200 {
             if let Some(leader) = self.leader_of(cluster) {
@@ -215,8 +218,9 @@ fn initialised_cluster_is_never_formed_again() {
     }
 }
 
-/// A member whose log has the `InitCluster` command must refuse to form another cluster. It cannot
-/// know whether the other members have also stored that command.
+/// Once a member has `InitCluster` in its log, it must refuse to form a different cluster. A
+/// majority may have stored that command too. In that case, the member already belongs to an
+/// existing cluster.
 #[test]
 fn member_with_the_first_command_in_its_log_does_not_leave() {
     let mut hosts = Hosts::start(3);
@@ -275,7 +279,7 @@ fn member_leaves_a_formation_only_if_all_its_members_take_part() {
     );
 }
 
-/// A seeded generator of pseudo-random numbers below a limit.
+/// A seeded generator of pseudo-random numbers.
 struct Dice(u64);
 
 impl Dice {
@@ -286,7 +290,8 @@ impl Dice {
     }
 }
 
-/// Runs two `cluster init` at the same time, interrupts them, and deletes data in between.
+/// Interleaves two `cluster init` commands. At random moments, the test restarts one of the
+/// commands or wipes a member's disk.
 #[test]
 fn concurrent_inits_never_form_two_clusters() {
     let mut formed = 0;

@@ -1,5 +1,8 @@
-//! Sends invalid messages to members in every role. No member may panic. If the messages contain no
-//! plausible lie, the group must also keep working.
+//! Sends invalid messages to members in every role. No member may panic, and the group must keep
+//! working.
+//!
+//! Some tests also send messages that look valid but state something false. Raft believes those
+//! messages, so these tests only require that no member panics.
 //!
 //! `PROBITY_HOSTILE_SEEDS=1000 cargo test -p probity-replica --test hostile` tries more seeds.
 
@@ -69,7 +72,8 @@ const TYPES: [MessageType; 19] = [
     MessageType::MsgRequestPreVoteResponse,
 ];
 
-/// The situation of the attacked member.
+/// The part that a member plays in its Raft group, such as leader or follower, when a test sends it
+/// invalid messages.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Part {
     Leads,
@@ -91,7 +95,8 @@ const PARTS: [Part; 7] = [
     Part::IsAlone,
 ];
 
-/// Creates a group, and returns it with the attacked member, which is in the situation `part`.
+/// Creates a Raft group, and puts one member into the role that `part` names, such as leader.
+/// Returns the group and the id of that member.
 fn group(part: Part, dice: &mut Dice) -> (Net, u64) {
     let mut net = Net::formed(if part == Part::IsAlone { &[1] } else { &[1, 2, 3] });
     net.fill(dice.pick(&[0, 20, 250]));
@@ -266,7 +271,8 @@ fn is_plausible_lie(message: &PeerMessage, status: &Status) -> bool {
             && claims_commit
 }
 
-/// Sends a few hundred messages to a member, several in one step, while time passes.
+/// Sends a few hundred random, hostile messages to `victim`, in small batches mixed with ticks. If
+/// `lies` is true, they include false messages that look valid to raft.
 fn attack(net: &mut Net, victim: u64, dice: &mut Dice, lies: bool) {
     for _ in 0..100 {
         let Some(member) = net.members.get(&victim) else { return };

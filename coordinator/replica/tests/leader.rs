@@ -193,7 +193,9 @@ fn clocks(net: &mut Net, now_us: u64, off_us: &[i64]) {
     }
 }
 
-/// Ticks with running clocks until `done` returns true.
+/// Advances all members and their clocks, one tick at a time, until `done` returns true. Returns
+/// false if that takes more than about 600 ticks. `off_us` says how far each member's wall clock is
+/// off.
 fn ticks_with_clocks(net: &mut Net, off_us: &[i64], done: impl Fn(&Net) -> bool) -> bool {
     for tick in 1..600 {
         clocks(net, tick * 50_000, off_us);

@@ -12,7 +12,7 @@ const PIECES: TableDefinition<'_, u64, &[u8]> = TableDefinition::new("pieces");
 const LOG: TableDefinition<'_, u64, &[u8]> = TableDefinition::new("log");
 const META: TableDefinition<'_, &str, &[u8]> = TableDefinition::new("meta");
 
-/// Changes the files of a member that does not run.
+/// Lets `change` edit the files of a stopped member, for example to simulate damage.
 fn tamper(net: &Net, id: u64, change: impl FnOnce(&WriteTransaction, &StoreFiles)) {
     let files = net.disks[&id].files().expect("it opens");
     let txn = files.state.begin_write().expect("begun");

@@ -7,12 +7,15 @@ use probity_core::alerting::reach::RuleReach;
 use probity_proto::v1::Resource;
 use probity_proto::v1::resource::Spec;
 
-/// The labels whose values in a route are compared with those of the alerts. Each of these labels
-/// has the same value in all alerts of one SLO or probe.
+/// The labels that are checked for typos in routes. A route selects alerts by label, so a typo such
+/// as `service: serch` would select nothing.
+///
+/// All alert rules of one SLO or probe have the same values for these labels. So the typo check
+/// reads only the first rule.
 const LABELS: [&str; 3] = ["service", "slo", "probe"];
 
-/// Collects the labels of all alerts and up to `ROUTES_MAX` routes, in order to find routes that
-/// match no alert.
+/// Finds notification routes that match no alert. To do so, it collects the label values that
+/// alerts can have, and compares up to `ROUTES_MAX` routes with those values.
 #[derive(Debug, Default)]
 pub(super) struct AlertLabels {
     /// The label values that alerts can have, as (namespace, label, value).
@@ -21,7 +24,7 @@ pub(super) struct AlertLabels {
 }
 
 impl AlertLabels {
-    /// Maximum number of routes that are examined.
+    /// Maximum number of notification routes that are checked for whether they can match an alert.
     const ROUTES_MAX: usize = 1_000;
 
     pub(super) fn add(&mut self, resource: &Resource, rules: &[RuleReach]) {
@@ -45,7 +48,8 @@ impl AlertLabels {
         }
     }
 
-    /// Describes each route that requires a label value that no alert has.
+    /// Returns a warning for each notification route that requires a label value that no alert has,
+    /// such as `service: serch`. Only the labels in `LABELS` are checked.
     pub(super) fn dead_routes(self) -> impl Iterator<Item = String> {
         let AlertLabels { known, routes } = self;
         routes.into_iter().filter_map(move |(namespace, route, wanted)| {

@@ -1,5 +1,8 @@
-//! Answers read requests: calls the read function for the request's path, and turns the result into
-//! text. Long reads first wait for a slot (a permit, see `read_slots.rs`).
+//! Handles requests to the read API: calls the function for the request's path, and turns the
+//! result into JSON text.
+//!
+//! Most reads may take long, so they first wait for a permit (see `read_slots.rs`). A read of a
+//! single object skips the wait, unless that object is a probe or a prober.
 
 use std::sync::Arc;
 
@@ -15,13 +18,14 @@ use super::survey::Survey;
 use super::{history, listing, lists, overview_json, totals};
 use crate::node::ProposeError;
 
-/// Maximum number of concurrent long reads, for all callers together. Further reads wait, and their
-/// callers take turns.
+/// Maximum number of long API reads, such as lists, that this coordinator runs at once. Further
+/// reads wait. Waiting callers are served in turn.
 const READINGS: usize = 4;
 
 static SLOTS: ReadSlots = ReadSlots::new(READINGS);
 
-/// Waits for a slot for a long read.
+/// Waits for a permit to run a long API read, such as a list. Only a few long reads may run at
+/// once.
 pub(crate) async fn slot(scope: &Scope) -> Result<Slot, ViewError> {
     SLOTS.take(&scope.queue).await.ok_or_else(|| ViewError {
         code: "too_many_reads",
@@ -55,8 +59,8 @@ impl Answer {
     }
 }
 
-/// Answers `/api/v1/status` without reading all probes, which is slow. `survey` is the result of an
-/// earlier read of all probes.
+/// Builds the response for `/api/v1/status`. Reading all probes is slow, so this function reuses
+/// `survey`, the result of an earlier read.
 pub(crate) async fn status_with(
     node: &impl StateReader,
     scope: &Scope,

@@ -1,4 +1,5 @@
-//! The moment that an answer describes.
+//! Builds the `asOf` field of an API response. The field tells the client how fresh the data is, as
+//! a log index and a time.
 
 use probity_core::State;
 use serde_json::{Value, json};
@@ -21,7 +22,8 @@ impl AsOf {
     }
 }
 
-/// The moment that an answer describes, and the member that gave it.
+/// Builds the `asOf` field of an API response: the log index, time and age of the state, and the
+/// name of the responding coordinator.
 fn to_json(state: &State, live: &Live<'_>) -> Value {
     json!({
         "index": live.status.applied,

@@ -21,15 +21,17 @@ fn verdict_word(verdict: Verdict) -> &'static str {
 
 /// The summary of a probe. It is built by adding the probe's checks one by one.
 pub(super) struct ProbeSum {
-    /// Kind and target of the probe, used if it has no check.
+    /// The kind and target as written in the probe's spec. The summary shows them only if the probe
+    /// has no checks.
     of_probe: (String, String),
     /// Kind and target of the first check.
     first: Option<(String, String)>,
     checks: usize,
-    /// Number of probers that run the checks, summed over all checks.
+    /// Number of probers that run the checks. A prober that runs three of the checks counts three
+    /// times.
     probers: usize,
-    /// The worst verdict among the checks, and the time when it began. If several checks have this
-    /// verdict, the time comes from the first one.
+    /// The worst verdict among the checks, and the time when that verdict began. In a tie, the
+    /// check that was added first wins.
     worst: Option<(Verdict, i64)>,
     account: AccountView,
     /// The newest run by any prober.
@@ -114,7 +116,8 @@ impl ProbeSum {
         }
     }
 
-    /// The status of the probe without its checks.
+    /// Returns the summary as JSON, for the probe's status. The JSON does not list the individual
+    /// checks.
     pub(super) fn status(self) -> Value {
         let (kind, target) = self.first.unwrap_or(self.of_probe);
         let target = if self.checks > 1 { format!("{} targets", self.checks) } else { target };

@@ -1,4 +1,4 @@
-//! Why a read request has no answer, for gRPC and HTTP.
+//! The errors of the read API. Both gRPC and HTTP requests use them.
 
 use probity_proto::text::shorten;
 

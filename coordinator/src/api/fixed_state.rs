@@ -13,13 +13,15 @@ use super::scope::Scope;
 use crate::node::query_times::{QueryTimes, thread_time};
 use crate::node::{Live, ProposeError};
 
-/// A fixed state, which is read as if it belonged to a follower.
+/// A state that never changes. Tests run API reads against it instead of a real coordinator. It
+/// reports its Raft role as follower.
 pub(crate) struct FixedState {
     pub(crate) state: State,
     pub(crate) status: Status,
-    /// The name and the CPU time of each read of the state.
+    /// One entry for each call of `read_state`: the `name` that the caller passed, and the CPU time
+    /// that the call took.
     pub(crate) looks: std::sync::Mutex<Vec<(&'static str, Duration)>>,
-    /// Fails a test if one of its reads takes too long.
+    /// Times each read of the state. In a debug build, a read that takes too long fails the test.
     guard: QueryTimes,
 }
 
@@ -90,7 +92,8 @@ impl FixedState {
         }
     }
 
-    /// Answers a path without an async runtime.
+    /// Returns the JSON response of the read API for `path`. The call is synchronous, so tests do
+    /// not need an async runtime.
     pub(crate) fn read(&self, path: &str, scope: &Scope) -> Result<Value, ViewError> {
         let answer = FixedState::done(answer(self, path, scope))?;
         Ok(serde_json::from_str(&answer.json()).unwrap_or_else(|e| unreachable!("{e}")))

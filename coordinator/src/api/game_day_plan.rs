@@ -1,5 +1,7 @@
-//! The plan of a game day, as `gameday plan` shows it: its steps, their durations, and for each
-//! host or pod the mechanism of the fault or the reason for a refusal.
+//! Converts a game day's plan to JSON for `gameday plan`.
+//!
+//! The plan lists the steps, with their durations and targets. A target is a host or a pod. Each
+//! target shows how the fault would be injected, or why the fault is refused.
 
 use std::collections::BTreeSet;
 
@@ -9,7 +11,8 @@ use serde_json::{Value, json};
 
 use super::json::seconds_u;
 
-/// A step lists the targets that get its fault, and at most this many targets that do not.
+/// A game day's plan lists, for each step, all targets that get the fault. It also lists candidates
+/// that were not chosen, up to this many.
 const UNCHOSEN_MAX: usize = 100;
 /// The parameters that name what a fault disturbs.
 const OBJECTS: [&str; 6] = ["proxy", "to", "name", "process", "unit", "path"];

@@ -38,7 +38,8 @@ pub(super) fn would_be_held_by(
     to_json(&holds::of_episode(state, &episode))
 }
 
-/// Maximum number of held alerts that the status lists. Further ones are only counted.
+/// Maximum number of alerts in `heldAlerts`, a list in the cluster's status. An alert is held when
+/// something, such as a silence, delays its notifications. Further held alerts are only counted.
 const HELD_ALERTS_MAX: usize = 20;
 
 /// The alert counts in the cluster's status: firing, pending and cooling down. Of the firing

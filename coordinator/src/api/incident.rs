@@ -22,7 +22,8 @@ pub(crate) struct Incident {
     pub(crate) item: Value,
     /// Why some receivers are not notified, or null.
     pub(crate) held_by: Value,
-    /// The newest notes, as in the list of annotations.
+    /// The newest notes on this episode, at most `NOTES_MAX`, as a JSON array with the newest
+    /// first. Each note is an annotation, in the read API's usual format.
     pub(crate) notes: Value,
 }
 

@@ -3,9 +3,10 @@
 //! time-out. So a read runs for a few milliseconds, lets Raft work, and then continues. Work that
 //! does not need the state, such as building JSON, runs on other threads.
 //!
-//! An answer's `asOf.index` is the log index at which its first piece was read. No row in the
-//! answer is older than that index, but rows may include later changes. Each row is read at one
-//! moment, so the run counts of a check still add up.
+//! The state can change between two pieces. A response's `asOf.index` is the log index at the time
+//! of the first piece. Every record in the response includes all changes up to that index, and
+//! perhaps later ones. A single record is never split across pieces, so its values are consistent
+//! with each other.
 //!
 //! Reads do not use a copy of the state: tables are changed in place, and copying a large table
 //! takes longer than reading it.
@@ -20,15 +21,17 @@ use crate::node::history_files::HistoryFiles;
 use crate::node::query_times::function_name;
 use crate::node::{Live, Node, ProposeError};
 
-/// Time limit for one piece of a read, after which Raft gets the thread back. A piece should end
-/// within 5 ms. This limit is lower because the read checks the time only after each row.
+/// How long a read may use the replica's thread before it pauses for Raft. The goal is to pause
+/// within 5 ms. The value leaves a margin, because the read looks at the clock only after each
+/// record.
 const PIECE: Duration = Duration::from_millis(3);
-/// Maximum number of bytes that one piece copies. One document can have up to a megabyte.
+/// A long read pauses for Raft once it has copied this many bytes out of the state. A single
+/// resource can be as large as a megabyte, so even a few records can reach this limit.
 const PIECE_BYTES: usize = 1 << 20;
 /// A source of the state that can be read one piece at a time.
 pub(crate) trait StateReader: Sync {
-    /// Runs `look` on the thread that owns the state. `query_times.rs` reports a slow read under
-    /// `name`.
+    /// Runs `look` on the thread that owns the state. If `look` is slow, `name` identifies it in
+    /// the log message and in the metrics.
     fn read_state<T: Send + 'static>(
         &self,
         name: &'static str,
@@ -79,18 +82,20 @@ impl TimeSlice {
         TimeSlice { until: Instant::now() + PIECE, bytes: 0 }
     }
 
-    /// Returns a time slice so short that a read handles only one row in it.
+    /// Returns a time slice that has already expired, so a read pauses after its first record.
     #[cfg(test)]
     pub(crate) fn short() -> TimeSlice {
         TimeSlice { until: Instant::now(), bytes: 0 }
     }
 
-    /// Counts bytes that were copied.
+    /// Records that the read has copied more bytes out of the state. They count towards the byte
+    /// limit of this time slice.
     pub(crate) fn copied(&mut self, bytes: usize) {
         self.bytes += bytes;
     }
 
-    /// Whether the limits allow another row in this piece.
+    /// Whether the read may continue: this time slice has reached neither its deadline nor its byte
+    /// limit.
     pub(crate) fn has_time(&self) -> bool {
         self.bytes < PIECE_BYTES && Instant::now() < self.until
     }
@@ -98,7 +103,8 @@ impl TimeSlice {
 
 /// A read that is split into short pieces, so that Raft can work between them.
 pub(crate) trait IncrementalRead: Send + Sized + 'static {
-    /// Whether [`IncrementalRead::digest`] has work to do.
+    /// Set this to true if the type overrides [`IncrementalRead::digest`]. That method processes
+    /// the data after each piece, and is never called if this is false.
     const DIGESTS: bool = false;
 
     /// The name under which `query_times.rs` reports this read if it is slow.
@@ -106,11 +112,12 @@ pub(crate) trait IncrementalRead: Send + Sized + 'static {
         std::any::type_name::<Self>()
     }
 
-    /// Reads the next rows. Returns whether all rows have been read.
+    /// Reads the next records from the state, until the time slice `turn` is used up. Returns
+    /// whether the whole read is finished.
     fn read_next(&mut self, state: &State, live: &Live<'_>, turn: &mut TimeSlice) -> bool;
 
-    /// Processes the rows of the last piece on another thread, without delaying the replica.
-    /// Returns whether the read can stop early.
+    /// Processes the records that `read_next` has just read. This method runs outside the replica's
+    /// thread, so it does not delay Raft. Returns whether the read can stop early.
     fn digest(&mut self) -> bool {
         false
     }
@@ -144,8 +151,11 @@ pub(crate) async fn run<P: IncrementalRead>(
     }
 }
 
-/// Calls `see` for the rows of a table after the key `after`, until the piece ends. Returns whether
-/// the end of the table was reached.
+/// Calls `see` for each record of `table`, until the time slice `turn` is used up. Returns whether
+/// it reached the end of the table.
+///
+/// `after` is a cursor: it holds the key of the last record seen, so the next call continues from
+/// there.
 pub(crate) fn walk<R: Record>(
     table: &Table<R>,
     after: &mut Key,
@@ -186,7 +196,8 @@ where
     }
 }
 
-/// Calls `see` for every row of a table, in pieces. Returns the final `sum`.
+/// Folds all records of a table into one value, and returns that value. The value starts as `sum`,
+/// and `see` updates it for each record. The read pauses every few milliseconds to let Raft work.
 pub(crate) async fn fold<R, S, F>(
     node: &impl StateReader,
     table: fn(&State) -> &Table<R>,
@@ -230,8 +241,9 @@ where
     }
 }
 
-/// Calls `see` for every resource of a kind, in pieces, without reading the other kinds. Returns
-/// the final `sum`.
+/// Folds all resources of one kind into one value, and returns that value. The value starts as
+/// `sum`, and `see` updates it for each resource. The read skips all other kinds, and pauses every
+/// few milliseconds to let Raft work.
 pub(crate) async fn fold_kind<S, F>(
     node: &impl StateReader,
     kind: &'static str,

@@ -27,7 +27,7 @@ pub(super) enum Picked {
 }
 
 impl Picked {
-    /// Approximate number of bytes that were copied.
+    /// Returns roughly how many bytes were copied out of the state to build this value.
     pub(super) fn bytes(&self) -> usize {
         match self {
             Picked::Resource(r, _) => r.document_json.len(),
@@ -47,7 +47,8 @@ impl Picked {
     }
 }
 
-/// Reads one object. Probes and probers are read in `listing.rs`.
+/// Looks up one object in the state, by its kind and path. Does not handle probes and probers: see
+/// `listing.rs` for those.
 pub(super) fn find_item(
     state: &State,
     live: &Live<'_>,
@@ -96,8 +97,9 @@ pub(super) fn member(live: &Live<'_>, m: &MemberRecord) -> Value {
     item("Member", "", &m.name, status::member(live, m))
 }
 
-/// Copies a resource and computes its status. The copy omits the parsed `spec`, because
-/// `document_json` has the same content.
+/// Copies a resource out of the state and computes its status, so that another thread can build the
+/// JSON item. The copy omits the field `spec`, because the field `document_json` has the same
+/// content.
 pub(super) fn pick_resource(state: &State, r: &Resource) -> Picked {
     let status = match &r.spec {
         Some(Spec::Slo(_)) => slo_status(state, &r.namespace, &r.name).unwrap_or_default(),
@@ -151,7 +153,7 @@ fn alert_word(state: AlertState) -> &'static str {
     }
 }
 
-/// The status of an SLO without null fields, for notifications.
+/// Returns the status of an SLO as JSON, for use in notifications. Null fields are left out.
 pub(crate) fn slo_summary(state: &State, namespace: &str, name: &str) -> Option<Value> {
     slo_status(state, namespace, name).map(compact)
 }
@@ -197,8 +199,11 @@ fn slo_status(state: &State, namespace: &str, name: &str) -> Option<Value> {
     }))
 }
 
-/// Adds the routes and receivers of each alert to the status of an SLO or a probe. Lists do not
-/// call this function, because it scans the whole outbox.
+/// Adds the alerts of an SLO or probe to its `status`. Each alert is listed with the routes and
+/// receivers that it would reach.
+///
+/// This function scans the whole outbox, so the API uses it only when a client asks for a single
+/// resource.
 pub(super) fn with_receivers(state: &State, resource: &Resource, mut status: Value) -> Value {
     let alerts = reach::of_resource(state, &Change::default(), resource, &Answers::of(state));
     status["silent"] = json!(reach::silent_rules(resource, &alerts));
@@ -457,7 +462,8 @@ fn audit(a: &AuditRecord) -> Value {
     item("Audit", &a.namespace, &a.sequence.to_string(), status)
 }
 
-/// A token without its hash, which no reader needs.
+/// Converts a token to JSON for the read API. Leaves out the token's hash, because clients do not
+/// need it.
 pub(super) fn token(t: &TokenRecord) -> Value {
     let status = json!({
         "use": access::use_word(t.r#use()), "for": t.name, "roles": t.grants, "hosts": t.hosts,

@@ -1,4 +1,5 @@
-//! Converts times, numbers and accounts to JSON, in the form that all answers share.
+//! Converts times, numbers and counts of runs to JSON, so that they have the same format in all API
+//! responses.
 
 use probity_core::account::AccountView;
 use probity_proto::reason;

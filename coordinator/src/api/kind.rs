@@ -5,12 +5,12 @@ use probity_proto::v1::*;
 
 use super::error::{ViewError, not_found};
 
-/// The kinds of the read API.
+/// The kinds of objects that a client can read through the API.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Kind {
     Probes,
-    /// Any resource kind other than probes. The string is the `kind` in its documents, such as
-    /// `SLO`.
+    /// Resources of one kind, other than probes. The string names that kind as it is written in
+    /// YAML, such as `SLO`.
     Resources(&'static str),
     Probers,
     Members,
@@ -52,7 +52,7 @@ const KINDS: [(&str, Kind); 20] = [
 ];
 
 impl Kind {
-    /// Finds a kind by its word in a path.
+    /// Parses the URL segment that names a kind of object, such as `alerts` in `/api/v1/alerts`.
     pub(super) fn parse(word: &str) -> Result<Kind, ViewError> {
         let known = KINDS.iter().find(|(name, _)| *name == word);
         known.map(|(_, kind)| *kind).ok_or_else(|| {
@@ -61,7 +61,8 @@ impl Kind {
         })
     }
 
-    /// Whether only an admin of the whole cluster may see this kind.
+    /// Whether objects of this kind control access to the cluster: tokens and revocations. Only an
+    /// admin of the whole cluster may see them.
     pub(super) fn is_access(self) -> bool {
         matches!(self, Kind::Tokens | Kind::Revocations)
     }

@@ -7,7 +7,8 @@ use serde_json::{Value, json};
 
 use super::json::{milli, seconds_u, time};
 
-/// Adds the lanes to the item of a game day.
+/// Adds chart data to `item`, the JSON of a game day. The data is divided into lanes: a lane shows
+/// the runs of one probe, or the burn rates of one alert.
 pub(super) fn with_lanes(state: &State, day: &GameDayRecord, mut item: Value) -> Value {
     let lanes = day.plan.iter().flat_map(|plan| lanes::of_game_day(state, plan));
     item["status"]["lanes"] = lanes.map(lane).collect();

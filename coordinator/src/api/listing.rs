@@ -1,6 +1,7 @@
-//! Lists of probes and probers. Each item in these lists is built from many rows. The item of a
-//! probe sums up the probe's checks, which may not fit on one page. The item of a prober counts the
-//! checks that the prober runs.
+//! Builds the API's lists of probes and probers. Each list item combines many records of the state.
+//!
+//! A probe's item has a summary of its checks, and can also list them. A long list of checks
+//! continues on the next page. A prober's item says how many checks the prober runs.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -36,8 +37,8 @@ pub(super) async fn probers(
     Ok(found.map(|prober| (prober, as_of)))
 }
 
-/// Reads probers one after the other, and counts the assignments of each. A prober may have tens of
-/// thousands of assignments, so counting them can take several pieces of the read.
+/// Builds one page of the list of probers, and counts each prober's assignments. A prober may have
+/// tens of thousands of them, so the counting can pause and continue later.
 struct Probers {
     query: Query,
     /// The name of the last prober whose assignments are all counted.
@@ -93,7 +94,8 @@ impl Probers {
     }
 }
 
-/// Reads all probes, or one of them. Each is summed up over all its checks.
+/// Returns a page of the list of probes. If `one` has a namespace and a name, returns only that
+/// probe. Each probe comes with a summary of all its checks.
 pub(super) async fn probes(
     node: &impl StateReader,
     query: Arc<Query>,
@@ -155,25 +157,25 @@ struct Probes {
     page: Page,
     /// The key of the probe that is being read, or that was read last.
     after: Key,
-    /// The last check on the previous page, if that page ended partway through the checks of a
-    /// probe. The field `after` holds the key of that probe.
+    /// The name of the last check on the previous page of the list, if that page ended in the
+    /// middle of a probe. Reading resumes with the probe's next check.
     inside: Option<String>,
     current: Option<Current>,
     /// Probes that have been read, but not yet converted to JSON items.
     ready: Vec<Current>,
-    /// The moment that the answer describes, and the cluster time up to which the runs of all
-    /// probes are counted.
+    /// When this read began, in two forms: the response's `asOf` field, and the cluster time in
+    /// microseconds. Runs are counted up to that time. `None` until the read begins.
     moment: Option<(AsOf, i64)>,
 }
 
-/// A probe that is being read.
+/// The data collected so far for one probe in the list: its resource, its summary and its checks.
 struct Current {
     resource: Resource,
     probe: ProbeSum,
     /// The last check that was read.
     after: String,
     checks: Vec<Value>,
-    /// How many of `checks` have been measured. `bytes` is their total length as JSON.
+    /// How many entries of `checks` are already included in the size total, `bytes`.
     measured: usize,
     bytes: usize,
     /// Whether this probe is continued from an earlier page, which already has its summary.
@@ -183,7 +185,7 @@ struct Current {
 }
 
 impl Probes {
-    /// The next requested probe.
+    /// Returns the next probe to list, or `None` at the end of the list.
     fn next<'a>(&mut self, state: &'a State) -> Option<&'a Resource> {
         if self.inside.is_some() {
             // The client chooses the `continue` value, which can name a probe of any namespace.
@@ -277,8 +279,8 @@ impl IncrementalRead for Probes {
 }
 
 impl Current {
-    /// Reads more of the probe's checks. Returns `true` once it has read all that this page needs,
-    /// and `false` if the time slice ends first.
+    /// Continues to collect this probe's checks from the state. Returns `true` when the probe is
+    /// ready to be listed. Returns `false` if `turn` runs out of time first.
     fn look(&mut self, state: &State, now_us: i64, with_checks: bool, turn: &TimeSlice) -> bool {
         let of_probe = [self.resource.namespace.as_str(), &self.resource.name];
         let (whole, prefix) = (key::joined(&of_probe), key::prefix(&of_probe));
@@ -313,14 +315,17 @@ impl Current {
         true
     }
 
-    /// Adds the JSON length of the checks that are not measured yet to `bytes`.
+    /// Updates `bytes`: adds the JSON size of each check that was collected since the last call.
     fn measure(&mut self) {
         self.bytes += self.checks[self.measured..].iter().map(length).sum::<usize>();
         self.measured = self.checks.len();
     }
 
-    /// Returns the probe's JSON item and its length in bytes. If an earlier page has the probe's
-    /// summary, the item has only the probe's name and its remaining checks.
+    /// Returns the probe as a JSON list item, and the item's size in bytes. The item lists the
+    /// collected checks only if `with_checks` is set.
+    ///
+    /// A probe with many checks can span several pages of the list. Only the first page has the
+    /// probe's summary. Later pages have just its name and more checks.
     fn item(mut self, with_checks: bool) -> (Value, usize) {
         self.measure();
         let Current { resource, probe, goes_on, checks, bytes, .. } = self;

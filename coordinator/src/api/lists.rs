@@ -1,7 +1,8 @@
-//! Lists of everything except probes and probers: the rows of one table, page by page.
+//! Builds the API's lists, such as alerts and events, page by page. Each list item stands for one
+//! record of the state. Probes and probers are listed in `listing.rs`.
 //!
-//! The replica's thread only copies the data that an item needs. Another thread turns it into JSON,
-//! because a document has up to a megabyte.
+//! Some records hold a document of up to a megabyte, which is slow to convert to JSON. The
+//! replica's thread only copies such a record, and another thread converts it.
 
 use std::cmp::Reverse;
 use std::collections::VecDeque;
@@ -22,16 +23,22 @@ use super::page::Page;
 use super::request::Query;
 use crate::node::{Live, ProposeError};
 
-/// An incremental read of one page of a list.
+/// Builds one page of an API list, such as the list of alerts. It reads the state in short steps,
+/// and remembers its position between them.
 struct List {
     kind: Kind,
     query: Arc<Query>,
-    /// The last row that was read.
+    /// The key of the last record that was read. Reading continues after this key.
     after: Key,
-    /// The rows that remain to be read, if the list begins with the newest item. Such lists come
-    /// from small tables, so this queue can hold all their keys.
+    /// The keys of the records that remain to be listed, newest first. Each key is paired with a
+    /// time or sequence number, for sorting.
+    ///
+    /// This is used only for lists that show the newest item first. Those lists are short, so all
+    /// keys can be held in memory.
     newest: Option<VecDeque<(i64, Key)>>,
-    /// Rows that are not converted to JSON yet, each with its `continue` value.
+    /// The selected records that still have to be converted to JSON. Each is paired with its
+    /// position in the list. A client sends a position as the `continue` parameter to get the next
+    /// page.
     picked: Vec<(String, Picked)>,
     page: Page,
     as_of: Option<AsOf>,
@@ -60,8 +67,9 @@ pub(super) async fn list(
     Ok(Ok((page.finish(), as_of.unwrap_or_default())))
 }
 
-/// Parses the `continue` value of a list that begins with the newest item, for example
-/// `1780000000000000 shop/outage-1`.
+/// Parses a position in a newest-first list, such as `1780000000000000 shop/outage-1`. The first
+/// part is a time or sequence number, and the second is a record's key. Clients send a position as
+/// the `continue` parameter to get the next page.
 fn newest_place(place: &str) -> Option<(i64, Key)> {
     let (order, key) = place.split_once(' ')?;
     Some((order.parse().ok()?, Key::from(key)))
@@ -190,8 +198,9 @@ impl List {
         self.page.items.len() + self.picked.len() > self.page.limit
     }
 
-    /// Collects the rows that `pick` accepts for the page, in the order of their keys. Returns
-    /// whether the end of `rows` was reached.
+    /// Goes through the records in `rows` in key order, and collects those that `pick` accepts.
+    /// Returns `true` if it reached the end. Returns `false` if it stopped early, because it has
+    /// enough records or `turn` ran out of time.
     fn rows<'a, R: Record + 'a>(
         &mut self,
         rows: impl Iterator<Item = &'a R>,
@@ -211,8 +220,11 @@ impl List {
         true
     }
 
-    /// Collects the rows that `pick` accepts for the page, newest first. `all` returns a pair for
-    /// each row: the row's time or sequence number, and the row's key.
+    /// Goes through the records from newest to oldest, and collects those that `pick` accepts.
+    /// `all` supplies the keys of the records, each with a time or sequence number to sort by.
+    ///
+    /// Returns `true` at the end of the list. Returns `false` if it stopped early, because it has
+    /// enough records or `turn` ran out of time.
     fn newest(
         &mut self,
         all: impl FnOnce() -> Vec<(i64, Key)>,

@@ -19,9 +19,15 @@ use crate::node::{Live, ProposeError};
 const TROUBLED_MAX: usize = 20;
 /// Maximum number of healthy probes that a group lists by name.
 const NAMES_MAX: usize = 24;
-/// Votes are read for at most this many targets of each probe.
+/// The dashboard reads the votes of at most this many checks per probe. Votes show in which zones
+/// the probe runs. They also reveal broken paths, where a target is up but some probers cannot
+/// reach it.
+///
+/// For a probe with more checks, the zones come from the first checks, and broken paths are not
+/// reported.
 const VOTED_MAX: usize = 50;
-/// Maximum number of named groups. Further groups are merged into one without a name.
+/// The dashboard groups probes, for example by team. It shows at most this many groups by name, and
+/// merges the rest into one unnamed group.
 const GROUPS_MAX: usize = 200;
 
 /// The dashboard's overview of the probes that match a search.
@@ -34,8 +40,8 @@ pub(crate) struct Wall {
     pub(crate) troubled: Vec<Troubled>,
     pub(crate) troubled_more: usize,
     pub(crate) groups: BTreeMap<String, Group>,
-    /// The probes for which the dashboard shows the last 24 hours. These are the troubled probes,
-    /// plus the healthy probes if there are at most `TRENDS_MAX` healthy ones.
+    /// The probes that get a 24-hour history chart on the dashboard. Every probe in `troubled` gets
+    /// one. Healthy probes get one too, unless there are more than `TRENDS_MAX` of them.
     pub(crate) trends: Vec<Trend>,
     pub(crate) windows: Vec<Event>,
 }
@@ -52,18 +58,22 @@ pub(crate) struct Troubled {
     pub(crate) checks: usize,
 }
 
-/// A search in progress: its parameters, and its results so far.
+/// The working data for building the dashboard's overview: the user's filters, and the results from
+/// the probes read so far.
 struct Reading {
     scope: Scope,
     words: Vec<String>,
     by: Grouping,
-    /// The checks that some prober sees as down.
+    /// The checks whose health is in doubt: at least one prober votes "down".
     doubted: BTreeSet<String>,
     wall: Wall,
 }
 
-/// Reads all probes that `scope` may see and that contain every word of `search` in their name,
-/// namespace or labels. The word `zone=NAME` also finds the probes that run in a zone.
+/// Builds the dashboard's overview, called the wall, from the probes that match `search`. Probes
+/// outside `scope` are left out.
+///
+/// A probe must match every search word. A word matches if it appears in the probe's name,
+/// namespace or labels. A word like `zone=eu` also matches if the probe runs in the zone `eu`.
 pub(crate) async fn wall(
     node: &impl StateReader,
     scope: &Scope,

@@ -15,7 +15,8 @@ pub(super) struct Page {
     pub(super) limit: usize,
     pub(super) items: Vec<Value>,
     bytes: usize,
-    /// The `continue` value of the last item: its position in the list.
+    /// The position of this page's last item in the whole list. The next page starts after this
+    /// position.
     last: String,
     /// The `continue` value for the next page, if there is one.
     pub(super) next: Option<String>,
@@ -50,7 +51,8 @@ impl Page {
         self.last = place;
     }
 
-    /// Whether adding `bytes` more bytes would fill the page.
+    /// Whether this page of the list would reach its size limit if it grew by the given number of
+    /// bytes.
     pub(super) fn is_full_by(&self, bytes: usize) -> bool {
         self.bytes + bytes >= PAGE_BYTES
     }

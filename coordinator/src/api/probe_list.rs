@@ -1,4 +1,5 @@
-//! Reads the list of probes for its web page, and each prober's newest run for the fleet page.
+//! Reads data for two web pages. For the list of probes, it reads the probes that match a search.
+//! For the list of probers, it reads the time of each prober's newest run.
 
 use std::collections::BTreeMap;
 

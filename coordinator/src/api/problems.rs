@@ -1,11 +1,12 @@
-//! The list of problems in the status, with a limited number of lines for each kind.
+//! Collects the problems that `/api/v1/status` reports, as lines of text. Each kind of problem,
+//! such as "a check is down", gets a limited number of lines.
 
-/// Maximum number of lines for one kind of problem. Without this limit, the failure of a whole
-/// fleet or site would add a line for each prober or check.
+/// The cluster status lists at most this many problems of each kind. Further problems are only
+/// counted. Otherwise a large outage would add a line for every affected prober or check.
 pub(super) const TOLD: usize = 20;
 
-/// The lines that report one kind of problem: the first few distinct lines, and a count of the
-/// rest.
+/// Messages for the cluster status about one kind of problem, such as silent probers. It keeps the
+/// first few distinct messages, and only counts the rest.
 #[derive(Debug, Default)]
 pub(super) struct FirstLines {
     lines: Vec<String>,
@@ -25,7 +26,8 @@ impl FirstLines {
     }
 }
 
-/// Problems that a person should look at, with a limited number of lines for each kind.
+/// The problems that were found in the cluster, as messages for a person. Each kind of problem,
+/// such as "a check is down", gets a limited number of messages.
 #[derive(Debug, Default)]
 pub(super) struct Found(pub(super) Vec<String>);
 
@@ -41,7 +43,10 @@ impl Found {
         }
     }
 
-    /// Adds a line for each problem in `first`, and one line that says that there are `left` more.
+    /// Adds a line for each problem in `first`, formatted by `text`.
+    ///
+    /// `left` is the number of further problems, and `more` describes them. If there are any, a
+    /// final line sums them up, such as "7 more checks are down".
     pub(super) fn counted<T>(
         &mut self,
         first: Vec<T>,

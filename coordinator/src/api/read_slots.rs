@@ -9,10 +9,12 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use tokio::sync::oneshot;
 
-/// How many reads of one caller may wait. The web page and the commands send about ten at a time.
+/// Maximum number of read requests that one caller may have waiting for their turn. The web pages
+/// and the CLI send about ten requests at a time.
 pub(super) const WAITING_PER_CALLER_MAX: usize = 64;
 
-/// Gives out a fixed number of slots.
+/// Limits how many slow API reads run at once. Each read needs a permit, called a `Slot`, and the
+/// number of permits is fixed.
 pub(super) struct ReadSlots(Mutex<Turns>);
 
 struct Turns {
@@ -34,7 +36,8 @@ impl ReadSlots {
         ReadSlots(Mutex::new(Turns { free: slots, waiting: VecDeque::new() }))
     }
 
-    /// Waits for a slot. Returns `None` if too many reads of this caller wait already.
+    /// Waits for a permit to run one slow read. Returns `None` at once if `caller` already has too
+    /// many reads waiting.
     pub(super) async fn take(&'static self, caller: &str) -> Option<Slot> {
         let turn = {
             let mut turns = self.turns();
@@ -88,7 +91,9 @@ impl Turns {
         Some(turn)
     }
 
-    /// Removes the oldest read of the next caller. The caller goes to the end of the queue.
+    /// Chooses which waiting read may run next, and returns the channel that wakes it. The first
+    /// caller in the queue gets its oldest read served. If that caller has more reads waiting, it
+    /// moves to the back of the queue.
     fn next(&mut self) -> Option<oneshot::Sender<Slot>> {
         let mut first = self.waiting.pop_front()?;
         let read = first.reads.pop_front();

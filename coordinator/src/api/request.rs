@@ -25,7 +25,8 @@ pub(super) struct Query {
     pub(super) after: Option<u64>,
     /// For probes: whether to include each check with the results of its probers.
     pub(super) checks: bool,
-    /// The name of the requested prober, if the request is for a single prober.
+    /// Narrows the list of probers to the one with this name. Only `/api/v1/probers/NAME` sets this
+    /// field, and other lists ignore it.
     pub(super) name: Option<String>,
     /// Maximum number of items on a page.
     pub(super) limit: usize,
@@ -56,7 +57,8 @@ impl Query {
 pub(super) enum ReadRequest {
     Status,
     History(HistoryOf, Period),
-    /// The overview of the probes that contain these words.
+    /// The dashboard's overview of probes. The string holds search words, which filter the probes
+    /// by name, namespace, labels and zone.
     Overview(String),
     Probers(Query),
     Probes(Query),

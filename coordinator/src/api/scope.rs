@@ -1,4 +1,5 @@
-//! What a reader may see: the namespaces where its roles apply, and whether it may see tokens.
+//! Defines what a caller of the read API may see. The caller's roles decide which namespaces are
+//! visible, and whether the caller may list the cluster's access tokens.
 
 use std::collections::BTreeSet;
 
@@ -13,16 +14,19 @@ pub(crate) struct Scope {
     rights: Rights,
     /// The reader's name and roles, for error messages.
     pub(super) who: String,
-    /// The name of the queue in which this reader's long reads wait for a slot.
+    /// The name of this reader's queue. Only a few slow reads run at once, and the rest wait in
+    /// named queues that take turns.
     pub(super) queue: String,
 }
 
 /// The rights of a reader. Readers with equal rights see the same data.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub(crate) struct Rights {
-    /// `None` means all namespaces, and also objects without a namespace.
+    /// The namespaces that the reader may see. With `None`, the reader may see every namespace, as
+    /// well as objects that belong to no namespace.
     namespaces: Option<BTreeSet<String>>,
-    /// Whether the reader may also see tokens and revocations.
+    /// Whether the reader may list access tokens and certificate revocations. The list of tokens
+    /// does not include their secrets.
     access: bool,
 }
 
@@ -36,8 +40,11 @@ impl Scope {
         Scope { rights, who: caller.described(), queue: caller.name.clone() }
     }
 
-    /// Returns the scope for a watch. Several callers can share one watch. So the watch's reads
-    /// wait in a separate queue, and its errors do not name a caller.
+    /// Returns the scope for a watch, which repeats a read and streams the results. Several callers
+    /// can share one watch, so its errors do not name a caller.
+    ///
+    /// The watch also gets a separate queue for its reads. So it does not fill the queue of the
+    /// caller that started it.
     pub(crate) fn for_watches(&self) -> Scope {
         Scope { queue: format!("{} (watches)", self.queue), ..self.clone() }.nameless()
     }

@@ -14,7 +14,8 @@ use super::surroundings::timestamp;
 
 const HOUR_US: u64 = 3_600_000_000;
 
-/// Reads the present window of an SLO.
+/// Returns how an SLO has spent its error budget: the bad runs per hour. The result covers the
+/// SLO's current time window, for example the last 30 days.
 pub(crate) fn of_slo(state: &State, namespace: &str, name: &str) -> Option<Spending> {
     let (_, spec) = slo::find(state, namespace, name)?;
     let ledger = state.ledgers.get(&path_key([namespace, name]))?;
@@ -33,8 +34,9 @@ pub(crate) fn of_slo(state: &State, namespace: &str, name: &str) -> Option<Spend
     })
 }
 
-/// Adds the bad runs of the hours before the current window. `hours` is the probe's history until
-/// now, in steps of one hour.
+/// Extends `spending` into the past. At first, `spending` covers only the SLO's current time
+/// window, such as the last 30 days. This function adds the older bad runs from `hours`, which is
+/// the probe's hourly history up to now.
 pub(crate) fn add_earlier(spending: &mut Spending, hours: &History) {
     let first = hours.from.as_second() / 3_600;
     let window_start = first + hours.total.bad.len() as i64 - spending.window_hours;

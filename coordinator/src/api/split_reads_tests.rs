@@ -123,7 +123,8 @@ fn what_moves_meanwhile_is_counted_once() {
     );
 }
 
-/// Reads every page of a list. A page exceeds its limit by one item at most.
+/// Reads all pages of the list at `path`. Asserts that each page is smaller than twice
+/// `PAGE_BYTES`. That margin is needed because a page's last item may take it over `PAGE_BYTES`.
 fn pages(still: &FixedState, path: &str) -> Vec<serde_json::Value> {
     let (mut next, mut pages) = (path.to_owned(), Vec::new());
     loop {
@@ -165,7 +166,8 @@ fn pages_of_probes_have_each_check_once() {
     assert_eq!(checks.sum::<usize>(), 1_500);
 }
 
-/// A state with `count` rows for most kinds that the read API can list. It has at most 25 members.
+/// Builds a state with `count` receivers, `count` alerts, and so on for most of the API's lists.
+/// Cluster members are capped at 25, because a real cluster has only a few.
 fn some_of_each(count: u64) -> State {
     let mut state = State::new();
     let namespace = || "shop".to_owned();
@@ -265,7 +267,9 @@ fn pages_of_every_kind_are_the_whole_list() {
     }
 }
 
-/// Regression test: reading an audit log of large changes in one piece took 1.7 s, and the leader
+/// Checks that an audit log with large records is read in short steps.
+///
+/// Regression test: reading the whole log at once blocked the Raft thread for 1.7 s, so the leader
 /// lost its leadership.
 #[test]
 fn audit_of_large_changes_is_read_in_short_looks() {
@@ -319,7 +323,8 @@ fn long_lists_are_read_in_short_looks() {
     assert_eq!(status["degraded"].as_array().map(Vec::len), Some(2 * 21 + 1), "{status:.2000}");
 }
 
-/// Reviews an apply of 10,000 resources, as the leader does before it proposes the change.
+/// Validates a request that applies 10,000 resources, and asserts that the request passes. The
+/// leader runs this validation, called a review, before it proposes a change.
 fn review_large_apply(still: &FixedState) {
     let text = (0..10_000).fold(String::new(), |text, n| {
         text + &format!(
@@ -356,9 +361,11 @@ fn patrol(still: &FixedState) {
     while !walk() {}
 }
 
-/// Prints how long each kind of read keeps the replica's thread busy, for a state of 10,000
-/// checks. Fails if one takes longer than `QUERY_TIME_MAX`, which is 5 ms in a release build:
-/// `cargo test --release -p probity-coordinator longest_looks -- --ignored --nocapture`.
+/// Measures how long each kind of read blocks the Raft thread in a state with 10,000 checks, and
+/// prints the times. Fails if a time exceeds `QUERY_TIME_MAX` (5 ms in a release build).
+///
+/// Run it with `cargo test --release -p probity-coordinator longest_looks -- --ignored
+/// --nocapture`.
 #[test]
 #[ignore = "measures processor time, which is only useful in a release build"]
 fn longest_looks() {

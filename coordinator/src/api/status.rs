@@ -24,15 +24,16 @@ pub(super) fn member_name(state: &State, id: u64) -> String {
     state.members.get(&number_key(id)).map_or_else(|| format!("{id:x}"), |m| m.name.clone())
 }
 
-/// The part of the status that comes from the small tables of the state, such as members, running
-/// game days and the halt.
+/// The first part of the cluster status, which is quick to read. It includes the cluster's members,
+/// the running game days, and any halt (an emergency stop of all faults).
 pub(super) struct Head {
     value: Value,
     members: Found,
     halt: Option<String>,
 }
 
-/// The tables that [`Overview`] reads, in this order.
+/// The table of the replicated state that [`Overview`] is currently reading. The tables are read in
+/// the order of these variants.
 #[derive(Debug, Clone, Copy)]
 pub(super) enum Part {
     Probers,
@@ -54,8 +55,9 @@ impl Part {
     }
 }
 
-/// Sums up probers, alerts, discoveries, deliveries and faults. Alerts, discoveries and deliveries
-/// count only in namespaces that `scope` sees.
+/// Counts and problem messages for the cluster status. Probers and faults are counted across the
+/// whole cluster. Alerts, target discovery and notifications are limited to the namespaces that the
+/// caller may see.
 pub(super) struct Overview {
     scope: Scope,
     pub(super) part: Option<Part>,
@@ -136,9 +138,11 @@ impl Overview {
         }
     }
 
-    /// Adds a problem for each receiver that failed a test notification and has not answered since.
-    /// Call this after reading the outbox, because the outbox may have a newer answer from the
-    /// receiver.
+    /// Reports each receiver whose most recent notification was a test that failed. Skips receivers
+    /// that the caller may not see, and those that the status already reports as unusable.
+    ///
+    /// Call this after reading the outbox. The outbox shows whether a real notification followed
+    /// the test, in which case the test result is outdated.
     pub(super) fn add_failed_tests(&mut self, state: &State) {
         state.receiver_tests.iter().for_each(|test| self.answers.add_test(test));
         for test in state.receiver_tests.iter().filter(|t| self.scope.may_read(&t.namespace)) {
@@ -180,11 +184,13 @@ impl Overview {
     }
 }
 
-/// Sums up the checks that `scope` sees.
+/// A summary of checks for the cluster status: how many are up, how many are down, and which have
+/// problems. It covers only the checks that the caller may see.
 pub(super) struct Seen {
     pub(super) scope: Scope,
-    /// The checks that at least one prober sees as down. Only these checks can have a broken path
-    /// (the target is up, but some probers cannot reach it).
+    /// The checks for which at least one prober votes "down". Only these checks can have a broken
+    /// path. A broken path means that some probers cannot reach the target, although others can and
+    /// the verdict is not "down".
     pub(super) doubted: BTreeSet<String>,
     pub(super) after: Key,
     pub(super) up: usize,
@@ -193,14 +199,18 @@ pub(super) struct Seen {
     /// The number of checks that are paused by maintenance.
     pub(super) paused: usize,
     pub(super) broken: usize,
-    /// The first few checks that are down. The flag says whether an alert covers the check.
+    /// The first few checks that are down, in order of name. The flag is true if an alert is
+    /// configured for the check's probe, directly or through an SLO.
     pub(super) first_down: Vec<(String, bool)>,
-    /// The first few checks whose target is up, but unreachable for some probers. Each entry has
-    /// the check, and the zones and probers that cannot reach the target.
+    /// The first few checks with a broken path: the check is not down, and some probers can reach
+    /// the target but others cannot. Each entry is (check, zones that cannot reach the target,
+    /// probers that cannot reach it).
     pub(super) first_broken: Vec<(String, Vec<String>, Vec<String>)>,
-    /// The probes with checks that no prober runs. Each entry has the probe, the number of such
-    /// checks, and the reason why the first one has no prober. The reason is empty after the first
-    /// `TOLD` entries.
+    /// The probes that have checks without a prober. Each entry is (probe, number of such checks,
+    /// reason). The reason says why the first such check has no prober.
+    ///
+    /// Only the first `TOLD` entries have a reason. The cluster status shows those, and merely
+    /// counts the rest.
     pub(super) unwatched: Vec<(String, usize, String)>,
 }
 
@@ -222,7 +232,9 @@ impl Seen {
     }
 }
 
-/// Reads the small tables: members, running game days, the halt.
+/// Reads the first part of the cluster status, which is small enough to read in one step. It
+/// includes the cluster's members, the running game days, and any halt (an emergency stop of all
+/// faults).
 pub(super) fn head(state: &State, live: &Live<'_>, scope: &Scope) -> Head {
     let meta = state.meta();
     let leader = live.status.leader.map(|id| {
@@ -288,8 +300,10 @@ fn unusable_receivers(state: &State, scope: &Scope) -> Vec<String> {
     found.into_iter().map(line).collect()
 }
 
-/// Builds the whole status. Every reader sees the run counts of the whole cluster, because the
-/// counts reveal no names.
+/// Combines the four parts into the JSON response of `/api/v1/status`.
+///
+/// The run counts cover the whole cluster, even if the caller may see only some namespaces. That is
+/// safe, because the totals do not name any namespace or probe.
 pub(super) fn to_json(head: Head, overview: Overview, seen: Seen, survey: Survey) -> Value {
     let Head { mut value, members: mut found, halt } = head;
     let (o, total) = (overview, &survey.runs);
@@ -371,7 +385,8 @@ pub(super) fn member(live: &Live<'_>, m: &MemberRecord) -> Value {
     })
 }
 
-/// The reason why a member does not take part, if it is known.
+/// Returns the known condition that keeps a cluster member from taking part in Raft, such as a full
+/// disk.
 fn condition<'l>(live: &'l Live<'_>, id: u64) -> Option<&'l str> {
     if id == live.status.identity.id && live.status.disk_full {
         return Some(DISK_FULL);

@@ -1,6 +1,6 @@
-//! Reads the context of a probe, for its charts and its incidents: alerts, game days, maintenance,
-//! deploys, and its owners' steps for handling an alert. Everything comes from the probe's own
-//! namespace.
+//! Reads what happened around a probe: alerts, game days, maintenance and deploys. The probe's
+//! charts and incident pages show these events. This module also reads the instructions for
+//! handling an alert. All data comes from the probe's own namespace.
 
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
@@ -15,11 +15,12 @@ use prost::Message;
 
 /// Maximum number of events of each kind. The newest ones are read.
 const EVENTS_MAX: usize = 100;
-/// Maximum number of checks that are searched to find a probe's context. The limit keeps the read
-/// of the state short.
+/// Maximum number of checks that one search in this module looks at, for example to find a check
+/// that is down. The limit keeps the read of the state short.
 const CHECKS_MAX: usize = 200;
-/// How many seconds too early an alert's start time can be. The alert records the start of a time
-/// bucket, but the failure begins with the first bad run in that bucket.
+/// An alert's recorded start can be up to this many seconds before the real start of the failure.
+/// Runs are counted in time buckets, and the alert records when the bucket began. The first bad run
+/// may come later in that bucket.
 const EARLY_S: i64 = 30;
 
 pub(crate) fn timestamp(us: i64) -> Timestamp {
@@ -30,8 +31,8 @@ fn optional(us: i64) -> Option<Timestamp> {
     (us != 0).then(|| timestamp(us))
 }
 
-/// Reads the context of a probe, such as its alerts, game days and maintenance windows. The result
-/// is empty if the probe does not exist.
+/// Returns what happened around a probe, such as alerts, game days and maintenance windows. The
+/// result is empty if the probe does not exist.
 pub(crate) fn of_probe(state: &State, namespace: &str, name: &str) -> Surroundings {
     let Some(probe) = state.resources.get(&resource_key("Probe", namespace, name)) else {
         return Surroundings::default();
@@ -59,8 +60,11 @@ pub(crate) fn of_probe(state: &State, namespace: &str, name: &str) -> Surroundin
     }
 }
 
-/// The time of the first bad run in the check's current outage. A prober that began to fail long
-/// before the check went down does not count.
+/// Returns the time of the first bad run in the check's current outage.
+///
+/// Each failing prober has a streak of bad runs, and the result is the start of the earliest
+/// streak. A streak is ignored if it began more than a few runs before the verdict changed to down.
+/// Such a streak is older than this outage.
 fn failing_since_us(state: &State, check: &CheckRecord) -> Option<i64> {
     let runs_us = |runs: u32| i64::from(runs).saturating_mul(check.interval_us as i64);
     let down_after = check.rule.unwrap_or_default().down_after.max(2);
@@ -98,10 +102,15 @@ fn game_days(state: &State, probe: &Resource) -> Vec<Event> {
     state.game_days.prefix(&key::prefix(&[&probe.namespace])).filter_map(of_day).collect()
 }
 
-/// Adds the alerts of a probe to `events`. One failure makes several rules fire, and the alerts of
-/// the slower rules end hours after the failure. So an alert is merged into an earlier event if
-/// both began at about the same time. An alert that fired during an event is also merged if it
-/// began before that event, or if the event is a game day.
+/// Adds a probe's alerts to `events`, the timeline for the probe's charts.
+///
+/// The timeline shows a failure as an incident or a game day. One failure can trigger several
+/// alerts, but should appear only once. So an alert is merged into an existing event in these
+/// cases:
+///
+/// - The alert's bad runs began at about the same time as the event.
+/// - The alert's bad runs began before the event, and the alert fired during the event.
+/// - The event is a game day, and the alert fired during that game day.
 fn add_incidents(state: &State, probe: &Resource, events: &mut Vec<Event>) {
     let is_of_probe = |episode: &&EpisodeRecord| match AlertSource::parse(&episode.slo) {
         AlertSource::Probe { probe: name, .. } => name == probe.name,
@@ -216,8 +225,9 @@ pub(crate) fn documents(state: &State, episode: &EpisodeRecord, probe: &str) -> 
         .collect()
 }
 
-/// Returns the `steps` annotation of a document: the instructions for handling an alert. In a
-/// policy, the annotation can also be under `spec`.
+/// Returns the instructions for handling an alert from a resource's JSON document. Looks in
+/// `metadata.annotations.steps` first. Then looks in `spec.annotations.steps`, where a
+/// `BurnRatePolicy` may have them.
 pub(crate) fn steps_in(document: &str) -> Option<String> {
     let document: serde_json::Value = serde_json::from_str(document).ok()?;
     let steps = |part: &str| document[part]["annotations"]["steps"].as_str().map(str::to_owned);

@@ -1,6 +1,9 @@
-//! The slow part of the status: whether each alert rule can reach a receiver, and the account of
-//! all runs (how many were good, bad, missed or pending). Computing either one reads every probe,
-//! so in a large cluster the web pages do not wait for the result.
+//! The survey is the part of the cluster status that is slow to compute, because it reads every
+//! probe. It says whether each alert rule can reach a receiver. It also counts all runs as good,
+//! bad, missed or pending.
+//!
+//! In a large cluster, the web pages show the result of an earlier survey instead of waiting for a
+//! new one.
 
 use probity_core::State;
 use probity_core::account::AccountView;
@@ -14,10 +17,12 @@ use super::problems::{FirstLines, Found};
 use super::scope::Scope;
 use crate::node::{Live, ProposeError};
 
-/// The result of reading all probes.
+/// Two parts of the cluster status: the problems with routing alerts to receivers, and the total
+/// run counts. Both are slow to compute, because they require reading all probes.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Survey {
-    /// Describes the routes that match no alert, and the alerts that reach no receiver.
+    /// Warnings about how alerts are routed to receivers. Examples are a `Route` resource that
+    /// matches no alert, and an alert that reaches no receiver.
     pub(super) routing: Vec<String>,
     pub(super) runs: AccountView,
 }
@@ -29,7 +34,8 @@ struct Routing {
     labels: AlertLabels,
 }
 
-/// Finds the routing problems, and returns them as lines of text for [`Survey::routing`].
+/// Finds alerts that would reach no receiver, and `Route` resources that match no alert. Returns
+/// these problems as lines of text for [`Survey::routing`].
 pub(super) async fn routing_problems(
     node: &impl StateReader,
     scope: Scope,

@@ -36,7 +36,8 @@ pub(super) async fn status(
     Ok((status::to_json(head, overview, seen, survey.await?), as_of))
 }
 
-/// Reads the slow part of the status.
+/// Computes two parts of the cluster status: the problems with routing alerts to receivers, and the
+/// total run counts. This is slow, because it reads every probe.
 pub(crate) async fn survey(node: &impl StateReader, scope: &Scope) -> Result<Survey, ProposeError> {
     let routing = routing_problems(node, scope.clone()).await?;
     let now_us = node.read_state("api::survey", |_, live| live.now_us).await?;
@@ -146,17 +147,23 @@ pub(crate) async fn total(node: &impl StateReader, t: i64) -> Result<AccountView
     Ok(run(node, Total::at(t)).await?.view.finish())
 }
 
-/// Maximum number of attempts to count all runs. If a probe is deleted during a count, checks that
-/// were already counted may move to the account of deleted probes. Then the count starts again.
+/// Maximum number of attempts to add up the runs of all checks.
+///
+/// Deleting a probe moves its runs into a separate total for deleted probes. If that happens during
+/// an attempt, those runs could be counted twice. So a new attempt begins.
 const WALKS: usize = 4;
 
-/// Counts the runs of all checks. It walks the names of existing checks and of retired checks,
-/// whose target is gone. So each check is counted exactly once, even if its target disappears or
-/// returns during the count.
+/// The progress of adding up the runs of all checks.
+///
+/// A check is retired when its target disappears, and becomes active again when the target returns.
+/// That can happen while the runs are being added up. So active and retired checks are visited
+/// together, in order of name, and each name is visited exactly once.
 pub(super) struct Total {
     t: i64,
     after: Option<String>,
-    /// The run counts of deleted probes, as they were when this count began.
+    /// The run counts of all deleted probes, as they were when this attempt to add up the runs
+    /// began. If they differ at the end, a probe was deleted in the meantime. Its runs could be
+    /// counted twice, so a new attempt begins. There are at most `WALKS` attempts.
     gone: Option<Account>,
     walks: usize,
     pub(super) view: AccountView,
@@ -193,8 +200,9 @@ impl IncrementalRead for Total {
     }
 }
 
-/// The names of checks after `after`, in order. They include retired checks, whose target is gone,
-/// and deleted checks that still have assignments.
+/// Returns the names of checks in sorted order, skipping all names up to and including `after`. The
+/// result includes retired checks, whose target is gone. It also includes deleted checks that still
+/// have assignments.
 fn names_after<'a>(state: &'a State, after: &str) -> impl Iterator<Item = &'a String> + use<'a> {
     let mut checks = state.checks.after(after).map(|c| &c.check).peekable();
     let mut retired = state.retired_checks.after(after).map(|c| &c.check).peekable();

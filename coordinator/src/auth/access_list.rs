@@ -1,6 +1,9 @@
-//! A copy of the revocations and bearer tokens in the replicated state, so that a request does not
-//! have to read the state. A revocation that is applied here takes effect with the next request,
-//! and closes the connections of the revoked certificates.
+//! Caches the cluster's bearer tokens and certificate revocations, so that a request does not have
+//! to read the replicated state.
+//!
+//! A background task updates the cache shortly after this coordinator applies a revocation from the
+//! Raft log. From then on, the coordinator rejects requests with that certificate. The task also
+//! closes the certificate's open connections.
 
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
@@ -20,8 +23,9 @@ use crate::node::{Live, Node, ProposeError};
 
 /// Interval at which connections and long responses are checked for expired credentials.
 pub(super) const LOOK_EVERY: Duration = Duration::from_secs(1);
-/// How long to pause after a state change that does not affect access. With the pause, a burst of
-/// commands causes only one check for access changes.
+/// How long the task that watches tokens and revocations sleeps after a needless wake-up. Every
+/// state change wakes the task, even an unrelated change. The sleep combines many changes into one
+/// wake-up.
 const COALESCE: Duration = Duration::from_millis(20);
 
 /// A copy of the revocations and bearer tokens in the state.
@@ -37,8 +41,9 @@ pub(super) struct AccessList {
 }
 
 impl AccessList {
-    /// Returns a list that is kept up to date with the state until `stop`. A connection is closed
-    /// as soon as the list rejects its certificate.
+    /// Starts a background task that copies tokens and revocations from the replicated state, and
+    /// returns a receiver for the latest copy. The task also closes each connection whose
+    /// certificate is revoked or expired. It runs until `stop` is cancelled.
     pub(super) async fn follow(
         node: Node,
         connections: Arc<Connections>,
@@ -148,8 +153,8 @@ pub(super) fn wall_s() -> i64 {
     jiff::Timestamp::now().as_second()
 }
 
-/// Keeps the access list up to date with the state. Closes a connection if the list rejects the
-/// client's certificate.
+/// Updates `list` whenever tokens or revocations change in the replicated state. After each update,
+/// and once a second, closes all connections whose client certificate is revoked or expired.
 async fn follow_access_list(
     node: Node,
     list: watch::Sender<Arc<AccessList>>,

@@ -1,17 +1,17 @@
 //! Forwards requests that only the leader can answer.
 //!
-//! A follower passes the request on without parsing it, and adds a header that describes the
-//! client. The follower checks only whether the client may call the method. The leader checks the
-//! request's resources against the leader's state. The request id is forwarded too, so a client can
-//! retry at any member, and the request takes effect only once.
+//! A follower checks only whether the client may call the method. It then passes the request on
+//! without parsing it, and adds a header that describes the client. The leader validates the
+//! request and builds the Raft command, because only the leader's state shows whether a change is
+//! valid. The request id is forwarded too, so a client can retry at any member, and the request
+//! takes effect only once.
 //!
 //! A forwarded request is not forwarded again. The leader accepts the header from coordinators
 //! only. The leader also checks whether the client's certificate was revoked (see `access_list`).
 //!
-//! A follower forwards the request and not a finished command, because only the leader's state
-//! shows whether a change is valid. A thief with a coordinator's certificate can forge the header.
-//! That adds no risk: such a thief can also issue certificates, so the stolen certificate must be
-//! revoked in any case.
+//! A thief with a coordinator's credentials can forge the header and pose as any client. That adds
+//! no risk: coordinators also issue certificates, so the thief could already pose as any client.
+//! Stolen credentials must be revoked in any case.
 
 use std::collections::HashMap;
 use std::net::SocketAddr;
@@ -41,12 +41,12 @@ use tower::ServiceExt;
 
 use crate::node::Node;
 
-/// The header that describes the client of a forwarded request. By gRPC's rule, a header with bytes
-/// is in base64 and its name ends with `-bin`.
+/// The header that describes the client of a forwarded request. Its value is binary, so gRPC
+/// requires base64 encoding and a name that ends with `-bin`.
 pub(crate) const ON_BEHALF_OF: &str = "probity-on-behalf-of-bin";
-/// How long to wait for the leader's answer. The leader may have to parse large files, wait for
-/// other applies, and commit. An unresponsive leader is noticed sooner, because its connection
-/// fails.
+/// How long to wait for the leader's answer. The limit is high, because the leader may have to
+/// parse large files, finish earlier changes, and commit. If the leader hangs, the connection's
+/// keep-alive pings detect that much sooner.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(60);
 /// How long to wait for the leader after forwarding an event from a receiver's webhook. PagerDuty
 /// itself waits only 5 s, and then tries again.
@@ -167,9 +167,11 @@ impl Forward {
         Ok(fresh)
     }
 
-    /// Forwards a request that arrived on `link`, and returns the leader's answer. After a
-    /// connection failure, the error says that the leader was not reached, or that the outcome is
-    /// unknown. A retry is safe in both cases.
+    /// Forwards a request that arrived on `link`, and returns the leader's answer.
+    ///
+    /// If the connection to the leader fails, the error says either that the request never arrived
+    /// or that it may have arrived. The client can safely retry in both cases, because the request
+    /// id keeps a change from being applied twice.
     pub(crate) async fn forward(
         &self,
         leader: &str,
@@ -252,7 +254,9 @@ impl Forward {
         }
     }
 
-    /// Forwards a change that arrived over HTTP, by calling `method` on the leader.
+    /// Forwards a change from a web page to the leader, because only the leader can make changes.
+    /// `method` is the gRPC call to make, and `asked` is its request message. `sender` describes
+    /// the user, so that the leader can check the user's rights.
     pub(crate) async fn call<T, R, F: Future<Output = Result<tonic::Response<R>, Status>>>(
         &self,
         leader: &str,
@@ -292,8 +296,9 @@ async fn reply_of<T>(
     }
 }
 
-/// Converts a connection error. If the request never left this host, the status says so. If the
-/// leader may have received it, the outcome is unknown.
+/// Builds the error for a client whose request could not be forwarded to the leader. `status` is
+/// the connection failure. If the request never left this host, the error says that the leader
+/// cannot be reached. Otherwise it says that the result is unknown.
 fn connection_error(leader: &str, status: &Status) -> Status {
     match connection_broke(status) {
         true => Refusal::Unknown.status(),

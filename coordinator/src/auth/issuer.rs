@@ -1,4 +1,4 @@
-//! Checks whether this coordinator can issue certificates while it leads.
+//! Checks whether this coordinator would be able to issue certificates if it were the leader.
 
 use std::time::Duration;
 
@@ -10,9 +10,11 @@ use probity_rpc::tls::TlsFiles;
 /// time, because a person with the root key has to sign the new certificate.
 const ISSUER_ENDS_SOON: Duration = Duration::from_secs(7 * 86_400);
 
-/// Returns why this coordinator would be unable to issue certificates as the leader, and how to fix
-/// that. Also warns if the issuing certificate expires soon. The text is empty if nothing is wrong,
-/// or if the cluster uses plain text or the certificates of an external authority.
+/// Returns a warning if this coordinator could not issue certificates as the leader, or if its
+/// issuing certificate expires soon. The warning helps the operator to fix the problem.
+///
+/// Returns an empty string if nothing is wrong. A cluster without TLS never gets a warning, nor
+/// does a cluster with an external certificate authority.
 pub(crate) fn cannot_issue(files: Option<&TlsFiles>, name: &str) -> String {
     let Some(files) = files else { return String::new() };
     let dir = files.dir.display();

@@ -34,9 +34,11 @@ use access_list::{AccessList, LOOK_EVERY, bearer_grants, wall_s};
 use openid::{OpenId, looks_like_jwt};
 pub(crate) use services::AuthorizedServices;
 
-/// The methods that the buttons of the web pages call. A user who logs in at the identity provider
-/// has all configured roles for these methods. For all other methods, that user can only read and
-/// annotate.
+/// The gRPC methods that the web pages call when a user presses a button.
+///
+/// If browser login is configured, an OpenID Connect user may call these methods with all roles
+/// that `coordinator.yaml` grants to that user. In every other method, the user can only read and
+/// add annotations.
 const PAGE_METHODS: [&str; 5] = [
     "Operator/AcknowledgeAlert",
     "Operator/SilenceAlerts",
@@ -45,7 +47,11 @@ const PAGE_METHODS: [&str; 5] = [
     "Operator/PublishNews",
 ];
 
-/// Limits a user of the identity provider to reading and annotating. Other callers are unchanged.
+/// Limits an OpenID Connect user to reading and to adding annotations, such as deploy notes.
+/// Returns any other caller unchanged.
+///
+/// Actions that have a button on the web pages may need more rights, so the coordinator skips this
+/// function for them.
 pub(crate) fn outside_pages(caller: Caller) -> Caller {
     if !caller.credential.starts_with("openid ") {
         return caller;
@@ -65,8 +71,11 @@ pub(crate) struct Authorizer {
 }
 
 impl Authorizer {
-    /// Returns an authorizer that follows the state until `stop`, and closes connections whose
-    /// certificate is rejected.
+    /// Creates an authorizer, and starts a background task that runs until `stop` is cancelled. The
+    /// task keeps the authorizer's tokens and revocations up to date. It also closes each
+    /// connection whose certificate is revoked or expired.
+    ///
+    /// If `open` is true, every caller may do everything.
     pub(crate) async fn follow(
         node: Node,
         open: bool,
@@ -93,8 +102,11 @@ impl Authorizer {
         self.openid.as_ref().filter(|openid| openid.offers_login())
     }
 
-    /// Like `caller`, but a user who logs in at the identity provider keeps all configured roles,
-    /// as the buttons of the web pages need.
+    /// Identifies the sender of a request. If browser login is configured, an OpenID Connect user
+    /// keeps all roles. The web pages need those roles for actions such as silencing an alert.
+    ///
+    /// In contrast, `Authorizer::caller` always limits such a user to reading and adding
+    /// annotations.
     pub(crate) async fn page_caller(
         &self,
         link: &Link,
@@ -135,9 +147,11 @@ impl Authorizer {
         Ok(Some(caller))
     }
 
-    /// Identifies the original sender of a request that another member forwarded. Only a
-    /// coordinator may forward requests. A coordinator whose certificate was revoked is rejected,
-    /// even if that coordinator does not know of the revocation yet.
+    /// Identifies the client behind a forwarded request. Returns that client, and the name of the
+    /// coordinator that forwarded the request.
+    ///
+    /// Fails unless `link` belongs to a coordinator. Also fails if that coordinator's certificate
+    /// is revoked.
     async fn sender(
         &self,
         link: &Link,
@@ -160,8 +174,10 @@ impl Authorizer {
         Ok((sender, by.name))
     }
 
-    /// Checks whether a gRPC request is allowed. Returns the admitted caller, and the connection of
-    /// the original sender.
+    /// Checks whether a gRPC request is allowed. Returns the caller and the caller's connection.
+    ///
+    /// If another coordinator forwarded the request, `on_behalf_of` describes the real client. The
+    /// result then describes that client, not the coordinator.
     pub(crate) async fn admit(
         &self,
         path: &str,
@@ -277,7 +293,9 @@ fn not_admitted() -> Status {
     Status::internal("the request skipped the access check")
 }
 
-/// A credential that was valid when its request began. Long responses check it again.
+/// The credential of a request that was allowed. A streaming response, such as a watch, can stay
+/// open for a long time. Its handler uses this value to notice when the credential expires or is
+/// revoked.
 #[derive(Debug, Clone)]
 pub(crate) struct LastingAccess {
     gate: Authorizer,

@@ -1,10 +1,11 @@
-//! OpenID Connect (Core 1.0, Discovery 1.0): lets users read with a token of their own identity
-//! provider.
+//! Authenticates users with OpenID Connect (Core 1.0, Discovery 1.0). A user presents a token from
+//! an identity provider. A browser gets this token by logging in (`attempt.rs`). Other clients must
+//! obtain the token themselves.
 //!
-//! Only JWTs (RFC 7519) signed by RS256 or ES256 (RFC 7518, sections 3.3 and 3.4) are accepted,
-//! from the configured issuer and for the configured audience. The algorithm comes from the key,
-//! never from the token alone. One claim lists the user's groups, and `coordinator.yaml` maps the
-//! groups to roles. A proxy or a program obtains the token, or a browser logs in (`attempt.rs`).
+//! The token must be a JWT (RFC 7519) with the configured issuer and audience. It must be signed
+//! with RS256 or ES256 (RFC 7518, sections 3.3 and 3.4). The provider's key decides the algorithm,
+//! never the token alone. One claim in the token lists the user's groups, and `coordinator.yaml`
+//! maps the groups to roles.
 //!
 //! Signatures are verified with ring directly. The available JWT crates need either an RSA
 //! implementation that has an open security advisory, or a build with cmake.
@@ -41,7 +42,9 @@ const KEYS_KEPT: Duration = Duration::from_secs(3_600);
 const FETCH_INTERVAL_MIN: Duration = Duration::from_secs(30);
 /// The time-out of a request to the provider.
 const TIMEOUT: Duration = Duration::from_secs(5);
-/// Maximum number of login codes that are exchanged at the same time. Anyone can send fake codes.
+/// Maximum number of logins that are completed at the same time. Each login brings a code, which
+/// the coordinator exchanges for a token at the identity provider. Anyone can send fake codes, so
+/// without a limit an attacker could cause any number of these requests.
 const EXCHANGES_MAX: usize = 16;
 
 #[derive(Debug, Default)]
@@ -71,7 +74,8 @@ impl Keys {
     }
 }
 
-/// The provider and its cached keys.
+/// A client for an OpenID Connect identity provider. It caches the provider's public keys, and uses
+/// them to verify users' tokens.
 #[derive(Debug)]
 pub(crate) struct OpenId {
     config: OpenIdConfig,
@@ -97,7 +101,8 @@ impl OpenId {
         self.config.login.is_some()
     }
 
-    /// The address at which a person logs in.
+    /// Returns the URL of the identity provider's login page, with the parameters for this login
+    /// attempt. Fails if the provider's discovery document is unavailable or lacks a usable URL.
     pub(crate) async fn authorization_url(
         self: &Arc<Self>,
         attempt: &Attempt,

@@ -9,12 +9,15 @@ use hyper::body::Body as HttpBody;
 use tonic::body::Body;
 use tonic::{Response, Status};
 
-/// A body that replaces tonic's own.
+/// Carries a ready-made body in the extensions of a gRPC response, because a tonic handler cannot
+/// set the body directly. This body is later sent instead of the body that tonic encodes.
 #[derive(Clone)]
 struct OwnBody(Arc<Mutex<Option<Body>>>);
 
-/// Makes a response that carries `body` in an extension, because a tonic handler cannot set the
-/// body. [`replaced`] later puts `body` in the place of `placeholder`.
+/// Makes a gRPC response with a ready-made body, which a tonic handler cannot set directly.
+///
+/// `placeholder` is a dummy value that the client never receives. `body` is stored in the
+/// response's extensions, and [`replaced`] swaps it in later.
 pub(crate) fn response<T, B>(placeholder: T, body: B) -> Response<T>
 where
     B: HttpBody<Data = Bytes, Error = Status> + Send + 'static,
@@ -24,8 +27,8 @@ where
     response
 }
 
-/// If [`response`] made this response, swaps in the body that it stored. Other responses are
-/// returned unchanged.
+/// Replaces the body of a gRPC response with the ready-made body in its extensions. The function
+/// [`response`] stores that body there. A response without a stored body is returned unchanged.
 pub(crate) fn replaced(mut response: http::Response<Body>) -> http::Response<Body> {
     let own = response.extensions_mut().remove::<OwnBody>();
     match own.and_then(|own| own.0.lock().unwrap_or_else(PoisonError::into_inner).take()) {

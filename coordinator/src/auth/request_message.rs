@@ -26,11 +26,13 @@ const MESSAGE_TIMEOUT: Duration = Duration::from_secs(120);
 /// How long a request's message may take to arrive from a client without a credential. Such a
 /// client is enrolling, and sends only a key and a token.
 const ENROLMENT_TIMEOUT: Duration = Duration::from_secs(5);
-/// The largest message of most calls.
+/// The default size limit for the message of a gRPC request, in bytes.
 const SMALL_BYTES_MAX: usize = 64 * 1_024;
-/// The largest message of a call that names many resources.
+/// The size limit for the message of a `Delete` request, in bytes. This request can list many
+/// resource names.
 const NAMES_BYTES_MAX: usize = 2 * 1_024 * 1_024;
-/// How many messages above [`SMALL_BYTES_MAX`] can arrive at the same time.
+/// Maximum number of large messages that this coordinator receives at once, from all clients
+/// together. A message is large if its size exceeds [`SMALL_BYTES_MAX`].
 const LARGE_MAX: usize = 24;
 const LARGE_PER_CALLER_MAX: usize = 8;
 static LARGE: LazyLock<Arc<KeyedLimit<String>>> =
@@ -38,9 +40,10 @@ static LARGE: LazyLock<Arc<KeyedLimit<String>>> =
 /// The size of the prefix that gRPC sends before each message: a flag and the message's length.
 const PREFIX_BYTES: usize = 5;
 
-/// The size limit for the message of a call. `Apply` needs a high limit for its files. Calls from
-/// other members also need a high limit, because a member reports up to a hundred receivers with
-/// their errors.
+/// Returns the size limit for a request to `method`, in bytes.
+///
+/// `Apply` has a high limit, because it carries files. Requests between coordinators have a high
+/// limit too. For example, one such request can list the errors of a hundred alert receivers.
 fn bytes_max(method: &str) -> usize {
     match method {
         "Operator/Apply" => MESSAGE_BYTES_MAX,
@@ -53,7 +56,8 @@ fn bytes_max(method: &str) -> usize {
 /// Calls in which the client sends a stream of messages.
 const STREAMING_CALLS: [&str; 2] = ["Fleet/Session", "Peer/Deliver"];
 
-/// A request body with one message. It enforces the time limit and the size limit of the message.
+/// Wraps the body of a gRPC request that carries a single message, not a stream. Reading the body
+/// fails if the message is too large or takes too long to arrive.
 struct LimitedBody {
     body: Body,
     time_max: Duration,
@@ -63,13 +67,14 @@ struct LimitedBody {
     size: Size,
 }
 
-/// Reads the length that a message announces in its prefix, and checks that length against the
-/// limits.
+/// The size limiter for one incoming gRPC message. Each message starts with a prefix that states
+/// its length, so an oversized message can be rejected before the rest arrives.
 struct Size {
     prefix: Vec<u8>,
     bytes_max: usize,
     caller: String,
-    /// Held while a large message arrives.
+    /// The permit to receive one large message. Only a few large messages may arrive at once,
+    /// because each reserves memory. `None` for a small message.
     permit: Option<Permit<String>>,
 }
 
@@ -83,7 +88,9 @@ impl Size {
         }
     }
 
-    /// Reads the announced length as soon as it has arrived. Refuses a message that is too large.
+    /// Takes the next bytes of a gRPC message, whose first five bytes state its length. Fails if
+    /// the message is too long, or if it is large and too many large messages are already in
+    /// progress.
     fn check(&mut self, data: &[u8]) -> Result<(), Status> {
         let missing = PREFIX_BYTES - self.prefix.len();
         if missing == 0 {
@@ -112,8 +119,11 @@ impl Size {
     }
 }
 
-/// Limits the time and the size of the message of a call to `method`. `caller` is empty for a
-/// client without a credential.
+/// Limits the size of a gRPC request's message, and the time that the message may take to arrive. A
+/// streaming request is returned unchanged.
+///
+/// The size limit depends on `method`. The time limit is shorter if `caller` is empty, which means
+/// that the client has no credential.
 pub(crate) fn limited(
     request: http::Request<Body>,
     method: &str,

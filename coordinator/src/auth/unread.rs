@@ -1,11 +1,14 @@
-//! Closes the connection of a client that does not read a large answer.
+//! Closes the connection of a client that does not read a large response.
 //!
-//! In HTTP/2 the client decides how much data it receives on each call. If a client sends many
-//! requests and reads nothing, the answers stay in this process's memory, up to 16 MiB per call. A
-//! response is sent in parts (data frames). The transport frees a part once the client has read it,
-//! and this module limits how long that may take. The unread bytes of all readers together are
-//! limited too. Above that limit, this module finds the reader with the most unread bytes, and
-//! closes the connection that holds that reader's oldest part.
+//! In HTTP/2 the client decides how fast it receives data. If a client sends many requests and
+//! reads nothing, the responses stay in the coordinator's memory, up to 16 MiB per call.
+//!
+//! A response is sent in parts (data frames). This module sets two limits:
+//!
+//! - A client must read each large part within a time limit.
+//! - The unread responses to `Read` and `Watch` calls share one memory limit. If they exceed it,
+//!   the coordinator picks the client with the most unread bytes. It closes the connection on which
+//!   that client's data has waited longest.
 
 use std::collections::BTreeMap;
 use std::pin::Pin;
@@ -20,28 +23,38 @@ use tokio_util::sync::{CancellationToken, DropGuard};
 use tonic::Status;
 use tonic::body::Body;
 
-/// A response part of at least this size must be read within a time limit. Smaller parts need no
-/// limit: with 256 calls on a connection, they add up to at most 16 MiB.
+/// A response is sent in parts (data frames). A part with at least this many bytes is large, and
+/// the client must read it within a time limit.
+///
+/// Smaller parts may stay unread, because they use little memory. A connection has at most 256
+/// calls, so one small part per call adds up to only 16 MiB.
 const LARGE_BYTES: usize = 64 * 1024;
-/// A client has to read a part within this time, which is enough for 16 MiB at 2 Mbit/s.
+/// How long a client may take to read one large part of a response. This is enough for 16 MiB at
+/// just over 2 Mbit/s.
 const TAKE_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Limit for the unread large parts of all readers together.
+/// The memory limit for response data that clients have not read yet, summed over all clients. The
+/// limit covers only `Read` and `Watch` calls. It ignores data frames smaller than `LARGE_BYTES`.
 const UNREAD_BYTES_MAX: usize = 128 << 20;
 
 static UNREAD: UnreadParts = UnreadParts::new(UNREAD_BYTES_MAX);
 
-/// A response whose large parts have to be read in time.
+/// A response body that guards against slow clients. The body is sent in parts. If the client takes
+/// too long to read a large part, its connection is closed.
 struct WatchedBody {
     body: Body,
-    /// Closes the connection.
+    /// The token that closes the connection. It is cancelled if the client reads too slowly.
     close: CancellationToken,
-    /// The caller's name, if the call is a read or a watch.
+    /// The client's name, if this response answers a `Read` or `Watch` call. Only those responses
+    /// count towards the memory limit for unread data.
     reader: Option<String>,
 }
 
-/// Wraps a response so that the client has to read its large parts in time. If `reader` is set,
-/// these parts also count towards `UNREAD_BYTES_MAX`.
+/// Wraps a response so that the connection closes if the client reads too slowly.
+///
+/// Unread response data uses memory. To count this response towards the limit `UNREAD_BYTES_MAX`,
+/// pass the client's name as `reader`. When the limit is exceeded, the client with the most unread
+/// data loses a connection.
 pub(crate) fn watched(
     response: http::Response<Body>,
     link: &Link,
@@ -51,7 +64,8 @@ pub(crate) fn watched(
     response.map(|body| Body::new(WatchedBody { body, close, reader }))
 }
 
-/// The large parts that readers have not taken yet.
+/// Tracks the large parts of responses that clients have not read yet, and limits the memory that
+/// they use.
 struct UnreadParts {
     bytes_max: usize,
     parts: Mutex<Parts>,
@@ -59,12 +73,14 @@ struct UnreadParts {
 
 struct Parts {
     next_id: u64,
-    /// The parts by id, oldest first.
+    /// The parts of responses that clients have not read yet. The key is a rising id, so the oldest
+    /// part comes first.
     waiting: BTreeMap<u64, WaitingPart>,
-    /// The number of parts at each memory address. Parts can have the same address, because clients
-    /// that watch the same list get the same shared bytes.
+    /// Maps a buffer's memory address to the number of unread responses that hold the buffer.
+    /// Clients that watch the same list share one buffer, and its memory must count only once.
     holders: BTreeMap<usize, usize>,
-    /// The memory that all parts use, in bytes. Memory that several parts share counts once.
+    /// The memory that unread response data uses, in bytes. A buffer that several responses share
+    /// counts once.
     bytes: usize,
 }
 
@@ -75,8 +91,8 @@ struct WaitingPart {
     close: CancellationToken,
 }
 
-/// A guard for a response part. The part counts towards the limit on unread bytes until the guard
-/// is dropped.
+/// A guard for a part of a response that the client has not read yet. The part counts towards the
+/// memory limit for unread responses until the guard is dropped.
 struct CountedPart(&'static UnreadParts, u64);
 
 impl UnreadParts {
@@ -90,8 +106,9 @@ impl UnreadParts {
         self.parts.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Counts a part towards the limit on unread bytes. While the limit is exceeded, closes
-    /// connections of the readers with the most unread bytes.
+    /// Records that the client named `reader` has yet to read one part of a response. If unread
+    /// responses now exceed their memory limit, closes connections until they fit. The client with
+    /// the most unread bytes goes first.
     fn count(&'static self, reader: &str, part: &Bytes, close: &CancellationToken) -> CountedPart {
         let (address, bytes) = (part.as_ptr() as usize, part.len());
         let waiting =
@@ -125,9 +142,9 @@ impl Parts {
         }
     }
 
-    /// Finds the reader with the most unread bytes, and closes the connection that holds that
-    /// reader's oldest part. The parts of this connection no longer count towards the limit.
-    /// Returns false if there are no parts.
+    /// Frees memory by closing one connection. Picks the client with the most unread response
+    /// bytes, and closes the connection on which its data has waited longest. That connection's
+    /// data then no longer counts as unread. Returns false if nothing is unread.
     fn close_one(&mut self) -> bool {
         let mut held: BTreeMap<&str, usize> = BTreeMap::new();
         for part in self.waiting.values() {
@@ -165,8 +182,10 @@ impl AsRef<[u8]> for UnreadPart {
     }
 }
 
-/// Wraps a large response part so that the client has to read it within `limit`. Otherwise `close`
-/// is cancelled, which closes the connection.
+/// Wraps one part of a response in a timer. If the client has not read the part within `limit`, the
+/// timer cancels `close`, which closes the connection. Small parts are returned unchanged.
+///
+/// `reader` is the client's name. If it is set, the part also counts towards `UNREAD_BYTES_MAX`.
 fn limited(part: Bytes, close: &CancellationToken, limit: Duration, reader: Option<&str>) -> Bytes {
     if part.len() < LARGE_BYTES {
         return part;

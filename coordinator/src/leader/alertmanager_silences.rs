@@ -24,8 +24,8 @@ use crate::egress::encode;
 use crate::node::{Live, Node};
 
 const ROUND_INTERVAL: Duration = Duration::from_secs(5);
-/// Maximum number of alerts that one round polls, all at the same time. The next round continues
-/// with the following alerts.
+/// The leader polls Alertmanager in rounds, to learn which alerts are silenced. One round asks
+/// about at most this many alerts, in parallel. The next round continues with the remaining alerts.
 const PER_ROUND_MAX: usize = 32;
 /// Maximum length of a silence author's name, in characters.
 const AUTHOR_CHARS_MAX: usize = 100;
@@ -33,15 +33,18 @@ const ALERTMANAGER: &str = "Alertmanager";
 
 /// A firing alert that an Alertmanager has accepted.
 struct Accepted {
-    /// Names the alert and the receiver.
+    /// A partly filled event that identifies the alert and its Alertmanager receiver. It is
+    /// completed and committed when a silence begins or ends.
     event: ReceiverEvent,
     receiver: Receiver,
     labels: BTreeMap<String, String>,
-    /// Whether the alert is already acknowledged through a silence at this receiver.
+    /// Whether Probity has already recorded that this Alertmanager silences the alert. Probity
+    /// records a silence as an acknowledgement.
     is_silenced: bool,
 }
 
-/// Follows the silences while this member leads.
+/// Polls Alertmanager for silences while this coordinator is the leader. Marks an alert as
+/// acknowledged for as long as Alertmanager silences it.
 pub(crate) async fn run(node: Node, endpoints: Endpoints, stop: CancellationToken) {
     let rounds = async {
         let mut done = 0;
@@ -92,7 +95,8 @@ impl Accepted {
         Some(Accepted { event, receiver: receiver.clone(), labels, is_silenced })
     }
 
-    /// Commits the beginning or the end of a silence. After a failure, the next round tries again.
+    /// Asks Alertmanager whether a silence for this alert has begun or ended, and commits any
+    /// change to the cluster's log. Errors are ignored, because a later poll tries again.
     async fn follow(self, node: Node, endpoints: Endpoints) {
         let Some((kind, actor)) = self.find_change(&endpoints).await else { return };
         let credential = format!("silence at Receiver/{}", self.event.receiver);
@@ -101,9 +105,11 @@ impl Accepted {
         let _ = node.propose(Command { actor, credential, op, ..Command::default() }).await;
     }
 
-    /// Asks the Alertmanager replicas whether a silence for this alert has begun or ended. The
-    /// alert counts as silenced if at least one replica has a silence for it. Returns the change
-    /// and its author.
+    /// Asks Alertmanager whether a silence for this alert has begun or ended. A silence on any one
+    /// Alertmanager replica is enough.
+    ///
+    /// For a new silence, returns `Acknowledged` and the silence's author. For an ended silence,
+    /// returns `Unacknowledged` and the name "Alertmanager". Returns `None` if it finds no change.
     async fn find_change(&self, endpoints: &Endpoints) -> Option<(ReceiverEventKind, String)> {
         let hidden = Redactor::default();
         let replicas =

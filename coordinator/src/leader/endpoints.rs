@@ -1,8 +1,9 @@
 //! Finds the endpoints of a receiver: its URLs or its mail server. Each endpoint includes the
 //! credentials and TLS settings from the receiver's secrets.
 //!
-//! Deliveries, dead man's switches and the cluster status all find endpoints with the same
-//! function. So a missing secret is noticed before the first alert.
+//! The lookup fails if a secret is missing. Dead man's switches and the cluster status repeat this
+//! lookup regularly, exactly as a real delivery would. So they reveal a missing secret before the
+//! first alert needs it.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -273,8 +274,8 @@ impl Endpoints {
         self.clients.get(&format!("{}\n{}", tls.ca, tls.identity), build).await
     }
 
-    /// Sends a message, and returns the status code. If the mail server accepts only some
-    /// recipients of an e-mail, the result also has the reason.
+    /// Sends a message, and returns the status code. A mail server may accept an e-mail but reject
+    /// some of its recipients. The second value then says which recipients were rejected, and why.
     pub(super) async fn send(
         &self,
         endpoint: &Endpoint,

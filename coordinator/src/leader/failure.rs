@@ -13,7 +13,8 @@ pub(super) struct Failure {
     pub(super) retry_after: Option<Duration>,
 }
 
-/// A failure without an answer.
+/// Turns an error message into a failure with status 0, which means that the receiver sent no
+/// response.
 impl From<String> for Failure {
     fn from(text: String) -> Failure {
         Failure { text, ..Failure::default() }

@@ -1,12 +1,16 @@
-//! Dead man's switches: the leader calls a URL regularly while alerts can be delivered. The calls
-//! stop if no member leads, if the quorum is lost, or if deliveries are stuck. The service behind
-//! the URL then raises the alarm.
+//! Sends heartbeats to dead man's switches. A dead man's switch is an outside service that raises
+//! an alarm when the heartbeats stop. They stop if the cluster has no leader, loses its quorum, or
+//! cannot notify its receivers.
 //!
-//! Each switch has its own task, check and time-out. A switch without a namespace covers the whole
-//! cluster: all receivers that are used in a route. The calls for such a switch continue while at
-//! least one of these receivers can be notified. So a team's broken receiver stops only the calls
-//! for that team's own switch. A receiver also counts as broken if the leader's host cannot read
-//! one of the receiver's secrets.
+//! Each dead man's switch has its own task and time-out, and monitors a set of receivers:
+//!
+//! - With a namespace, it monitors all receivers of that namespace, or one named receiver. One
+//!   broken receiver stops the heartbeats.
+//! - Without a namespace, it monitors every receiver that a route uses. One working receiver keeps
+//!   the heartbeats going, so a single team cannot set off the alarm for the whole cluster.
+//!
+//! A receiver is broken if deliveries to it are stuck, or if the leader cannot read one of its
+//! secrets.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -58,7 +62,7 @@ impl NextCall {
     }
 }
 
-/// Calls the URL of one switch while this member leads.
+/// Sends regular heartbeats to one dead man's switch while this coordinator is the leader.
 pub(crate) async fn run(
     node: Node,
     config: HeartbeatConfig,
@@ -94,7 +98,8 @@ pub(crate) async fn run(
     }
 }
 
-/// Logs a change in the outcome of the calls: a first failure, a different error, or a recovery.
+/// Logs why a heartbeat did not reach a dead man's switch. If `problem` is `None`, logs that the
+/// heartbeats have resumed. The caller uses this function only when the problem changes.
 fn log_change(config: &HeartbeatConfig, problem: Option<&str>) {
     let switch = config.stands_for();
     match problem {
@@ -103,7 +108,8 @@ fn log_change(config: &HeartbeatConfig, problem: Option<&str>) {
     }
 }
 
-/// Calls the switch's URL once. The error says why the call was skipped or has failed.
+/// Sends one heartbeat to a dead man's switch, provided that alerts can be delivered. The error
+/// says why the heartbeat was not delivered.
 async fn send_heartbeat(
     node: &Node,
     client: &reqwest::Client,
@@ -136,16 +142,20 @@ fn exists(state: &State, namespace: &str, receiver: &str) -> bool {
     state.resources.get(&resource_key("Receiver", namespace, receiver)).is_some()
 }
 
-/// Returns the receiver of an outbox row if the delivery is stuck, or if the receiver has
-/// permanently refused a firing alert. Returns `None` if the receiver was deleted.
+/// Returns the receiver of a notification if the notification is stuck, and otherwise `None`. Stuck
+/// means that five attempts have failed, or that the receiver has permanently refused a firing
+/// alert. A notification for a deleted receiver never counts as stuck.
 fn stuck_receiver(state: &State, row: &OutboxRecord) -> Option<ReceiverName> {
     ((row.attempts >= STUCK_ATTEMPTS || (row.given_up && !row.resolved))
         && exists(state, &row.namespace, &row.receiver))
     .then(|| (row.namespace.clone(), row.receiver.clone()))
 }
 
-/// Returns the receivers that the switch covers. A cluster-wide switch covers every receiver that
-/// is used in a route.
+/// Returns the alert receivers that a dead man's switch monitors. The leader sends heartbeats to
+/// the switch only while alerts can be delivered.
+///
+/// By default, the switch monitors every receiver that a route uses. Its configuration can instead
+/// name one receiver or a whole namespace.
 fn covered_receivers(
     state: &State,
     switch: &HeartbeatConfig,
@@ -173,8 +183,12 @@ fn covered_receivers(
     Ok(covered)
 }
 
-/// Checks whether the receivers that a switch covers can be notified. The error names a broken
-/// receiver. For a cluster-wide switch, one working receiver is enough.
+/// Checks that alerts can be delivered to the receivers in `covered`. The error names a broken
+/// receiver. A receiver listed in `stuck` counts as broken, because its notifications have been
+/// failing.
+///
+/// A dead man's switch for the whole cluster needs only one working receiver. A switch for one
+/// namespace needs every receiver in `covered` to work.
 async fn check_receivers(
     covered: &BTreeMap<ReceiverName, Receiver>,
     switch: &HeartbeatConfig,

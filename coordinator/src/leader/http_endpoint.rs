@@ -19,7 +19,7 @@ pub(super) enum Credential {
         username: String,
         password: String,
     },
-    /// Opsgenie has a scheme of its own in the header `Authorization`.
+    /// An Opsgenie API key. It is sent in the header `Authorization: GenieKey <key>`.
     GenieKey(String),
     /// PagerDuty expects its key in the body.
     RoutingKey(String),
@@ -42,7 +42,8 @@ pub(super) struct HttpEndpoint {
     pub(super) tls: TlsTexts,
 }
 
-/// A request without its credentials.
+/// The content of an HTTP request to a receiver. The credentials are added later, when the request
+/// is sent.
 pub(super) struct HttpContent<'m> {
     pub(super) url: reqwest::Url,
     pub(super) id: &'m str,
@@ -122,7 +123,8 @@ fn retry_after(value: &str, now: Duration) -> Option<Duration> {
     Some(Duration::from_secs(seconds).saturating_sub(now))
 }
 
-/// The beginning of an answer, which often says what is wrong with a message.
+/// Returns the start of a receiver's response body, as one line. This text often explains why the
+/// receiver rejected a notification.
 async fn answer_text(mut response: reqwest::Response) -> String {
     let mut body = Vec::new();
     while body.len() < ANSWER_BYTES_MAX {

@@ -26,8 +26,11 @@ pub(super) const OPSGENIE_DETAILS_MAX: usize = 8_000;
 /// Slack recommends 4,000 characters, and cuts a message after 40,000.
 pub(super) const SLACK_TEXT_MAX: usize = 4_000;
 
-/// Teams accepts messages of 28 KB. The three limits below keep a card within that size. They allow
-/// four bytes per character, 100 bytes of markup per line, and 1 KB for the rest of the card.
+/// Maximum number of characters in the title of a Teams card.
+///
+/// Teams accepts messages of up to 28 KB. The `TEAMS_*` limits together keep a card within that
+/// size. They assume four bytes per character, 100 bytes of markup per line, and 1 KB for the rest
+/// of the card.
 pub(super) const TEAMS_TITLE_MAX: usize = 500;
 pub(super) const TEAMS_TEXT_MAX: usize = 4_500;
 pub(super) const TEAMS_LINES_MAX: usize = 40;

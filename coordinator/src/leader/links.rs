@@ -42,7 +42,8 @@ impl Links {
         Links { incident, runbook: runbook.into_owned(), trace }
     }
 
-    /// The existing links with their names, the most important one first.
+    /// Returns the name and URL of each link that is set. The most important comes first: incident,
+    /// then runbook, then trace.
     pub(crate) fn named(&self) -> impl Iterator<Item = (&'static str, &str)> {
         let all =
             [("Incident", &self.incident), ("Runbook", &self.runbook), ("Trace", &self.trace)];

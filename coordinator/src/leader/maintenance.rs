@@ -1,7 +1,7 @@
-//! Plans the windows of recurring maintenances while this member leads.
+//! Plans the windows of recurring maintenances while this coordinator is the leader.
 //!
-//! The state holds the start and end times of the next windows, some of them far ahead. So a
-//! cluster that was without a leader for hours still knows the windows of those hours.
+//! The leader computes the start and end times well in advance, and stores them in the replicated
+//! state. So the next windows are already known, even if the cluster has no leader for hours.
 
 use std::time::Duration;
 
@@ -18,7 +18,8 @@ use crate::node::{Node, ProposeError};
 
 /// How often the leader checks whether resources have changed.
 const LOOK_EVERY: Duration = Duration::from_millis(500);
-/// How often the leader checks whether more windows must be planned, even without a change.
+/// How often the leader checks whether more maintenance windows must be planned. A change to any
+/// resource triggers this check sooner.
 const PLAN_EVERY: Duration = Duration::from_secs(30);
 /// Maximum number of maintenances whose windows are planned in one command.
 const PLANS_MAX: usize = 100;

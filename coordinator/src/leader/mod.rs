@@ -1,5 +1,6 @@
-//! The leader's regular work outside the log: it reports silent and sick probers, notifies
-//! receivers, and exports the traces of game days.
+//! Runs the leader's background work. The leader notifies receivers and exports the traces of game
+//! days. It also records in the Raft log which probers are sick, and which have stopped sending
+//! heartbeats.
 
 pub(crate) mod alertmanager_silences;
 mod deliveries;
@@ -36,25 +37,30 @@ use crate::node::{Live, Node};
 use notifier::Notifier;
 use traces::GameDayTraces;
 
-/// How long the leader waits for a change of the state before it runs its loop anyway. With
-/// [`REST`], the loop of an idle leader runs five times per second.
+/// The leader's main loop runs whenever the state changes. If nothing changes, the loop runs anyway
+/// after this time. Each iteration also ends with a 10 ms pause ([`REST`]), so an idle leader loops
+/// every 200 ms.
 const LOOK_EVERY: Duration = Duration::from_millis(190);
-/// The pause after each iteration of the loop. Without it, a busy leader would read its outbox
-/// after each commit.
+/// The pause after each iteration of the leader's main loop. Every commit wakes that loop, so
+/// without a pause a busy leader would read its outbox after each commit.
 const REST: Duration = Duration::from_millis(10);
-/// The shortest pause between two passes that look for silent and sick probers. A commit cannot
-/// make a prober silent, so the leader does not need a pass after each commit.
+/// The shortest pause between two scans for sick probers and missing heartbeats. Every commit wakes
+/// the leader's main loop. But a commit does not affect heartbeats, so scanning that often would be
+/// wasted work.
 const FLEET_REST: Duration = Duration::from_millis(50);
 /// After a prober falls silent, the leader waits this long for more silent probers. It then reports
 /// them together, in as few commands as possible.
 const DEPARTURES_WITHIN: Duration = Duration::from_millis(500);
-/// Maximum number of silent probers per command. Further ones go into the next commands.
+/// Maximum number of probers that one command marks as gone because their heartbeats have stopped.
+/// If more probers are gone, the leader proposes several commands.
 const DEPARTURES_AT_ONCE: usize = 64;
-/// A pass over the probers that takes longer than this means that the leader is overloaded.
-/// Heartbeats may then be delayed too, so the leader cannot tell which probers are silent.
+/// The leader regularly scans all probers for missing heartbeats. If one scan takes longer than
+/// this, the leader counts as overloaded. Heartbeats may then be stuck in its own queue, so it
+/// cannot tell which probers are really gone.
 const LATE: Duration = Duration::from_millis(500);
-/// A slow leader waits at most this long before it reports silent probers. Otherwise probers that
-/// are really gone would keep their checks for as long as the leader is slow.
+/// How long an overloaded leader may put off marking probers as gone. It waits because their
+/// heartbeats may just be stuck in its own queue. Without this limit, dead probers would keep their
+/// checks for as long as the overload lasts.
 const LATE_MAX: Duration = Duration::from_secs(30);
 /// Length limit for the text that says why a prober is sick. The text is stored in the log.
 const SICK_REASON_CHARS_MAX: usize = 256;
@@ -90,25 +96,32 @@ pub(crate) async fn run(
     effects.finish().await;
 }
 
-/// The result of one pass over the fleet.
+/// What the leader saw in one scan of all probers: which have stopped sending heartbeats, and which
+/// have become sick or recovered.
 #[derive(Default)]
 struct Seen {
     silent: Vec<String>,
     sickness: Vec<ProberSickness>,
 }
 
-/// Turns the leader's observations of the fleet into commands.
+/// Monitors the probers' heartbeats for the leader. Proposes a command when a prober disappears,
+/// becomes sick or recovers.
 #[derive(Debug, Default)]
 struct FleetDuties {
-    /// When the leader noticed the first of the currently silent probers.
+    /// The time at which the leader first noticed that a prober's heartbeats had stopped. The
+    /// leader then waits briefly, so that it can mark several probers as gone in one command.
     silent_since: Option<Instant>,
-    /// When the leader's own reads of the state became slow. `None` while they are fast.
+    /// The start of the leader's current overload, or `None` if it is not overloaded. The leader
+    /// counts as overloaded while a scan of all probers takes longer than `LATE`.
     late_since: Option<Instant>,
 }
 
 impl FleetDuties {
-    /// Reports silent and sick probers in as few commands as possible. Each command moves checks to
-    /// other probers, and this way most checks move only once.
+    /// Finds the probers that have stopped sending heartbeats, and the probers that have become
+    /// sick or recovered. Writes these changes to the Raft log.
+    ///
+    /// The changes are batched into as few commands as possible. With one command per prober, a
+    /// check could move from one dead prober to another, and would have to move again.
     async fn report_changes(&mut self, node: &Node) {
         let asked = Instant::now();
         let grace = node.shared.fleet.grace_from();
@@ -161,7 +174,9 @@ impl FleetDuties {
     }
 }
 
-/// The result of the prober's self-check, if it differs from the stored one.
+/// Returns a change to commit if a prober has become sick or has recovered. A prober says in each
+/// heartbeat whether it is sick. Returns `None` if the last heartbeat agrees with the prober's
+/// record, or if the prober has sent only its hello.
 fn changed_sickness(prober: &ProberRecord, heard: &LastHeartbeat) -> Option<ProberSickness> {
     let said = &heard.heartbeat;
     // A prober has not reported a self-check before its first heartbeat on a stream.

@@ -1,9 +1,11 @@
 //! Traces notifications. A trace starts when an alert changes, for example when it fires or
-//! resolves. The trace ends when the receiver accepts the notification.
+//! resolves. The trace ends when the receiver accepts the notification. The root span is exported
+//! only then.
 //!
-//! The attempts to deliver one notification may come from several leaders. So the trace ids are a
-//! hash of the episode, the receiver and the revision, and each leader adds its attempts to the
-//! same trace. The root span is exported after the delivery.
+//! The leader may change between two delivery attempts, but all attempts belong in one trace. So
+//! each leader computes the same trace id. The id is a hash of the episode, its firing time, the
+//! receiver and the notification's revision. The revision is a counter that rises when the alert
+//! changes.
 
 use opentelemetry::KeyValue;
 use probity_otel::work::{WORK, exported_ids, fail, join};
@@ -16,8 +18,11 @@ use tracing::info_span;
 #[derive(Debug)]
 pub(super) struct Attempt {
     pub(super) span: tracing::Span,
-    /// The ids of the notification's root span. `None` if tracing is off, or if the notification
-    /// was delivered before: a firing alert is resent regularly, and each resend has its own trace.
+    /// The ids of the notification's root span, which is the parent of this attempt. `None` if
+    /// tracing is off.
+    ///
+    /// Also `None` if this attempt only repeats an alert that the receiver already has. The
+    /// original trace has ended by then, so the repeat gets a trace of its own.
     notification: Option<SpanIds>,
 }
 

@@ -326,8 +326,8 @@ fn test_delivery(
     to_receiver(state, row, episode, links)
 }
 
-/// Builds the delivery for a row of the outbox. Returns `None` if the receiver is gone or the row
-/// has changed meanwhile.
+/// Collects everything that is needed to send one notification from the outbox. Returns `None` if
+/// the receiver was deleted, or if the outbox entry has changed since the caller read it.
 fn delivery(state: &State, row: OutboxRecord, links: &LinkConfig) -> Option<Delivery> {
     if state.outbox.get(&row.key()) != Some(&row) {
         return None;

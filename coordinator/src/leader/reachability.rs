@@ -43,7 +43,8 @@ pub(super) async fn connect(
     connected.await.unwrap_or_else(|_| Err(format!("{host}:{port} does not answer in {seconds} s")))
 }
 
-/// Opens a TCP connection, if the policy allows all addresses of the host.
+/// Resolves `host` and opens a TCP connection to it. Fails without connecting if `policy` forbids
+/// any of the resolved IP addresses.
 pub(super) async fn open(policy: Policy, host: &str, port: u16) -> Result<TcpStream, String> {
     let found = tokio::net::lookup_host((host, port)).await;
     let found = found.map_err(|e| format!("cannot find {host}: {e}"))?;

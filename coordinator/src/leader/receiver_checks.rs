@@ -61,7 +61,8 @@ pub(crate) async fn watch_receivers(
     }
 }
 
-/// Chooses the receivers of a round: new and changed ones, then those that have waited longest.
+/// Chooses the next batch of receivers for a connection test. New and changed receivers come first.
+/// The rest follow once their last test is a minute old, oldest first.
 fn due(
     mut receivers: Vec<(ReceiverName, Receiver)>,
     checked: &HashMap<ReceiverName, Checked>,

@@ -24,8 +24,8 @@ use crate::egress::Policy;
 
 /// The time limit for one message. Some servers answer slowly on purpose, to annoy senders of spam.
 const TIMEOUT: Duration = Duration::from_secs(30);
-/// The time limit for a connection test, which sends no message. A slow test delays the tests of
-/// other receivers.
+/// The time limit for testing the connection to a mail server, without sending a message. Receivers
+/// are tested in rounds, so one slow server delays the next round.
 const CHECK_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// A mail server, with everything that a message to it needs.

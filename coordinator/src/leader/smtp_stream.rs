@@ -13,8 +13,9 @@ use std::task::{Context, Poll, ready};
 use lettre::transport::smtp::client::AsyncTokioStream;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
-/// Limits for all answers on one connection together. They leave room for a server that refuses 50
-/// recipients with several lines each.
+/// The most bytes that a mail server may send on one connection. `LINES_MAX` limits the number of
+/// lines. Both limits allow the server to refuse 50 recipients, with several lines for each
+/// refusal.
 const BYTES_MAX: usize = 64 << 10;
 const LINES_MAX: usize = 500;
 

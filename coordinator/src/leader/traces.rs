@@ -27,8 +27,8 @@ impl GameDayTraces {
         GameDayTraces { otel, done: None }
     }
 
-    /// Forgets which game days were exported. From now on, another leader exports the game days
-    /// that end.
+    /// Resets this exporter while this member is not the leader, because only the leader exports
+    /// traces. If this member leads again, it skips the game days that ended in the meantime.
     pub(crate) fn on_not_leading(&mut self) {
         self.done = None;
     }
@@ -76,8 +76,8 @@ fn export(otel: &Otel, day: &GameDayRecord, faults: &[FaultRecord]) {
     otel.export(whole(day, plan));
 }
 
-/// The id of the game day's root span, to which the spans of runs link. The id is the first half of
-/// the trace id.
+/// Returns the id of the root span in a game day's trace. This id is the first half of the trace
+/// id. Probers link the spans of their runs to the root span.
 fn root_id(day: &GameDayRecord) -> &str {
     day.trace_id.get(..16).unwrap_or_default()
 }

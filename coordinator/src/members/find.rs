@@ -13,14 +13,16 @@ use tokio_util::sync::CancellationToken;
 use super::records;
 use crate::node::{Node, Peers};
 
-/// Asks each of the other initial members for its id, so that this member knows the address for
-/// each id. This member needs the addresses for its replies: after a restart, messages can arrive
-/// before the state contains their senders' addresses.
+/// Asks the other initial members for their ids, to learn which id belongs to which address. After
+/// a restart, a message can arrive before the state contains the sender's address. This member
+/// needs that address to reply.
 ///
-/// If this member has no group, the answers also show whether its name already belongs to another
-/// member. In that case this member has lost its data directory, and an operator must run `cluster
-/// replace`. This member keeps asking until it has a group, because the answers can change: a
-/// member of an old cluster may be gone later.
+/// Also reports an error if a cluster already lists this member's name under a different id. This
+/// happens when a member loses its data directory, and so gets a new id. An operator must then run
+/// `cluster replace`.
+///
+/// The error can also go away by itself, for example when an old cluster is shut down. So this
+/// function keeps asking until this member belongs to a cluster.
 pub(crate) async fn find_members(
     addresses: Vec<String>,
     tls: Option<TlsFiles>,

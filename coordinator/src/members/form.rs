@@ -25,8 +25,8 @@ pub(crate) fn formation_of(attempt: u32, members: Vec<MemberRecord>) -> Formatio
     Formation { cluster_id, attempt, members }
 }
 
-/// Sends the formation to all other members, then applies it on this member, and then starts an
-/// election.
+/// Forms a new cluster. `formation` contains the cluster's id and its initial members. The other
+/// members get `formation` first. Then this member stores it too, and starts an election.
 pub(crate) async fn form_group(
     node: &Node,
     tls: Option<&TlsFiles>,

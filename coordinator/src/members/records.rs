@@ -21,8 +21,9 @@ use crate::node::{Node, ProposeError};
 /// How often a member compares its record in the state with its own settings.
 const RECORD_CHECK_INTERVAL: Duration = Duration::from_secs(5);
 
-/// The error for a coordinator that has no group, and whose name belongs to an existing member.
-/// Such a coordinator has lost its data directory, and must not rejoin as the old member.
+/// Returns the error message for a coordinator that has lost its data directory. The coordinator
+/// now has a new id, but the cluster still lists its name under the old id. The coordinator must
+/// not rejoin as the old member.
 pub(crate) fn name_is_taken(own: &MemberRecord, cluster_id: &str, holder: &MemberRecord) -> String {
     format!(
         "in cluster {cluster_id} the name {:?} belongs to member {:x}, but this data directory \

@@ -1,4 +1,5 @@
-//! The leader's regular work for its members.
+//! The leader's periodic work on the cluster: it invites new members to join, finds out why a
+//! member is inactive, and raises the command version.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -19,9 +20,12 @@ use crate::node::{Node, ProposeError};
 /// How often the leader checks its members.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Runs the leader's regular work for its members. The leader invites learners (new members that do
-/// not vote yet) until they answer, and asks silent members why they do not take part. It raises
-/// the cluster's command version when every member understands a newer one.
+/// Does three jobs periodically while this member is the leader:
+///
+/// - Invites each learner (a new member that does not vote yet) to join the cluster, until it
+///   answers.
+/// - Calls each member that ignores Raft messages, and asks for the reason, such as a full disk.
+/// - Raises the cluster's command version when every member supports a newer one.
 pub(crate) async fn look_after(node: Node, tls: Option<TlsFiles>, stop: CancellationToken) {
     loop {
         tokio::select! {

@@ -1,6 +1,7 @@
 //! Cluster time, computed from the clocks of this host.
 //!
-//! The rules are in [`probity_replica::ClusterClock`]; this type supplies the clocks.
+//! This module only reads the host's clocks. [`probity_replica::ClusterClock`] does the
+//! computation.
 
 use std::sync::Mutex;
 use std::time::{Instant, SystemTime, UNIX_EPOCH};
@@ -30,7 +31,7 @@ impl ClusterClock {
         self.start.elapsed().as_micros() as u64
     }
 
-    /// The clocks of this host.
+    /// Reads this host's monotonic clock and wall clock, and returns both readings.
     pub(crate) fn host_time(&self) -> HostTime {
         HostTime { mono_us: self.mono_us(), wall_us: wall_us() }
     }

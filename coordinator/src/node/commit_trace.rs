@@ -15,8 +15,9 @@ use probity_replica::Replica;
 use crate::node::ProposeError;
 use crate::node::clock::wall_us;
 
-/// Maximum number of remembered apply times. Only recent ones are needed, because a caller gets its
-/// answer right after the apply.
+/// For tracing, the coordinator remembers when it began to apply each command. This is the maximum
+/// number of commands that it remembers. A trace needs the start time soon after the command is
+/// applied, so old commands can be forgotten.
 const REMEMBERED: usize = 4_096;
 
 /// The times at which the replica began to apply each of the most recent commands.
@@ -47,8 +48,8 @@ impl Committing {
 }
 
 impl ApplyTimes {
-    /// Makes the replica record the time at which it begins to apply each command. Records nothing
-    /// unless traces are exported.
+    /// Returns an `ApplyTimes` that follows the progress of `replica`: it records when the replica
+    /// begins to apply each command. If traces are not exported, it records nothing.
     pub(crate) fn follow(replica: &mut Replica, otel: &Otel) -> ApplyTimes {
         let times = ApplyTimes { otel: otel.clone(), ..ApplyTimes::default() };
         if otel.enabled() {
@@ -64,9 +65,9 @@ impl ApplyTimes {
         times
     }
 
-    /// Ends the span of a proposal that was answered, and exports the child span `apply`. The child
-    /// span starts when the replica began to apply the command, and also covers the rest of that
-    /// replica step.
+    /// Ends the trace span of a proposal, now that its outcome is known. Also exports a child span,
+    /// `apply`. The child span starts when the replica begins to apply the command, and ends now.
+    /// So it includes any other work that the replica did before it replied.
     pub(crate) fn end(
         &self,
         committing: Option<Committing>,

@@ -17,7 +17,8 @@ use redb::{BackendError, DatabaseError, StorageBackend};
 
 /// The time window over which the 99th percentile of the sync times is computed.
 const WINDOW: Duration = Duration::from_secs(10);
-/// The most syncs that are kept; the oldest are dropped first.
+/// Maximum number of disk sync times to keep for computing the 99th percentile. The oldest is
+/// dropped first.
 const SAMPLES_MAX: usize = 4_096;
 /// Size of redb's page cache. A small cache is enough: the state is in memory anyway, so redb reads
 /// pages mainly during writes. redb's default is 1 GiB.

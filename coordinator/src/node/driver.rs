@@ -36,14 +36,15 @@ const SLOW_STEP: Duration = Duration::from_millis(250);
 /// Warnings that could repeat endlessly are logged at most once per interval.
 const WARN_EVERY: Duration = Duration::from_secs(10);
 
-/// Time limit for the closures that read the state. In each iteration of the main loop, the
-/// closures of proposals get this much time, and so do the closures of queries. The remaining
-/// closures wait for the next step.
+/// The time budget for reading the state in one iteration of the main loop. Queries and proposals
+/// have separate budgets, each of this length. Reads that do not fit wait for the next iteration.
 const LOOKS: Duration = Duration::from_millis(10);
 
-/// Number of rows that the patrol, a background check of the design rules, reads in each tick.
+/// How many records the patrol reads in each tick. The patrol scans the state in the background for
+/// violations of the rules in ARCHITECTURE.md.
 pub(crate) const PATROL_ROWS: usize = 200;
-/// Pause between the end of one patrol of the whole state and the start of the next.
+/// The pause between two patrols. A patrol scans the whole state for violations of the rules in
+/// ARCHITECTURE.md.
 const PATROL_REST: Duration = Duration::from_secs(15);
 
 /// The channels between this thread and the rest of the process.
@@ -101,9 +102,11 @@ pub(crate) struct ReplicaThread {
     address_of: BTreeMap<u64, String>,
     /// The latest desired-set revision that the probers' streams have been notified of.
     woken_for: u64,
-    /// The state contains everything that was committed before this time.
+    /// When this member last heard from the leader. On the leader itself, this is normally the time
+    /// of the last quorum check. Queries report the time since then as the age of the state.
     current_at: Instant,
-    /// Checks the state against the design rules continuously, some rows in each tick.
+    /// Scans the cluster state for violations of the rules in ARCHITECTURE.md. Each tick advances
+    /// the scan by a limited number of records.
     patrol: Patrol,
     patrol_from: Instant,
     /// Pending backups. Each waits until the state on disk has reached the given log index.
@@ -327,7 +330,7 @@ impl ReplicaThread {
         }
     }
 
-    /// Tells the other tasks that the state has changed.
+    /// Announces a change of the cluster state to the async tasks that wait for one.
     fn publish_state(&mut self) {
         if self.driver.replica().is_applying() {
             // The state is on the other thread. It is published when it comes back.
@@ -396,7 +399,8 @@ impl ReplicaThread {
         }
     }
 
-    /// Runs waiting queries, within the time limit `LOOKS`.
+    /// Runs queued queries until their time budget (`LOOKS`, 10 ms) is used up. The rest stay in
+    /// the queue.
     fn answer_queries(&mut self) {
         if self.queries.is_empty() || self.driver.replica().is_applying() {
             return;
@@ -422,8 +426,9 @@ impl ReplicaThread {
         }
     }
 
-    /// Checks the next rows of the state against the design rules. Violations are logged once the
-    /// whole state was checked.
+    /// Scans the state for violations of the rules in ARCHITECTURE.md. Each call reads a limited
+    /// number of records, and the next call continues from there. Logs the violations when the scan
+    /// is complete.
     fn check_rules(&mut self) {
         if self.patrol_from > Instant::now() || self.driver.replica().is_applying() {
             return;
@@ -442,8 +447,9 @@ impl ReplicaThread {
         }
     }
 
-    /// Updates the members' addresses from the state, or from the `Formation` of a new cluster. The
-    /// send queue for a removed member is kept, because that member may still have to be notified.
+    /// Updates the addresses of the cluster's members. The addresses come from the state, or from
+    /// the `Formation` of a new cluster. A removed member keeps its send queue, because Raft may
+    /// still have messages for it.
     fn learn_addresses(&mut self) {
         let replica = self.driver.replica();
         let founders = replica.formation().into_iter().flat_map(|f| &f.members);

@@ -10,8 +10,9 @@ use probity_proto::v1::{Heartbeat, Pod};
 use prost::Message;
 use tokio::sync::Notify;
 
-/// Limits for the pods that one prober announces. Kubernetes runs at most 110 on a node by default,
-/// with about 300 bytes of labels each.
+/// The most pods that the leader keeps from one prober's heartbeat. `PODS_BYTES_MAX` limits their
+/// total size. Both limits are generous: by default, Kubernetes runs at most 110 pods on a node,
+/// and a pod has about 300 bytes of labels.
 const PODS_MAX: usize = 512;
 const PODS_BYTES_MAX: usize = 256 << 10;
 
@@ -31,8 +32,9 @@ pub struct LastHeartbeat {
 pub(crate) struct FleetMemory {
     heard: Mutex<HashMap<String, LastHeartbeat>>,
     grace_from: Mutex<Option<Instant>>,
-    /// For each prober, the handles that wake its streams when its desired set changes. Each stream
-    /// has one handle, so the limit on streams also limits this map.
+    /// The wake-up signals for each prober, one for each of its open gRPC streams. A signal tells
+    /// the stream's task that the prober's desired set has changed. The number of open streams is
+    /// limited, so this map cannot grow without limit.
     listeners: Mutex<HashMap<String, Vec<Arc<Notify>>>>,
 }
 
@@ -85,8 +87,9 @@ impl FleetMemory {
         heard.insert(prober.to_owned(), LastHeartbeat { at: Instant::now(), heartbeat, pods });
     }
 
-    /// Acts as if a heartbeat of the prober had just arrived. The coordinator calls this while it
-    /// is not reading the prober's stream, so that the prober does not count as silent.
+    /// Sets the time of the prober's last heartbeat to now. The coordinator calls this when it is
+    /// waiting for a commit instead of reading the prober's heartbeats. Otherwise a healthy prober
+    /// would seem dead.
     pub(crate) fn mark_alive(&self, prober: &str) {
         if let Some(heard) = self.lock().get_mut(prober) {
             heard.at = Instant::now();
@@ -101,14 +104,16 @@ impl FleetMemory {
         }
     }
 
-    /// When this member became leader. A prober's silence is counted from this time at the
-    /// earliest.
+    /// Returns when this member last became leader, or `None` if it has never led. The timeout for
+    /// a prober's heartbeat starts no earlier than this time, so that probers have time to find the
+    /// new leader.
     pub(crate) fn grace_from(&self) -> Option<Instant> {
         self.grace_from.lock().ok().and_then(|grace| *grace)
     }
 
-    /// Returns a listener that wakes whenever the prober's desired set may have changed. To see
-    /// earlier changes, the caller must read the state after this call.
+    /// Returns a listener that wakes whenever the prober's desired set may have changed. The
+    /// listener reports only future changes. So call this method first and read the state second,
+    /// and you will miss nothing.
     pub(crate) fn listen(&self, prober: &str) -> Listener<'_> {
         let notify = Arc::new(Notify::new());
         if let Ok(mut listeners) = self.listeners.lock() {
@@ -117,7 +122,8 @@ impl FleetMemory {
         Listener { memory: self, prober: prober.to_owned(), notify }
     }
 
-    /// Wakes the listeners of the probers whose desired sets changed.
+    /// Wakes the tasks that wait for a change of a prober's desired set. `touched` says which
+    /// probers are affected.
     pub(crate) fn wake(&self, touched: &Touched) {
         let Ok(listeners) = self.listeners.lock() else { return };
         match touched {

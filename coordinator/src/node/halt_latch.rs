@@ -1,8 +1,9 @@
-//! Tracks halts (requests to end all faults) that this member has accepted but that are not
-//! committed yet.
+//! Tracks halts (requests to end all faults) until they are committed. A halt takes effect as soon
+//! as this member accepts it, even before the commit.
 //!
-//! These halts are independent of each other: if the leader refuses one, the others stay in force.
-//! If a request to lift the halts fails, all halts stay in force.
+//! Several halts can be pending at once. If the leader refuses one of them, the others stay in
+//! effect. An operator can ask to lift (cancel) the halts. If that request fails, every pending
+//! halt stays in effect.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -13,8 +14,8 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 /// of another caller.
 const WAITING_MAX: usize = 64;
 
-/// The halts that this member has accepted and that are not committed yet. While there is one, this
-/// member's probers are halted.
+/// The halts (requests to end all faults) that this member has accepted but that are not committed
+/// yet. While any halt is pending, this member tells its connected probers to end their faults.
 #[derive(Debug, Default)]
 pub(crate) struct HaltLatch {
     halts: Mutex<Halts>,
@@ -35,7 +36,9 @@ struct Halt {
 }
 
 impl Halts {
-    /// Finds the caller with the most waiting halts, and removes that caller's oldest halt.
+    /// Drops one pending halt to make room. A halt is a request to end all faults, and is pending
+    /// until it is committed. The caller that has the largest number of pending halts loses its
+    /// oldest one.
     fn evict_one(&mut self) {
         let count = |caller: &str| self.waiting.values().filter(|h| h.caller == caller).count();
         let victim = self.waiting.iter().min_by_key(|(_, halt)| Reverse(count(&halt.caller)));
@@ -70,29 +73,34 @@ impl HaltLatch {
         (id, true)
     }
 
-    /// Removes a halt that was committed or refused.
+    /// Removes a halt (a request to end all faults) from the pending list, after the leader has
+    /// committed or refused it. A committed halt stays in effect.
     pub(crate) fn settle(&self, id: u64) {
         self.lock().waiting.remove(&id);
     }
 
-    /// Returns the number of the newest halt.
+    /// Returns the sequence number of the most recent halt (a request to end all faults).
     pub(crate) fn newest(&self) -> u64 {
         self.lock().newest
     }
 
-    /// Removes the halts with numbers up to `up_to`, after a command to lift the halts was
-    /// committed. `up_to` is the number of the halt that was newest when that command was
-    /// requested.
+    /// Removes the pending halts (requests to end all faults) whose sequence numbers are at most
+    /// `up_to`.
+    ///
+    /// When an operator asks to cancel the halts, the caller notes the newest number. Once the
+    /// cancellation is committed, the caller passes that number here. So a halt that arrives in
+    /// between stays in effect.
     pub(crate) fn lift(&self, up_to: u64) {
         self.lock().waiting.retain(|id, _| *id > up_to);
     }
 
-    /// Whether the halt with the number `id` still waits to be committed.
+    /// Whether a halt (a request to end all faults) still waits to be committed. `id` is the halt's
+    /// sequence number.
     pub(crate) fn waits(&self, id: u64) -> bool {
         self.lock().waiting.contains_key(&id)
     }
 
-    /// Whether any halt waits to be committed.
+    /// Whether at least one halt (a request to end all faults) waits to be committed.
     pub(crate) fn is_on(&self) -> bool {
         !self.lock().waiting.is_empty()
     }

@@ -1,11 +1,12 @@
 //! A cloneable handle on a cluster member, for proposals and reads.
 //!
-//! All requests go through one bounded channel to the driver, which owns the replica. Messages from
-//! other members have a channel of their own, so that they never wait behind requests.
+//! The handle sends all requests through one bounded channel to the driver, which owns the replica.
+//! Messages from other members use a separate channel, so that they never wait behind requests.
 //!
-//! Reports of probers wait here while too many bytes of reports are uncommitted (`REPORTED_BYTES`).
-//! Without this limit, raft rejected the reports, and the retries of 1,000 probers used two thirds
-//! of the leader's time.
+//! The handle also delays the probers' reports while too many bytes of reports are uncommitted
+//! (`REPORTED_BYTES`). Without this limit, Raft would reach its own limit and reject reports, and
+//! the probers would retry. With 1,000 probers, such retries were measured at two thirds of the
+//! leader's time.
 
 pub(crate) mod clock;
 pub(crate) mod commit_trace;
@@ -46,25 +47,29 @@ use crate::tasks::{Untyped, typed};
 
 /// Capacity of the request channel. When it is full, callers wait.
 pub(crate) const REQUESTS: usize = 1_024;
-/// Capacity of the channel for messages from other members. These messages must not wait behind
-/// requests, because a late answer to a heartbeat causes an election.
+/// Capacity of the channel for messages from other members.
+///
+/// These messages have their own channel, so that proposals and queries cannot delay them. A late
+/// answer to a Raft heartbeat causes an election.
 pub(crate) const MESSAGES: usize = 256;
 /// Timeout for a proposal, after which its outcome counts as unknown. The timer does not run while
 /// this member applies a large change, because all other work waits for that change.
 const PROPOSE_TIMEOUT: Duration = Duration::from_secs(5);
-/// Limit for the bytes of rows that are proposed and not yet committed. Raft's own limit is eight
-/// times as high. Above that limit raft rejects proposals, and retrying them only wastes time.
+/// The most bytes of probers' rows that may be proposed but not yet committed. Raft rejects
+/// proposals when eight times as many bytes are uncommitted. Staying well below Raft's limit avoids
+/// wasting time on retries.
 pub(crate) const REPORTED_BYTES: u32 = 8 << 20;
 /// Delay before a proposal that raft did not accept is retried.
 const BUSY_RETRY: Duration = Duration::from_millis(200);
 /// Timeout for one try of a linearizable read. Raft drops such reads silently during elections.
 const READ_TRY: Duration = Duration::from_millis(500);
 
-/// The condition that a member with a full disk reports.
+/// The status message that a member reports when its disk is full.
 pub(crate) const DISK_FULL: &str =
     "its disk is full: it only answers --stale reads until space is freed";
 
-/// Runtime information that a query receives in addition to the state.
+/// Facts about the running member that are not in the replicated state, such as the current time. A
+/// closure that reads the state gets these facts as its second argument.
 #[derive(Debug)]
 pub struct Live<'a> {
     /// The member's view of the group.
@@ -74,7 +79,8 @@ pub struct Live<'a> {
     /// An upper bound on how stale the state is. Every command that was committed at least `age_us`
     /// ago is in the state.
     pub age_us: u64,
-    /// Per member id: why that member cannot take part. Only the leader knows this.
+    /// The problem that keeps a member from working in the cluster, such as a full disk. The key is
+    /// the member's id. Only the leader collects these problems.
     pub conditions: &'a BTreeMap<u64, String>,
     /// The last message from each prober. Only the leader knows this.
     pub fleet: &'a HashMap<String, fleet_memory::LastHeartbeat>,
@@ -124,25 +130,29 @@ pub(crate) enum Request {
     Campaign,
 }
 
-/// State that the handles and the driver share besides the channels.
+/// The data that all `Node` handles share with the replica's thread. They access this data
+/// directly, without sending a request.
 #[derive(Debug)]
 pub(crate) struct Shared {
     pub(crate) clock: ClusterClock,
     pub(crate) fleet: FleetMemory,
     pub(crate) history_files: history_files::HistoryFiles,
-    /// Halts that are not committed yet.
+    /// The halts (requests to end all faults) that are already in effect on this member, but are
+    /// not committed yet.
     pub(crate) halt_latch: HaltLatch,
-    /// Permits for [`REPORTED_BYTES`], one per byte.
+    /// Limits the probers' uncommitted rows to [`REPORTED_BYTES`]. A report holds one permit for
+    /// each of its bytes until it is committed.
     pub(crate) reported: Semaphore,
     /// Why this member cannot join the cluster that it was started for. `None` if no such problem
     /// is known.
     pub(crate) stranger: Mutex<Option<String>>,
-    /// Per member id: why that member cannot take part, as the leader found out.
+    /// The problem that keeps a member from working in the cluster, such as a full disk. The key is
+    /// the member's id. The leader fills this map by asking the inactive members.
     pub(crate) conditions: Mutex<BTreeMap<u64, String>>,
-    /// Counts the closures that blocked the replica's thread for too long.
+    /// Times each "look" (a read of the state on the replica's thread), and counts the slow ones.
     pub(crate) looks: QueryTimes,
-    /// The tables' revisions at the applied index. Callers use them to wait for a change of some
-    /// tables.
+    /// The current revision (version number) of each table in the state. A task compares these
+    /// numbers over time to see which tables have changed.
     pub(crate) revisions: Mutex<Revisions>,
     /// When commands were applied, for traces.
     pub(crate) apply_times: ApplyTimes,
@@ -172,7 +182,8 @@ impl Node {
         outcome
     }
 
-    /// Like [`Node::propose`], for a change of the cluster's members.
+    /// Proposes a command that adds or removes a cluster member. Works like [`Node::propose`], but
+    /// Raft treats the command as a change of its configuration.
     pub(crate) async fn configure(&self, command: Command) -> Result<Applied, ProposeError> {
         let command = bounds::fit(command).map_err(ProposeError::Refused)?;
         self.outcome(|tx| Request::Configure(Box::new(command), tx)).await
@@ -183,11 +194,12 @@ impl Node {
         self.outcome(|tx| Request::Transfer(to, tx)).await
     }
 
-    /// Like [`Node::propose`], but without a timeout while this member leads. The probers' streams
-    /// use this method.
+    /// Proposes a command like [`Node::propose`], but waits for as long as this member is the
+    /// leader. The probers' streams use this method.
     ///
-    /// A proposal is lost only when leadership is lost. After a timeout, the caller would send the
-    /// same command again. So the slower the cluster is, the more duplicates it would get.
+    /// A timeout would do harm here. While this member leads, a slow proposal is still pending and
+    /// is not lost. A caller that timed out would send a duplicate, which adds load to an already
+    /// slow cluster.
     pub(crate) async fn propose_while_leading(
         &self,
         command: Command,
@@ -195,9 +207,10 @@ impl Node {
         self.while_leading(draft(command)?, None).await
     }
 
-    /// Like [`Node::propose_while_leading`], for rows. At most [`REPORTED_BYTES`] of rows are in
-    /// flight. Further rows wait here in order, which also makes their prober wait. Small, urgent
-    /// commands (hellos, faults) do not wait behind rows.
+    /// Proposes a prober's rows, and waits for the commit like [`Node::propose_while_leading`]. At
+    /// most [`REPORTED_BYTES`] of rows may be uncommitted at a time. Further calls wait their turn,
+    /// which slows the probers down. Small, urgent commands skip this queue, for example the
+    /// command that registers a prober.
     pub(crate) async fn report(&self, rows: AcceptRows) -> Result<Applied, ProposeError> {
         let draft = draft(Node::command(command::Op::AcceptRows(rows)))?;
         let bytes = u32::try_from(draft.bytes()).unwrap_or(u32::MAX).clamp(1, REPORTED_BYTES);
@@ -327,7 +340,8 @@ impl Node {
         self.query_as(function_name(&look), look).await
     }
 
-    /// Like [`Node::query`], with an explicit name instead of that of the calling function.
+    /// Runs a closure on the state, like [`Node::query`]. If the closure is slow, logs and metrics
+    /// report it under `name`. By default, they would use the name of the calling function.
     pub(crate) async fn query_as<T: Send + 'static>(
         &self,
         name: &'static str,
@@ -373,7 +387,8 @@ impl Node {
         *self.shared.revisions.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Watches the applied index.
+    /// Returns a channel that holds the index of the last Raft log entry that this member has
+    /// applied. Wait on the channel to learn when the state changes.
     pub fn changed(&self) -> watch::Receiver<u64> {
         self.applied.clone()
     }
@@ -388,14 +403,17 @@ impl Node {
         self.shared.clock.now_us()
     }
 
-    /// Whether a halt is latched on this member: all faults must end, although the halt is not
-    /// committed or refused yet.
+    /// Whether this member has a pending halt (a request to end all faults). A halt is pending
+    /// until the leader commits or refuses it. A pending halt is already in effect.
     pub(crate) fn halt_latched(&self) -> bool {
         self.shared.halt_latch.is_on()
     }
 
-    /// Puts a halt into effect on this member before the halt is committed. The halt stays latched
-    /// until its command is committed or refused, or until all halts are lifted.
+    /// Puts a halt (a request to end all faults) into effect on this member, without waiting for
+    /// the commit. Returns the halt's sequence number, and `false` if the request is a repeat.
+    ///
+    /// This member forgets the halt when the leader commits or refuses it, or when an operator
+    /// cancels it.
     pub(crate) fn take_halt(&self, caller: &str, request_id: &str) -> (u64, bool) {
         let taken = self.shared.halt_latch.take(caller, request_id);
         self.shared.fleet.wake(&Touched::Everybody);
@@ -432,7 +450,8 @@ impl Node {
         self.call(Request::Backup).await
     }
 
-    /// If this member does not belong to its cluster, returns the reason.
+    /// Returns the reason why this member cannot join its configured cluster. Returns `None` if no
+    /// such problem is known.
     pub(crate) fn membership_error(&self) -> Option<String> {
         self.shared.stranger.lock().ok().and_then(|text| text.clone())
     }

@@ -1,7 +1,8 @@
 //! Waits for the outcome of a proposal, within a time limit.
 //!
-//! While a member applies a large change, all other work waits for it. That can take many seconds
-//! on a busy host, and a caller that gives up meanwhile would send the same large change again.
+//! The timer stops while this member applies a large change. Such a change blocks all other work,
+//! and can take many seconds on a busy host. If the caller timed out meanwhile, it would send the
+//! large change again.
 
 use std::time::Duration;
 

@@ -20,13 +20,15 @@ use super::{Event, peer_runtime};
 
 /// Capacity of the queue for one member, in messages.
 const QUEUE: usize = 4_096;
-/// Capacity of the buffer between that queue and the member's gRPC stream, in messages.
+/// How many messages the gRPC stream to another member can buffer. Further messages wait in that
+/// member's send queue.
 const IN_STREAM: usize = 256;
 
 /// How often to check whether the TLS files changed.
 const TLS_CHECK_INTERVAL: Duration = Duration::from_secs(5);
 
-/// The queue for one member, and its address.
+/// A pair: the queue of outgoing messages for one cluster member, and that member's network
+/// address.
 type Queue = (mpsc::Sender<PeerMessage>, watch::Sender<String>);
 
 /// The queues to the other members.
@@ -86,7 +88,8 @@ impl Peers {
         );
     }
 
-    /// Queues a message. A full queue drops it, and raft sends it again.
+    /// Adds a message to the send queue for its recipient. If the queue is full, the message is
+    /// dropped. This is safe, because Raft resends lost messages later.
     pub(crate) fn send(&self, message: PeerMessage) {
         let Ok(queues) = self.queues.lock() else { return };
         if let Some((queue, _)) = queues.get(&message.to) {

@@ -6,11 +6,13 @@ use probity_rpc::refusal::Refusal;
 /// Why a proposal has no result.
 #[derive(Debug, Clone, thiserror::Error)]
 pub enum ProposeError {
-    /// This member is not the leader, the cluster has no quorum or is not initialised, or the
-    /// outcome is unknown.
+    /// This member could not complete the request, for example because it is not the leader or has
+    /// no quorum. This variant also covers a proposal that got no answer in time, and so might have
+    /// been applied.
     #[error(transparent)]
     Refusal(#[from] Refusal),
-    /// The command was rejected, by the state machine or because it exceeds a bound.
+    /// The command was rejected. Either the state machine refused the command, or one of the
+    /// command's fields is invalid or exceeds a limit.
     #[error("{}", .0.message)]
     Refused(Refused),
     /// The node is stopping.

@@ -1,13 +1,15 @@
-//! Times each closure that runs on the replica's thread, and counts the slow ones by name.
+//! Times each closure that reads the state on the replica's thread, and counts the slow ones by
+//! name.
 //!
-//! Raft's ticks, votes and heartbeats wait for these closures. A closure may take longer as the
-//! state grows. Then a small cluster shows no problem, but in a large cluster the leader loses its
-//! leadership. Slow closures are therefore counted in `/metrics` and logged. In debug builds a slow
-//! closure causes a panic, so that the test fails.
+//! While such a closure runs, Raft cannot tick, vote or send heartbeats. So a slow closure can cost
+//! the leader its leadership. This is easy to miss, because a closure may be slow only when the
+//! state is large. Slow closures are therefore logged and counted in `/metrics`. In debug builds
+//! they cause a panic, so that tests fail.
 //!
 //! The module measures the thread's processor time, because on a busy host the wall clock also
-//! includes the work of other processes. Reading the processor time is a system call, which takes
-//! longer than most closures. So closures that begin close together share one reading.
+//! includes the work of other processes. Asking for the processor time needs a system call, which
+//! takes longer than most closures. So the module reuses a recent value to estimate the processor
+//! time at the start of a closure.
 
 use std::cell::Cell;
 use std::collections::BTreeMap;
@@ -16,15 +18,18 @@ use std::time::{Duration, Instant};
 
 use nix::time::{ClockId, clock_gettime};
 
-/// Processor time that a closure may take; raft's tick is 50 ms. Debug builds are ten to thirty
-/// times slower.
+/// A read of the state counts as slow if it uses more processor time than this. Reads block Raft,
+/// which needs to tick every 50 ms. Debug builds have a higher limit, because they are ten to
+/// thirty times slower.
 pub(crate) const QUERY_TIME_MAX: Duration =
     Duration::from_millis(if cfg!(debug_assertions) { 100 } else { 5 });
-/// At most one slow closure is logged per interval.
+/// The minimum time between two log warnings about slow reads of the state.
 const LOGGED_EVERY: Duration = Duration::from_secs(10);
 
-/// How long a reading of the processor time is reused. So the measured time of a closure can be too
-/// low by up to this much.
+/// How long a reading of the thread's processor time is reused, to save system calls.
+///
+/// The time since the reading counts as if the thread had been busy. If the thread was idle, a
+/// query's measured time can be up to 500 microseconds too low.
 const READING_AGE_MAX: Duration = Duration::from_micros(500);
 
 thread_local! {
@@ -32,7 +37,8 @@ thread_local! {
     static READING: Cell<Option<(Instant, Duration)>> = const { Cell::new(None) };
 }
 
-/// Counts the slow runs of each closure, by name.
+/// Times queries (closures that read the state), and counts how often each query was slow. A query
+/// is identified by its name.
 #[derive(Debug, Default)]
 pub(crate) struct QueryTimes(Mutex<Slow>);
 
@@ -43,7 +49,8 @@ struct Slow {
 }
 
 impl QueryTimes {
-    /// Runs a closure, and counts it if it was slow.
+    /// Runs `look`, a closure that reads the state, and returns its result. If `look` uses more
+    /// processor time than `QUERY_TIME_MAX`, increases the count of slow calls for `name`.
     pub(crate) fn time<T>(&self, name: &'static str, look: impl FnOnce() -> T) -> T {
         let began_at = Instant::now();
         let began = thread_time_at_most(began_at);
@@ -84,7 +91,8 @@ impl QueryTimes {
         }
     }
 
-    /// The names of slow closures, and how many times each was slow.
+    /// Returns the name of each slow query of the state, and how often that query exceeded
+    /// `QUERY_TIME_MAX`. A query is usually named after the function that makes it.
     pub(crate) fn slow_times(&self) -> Vec<(String, u64)> {
         let slow = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         slow.times.iter().map(|(name, times)| (short(name), *times)).collect()
@@ -96,8 +104,8 @@ pub(crate) fn thread_time() -> Duration {
     clock_gettime(ClockId::CLOCK_THREAD_CPUTIME_ID).map_or(Duration::ZERO, Duration::from)
 }
 
-/// Estimates the processor time that this thread has used, from a recent reading. The estimate is
-/// never too low.
+/// Returns an upper bound on the processor time that this thread has used so far. To save a system
+/// call, it takes a recently cached value and adds the time that has passed since then.
 fn thread_time_at_most(now: Instant) -> Duration {
     if let Some((read_at, time)) = READING.get()
         && now - read_at < READING_AGE_MAX

@@ -1,11 +1,14 @@
 //! The Access service: it creates join tokens, and it issues, renews and revokes certificates.
 //!
 //! Each coordinator signs with its own issuing certificate (`issuer.crt` and `issuer.key` next to
-//! its TLS files). Every certificate is recorded in the log before it is issued. So a join token is
-//! used up before the new certificate exists.
+//! its TLS files). Before it issues a certificate, it commits a record to the Raft log. For a new
+//! client, that record also marks the join token as used. So the token is used up before the
+//! certificate exists.
 //!
-//! A certificate's validity starts no later than the time of its record in the log. So if the
-//! certificate's name is revoked later, the revocation always covers the certificate.
+//! An operator can revoke a client's name. This rejects the client's certificates that are dated
+//! before the revocation. A revocation may arrive after a certificate's record is committed, but
+//! before the certificate is signed. To cover this case, the coordinator dates each certificate no
+//! later than its record.
 
 use std::time::Duration;
 
@@ -27,11 +30,13 @@ use super::service::OperatorService;
 use crate::auth::Admitted;
 use crate::node::ProposeError;
 
-/// The longest validity of a join token, which is stored in a file until it is used.
+/// The longest time for which a join token can be valid. A client uses this token to enrol, that
+/// is, to get its first certificate. Until then the token lies in a file, so it should expire soon.
 const ENROL_VALID_MAX: Duration = Duration::from_secs(7 * 86_400);
 /// The longest validity of a token for reading or annotating: a bit more than a year.
 const BEARER_VALID_MAX: Duration = Duration::from_secs(400 * 86_400);
-/// Maximum number of roles in a token, and of hosts in a certificate.
+/// The maximum length of two lists in a token request: the roles, and the host names for the
+/// certificate.
 const LIST_MAX: usize = 16;
 
 #[derive(Debug, Clone)]
@@ -39,7 +44,10 @@ pub(crate) struct AccessService {
     pub(crate) operator: OperatorService,
 }
 
-/// Checks the request for a token. Returns its roles, or an error with all problems.
+/// Validates a request to create a token, and returns the requested roles.
+///
+/// If `asked.name` is invalid, the error reports only that. All other problems are reported
+/// together in one error.
 fn check_token_request(asked: &CreateTokenRequest) -> Result<Vec<Grant>, Status> {
     names::check_party(&asked.name).map_err(Status::invalid_argument)?;
     let mut problems = Vec::new();
@@ -104,8 +112,8 @@ fn is_bearer(token_use: TokenUse) -> bool {
     matches!(token_use, TokenUse::Read | TokenUse::Annotate)
 }
 
-/// Converts the error of a proposal to a status for a client that enrols or renews. A refused
-/// command becomes "permission denied".
+/// Converts a failed proposal to a gRPC status, for a client that asked for a certificate. If the
+/// cluster refused the command, the client is treated as a stranger and gets "permission denied".
 fn refused_as_stranger(error: ProposeError) -> Status {
     match error {
         ProposeError::Refused(refused) => Status::permission_denied(refused.message),
@@ -180,14 +188,16 @@ impl AccessService {
     }
 }
 
-/// Returns the commit time, and the time when the certificate's name was last revoked. Both are in
-/// seconds.
+/// Returns two times that are needed to issue a certificate to a client, in Unix seconds. The first
+/// is when the client's request was committed. The second is when an operator last revoked the
+/// client's certificates by name, or 0 for never.
 fn commit_and_revocation_s(applied: &Applied) -> (i64, i64) {
     (applied.owed_since_us / 1_000_000, applied.name_revoked_us / 1_000_000)
 }
 
-/// Whether a renewed certificate would hardly outlast the current one, because the issuing
-/// certificate expires soon. Such a renewal is refused, or the client would renew again and again.
+/// Whether renewing the client's certificate `own` would gain almost no time, because the issuer's
+/// certificate expires soon. The caller refuses such a renewal. Otherwise the new certificate would
+/// also be about to expire, and the client would renew again and again.
 fn would_not_last_longer(own: &Certified, issuer_not_after_s: i64, now_s: i64) -> bool {
     issuer_not_after_s < now_s.saturating_add(own.lifetime_s)
         && issuer_not_after_s - own.not_after_s < own.lifetime_s / 10
@@ -208,12 +218,14 @@ fn serial_of(text: &str) -> Option<String> {
     fine.then_some(padded)
 }
 
-/// In a request to revoke, a text with at least this many hexadecimal digits counts as a serial
-/// number. A shorter text without colons may be a name.
+/// An operator can revoke certificates by serial number or by name. Hexadecimal input counts as a
+/// serial number if it has at least this many digits. Shorter input, such as `cafe`, may be a name,
+/// unless it has colons, as in `CA:FE`.
 const SERIAL_DIGITS_MIN: usize = 16;
 
-/// Decides whether a request revokes a serial number or a name. The request's `kind` decides. If
-/// `kind` is empty, the form of the text decides.
+/// Converts a request to a `Revoke` command. The request's `kind` says whether its field `what`
+/// holds a certificate's serial number or a client's name. If `kind` is empty, the function
+/// guesses: hexadecimal text is a serial number if it is long or has colons.
 fn to_revocation(asked: RevokeRequest) -> Result<Revoke, Status> {
     let RevokeRequest { what, reason, kind, .. } = asked;
     let serial = serial_of(&what);
@@ -393,108 +405,4 @@ impl Access for AccessService {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn revocation_kind_is_explicit_or_guessed_from_the_text() {
-        let read = |what: &str, kind: &str| {
-            to_revocation(RevokeRequest {
-                what: what.to_owned(),
-                kind: kind.to_owned(),
-                ..RevokeRequest::default()
-            })
-            .map(|r| (r.what, r.kind))
-            .map_err(|s| s.message().to_owned())
-        };
-        let long = "5f0c5f0c5f0c5f0c";
-        for (what, kind, wanted) in [
-            ("e1", "", ("e1", "")),
-            ("t-12345678", "", ("t-12345678", "")),
-            ("5F:0C", "", ("5f0c", "serial")),
-            ("5F0C5F0C5F0C5F0C", "", (long, "serial")),
-            (&format!("00{long}"), "", (long, "serial")),
-            ("1", "serial", ("01", "serial")),
-            ("0A1", "serial", ("a1", "serial")),
-            (long, "name", (long, "name")),
-            ("cafe", "", ("cafe", "")),
-        ] {
-            assert_eq!(
-                read(what, kind),
-                Ok((wanted.0.to_owned(), wanted.1.to_owned())),
-                "{what} {kind}"
-            );
-        }
-        assert!(read("edge-1", "serial").is_err_and(|m| m.contains("is not a serial number")));
-        assert!(read("e1", "prober").is_err_and(|m| m.contains("invalid kind")));
-    }
-
-    #[test]
-    fn renewal_that_would_not_last_longer_is_refused() {
-        let own = |not_after_s: i64, lifetime_s: i64| Certified {
-            name: "e1".to_owned(),
-            grants: Vec::new(),
-            hosts: Vec::new(),
-            serial: String::new(),
-            issuer_serials: Vec::new(),
-            not_before_s: 0,
-            not_after_s,
-            lifetime_s,
-        };
-        assert!(
-            !would_not_last_longer(&own(1_000, 1_000), 100_000, 700),
-            "an issuer with a long validity"
-        );
-        assert!(
-            !would_not_last_longer(&own(1_000, 1_000), 1_200, 700),
-            "the issuer expires soon, but a renewal still lasts longer"
-        );
-        assert!(
-            would_not_last_longer(&own(1_200, 1_000), 1_200, 800),
-            "issuer and certificate expire together"
-        );
-        assert!(!would_not_last_longer(&own(1_000, 1_000), 2_000, 10), "an early renewal");
-    }
-
-    #[test]
-    fn token_requests_are_checked() {
-        let asked = |name: &str, kind: TokenUse, grants: &[&str], hosts: &[&str], valid_s: u64| {
-            check_token_request(&CreateTokenRequest {
-                r#use: kind as i32,
-                name: name.to_owned(),
-                grants: grants.iter().map(|g| (*g).to_owned()).collect(),
-                hosts: hosts.iter().map(|h| (*h).to_owned()).collect(),
-                valid_us: valid_s * 1_000_000,
-                ..CreateTokenRequest::default()
-            })
-            .map_err(|s| s.message().to_owned())
-        };
-        use TokenUse::{Annotate, Enrol, Read};
-        for fine in [
-            asked("e1", Enrol, &["prober"], &[], 60),
-            asked("c4", Enrol, &["coordinator"], &["c4.example.com", "10.0.0.4"], 60),
-            asked("me@example.com", Enrol, &["viewer", "operator:shop", "chaos:shop"], &[], 60),
-            asked("grafana", Read, &["viewer:shop"], &[], 86_400 * 365),
-            asked("ci", Annotate, &["annotator:shop"], &[], 86_400 * 365),
-        ] {
-            assert!(fine.is_ok(), "{fine:?}");
-        }
-        for (bad, why) in [
-            (asked("", Enrol, &["prober"], &[], 60), "is not a name"),
-            (asked("../x", Enrol, &["prober"], &[], 60), "is not a name"),
-            (asked("e1", Enrol, &[], &[], 60), "no role"),
-            (asked("e1", Enrol, &["root"], &[], 60), "invalid role"),
-            (asked("e1", Enrol, &["prober", "admin"], &[], 60), "has exactly one role"),
-            (asked("e1", Read, &["prober"], &[], 60), "cannot have the role prober"),
-            (asked("ci", Read, &["annotator"], &[], 60), "cannot have the role annotator"),
-            (asked("ci", Annotate, &["operator"], &[], 60), "expected annotator"),
-            (asked("e1", Enrol, &["prober"], &["h"], 60), "has hosts"),
-            (asked("c4", Enrol, &["coordinator"], &[], 60), "has hosts"),
-            (asked("e1", Enrol, &["prober"], &[], 0), "1 s to 7 days"),
-            (asked("e1", Enrol, &["prober"], &[], 86_400 * 8), "1 s to 7 days"),
-        ] {
-            let said = bad.expect_err(why);
-            assert!(said.contains(why), "{why:?} is not in {said:?}");
-        }
-    }
-}
+mod tests;

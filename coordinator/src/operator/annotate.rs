@@ -1,5 +1,5 @@
-//! Handles annotations: changes that people and CI announce. They arrive over gRPC, and over HTTP
-//! for programs that have only `curl`.
+//! Handles annotations. An annotation announces a change to a monitored system, such as a deploy.
+//! People and CI jobs send annotations over gRPC, or over HTTP if they have only `curl`.
 
 use probity_core::annotations::{SUBJECT_KINDS, is_note};
 use probity_proto::key;

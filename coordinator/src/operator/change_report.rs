@@ -51,8 +51,9 @@ pub(super) fn problem_message(p: &Problem) -> ProblemMessage {
     }
 }
 
-/// Returns the change that applying `new` would make, and the document that `new` would replace.
-/// The document is empty for a new resource, and `None` for an unchanged one.
+/// Previews the effect of applying the resource `new`. Returns the change, and the resource's old
+/// document. The old document is empty if the resource does not exist yet, and `None` if nothing
+/// would change.
 pub(super) fn would_change(state: &State, new: &Resource) -> (AppliedChange, Option<String>) {
     let old = state.resources.get(&new.key());
     let (action, generation) = match old {

@@ -64,8 +64,9 @@ impl OperatorService {
         Ok(reviewed.reply())
     }
 
-    /// Reviews a change in short time slices on the replica's thread. If the review finds no
-    /// problem, the last slice also proposes the change.
+    /// Validates a change of resources, and proposes it to the cluster if it has no problems.
+    /// Returns `review` with the results filled in. Validation runs on the replica's thread, so it
+    /// is split into short time slices.
     #[instrument(target = WORK, name = "review", skip_all)]
     async fn decide(&self, mut review: Box<Review>) -> Result<Box<Review>, Status> {
         for _ in 0..CONFLICT_TRIES {
@@ -98,8 +99,9 @@ impl OperatorService {
     }
 }
 
-/// Parses the files of an apply, checks that the caller may change their namespaces, and starts the
-/// review. This can take seconds.
+/// Parses the files of a `probity apply` request, and checks that the caller may change the
+/// affected namespaces. Returns a `Review`, which later validates the resources against the
+/// cluster's state. Parsing can take seconds.
 fn parse_request(mut asked: ApplyRequest, admitted: &Admitted) -> Result<Box<Review>, Status> {
     let files: Vec<_> = std::mem::take(&mut asked.files)
         .into_iter()

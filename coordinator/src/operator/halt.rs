@@ -1,8 +1,10 @@
-//! Handles `halt`. Any coordinator accepts a halt, even without a quorum, and tells its probers at
-//! once. The halt then waits in that coordinator, which commits it as soon as possible.
+//! Handles `halt`, the request to end all faults. Any coordinator accepts a halt, even without a
+//! quorum, and tells its probers at once. The coordinator then keeps trying to commit the halt,
+//! which is already in effect.
 //!
-//! Waiting halts are independent of each other: if the leader refuses one, the others stay in
-//! force. If a request to lift the halts fails, all of them stay in force.
+//! Several halts can be pending at once. If the leader refuses one of them, the others stay in
+//! effect. An operator can ask to lift (cancel) the halts. If that request fails, every pending
+//! halt stays in effect.
 
 use std::time::Duration;
 
@@ -44,7 +46,8 @@ impl OperatorService {
         self.halt_as(&admitted, sender, request.into_inner()).await
     }
 
-    /// Handles a halt on behalf of a caller. The request may have arrived over gRPC or HTTP.
+    /// Handles a halt (a request to end all faults) on behalf of the caller `admitted`. Both the
+    /// gRPC API and the HTTP API use this method.
     pub(crate) async fn halt_as(
         &self,
         admitted: &Admitted,
@@ -87,9 +90,14 @@ impl OperatorService {
         }
     }
 
-    /// Commits a halt here, or forwards it to the leader. Returns whether the halt is committed,
-    /// and how many additional probers the leader notified. The leader may fail after it accepts
-    /// the halt, so this member keeps the halt until it is committed.
+    /// Tries to commit a halt (a request to end all faults). This member keeps enforcing the halt
+    /// until the commit, because the leader may crash before then.
+    ///
+    /// `hand_on_for` identifies the client. If it is set, a follower forwards the halt to the
+    /// leader on that client's behalf.
+    ///
+    /// Returns whether the halt is committed, and how many probers the leader told about the halt.
+    /// The count is 0 if the halt was not forwarded.
     async fn commit_halt(
         &self,
         id: u64,
@@ -124,7 +132,8 @@ impl OperatorService {
         );
     }
 
-    /// Retries a waiting halt until it is committed or refused.
+    /// Keeps trying to commit a halt (a request to end all faults). Stops when the leader commits
+    /// or refuses the halt, or when an operator lifts it.
     async fn retry_until_committed(
         &self,
         id: u64,

@@ -23,13 +23,15 @@ use crate::node::Node;
 /// How long to wait for the new leader after a transfer.
 const TRANSFER_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// How long to wait for a change of voters. This is enough if a quorum answers.
+/// How long to wait for Raft to finish changing the set of voting members. A change finishes within
+/// this time if a quorum is reachable.
 const CHANGE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// How many parts of a backup may wait for a slow reader.
 const BACKUP_PARTS: usize = 2;
 
-/// Returns advice about the number of voters.
+/// Returns a warning for the operator if `voters` is a poor number of voting members for a Raft
+/// cluster. Poor numbers are 1, any even number, and anything above 5.
 fn notes(voters: usize) -> Vec<String> {
     match voters {
         1 => vec!["1 voter: if it is lost, the cluster is lost".to_owned()],
@@ -171,9 +173,9 @@ impl OperatorService {
         Ok(MembershipReply { member: Some(member), voters: left.len() as u32, notes })
     }
 
-    /// Waits until a quorum knows that a change of voters is complete. From then on, the removed
-    /// member may be switched off, and the cluster survives the loss of one more member.
-    /// `as_intended` checks whether the voters are the expected ones.
+    /// Waits until a change of Raft's voting members is complete and known to a quorum. Only then
+    /// is it safe to switch off a removed member. `as_intended` checks that the voting members are
+    /// the expected ones. Returns `false` if the wait fails or times out.
     ///
     /// Members learn that the change is complete only with the next log entry. So this function
     /// proposes one more entry, and waits for its commit.
@@ -193,9 +195,9 @@ impl OperatorService {
         tokio::time::timeout(CHANGE_TIMEOUT, known).await.is_ok_and(|known| known)
     }
 
-    /// Handles `cluster backup`. The backup comes from the leader and contains every change that
-    /// was acknowledged before the request. Neither is guaranteed if the client accepts a stale
-    /// backup.
+    /// Handles `cluster backup`. Normally only the leader answers, and the backup contains every
+    /// change that was acknowledged before the request. If the client sets `stale`, any member
+    /// answers, and recent changes may be missing.
     pub(crate) async fn back_up(
         &self,
         request: Request<BackupRequest>,

@@ -1,5 +1,6 @@
-//! The gRPC services for operators: changes of resources, game days, halts, the read API, and
-//! access. Short handlers are in this file. Longer ones have a file for each subject.
+//! The gRPC services for operators. They let an operator change resources, run game days, end all
+//! faults, read the state and manage access. Short handlers are in this file. Longer handlers are
+//! in separate files, one for each subject.
 
 mod access_service;
 mod alerts;

@@ -37,7 +37,8 @@ impl OperatorService {
         Ok(read_reply(&answer))
     }
 
-    /// Opens a watch: the result is sent again whenever it changes.
+    /// Opens a watch on a path of the read API. The stream sends the current data at that path, and
+    /// sends the data again whenever it changes.
     pub(super) async fn open_watch(
         &self,
         request: Request<ReadRequest>,

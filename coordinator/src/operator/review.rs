@@ -35,7 +35,8 @@ use crate::node::ProposeError;
 /// The next step of a review.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Stage {
-    /// Check whether the request was answered before, and whether the resources to delete exist.
+    /// Check whether the client is retrying a change that is already applied. Also check that the
+    /// resources to delete exist.
     Request,
     /// Find the resources to prune.
     Prune,
@@ -43,14 +44,15 @@ enum Stage {
     Puts,
     /// Check whether there are probers that can run the probes.
     Placements,
-    /// Check the resources that the change does not touch, because they may refer to a changed or
-    /// deleted resource.
+    /// Check the resources that stay as they are. They may refer to a resource that is being
+    /// changed or deleted.
     Stays,
     Over,
 }
 
-/// Maximum number of notes about existing alerts that can no longer notify anybody. A change of one
-/// route can affect thousands of alerts.
+/// A review warns if a change would cut existing alerts off from all their receivers. The review
+/// stops looking once it has this many warnings, because a change to one route can affect thousands
+/// of alerts.
 const SILENT_MAX: usize = 100;
 
 /// Selects the resources to prune by namespace and labels. A selected resource is deleted unless
@@ -68,13 +70,14 @@ pub(crate) struct Review {
     dry_run: bool,
     diff: bool,
     prune: Option<Prune>,
-    /// The file position of each resource to create or update, for error messages. The resources
-    /// themselves were moved to `change`.
+    /// The file positions of the applied resources, for error messages. The `resource` field of
+    /// each entry is empty, because its value was moved to `change`.
     sources: Vec<ParsedResource>,
     /// Problems that were found by checking only the files, not the state.
     file_problems: Vec<Problem>,
     change: Change<'static>,
-    /// The command to propose, without the deletions. They are added when the review ends.
+    /// The command to propose. So far it contains only the resources to create or update. The
+    /// resources to delete are added when the review ends.
     draft: Draft,
     /// The placements that the probes' targets need. Each comes with the index of its probe in
     /// `change.puts`.
@@ -95,13 +98,17 @@ pub(crate) struct Review {
     /// a dry run, and only if the caller asked for a diff.
     old: Vec<Option<String>>,
     notes: BTreeMap<usize, String>,
-    /// The current or next window of each maintenance in the change, by its index in `change.puts`.
+    /// For each maintenance in the change, a text that describes its current or next window. The
+    /// key is the index of the maintenance in `change.puts`.
     windows: BTreeMap<usize, String>,
-    /// Notes about alerts, routes and receivers that cannot notify anybody.
+    /// Warnings for the operator that notifications may not arrive. Each warning is about one
+    /// alert, route or receiver.
     silent: Vec<String>,
     /// Probes that no alert covers.
     unnotified: Unnotified,
-    /// Each receiver's answer to its latest notification or test. The review reads these only once.
+    /// How each receiver answered the latest notification that it was sent, including test
+    /// notifications. `None` until first needed. The answers are cached here, because collecting
+    /// them scans the whole outbox.
     answers: Option<Answers>,
     applied: bool,
 }
@@ -157,8 +164,9 @@ impl Review {
         })
     }
 
-    /// Starts the review of a `probity apply`. This can take long, so do not call it on a thread
-    /// that others wait for.
+    /// Creates a `Review`, which validates the resources of a `probity apply` before they are
+    /// proposed. Creating it can be slow, so do not call this function on a thread that must stay
+    /// responsive.
     pub(crate) fn of_apply(
         mut parsed: Parsed,
         asked: ApplyRequest,
@@ -199,7 +207,10 @@ impl Review {
         Review::new(admitted, &asked.request_id, asked.purge, Vec::new(), deletes).map(Box::new)
     }
 
-    /// Whether [`Review::reply`] is fast: it has no diffs to compute, and little memory to free.
+    /// Whether [`Review::reply`] will be fast. This is true only if both conditions hold:
+    ///
+    /// - The change was applied. A dry run may have to compute diffs, which is slow.
+    /// - The resources are small. Freeing large resources is slow too.
     pub(crate) fn has_quick_reply(&self) -> bool {
         const QUICK_BYTES_MAX: usize = 16 << 10;
         let bytes: usize = self.change.puts.iter().map(|r| r.document_json.len()).sum();
@@ -218,8 +229,12 @@ impl Review {
         self.unnotified = Unnotified::default();
     }
 
-    /// Continues the review until the time slice `turn` is used up. Returns the command when the
-    /// review is complete and found no problem.
+    /// Continues the review until the time slice `turn` is used up. Once the review has ended
+    /// without problems, returns a draft of the command that applies the change. A dry run never
+    /// returns a draft.
+    ///
+    /// If the client is retrying a change that is already applied, the draft is returned at once,
+    /// without a review.
     pub(crate) fn continue_review(&mut self, state: &State, turn: &mut TimeSlice) -> Option<Draft> {
         let revision = state.meta().resource_revision;
         if self.part == Stage::Request {
@@ -245,7 +260,9 @@ impl Review {
         (!refused && !self.dry_run && self.missing.is_empty()).then(|| self.command())
     }
 
-    /// Continues the current stage. Returns the next stage, or `None` if `turn` is used up first.
+    /// Reads the state for the current stage of the review. Returns the next stage when the current
+    /// one is finished. Returns `None` if the time slice `turn` runs out; the next call then
+    /// continues the work.
     fn read_stage(&mut self, state: &State, turn: &mut TimeSlice) -> Option<Stage> {
         match self.part {
             Stage::Request | Stage::Prune => {
@@ -286,7 +303,8 @@ impl Review {
         }
     }
 
-    /// Checks the new resources one by one.
+    /// Validates each resource that the change creates or updates (a "put"), and records problems
+    /// and notes. Returns the next stage of the review, or `None` if the time slice ends first.
     fn read_puts(&mut self, state: &State, turn: &mut TimeSlice) -> Option<Stage> {
         while let Some(new) = self.change.puts.get(self.next) {
             self.found.extend(admission::put_problems(state, &self.change, new));
@@ -317,7 +335,9 @@ impl Review {
         Some(Stage::Placements)
     }
 
-    /// Checks the resources that stay, because they may refer to a changed one.
+    /// Checks whether the change would break a resource that stays as it is. For example, the
+    /// change may delete a probe that an SLO still refers to. Returns the next stage of the review,
+    /// or `None` if the time slice ends first.
     fn read_stays(&mut self, state: &State, turn: &mut TimeSlice) -> Option<Stage> {
         let mut after = std::mem::take(&mut self.after);
         let (change, found, silent) = (&self.change, &mut self.found, &mut self.silent);
@@ -354,8 +374,8 @@ impl Review {
         self.part == Stage::Over
     }
 
-    /// Whether the review found problems, and the resources changed while it ran. In that case the
-    /// problems may not be real.
+    /// Whether this review found problems while another request changed the stored resources. The
+    /// review may then have read a mix of old and new resources, so the problems may not be real.
     pub(crate) fn is_torn(&self) -> bool {
         self.torn
     }
@@ -366,7 +386,7 @@ impl Review {
         if self.applied { &[] } else { &self.missing }
     }
 
-    /// Stores the changes that were committed.
+    /// Marks the reviewed change as committed. Keeps `changes` so that the reply can list them.
     pub(crate) fn applied(&mut self, changes: Vec<ResourceChange>) {
         self.applied = true;
         self.changes = changes.into_iter().map(to_applied_change).collect();
@@ -403,8 +423,8 @@ impl Review {
     }
 }
 
-/// Finds the problems that need no state: features that this build lacks, and errors within a
-/// scenario.
+/// Validates a resource on its own, without reading the cluster's state. Adds a problem for each
+/// feature that this build lacks, and for each error within a scenario.
 fn problems_of_file(resource: &ParsedResource, problems: &mut Vec<Problem>) {
     #[cfg(not(feature = "kubernetes"))]
     if let Some(Spec::Probe(ProbeSpec {
@@ -427,8 +447,9 @@ fn problems_of_file(resource: &ParsedResource, problems: &mut Vec<Problem>) {
     }
 }
 
-/// The notes that `apply` prints for an SLO, a probe, a route or a receiver that cannot notify
-/// anybody.
+/// Returns warnings that notifications may not arrive, for `probity apply` to print. For example,
+/// `resource` may be a route that matches no alert. SLOs, probes and receivers can get warnings
+/// too.
 fn silent_notes(
     state: &State,
     change: &Change<'_>,
@@ -443,7 +464,9 @@ fn silent_notes(
     notes
 }
 
-/// The distinct placements that a probe's targets need. Many targets share a few placements.
+/// Returns the distinct placements of a probe's targets. A `Placement` is a rule for choosing
+/// probers, and many targets share one. Each placement is paired with `number`, the probe's index
+/// in the change.
 fn placements((number, resource): (usize, &Resource)) -> Vec<(usize, Placement)> {
     let Some(Spec::Probe(probe)) = &resource.spec else { return Vec::new() };
     let placed =

@@ -1,5 +1,5 @@
-//! The state that all handlers of operator requests share, and the check that only the leader
-//! accepts changes.
+//! Defines the data that all handlers of operator requests share. A helper lets a handler reject a
+//! change when this coordinator is not the leader.
 
 use probity_proto::v1::MemberRecord;
 use probity_rpc::refusal::Refusal;
@@ -27,8 +27,9 @@ pub(crate) struct OperatorService {
 }
 
 impl OperatorService {
-    /// Rejects the call unless this member leads: changes are checked against the leader's state.
-    /// The error names the leader, if it is known.
+    /// Returns an error unless this coordinator is the leader, because changes must be validated
+    /// against the leader's state. If the leader's address is known, the error includes that
+    /// address.
     pub(crate) async fn must_lead_or_hint(&self) -> Result<(), Status> {
         if self.node.leadership.borrow().leading {
             return Ok(());

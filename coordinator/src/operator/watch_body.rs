@@ -27,8 +27,10 @@ pub(crate) struct WatchBody {
 }
 
 impl WatchBody {
-    /// Creates a body that sends the current result first. It sends later results when a message on
-    /// `news` announces them.
+    /// Creates a response body that streams a query's output to a client.
+    ///
+    /// `latest` holds the newest output. An `Ok` on the channel `news` tells the body to send that
+    /// output. The body never resends an output unless `latest` has been updated.
     pub(crate) fn new(
         mut latest: watch::Receiver<Latest>,
         news: mpsc::Receiver<News>,

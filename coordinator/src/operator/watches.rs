@@ -21,36 +21,41 @@ use crate::api::{self, Answer, Rights, Scope};
 use crate::keyed_limit::{KeyedLimit, LimitReached, Permit};
 use crate::node::Node;
 
-/// Maximum number of watches per caller. A console that watches everything has about ten.
+/// Maximum number of watches per API client. A watch is a query that stays open and streams its new
+/// results. A client that watches everything needs about ten.
 const CALLER_MAX: usize = 32;
 /// Maximum number of watches of all callers together.
 const ALL_MAX: usize = 512;
-/// Minimum interval between two reads for a watch.
+/// Minimum pause before the coordinator repeats a query that a client is watching.
 const WATCH_EVERY: Duration = Duration::from_millis(200);
-/// The pause after a read is at least this many times as long as the read took. So watches are
-/// never most of a coordinator's work.
+/// After a watched query, the coordinator pauses for at least the query's duration times this
+/// factor. For example, a query of 100 ms causes a pause of 400 ms. This leaves most of the time
+/// for other work.
 const WATCH_REST: u32 = 4;
-/// Limit for the combined send rate of all watches that share a read, in bytes per second. So large
-/// results are sent less often.
+/// Maximum bytes per second for sending the results of one query, summed over all clients that
+/// watch the query. To stay within this rate, the coordinator sends large results less often.
 const SENT_BYTES: f64 = 32e6;
-/// Limit for the memory that the newest results of all watches use together. One page of a list is
-/// about 1 MiB.
+/// Memory limit for the results of all watched queries together. Only the newest result of each
+/// query counts. For scale: a query that lists objects returns about 1 MiB at a time.
 const RESULTS_BYTES_MAX: usize = 128 << 20;
 
-/// A result of a read. All watches send the same bytes.
+/// One result of a watched query. It is encoded once, and all clients that watch this query get the
+/// same bytes.
 #[derive(Debug, Clone)]
 pub(crate) struct WatchResult {
-    /// The encoded reply.
+    /// The result, encoded as a gRPC message and ready to send to clients.
     pub(crate) message: Bytes,
     /// The hash of the answer's body, without `asOf`. It shows whether the result has changed.
     pub(crate) digest: u64,
 }
 
-/// The newest result for a path, or the error that ended the read. `None` before the first result.
+/// The newest result of a watched query, or the error that ended the watch. It is `None` until the
+/// query has finished once.
 pub(crate) type Latest = Option<Result<WatchResult, Status>>;
 type Readings = HashMap<(String, Rights), Arc<watch::Sender<Latest>>>;
 
-/// Converts an answer to the reply for reads and watches.
+/// Wraps the JSON output of the read API in a gRPC message. Single reads and watches both use this
+/// message.
 pub(crate) fn read_reply(answer: &Answer) -> ReadReply {
     let as_of = &answer.as_of;
     ReadReply { json: answer.json(), index: as_of.index, as_of_us: as_of.time_us }
@@ -66,7 +71,8 @@ pub(crate) fn grpc_message(reply: &ReadReply) -> Bytes {
     message.into()
 }
 
-/// The open watches per caller, and the reads that they share.
+/// Tracks the open watches. A watch is a query that stays open and streams its new results. This
+/// type limits the number of watches per client, and lets identical watches share one query.
 #[derive(Debug, Clone)]
 pub(crate) struct Watches {
     room: Arc<KeyedLimit<String>>,
@@ -105,8 +111,9 @@ impl Watches {
         self.readings.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Subscribes to the results for a path. Watches with the same path and the same rights share
-    /// one read.
+    /// Starts to watch the API path `path`. The returned channel holds the newest response for that
+    /// path. If several clients with equal rights watch one path, the coordinator queries the path
+    /// once for all of them.
     pub(crate) fn follow(
         &self,
         node: &Node,
@@ -145,8 +152,9 @@ impl Watches {
         }
     }
 
-    /// Converts `answer` to a new result. Returns `None` if the result has not changed since
-    /// `last`.
+    /// Encodes `answer` for the clients that watch a query. Returns `None` if its content equals
+    /// the previous result, `last`. Returns an error if the memory limit for results would be
+    /// exceeded.
     fn news(&self, answer: &Answer, last: &Latest) -> Option<Result<WatchResult, Status>> {
         let digest = self.hasher.hash_one(&answer.body);
         if matches!(last, Some(Ok(last)) if last.digest == digest) {
@@ -164,7 +172,9 @@ impl Watches {
         Some(Ok(WatchResult { message, digest }))
     }
 
-    /// Repeats the read as long as there are watches for it.
+    /// Queries the API path in `key`, and publishes each new result in `latest`. Repeats the query
+    /// when the data may have changed. Stops after an error, or when the last client stops
+    /// watching.
     async fn read(
         &self,
         node: &Node,
@@ -215,7 +225,7 @@ impl Watches {
     }
 }
 
-/// The size of a result, in bytes.
+/// Returns the size in bytes of the encoded message in `latest`, or 0 if it holds no message.
 fn size(latest: &Latest) -> usize {
     match latest {
         Some(Ok(result)) => result.message.len(),

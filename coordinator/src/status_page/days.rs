@@ -1,8 +1,9 @@
-//! Uses the history to estimate how long a service was down on each of the last 90 days.
+//! Estimates how long a service was down on each of the last 90 days, from the history of its
+//! probes.
 //!
-//! In each hour, the outage of a probe is its share of bad runs, and the outage of a service is
-//! that of its worst probe. Runs that failed because of a game day count as bad. Runs that a
-//! maintenance excuses do not count as bad.
+//! The estimate is made hour by hour. If 10% of a probe's runs in an hour were bad, the probe was
+//! down for 6 minutes. The service gets the downtime of its worst probe in that hour. Failures
+//! during a game day count as bad runs. Failures that are excused by a maintenance do not.
 
 use jiff::tz::TimeZone;
 use jiff::{Timestamp, ToSpan};
@@ -17,7 +18,8 @@ use crate::node::{Node, ProposeError};
 
 const DAYS: i64 = 90;
 const HOUR_S: i64 = 3_600;
-/// An hour needs this many bad runs to count as an outage: a prober needs two to vote "down".
+/// If a probe has fewer bad runs than this in an hour, that hour shows no downtime. The value is 2
+/// because, by default, a prober also needs two bad runs to vote "down".
 const BAD_RUNS_MIN: u64 = 2;
 
 /// Reads the downtime of a service for each day, oldest first.

@@ -1,5 +1,7 @@
-//! Reads the content of the public status page. The owner of the host chooses the services in
-//! `coordinator.yaml`, so no resource can make itself public. `web/public.rs` serves the page.
+//! Gathers the content of the public status page, which `web/public.rs` serves.
+//!
+//! The page shows only the services that the host's owner lists in `coordinator.yaml`. So an
+//! operator cannot make a probe public just by applying a resource.
 
 mod config;
 mod days;

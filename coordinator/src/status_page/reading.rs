@@ -15,8 +15,10 @@ use super::days;
 use crate::api;
 use crate::node::{Live, Node, ProposeError};
 
-/// Limits for the news items and the maintenance windows on the page.
+/// Maximum number of news items on the public status page. A news item is an update that a person
+/// publishes about an incident.
 const NEWS_MAX: usize = 50;
+/// Maximum number of maintenance windows on the public status page.
 const PLANNED_MAX: usize = 5;
 /// The page checks which zones cannot reach a target, but only for this many targets of each probe.
 /// The limit keeps the read of the state short.
@@ -27,7 +29,8 @@ fn time(us: i64) -> Timestamp {
     Timestamp::from_microsecond(us).unwrap_or_default()
 }
 
-/// Reads the whole page.
+/// Gathers the data that the public status page shows: services with their daily downtime, news
+/// about incidents, and planned maintenance.
 pub(crate) async fn read(
     node: &Node,
     config: &Arc<StatusPageConfig>,
@@ -53,8 +56,9 @@ pub(crate) async fn read(
     Ok(PublicStatus { title, home_url, as_of, is_live, services, news, planned })
 }
 
-/// Reads the current state of a service, which is that of its worst probe. The cause does not
-/// matter to users, so the faults of a game day count too.
+/// Returns the current status of a service for the status page. The service gets the status of its
+/// worst probe. An outage caused by a game day is shown like any other, because users are affected
+/// either way.
 fn service(state: &State, config: &StatusPageConfig, service: &ServiceConfig) -> Service {
     let mut zones = BTreeSet::new();
     let worst = service.probes().map(|probe| probe_state(state, probe, &mut zones)).max();
@@ -69,8 +73,10 @@ fn service(state: &State, config: &StatusPageConfig, service: &ServiceConfig) ->
     }
 }
 
-/// Returns the state of a probe. If a zone cannot reach a target that is not down, adds that zone
-/// to `broken`. Zones are checked only for the first `TARGETS_IN_DETAIL` targets.
+/// Returns a probe's status for the status page, such as working or down.
+///
+/// A target can be up and still be unreachable from some zones. This function adds those zones to
+/// `broken`. It looks for them only in the first `TARGETS_IN_DETAIL` targets.
 fn probe_state(state: &State, probe: (&str, &str), broken: &mut BTreeSet<String>) -> ServiceState {
     let (namespace, name) = probe;
     let (mut up, mut down, mut is_cut_off) = (0, 0, false);
@@ -133,8 +139,8 @@ fn piece(record: &NewsRecord, service: &str, is_current: bool) -> News {
     }
 }
 
-/// All news items of open incidents, and the last item of each other incident. The newest comes
-/// first.
+/// Returns the news items for the status page, newest first. An open incident shows all its items.
+/// A resolved incident shows only its last item.
 fn all_news(state: &State, config: &StatusPageConfig) -> Vec<News> {
     let open = state.episodes.iter().filter(|episode| episode.resolved_at_us == 0);
     let open: BTreeSet<_> = open.map(|episode| (&episode.namespace, episode.number)).collect();
@@ -152,7 +158,9 @@ fn all_news(state: &State, config: &StatusPageConfig) -> Vec<News> {
     public.take(NEWS_MAX).collect()
 }
 
-/// Reads the news of an incident. Returns `None` if its probe is not on the status page.
+/// Gathers the data for the editor in which a person publishes updates about an incident. The data
+/// includes the updates published so far. Returns `None` if the incident's probe is not on the
+/// status page.
 pub(crate) async fn editor(
     node: &Node,
     config: Option<Arc<StatusPageConfig>>,

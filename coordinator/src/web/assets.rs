@@ -38,7 +38,8 @@ fn asset<S: Clone + Send + Sync + 'static>(
     get(move |request: HeaderMap| async move { (headers, packed.response(&request)) })
 }
 
-/// Builds the response for a page, with a content security policy that allows only these assets.
+/// Builds the HTTP response for a web page. Its content security policy lets the browser load only
+/// Probity's own assets, such as the style sheet and the script.
 pub(super) fn document(html: String) -> impl IntoResponse {
     ([(header::CONTENT_SECURITY_POLICY, CONTENT_POLICY)], Html(html))
 }

@@ -173,7 +173,8 @@ impl Change for Acknowledgement {
 #[serde(deny_unknown_fields)]
 struct Silence {
     namespace: String,
-    /// An SLO or a probe, or one of its alerts.
+    /// The name of the alert to silence. To silence all alerts of an SLO or a probe, give the name
+    /// of that SLO or probe instead.
     alert: String,
     /// The probe target to silence. If it is empty, all targets are silenced.
     #[serde(default)]

@@ -1,15 +1,17 @@
-//! The cookies of a browser: its credential and its time zone.
+//! Handles the cookies that hold a browser's login token and its time zone.
 //!
-//! A session is the token itself, in a cookie that scripts cannot read. So every member accepts it,
-//! it survives a restart, and it ends when the token expires or is revoked.
+//! The coordinators store no login sessions. The browser keeps the token itself, in a cookie that
+//! scripts cannot read. So a login works on every coordinator and survives a restart. The login
+//! ends when the token expires or is revoked.
 
 use axum::http::{HeaderMap, HeaderValue, header};
 use jiff::tz::TimeZone;
 use probity_pages::Zone;
 use probity_server::web::authorization;
 
-/// The base name of the session cookies. Each cookie adds its part number, such as `-0`. Browsers
-/// accept a cookie with the prefix `__Host-` only from the host itself, and only over TLS.
+/// The start of each session cookie's name. A long token is split over several cookies, whose names
+/// end in `-0`, `-1` and so on. The prefix `__Host-` makes browsers accept a cookie only from the
+/// host itself, and only over TLS.
 const SESSION: &str = "__Host-probity-session";
 /// A token is split over several cookies of at most this size. A browser keeps only 4,096 bytes of
 /// a cookie, and the token of an identity provider can have 16 KiB.

@@ -1,11 +1,11 @@
-//! Delivers a page, either once or as a stream of server-sent events.
+//! Delivers a web page, either once or as a stream of server-sent events.
 //!
-//! A request with `Accept: text/event-stream` gets the page at the same URL every 2 s. Each event
-//! is the whole page, so a client that misses one loses nothing. Viewers with the same URL, roles
+//! A request with `Accept: text/event-stream` gets a fresh copy of the page every 2 s. Each event
+//! replaces the previous copy, so a slow client can skip updates. Viewers with the same URL, roles
 //! and time zone share one drawing (a rendered page) and its compressed form.
 //!
-//! The history of a probe is the largest part of its page, and has a resolution of 5 minutes. So
-//! only one event every 30 s includes it.
+//! A probe's history charts are sent only every 30 s, and the browser keeps them in between. They
+//! are the largest part of the probe's page, and their resolution is only 5 minutes.
 
 use std::convert::Infallible;
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
@@ -31,13 +31,15 @@ use super::shared::Shared;
 use super::viewers::{Drawing, STREAMS_MAX, Viewer};
 
 const PERIOD: Duration = Duration::from_secs(2);
-/// Only one in this many updates of a page includes the probe's history.
+/// How often a probe's web page gets fresh history charts: once in this many update periods. The
+/// other updates leave the charts out.
 const HISTORY_PERIODS: u64 = 15;
 const EVENT_STREAM: &str = "text/event-stream";
 /// Size limit for a page. Real pages are far smaller, because their lists are limited.
 const PAGE_BYTES_MAX: usize = 4 << 20;
 
-/// A stored request for a page. It is repeated for each update of the page.
+/// A browser's request for a web page. The coordinator keeps the request, and runs it again to
+/// render each live update.
 struct Page {
     shared: Shared,
     viewer: Viewer,

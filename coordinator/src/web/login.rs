@@ -1,8 +1,9 @@
-//! Logs a browser in: with a token, or at the identity provider. A client certificate needs no
-//! login.
+//! Handles browser logins. A person either enters a token or logs in through the OpenID identity
+//! provider. A browser with a client certificate needs no login.
 //!
-//! A request without a credential gets the login form at the requested URL, without a redirect. So
-//! after the login, a link from a notification still opens the incident.
+//! A browser without a credential sees the login form, but is not redirected. It stays at the
+//! requested URL, and shows that page after the login. So a link in a notification still leads to
+//! its incident.
 
 use axum::extract::{Extension, Query, State};
 use axum::http::{HeaderMap, StatusCode, header};
@@ -28,7 +29,8 @@ pub(super) const LOGIN: &str = "/login";
 pub(super) const LOGOUT: &str = "/logout";
 const BEGIN: &str = "/login/openid";
 const CALLBACK: &str = "/login/callback";
-/// The cookie that binds a login at the provider to the browser that began it.
+/// The name of a cookie that is set when an OpenID login begins. The cookie proves that the same
+/// browser begins and finishes the login.
 const ATTEMPT: &str = "__Host-probity-attempt";
 /// How long a person has to complete the login at the provider.
 const ATTEMPT_S: u32 = 600;
@@ -150,7 +152,8 @@ fn callback_url(shared: &Shared, request: &HeaderMap) -> String {
     }
 }
 
-/// The query parameters of both steps of a login at the provider, `begin` and `finish`.
+/// The URL query parameters of an OpenID login. The handler `begin` uses `next`, and the handler
+/// `finish` uses the other fields.
 #[derive(Default, Deserialize)]
 #[serde(default)]
 struct Step {

@@ -11,13 +11,14 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-/// Maximum number of keys whose results are kept. For any further key, the work still runs, but its
-/// result is not shared.
+/// Maximum number of keys in the cache. When the cache is full, a request with a new key still
+/// computes its value, but the value is not cached.
 const KEYS_MAX: usize = 512;
 /// How long an unused key is kept. Expired keys are removed when the next new key is added.
 const UNUSED_MAX: Duration = Duration::from_secs(5);
 
-/// A result, and when its work began.
+/// One cache entry: the time when a computation began, and the computed value. It is `None` until
+/// the first computation ends.
 type Slot<V> = Arc<tokio::sync::Mutex<Option<(Instant, V)>>>;
 
 /// The newest result for each key, and the time of the last request for that key.

@@ -72,8 +72,9 @@ pub(crate) fn connections(connections: &Connections) -> String {
     out.0
 }
 
-/// Builds the response for `/metrics`. Data that grows with the cluster is read in short time
-/// slices, and formatted here. The caller must hold a permit for a long read ([`api::slot`]).
+/// Builds the response for `/metrics`. Large data is read from the state in short time slices, and
+/// formatted afterwards. Only a few such long reads may run at once, so the caller must first get a
+/// permit from [`api::slot`].
 pub(crate) async fn scrape(node: &Node) -> Result<String, ProposeError> {
     let look = |_: &State, live: &Live<'_>| (live.status.clone(), live.violations, live.now_us);
     let (status, violations, now_us) = node.query(look).await?;

@@ -1,16 +1,17 @@
-//! The HTTP side: read API, web pages and metrics. Architecture invariant: it is read-only for
-//! every caller, with two exceptions:
+//! The coordinator's HTTP server. It serves the read API, the web pages and the metrics.
 //!
-//! - Annotations and the buttons on the pages ([`changes`]).
-//! - The webhooks of receivers ([`webhooks`]), which have their own credentials.
+//! Architecture invariant: the server is read-only, except for these two modules:
 //!
-//! If TLS files are configured, the HTTP side uses the same certificate as the gRPC side and
-//! requires a credential. It accepts a client certificate, a token, or a token from the OpenID
-//! provider. The OpenID token arrives as a bearer token or in the cookie of a [`login`]. Without
-//! TLS files, the HTTP side is meant for loopback.
+//! - [`changes`] handles annotations, and the buttons on the web pages.
+//! - [`webhooks`] handles calls from receivers, which have their own credentials.
 //!
-//! There are time-outs, and limits on connections, headers and bodies. A check of the Host header
-//! prevents DNS rebinding.
+//! If TLS files are configured, the server uses the same certificate as the gRPC server, and
+//! requires a credential. It accepts three kinds: client certificates, Probity tokens and OpenID
+//! tokens. An OpenID token arrives as a bearer token, or in the cookie that [`login`] sets. Without
+//! TLS files, the server is meant for loopback.
+//!
+//! The server has time-outs, and limits on connections, headers and bodies. It validates the Host
+//! header to prevent DNS rebinding.
 
 mod assets;
 mod changes;

@@ -15,7 +15,8 @@ use flate2::{Compression, Crc};
 /// A gzip header that has no file name and no timestamp.
 pub(super) const GZIP_HEADER: &[u8] = &[0x1f, 0x8b, 8, 0, 0, 0, 0, 0, 0, 255];
 
-/// A text, and its compressed form once a client has requested it.
+/// A text for HTTP responses, with a cached compressed copy. The copy is made when the first client
+/// asks for gzip.
 #[derive(Debug)]
 pub(super) struct Packed {
     pub(super) plain: Bytes,
@@ -27,7 +28,8 @@ impl Packed {
         Packed { plain: plain.into(), deflated: OnceLock::new() }
     }
 
-    /// Returns the text as the next part of a gzip stream, and updates the stream's checksum `sum`.
+    /// Returns this text in compressed form, ready to append to a client's gzip stream. Also adds
+    /// the text to `sum`, the running checksum of that stream.
     pub(super) fn part(&self, sum: &mut Crc) -> Bytes {
         let (bytes, own) = self.deflated.get_or_init(|| {
             let mut encoder = DeflateEncoder::new(Vec::new(), Compression::new(3));

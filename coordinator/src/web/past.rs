@@ -1,7 +1,8 @@
-//! Reads historical data for the pages: histories, events and budgets.
+//! Reads historical data for the web pages: histories, events and budgets.
 //!
-//! These functions do not check roles. A handler calls them after it has read the probe, the SLO
-//! or the incident through the read API.
+//! These functions do not check the viewer's roles, but the read API does. So a handler first
+//! fetches its subject, such as a probe, through the read API. Only then does it call these
+//! functions.
 
 use probity_core::admission::Change;
 use probity_core::alerting::reach::{self, Answers};
@@ -33,8 +34,11 @@ pub(super) struct RangeQuery {
 }
 
 impl RangeQuery {
-    /// Returns the name of the requested range, and its period. The default is a day, or 3 hours if
-    /// the hourly history `hours` shows that the probe is new.
+    /// Returns the requested time span of a chart, both as a name such as `24h` and as a `Period`.
+    /// The name is empty if the request gives `from` and `to`.
+    ///
+    /// The default is one day, or 3 hours for a new probe. A probe counts as new if its hourly
+    /// history `hours` has no data before the last three buckets.
     pub(super) fn period(&self, hours: &History) -> (&'static str, Period) {
         if let (Some(from), Some(to)) = (self.from, self.to) {
             return ("", period_between(from.into(), to.into()));

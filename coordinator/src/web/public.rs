@@ -28,9 +28,9 @@ use super::reader::is_live;
 use crate::node::Node;
 use crate::status_page::{self, StatusPageConfig};
 
-/// The lower and upper limit for how long a rendered page is reused. Between these limits, the
-/// reuse time is `REST_FACTOR` times the time spent reading the page's data. So even a long history
-/// of many probes takes only a small part of the coordinator's time.
+/// The rendered status page stays in the cache for at least this long. If the page's data was slow
+/// to read, the page stays longer: `REST_FACTOR` times as long as the read took, up to `AGE_MAX`.
+/// This leaves the coordinator time for other work.
 const AGE_MIN: Duration = Duration::from_secs(5);
 const AGE_MAX: Duration = Duration::from_secs(30);
 const REST_FACTOR: u32 = 20;
@@ -39,7 +39,8 @@ const REST_FACTOR: u32 = 20;
 const CACHE_CONTROL: &str = "public, max-age=15, stale-if-error=86400";
 const CONTENT_POLICY: &str = "default-src 'none'; style-src 'self'; img-src data:; \
                               form-action 'none'; base-uri 'none'; frame-ancestors 'none'";
-/// The page's connections use at most 1/16 of the file descriptors, and at most `CONNECTIONS_MAX`.
+/// Divide the limit on file descriptors by this number to get the connection limit of the public
+/// status page. The result is capped at `CONNECTIONS_MAX`.
 const DESCRIPTORS_PART: u64 = 16;
 const CONNECTIONS_MAX: u64 = 512;
 /// The URL paths of the status page, with their content types.

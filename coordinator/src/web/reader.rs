@@ -25,17 +25,20 @@ use crate::status_page;
 /// How long a page waits for a quorum to confirm the newest state. After that, the page shows this
 /// member's local state.
 const FRESH_TIMEOUT: Duration = Duration::from_secs(1);
-/// Maximum number of requests for one paginated list of the read API. Each returns up to 1,000
-/// objects.
+/// Maximum number of requests that a handler makes to fetch one list from the read API. One request
+/// returns up to 1,000 objects. A longer list is cut off.
 const LIST_PAGES_MAX: usize = 32;
 
-/// Up to this cluster size (resources plus checks), a page waits for the survey, which is the slow
-/// part of the cluster status. In a larger cluster, the survey runs in the background.
+/// Computing the cluster status needs a slow read of all probes. A web page waits for that read if
+/// there are at most this many resources and checks in total. If there are more, the read runs in
+/// the background.
 const SURVEYED_AT_ONCE_MAX: usize = 1_000;
-/// Delay before a background survey starts, so that it does not slow down the page that caused it.
+/// Delay before a background survey, which is a slow read of all probes. The delay gives the web
+/// page that triggered the survey time to load first.
 const SURVEY_DELAY: Duration = Duration::from_millis(500);
 
-/// Waits for the newest state. Returns whether a quorum has confirmed it.
+/// Whether a quorum confirms that this coordinator's state is up to date. Waits at most
+/// `FRESH_TIMEOUT` for the confirmation.
 pub(super) async fn is_live(node: &Node) -> bool {
     matches!(tokio::time::timeout(FRESH_TIMEOUT, node.read_index()).await, Ok(Ok(())))
 }
@@ -109,8 +112,10 @@ impl Reader {
         parse(path, &self.shared.viewers.lists.get(&key, self.since, read).await?)
     }
 
-    /// Reads an answer as JSON text. The future is large and many handlers contain it, so it is
-    /// boxed to be compiled only once.
+    /// Queries `path` in the read API, and returns the JSON text.
+    ///
+    /// The future is large, and many handlers await it. The box hides its type, so its code is
+    /// compiled once instead of once per handler.
     fn read_json(
         &self,
         path: &str,
@@ -142,8 +147,8 @@ impl Reader {
         Ok(all)
     }
 
-    /// Returns the link to the editor for an incident's updates on the status page. Returns `None`
-    /// unless the incident is public and the viewer may publish.
+    /// Returns a link to the editor in which a person publishes updates about an incident. Returns
+    /// `None` if the incident is not on the public status page, or if the viewer may not publish.
     pub(super) async fn news_link(&self, episode: &EpisodeRecord) -> Result<Option<Link>, Problem> {
         let config = self.shared.operator.config.status_page.clone();
         if config.is_none() || !self.site.may.publish.contains(&episode.namespace) {

@@ -13,16 +13,20 @@ use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
-/// Minimum time between two surveys with the same cache key. A survey is repeated only if a page
-/// asks for it.
+/// Minimum time between two surveys for one cache key. A survey is a slow read of all probes, for
+/// the cluster status. It is repeated only when a web page asks for it.
 const REPEAT_AFTER: Duration = Duration::from_secs(10);
-/// Maximum age of a result that is still shown.
+/// How long the cache keeps the result of a survey (a slow read of all probes). The time starts
+/// again whenever a new survey begins for the same cache key, even if that survey later fails.
 const AGE_MAX: Duration = Duration::from_secs(60);
-/// How many results are kept.
+/// Maximum number of keys in the cache. Each key holds the result of one survey, which is a slow
+/// read of all probes.
 const KEYS_MAX: usize = 512;
 
-/// A cache of surveys. For each key, it holds the start time of the latest survey, and the latest
-/// result.
+/// A cache of survey results. A survey is a slow read of all probes, for the cluster status.
+///
+/// Viewers with equal access rights share one cache entry. An entry holds the start time of the
+/// latest survey, and the latest result.
 #[derive(Debug)]
 pub(super) struct Surveys<K, V>(Mutex<HashMap<K, (Instant, watch::Receiver<V>)>>);
 
@@ -33,8 +37,9 @@ impl<K, V> Default for Surveys<K, V> {
 }
 
 impl<K: Eq + Hash, V: Clone + Default + Send + Sync + 'static> Surveys<K, V> {
-    /// Returns the newest survey result for `key`, or the default if there is none. If a new survey
-    /// is due, starts `work` in the background. If `work` fails, the previous result stays.
+    /// Returns the cached value for `key` without waiting, or the default if there is none. Starts
+    /// `work` in the background to compute a new value, at most once per `REPEAT_AFTER`. If `work`
+    /// fails, the old value stays.
     pub(super) fn newest(
         &self,
         key: K,

@@ -1,4 +1,5 @@
-//! The people who look at pages, and the rendered pages (drawings) that they share.
+//! Describes the viewer of a web page, and defines the caches that all viewers use. One cache holds
+//! rendered pages, called drawings, so that equal requests need only one rendering.
 
 use std::sync::{Arc, OnceLock};
 
@@ -15,8 +16,9 @@ use crate::api::{Rights, Scope, Survey};
 
 /// How many pages can get updates at the same time.
 pub(super) const STREAMS_MAX: usize = 1_000;
-/// Maximum number of live updates that are rendered at the same time. The read API runs only a
-/// limited number of long reads at once, and live updates must leave room for other requests.
+/// Maximum number of web pages that are rendered at the same time for live updates. Rendering can
+/// need long reads of the state, and the read API runs only a few of those at once. This limit
+/// leaves room for other requests.
 const DRAWINGS_MAX: usize = 2;
 
 /// All properties of a request, except its URL, that can affect the content of the page.
@@ -25,21 +27,30 @@ pub(super) struct Viewer {
     pub(super) scope: Scope,
     pub(super) may: Permissions,
     pub(super) zone: Zone,
-    /// The page must contain all that was committed before this time.
+    /// How fresh the page must be. The page must show every change that was already committed at
+    /// this instant.
     pub(super) since: Instant,
     /// Whether this live update leaves out the history charts, because the browser keeps its
     /// current ones.
     pub(super) keeps_history: bool,
 }
 
-/// The cache key of a rendered page: URL, rights, permissions, time zone, and whether the browser
-/// keeps its history charts. Requests with equal keys get the same page.
+/// The cache key of a rendered web page. Requests with equal keys get the same page. The parts are:
+///
+/// - the URL
+/// - what the viewer may read
+/// - what the viewer may change
+/// - the viewer's time zone
+/// - whether the page leaves out a probe's history charts
 pub(super) type PageKey = (String, Rights, Permissions, String, bool);
 
 impl Viewer {
-    /// Creates a viewer. `reader` and `actor` describe the same caller. `reader` has the roles that
-    /// apply to reading and annotating. `actor` has the roles that apply to the buttons on the
-    /// pages.
+    /// Creates a viewer. `reader` and `actor` both describe the person who views the web page:
+    ///
+    /// - `reader` has the rights that apply to reading and to writing notes.
+    /// - `actor` has the rights that apply to the page's buttons.
+    ///
+    /// The two differ only for an OpenID user, who may have extra rights when pressing a button.
     pub(super) fn new(reader: &Caller, actor: &Caller, zone: Zone) -> Viewer {
         let may = Permissions {
             publish: Namespaces(actor.namespaces(CHANGE)),
@@ -86,7 +97,8 @@ pub(super) struct Viewers {
     /// confirmed the status.
     pub(super) statuses: Memo<Rights, Result<(view::Status, bool), Problem>>,
     pub(super) surveys: Surveys<Rights, Survey>,
-    /// The lists that every probe page of a namespace needs (SLOs, alerts), by rights and API path.
+    /// A cache for the lists of SLOs and alerts. All probe pages in a namespace need the same
+    /// lists. The key is the viewer's access rights and the API path.
     pub(super) lists: Memo<(Rights, String), Result<Arc<str>, Problem>>,
     pub(super) streams: Arc<Semaphore>,
     pub(super) drawings: Semaphore,

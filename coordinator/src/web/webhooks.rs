@@ -1,11 +1,12 @@
-//! Webhooks of receivers: a person acknowledges an alert at PagerDuty or Opsgenie, and the service
-//! reports it here.
+//! Handles webhook calls from receivers. When a person acknowledges an alert in PagerDuty or
+//! Opsgenie, that service calls this endpoint.
 //!
-//! The caller has no credential of the cluster. Instead, each request proves that it knows the
-//! `webhookSecret` of its receiver, and its body is parsed only after that check. A request can
-//! only change acknowledgements of alerts that this receiver got. Any coordinator accepts it, and
-//! forwards the event to the leader. A repeated request changes nothing (see
-//! `probity_core::alerting`).
+//! These services have no cluster credential. Instead, the sender must prove that it knows the
+//! receiver's `webhookSecret`. The request body is parsed only after this proof. A request can
+//! change nothing but acknowledgements, and only for alerts that were sent to this receiver.
+//!
+//! Any coordinator accepts a request, and forwards the event to the leader. A repeated request
+//! changes nothing (see `probity_core::alerting`).
 
 use std::sync::Arc;
 
@@ -182,7 +183,8 @@ struct News {
 }
 
 impl Service {
-    /// Whether the sender knows the secret.
+    /// Whether a webhook request proves that its sender knows `secret`. PagerDuty signs the body
+    /// with the secret. Opsgenie sends the secret as a bearer token.
     fn is_authentic(self, headers: &HeaderMap, body: &[u8], secret: &str) -> bool {
         let key = hmac::Key::new(hmac::HMAC_SHA256, secret.as_bytes());
         let header = |name: &str| headers.get(name).and_then(|h| h.to_str().ok());
@@ -201,8 +203,9 @@ impl Service {
         }
     }
 
-    /// Parses a webhook body into a person's action on an alert. An acknowledgement that times out
-    /// at PagerDuty also counts. Returns `None` if the request is about something else.
+    /// Parses a webhook body to find what a person did to an alert, such as acknowledging it. When
+    /// an acknowledgement times out at PagerDuty, it counts as withdrawn. Returns `None` for
+    /// unrelated events.
     fn parse(self, body: &Value, now_us: i64) -> Option<News> {
         let text = |path: &str| body.pointer(path).and_then(Value::as_str);
         match self {

@@ -19,7 +19,8 @@ const EVALUATIONS_MAX: u64 = 100_000_000;
 #[derive(Debug)]
 pub struct Schema {
     validator: Validator,
-    /// The maximum number of evaluations for each value of a document.
+    /// The worst-case cost of validating one JSON value, counted in evaluations of subschemas. It
+    /// is computed from the schema, and used to reject documents that would take too long.
     evaluations: u64,
 }
 

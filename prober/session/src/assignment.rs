@@ -23,8 +23,9 @@ const LATENESS_MAX_US: i64 = 1_000_000;
 pub(crate) struct PendingOutcome {
     count: u64,
     pub(crate) run: RunDone,
-    /// Set while the outcome waits for a self-check. Holds the time when the wait began, and the
-    /// deadline for the wait.
+    /// Set while a bad outcome waits for the prober to test its own network (a self-check). If that
+    /// network is broken, the outcome counts as missed instead. The pair is the start of the wait
+    /// and its deadline.
     pub(crate) held_back: Option<(i64, i64)>,
 }
 
@@ -33,7 +34,8 @@ impl PendingOutcome {
         PendingOutcome { count, run, held_back: None }
     }
 
-    /// Whether the outcome may move into the row.
+    /// Whether this outcome is ready to be added to a row. A bad outcome is not ready while it
+    /// waits for the prober to test its own network. That wait ends at a deadline.
     fn is_ready(&self, now_us: i64) -> bool {
         self.held_back.is_none_or(|(_, until)| until <= now_us)
     }
@@ -62,17 +64,20 @@ pub(crate) struct Assignment {
     first_n: u64,
     /// The next slot to start.
     next_n: u64,
-    /// The next slot to add to a row. All earlier slots are in a row.
+    /// The first slot whose outcome has not yet been added to a row.
     pub(crate) row_n: u64,
-    /// Outcomes that wait for a self-check or for the outcomes of earlier slots, keyed by their
-    /// first slot. Usually empty.
+    /// Outcomes that cannot be added to a row yet. Each waits for earlier outcomes, or for a test
+    /// of the prober's own network. An entry can cover several slots, and its key is the first of
+    /// them. The map is usually empty.
     pub(crate) finished: BTreeMap<u64, PendingOutcome>,
     pub(crate) row: OpenRow,
     /// A time and a reason. Slots that were due before the time do not run, and count as missed
     /// with that reason.
     not_before: (i64, Reason),
-    /// The assignment's deadlines in the session's two agendas: for its next slot, and for its row.
+    /// When the assignment's next slot is due. The session keeps a list of all assignments, sorted
+    /// by this time.
     pub(crate) slot_at: Deadline,
+    /// When the row that collects this assignment's outcomes must be closed.
     pub(crate) row_at: Deadline,
 }
 
@@ -112,9 +117,12 @@ impl Assignment {
         Some(self.stored(new))
     }
 
-    /// Encodes an assignment for the store, with `next_n` set to the first slot of the open row.
-    /// The open row is not on disk yet, so after a crash the prober must report that row's slots as
-    /// missed.
+    /// Encodes the assignment for the prober's database, so that a restarted prober can continue
+    /// it.
+    ///
+    /// The encoded assignment names the slot at which reporting resumes. A crash loses any
+    /// unfinished row, so reporting resumes at the first slot of that row. The restarted prober
+    /// reports the lost slots as missed.
     fn stored(&self, spec: AssignmentSpec) -> Packed {
         pack(&AssignmentSpec { next_n: self.row.first_n().unwrap_or(self.row_n), ..spec })
     }
@@ -129,8 +137,12 @@ impl Assignment {
         Some(self.schedule.due(self.next_n)).filter(|due| *due < self.until_us)
     }
 
-    /// Returns the earlier of two deadlines: when the open row must be closed, and when a held-back
-    /// outcome must be added to the row.
+    /// Returns when the session must next update or close the assignment's unfinished row. This is
+    /// the earlier of two times:
+    ///
+    /// - The time at which the row is due to be sent.
+    /// - The deadline for adding the row's next outcome, if that outcome is held back. The prober
+    ///   can hold back a bad outcome while it tests its own network.
     pub(crate) fn next_row_at(&self, flush_us: u64, unsteady_flush_us: u64) -> Deadline {
         let doubted =
             self.finished.get(&self.row_n).and_then(|p| p.held_back).map(|(_, until)| until);
@@ -179,7 +191,8 @@ impl Assignment {
         n >= self.row_n && n < self.next_n
     }
 
-    /// Records the outcome of a finished run. Returns whether the outcome is held back.
+    /// Records the outcome of the run in slot `n`. Returns whether the outcome must wait for the
+    /// prober to test its own network before it can be reported.
     pub(crate) fn finish(&mut self, n: u64, piece: PendingOutcome, now_us: i64) -> bool {
         let held_back = piece.held_back.is_some();
         if n == self.row_n && piece.is_ready(now_us) && self.finished.is_empty() {
@@ -191,7 +204,8 @@ impl Assignment {
         held_back
     }
 
-    /// Moves outcomes into the row, up to the first slot without an outcome.
+    /// Moves waiting outcomes from `finished` into the assignment's current row, in slot order.
+    /// Stops at the first slot whose outcome is missing or not ready.
     pub(crate) fn move_outcomes_into_row(&mut self, now_us: i64) {
         while let Some(next) = self
             .finished

@@ -10,13 +10,16 @@ const SAMPLES_MAX: usize = 8;
 pub struct Clock {
     offset_us: i64,
     error_us: u64,
-    /// (round trip, offset), newest last.
+    /// Recent measurements from heartbeats to a coordinator, newest last. Each pair holds the
+    /// round-trip time and the offset, in microseconds. The offset is cluster time minus the
+    /// prober's monotonic time.
     samples: Vec<(u64, i64)>,
 }
 
 impl Clock {
-    /// Creates a clock that follows the host's wall clock until the first sample. `offset_us` is
-    /// the wall clock minus the monotonic clock.
+    /// Creates a clock that shows the host's wall-clock time at first. It changes to cluster time
+    /// once a heartbeat has measured that time. `offset_us` is the wall clock minus the monotonic
+    /// clock.
     pub fn new(offset_us: i64) -> Clock {
         Clock { offset_us, error_us: 1_000_000, samples: Vec::new() }
     }

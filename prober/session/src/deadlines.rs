@@ -1,5 +1,6 @@
-//! Deadlines of assignments, ordered by time. Each assignment has at most one entry, so the cost of
-//! a step depends on how many assignments are due, not on how many exist.
+//! A sorted list of deadlines, such as the times when assignments must start their next runs. Each
+//! assignment has at most one entry. Because the list is sorted by time, the prober finds the due
+//! assignments without looking at all the others.
 
 use std::collections::BTreeSet;
 
@@ -7,12 +8,16 @@ use std::collections::BTreeSet;
 #[derive(Debug, Default)]
 pub(crate) struct Agenda(BTreeSet<(i64, u64)>);
 
-/// An assignment's deadline in an agenda, or `None` if the assignment has no entry there.
+/// The time when an assignment next needs attention, for example to start a run. `None` means that
+/// nothing is scheduled.
 pub(crate) type Deadline = Option<i64>;
 
 impl Agenda {
-    /// Moves the deadline of an assignment to `at`, or removes it if `at` is `None`. `place` holds
-    /// the assignment's current deadline, and is set to `at`.
+    /// Changes the deadline of assignment `id`, both in this list and in the assignment itself.
+    ///
+    /// - `place` is the assignment's deadline field. It must still hold the old deadline, because
+    ///   the list finds entries by time.
+    /// - `at` is the new deadline. `None` removes the assignment from the list.
     pub(crate) fn set(&mut self, id: u64, place: &mut Deadline, at: Deadline) {
         if *place == at {
             return;

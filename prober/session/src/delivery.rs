@@ -1,10 +1,14 @@
-//! Sends the rows of the spool, and removes them when the coordinators have committed them.
+//! Sends the rows of the spool, and removes them once the coordinators have committed them.
 //!
-//! The first acknowledgement on a stream has the sequence number of the last row that the
-//! coordinators have from this spool. If that number contradicts the prober's store, the store is
-//! an older copy, such as a restored backup or host snapshot. Such a store would reuse sequence
-//! numbers, and the coordinators would drop its new rows as duplicates. So the prober sends no row
-//! before that acknowledgement, and starts a new spool if its store is an older copy.
+//! Each row has a sequence number. The spool and these numbers are kept in the prober's store, its
+//! database on disk. If that store is restored from a backup or a host snapshot, the prober would
+//! use some numbers twice. The coordinators would then drop new rows as duplicates.
+//!
+//! To prevent this, the prober sends no row on a new stream until the first acknowledgement
+//! arrives. That acknowledgement names the last row that the coordinators have committed. Suppose
+//! the prober has sent rows up to 20, and has had rows up to 15 acknowledged. Then it expects a
+//! number from 15 to 20. If it gets any other number, it treats its store as an old copy and starts
+//! a new spool.
 
 use probity_proto::v1::{ReportRow, RowsAck};
 
@@ -33,14 +37,16 @@ impl Delivery {
     }
 }
 
-/// Describes a store that turned out to be an older copy, such as a restored backup. Its sequence
-/// numbers do not match those of the coordinators.
+/// Reports that the prober's database on disk is an outdated copy, such as a restored backup. The
+/// prober notices this when it disagrees with the coordinators about which rows were delivered.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct OldCopy {
-    /// The id of the spool that has ended.
+    /// The id of the spool in the outdated store. The prober has abandoned this spool and started a
+    /// new one.
     pub spool_id: String,
-    /// The last sequence number that the coordinators have committed for the ended spool. It is
-    /// `u64::MAX` if the coordinators have already replaced that spool with another one.
+    /// The sequence number of the last row that the coordinators committed from the spool
+    /// `spool_id`. The special value `u64::MAX` means that they have already moved on to another
+    /// spool of this prober.
     pub committed: u64,
     /// The last committed and the last sent sequence number, according to the store.
     pub known: (u64, u64),
@@ -65,9 +71,11 @@ impl Session {
         self.spool.first_sequence().map_or(self.sequence, |first| first.saturating_sub(1))
     }
 
-    /// Removes the rows that the coordinators have committed. If the store turns out to be an older
-    /// copy, the session begins a new spool. The caller must then reconnect, because a stream only
-    /// acknowledges rows of the spool that its hello message named.
+    /// Handles an acknowledgement from the coordinators: removes the committed rows from the spool.
+    ///
+    /// The acknowledgement may reveal that the prober's database is outdated, such as a restored
+    /// backup. Then this function starts a new spool and returns `Some`. The caller must then
+    /// reconnect, because a stream serves only the spool named in its hello message.
     pub fn on_ack(&mut self, ack: &RowsAck) -> Option<OldCopy> {
         let first = std::mem::take(&mut self.delivery.awaits_first_ack);
         if ack.spool_id != self.spool_id {
@@ -88,8 +96,11 @@ impl Session {
         None
     }
 
-    /// Moves the rows after `committed` to a new spool, numbered from 1. The coordinators skip
-    /// slots that they have already counted, so no run counts twice.
+    /// Replaces the spool with a new one. Rows up to the sequence number `committed` are dropped.
+    /// The remaining rows move to the new spool, and get new numbers from 1.
+    ///
+    /// The coordinators may already have some of these rows. They skip slots that they have
+    /// counted, so no run counts twice.
     fn leave_old_spool(&mut self, committed: u64) {
         self.spool.on_ack(committed);
         self.spool_id = self.next_spool_id();

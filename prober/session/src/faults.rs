@@ -68,13 +68,16 @@ pub struct FaultBook {
     /// Ids of faults that started or ended here. They never start again.
     used_ids: BTreeSet<String>,
     new_used_ids: Vec<String>,
-    /// Fault ids that an earlier prober process used. This process has not reported on these faults
-    /// yet.
+    /// The ids of faults that may have started before the prober's last restart, and whose end is
+    /// not recorded on disk. The prober removes an id when it creates a new report about that
+    /// fault.
     inherited_ids: BTreeSet<String>,
     /// Whether the store may lack some ids of faults that ran here. This happens if the store is an
     /// older copy or replaces a damaged store.
     ids_are_incomplete: bool,
-    /// Whether `ids_are_incomplete` was cleared, and that change is not queued for the store yet.
+    /// Whether `complete_ids` has just repaired the prober's list of started faults, after that
+    /// list may have lost entries. If true, the session must still clear the "fault ids lost" flag
+    /// on disk.
     ids_completed: bool,
     actions: Vec<FaultAction>,
     pending_starts: Vec<PendingStart>,
@@ -87,7 +90,8 @@ pub struct FaultBook {
     next_number: u64,
     /// Reports that are not on the disk yet.
     unsaved: Vec<(u64, FaultReport)>,
-    /// Numbers of confirmed reports that are still on the disk.
+    /// The serial numbers of the fault reports that a coordinator has confirmed. These reports must
+    /// still be deleted from the disk.
     confirmed: Vec<u64>,
 }
 
@@ -176,8 +180,8 @@ impl FaultBook {
         true
     }
 
-    /// Ends all faults and drops all reports, because the prober has joined another cluster. Fences
-    /// are not comparable across clusters.
+    /// Cleans up when the prober moves to a new cluster. Ends the old cluster's faults, and drops
+    /// their reports. Also resets the fence to 0, because each cluster has its own fences.
     pub(crate) fn on_other_cluster(&mut self) {
         self.fence = 0;
         for pending in std::mem::take(&mut self.pending_starts) {
@@ -193,8 +197,9 @@ impl FaultBook {
         self.sent = 0;
     }
 
-    /// Marks `used_ids` as incomplete until the next desired set arrives. Call it when the store
-    /// may have lost fault ids.
+    /// Records that the prober may have forgotten which faults it has already started. Call it when
+    /// the prober's disk may have lost data. To be safe, the prober then starts none of the faults
+    /// in the next desired set.
     pub(crate) fn on_ids_lost(&mut self) {
         (self.ids_are_incomplete, self.ids_completed) = (true, false);
     }
@@ -203,17 +208,24 @@ impl FaultBook {
         self.ids_are_incomplete
     }
 
-    /// Whether `used_ids` has changed from incomplete to complete since the last call.
+    /// Whether `complete_ids` has repaired the prober's list of started faults since the last call.
+    ///
+    /// A flag on disk, "fault ids lost", warns that this list may have gaps. If the result is
+    /// `true`, the caller should clear the flag.
     pub(crate) fn take_ids_completed(&mut self) -> bool {
         std::mem::take(&mut self.ids_completed)
     }
 
-    /// If fault ids were lost, marks all faults in the first desired set after the loss as used,
-    /// because they may have run here already. This also blocks a fault that is really new: it does
-    /// not start, and is reported as `Unknown`.
+    /// Fills the gaps in the prober's list of started faults. Does nothing unless that list may
+    /// have lost entries. The prober never starts a fault that is on the list.
     ///
-    /// Neither the fence nor `notAfter` would prevent a second start. The cluster keeps requesting
-    /// a fault, always with the newest fence, until it learns that the fault has ended.
+    /// `wishes` holds the faults of the desired set. Any of them may have run already, so this
+    /// function adds them all to the list, once per loss. As a side effect, a new fault among them
+    /// is blocked too, and is reported as `Unknown`.
+    ///
+    /// With gaps in the list, a fault could start twice. The cluster keeps requesting a fault until
+    /// it hears that the fault has ended. The repeated request would look valid: it has the newest
+    /// fence, and its deadline (`notAfter`) may not have passed.
     fn complete_ids(&mut self, wishes: &[FaultWish]) {
         if !std::mem::take(&mut self.ids_are_incomplete) {
             return;
@@ -298,7 +310,8 @@ impl FaultBook {
         }
     }
 
-    /// Ends a fault. If the engine has not received it yet, it never starts.
+    /// Orders the fault engine to end a fault. A fault that is still waiting to start is cancelled
+    /// instead.
     fn end(&mut self, fault_id: String, reason: &str, now_us: i64) {
         let before = self.pending_starts.len();
         self.pending_starts.retain(|p| p.fault_id != fault_id);
@@ -337,10 +350,12 @@ impl FaultBook {
         }
     }
 
-    /// Reports `Unknown` for a fault from an earlier prober process, because the cluster still
-    /// waits for a report that the fault has ended. Either the original report was lost, or the
-    /// engine never got the start order. Faults in the engine's journal need no such report: the
-    /// engine sends events for them.
+    /// Reports `Unknown` for a fault that dates from before the prober's restart. Otherwise the
+    /// cluster would keep waiting to hear that the fault has ended. The fault may have ended
+    /// unreported, or may never have started.
+    ///
+    /// A fault in the engine's journal does not need this report, because the engine sends events
+    /// for that fault.
     fn report_unknown_end(&mut self, wish: &FaultWish, now_us: i64) {
         if self.inherited_ids.remove(&wish.fault_id) {
             let detail =
@@ -390,13 +405,17 @@ impl FaultBook {
         self.next_number += 1;
     }
 
-    /// Takes the reports to write to the disk, and the numbers of reports to remove from it.
+    /// Takes two lists for the caller to apply to the disk: the new fault reports to write, and the
+    /// confirmed reports to delete. A serial number identifies each report.
     pub(crate) fn take_report_changes(&mut self) -> (Vec<(u64, FaultReport)>, Vec<u64>) {
         (std::mem::take(&mut self.unsaved), std::mem::take(&mut self.confirmed))
     }
 
-    /// Takes the orders for the engine. Start orders are included only if `written` is set, which
-    /// means that all used fault ids are on the disk.
+    /// Takes the queued orders for the fault engine.
+    ///
+    /// `written` says whether the ids of the new faults are on disk. Start orders stay queued until
+    /// then. Without this wait, the prober could start a fault, forget it in a crash, and start it
+    /// again.
     pub(crate) fn take_actions(&mut self, written: bool, now_us: i64) -> Vec<FaultAction> {
         let mut actions = std::mem::take(&mut self.actions);
         for pending in if written { std::mem::take(&mut self.pending_starts) } else { Vec::new() } {
@@ -430,8 +449,8 @@ impl FaultBook {
         std::mem::take(&mut self.new_used_ids)
     }
 
-    /// The next report to send on the current stream. Call it only if the stream has room, because
-    /// each report is returned once per stream.
+    /// Returns the next fault report to send to the coordinator. The report then counts as sent
+    /// until the prober reconnects. So call this only if the connection can take a message now.
     pub fn next_report(&mut self) -> Option<FaultReport> {
         let (_, report) = self.reports.get(self.sent)?;
         self.sent += 1;

@@ -7,8 +7,8 @@ use std::sync::Arc;
 use crate::store::{Change, Store};
 use crate::{Session, StoreError};
 
-/// The replaced store. Drop it on another thread: closing the file can block, and can panic on
-/// damaged pages.
+/// A damaged database that the session has stopped using. Drop it on another thread, because
+/// closing the damaged file can block or panic.
 #[derive(Debug)]
 pub struct OldStore(#[expect(dead_code, reason = "it is only kept to be dropped")] Arc<Store>);
 

@@ -8,7 +8,7 @@ use prost::Message;
 
 use crate::run::{self, RunDone};
 
-/// How many runs of a row are reported in detail.
+/// A row includes details, such as timings and the error message, for at most this many runs.
 const DETAILS_MAX: usize = 4;
 /// Size limit for the reported network path (the hops to the target), so that the details of a run
 /// stay below 4 KiB.
@@ -19,8 +19,11 @@ const STEADY_AFTER: u32 = 5;
 
 #[derive(Debug, Default)]
 pub(crate) struct OpenRow {
-    /// The open row, if any. It is boxed to save memory: a prober can have a hundred thousand
-    /// assignments, and nearly all of them have no open row.
+    /// The row that is collecting new outcomes. `None` if no outcome has been added since the
+    /// previous row was finished.
+    ///
+    /// The box saves memory: a prober can have a hundred thousand assignments, and this field is
+    /// `None` for nearly all of them.
     open: Option<Box<Open>>,
     /// The number of consecutive good runs. The count continues across rows.
     good_streak: u32,
@@ -30,8 +33,8 @@ pub(crate) struct OpenRow {
 struct Open {
     row: ReportRow,
     opened_at_us: i64,
-    /// One good run is reported in detail: the newest. A later good run replaces it until the row
-    /// is closed.
+    /// The newest good run in this row, with its slot number. The row includes details for this
+    /// run, but not for earlier good runs.
     newest_good: Option<(u64, RunDone)>,
 }
 

@@ -1,10 +1,11 @@
-//! Decides whether this prober can trust its own network. While the self-check fails, the prober's
-//! runs count as missed (reason `prober_sick`), not as bad.
+//! Decides whether this prober can trust its own network. The prober tests that network with a
+//! self-check. While the self-check fails, runs count as missed (reason `prober_sick`), not as bad.
 //!
-//! A prober whose uplink breaks sees every target fail, and often cannot reach a coordinator until
-//! the uplink is back. So the prober decides on its own. It holds back the outcome of a bad run
-//! until a new self-check has a result. If that self-check fails, the held-back outcomes count as
-//! missed. So do the unfinished runs that started after the earliest held-back run.
+//! If a prober's uplink breaks, every target seems to fail. The prober often cannot reach a
+//! coordinator either, so it decides on its own. The outcome of each bad run waits for a new
+//! self-check. If that self-check fails, the waiting outcomes count as missed. The prober then
+//! assumes that the network has been broken since the earliest of these runs started. Unfinished
+//! runs that started later also count as missed.
 
 use std::collections::BTreeSet;
 
@@ -17,19 +18,24 @@ use crate::{PendingOutcome, Session};
 /// result within this time, the outcome counts as bad.
 const HOLD_BACK_MAX_US: i64 = 6_000_000;
 
-/// The latest result of the self-check.
+/// Tracks whether the prober can trust its own network, according to its latest network test (the
+/// self-check).
 #[derive(Debug, Default)]
 pub(crate) struct Trust {
-    /// Whether this prober runs self-checks.
+    /// Whether self-checks are enabled. A self-check tests the prober's own network.
     checked: bool,
-    /// When the self-check began to fail, and its error.
+    /// Set while the prober is sick: the time since which its network has been broken, and the
+    /// latest error.
     sick: Option<(i64, String)>,
-    /// Assignments that may have held-back outcomes.
+    /// The ids of assignments with a recent bad run. The prober doubts a bad run until it has
+    /// tested its own network.
     doubted: BTreeSet<u64>,
 }
 
 impl Trust {
-    /// Decides whether the outcome of a finished run counts, is held back, or becomes missed.
+    /// Adjusts a finished run's outcome to the state of the prober's own network. If the prober is
+    /// sick and the run started during the sickness, the outcome becomes missed. If self-checks are
+    /// enabled and the prober is not sick, a bad outcome is marked to wait for the next self-check.
     pub(crate) fn classify_run(&self, piece: &mut PendingOutcome, now_us: i64) {
         match &self.sick {
             Some((since, _)) if piece.run.started_at_us >= *since => mark_as_prober_sick(piece),
@@ -40,7 +46,8 @@ impl Trust {
         }
     }
 
-    /// Remembers that an assignment may have held-back outcomes.
+    /// Records that an assignment has a bad outcome, which must wait until the prober has tested
+    /// its own network.
     pub(crate) fn hold_back(&mut self, assignment: u64) {
         self.doubted.insert(assignment);
     }
@@ -63,8 +70,8 @@ fn mark_as_prober_sick(piece: &mut PendingOutcome) {
 }
 
 impl Session {
-    /// Tells the session that self-checks run. The caller reports their results to
-    /// [`Session::on_self_check`].
+    /// Makes each bad outcome wait for a self-check, which tests the prober's own network. The
+    /// caller performs the self-checks, and passes their results to [`Session::on_self_check`].
     pub fn enable_self_checks(&mut self) {
         self.trust.checked = true;
     }

@@ -13,8 +13,8 @@ use crate::row;
 #[derive(Debug)]
 struct Spooled {
     row: Arc<ReportRow>,
-    /// When the first slot was added to the row. Rows from an earlier process get the start time of
-    /// this process.
+    /// When this row got its first outcome. This time is not saved on disk, so after a restart the
+    /// prober uses the time of the restart instead.
     opened_at_us: i64,
     bytes: u64,
 }
@@ -23,7 +23,8 @@ struct Spooled {
 pub(crate) struct Spool {
     rows: VecDeque<Spooled>,
     bytes: u64,
-    /// The number of rows at the front of the queue that have lost their content.
+    /// How many of the oldest rows were emptied to keep the spool within its size and age limits.
+    /// An emptied row only reports its slots as missed.
     emptied_rows: usize,
     /// The number of rows at the front of the queue that were sent on the current stream.
     sent_rows: usize,
@@ -76,8 +77,9 @@ impl Spool {
         self.rows()
     }
 
-    /// Keeps the spool within `bytes_max`: the oldest rows lose their content. Returns these rows
-    /// as they are now.
+    /// Empties the oldest rows until the spool fits in `bytes_max`, or until all rows are empty. An
+    /// emptied row stays in the spool, but only reports its slots as missed. Returns the emptied
+    /// rows.
     pub(crate) fn shrink(&mut self, bytes_max: u64) -> Vec<Arc<ReportRow>> {
         let mut shrunk = Vec::new();
         while self.bytes > bytes_max && self.emptied_rows < self.rows.len() {
@@ -87,8 +89,8 @@ impl Spool {
         shrunk
     }
 
-    /// Removes the content of rows that were opened before `than_us`. Returns these rows as they
-    /// are now.
+    /// Empties the rows that got their first outcome before `than_us`. An emptied row stays in the
+    /// spool, but only reports its slots as missed. Returns the emptied rows.
     pub(crate) fn drop_older(&mut self, than_us: i64) -> Vec<Arc<ReportRow>> {
         let mut shrunk = Vec::new();
         while self.rows.get(self.emptied_rows).is_some_and(|s| s.opened_at_us < than_us) {
@@ -98,7 +100,8 @@ impl Spool {
         shrunk
     }
 
-    /// Removes the content of a row. Returns the row as it is now, or `None` if it had no content.
+    /// Empties one row to save space. The row then only reports its slots as missed. Returns the
+    /// emptied row, or `None` if the row was empty already.
     fn drop_content(&mut self, at: usize) -> Option<Arc<ReportRow>> {
         let spooled = self.rows.get_mut(at)?;
         let stub = row::without_content(&spooled.row);

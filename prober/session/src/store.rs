@@ -1,5 +1,6 @@
-//! The store of a prober. It keeps the spool id, rows, assignments, the highest fence, the ids of
-//! faults that started or ended here, and fault reports without a confirmation.
+//! The prober's database on disk. It holds the spool (its id and its rows), the assignments and the
+//! highest fence. It also holds the ids of the faults that started or ended here. Fault reports
+//! stay in the database until a coordinator confirms them.
 
 use std::ops::RangeInclusive;
 use std::sync::Arc;
@@ -18,8 +19,8 @@ const POSITIONS: TableDefinition<'_, u64, u64> = TableDefinition::new("positions
 const ENDED: TableDefinition<'_, &str, u64> = TableDefinition::new("ended");
 const FAULT_REPORTS: TableDefinition<'_, u64, &[u8]> = TableDefinition::new("fault_reports");
 
-/// How many used fault ids the store keeps. It is safe to forget older ids: ids are never reused,
-/// and the cluster does not ask for old faults again.
+/// How many fault ids the store remembers, so that no fault starts twice. Older ids are safe to
+/// forget: the cluster does not request old faults again, and a new fault always gets a new id.
 const ENDED_IDS_MAX: usize = 10_000;
 
 /// An error of the prober's store.
@@ -58,13 +59,15 @@ pub(crate) struct Saved {
     pub(crate) rows: Vec<ReportRow>,
     pub(crate) assignments: Vec<AssignmentSpec>,
     pub(crate) used_fault_ids: Vec<String>,
-    /// Reports without a confirmation, with their numbers.
+    /// The fault reports that no coordinator has confirmed yet. Each report is paired with its
+    /// serial number.
     pub(crate) fault_reports: Vec<(u64, FaultReport)>,
-    /// The revision of the desired set that `assignments` belong to. `cluster_id` names the cluster
-    /// that sent the set.
+    /// The revision of the desired set that the saved assignments come from. `cluster_id` names the
+    /// cluster that sent this set.
     pub(crate) revision: u64,
     pub(crate) cluster_id: String,
-    /// Whether the store was empty. Then the spool id is new.
+    /// Whether the database was empty when it was opened. In that case nothing was loaded, and
+    /// `spool_id` is a new id.
     pub(crate) fresh: bool,
     /// Whether ids may be missing from `used_fault_ids`, because this store is an older copy or
     /// replaces a lost store.
@@ -80,13 +83,16 @@ fn undecodable<T>(record: &str) -> impl Fn(T) -> StoreError + '_ {
 }
 
 impl Store {
-    /// A store in an empty file. The caller writes all contents to it.
+    /// Wraps an empty database as a store, without writing anything. The caller must then save the
+    /// session's whole state in the store.
     pub(crate) fn empty(db: Database) -> Store {
         Store { db }
     }
 
-    /// Opens the store in `db` and returns it with its contents. `fault_ids_lost` matters only if
-    /// `db` is empty: it says whether `db` replaces a lost store.
+    /// Opens the store in `db`, and returns it with its contents.
+    ///
+    /// Set `fault_ids_lost` if an earlier store was lost, because the ids of the started faults
+    /// were lost with it. The flag is ignored unless `db` is empty.
     pub(crate) fn open(
         db: Database,
         new_spool_id: &str,
@@ -182,10 +188,11 @@ impl Store {
 /// A change of the stored state.
 #[derive(Debug)]
 pub(crate) enum Change {
-    /// Adds new rows. Also sets the spool's sequence number to that of the last row, and sets each
-    /// assignment's position (its next slot) to the slot after its row.
+    /// Adds new rows. Also records where to continue after a restart: the last sequence number in
+    /// the spool, and the next slot for each assignment.
     AddRows(Vec<Arc<ReportRow>>),
-    /// New versions of stored rows, which have lost their content or were renumbered.
+    /// Overwrites stored rows. This is needed when the spool renumbers its rows, or empties old
+    /// rows to stay within its limits.
     ReplaceRows(Vec<Arc<ReportRow>>),
     /// The sequence numbers of committed rows, which are removed.
     RemoveRows(RangeInclusive<u64>),
@@ -193,22 +200,26 @@ pub(crate) enum Change {
     /// The revision and the assignments are written together, so that they still match after a
     /// crash.
     Assignments { revision: u64, changed: Vec<(u64, Packed)>, removed: Vec<u64> },
-    /// The id of the first cluster that the prober joins with this store.
+    /// Stores the cluster id, when a prober that has no cluster yet joins one.
     Cluster(String),
     /// The prober joins another cluster and drops the assignments, rows and fence of the old one,
     /// because they have no meaning across clusters.
     Join { cluster_id: String, spool_id: String },
     /// The highest fence.
     Fence(u64),
-    /// Adds the ids of faults that started or ended. `before` is how many ids were added earlier.
+    /// Stores the ids of faults that started or ended. The store records their order, so that it
+    /// can drop the oldest ids first. The field `before` says how many ids were stored earlier.
     UsedFaultIds { ids: Vec<String>, before: u64 },
-    /// Whether fault ids may be missing, because an earlier store was lost.
+    /// Records whether the prober may have forgotten some faults that it has started. This happens
+    /// when an earlier store was lost, or when the store was restored from a backup.
     FaultIdsLost(bool),
     /// New fault reports with their numbers, and the numbers of confirmed ones.
     FaultReports { added: Vec<(u64, FaultReport)>, confirmed: Vec<u64> },
-    /// Sets the spool id, cluster id, sequence number and fence. The session writes them when it
-    /// switches to a new, empty store. It also writes them when it starts a new spool because its
-    /// store is an older copy.
+    /// Sets the spool id, cluster id, sequence number and fence. The session uses this change to
+    /// fill a new, empty store.
+    ///
+    /// The session also uses it to start a new spool if the store was restored from a backup. The
+    /// old spool would repeat sequence numbers that the coordinators have already seen.
     Begin { spool_id: String, cluster_id: String, sequence: u64, fence: u64 },
 }
 

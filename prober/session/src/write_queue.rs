@@ -24,9 +24,10 @@ pub struct Batch {
 #[derive(Debug, Clone, Copy)]
 pub struct Written {
     number: u64,
-    /// Which spool was current when the batch was taken (see [`Writes::spool`]). `sequence` is the
-    /// last sequence number of that spool.
+    /// Identifies the spool that this batch belongs to (see [`Writes::spool`]). The prober may have
+    /// switched to a new spool by the time the batch is written.
     spool: u32,
+    /// The number of the spool's newest row when this batch was made.
     sequence: u64,
 }
 
@@ -44,15 +45,18 @@ impl Batch {
 pub(crate) struct Writes {
     store: Arc<Store>,
     changes: Vec<Change>,
-    /// The number of the next batch. `written` is the number of the last batch on the disk.
+    /// The serial number that the next batch of changes will get.
     number: u64,
+    /// The serial number of the last batch on disk.
     written: u64,
-    /// The number of the last batch that contains a fence or a fault id. New faults start only
-    /// after that batch is on the disk.
+    /// The serial number of the batch of changes that must be on disk before a new fault may start.
+    /// This is the newest batch that contains a fence or a fault id. Without that data, a restarted
+    /// prober could start a fault a second time.
     faults: u64,
-    /// `spool` is how many spools this process has used before the current one. `sequence` is the
-    /// sequence number of the current spool's last written row.
+    /// Identifies the current spool. The value starts at 0, and grows by 1 whenever the prober
+    /// switches to a new spool.
     spool: u32,
+    /// The number of the current spool's newest row on disk.
     sequence: u64,
 }
 
@@ -69,8 +73,9 @@ impl Writes {
         }
     }
 
-    /// Switches to the empty `store`, and returns the old store. The next batch writes
-    /// `everything`, which includes the changes that were still queued for the old store.
+    /// Switches to a new, empty store, and returns the old store. Discards the queued changes, and
+    /// queues the given changes instead. So the caller must pass the session's whole state,
+    /// including anything that was not written yet.
     pub(crate) fn restart(&mut self, store: Store, everything: Vec<Change>) -> Arc<Store> {
         self.changes = everything;
         self.faults = self.number;
@@ -107,8 +112,10 @@ impl Writes {
         self.changes.is_empty()
     }
 
-    /// Takes all queued changes as a batch, or returns `None` if there are none. `sequence` is the
-    /// last sequence number of the spool.
+    /// Takes all queued changes as one batch for the disk. Returns `None` if the queue is empty.
+    ///
+    /// `sequence` is the number of the newest row. Once the batch is written, all rows up to that
+    /// number may be sent.
     pub(crate) fn take(&mut self, sequence: u64) -> Option<Batch> {
         if self.changes.is_empty() {
             return None;
@@ -130,7 +137,7 @@ impl Writes {
         }
     }
 
-    /// The last sequence number on the disk.
+    /// Returns the sequence number of the newest row that was written to the disk.
     pub(crate) fn sequence(&self) -> u64 {
         self.sequence
     }

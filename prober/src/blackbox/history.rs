@@ -1,6 +1,6 @@
-//! History of recent probes, for the pages of the blackbox endpoint. It keeps the newest probes,
-//! and separately the newest failed ones, so that a failure can still be examined after many later
-//! successes.
+//! The history of runs, which the blackbox exporter shows on its web pages. One list holds the
+//! newest runs. A second list holds older failed runs, so that a person can still examine a failure
+//! after many successes.
 
 use std::collections::VecDeque;
 use std::fmt::Write;
@@ -32,7 +32,8 @@ pub(super) struct History {
     limit: usize,
     next_id: u64,
     recent: VecDeque<Arc<Record>>,
-    /// Failed probes that are no longer among the recent ones.
+    /// Older failures. When `recent` overflows, its oldest record moves here if that record is a
+    /// failure.
     failed: VecDeque<Arc<Record>>,
 }
 
@@ -55,7 +56,8 @@ impl History {
         record
     }
 
-    /// All kept probes: the recent ones, then the older failures, each newest first.
+    /// Returns all records: first the recent runs, then the older failed runs. Each group is sorted
+    /// newest first.
     pub(super) fn list(&self) -> Vec<Arc<Record>> {
         self.recent.iter().rev().chain(self.failed.iter().rev()).cloned().collect()
     }
@@ -64,7 +66,7 @@ impl History {
         self.recent.iter().chain(&self.failed).find(|r| r.id == id).cloned()
     }
 
-    /// The newest probe of a module and target.
+    /// Returns the newest record with the given module and target.
     pub(super) fn newest(&self, module: &str, target: &str) -> Option<Arc<Record>> {
         self.recent
             .iter()

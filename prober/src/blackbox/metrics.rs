@@ -10,7 +10,8 @@ use super::module::ProbeRequest;
 use super::verdict::{Verdict, fact};
 use crate::kinds::{LABELS_FACT, RunResult};
 
-/// Name, help text, and (labels, value) of each sample.
+/// One Prometheus metric: its name, its help text and its samples. A sample consists of formatted
+/// labels and a value.
 type Metric = (&'static str, &'static str, Vec<(String, f64)>);
 
 /// The samples of one run. They are written in the order of their names, as blackbox_exporter does.

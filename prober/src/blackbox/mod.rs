@@ -46,8 +46,8 @@ pub struct Options {
     /// The safety margin that is subtracted from Prometheus' scrape time-out, so that the response
     /// arrives in time.
     pub timeout_offset_us: u64,
-    /// The number of recent probes that `/` and `/logs` show. The same number of failed probes is
-    /// kept separately.
+    /// How many recent runs the web pages `/` and `/logs` show. The exporter also keeps up to this
+    /// many older runs that failed.
     pub history_limit: usize,
 }
 

@@ -64,8 +64,13 @@ pub(super) async fn build_check(
     })
 }
 
-/// Returns a redactor for the secrets that the module puts directly into a request: header values,
-/// and a body from a file. The run itself already hides the secrets that it reads by name.
+/// Returns a redactor for a module in `blackbox.yml`. The redactor hides two kinds of secrets:
+///
+/// - the values of secret headers
+/// - a request body that comes from a file
+///
+/// Most secrets are looked up by name during a run, and are hidden automatically. These two kinds
+/// are copied into `spec` as plain text, so they need this redactor.
 pub(super) fn secret_redactor(module: &Prober, spec: &CheckSpec) -> Redactor {
     let redactor = Redactor::default();
     let kind = spec.kind.as_ref().and_then(|k| k.kind.as_ref());
@@ -80,9 +85,10 @@ pub(super) fn secret_redactor(module: &Prober, spec: &CheckSpec) -> Redactor {
     redactor
 }
 
-/// The address family of a module. With `ip_protocol_fallback`, the probe also tries the other
-/// family if a connection fails. blackbox_exporter does so only if the name has no address of the
-/// preferred family.
+/// Chooses between IPv4 and IPv6, from the settings in `blackbox.yml`.
+///
+/// With `ip_protocol_fallback`, Probity falls back to the other IP version if a connection fails.
+/// blackbox_exporter differs: it falls back only if DNS has no address of the preferred version.
 fn family(ip: Ip) -> AddressFamily {
     match (ip.v4, ip.fallback) {
         (true, true) => AddressFamily::PreferV4,

@@ -51,14 +51,16 @@ pub fn serve(
     web::serve(incoming(listener, None, connections, stop.clone()), router, stop)
 }
 
-/// Treats a connection as authenticated once it sends a request, because this server has no
-/// credentials. At the connection limit, connections that never sent a request are closed first.
+/// Marks the request's connection as authenticated, although this server never asks for
+/// credentials. When the server has too many connections, it closes the unauthenticated ones first.
+/// So the mark protects connections that are in use.
 async fn keep_used(Extension(link): Extension<Link>, request: Request, next: Next) -> Response {
     link.on_admitted(|| Owner::Anybody);
     next.run(request).await
 }
 
-/// All paths except `/metrics`, which the prober serves itself.
+/// Returns the exporter's HTTP routes, without `/metrics`. A prober adds these routes to its own
+/// HTTP server, which already has `/metrics`.
 pub(crate) fn probe_router(exporter: Arc<Exporter>) -> Router {
     Router::new()
         .route("/probe", get(probe))
@@ -140,7 +142,9 @@ fn timeout_us(module: &Module, header: Option<&[u8]>, offset_us: u64) -> Result<
     })
 }
 
-/// Decodes a URL that was encoded twice. Other targets stay as they are, so that a `+` stays a `+`.
+/// Returns the target that a `/probe` request asks for. If the client has percent-encoded a URL
+/// twice, the value still looks like `http%3A%2F%2F...`, and is decoded once more. Any other value
+/// stays unchanged, including a `+` in it.
 fn target(given: &str) -> String {
     let lower = given.to_ascii_lowercase();
     if !lower.starts_with("http%3a%2f%2f") && !lower.starts_with("https%3a%2f%2f") {
@@ -254,8 +258,8 @@ fn escaped(text: &str) -> String {
         .replace('\'', "&#39;")
 }
 
-/// The entry point for tests/fuzz. Handles a `/probe` query and a scrape time-out for a module of
-/// each kind, but stops before the probe would run.
+/// Serves as the entry point for tests/fuzz. Splits `bytes` into a time-out header and a `/probe`
+/// query. Builds one check of each kind from them, but does not run the checks.
 #[cfg(feature = "fuzz")]
 pub(crate) fn fuzz(bytes: &[u8]) {
     use probity_resources::{SourceFile, blackbox};

@@ -17,8 +17,11 @@ impl Announced {
         Announced { newest, capabilities: Vec::new(), pods: Vec::new() }
     }
 
-    /// Returns the capabilities for a hello. A hello makes the leader forget this prober's pods, so
-    /// the next heartbeat sends the pods again.
+    /// Prepares for a new stream to the leader. Returns the capabilities for the stream's first
+    /// message, the hello.
+    ///
+    /// A hello makes the leader forget which pods run on this host. So the next heartbeat lists the
+    /// pods again.
     pub(super) fn start_stream(&mut self) -> Vec<Capability> {
         self.capabilities.clone_from(&self.newest.borrow().capabilities);
         self.pods.clear();

@@ -42,7 +42,8 @@ impl Driver {
         }
     }
 
-    /// Waits for runs, and writes rows and reports to the disk.
+    /// Completes the prober's shutdown. Waits briefly for active runs to end, and stops the fault
+    /// engine. Then saves the remaining rows and fault reports on disk.
     pub(super) async fn finish(mut self, mut inbox: Inbox) -> Result<(), Error> {
         if self.session.faults.is_busy() {
             self.engine.shutdown().await;

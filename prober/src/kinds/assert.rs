@@ -15,7 +15,8 @@ use super::patterns::{Patterns, is_match, to_utf8};
 /// Maximum number of characters of a value in a message. Responses can contain private data.
 const SHOWN_CHARS_MAX: usize = 80;
 
-/// Checks the status.
+/// Checks that the status code of an HTTP response is one that the probe expects. If the probe
+/// lists no codes, any code passes.
 pub(crate) fn status(expect: &HttpExpect, status: u16) -> Result<(), Failure> {
     let status = u32::from(status);
     if expect.status.is_empty() || expect.status.iter().any(|r| (r.from..=r.to).contains(&status)) {

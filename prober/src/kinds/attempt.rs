@@ -62,8 +62,9 @@ impl Attempt<'_> {
         Ok(secret)
     }
 
-    /// If this header carries credentials, hides its value in the attempt's messages. This also
-    /// covers a value that the probe states in plain text, and not as a secret.
+    /// Hides the credentials in `value` from the attempt's messages, if `name` is a header such as
+    /// `Authorization` that carries credentials. A leading scheme, such as `Bearer`, stays visible.
+    /// The credentials are hidden even if the user wrote them directly into the probe.
     pub(crate) fn hide_header(&self, name: &str, value: &str) {
         if SECRET_HEADERS.iter().any(|secret| secret.eq_ignore_ascii_case(name)) {
             // The scheme, such as "Bearer", is not secret.

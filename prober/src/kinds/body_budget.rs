@@ -1,10 +1,11 @@
 //! A memory budget that all runs share for their response bodies.
 //!
-//! Each run has its own limits (`maxBodyBytes`, `maxDecompressedBytes`, `maxMessageBytes`). These
-//! limits do not bound the prober's memory, because many targets can send large answers at once. A
-//! run that needs more than the budget has left counts as missed, with the reason `overloaded`. The
-//! limit belongs to this host, and the target did not fail. Apart from bodies, a run needs little
-//! memory, and the number of runs is limited.
+//! Each run has its own limits (`maxBodyBytes`, `maxDecompressedBytes`, `maxMessageBytes`). But
+//! many targets can send large bodies at once, so the prober also needs a total limit. Only bodies
+//! need a budget: a run uses little other memory, and the number of concurrent runs is limited.
+//!
+//! If a body does not fit into the budget, its run counts as missed, with the reason `overloaded`.
+//! The run is not bad, because the target did nothing wrong.
 
 use std::io;
 use std::pin::Pin;
@@ -18,21 +19,23 @@ use tokio::sync::Semaphore;
 
 use super::Failure;
 
-/// How many body bytes each run may hold without counting against the budget. A few runs with large
-/// bodies therefore cannot block the many runs with small ones. The total of these bytes is
-/// bounded, because the number of runs is limited.
+/// The first 64 KiB of each run's response body do not count against the shared memory budget. So
+/// small bodies still fit when a few large bodies have used up the budget. Memory stays bounded,
+/// because the number of concurrent runs is limited.
 pub(super) const FREE_BYTES: u64 = 64 << 10;
-/// The default size of the body budget (`bodies.maxBytes`): `FREE_BYTES` times 4,096, the maximum
-/// number of concurrent runs.
+/// The default memory limit for the response bodies of all runs together (`bodies.maxBytes`). It
+/// amounts to 64 KiB for each run when the maximum of 4,096 runs is in progress.
 pub const BODIES_BYTES_MAX: u64 = 4_096 * FREE_BYTES;
 
-/// The budget that all runs share.
+/// The memory budget that all runs share for their response bodies. The first 64 KiB of each body
+/// do not count.
 #[derive(Debug)]
 pub(crate) struct BodyBudget {
     max: u64,
     held: AtomicU64,
-    /// Permits to process large bodies, one for each processor. Processing more bodies at once
-    /// would not be faster, and would need more memory for decompression and parsed documents.
+    /// Limits how many large bodies are processed at once. The semaphore has one permit per
+    /// processor. More permits would not be faster, and would cost more memory for decompression
+    /// and parsing.
     pub(super) permits: Arc<Semaphore>,
 }
 
@@ -57,7 +60,8 @@ impl BodyBudget {
     }
 }
 
-/// The part of a run's bytes that counts against the budget.
+/// Returns how much of the shared memory budget a response body of size `bytes` uses. The first
+/// `FREE_BYTES` of a body do not count.
 fn counted_bytes(bytes: u64) -> u64 {
     bytes.saturating_sub(FREE_BYTES)
 }
@@ -124,12 +128,13 @@ impl<S> Metered<S> {
         Metered { stream, held }
     }
 
-    /// Releases bytes that the reader no longer keeps.
+    /// Gives `bytes` back to the shared memory budget. Call this after discarding that much of the
+    /// received data.
     pub(crate) fn release(&mut self, bytes: usize) {
         self.held.release(bytes);
     }
 
-    /// Releases everything that was read so far.
+    /// Gives all memory that this connection has reserved back to the shared memory budget.
     pub(crate) fn release_all(&mut self) {
         self.held.release_all();
     }

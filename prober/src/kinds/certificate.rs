@@ -37,11 +37,13 @@ pub(super) struct Chain {
     subjects: Vec<String>,
     /// The earliest expiry in the chain.
     pub(super) not_after_us: i64,
-    /// The SHA-256 hashes, in base64, of the public keys (SPKI) of the server and its issuers.
-    /// Other certificates that the server sent are left out, because a server can send any
-    /// certificate without having its private key.
+    /// The base64 SHA-256 hash of each certificate's public key (SPKI).
+    ///
+    /// Only the server's own certificate and its chain of issuers count. Unrelated certificates
+    /// prove nothing, because a server can send a copy of any certificate.
     pub(super) pins: Vec<String>,
-    /// Further facts, in the format of blackbox_exporter.
+    /// Names and values for the certificate labels of blackbox_exporter, such as the serial number
+    /// in hexadecimal. The values are formatted as blackbox_exporter formats them.
     blackbox_facts: Vec<(&'static str, String)>,
 }
 
@@ -100,7 +102,8 @@ impl Chain {
             names.iter().take(NAMES_SHOWN).map(String::as_str).collect::<Vec<_>>().join(" ");
     }
 
-    /// The facts for messages and traces.
+    /// Describes the certificate chain as a list of names and values, such as the issuer and the
+    /// days until expiry. The list becomes part of the run's result.
     pub(super) fn facts(&self, now_us: i64) -> Vec<(&'static str, String)> {
         let mut facts = vec![
             ("tls.server.subject", self.subject.clone()),

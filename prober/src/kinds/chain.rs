@@ -1,5 +1,7 @@
-//! Facts of a certificate chain in the format of Go's crypto/x509, which blackbox_exporter uses in
-//! its labels. The bytes come from outside, so no input may cause a panic.
+//! Extracts details from a certificate chain, such as the subject and the serial number. The
+//! details are formatted as in Go's crypto/x509, so that they match the labels of
+//! blackbox_exporter. The certificates come from an untrusted server, so no input may cause a
+//! panic.
 
 use rustls::pki_types::CertificateDer;
 use x509_parser::prelude::{GeneralName, ParsedExtension, X509Certificate};
@@ -23,7 +25,9 @@ const ATTRIBUTES: [(u64, &str); 9] = [
     (6, "C"),
 ];
 
-/// Reads the facts of a chain whose first certificate is the server's own.
+/// Describes a certificate chain as a list of names and values. The list has the chain's earliest
+/// expiry, and details of the server's certificate, such as its subject. The server's certificate
+/// must come first in `chain`.
 pub(crate) fn facts(chain: &[CertificateDer<'_>]) -> Vec<(&'static str, String)> {
     let mut found = Vec::new();
     let ends = chain.iter().filter_map(|der| {

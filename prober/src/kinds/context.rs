@@ -40,7 +40,8 @@ pub struct ContextConfig {
     pub address_policy: AddressPolicy,
     /// The directory with secrets.
     pub secrets_dir: Option<PathBuf>,
-    /// Whether probes may only use secrets that have a `NAME.allow` file.
+    /// Whether every secret needs an allow file before a probe may use it. An allow file says which
+    /// probes may use a secret. For a secret named `token`, the file is `token.allow`.
     pub secrets_need_allow: bool,
     /// Names of secrets of the prober itself. No probe may use them.
     pub own_secrets: BTreeSet<String>,
@@ -98,12 +99,15 @@ impl ProbeContext {
 pub(super) struct BadChecks(Mutex<BTreeSet<String>>);
 
 impl BadChecks {
-    /// Maximum number of bad checks to remember. The prober traces the network path to a target
-    /// when its check turns bad, but skips this for checks beyond the limit.
+    /// Maximum number of bad checks to remember. The prober remembers them so that it runs a
+    /// traceroute only once, when a check turns bad. While the set is full, a check that turns bad
+    /// gets no traceroute.
     const MAX: usize = 10_000;
 
-    /// Records a run. Returns whether the check has just turned bad. A manual run has no check
-    /// name, so every bad manual run returns true.
+    /// Records whether a run was bad, and returns whether its check has just turned bad.
+    ///
+    /// For a manual run, `check` is empty. Such a run has no previous run to compare with, so this
+    /// function simply returns `bad`.
     pub(super) fn turned(&self, check: &str, bad: bool) -> bool {
         let mut known = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         match (bad, check.is_empty()) {

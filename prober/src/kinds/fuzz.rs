@@ -42,8 +42,8 @@ pub fn redirect(bytes: &[u8]) {
     kinds::http::fuzz_redirect(bytes);
 }
 
-/// Fuzzes the parser of Prometheus requests to `/probe`. The input is a line with the timeout, then
-/// the query.
+/// Fuzzes the code that parses a `/probe` request from Prometheus. The first line of `bytes` is the
+/// value of the scrape timeout header. The remaining bytes are the query string of the URL.
 pub fn blackbox_query(bytes: &[u8]) {
     crate::blackbox::fuzz(bytes);
 }

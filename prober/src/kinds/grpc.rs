@@ -271,7 +271,8 @@ fn varint(bytes: &mut &[u8]) -> Option<u64> {
     None
 }
 
-/// For tests/fuzz.
+/// Decodes arbitrary bytes as a gRPC health response, and ignores the result. The fuzzer in
+/// tests/fuzz calls this to find panics.
 #[cfg(feature = "fuzz")]
 pub(crate) fn fuzz(bytes: &[u8]) {
     let _ = decode_status(bytes);

@@ -11,11 +11,13 @@ use std::time::{Duration, Instant};
 /// The kernel's counters. The file has one line for each processor, in hexadecimal digits: packets
 /// processed, packets dropped, ... (`net/core/net-procfs.c` in Linux).
 const COUNTERS: &str = "/proc/net/softnet_stat";
-/// How long new runs reuse the cached counter values before the file is read again.
+/// How long the kernel's count of dropped packets is cached. A run that starts within this time
+/// uses the cached count.
 const FRESH: Duration = Duration::from_secs(1);
 
-/// Counts the packets that this host has dropped since the first reading, and how many of these
-/// drops have already been used to excuse a missing answer.
+/// Tracks how many incoming packets this host's kernel has dropped. If a run gets no answer, a
+/// dropped packet may be the cause, and then the target is not blamed. Each dropped packet can
+/// account for only one lost answer, so this struct also counts the drops that are already used.
 #[derive(Debug, Default)]
 pub(crate) struct HostDrops(Mutex<Drops>);
 
@@ -28,7 +30,8 @@ struct Drops {
 }
 
 impl Drops {
-    /// Records a reading of the counters. A failed reading changes nothing.
+    /// Stores the kernel's current total of dropped packets. `None` means that the total could not
+    /// be read, and changes nothing.
     fn update(&mut self, dropped: Option<u64>) {
         let Some(dropped) = dropped else { return };
         if self.read_at.is_none() {
@@ -59,9 +62,12 @@ impl HostDrops {
         drops.last
     }
 
-    /// Whether this host dropped enough packets to explain the number of answers in `missing`. Only
-    /// drops after `since`, an earlier result of `mark`, count. Each drop can explain only one
-    /// answer, so a true result uses up these drops.
+    /// Whether this host dropped enough packets during a run to account for all its lost answers.
+    /// `missing` is the number of answers that never arrived. `since` is the value that `mark`
+    /// returned at the start of the run.
+    ///
+    /// Each dropped packet can account for only one answer. So returning true uses up one drop per
+    /// lost answer.
     pub(crate) fn explain(&self, since: u64, missing: u64) -> bool {
         let mut drops = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         drops.update(dropped());
@@ -69,7 +75,8 @@ impl HostDrops {
     }
 }
 
-/// The drops of all processors, or `None` if the counters cannot be read.
+/// Returns how many incoming packets the kernel has dropped since boot, summed over all processors.
+/// Returns `None` if the kernel's counters cannot be read.
 fn dropped() -> Option<u64> {
     std::fs::read_to_string(COUNTERS).ok().map(|counters| sum(&counters))
 }

@@ -1,6 +1,6 @@
-//! Processes large response bodies on other threads, so that they do not delay other runs. Each
-//! body needs a permit, which limits how many are processed at once. The time that a run waits for
-//! a permit does not count in any phase.
+//! Processes large response bodies on separate threads, so that they do not delay other runs. Only
+//! a few bodies are processed at once, so a run may have to wait for its turn. This wait does not
+//! count in the run's measured timings.
 
 use std::time::Duration;
 
@@ -10,15 +10,20 @@ use tokio::time::{Instant, timeout_at};
 
 use super::{Attempt, Failure};
 
-/// A run stops waiting for a permit this long before its timeout, so that it can still report that
-/// the prober is overloaded. If a run waited for less than this margin, its timeout is not reported
-/// as an overload.
+/// A margin for runs that must wait for their turn to process a large body. It has two uses:
+///
+/// - A waiting run gives up 5 ms before its deadline. This leaves time to report that the prober is
+///   overloaded.
+/// - If a run times out after waiting more than 5 ms in total, it reports an overload instead of a
+///   timeout.
 const TIMEOUT_MARGIN: Duration = Duration::from_millis(5);
 
 impl Attempt<'_> {
-    /// Processes a large body on another thread, because decoding and checking take milliseconds
-    /// and would delay other runs. The run may first have to wait for a permit. That wait is not
-    /// the target's fault, so it is excluded from the phases.
+    /// Runs `work` on a separate thread. Decoding and checking a large body takes milliseconds, and
+    /// would otherwise delay other runs.
+    ///
+    /// Only a few bodies are processed at once, so the run may have to wait for its turn. The
+    /// target did not cause this wait, so the wait does not count in the run's measured timings.
     pub(crate) async fn process_large_body<T: Send + 'static>(
         &mut self,
         work: impl FnOnce() -> T + Send + 'static,
@@ -59,9 +64,9 @@ impl Attempt<'_> {
         done.map_err(failed)
     }
 
-    /// Returns an `Overloaded` failure if the run waited for permits for longer than
-    /// `TIMEOUT_MARGIN` in total. The caller reports this failure instead of a timeout, because the
-    /// wait left the target less time than the probe allows.
+    /// Returns an `Overloaded` failure if the run waited too long for its turn to process large
+    /// bodies. Too long means more than `TIMEOUT_MARGIN` in total. The caller reports this failure
+    /// instead of a timeout, because the wait took time away from the target.
     pub(super) fn overloaded_by_waiting(&self) -> Option<Failure> {
         let waited = self.phases.excluded_waits();
         let message = || {

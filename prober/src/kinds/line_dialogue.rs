@@ -16,7 +16,8 @@ const LINE_BYTES_MAX: usize = 64 * 1_024;
 const LINES_MAX: usize = 10_000;
 /// Size limit of a label's value. A label is meant to hold short text, such as a version or a name.
 const LABEL_BYTES_MAX: usize = 1_024;
-/// The name of the fact that reports the labels captured by all steps, as JSON.
+/// The key under which a run's result stores the labels that the dialogue captured. The value is a
+/// JSON object with the labels of all steps.
 pub(crate) const LABELS_FACT: &str = "tcp.expect.labels";
 
 pub(super) async fn converse(

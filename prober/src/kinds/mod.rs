@@ -142,8 +142,9 @@ struct RunScope<'r> {
     span: (SpanIds, bool),
 }
 
-/// Makes one attempt. If the probe tests both address families, makes one attempt for each. IPv6
-/// comes first, and may use half of the remaining time.
+/// Tests the target once, without retries. If the probe asks for both IPv6 and IPv4, this function
+/// tests each of them and combines the results. IPv6 goes first, and may use half of the remaining
+/// time.
 async fn attempt_families(
     context: &ProbeContext,
     spec: &CheckSpec,
@@ -160,8 +161,8 @@ async fn attempt_families(
     combine_families(v6, v4)
 }
 
-/// Combines the results of both address families. Both must be good. The phases of IPv4 follow
-/// those of IPv6.
+/// Merges the results of the IPv6 test and the IPv4 test. The merged result is good only if both
+/// results are good. Its list of timed phases has the IPv6 phases first, then the IPv4 phases.
 fn combine_families(mut v6: RunResult, mut v4: RunResult) -> RunResult {
     let before_us = v6.duration.as_micros() as u64;
     let mut phases = std::mem::take(&mut v6.phases);
@@ -247,8 +248,11 @@ async fn run_kind(attempt: &mut Attempt<'_>, kind: Option<&Kind>) -> Result<(), 
     }
 }
 
-/// Whether a probe uses UDP. Such a probe has no connection that would show whether the target is
-/// reachable.
+/// Whether a probe uses plain UDP. HTTP/3 does not count, because it has connections.
+///
+/// The prober needs this to decide what a response time-out means. UDP has no connection, so a
+/// target that does not respond counts as unreachable. This matters for probes with the `invert`
+/// option, which are good only if the target is unreachable.
 fn uses_datagrams(kind: &Kind) -> bool {
     match kind {
         Kind::Udp(_) => true,

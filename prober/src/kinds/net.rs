@@ -181,8 +181,9 @@ impl Attempt<'_> {
     }
 }
 
-/// A UDP socket, and this host's count of dropped packets from before the socket was opened. A
-/// higher count later means that this host may have dropped the answer.
+/// A UDP socket for one exchange with a target. The struct also remembers how many packets this
+/// host had dropped at the start. If that count rises, this host may have dropped the target's
+/// answer.
 pub(crate) struct UdpExchange {
     pub(crate) socket: UdpSocket,
     peer: SocketAddr,
@@ -190,12 +191,12 @@ pub(crate) struct UdpExchange {
 }
 
 impl UdpExchange {
-    /// Returns an `Overloaded` failure if this host's kernel dropped packets, because the answer
-    /// may have been among them.
+    /// Returns an `Overloaded` failure if the prober's kernel dropped packets, because the answer
+    /// may have been one of them.
     ///
-    /// Returns `None` if the drops are the target's fault. That is the case if the run has read
-    /// more datagrams (`received`) than the socket's queue can hold. Such a count shows that the
-    /// run kept reading, and that the target sent faster than any prober could read.
+    /// A target can also cause drops, by flooding the socket. The prober is not to blame for a
+    /// flood, so the result is then `None`. A flood is assumed if the run has read more datagrams
+    /// (`received`) than the socket's queue can hold.
     pub(crate) fn overload_failure(
         &self,
         context: &ProbeContext,
@@ -216,8 +217,9 @@ impl UdpExchange {
     }
 }
 
-/// A TCP connection with or without TLS. This is an enum to avoid the overhead of a boxed trait.
-/// Most connections use plain text, where a read takes only nanoseconds.
+/// A TCP connection with or without TLS. An enum avoids the dynamic call that a boxed trait would
+/// add to each read. That cost would be noticeable, because most connections do not use TLS and
+/// their reads are very cheap.
 #[derive(Debug)]
 pub(crate) enum TcpConnection {
     Plain(TcpStream),

@@ -27,7 +27,8 @@ const SINGLES_MAX: usize = 64;
 const SHA1: &[u8] = &[0x2b, 0x0e, 0x03, 0x02, 0x1a];
 const SHA256: &[u8] = &[0x60, 0x86, 0x48, 0x01, 0x65, 0x03, 0x04, 0x02, 0x01];
 
-/// The status of a certificate in a response. `None` means that no response was stapled.
+/// What an OCSP response says about the server's certificate. The variant `Status::None` means that
+/// the server sent no OCSP response in the TLS handshake.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Status {
     None,
@@ -106,7 +107,9 @@ struct Single<'b> {
     next_update: Option<&'b [u8]>,
 }
 
-/// The next element including its tag and length, and the bytes after it.
+/// Splits off the first element of the DER data. Returns the complete element (tag, length and
+/// content) and the remaining data. Returns `None` if the element is malformed or its tag differs
+/// from `tag`.
 fn whole_element<'b>(der: Der<'b>, tag: u8) -> Option<(&'b [u8], Der<'b>)> {
     let (_, rest) = der.next(tag)?;
     Some((&der.0[..der.0.len() - rest.0.len()], rest))
@@ -190,8 +193,8 @@ fn parse_single(der: Der<'_>) -> Option<Single<'_>> {
     })
 }
 
-/// Returns the content of the next element and the bytes after it. Both are empty if the element
-/// does not have this tag.
+/// Splits off the first element of the DER data. Returns a pair: the element's content, and the
+/// remaining data. Both parts are empty if the element's tag differs from `tag`.
 fn field_of(der: Der<'_>, tag: u8) -> (&[u8], Der<'_>) {
     der.next(tag).unwrap_or((&[], Der(&[])))
 }
@@ -243,7 +246,9 @@ fn check_response(
     if signed { Ok(()) } else { Err("it is not signed by the certificate's issuer".to_owned()) }
 }
 
-/// Whether the issuer certified this delegate for signing OCSP responses (section 4.2.2.2).
+/// Whether the certificate `delegate` may sign OCSP responses on behalf of `issuer` (RFC 6960,
+/// section 4.2.2.2). The certificate must be signed by `issuer`, be valid now, and be marked for
+/// OCSP signing.
 fn may_sign(delegate: &X509Certificate<'_>, issuer: &X509Certificate<'_>, now_s: i64) -> bool {
     let for_ocsp = delegate
         .extended_key_usage()

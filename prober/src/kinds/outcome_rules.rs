@@ -1,4 +1,6 @@
-//! Rules that apply to the outcome of every kind of probe: `invert`, and limits on phases.
+//! Two options that can change the outcome of any kind of probe. With `invert`, a run is good if
+//! the target is unreachable. A phase limit makes a run bad if one phase, such as connecting, takes
+//! too long.
 
 use std::time::Duration;
 
@@ -8,13 +10,17 @@ use probity_session::Phase;
 
 use super::Failure;
 
-/// Inverts the outcome of a probe with `invert`. The run is good if the target cannot be reached,
-/// and bad if it can. Failures that say nothing about reachability, such as a name that does not
-/// resolve, stay as they are. Failures after connecting, such as an untrusted certificate, show
-/// that the target was reached.
+/// Applies the `invert` option, which demands that the target is unreachable. If the option is set,
+/// the outcome changes as follows:
 ///
-/// `datagrams`: the probe uses UDP, so a response time-out counts as unreachable. `answered`: a DNS
-/// server answered, which shows that it was reached, whatever its response code.
+/// - The target was unreachable: the run is good.
+/// - The target was reached: the run is bad. This includes failures after connecting, such as an
+///   untrusted certificate.
+/// - The failure says nothing about reachability: the failure is kept. For example, the name did
+///   not resolve, or the prober was overloaded.
+///
+/// `datagrams` is true for a UDP probe, where a response time-out means unreachable. `answered` is
+/// true if a DNS server sent any answer, even an error. That server was then reached.
 pub(super) fn apply_invert(
     invert: bool,
     peer: &str,

@@ -14,9 +14,9 @@ use serde_json_path::JsonPath;
 use super::Failure;
 use crate::cache::Cache;
 
-/// Maximum number of patterns in one generation of a cache. Each cache keeps two generations: a
-/// young one and an old one. Probes from the same template have the same patterns, so they share
-/// cache entries.
+/// Limits each cache of compiled patterns (regular expressions, JSONPaths and JSON Schemas). A
+/// cache keeps up to this many recent entries, and up to this many older ones. Probes with
+/// identical patterns, such as probes from one template, need only one entry per pattern.
 const COMPILED_MAX: usize = 4_096;
 /// Maximum memory of a compiled regular expression. The same limit applies when a resource is
 /// parsed.

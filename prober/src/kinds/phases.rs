@@ -6,7 +6,8 @@ use std::time::{Duration, Instant};
 use probity_proto::v1::Reason;
 use probity_session::Phase;
 
-/// The phase clock of one attempt.
+/// A stopwatch for one attempt to test a target. It measures how long each phase takes, such as
+/// connecting or the TLS handshake.
 #[derive(Debug)]
 pub(crate) struct Phases {
     start: Instant,
@@ -15,7 +16,8 @@ pub(crate) struct Phases {
     /// If set, all phases are recorded under this name: `proxy` while connecting to a proxy, `auth`
     /// while fetching a token.
     alias: Option<&'static str>,
-    /// Total waiting time that was excluded from the phases.
+    /// How long the attempt has waited in total for its turn to process large bodies. The target
+    /// did not cause these waits, so they do not count in any phase.
     waits: Duration,
 }
 
@@ -54,9 +56,11 @@ impl Phases {
         }
     }
 
-    /// Excludes `wait` from the phases. This is time that the run just spent waiting for this host,
-    /// not for the target. The start times of the attempt and of the current phase both move
-    /// forward by `wait`, so no gap appears between the phases.
+    /// Subtracts `wait` from the measured timings. Call this right after the run has waited for the
+    /// prober's own resources, because the target did not cause that wait.
+    ///
+    /// The start of the attempt and the start of the current phase both move later by `wait`. So no
+    /// gap appears between the phases.
     pub(crate) fn exclude_wait(&mut self, wait: Duration) {
         self.start += wait;
         if let Some((_, from)) = &mut self.current {
@@ -65,14 +69,18 @@ impl Phases {
         self.waits += wait;
     }
 
-    /// Total waiting time that was excluded.
+    /// Returns the sum of all durations that were passed to `exclude_wait`. This is the time that
+    /// the run waited for the prober's own resources.
     pub(crate) fn excluded_waits(&self) -> Duration {
         self.waits
     }
 
-    /// Records all following phases under the alias `name`. Returns the previous alias, which the
-    /// caller restores afterwards. A new alias does not replace one that is already set. For
-    /// example, connecting to a token server through a proxy counts as `auth`, not as `proxy`.
+    /// Sets an alias: one name under which all following phases are recorded. `None` removes the
+    /// alias. Returns the previous alias, which the caller restores afterwards.
+    ///
+    /// When aliases are nested, the outer one wins. For example, fetching a token sets `auth`, and
+    /// connecting to a proxy sets `proxy`. If the token is fetched through a proxy, all of that
+    /// time counts as `auth`.
     pub(crate) fn alias(&mut self, name: Option<&'static str>) -> Option<&'static str> {
         let previous = self.alias;
         self.alias = name.and(previous).or(name);

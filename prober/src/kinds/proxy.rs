@@ -21,9 +21,10 @@ use super::{Attempt, Failure, net};
 /// Size limit of the proxy's answer to CONNECT.
 const HEAD_BYTES_MAX: usize = 16 * 1024;
 
-/// Connects to the target through the proxy. If `tunnel` is false and the proxy is an HTTP proxy,
-/// this function connects only to the proxy. The caller then sends the proxy requests that contain
-/// the whole URL.
+/// Connects to the target through the proxy.
+///
+/// With an HTTP proxy, `tunnel` can be false. The returned connection then ends at the proxy. The
+/// caller must put the target's whole URL into each request, so that the proxy can forward it.
 pub(super) async fn connect(
     attempt: &mut Attempt<'_>,
     proxy: &HttpProxy,

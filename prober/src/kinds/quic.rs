@@ -1,14 +1,18 @@
-//! Connects to a target over QUIC (RFC 9000) with quinn. Each connection has a new socket, the
-//! phases of the handshake are measured, and the data that a target can make the prober hold is
-//! limited.
+//! Connects to a target over QUIC (RFC 9000), using the quinn crate. Each connection gets a new
+//! socket. This module times the handshake, and limits how much of the target's data the prober
+//! holds in memory.
 //!
-//! The phase `connect` ends with the first datagram from the target, and the phase `tls` ends when
-//! the handshake is complete. curl measures `time_connect` and `time_appconnect` at the same
-//! points. Addresses are tried as with TCP (RFC 8305), and the first one that answers is used.
+//! The phase `connect` ends with the first datagram from the target. The phase `tls` ends when the
+//! handshake is complete. curl measures `time_connect` and `time_appconnect` at the same points.
+//! The target's addresses are tried as with TCP (RFC 8305), and the first address that answers is
+//! used.
 //!
-//! The module has its own UDP socket instead of quinn's for three reasons. It is connected, so the
-//! kernel reports closed ports. It counts received bytes. And it has buffers for one datagram,
-//! where quinn's take megabytes for each connection.
+//! This module replaces quinn's UDP socket with a custom socket, for three reasons:
+//!
+//! - The custom socket is connected to the target, so the kernel reports a closed port.
+//! - The custom socket counts the received bytes.
+//! - The custom socket needs buffers for only one datagram. The buffers of quinn's socket take
+//!   megabytes per connection.
 
 use std::io::{self, IoSliceMut};
 use std::net::{IpAddr, SocketAddr};
@@ -34,12 +38,18 @@ use super::{Attempt, Failure};
 
 /// The receive window: how many unread bytes a connection, and therefore a run, may hold.
 const WINDOW_BYTES: u32 = 1 << 20;
-/// How many bytes a target may send without completing a response head or a body chunk. The limit
-/// is one receive window, plus a second one for retransmissions. A target that sends more is only
-/// filling the prober's memory with an endless head, setting or frame.
+/// How many bytes a target may send without making progress. Progress means completing the response
+/// headers or a chunk of the body. Without this limit, one endless frame could fill the prober's
+/// memory.
+///
+/// A well-behaved target may fill one receive window, and may have to resend that data. So the
+/// limit is two windows.
 const IDLE_BYTES_MAX: u64 = 2 * WINDOW_BYTES as u64;
-/// How many extra bytes a target may send for each response head or body chunk that it completes.
-/// They cover the frame header and a share of a datagram header.
+/// A fixed allowance for the protocol overhead of each body chunk and each block of headers. It
+/// covers the frame header and part of a datagram header.
+///
+/// The prober limits how many bytes a target may send. Each chunk or block raises that limit by its
+/// own size, plus an eighth of that size, plus this allowance.
 const FRAME_BYTES: u64 = 16;
 /// How many streams a server may open. It needs one control stream and two for QPACK, and may open
 /// reserved streams, which are ignored (RFC 9114, section 6.2).
@@ -102,8 +112,8 @@ pub(super) struct ProbeSocket {
 struct State {
     received_bytes: u64,
     allowed_bytes: u64,
-    /// Whether more bytes arrived than allowed. Once this flag is set, the socket stops passing
-    /// data to quinn, so the flag is never cleared.
+    /// Whether `received_bytes` has ever exceeded `allowed_bytes`. From then on the connection is
+    /// unusable, and the socket passes no more data to quinn. The flag is never cleared.
     too_much: bool,
     error: Option<io::Error>,
 }
@@ -125,9 +135,12 @@ impl ProbeSocket {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Records that `bytes` of the received data were delivered as a response head or body. The
-    /// same number of new bytes may then arrive, plus their overhead. So the incomplete frames in
-    /// h3 are limited to [`IDLE_BYTES_MAX`], plus any overhead that the target has not used.
+    /// Raises the limit on how many bytes the target may send. Call it when response headers or a
+    /// body chunk have arrived. The limit rises by their size (`bytes`), plus an allowance for QUIC
+    /// overhead.
+    ///
+    /// An incomplete frame never raises the limit. So an endless frame can fill at most
+    /// [`IDLE_BYTES_MAX`] bytes of memory, plus any unused allowance.
     pub(super) fn on_useful_bytes(&self, bytes: usize) {
         let bytes = bytes as u64;
         self.state().allowed_bytes += bytes + bytes / 8 + FRAME_BYTES;

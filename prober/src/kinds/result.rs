@@ -10,7 +10,9 @@ use probity_session::Phase;
 
 use super::icmp::Hop;
 
-/// Identifies a run for traces, metrics and secrets. All fields are optional.
+/// Background information about a run, such as the name of its check. The prober uses it to label
+/// traces and metrics, and to decide which secrets the run may read. Any field may keep its default
+/// value.
 #[derive(Debug, Clone, Default)]
 pub struct RunInfo<'r> {
     /// The name of the check. Empty for a manual run.
@@ -21,16 +23,18 @@ pub struct RunInfo<'r> {
     pub n: u64,
     /// The trace id of the game day that affects the check.
     pub game_day_trace: &'r str,
-    /// The share of good runs that are traced, in parts per million.
+    /// How many of every million good runs export a trace. Bad runs always export a trace, if
+    /// tracing is on.
     pub trace_ppm: u32,
     /// The wall-clock time at which the run started. Used for the trace's spans.
     pub started_at_us: i64,
-    /// How late the slot started.
+    /// How long after its planned time the run started.
     pub lag_us: u64,
-    /// A cache for the metric series that counts this check's good runs. Only a caller that keeps
-    /// the check between runs provides this cache.
+    /// Caches the handle of the metric that counts this check's good runs, so that later runs need
+    /// not look it up. `None` if the caller keeps no state between runs.
     pub good: Option<&'r OnceLock<Series>>,
-    /// Further secrets to hide in messages, besides those that the check names.
+    /// Extra secret values to hide in the run's messages. The secrets that the run reads itself are
+    /// always hidden.
     pub hidden: Option<&'r Redactor>,
 }
 
@@ -52,7 +56,8 @@ pub struct RunResult {
     /// Named values that the run found, such as `http.response.status_code` and
     /// `tls.server.not_after`.
     pub facts: Vec<(&'static str, String)>,
-    /// The time from the start of the run to the start of this attempt.
+    /// When the attempt in this result began, measured from the start of the run. A run with
+    /// retries has several attempts.
     pub offset: Duration,
     /// The number of attempts.
     pub attempts: u32,

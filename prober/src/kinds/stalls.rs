@@ -1,14 +1,15 @@
-//! Decides whether the target caused a failure, or whether the run was stalled on this host for too
-//! long. A run is stalled while the process is stopped, the host has no free processor, or other
-//! runs use its thread.
+//! Keeps a target from being blamed when the prober itself was stalled. A stall is a time in which
+//! a run cannot execute. For example, the process is stopped, all processors are busy, or other
+//! runs occupy the thread.
 //!
-//! The time-out keeps running during a stall. If the time lost to stalls explains the failure, the
-//! run counts as missed with the reason `overloaded`, not as bad (rule R10).
+//! A run's time-out keeps ticking during a stall, so a stall can make the run fail. If the stalls
+//! were long enough to explain the failure, the run counts as missed with the reason `overloaded`,
+//! not as bad (rule R10).
 //!
-//! A target can keep a run busy, for example with a flood of data. That work must not excuse the
-//! target's failure. So the processor time of the run's own work (see [`super::work`]) does not
-//! count as lost. And a failure is not excused if the run computed for longer than a normal
-//! exchange needs.
+//! A target can also slow a run down, for example by flooding it with data. That run must stay bad.
+//! A flooded run uses much processor time (see [`super::work`]), while a stalled run uses almost
+//! none. So time spent computing never counts as a stall. And the prober takes the blame only if
+//! the stalls lasted more than 50 times as long as the run's computing.
 
 use std::time::Duration;
 
@@ -20,24 +21,28 @@ use tokio::time::{Instant, timeout_at};
 use super::Failure;
 use super::work::{OwnWork, read_thread_time};
 
-/// How many times an attempt wakes up within its time-out to detect stalls. Each wake-up costs
-/// processor time for every waiting run.
+/// A waiting run sets a timer this many times during its time-out. A timer that fires late shows
+/// that the prober was stalled. The number is small, because each timer costs processor time in
+/// every waiting run.
 const MEASUREMENTS: u32 = 10;
-/// The shortest pause between two wake-ups that check for a stall.
+/// A waiting run sets a repeating timer to notice when the prober is stalled. This is the shortest
+/// interval of that timer.
 const PAUSE_MIN: Duration = Duration::from_millis(10);
-/// A wake-up must be at least this late for its delay to count as time lost to a stall. Shorter
-/// delays are common on a busy host. Adding them up would be wrong, because a response is held up
-/// only by the one delay during which it arrives.
-const LATE_MIN: Duration = Duration::from_millis(100);
-/// A failure can only be blamed on stalls if they took at least 1/4 of the attempt's time.
-const LOST_PART: u32 = 4;
-/// A failure is not blamed on stalls if the run's own processor time is at least 1/50 of the lost
-/// time.
+/// A run's timer must fire at least this late for the delay to count as a stall of the prober.
 ///
-/// A normal exchange needs about 1 ms of processor time, which is 1/100 of the shortest stall that
-/// counts (100 ms). If a target floods a run with data, the run uses the processor whenever it can.
-/// Such a run stays above 1/50 as long as fewer than 50 other threads and runs compete for its
-/// processor.
+/// Shorter delays are common on a busy host, and adding them up would overstate their effect. For
+/// example, ten separate delays of 20 ms make a response at most 20 ms late, not 200 ms. The
+/// response arrives only once, so only one of the delays can affect it.
+const LATE_MIN: Duration = Duration::from_millis(100);
+/// The prober takes the blame for a failed attempt only if it was stalled for at least a quarter of
+/// that attempt. This constant is the divisor: an attempt of 6 s needs 1.5 s of stalls.
+const LOST_PART: u32 = 4;
+/// The ratio of waiting to computing that separates a stalled prober from a target that floods it
+/// with data. A failed run counts as the prober's fault only above this ratio.
+///
+/// - A stalled run waits at least 100 ms, and computes for about 1 ms. Its ratio is 100 or more.
+/// - A run that receives a flood computes whenever it gets a processor. Even with 40 competing
+///   threads, its ratio is only 40.
 const WORKED_PART: u32 = 50;
 
 /// How an attempt spent its time.
@@ -53,7 +58,12 @@ struct TimeSpent {
 }
 
 impl TimeSpent {
-    /// Whether the time lost to stalls explains a failure that has this `reason`.
+    /// Whether a failed attempt is the prober's fault, because the prober was stalled (unable to
+    /// run). All of these must be true:
+    ///
+    /// - `reason` is a kind of failure that a stall can cause, such as a time-out.
+    /// - The stalls took at least a quarter of the attempt's time.
+    /// - The stalls lasted more than 50 times as long as the attempt computed.
     fn explains(self, reason: Reason) -> bool {
         is_caused_by_delay(reason, self.timed_out)
             && self.lost * LOST_PART >= self.elapsed
@@ -61,7 +71,8 @@ impl TimeSpent {
     }
 }
 
-/// Measures how much time one attempt loses to stalls.
+/// Measures how long the prober is stalled during one attempt to test a target. The prober is
+/// stalled when it cannot execute the attempt, for example because all processors are busy.
 #[derive(Debug)]
 pub(super) struct Stalls {
     start: Instant,
@@ -71,7 +82,8 @@ pub(super) struct Stalls {
 }
 
 impl Stalls {
-    /// Starts to measure an attempt. `work` counts its processor time.
+    /// Starts to watch for stalls of the prober during one attempt to test a target. `work` counts
+    /// the processor time that the attempt uses.
     pub(super) fn begin(work: OwnWork) -> Stalls {
         Stalls { start: Instant::now(), lost: Duration::ZERO, work, timed_out: false }
     }
@@ -107,8 +119,8 @@ impl Stalls {
         }
     }
 
-    /// Changes the reason of a failure to `Overloaded` if the time lost to stalls explains the
-    /// failure.
+    /// Changes a failure's reason to `Overloaded` if the prober probably caused the failure, by
+    /// being stalled (unable to run) for too long. Returns any other outcome unchanged.
     pub(super) fn excuse_failure(&self, outcome: Result<(), Failure>) -> Result<(), Failure> {
         outcome.map_err(|failure| {
             let spent = TimeSpent {
@@ -132,8 +144,9 @@ impl Stalls {
     }
 }
 
-/// Whether a stall of the prober can cause a failure with this reason. A closed connection is such
-/// a failure, because a server may close a connection that is idle during the stall.
+/// Whether a run can fail with `reason` merely because the prober was paused for a while. Time-outs
+/// are the obvious case. A closed connection also counts, because a server may close a connection
+/// that stays idle during the pause.
 fn is_caused_by_delay(reason: Reason, timed_out: bool) -> bool {
     const CAUSED_BY_DELAY: [Reason; 14] = [
         Reason::DnsTimeout,
@@ -207,9 +220,11 @@ mod tests {
         }
     }
 
-    /// Waits 500 ms for a silent target while `beside` runs on the same thread, and returns the
-    /// reason of the failure. `beside` gets the attempt's `OwnWork`, which counts its processor
-    /// time.
+    /// Simulates a run that times out after 500 ms, and returns the reason that the run would
+    /// report.
+    ///
+    /// Meanwhile, `beside` executes on the run's thread. It can use its `OwnWork` argument to
+    /// charge processor time to the run.
     async fn reason_beside<F: Future>(beside: impl FnOnce(OwnWork) -> F) -> Reason {
         let work = OwnWork::default();
         let mut stalls = Stalls::begin(work.clone());

@@ -82,8 +82,8 @@ pub(super) async fn negotiate(
     }
 }
 
-/// Sends an SMTP command. Every line of the reply must have the same code (RFC 5321, section
-/// 4.2.1).
+/// Sends an SMTP command, and returns the server's reply. Fails unless every line of the reply
+/// starts with `code` (RFC 5321, section 4.2.1).
 async fn smtp(stream: &mut TcpStream, command: &str, code: &str) -> Result<String, Failure> {
     let reply = numbered_reply(stream, command, code).await?;
     match reply.lines().find(|l| !l.starts_with(code)) {

@@ -10,7 +10,8 @@ use super::capture::Captures;
 use super::net::TcpConnection;
 use super::{Attempt, Failure, line_dialogue, net, starttls};
 
-/// How many bytes of the server's answer an `expect` step searches for its pattern before it fails.
+/// An `expect` step fails once it has read this many bytes from the server without finding its
+/// pattern.
 const ANSWER_BYTES_MAX: usize = 64 * 1024;
 
 pub(crate) async fn run(attempt: &mut Attempt<'_>, check: &TcpCheck) -> Result<(), Failure> {

@@ -22,7 +22,8 @@ use super::{Attempt, Failure, certificate, net, ocsp};
 use config::{LAST_SEEN, Seen, TlsConfig};
 pub(crate) use config::{Tls, add_pem};
 
-/// TLS for additional connections to a server, which the run neither measures nor reports.
+/// The TLS settings for a run's helper connections. For example, a DNS run opens helper connections
+/// to fetch DNSSEC keys. The run neither measures nor reports these connections.
 #[derive(Debug, Clone)]
 pub(crate) struct ExtraTls {
     config: Arc<ClientConfig>,
@@ -30,8 +31,8 @@ pub(crate) struct ExtraTls {
 }
 
 impl ExtraTls {
-    /// Completes a TLS handshake over `stream`. The server is verified as in the run's own
-    /// handshake, but no facts are reported.
+    /// Completes the TLS handshake of a helper connection, such as one that fetches DNSSEC keys.
+    /// Verifies the server as usual, but adds no TLS details to the run's result.
     pub(crate) async fn over<S: AsyncRead + AsyncWrite + Unpin>(
         &self,
         stream: S,
@@ -119,7 +120,8 @@ impl Attempt<'_> {
         Ok((made, server_name))
     }
 
-    /// Prepares TLS for additional connections to the same server.
+    /// Returns the TLS settings for helper connections to `host`. For example, a DNS run opens
+    /// helper connections to fetch DNSSEC keys.
     pub(crate) async fn extra_tls(
         &self,
         host: &str,

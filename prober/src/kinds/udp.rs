@@ -11,7 +11,8 @@ use super::{Attempt, Failure, net};
 
 /// Maximum size of a datagram.
 const DATAGRAM_BYTES_MAX: usize = 65_535;
-/// The run ends this long before its time-out, so that it can report a precise reason.
+/// A UDP run stops reading answers this long before its time-out. The run then still has time to
+/// report a more precise failure than "timed out", such as "no answer matched".
 const TIMEOUT_MARGIN: Duration = Duration::from_millis(5);
 
 pub(crate) async fn run(attempt: &mut Attempt<'_>, check: &UdpCheck) -> Result<(), Failure> {

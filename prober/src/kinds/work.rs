@@ -1,9 +1,12 @@
-//! Measures the processor time that a run uses. This covers the run's future, and the tasks that
-//! drive the run's connections.
+//! Measures the processor time that a run uses.
 //!
-//! The tasks count because a target can flood them with data while the future only waits. hyper and
-//! quinn start such tasks, so a [`WorkClock`] is also their executor. [`super::stalls`] uses the
-//! measured time to decide whether the target caused a failure.
+//! [`super::stalls`] needs this time to explain why a run was slow. A run that used little
+//! processor time may have been held up by this host. A run that used a lot was kept busy by its
+//! target.
+//!
+//! The time includes the background tasks of the run's connections, because a target can flood
+//! these tasks with data. hyper and quinn start their tasks through a [`WorkClock`], so that the
+//! tasks are measured too.
 
 use std::cell::Cell;
 use std::pin::Pin;
@@ -15,9 +18,12 @@ use std::time::{Duration, Instant};
 use nix::time::{ClockId, clock_gettime};
 use tokio::task::JoinHandle;
 
-/// The duration from which a poll of a future counts as long. During a long poll, the thread may
-/// have been interrupted. So the measured time is capped at the processor time that the thread used
-/// since the last reading. A shorter poll counts with its elapsed time, which saves a system call.
+/// One poll of a future counts as long if it takes at least this much time.
+///
+/// The prober measures how much processor time each poll uses. For a short poll, it takes the
+/// elapsed time, which saves a system call. During a long poll, the thread may have been paused. So
+/// the prober also asks the kernel for the thread's recent processor time, and uses the smaller
+/// value.
 const LONG_POLL: Duration = Duration::from_millis(1);
 
 thread_local! {
@@ -70,7 +76,8 @@ impl WorkClock {
     }
 }
 
-/// A future whose processor time is added to a clock.
+/// Wraps a future, and measures the processor time of each poll. The `clock` field adds up these
+/// times.
 #[derive(Debug)]
 pub(super) struct Measured<F> {
     future: F,
@@ -95,19 +102,21 @@ where
     }
 }
 
-/// Tracks the processor time that one attempt uses.
+/// Measures the processor time that a run spends on one attempt to test its target. "Own" means
+/// that the work of other runs on the same thread is left out.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct OwnWork {
     /// Counts the processor time of the attempt's future, and of the tasks of its new connections.
     pub(crate) clock: WorkClock,
-    /// The clocks of reused connections. Each is paired with the time that it showed when this
-    /// attempt began to use the connection.
+    /// One entry for each existing connection that this attempt reuses. The `WorkClock` counts the
+    /// connection's processor time. The `Duration` is the processor time that the connection had
+    /// already used before this attempt.
     reused: Arc<Mutex<Vec<(WorkClock, Duration)>>>,
 }
 
 impl OwnWork {
-    /// Adds a reused connection to this attempt. Only the processor time that the connection uses
-    /// after this call counts.
+    /// Registers a connection that this attempt reuses. From now on, the connection's processor
+    /// time counts as work of this attempt.
     pub(crate) fn include(&self, connection: &WorkClock) {
         let mut reused = self.reused.lock().unwrap_or_else(PoisonError::into_inner);
         let known = reused.iter().map(|(clock, _)| clock).chain([&self.clock]);
@@ -116,7 +125,8 @@ impl OwnWork {
         }
     }
 
-    /// The processor time of the attempt until now.
+    /// Returns the processor time that this attempt has used so far. This includes the work that
+    /// reused connections have done during the attempt.
     pub(super) fn total(&self) -> Duration {
         let reused = self.reused.lock().unwrap_or_else(PoisonError::into_inner);
         let of_reused = reused.iter().map(|(clock, before)| clock.total().saturating_sub(*before));

@@ -74,9 +74,10 @@ pub(super) struct Ping {
 pub(super) struct Gateway {
     address: Option<IpAddr>,
     has_answered: bool,
-    /// How many pings went unanswered before the gateway's first answer.
+    /// How many pings the gateway has ignored without ever answering one. Many gateways never
+    /// answer pings, so the prober stops pinging when this count reaches a limit.
     silent_pings: u32,
-    /// This process may not ping.
+    /// Whether this process lacks the permission to send pings.
     is_forbidden: bool,
 }
 
@@ -99,11 +100,11 @@ impl Gateway {
         Some(Ping { gateway, answered: tokio::spawn(answers(gateway, scope, timeout)) })
     }
 
-    /// Waits for the answer to a ping. Returns the gateway's address if the gateway answered
-    /// earlier pings but not this one.
+    /// Returns the gateway's address if the gateway has gone silent: it answered earlier pings, but
+    /// not the current one.
     ///
-    /// If the network beyond the gateway works, a missing answer is ignored, because routers
-    /// rate-limit their answers to pings.
+    /// If a remote host has just answered, the caller sets `works_beyond`, and the result is
+    /// `None`. The network works in that case, and the gateway may just be rate-limiting pings.
     pub(super) async fn silent(
         &mut self,
         ping: Option<Ping>,

@@ -59,7 +59,7 @@ pub(crate) async fn probe_in(context: &ProbeContext, spec: &str) -> RunResult {
     run(context, &check(spec), &RunInfo::default()).await
 }
 
-/// Runs a probe once, as a check of this cluster namespace.
+/// Runs the probe `spec` once, as if the probe had been applied in `namespace`.
 pub(crate) async fn probe_of(context: &ProbeContext, namespace: &str, spec: &str) -> RunResult {
     let name = format!("{namespace}/test");
     run(context, &check(spec), &RunInfo { check: &name, ..RunInfo::default() }).await

@@ -154,7 +154,8 @@ pub(crate) const ROUTER: &str = "10.99.1.2";
 pub(crate) const FAR: &str = "10.99.2.2";
 
 impl Way {
-    /// Creates the path. The caller must be in a namespace of its own.
+    /// Builds a test network in which the caller reaches a far host through a router. The caller
+    /// must already be in its own Linux network namespace.
     pub(crate) fn new() -> Way {
         let (router, far) = (Namespace::new(), Namespace::new());
         sh(&format!("ip link add near0 type veth peer name near1 netns {}", router.0.id()));

@@ -30,7 +30,8 @@ pub(crate) fn answer_to(query: &Message) -> Message {
 
 pub(crate) type AnswerFn = Arc<dyn Fn(&Message) -> Vec<Vec<u8>> + Send + Sync>;
 
-/// Starts a UDP server that sends these datagrams as the answer to each query.
+/// Starts a DNS server on UDP, and returns its address. For each query, the server sends back the
+/// datagrams that `answer_fn` returns.
 pub(crate) async fn start_udp_server(
     answer_fn: impl Fn(&Message) -> Vec<Vec<u8>> + Send + Sync + 'static,
 ) -> SocketAddr {

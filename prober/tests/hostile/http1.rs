@@ -1,5 +1,5 @@
-//! HTTP/1.1 servers that send endless or very slow bodies, heads and trailers, or decompression
-//! bombs.
+//! Tests the prober against hostile HTTP/1.1 servers. Some servers send a response that never ends.
+//! Others answer very slowly, or send a decompression bomb.
 
 use std::io::Write;
 

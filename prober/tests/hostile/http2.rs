@@ -31,8 +31,10 @@ fn goaway(last: u32, code: u32) -> Vec<u8> {
     frame(GOAWAY, 0, 0, &[last.to_be_bytes(), code.to_be_bytes()].concat())
 }
 
-/// Returns the server's settings, its acknowledgement of the prober's settings, and then `frames`.
-/// The prober's window size applies only after that acknowledgement.
+/// Returns the bytes with which an HTTP/2 server begins a connection, followed by `frames`.
+///
+/// The server first sends its own settings, and then acknowledges the prober's settings. Without
+/// the acknowledgement, the prober's flow-control window would not apply to `frames`.
 pub(super) fn after_settings(frames: &[Vec<u8>]) -> Vec<u8> {
     [frame(SETTINGS, 0, 0, &[]), frame(SETTINGS, ACK, 0, &[]), frames.concat()].concat()
 }
@@ -133,7 +135,9 @@ async fn floods_in_a_body_end_with_a_reason() {
     .await;
 }
 
-/// Probes servers that send these bytes once.
+/// For each case, starts a server with a fixed answer, and checks how a probe of that server fails.
+/// A case holds a name, the bytes of the answer, the expected reason and a part of the expected
+/// message.
 async fn probe_answers<'c>(cases: impl IntoIterator<Item = (&'c str, Vec<u8>, Reason, &'c str)>) {
     let bench = Bench::new().await;
     for (name, said, reason, message) in cases {

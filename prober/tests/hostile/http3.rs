@@ -36,7 +36,7 @@ async fn fill_stream(mut stream: SendStream, bytes: &'static [u8]) {
     while stream.write_all(bytes).await.is_ok() {}
 }
 
-/// Opens a stream from the server, and sends its first bytes.
+/// Opens a one-way stream from the test server to the prober, and writes `head` to it.
 async fn open_stream(connection: &Connection, head: &[u8]) -> Option<SendStream> {
     let mut stream = connection.open_uni().await.ok()?;
     stream.write_all(head).await.ok()?;

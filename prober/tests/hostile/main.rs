@@ -1,6 +1,6 @@
 //! Tests how much memory the prober uses when a target is hostile. Each run must end by its
-//! deadline, with a reason that fits its target. It must also stay within a memory limit that does
-//! not depend on how much the target sends.
+//! deadline, and report the expected failure reason. It must also stay within a fixed memory limit,
+//! however much the target sends.
 //!
 //! These tests have a binary of their own and run one after the other, because the kernel records
 //! only one peak of memory per process.
@@ -29,18 +29,22 @@ use tokio_util::context::TokioContext;
 
 /// How many runs each case starts at the same time.
 const RUNS_AT_ONCE: u64 = 4;
-/// Memory limit of one run, including its server, which is in the same process. A body takes up to
-/// 1 MiB, and another 1 MiB when decoded. Both are stored in vectors that double in size as they
-/// grow. The HTTP/2 window adds 2 MiB. A run that buffered data without a bound would exceed the
-/// limit before the timeout.
+/// How much memory one run may use. This includes the test server, which is in the same process.
+///
+/// A body takes up to 1 MiB, and its decoded copy another 1 MiB. Growing vectors can double that to
+/// 4 MiB. The HTTP/2 window adds 2 MiB, which makes 6 MiB. A run that buffered without a bound
+/// would exceed this limit before it timed out.
 const RUN_KIB_MAX: u64 = 6 * 1024;
 /// Memory limit of one run that decodes a brotli body. The brotli window takes up to 16 MiB (RFC
 /// 7932, section 9.1).
 const BROTLI_RUN_KIB_MAX: u64 = RUN_KIB_MAX + 16 * 1024;
 
-/// The memory budget for answer bodies, shared by `MANY_RUNS` concurrent runs. The test allows
-/// these runs four times this budget, because vectors double as they grow. It also allows 256 KiB
-/// per connection, for client and server together.
+/// The memory budget that the response bodies share, in the test with `MANY_RUNS` concurrent runs.
+///
+/// The test allows the process to use more memory than this budget. Its limit is the sum of:
+///
+/// - four times the budget, because vectors reserve more than they hold
+/// - 256 KiB per connection, for client and server together
 const BUDGET_BYTES: u64 = 4 << 20;
 const MANY_RUNS: u64 = 200;
 const MANY_RUNS_KIB_MAX: u64 = 4 * BUDGET_BYTES / 1024 + MANY_RUNS * 256;
@@ -54,8 +58,8 @@ struct Bench {
     _lock: MutexGuard<'static, ()>,
 }
 
-/// Reports the problems of all cases together, because one failed case says little about the
-/// others.
+/// Fails the test if any test case has recorded a problem. The failure comes only at the end, so
+/// that one message lists the problems of all cases.
 impl Drop for Bench {
     fn drop(&mut self) {
         let problems = self.problems.lock().expect("the lock is not poisoned");
@@ -68,7 +72,8 @@ impl Bench {
         Bench::with_secrets(None).await
     }
 
-    /// A bench whose runs share this budget for answer bodies.
+    /// Creates a test bench in which the response bodies of all runs share a memory budget of
+    /// `bytes`. The first 64 KiB of each run do not count against the budget.
     async fn with_budget(bytes: u64) -> Bench {
         let mut bench = Bench::new().await;
         let config = ContextConfig {
@@ -160,9 +165,10 @@ fn start_thread() -> Runtime {
     builder.worker_threads(1).enable_all().build().expect("a runtime")
 }
 
-/// One thread for each run that is expected to time out. On a shared thread, a run could not read
-/// the data that its target sends while the other runs are reading. The run would then correctly
-/// count as missed(overloaded), instead of timing out.
+/// Single-threaded runtimes, one for each run that is expected to time out.
+///
+/// If these runs shared a thread, they would keep each other waiting. The prober would then blame
+/// its own overload instead of the target, and the test would not see a time-out.
 static LANES: LazyLock<Vec<Runtime>> =
     LazyLock::new(|| (0..RUNS_AT_ONCE).map(|_| start_thread()).collect());
 
@@ -177,8 +183,9 @@ fn ends_at_timeout(reason: Reason) -> bool {
     )
 }
 
-/// Starts a server on a separate thread, just as a real target runs on another host. On the runs'
-/// thread, the server would delay them, and they would count as missed(overloaded).
+/// Starts a server on a separate thread, just as a real target runs on another host. A server that
+/// shared a thread with the runs would delay them. The prober would then count these runs as
+/// missed, with the reason `overloaded`.
 async fn on_server_thread<T>(start: impl Future<Output = T>) -> T {
     static SERVERS: LazyLock<Runtime> = LazyLock::new(start_thread);
     TokioContext::new(start, SERVERS.handle().clone()).await
@@ -207,7 +214,8 @@ async fn serve_endless(
     .await
 }
 
-/// Like `serve_endless`, but the server does not wait for data.
+/// Starts a server that speaks first, without waiting for a request. It sends `head` as soon as a
+/// client connects, and then sends `repeated` again and again.
 async fn serve_endless_first(
     head: impl Into<Vec<u8>>,
     repeated: impl Into<Vec<u8>>,
@@ -242,7 +250,8 @@ async fn send_repeatedly(
     let _ = listening.await;
 }
 
-/// Leaks bytes for servers that live until the process ends. Each test has only a few.
+/// Leaks `bytes`, so that a test server can use them until the process ends. The leak is harmless,
+/// because each test starts only a few servers.
 fn leaked(bytes: Vec<u8>) -> &'static [u8] {
     Vec::leak(bytes)
 }

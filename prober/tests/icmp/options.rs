@@ -95,7 +95,8 @@ async fn options_are_set_in_the_sent_packet() {
     assert_eq!((packet[1], packet[8]), (9, 64), "type of service, TTL");
 }
 
-/// Pings an address, and returns the request with its IPv4 header, as a raw socket receives it.
+/// Pings `host`, and returns the bytes of the echo request that the prober sent, including the IPv4
+/// header. `icmp` holds the probe's ICMP options as YAML.
 async fn sent_to(host: [u8; 4], icmp: &str) -> Vec<u8> {
     let sniffer = Socket::new(Domain::IPV4, Type::RAW, Some(Protocol::ICMPV4)).expect("raw");
     sniffer.set_read_timeout(Some(Duration::from_secs(10))).expect("a time-out");

@@ -45,8 +45,9 @@ fn replies_that_do_not_match_the_request_are_ignored() {
     });
 }
 
-/// While the prober is not reading, unrelated replies overflow the queue of its socket. The kernel
-/// may then have dropped the real reply.
+/// Floods the prober's socket with unrelated replies while the prober is too busy to read. The
+/// kernel drops packets, and one of them could be the reply to the prober's ping. So the run must
+/// report `Overloaded` instead of blaming the target.
 #[test]
 fn reply_that_the_kernel_dropped_is_this_host_s_loss() {
     const ASKED: u32 = 1;

@@ -1,4 +1,5 @@
-//! Targets that misbehave. Each run must end by its deadline, with a reason that fits the target.
+//! Tests probes against targets that misbehave. Each run must end by its deadline, and its failure
+//! reason must describe what the target did wrong.
 
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};

@@ -15,7 +15,8 @@ use probity_proto::v1::{Header, Reason, check_kind};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::UdpSocket;
 
-/// Starts a server on the same port of both loopback addresses.
+/// Starts a server that listens on both `127.0.0.1` and `::1`. Both addresses use the same port,
+/// which is returned.
 async fn serve_on_both_families<F, Fut>(handler: F) -> u16
 where
     F: Fn(tokio::net::TcpStream, SocketAddr) -> Fut + Clone + Send + Sync + 'static,
@@ -386,8 +387,9 @@ async fn address_policy_applies_to_resolved_addresses() {
     }
 }
 
-/// `apply` refuses a probe with too many headers, but an earlier version of Probity may have stored
-/// such a probe.
+/// A run of a probe with too many headers must fail with a clear error, and must not crash the
+/// prober. Such a probe is rejected when a user applies it, but an earlier version of Probity may
+/// have stored one.
 #[tokio::test]
 async fn probe_with_too_many_headers_fails_alone() {
     let (context, address) = (context(), serve(|_, _| async {}).await);

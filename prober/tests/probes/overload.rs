@@ -23,8 +23,11 @@ fn wait_until(stage: &AtomicU32, wanted: u32) {
     }
 }
 
-/// A server that answers one request, but first sends enough other datagrams to fill the client's
-/// queue. It starts sending once the client is too busy to read.
+/// Starts a UDP server for one request, and returns its port.
+///
+/// After the request arrives, the server waits until `stage` says that the client is too busy to
+/// read. It then fills the client's receive queue with copies of `other`. Finally, it sends the
+/// correct answer, which `right` builds.
 fn flood(
     stage: Arc<AtomicU32>,
     other: Vec<u8>,

@@ -1,5 +1,5 @@
-//! TLS probes and the certificate watch: verification, validity, pins, OCSP, versions and client
-//! certificates.
+//! Tests TLS in probes, including `tls` probes, which only inspect a server's certificate. Covers
+//! verification, expiry, public key pinning, OCSP, TLS versions and client certificates.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -43,7 +43,7 @@ async fn start_stapling_server(
     start_https_server(TlsAcceptor::from(Arc::new(config))).await
 }
 
-/// The YAML of a certificate watch for `shop.test`.
+/// Returns the YAML of a `tls` probe that inspects the certificate of `shop.test`.
 fn watch_spec(address: SocketAddr, ca: &str, more: &str) -> String {
     let ca = if ca.is_empty() {
         String::new()

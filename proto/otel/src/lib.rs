@@ -54,7 +54,8 @@ pub struct Span {
     pub start_us: i64,
     /// The end in Unix time, in microseconds.
     pub end_us: i64,
-    /// Attributes, named by the semantic conventions where these exist.
+    /// Key-value pairs that describe the operation. The keys follow OpenTelemetry's semantic
+    /// conventions where possible.
     pub attributes: Vec<KeyValue>,
     /// Ids of related traces.
     pub links: Vec<String>,
@@ -83,7 +84,7 @@ impl SpanIds {
         SpanIds { trace: rand::random::<u128>().max(1), span: rand::random::<u64>().max(1) }
     }
 
-    /// Another span of the same trace.
+    /// Returns the ids for a child span: the same trace id, and a new random span id.
     pub fn child(self) -> SpanIds {
         SpanIds { span: rand::random::<u64>().max(1), ..self }
     }
@@ -181,12 +182,14 @@ impl Instruments {
     }
 }
 
-/// The run counter and the duration histogram for one set of attributes. Looking them up by their
-/// attributes costs more than counting a run, so callers keep this value.
+/// Handles to the run counter and the duration histogram for one set of attributes. Callers keep
+/// these handles, because finding a metric by its attributes costs more than counting a run.
 ///
-/// Both metrics are exported as soon as the series exists, even with a count of 0. So create a
-/// series only for runs that have a duration; otherwise an empty histogram is exported. This type
-/// is the only user of the SDK's bound instruments, which are experimental.
+/// Both metrics are exported as soon as the series exists, even with a count of 0. So do not create
+/// a series for missed runs. They have no duration, and the histogram would stay empty.
+///
+/// The OpenTelemetry SDK calls such handles "bound instruments". They are experimental, and only
+/// this type uses them.
 #[derive(Debug)]
 pub struct Series(Option<(BoundCounter<u64>, BoundHistogram<f64>)>);
 
@@ -300,8 +303,8 @@ impl Otel {
         }
     }
 
-    /// Looks up the series for these attributes. Keep the result to count many runs without further
-    /// lookups.
+    /// Returns handles to the run counter and the duration histogram for these attributes. A caller
+    /// that keeps the handles avoids a lookup for each run.
     pub fn series(&self, attributes: &[KeyValue]) -> Series {
         self.inner.as_ref().map_or(Series(None), |inner| inner.metrics.series(attributes))
     }

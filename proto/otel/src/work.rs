@@ -32,8 +32,8 @@ pub const WORK: &str = "probity::work";
 /// The name of the header that identifies a request's parent span.
 pub const TRACEPARENT: &str = "traceparent";
 
-/// A span processor that adds finished spans to the export queue. [`Otel::export`] uses the same
-/// queue, and the owner of [`Otel`] flushes it.
+/// A span processor that adds finished spans to the export queue. It never flushes the queue,
+/// because the queue belongs to [`Otel`]. [`Otel::export`] also adds spans to this queue.
 #[derive(Debug)]
 struct Queue(Arc<Inner>);
 
@@ -54,8 +54,9 @@ impl SpanProcessor for Queue {
 }
 
 impl Otel {
-    /// Creates a `tracing` subscriber that writes the log and exports the spans of Probity's own
-    /// work. The variables `OTEL_TRACES_SAMPLER` and `OTEL_TRACES_SAMPLER_ARG` choose which spans
+    /// Creates a `tracing` subscriber that passes log messages to `log`. The subscriber also
+    /// exports spans for Probity's internal operations, such as sending a notification. The
+    /// environment variables `OTEL_TRACES_SAMPLER` and `OTEL_TRACES_SAMPLER_ARG` choose which spans
     /// are sampled.
     pub fn subscriber<L>(&self, log: L, filter: EnvFilter) -> impl Subscriber + Send + Sync + use<L>
     where
@@ -153,9 +154,11 @@ mod tests {
         }
     }
 
-    /// Each test holds this lock, so that only one subscriber exists at a time, as in a server.
-    /// With one subscriber, `tracing` decides only once whether a span is enabled. With two
-    /// subscribers, `tracing` would create each span and then filter it.
+    /// Each test holds this lock, so that only one `tracing` subscriber exists at a time, as in a
+    /// server.
+    ///
+    /// One test asserts that disabled spans allocate no memory. If a second subscriber existed,
+    /// `tracing` would create even these spans before filtering them out, and that test would fail.
     static ONLY_SUBSCRIBER: Mutex<()> = Mutex::new(());
 
     fn subscriber(otel: &Otel) -> impl Subscriber + Send + Sync + use<> {

@@ -6,7 +6,8 @@ use probity_proto::{severity, units};
 use super::mistakes::Mistakes;
 use super::read::{At, Fields};
 
-/// The minimum for a rule's short window: twelve buckets of 100 ms. Narrower buckets are useless.
+/// A burn-rate rule has a long and a short time window. The short window must last at least this
+/// long. It is divided into twelve buckets, so each bucket spans at least 100 ms.
 const SHORT_MIN_US: u64 = 1_200_000;
 /// Limit for the number of time buckets that one burn-rate rule keeps. Each bucket spans a twelfth
 /// of the rule's short window. Together, the buckets must cover the rule's long window.

@@ -68,7 +68,8 @@ impl Selection {
         Ok(())
     }
 
-    /// Describes the targets that were left out.
+    /// Returns a message that says which discovered targets were rejected, and why. The message
+    /// lists the first few targets, and only counts the rest.
     fn note(&self) -> String {
         let mut note = self.left_out.join("; ");
         let more = self.left_out_count - self.left_out.len();
@@ -79,8 +80,11 @@ impl Selection {
     }
 }
 
-/// Returns the targets of a probe, sorted by key, and a note for people about the targets that were
-/// left out. The error says why there are no targets.
+/// Turns the results of a discovery into a probe's targets. Each target has a unique name, called
+/// its key, and the targets are sorted by key.
+///
+/// Unusable results, such as those with a duplicate key, are skipped. The returned string explains
+/// them to the user. Fails if no target remains, or if the targets exceed a limit.
 pub fn targets_of(spec: &ProbeSpec, found: Vec<Found>) -> Result<(Vec<Target>, String), String> {
     let discovery = spec.discovery.as_ref().ok_or("the probe does not use target discovery")?;
     let mut selected = Selection::default();
@@ -115,8 +119,8 @@ pub fn targets_of(spec: &ProbeSpec, found: Vec<Found>) -> Result<(Vec<Target>, S
     Ok((selected.targets.into_values().collect(), note))
 }
 
-/// Converts a discovered set of labels to a target, with its key and the labels that the probe
-/// keeps.
+/// Builds a target from the labels that a discovery found. The template in `discovery` gives the
+/// target its unique name, called its key. `discovery` also selects which labels the target keeps.
 fn target_of(discovery: &Discovery, labels: &Found) -> Result<Target, String> {
     let address = labels.get(ADDRESS).cloned().unwrap_or_default();
     let lookup = |name: &str| match name {

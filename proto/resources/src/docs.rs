@@ -15,7 +15,9 @@ use serde_json::{Map, Value, json};
 use probe_fields::{TLS_FIELDS, TLS_PATHS};
 use row::Row;
 
-/// All fields except TLS options, in the order in which they are shown.
+/// The tables that document the YAML fields of all resources. `probity explain` prints the fields
+/// in this order. TLS options appear in several places, so they have a separate table,
+/// `TLS_FIELDS`.
 const TABLES: [&[Row]; 4] = [
     probe_fields::FIELDS,
     protocol_fields::FIELDS,
@@ -26,8 +28,8 @@ const TABLES: [&[Row]; 4] = [
 /// The keys of a condition of a scenario.
 const CONDITION_KEYS: &[&str] = &["probe", "verdict", "slo", "budgetLeft", "budgetSpent", "alert"];
 
-/// The allowed keys of list items that are mappings, by the path of the list. The JSON Schema
-/// accepts no other keys.
+/// Some YAML fields hold a list of mappings. Each entry here has the path of one such field, and
+/// the keys that its mappings may have. The JSON Schema accepts no other keys.
 const ITEM_KEYS: &[(&str, &[&str])] = &[
     ("burnratepolicy.spec.rules", &["name", "severity", "burnRate", "long", "short"]),
     (
@@ -67,8 +69,8 @@ const ITEM_KEYS: &[(&str, &[&str])] = &[
     ),
 ];
 
-/// The allowed keys of mappings, by the path of the mapping. A mapping is listed here only if
-/// [`TABLES`] does not document its keys. The JSON Schema accepts no other keys.
+/// The allowed keys of the YAML mappings that [`TABLES`] does not document key by key. Each entry
+/// holds the path of a mapping and its keys. The JSON Schema rejects any other key in that mapping.
 const OBJECT_KEYS: &[(&str, &[&str])] = &[
     ("burnratepolicy.spec.evidence", &["badRuns", "probers"]),
     ("burnratepolicy.spec.noData", &["severity", "missingPercent", "for"]),
@@ -99,7 +101,8 @@ const OBJECT_KEYS: &[(&str, &[&str])] = &[
 const SECTION_KEYS: &[&str] =
     &["matches", "notMatches", "ttl", "minCount", "maxCount", "equals", "contains"];
 
-/// All fields, including TLS options: path, type, default and text.
+/// Returns the documentation of every YAML field of every resource, including the TLS options. Each
+/// item holds a field's path, type, default value and description.
 fn fields() -> impl Iterator<Item = FieldRow> {
     let regular_fields = TABLES
         .into_iter()
@@ -148,8 +151,8 @@ pub fn explain(path: &str) -> Option<FieldDoc> {
     explain_in(&fields().collect::<Vec<_>>(), path)
 }
 
-/// Finds the documentation of a path in the given `rows`. For example, the rows can describe the
-/// fields of a configuration file.
+/// Finds the documentation of one YAML field, such as `probe.spec.http`. The caller supplies the
+/// table to search, so this function also works for the fields of a configuration file.
 pub fn explain_in(rows: &[FieldRow], path: &str) -> Option<FieldDoc> {
     let lowercase_path = path.trim_end_matches('.').to_ascii_lowercase();
     let singular = lowercase_path.strip_suffix('s').unwrap_or(&lowercase_path).to_owned();

@@ -1,8 +1,8 @@
 //! The targets that a discovery source returns, with all their labels.
 //!
-//! The format is that of Prometheus' target groups (file_sd and http_sd):
-//! <https://prometheus.io/docs/prometheus/latest/http_sd/>. A target has the labels of its group,
-//! and `__address__`.
+//! Targets come in groups, in the format of Prometheus' file_sd and http_sd:
+//! <https://prometheus.io/docs/prometheus/latest/http_sd/>. Each target gets the labels of its
+//! group. It also gets the label `__address__`, which holds its address.
 
 use std::collections::BTreeMap;
 
@@ -10,10 +10,11 @@ use super::plain::{Plain, parse_plain};
 
 /// Limit for the targets of one probe.
 pub const TARGETS_MAX: usize = 10_000;
-/// Limit for the labels of one target, before any are dropped.
+/// Limit for the number of labels in one target group of `httpSD` or `fileSD`. All labels count,
+/// even those that the probe does not keep.
 const LABELS_MAX: usize = 200;
-/// Limit for the memory of all discovered targets, before any labels are dropped. Each target has a
-/// copy of its group's labels.
+/// Limit for the total memory of the targets that one discovery source returns. All labels count,
+/// even those that the probe does not keep. Each target has its own copy of its group's labels.
 const FOUND_BYTES_MAX: usize = 64 << 20;
 /// The memory that a label takes in addition to its text.
 const LABEL_BYTES: usize = 64;

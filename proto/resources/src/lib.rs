@@ -65,7 +65,8 @@ pub struct SourceFile {
 /// A resource, and the YAML tree that it was read from.
 #[derive(Debug, Clone)]
 pub struct ParsedResource {
-    /// The lowered resource, without generation and times.
+    /// The resource as a protobuf message. Its generation, creation time and update time are not
+    /// set yet.
     pub resource: Resource,
     /// The name of its file.
     pub file: String,
@@ -102,7 +103,7 @@ pub struct Parsed {
     pub problems: Vec<Problem>,
 }
 
-/// Parses and lowers all documents of all files.
+/// Parses the YAML documents in `files`, and converts each document to a `Resource`.
 pub fn parse(files: &[SourceFile], default_namespace: &str) -> Parsed {
     let mut reader = Reader::default();
     for file in files {
@@ -153,8 +154,9 @@ impl<'f> Reader<'f> {
     }
 }
 
-/// Reads one document. If the document has mistakes, only the name of the returned resource is
-/// usable.
+/// Converts one YAML document to a resource. Returns `None` if the document does not state a known
+/// kind. After other mistakes, the resource is still returned, but the caller can only rely on its
+/// name.
 fn read(tree: &Node, default_namespace: &str, mistakes: &mut Mistakes) -> Option<Resource> {
     let mut top = At { path: String::new(), node: tree }.fields(mistakes)?;
     let api = top.need_text("apiVersion", mistakes);

@@ -10,8 +10,8 @@ use super::patterns::Patterns;
 use super::problem::Problem;
 use super::tree;
 
-/// Limit for the problems that are reported for one file, or for documents that are applied
-/// together.
+/// Limit for the number of problems in one error report. Files that are applied together share one
+/// report.
 const PROBLEMS_MAX: usize = 100;
 /// Limit for the characters of a message or a hint. A message quotes the invalid value, which can
 /// be megabytes long.
@@ -22,7 +22,8 @@ const MESSAGE_CHARS_MAX: usize = 1_000;
 pub(super) struct Mistakes {
     /// The regular expressions that were compiled so far.
     pub(super) patterns: Patterns,
-    /// The total size of the checks of all probes that were read so far.
+    /// Each target of a probe becomes a check. This field adds up the bytes of those checks across
+    /// all documents, because the documents share one size limit.
     pub(super) checks: ChecksSize,
     /// The file of the current document.
     file: String,
@@ -49,7 +50,8 @@ impl Mistakes {
         self.found.len() >= PROBLEMS_MAX
     }
 
-    /// Counts a mistake, but does not store its message.
+    /// Counts a mistake that will not be shown to the user. Used once `PROBLEMS_MAX` problems are
+    /// stored.
     pub(super) fn count(&mut self) {
         self.in_document += 1;
         self.not_shown += 1;

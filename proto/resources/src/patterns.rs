@@ -1,9 +1,9 @@
-//! Checks that the regular expressions of resources compile, within limits of memory and work.
+//! Checks that the regular expressions in resources compile, within limits of memory and time.
 //!
-//! The time to compile an expression grows with the size of the result, up to 20 ms for the
-//! largest. To bound the total time, all expressions that are read together share one size limit. A
-//! repeated expression, as in copies of a template, counts only once. Character classes such as
-//! `\pL` count extra, because they are expensive to parse, especially if case is ignored.
+//! An expression that needs more memory also takes longer to compile, up to 20 ms. So a limit on
+//! memory also limits the time. All expressions in one `probity apply` share that limit, and a
+//! repeated expression counts only once. Character classes such as `\pL` are slow to parse,
+//! especially if case is ignored, so each class uses up an extra part of the limit.
 
 use std::collections::BTreeMap;
 
@@ -11,17 +11,25 @@ use regex::bytes::RegexBuilder;
 
 /// Limit for the bytes of one expression, as written.
 const PATTERN_BYTES_MAX: usize = 4_096;
-/// Limits for the memory of one compiled expression. They are tried from small to large, and the
-/// first limit that fits counts as the size of the expression. `\w` takes about 60 KiB.
+/// Three memory limits for compiling one regular expression. They are tried from small to large,
+/// and the first one that suffices is taken as the expression's size. For example, `\w` needs about
+/// 60 KiB, so it counts as 128 KiB.
 const SIZES: [usize; 3] = [8 << 10, 128 << 10, 1 << 20];
-/// Limit for the memory of all expressions that are read together. Compiling them takes up to 5 s.
+/// Limit for the total memory of all compiled regular expressions in one `probity apply`. It also
+/// bounds the time: compiling this much takes up to 5 s.
 const ALL_BYTES_MAX: usize = 256 << 20;
-/// The estimated size of a character class.
+/// The penalty for one character class, such as `\pL`, in a regular expression. Classes are slow to
+/// parse. So each class uses up this many extra bytes of the `ALL_BYTES_MAX` budget, which limits
+/// compile time as well as memory.
 const CLASS_BYTES: usize = 16 << 10;
-/// The estimated size of a character class if case is ignored. It takes 200 us to compile.
+/// The penalty for one character class, such as `\pL`, in a regular expression that ignores case.
+/// The penalty counts towards the `ALL_BYTES_MAX` budget, which limits compile time as well as
+/// memory. It is higher than `CLASS_BYTES`, because ignoring case makes a class slow to compile
+/// (200 us).
 const FOLDED_CLASS_BYTES: usize = 256 << 10;
 
-/// The expressions that were read so far.
+/// Remembers the regular expressions found in resources, so that each is compiled only once. Also
+/// adds up their sizes, because they share one limit.
 #[derive(Debug, Default)]
 pub(super) struct Patterns {
     /// The names of the capture groups, by regular expression.
@@ -29,7 +37,7 @@ pub(super) struct Patterns {
     bytes: usize,
 }
 
-/// An expression that compiles.
+/// The facts learnt by compiling a regular expression: its size and the names of its groups.
 pub(super) struct Compiled {
     /// The memory size of the compiled expression, rounded up to one of [`SIZES`].
     size: usize,
@@ -37,8 +45,11 @@ pub(super) struct Compiled {
 }
 
 impl Patterns {
-    /// Compiles an expression, unless it was compiled before. `written` is the expression as the
-    /// document has it, before any translation. Errors quote that text.
+    /// Checks that the regular expression `pattern` is valid, by compiling it. An expression that
+    /// has already passed is not compiled again.
+    ///
+    /// Errors quote `written`, the text that the user wrote. It can differ from `pattern`, because
+    /// expressions in Go's syntax are first translated to Rust's.
     pub(super) fn check(&mut self, pattern: &str, written: &str) -> Result<(), String> {
         if self.known.contains_key(pattern) {
             return Ok(());
@@ -92,8 +103,9 @@ pub(super) fn compile(pattern: &str, written: &str) -> Result<Compiled, String> 
     Err(reason(written, &too_large))
 }
 
-/// The estimated size of an expression's character classes, such as `\pL`. The caller adds it to
-/// the expression's compiled size.
+/// Returns a penalty, in bytes, for the character classes in `pattern`, such as `\pL`. Classes are
+/// slow to parse, but the compiled size does not show that. So the penalty is added to the size,
+/// and counts towards `ALL_BYTES_MAX`.
 fn class_bytes(pattern: &str) -> usize {
     let flags = |group: &str| group.chars().take_while(char::is_ascii_alphabetic).any(|c| c == 'i');
     let folded = pattern.split("(?").skip(1).any(flags);

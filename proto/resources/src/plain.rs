@@ -1,4 +1,5 @@
-//! YAML and JSON that is not a resource, such as an inventory.
+//! Parses YAML or JSON into a simple tree of values. Used for input other than resources, such as a
+//! list of discovered targets.
 
 use super::tree::{self, Node};
 

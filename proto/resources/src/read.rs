@@ -10,8 +10,9 @@ use smallvec::SmallVec;
 use super::mistakes::Mistakes;
 use super::tree::{Node, Value};
 
-/// Limit for the entries of a mapping with user-chosen keys, such as labels, headers or parameters.
-/// The entries are copied into each check, which takes time on the thread that also runs Raft.
+/// Limit for the number of entries in a YAML mapping such as labels, headers or parameters. A
+/// coordinator copies a probe's entries into each of the probe's checks. This happens on the thread
+/// that also runs Raft, so it must be quick.
 const ENTRIES_MAX: usize = LABELS_MAX;
 
 /// Parses the name of a resource, a namespace or a secret.
@@ -26,7 +27,7 @@ pub(super) struct Fields<'t> {
     node: &'t Node,
     entries: &'t [(String, (u32, u32), Node)],
     known: SmallVec<[&'static str; 12]>,
-    /// Keys that are neither read nor reported.
+    /// Keys to skip silently. Any other unread key is reported to the user as unknown.
     ignored: &'static [&'static str],
 }
 
@@ -38,8 +39,8 @@ pub(super) struct At<'t> {
 }
 
 impl<'t> At<'t> {
-    /// Whether a mapping with user-chosen keys has at most `ENTRIES_MAX` entries. Reports a mistake
-    /// if it has more.
+    /// Whether this YAML mapping has at most `ENTRIES_MAX` entries. Adds a mistake if it has more.
+    /// Returns true if the value is not a mapping.
     pub(super) fn has_few_entries(&self, mistakes: &mut Mistakes) -> bool {
         let Value::Mapping(entries) = &*self.node.value else { return true };
         let few = entries.len() <= ENTRIES_MAX;
@@ -158,8 +159,9 @@ impl<'t> At<'t> {
         self.translated_regex(mistakes, |text| Ok(text.to_owned()))
     }
 
-    /// Reads a regular expression in another syntax, which `translate` converts to the regex
-    /// crate's.
+    /// Reads a regular expression, converts it to the regex crate's syntax with `translate`, and
+    /// checks that the result compiles. For example, blackbox_exporter configurations use Go's
+    /// syntax.
     pub(super) fn translated_regex(
         &self,
         mistakes: &mut Mistakes,

@@ -10,7 +10,8 @@ use super::template;
 
 /// Limit for the recipients of one e-mail receiver. For more, use a mailing list.
 const RECIPIENTS_MAX: usize = 50;
-/// Limits of RFC 5321 for an address and for the part before the `@`.
+/// Limit for the length of an e-mail address. The next constant limits the part before the `@`.
+/// Both limits come from RFC 5321.
 const ADDRESS_BYTES_MAX: usize = 254;
 const LOCAL_PART_BYTES_MAX: usize = 64;
 

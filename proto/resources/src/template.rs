@@ -18,14 +18,16 @@ use super::read::suggest;
 
 /// Limit for the length of a template.
 const TEMPLATE_BYTES_MAX: usize = 8_192;
-/// Limits for the tokens in one tag, and for the number of `if`, `elif` and `for` tags. The
-/// template library recurses for each token and each such tag. Without limits, a long chain such as
-/// `a.b.c...` would overflow the stack.
+/// Limit for the number of tokens in one template tag, such as `{{ a.b }}`. The template library
+/// recurses for each token, so a very long chain such as `a.b.c...` would overflow the stack.
+///
+/// `BRANCHES_MAX`, below, protects the stack from too many `if`, `elif` and `for` tags.
 const TAG_TOKENS_MAX: usize = 48;
 const BRANCHES_MAX: usize = 32;
 /// Limit for the steps of one rendering. A loop over the labels takes about ten steps per label.
 const FUEL: u64 = 20_000;
-/// Limit for the output of one rendering. No receiver shows more.
+/// Limit for the size of the text that a template produces. No notification receiver would display
+/// a longer text.
 const OUTPUT_BYTES_MAX: usize = 64 << 10;
 
 /// The values that a template can use, with their meaning.
@@ -268,8 +270,9 @@ fn name<'t>(expression: &ast::Expr<'t>) -> Option<&'t str> {
     }
 }
 
-/// Whether an operator is a comparison, `in`, `and` or `or`. These return true, false or one of
-/// their operands, so they cannot build a new value.
+/// Whether a binary operator compares values (such as `==` and `in`) or combines conditions (`and`,
+/// `or`). Templates may use only these binary operators. The others create new values, so a
+/// template could use them to fill the memory with a huge string.
 fn is_condition(operator: ast::BinOpKind) -> bool {
     use ast::BinOpKind as Op;
     match operator {
@@ -286,8 +289,11 @@ fn reason(error: &Error) -> String {
     error.detail().map_or_else(|| error.kind().to_string(), str::to_owned)
 }
 
-/// Converts the input of a text filter to a string, and rejects lists. Printing a list adds
-/// characters to its items, so a chain of filters could make a text grow exponentially.
+/// Converts the input of a template filter such as `upper` to a string.
+///
+/// Rejects lists and mappings. Converting a list to a string doubles each backslash in its items.
+/// So a template could grow a string exponentially, by wrapping it in a list and converting it
+/// again and again.
 fn text(value: &Value) -> Result<String, Error> {
     if value.as_object().is_some() {
         return Err(Error::new(ErrorKind::InvalidOperation, "this filter needs a string"));

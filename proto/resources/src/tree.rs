@@ -1,12 +1,12 @@
 //! Parses YAML into a tree. Each node has its line and column, so that problems that are found
 //! later have a position too.
 //!
-//! In the tree, a YAML alias shares the node that it refers to. But code that reads the tree makes
-//! a copy for each alias. So the values and bytes that aliases repeat are counted as if they were
-//! written out, and a text that exceeds a limit is rejected before any copy exists.
+//! A YAML alias (`*name`) is cheap in the tree, because it shares the node that it refers to. But
+//! later code copies that node for each alias. So the parser counts each alias as a full copy, and
+//! rejects a file that would become too large.
 //!
-//! serde-saphyr reads the configuration files, but not resources: it stops at the first mistake,
-//! and `probity apply` reports all of them.
+//! Resources need this parser because `probity apply` must report all mistakes at once.
+//! Configuration files use the serde-saphyr library instead, which stops at the first mistake.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -20,15 +20,19 @@ const FILE_VALUES_MAX: usize = 200_000;
 /// Limit for the number of YAML values in all files that are read together. This many values take
 /// about 100 MB of memory.
 const VALUES_MAX: usize = 1_000_000;
-/// Limit for the bytes that aliases repeat in all files that are read together.
+/// Limit for the total bytes of text that are copied through YAML aliases (`*name`). Files that are
+/// read together share this limit.
 const REPEATED_BYTES_MAX: usize = 4 << 20;
-/// Limit for the nesting depth of one file, with aliases expanded. serde_json can only read back
-/// 128 levels of the stored document.
+/// Limit for the nesting depth of a YAML file, with its aliases expanded. Each resource is stored
+/// as JSON and parsed again later. serde_json parses at most 128 levels, so this limit stays well
+/// below that.
 const DEPTH_MAX: usize = 64;
-/// Limit for the bytes of a key. YAML allows 1,024 characters, unless the key is marked with `?`.
+/// Limit for the length of a key in a YAML mapping. YAML's own limit of 1,024 characters is not
+/// enough protection, because it does not apply to a key that is marked with `?`.
 const KEY_BYTES_MAX: usize = 4_096;
 
-/// A node. Cloning it is cheap.
+/// A YAML value, with its line and column in the file. Cloning is cheap, because clones share the
+/// value.
 #[derive(Debug, Clone)]
 pub(super) struct Node {
     pub(super) value: Arc<Value>,
@@ -54,8 +58,9 @@ pub(super) struct Broken {
     pub(super) message: String,
 }
 
-/// The remaining budget of YAML values, and of bytes that aliases repeat. Texts that are read
-/// together, such as the files of one apply, share one budget.
+/// How much more YAML the parser will accept. It has two allowances: a number of values, and a
+/// number of bytes copied through aliases (`*name`). All files of one `probity apply` share these
+/// allowances.
 #[derive(Debug)]
 pub(super) struct Remaining {
     values: usize,
@@ -68,7 +73,7 @@ impl Default for Remaining {
     }
 }
 
-/// The size of a node if its aliases are written out.
+/// How large a YAML value would be if each alias (`*name`) in it were replaced by a full copy.
 #[derive(Debug, Clone, Copy, Default)]
 struct Size {
     values: usize,
@@ -90,7 +95,8 @@ struct Builder<'r, I> {
     events: I,
     /// The nodes that an alias can refer to. Incomplete nodes are not included yet.
     anchors: BTreeMap<usize, (Node, Size)>,
-    /// Values of this file so far.
+    /// The number of YAML values in this file so far. Values that an alias (`*name`) repeats count
+    /// again.
     values: usize,
     room: &'r mut Remaining,
 }
@@ -333,8 +339,11 @@ impl Node {
     }
 }
 
-/// Unquoted scalars get their types from YAML's core schema. Keys are sorted, so reordering them in
-/// a file does not change the resource.
+/// Serialises a YAML value, for example to JSON. Unquoted text such as `null`, `true` or `42`
+/// becomes a null, a boolean or a number. Other spellings from YAML's core schema, such as `True`
+/// and `0x2A`, stay strings.
+///
+/// Mapping keys are sorted, so reordering them in a file does not change the stored resource.
 impl Serialize for Node {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         let text = match &*self.value {

@@ -1,4 +1,5 @@
-//! Mistakes in a receiver that would keep its notifications from arriving, or show a password.
+//! Tests that invalid `Receiver` resources are rejected. Most of these mistakes would stop
+//! notifications from arriving. Others would expose a password, for example by putting it in a URL.
 
 use probity_resources::{SourceFile, parse};
 

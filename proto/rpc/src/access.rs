@@ -14,19 +14,18 @@ use probity_proto::names::Name;
 pub enum Role {
     /// Member of the Raft group.
     Coordinator,
-    /// Reports runs, only under its own name.
+    /// Can report the outcomes of its own checks. Cannot report in the name of another prober.
     Prober,
     /// Reads only.
     Viewer,
-    /// Reads, and changes resources.
+    /// Can read everything that a viewer can, and can also change resources.
     Operator,
-    /// Reads, and runs game days.
+    /// Can read everything that a viewer can. Can also run game days and add annotations.
     Chaos,
     /// Only adds annotations. For CI.
     Annotator,
-    /// Can do everything that is open to people, but cannot act as a coordinator or a prober. If
-    /// the role is not limited to a namespace, it can also manage the members and certificates of
-    /// the cluster.
+    /// Has the rights of all roles except `Coordinator` and `Prober`. An admin of all namespaces
+    /// can also manage the cluster's members and certificates.
     Admin,
 }
 
@@ -75,8 +74,9 @@ pub struct Grant {
     pub namespace: Option<Name>,
 }
 
-/// The prefix of each role in a certificate. It is needed because certificate authorities also use
-/// organisational units for their own purposes: `Database admin` is not a role.
+/// The prefix that marks a role in a certificate, as in `probity:admin`. A certificate lists its
+/// roles as URIs or in organisational unit (OU) fields. Without the prefix, an unrelated OU such as
+/// `Database admin` could be mistaken for a role.
 const CERTIFICATE_PREFIX: &str = "probity:";
 
 impl Grant {
@@ -140,7 +140,8 @@ pub struct Caller {
 }
 
 impl Caller {
-    /// A caller over plain text on loopback, if the server allows this. It can do everything.
+    /// Creates a caller that has every role. Used for connections on loopback without TLS, which a
+    /// server accepts only if it is configured to.
     pub fn local(origin: String) -> Caller {
         Caller {
             name: "local".to_owned(),
@@ -186,8 +187,11 @@ impl Caller {
         )
     }
 
-    /// Checks that the caller has a role that `rule` requires. Does not check the namespaces that
-    /// the message names. The error is for people.
+    /// Checks that the caller has one of the roles in `rule`. If not, returns an error message for
+    /// the user.
+    ///
+    /// This function does not see the request. If the request concerns specific namespaces, its
+    /// handler must also check the caller's role in each of them.
     pub fn admitted(&self, rule: &Rule) -> Result<(), String> {
         let held = match rule.scope {
             Scope::Open => return Ok(()),
@@ -199,7 +203,8 @@ impl Caller {
         if held { Ok(()) } else { Err(self.refusal(rule, None)) }
     }
 
-    /// Whether the caller can call the method for `namespace`.
+    /// Checks that the caller has one of the rule's roles in `namespace`. If not, returns an error
+    /// message for the user.
     pub fn admitted_in(&self, rule: &Rule, namespace: &str) -> Result<(), String> {
         if self.may(rule.roles, namespace) {
             Ok(())
@@ -237,13 +242,15 @@ pub enum Scope {
     Open,
     /// In all namespaces: the method concerns the whole cluster.
     Cluster,
-    /// In the namespaces that the message names. The handler checks them.
+    /// The caller needs the role in every namespace that the request concerns. The gRPC method must
+    /// check this itself.
     Namespace,
-    /// In any one namespace: the method concerns the whole cluster, but is harmless.
+    /// The caller needs the role in at least one namespace, no matter which. Used for gRPC methods
+    /// that affect the whole cluster but can do no harm.
     Any,
 }
 
-/// What a caller needs for a method.
+/// The access rule of one gRPC method: which roles may call the method, and in which namespaces.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Rule {
     /// Service and method, as in the path of a request, but without the package: `Operator/Apply`.
@@ -278,10 +285,14 @@ const fn write(method: &'static str, roles: &'static [Role], scope: Scope) -> Ru
     Rule { method, roles, scope, handed_on: true }
 }
 
-/// The rules of all methods of all services. A new method needs a row here. Methods that change the
-/// state use [`write`], so they are forwarded to the leader. There are two exceptions: any
-/// coordinator can form the first Raft group, and any coordinator puts a halt into effect before it
-/// forwards the halt.
+/// The access rules of all gRPC methods. Every new method needs an entry here.
+///
+/// `Operator` and `Access` methods that change the state use [`write`], so their requests are
+/// forwarded to the leader automatically. There are two exceptions:
+///
+/// - `InitCluster` forms the first Raft group, so no leader exists yet.
+/// - `Halt` stops all faults. The receiving coordinator acts on it first, and then forwards it
+///   itself.
 pub const RULES: &[Rule] = &[
     rule("Fleet/Session", &[Role::Prober], Scope::Cluster),
     rule("Peer/Deliver", &[Role::Coordinator], Scope::Cluster),

@@ -13,29 +13,32 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::sync::{PoisonError, RwLock};
 use std::time::{Duration, Instant};
 
-/// The addresses that a server can connect to.
+/// Says which IP addresses a prober or coordinator is allowed to connect to.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum AddressPolicy {
-    /// All addresses. Used for one-shot probes and `probity up`, and if the configuration sets both
-    /// `allowLoopback` and `allowLinkLocal`.
+    /// Allows every address. One-shot probes and `probity up` use this policy. A configuration
+    /// selects it by setting both `allowLoopback` and `allowLinkLocal`.
     Anywhere,
     /// Remote addresses and this host, but not link-local addresses or metadata services.
     LoopbackToo,
-    /// Remote addresses, link-local addresses and metadata services, but not this host.
+    /// Allows link-local addresses and cloud metadata services (such as 169.254.169.254), in
+    /// addition to remote addresses. Refuses this host's own addresses.
     LinkToo,
-    /// No near addresses.
+    /// Allows only remote addresses, including those in private networks. Refuses this host's own
+    /// addresses, link-local addresses and cloud metadata services.
     #[default]
     Remote,
 }
 
-/// Why an address is near.
+/// The kinds of IP address that are refused by default. They are called "near" because they lead to
+/// this host or its immediate surroundings, where services trust the host.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Near {
-    /// It belongs to this host.
+    /// An address of this host, such as 127.0.0.1.
     Host,
-    /// It is link-local: only neighbours on the same link use it.
+    /// A link-local address, which only reaches machines on this host's own network segment.
     Link,
-    /// It is the metadata service of a cloud.
+    /// The address of a cloud's metadata service, which gives credentials to virtual machines.
     Metadata,
 }
 
@@ -53,8 +56,9 @@ const METADATA_V4: [Ipv4Addr; 3] = [
     Ipv4Addr::new(192, 0, 0, 192),
 ];
 
-/// The IPv6 addresses of cloud metadata services, each with its prefix length. They are in the
-/// unique local range, which otherwise counts as a private network.
+/// The IPv6 addresses of cloud metadata services, each with its prefix length. They look like
+/// ordinary private addresses (unique local range), and private addresses are allowed. So this list
+/// is needed to recognise and refuse them.
 const METADATA_V6: [(Ipv6Addr, u32); 6] = [
     // AWS: metadata, resolver, time, credentials of EKS.
     (Ipv6Addr::new(0xfd00, 0xec2, 0, 0, 0, 0, 0, 0), 32),
@@ -82,7 +86,7 @@ impl AddressPolicy {
         }
     }
 
-    /// Whether the server can connect to an address.
+    /// Whether this policy allows a connection to `address`.
     pub fn allows(self, address: IpAddr) -> bool {
         self.check(address).is_ok()
     }
@@ -111,8 +115,11 @@ impl AddressPolicy {
     }
 }
 
-/// Returns why an address is near. This includes IPv6 addresses that a translator or a tunnel maps
-/// to a near IPv4 address.
+/// Returns which kind of restricted address this is: this host's own, link-local, or a cloud
+/// metadata service. Returns `None` for an ordinary remote address.
+///
+/// An IPv6 address can embed an IPv4 address, as in NAT64 or a tunnel. The embedded address is
+/// checked too.
 fn near(address: IpAddr, own: impl Fn(IpAddr) -> bool) -> Option<Near> {
     let known = match address {
         IpAddr::V4(v4) => near_v4(v4),
@@ -187,8 +194,9 @@ fn embedded(v6: Ipv6Addr) -> Vec<Ipv4Addr> {
     }
 }
 
-/// How long the host's addresses are cached. Interfaces can change, but reading them takes a few
-/// microseconds per interface.
+/// How long this host's own IP addresses are cached. Without a cache, every connection would spend
+/// a few microseconds per network interface to read them. The time is short because the addresses
+/// can change.
 const HOST_ADDRESSES_TTL: Duration = Duration::from_secs(5);
 /// The interface to which kube-proxy assigns the addresses of all Kubernetes services, on each
 /// node. Connections to these addresses reach pods, not this host.

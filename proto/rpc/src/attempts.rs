@@ -9,7 +9,7 @@ use tonic::{Code, Status};
 use crate::refusal::Refusal;
 use crate::status::{cause, connection_broke, has_cause, is_certificate_error};
 
-/// The last answer of one address.
+/// How the most recent attempt to call one coordinator failed.
 #[derive(Debug)]
 enum Answer {
     /// A member answered that it cannot serve the call now.
@@ -20,12 +20,14 @@ enum Answer {
     Silent(Status),
 }
 
-/// The attempts of one call.
+/// Collects the errors of one gRPC call while the client retries it on several coordinators. Used
+/// to pick the most helpful error if all attempts fail.
 #[derive(Debug)]
 pub(crate) struct Attempts {
     /// Whether the call can change something.
     changes: bool,
-    /// Whether one of the attempts may have been applied.
+    /// True if it is unknown whether the cluster made the requested change. This happens, for
+    /// example, if a connection breaks before the reply arrives.
     unknown: bool,
     answers: BTreeMap<String, Answer>,
     newest: String,
@@ -40,7 +42,8 @@ impl Attempts {
         Attempts { changes: false, ..Attempts::for_change() }
     }
 
-    /// Stores the answer of an address. Returns an error if a retry cannot help.
+    /// Records that the call to the coordinator at `address` failed with `status`. Returns `Ok` if
+    /// the client may retry, and an error if a retry cannot help.
     pub(crate) fn add(&mut self, address: &str, status: Status) -> Result<(), Status> {
         let refusal = Refusal::of(&status);
         let broke = connection_broke(&status);
@@ -60,8 +63,8 @@ impl Attempts {
         Ok(())
     }
 
-    /// Builds the error for a failure that a retry cannot fix. The error notes if an earlier
-    /// attempt may have been applied.
+    /// Returns the error for a failure that a retry cannot fix. Adds a warning if the cluster may
+    /// already have made the requested change during an earlier attempt.
     fn permanent_error(&self, status: Status) -> Status {
         if self.unknown {
             with_note(&status, " (an earlier attempt of this call may have been applied)")
@@ -70,14 +73,18 @@ impl Attempts {
         }
     }
 
-    /// Whether all `addresses` have answered that they belong to no cluster. A retry does not help
-    /// then.
+    /// Whether every coordinator in `addresses` has answered that it does not belong to a cluster.
+    /// None of them can then lead the client to a leader, so the client stops retrying.
     pub(crate) fn all_outside(&self, addresses: &[String]) -> bool {
         addresses.iter().all(|a| matches!(self.answers.get(a), Some(Answer::Outside(_))))
     }
 
-    /// The error to report when the retries end. In order of preference: an unknown outcome, the
-    /// answer of a member, the answer of a coordinator outside the cluster, a connection error.
+    /// Picks the most helpful error after all attempts have failed. In order of preference:
+    ///
+    /// 1. A warning that the requested change may or may not have been made.
+    /// 2. An error from a cluster member, such as "no quorum".
+    /// 3. An error from a coordinator that has not joined a cluster.
+    /// 4. A connection error.
     pub(crate) fn final_error(self) -> Status {
         let unreachable = self.unreachable();
         let Attempts { unknown, mut answers, newest, .. } = self;

@@ -24,7 +24,7 @@ pub enum AddressError {
     /// The address is not host:port.
     #[error("invalid address {0:?}: expected host:port, for example 127.0.0.1:7601")]
     Invalid(String),
-    /// Plain text is allowed on this host only.
+    /// The address is not a loopback address, so it requires TLS, but no TLS files are configured.
     #[error(
         "{0} is not on this host, and no TLS files are configured: plain text is allowed on \
          loopback only"
@@ -94,15 +94,18 @@ pub(crate) fn channel_with(address: &str, trust: Trust) -> Result<Channel, Addre
     Ok(endpoint.connect_with_connector_lazy(connect::connector(address.to_owned(), trust)))
 }
 
-/// A client for operators that knows several coordinators and follows the leader.
+/// A client for the gRPC API that operators use. It knows several coordinators, and finds the
+/// leader among them.
 ///
-/// A leader can be missing for a moment, as in an election. So the client retries a call with the
-/// same request id, until `patience` has passed and each coordinator was asked. If a coordinator
-/// fails while it works on a call, the `patience` timer restarts once, because a large change can
-/// take longer than `patience`.
+/// A cluster can briefly lack a leader, as in an election, so the client retries failed calls.
+/// Retries keep the request id, so a change is applied only once. The client gives up when the time
+/// `patience` has passed and it has tried every coordinator.
 ///
-/// The client skips coordinators that belong to no cluster. Such a coordinator has lost its data or
-/// waits to join.
+/// A large change can take longer than `patience`. If the coordinator then fails midway, no time
+/// would be left for a retry. So the first such failure restarts the timer.
+///
+/// The client skips coordinators that do not belong to a cluster. Such a coordinator has lost its
+/// data or is waiting to join.
 #[derive(Debug, Clone)]
 pub struct Operator {
     addresses: Vec<String>,
@@ -157,8 +160,8 @@ impl Operator {
         self.current.as_ref().map(|(address, _)| address.as_str())
     }
 
-    /// One client for each of the other known addresses, for calls that must reach more than one
-    /// coordinator.
+    /// Returns one client for each known coordinator, except the coordinator that answered last.
+    /// Used for calls that must reach more than one coordinator.
     pub fn others(&self) -> Vec<Operator> {
         let others =
             self.addresses.iter().filter(|address| Some(address.as_str()) != self.address());
@@ -194,7 +197,8 @@ impl Operator {
         self.call_via(async |via| call(operator(via)).await).await
     }
 
-    /// Like [`Operator::call`], but `call` receives the channel, so it can use any gRPC service.
+    /// Sends a request that changes something at the leader, like [`Operator::call`]. Here the
+    /// closure receives the channel instead of a client, so it can use any gRPC service.
     pub async fn call_via<T, F>(&mut self, call: F) -> Result<T, Status>
     where
         F: AsyncFn(OperatorChannel) -> Result<tonic::Response<T>, Status>,
@@ -265,8 +269,10 @@ impl Operator {
     }
 }
 
-/// Whether a coordinator failed, or lost its leadership, while it worked on a call. A coordinator
-/// that was not the leader from the start answers at once, so only a late `NotLeader` counts.
+/// Whether a coordinator failed, or lost its leadership, in the middle of a call.
+///
+/// A follower rejects a call with `NotLeader` at once. So a slow `NotLeader` (a second or more)
+/// suggests that the coordinator began the call as leader, and then lost its leadership.
 fn failed_at_work(status: &Status, took: Duration) -> bool {
     match Refusal::of(status) {
         Some(Refusal::Unknown) => true,
@@ -281,7 +287,8 @@ fn operator(via: OperatorChannel) -> OperatorClient<OperatorChannel> {
         .max_encoding_message_size(MESSAGE_BYTES_MAX)
 }
 
-/// A channel that adds the operator's headers to each call.
+/// A gRPC channel that adds the client's token and `traceparent` header to each call, if they are
+/// set.
 pub type OperatorChannel = InterceptedService<Channel, Headers>;
 
 /// Adds the token and the `traceparent` header to each call, if they are set.

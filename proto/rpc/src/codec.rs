@@ -18,12 +18,15 @@ use tonic_prost::ProstCodec;
 
 /// Limit for the rows of one message. A prober sends at most 256.
 pub const ROWS_MAX: usize = 1_024;
-/// Limit for the parts (length-delimited fields) of one message: outcomes, details, labels and
-/// texts. For comparison, 256 rows of checks that run 10 times per second have about 50,000 parts.
+/// Limit for the number of parts in one message from a prober. A part is a length-delimited
+/// protobuf field, such as a string or a nested message.
+///
+/// For comparison, a prober sends at most 256 rows at once. They have about 50,000 parts if each
+/// check runs 10 times per second.
 pub const PARTS_MAX: usize = 200_000;
 
-/// The settings for the two buffers of each gRPC call. The buffers start small, because most
-/// messages are small, and grow if necessary.
+/// Returns the settings for the send buffer and the receive buffer of a gRPC call. Both buffers
+/// start small, because most messages are small, and grow when needed.
 fn buffer_settings() -> BufferSettings {
     const FIRST_BYTES: usize = 1 << 10;
     const SEND_AT_BYTES: usize = 32 << 10;
@@ -59,7 +62,9 @@ where
     }
 }
 
-/// A decoder that checks the limits for rows and parts before it decodes a prober's message.
+/// A decoder that rejects a prober's message if it has too many rows or too many length-delimited
+/// protobuf fields. It counts them before decoding, so it allocates no memory for the fields of a
+/// rejected message.
 #[derive(Debug)]
 pub struct LimitedDecoder<D>(D);
 
@@ -84,7 +89,9 @@ where
     }
 }
 
-/// The types of prober messages that contain repeated fields. The decoder counts their fields.
+/// Says which part of a prober's message the decoder is scanning. Each variant is a protobuf
+/// message type that can contain lists. Long lists take much memory, so the decoder counts their
+/// items before it decodes them.
 #[derive(Clone, Copy)]
 enum Part {
     Message,
@@ -95,8 +102,8 @@ enum Part {
 }
 
 impl Part {
-    /// The type of the message that is nested in field number `tag` of the schema. `None` if the
-    /// decoder does not count the fields inside that field.
+    /// Returns the message type that is nested in the protobuf field with the number `tag`. Returns
+    /// `None` for all fields that the decoder does not look into when it checks its size limits.
     fn inner(self, tag: u32) -> Option<Part> {
         match (self, tag) {
             (Part::Message, 1) => Some(Part::Hello),
@@ -115,8 +122,11 @@ struct Counts {
 }
 
 impl Counts {
-    /// Counts rows and parts until the message ends, is malformed or exceeds a limit. prost reports
-    /// malformed messages later.
+    /// Counts the rows and the length-delimited protobuf fields in the encoded message `bytes`.
+    /// `part` is the type of the message. Stops as soon as a count exceeds its limit.
+    ///
+    /// Returns `None` if the message is malformed. The caller can ignore that result, because prost
+    /// decodes the message afterwards and reports the error.
     fn add(&mut self, part: Part, mut bytes: &[u8]) -> Option<()> {
         while !bytes.is_empty() && self.rows <= ROWS_MAX && self.parts <= PARTS_MAX {
             let (tag, wire_type) = decode_key(&mut bytes).ok()?;

@@ -18,14 +18,18 @@ use serde::de::value::{MapAccessDeserializer, SeqAccessDeserializer};
 use serde::de::{DeserializeOwned, Error, MapAccess, SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer};
 
-/// A type that a key can have.
+/// A type that can be read as a value from a configuration file. The trait describes the type for
+/// the generated documentation.
 pub trait ConfigValue: DeserializeOwned {
     /// The type's name in the documentation.
     const TYPE: &'static str;
-    /// The text that the documentation shows in place of a default, if a key does not have one.
+    /// The text for the "default" column of the configuration reference. It is used when a key of
+    /// this type does not declare a default value. Most types show "required", but an `Option`
+    /// shows nothing.
     const WITHOUT_DEFAULT: &'static str = REQUIRED;
 
-    /// The keys of an object, with paths relative to it.
+    /// Returns the documentation of the nested keys if this type is a YAML object. The path of each
+    /// key is relative to that object.
     fn keys() -> Vec<FieldRow> {
         Vec::new()
     }

@@ -26,7 +26,8 @@ pub(crate) enum Trust {
     Pinned(String),
 }
 
-/// One side rejected the other's certificate.
+/// The error when TLS cannot be established, for example because one side rejects the other's
+/// certificate, or the server does not speak TLS. The string is a message for the user.
 #[derive(Debug, thiserror::Error)]
 #[error("{0}")]
 pub(crate) struct Untrusted(String);
@@ -128,7 +129,10 @@ fn explain(address: &str, error: &rustls::Error, authority: &str) -> String {
     }
 }
 
-/// Translates an alert from the server. In TLS 1.3 alerts arrive after the handshake, as text
+/// Looks for a TLS alert in the error message `text`, and explains the alert in plain words.
+/// Returns `None` if it finds no alert that it knows.
+///
+/// In TLS 1.3, the server's alert arrives after the handshake, and is then only available as text
 /// inside another error.
 pub(crate) fn explain_alert(text: &str) -> Option<&'static str> {
     let (_, alert) = text.split_once("received fatal alert: ")?;

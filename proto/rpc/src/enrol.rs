@@ -31,8 +31,8 @@ pub const ANNOTATE_PREFIX: &str = "probity-annotate-";
 /// How often this host checks the age of its certificate. The interval matters only for very
 /// short-lived certificates, as in tests and at very strict sites.
 const CHECK_EVERY: Duration = Duration::from_secs(5);
-/// Limit for the attempts of one request. The coordinators are asked in turn. All attempts together
-/// take longer than a leader election.
+/// How many times a host tries to send one request for a certificate. The host asks the
+/// coordinators in turn. There are enough attempts to wait out a leader election.
 const ATTEMPTS_MAX: usize = 10;
 /// The time limit of one attempt.
 const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(10);
@@ -43,8 +43,9 @@ const RETRY_EVERY: Duration = Duration::from_secs(60);
 /// The longest wait after a failed renewal.
 const RENEW_RETRY_MAX: Duration = Duration::from_secs(900);
 
-/// A join token as an operator copies it. It contains a secret for the cluster, and the fingerprint
-/// by which the host recognises the cluster.
+/// The token with which a new host joins a cluster. An operator copies it to the host. The token
+/// contains a secret that the host presents to the cluster. It also contains a fingerprint, so that
+/// the host can verify the cluster.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct JoinToken {
     /// `ID.SECRET`, which the host sends to the cluster.
@@ -100,8 +101,8 @@ pub fn new_secret() -> (String, Vec<u8>) {
     (secret, hash)
 }
 
-/// The hash of a secret, which the cluster stores. The secret is as random as a key, so a slow hash
-/// is not needed.
+/// Returns the SHA-256 hash of a token's secret. The cluster stores only this hash. A slow password
+/// hash is not needed, because the secret is random and too long to guess.
 pub fn secret_hash(secret: &str) -> Vec<u8> {
     ring::digest::digest(&ring::digest::SHA256, secret.as_bytes()).as_ref().to_vec()
 }
@@ -173,7 +174,8 @@ enum AccessRequest {
     Renew(RenewRequest),
 }
 
-/// Asks one coordinator after another, following the leader, until one answers.
+/// Requests a certificate from the coordinators at `addresses`, trying them in turn until one
+/// answers. If a coordinator redirects to the leader, the leader is tried next.
 async fn request_certificate(
     addresses: &[String],
     trust: &Trust,
@@ -223,7 +225,8 @@ fn install(files: &TlsFiles, reply: &EnrolReply) -> Result<(), EnrolError> {
     replace_file(files, "tls.crt")
 }
 
-/// Replaces an old file by its new version, and syncs the directory.
+/// Renames the file `{name}.new` to `{name}` in the TLS directory, which replaces the old file.
+/// Then syncs the directory to disk.
 fn replace_file(files: &TlsFiles, name: &str) -> Result<(), EnrolError> {
     let (from, to) = (files.path(&format!("{name}.new")), files.path(name));
     let done =
@@ -231,9 +234,12 @@ fn replace_file(files: &TlsFiles, name: &str) -> Result<(), EnrolError> {
     done.map_err(|source| EnrolError::Write { path: to.display().to_string(), source })
 }
 
-/// Completes a renewal that a crash interrupted. The crash may have left the new key with the old
-/// certificate, or both new files beside the old ones. The process that renews the TLS files must
-/// call this function before using the files. Returns whether a renewal was completed.
+/// Completes a certificate renewal that a crash interrupted. Returns whether a renewal was
+/// completed.
+///
+/// A renewal writes `tls.key.new` and `tls.crt.new`, and then renames them over the old files. A
+/// crash can leave one or both renames undone. So the process that renews the TLS files must call
+/// this function before it uses them.
 pub fn complete_renewal(files: &TlsFiles) -> Result<bool, EnrolError> {
     if !files.path("tls.crt.new").exists() {
         return Ok(false);
@@ -341,7 +347,8 @@ pub async fn keep_renewed(
     }
 }
 
-/// The name, roles and expiry in a reply, for an operator to read.
+/// Describes the issued certificate in one line for an operator: its name, its roles and when it
+/// expires.
 pub fn described(reply: &EnrolReply) -> String {
     let grants: Vec<String> =
         reply.grants.iter().filter_map(|g| Grant::parse(g).ok()).map(|g| g.to_string()).collect();
@@ -383,8 +390,8 @@ mod tests {
         assert_eq!(hash_a.len(), 32);
     }
 
-    /// Covers a crash before, between and after the renames of a renewal, and a certificate that
-    /// fits neither key.
+    /// A renewal renames the new key into place, and then the new certificate. This test simulates
+    /// a crash at each step. It also covers a new certificate whose key is missing.
     #[test]
     fn interrupted_renewal_is_completed() {
         use crate::pki::{Authority, Checked, LIFETIME, Subject, new_serial};

@@ -49,7 +49,7 @@ pub enum PkiError {
     /// The text is not a signing request.
     #[error("not a certificate signing request in PEM, or its signature is wrong")]
     Request(#[source] rcgen::Error),
-    /// The text is too long for a signing request.
+    /// The certificate signing request has more bytes than allowed.
     #[error("a certificate signing request has at most {REQUEST_BYTES_MAX} bytes")]
     RequestTooLong,
     /// The issuing certificate has expired.
@@ -83,19 +83,24 @@ pub fn request(name: &str) -> Result<KeyRequest, PkiError> {
 pub struct Subject {
     /// Common name.
     pub name: String,
-    /// The roles. Each becomes a URI in the subjectAltName, because rcgen can put only one
-    /// organisational unit into a subject.
+    /// The roles that the certificate grants. Each role is stored as a URI in the subjectAltName.
+    /// Organisational units could hold roles too, but the rcgen library can write only one unit per
+    /// certificate.
     pub grants: Vec<Grant>,
     /// The host names of a server. Empty for clients.
     pub hosts: Vec<String>,
     /// The lifetime.
     pub lifetime: Duration,
-    /// When certificates with this name were last revoked, in seconds since the epoch. The new
-    /// certificate becomes valid after this time.
+    /// When the common name was last revoked, in seconds since the epoch, or 0 if never. A
+    /// revocation covers all certificates that became valid up to that moment. So the new
+    /// certificate must become valid later.
     pub after_s: i64,
-    /// The certificate becomes valid no later than this time, in seconds since the epoch. Revoking
-    /// a name affects only certificates that became valid before the revocation. So any revocation
-    /// after this time also revokes this certificate.
+    /// The latest time at which the certificate may become valid, in seconds since the epoch.
+    ///
+    /// A coordinator sets this to the commit time of the certificate request, because signing may
+    /// be delayed. Suppose that the request is committed at 10:00, the name is revoked at 10:05,
+    /// and signing happens at 10:20. A certificate that became valid only at 10:20 would escape the
+    /// revocation.
     pub valid_from_s: i64,
 }
 
@@ -128,7 +133,7 @@ impl Checked {
         CertificateSigningRequestParams::from_pem(csr_pem).map(Checked).map_err(PkiError::Request)
     }
 
-    /// SHA-256 of the public key.
+    /// Returns the SHA-256 hash of the public key in this certificate signing request.
     pub fn key_hash(&self) -> Vec<u8> {
         use rcgen::PublicKeyData;
         ring::digest::digest(&ring::digest::SHA256, self.0.public_key.der_bytes()).as_ref().to_vec()
@@ -195,7 +200,8 @@ impl Authority {
         self.not_after_s
     }
 
-    /// Issues a certificate for the key of a request.
+    /// Issues a certificate. The public key comes from the signing request `request`. The name,
+    /// roles and lifetime come from `subject`.
     pub fn issue(
         &self,
         request: Checked,
@@ -299,7 +305,15 @@ impl Authority {
     }
 }
 
-/// Sets the validity. Returns its end in seconds since the epoch.
+/// Sets the period in which a certificate is valid, and returns the end of the period. All times
+/// are in seconds since the epoch.
+///
+/// The period normally starts shortly before now, and lasts for `lifetime` (at most
+/// `LIFETIME_MAX`). Three arguments restrict it:
+///
+/// - `after_s`: the period always starts after this time.
+/// - `valid_from_s`: the period is extended backwards to this time, as far as `after_s` allows.
+/// - `at_most_s`: the period ends at this time at the latest.
 fn validity(
     params: &mut CertificateParams,
     lifetime: Duration,

@@ -2,8 +2,12 @@
 //! the log (rule R11).
 //!
 //! A target can send a credential back, and an error message then quotes it. So each run adds the
-//! secrets that it uses to a [`Redactor`], which hides them in its messages. [`LogWriter`] hides
-//! all secrets that the process used recently, because libraries log whole requests.
+//! secrets that it uses to a [`Redactor`], which hides them in its messages.
+//!
+//! A run hides only its own secrets. Otherwise, an attacker could guess another namespace's secret,
+//! make a target send the guess, and see whether the run's message hides it. The process's log is
+//! different: there, [`LogWriter`] hides all recently used secrets, because libraries log whole
+//! requests.
 //!
 //! A secret is found in all common encodings (see `forms`), even if some of its characters are
 //! escaped (see `unescape`). Fragments ("parts") of at least `PART_BYTES` bytes are found too,
@@ -11,9 +15,6 @@
 //!
 //! Crates such as `secrecy` do not solve this problem. They keep a program from printing a secret
 //! by mistake, but do not find secrets in text that comes from other systems.
-//!
-//! Each run hides only its own secrets. With one list for all runs, a target could find out whether
-//! a guess is the secret of another namespace.
 
 mod forms;
 mod unescape;
@@ -28,29 +29,38 @@ use forms::{PART_BYTES, fold, grams};
 
 /// The text that replaces a secret.
 pub const HIDDEN: &str = "[secret]";
-/// The length up to which a secret counts as short. A short secret can occur inside ordinary words.
-/// So it is hidden only if it is the whole text, is the last word before a closing quote, or
-/// directly precedes a truncation marker.
+/// A secret of up to this many bytes counts as short. A short secret can occur in ordinary words,
+/// as `ok` does in `look`. So it is redacted only where a message seems to quote it:
+///
+/// - as the whole message
+/// - as the last word in quotes, as in `"Bearer ok"`
+/// - directly before the `...` that ends a truncated value
 const SHORT_BYTES_MAX: usize = 3;
-/// Limits for the secrets that are hidden in the log: the number of secrets, and the total number
-/// of hashes of their fragments. The hashes take up to 16 MiB. At either limit, the least recently
-/// used secrets are removed first.
+/// How many secrets the process remembers, so that it can hide them in its log. It forgets the
+/// least recently used secret first.
+///
+/// The process may remember fewer secrets if they are long. It stores a hash for each fragment of a
+/// secret, and `KNOWN_PARTS_MAX` limits these hashes to 16 MiB.
 const KNOWN_MAX: usize = 1_024;
 const KNOWN_PARTS_MAX: usize = 4 << 20;
 /// The markers at the end of a truncated text.
 const CUTS: [&[u8]; 2] = [b"...", "\u{2026}".as_bytes()];
 
-/// A secret, prepared for the search.
+/// The search patterns for one secret. They are computed once, and then used to find the secret in
+/// texts that must be redacted.
 struct Secret {
-    /// The sorted hashes of all fragments of the secret that are [`PART_BYTES`] long. `classes` is
-    /// a quick filter for lookups: it has one bit for each value of a hash's upper 12 bits, and
-    /// rules out most texts.
+    /// The sorted hashes of the secret's fragments. A fragment is any [`PART_BYTES`] consecutive
+    /// bytes.
+    ///
+    /// A lookup first asks `classes`, a Bloom filter of 4,096 bits that quickly rules out hashes
+    /// that are not in this list.
     parts: Vec<u32>,
     classes: [u64; 64],
-    /// The encodings of the secret that are shorter than [`PART_BYTES`]. They are searched for as a
-    /// whole.
+    /// The forms of the secret (plain, base64 and so on) that are shorter than [`PART_BYTES`]. They
+    /// are too short to split into fragments, so the search looks for each complete form.
     whole: Vec<Vec<u8>>,
-    /// The beginnings of all encodings, to find a secret that was cut after a few characters.
+    /// The first few bytes of each form of the secret (plain, base64 and so on). They are used to
+    /// find the secret in a truncated message, such as `hunt...` for `hunter2`.
     beginnings: Vec<Vec<u8>>,
 }
 
@@ -84,9 +94,12 @@ impl Secret {
             && self.parts.binary_search(&hash).is_ok()
     }
 
-    /// Finds this secret in `text`, and adds the range of each match to `found`. `text` must be
-    /// normalised by `fold`. `grams` has the position and hash of each fragment of `text`. `cuts`
-    /// has the positions where `text` was truncated.
+    /// Finds this secret in `text`, and adds the range of each match to `found`. The caller
+    /// prepares the other arguments:
+    ///
+    /// - `text` is normalised with `forms::fold`, so that case is ignored.
+    /// - `grams` lists the 8-byte fragments of `text`, each as a position and a hash.
+    /// - `cuts` lists the positions of `...` markers, where a value may have been truncated.
     fn mark(
         &self,
         text: &[u8],
@@ -113,7 +126,11 @@ impl Secret {
     }
 }
 
-/// Whether the range `place` covers all of `text`, or is the last word before a closing quote.
+/// Whether the bytes at `place` seem to be a quoted value. They must be the whole `text`, or the
+/// last word before a double quote.
+///
+/// A short secret is hidden only if it seems quoted, because it can also occur by chance. For
+/// example, the secret `ok` is hidden in `"Bearer ok"`, but not in `look`.
 fn ends_a_quotation(text: &[u8], place: &Range<usize>) -> bool {
     let before = place.start.checked_sub(1).map(|i| text[i]);
     let begins = before.is_none_or(|b| !b.is_ascii_alphanumeric());
@@ -127,9 +144,11 @@ fn cuts(text: &[u8]) -> impl Iterator<Item = usize> {
     })
 }
 
-/// Returns the ranges of `text` that contain secrets. The caller must normalise `text` with `fold`
-/// first. The search compares fragments of [`PART_BYTES`] bytes, and skips each fragment for which
-/// `is_new` returns false.
+/// Returns the ranges of `text` that contain secrets. The caller must first normalise `text` with
+/// `forms::fold`.
+///
+/// The search looks up each [`PART_BYTES`]-byte fragment of `text` in the secrets. The callback
+/// `is_new` can return false to skip a fragment that an earlier search has already covered.
 fn places(
     text: &[u8],
     secrets: &[Arc<Secret>],
@@ -191,7 +210,8 @@ impl Redactor {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Hides a value from now on, in the texts that pass through this `Redactor` and in the log.
+    /// Registers `value` as a secret, so that this `Redactor` removes it from texts. Also adds
+    /// `value` to a process-wide list of secrets, which are redacted from the log output.
     pub fn add(&self, value: &str) {
         if value.is_empty() {
             return;
@@ -232,7 +252,8 @@ fn known() -> MutexGuard<'static, Known> {
     KNOWN.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// Hides a value in the log from now on.
+/// Registers `value` as a secret, so that it is redacted from this process's log output from now
+/// on.
 pub fn note_for_log(value: &str) {
     if !value.is_empty() {
         note(value);
@@ -260,7 +281,8 @@ fn note(value: &str) -> Arc<Secret> {
     secret
 }
 
-/// Replaces all secrets that this process used recently, in a text for the log or the terminal.
+/// Redacts `text` before it is logged or printed to the terminal. Every secret that this process
+/// has used recently is replaced with `[secret]`.
 pub fn for_log(text: &str) -> Cow<'_, str> {
     let secrets: Vec<Arc<Secret>> =
         known().secrets.values().map(|(secret, _)| secret.clone()).collect();

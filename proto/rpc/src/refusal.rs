@@ -8,7 +8,8 @@ const CODE_KEY: &str = "probity-code";
 /// requests.
 pub const LEADER_KEY: &str = "probity-leader";
 
-/// A refusal that clients can react to.
+/// The reason why a coordinator refused a gRPC call. A client uses the reason to decide what to do
+/// next, for example to retry at the leader.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Refusal {
     /// Only the leader answers this request. Contains the leader's address, if known.
@@ -32,7 +33,8 @@ pub enum Refusal {
          retry with the same request id applies it only once"
     )]
     Unknown,
-    /// This coordinator belongs to no cluster and may not join one by itself. Contains the reason.
+    /// This coordinator does not belong to a cluster, and cannot join one automatically. The string
+    /// explains why, for example that a cluster member already has the same name.
     #[error("{0}")]
     NotAMember(String),
 }

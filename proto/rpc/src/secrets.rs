@@ -14,7 +14,8 @@ use std::path::Path;
 
 use serde::Deserialize;
 
-/// The extension of an allow file. The names of secrets contain no dot, so an allow file cannot be
+/// The file name extension in `NAME.allow`. That file says which namespaces may use the secret
+/// `NAME`, and where the secret may be sent. Secret names contain no dot, so the file cannot be
 /// mistaken for a secret.
 const ALLOW: &str = "allow";
 
@@ -75,8 +76,11 @@ struct Allowed {
     hosts: Option<Vec<String>>,
 }
 
-/// Deserialises a list. A key that is present but has no value becomes an empty list, which allows
-/// nothing. Otherwise commenting out all entries of a list would remove the limit.
+/// Deserialises an allow-list, such as `namespaces:`. A YAML key without a value becomes an empty
+/// list, which allows nothing.
+///
+/// By default, serde would return `None`, which here allows everything. Commenting out the last
+/// entry of the list would then lift the restriction.
 fn present<'de, D: serde::Deserializer<'de>>(
     deserializer: D,
 ) -> Result<Option<Vec<String>>, D::Error> {

@@ -33,8 +33,8 @@ pub fn is_certificate_error(status: &Status) -> bool {
     false
 }
 
-/// Whether the error arose on our side of the connection. Only such a status has a `source()`; a
-/// status that a server sent has none.
+/// Whether `status` was caused by a local error, such as a broken connection. A status that the
+/// server sent has no `source()`, so the result is then false.
 pub(crate) fn has_cause(status: &Status) -> bool {
     std::error::Error::source(status).is_some()
 }

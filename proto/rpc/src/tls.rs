@@ -24,8 +24,9 @@ use x509_parser::extensions::GeneralName;
 
 use crate::access::{Grant, Role};
 
-/// Prefix of the URI that states a certificate's intended lifetime in seconds. A certificate has
-/// this URI only if its actual validity period differs from that lifetime.
+/// The prefix of a URI that Probity puts into a certificate to record the intended lifetime in
+/// seconds. The URI is added only if the actual validity period has a different length, for example
+/// because the issuer expires sooner.
 pub(crate) const LIFETIME_PREFIX: &str = "probity:lifetime:";
 
 /// The maximum length of a common name, in characters (RFC 5280, appendix A.1). Not all certificate
@@ -68,8 +69,9 @@ pub enum TlsError {
     NotNow {
         /// The path of the file.
         path: PathBuf,
-        /// The common name.
+        /// The common name (CN) in the certificate.
         name: String,
+        /// The part of the error message that says why the certificate is not valid now, such as
         /// "has expired at ..." or "is not valid before ...".
         when: String,
     },
@@ -174,7 +176,8 @@ impl TlsFiles {
         Ok(own)
     }
 
-    /// Like [`TlsFiles::own`]. Also fails unless the certificate contains `role` and `name`.
+    /// Returns our own identity from our certificate, like [`TlsFiles::own`]. Fails unless the
+    /// certificate is valid now, is issued to `name`, and grants `role` in all namespaces.
     pub fn own_as(&self, role: Role, name: &str) -> Result<Certified, TlsError> {
         let own = self.own()?;
         if own.name != name || !own.grants.contains(&Grant::everywhere(role)) {
@@ -199,8 +202,9 @@ impl TlsFiles {
         self.path("tls.crt").exists()
     }
 
-    /// The TLS configuration of a server. Clients without a certificate can connect, because their
-    /// permissions are checked for each request.
+    /// Builds the TLS configuration for a server. The handshake does not require a client
+    /// certificate, because a client may use a token instead. The server checks the client's
+    /// permissions later, on each request.
     pub fn server(&self, protocols: &[&str]) -> Result<ServerConfig, TlsError> {
         self.own()?;
         let verifier = WebPkiClientVerifier::builder(self.roots()?)
@@ -368,9 +372,9 @@ impl Certified {
     /// Reads the identity from a certificate chain that begins with the leaf certificate. The error
     /// is a message for the user.
     ///
-    /// An organisational unit or URI grants a role only if the whole value matches. Authorities
-    /// also use these units for their own purposes, so a unit `Database admin` must not grant
-    /// `admin`.
+    /// Roles come from the certificate's URIs and organisational units (OUs). Only a value of the
+    /// exact form `probity:ROLE` or `probity:ROLE:NAMESPACE` grants a role. An unrelated OU, such
+    /// as `Database admin`, must not grant `admin`.
     pub fn of_chain(chain: &[CertificateDer<'_>]) -> Result<Certified, String> {
         let (leaf, issuers) = chain.split_first().ok_or("there is no certificate")?;
         let (_, leaf) = x509_parser::parse_x509_certificate(leaf)

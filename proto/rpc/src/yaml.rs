@@ -1,8 +1,8 @@
 //! Reads the YAML files that the owner of a host writes: configurations, the CLI's contexts, and
-//! the allow files of secrets.
+//! the `NAME.allow` file beside a secret.
 //!
-//! The limits are far above the needs of such files. They prevent a wrong file from using all
-//! memory of the host.
+//! This module limits the size of a file and the number of its YAML aliases, so that a bad file
+//! cannot use up the host's memory. Normal files stay far below both limits.
 
 use serde::de::DeserializeOwned;
 use serde_saphyr::{MessageFormatter, UserMessageFormatter};

@@ -1,9 +1,10 @@
 //! A byte stream that combines many small writes into one system call.
 //!
-//! When one commit answers twenty requests, twenty tasks become ready at once. The runtime would
-//! poll the connection's task right after the first of them, so each answer would need its own
-//! system call. A flush therefore yields once, so that the other ready tasks can write first. No
-//! timer is involved: without other ready tasks, the flush continues at once.
+//! One Raft commit can wake twenty tasks, each with a reply for the same connection. Normally, each
+//! reply would be flushed before the next task runs, which costs twenty system calls. This stream
+//! buffers writes, and yields to the runtime once before it flushes. The waiting tasks can then add
+//! their replies to the buffer. No timer is involved: if no task is waiting, the flush continues at
+//! once.
 
 use std::io;
 use std::pin::Pin;
@@ -17,7 +18,8 @@ const BUFFER_MAX: usize = 8 << 10;
 /// connections.
 const KEPT_MAX: usize = 1 << 10;
 
-/// A byte stream whose flush lets the other ready tasks write first.
+/// A byte stream that buffers small writes to save system calls. Before it flushes, it yields to
+/// the async runtime once, so that waiting tasks can add their data.
 #[derive(Debug)]
 pub(crate) struct CoalescingStream<S> {
     stream: S,
@@ -29,8 +31,9 @@ pub(crate) struct CoalescingStream<S> {
 }
 
 impl<S> CoalescingStream<S> {
-    /// Wraps a stream. The wrapper passes all bytes on unchanged. If bytes are buffered, a flush
-    /// first yields once to the other tasks.
+    /// Wraps `stream` so that small writes are combined into fewer system calls. The bytes
+    /// themselves are not changed. Before the wrapper flushes its buffer, it yields once, so that
+    /// waiting tasks can add more data.
     pub(crate) fn new(stream: S) -> CoalescingStream<S> {
         CoalescingStream { stream, buffer: Vec::new(), written: 0, yielded: false }
     }

@@ -19,13 +19,21 @@ use tokio_util::sync::CancellationToken;
 
 use crate::descriptors::ConnectionLimits;
 
-/// How long a connection can stay idle before its first request. For an outsider (an
-/// unauthenticated connection), this also limits the time between requests. Enrolment, the slowest
-/// request of an outsider, takes less than this.
+/// How long a connection may go without sending a request before the server closes it. For an
+/// authenticated connection, the limit applies only until its first request.
+///
+/// An unauthenticated connection is closed even if it is still waiting for a reply. So the limit
+/// leaves enough time for enrolment, the slowest unauthenticated request.
 const IDLE_MAX: Duration = Duration::from_secs(20);
-/// A connection younger than this may still be in its handshake, so a new connection from the same
-/// address does not replace it. Otherwise, no handshake would succeed when a whole fleet reconnects
-/// from one address.
+/// How long a new connection is assumed to be in its handshake.
+///
+/// A full server makes room for a new connection by closing an unauthenticated one. But it spares a
+/// connection for this long after the connection opens, and after each of its requests. Otherwise,
+/// when a whole fleet reconnects from one address, no handshake would finish.
+///
+/// For fairness, the server may still close such a connection if it comes from the busiest address.
+/// That address must have at least two more unauthenticated connections than the new client's
+/// address.
 const HANDSHAKE_AGE_MAX: Duration = Duration::from_secs(5);
 
 /// Returns the address under which a client's connections are counted. For IPv6 this is the
@@ -49,8 +57,9 @@ struct Outsider {
 /// The client that a known (authenticated) connection belongs to.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Owner {
-    /// Any client, if the server requires no credential. This applies to plain text on loopback (if
-    /// the server allows it), and to an exporter without authentication.
+    /// An anonymous client of a server that requires no credential. Its connections count as
+    /// authenticated. Examples are plain-text connections on loopback, where allowed, and clients
+    /// of `probity blackbox`.
     Anybody,
     /// The holder of a token. The string is the token's name.
     Bearer(String),
@@ -80,7 +89,9 @@ impl Owner {
     }
 }
 
-/// A group of known (authenticated) connections that are counted together against a limit.
+/// A group of connections that a server counts together for its connection limits. All coordinators
+/// form one group. Every other named client has a group of its own. If the server requires no
+/// credential, its anonymous clients form one more group.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 enum Kind {
     Anybody,
@@ -91,8 +102,8 @@ enum Kind {
 #[derive(Debug)]
 struct Known {
     owner: Owner,
-    /// When the connection was opened, as long as it has sent no request. `None` after its first
-    /// request.
+    /// The time at which the connection was opened. The field becomes `None` when the first request
+    /// arrives.
     silent_since: Option<Instant>,
     close: CancellationToken,
 }
@@ -104,7 +115,8 @@ pub(crate) struct Table {
     next: u64,
     outsiders: BTreeMap<u64, Outsider>,
     known: BTreeMap<u64, Known>,
-    /// The number of known connections of each kind.
+    /// The number of authenticated connections for each `Kind` of client: coordinators, anonymous
+    /// clients, and each named client.
     known_by_kind: BTreeMap<Kind, usize>,
     /// The number of connections that were told to close, but still have their file descriptor.
     pub(crate) closing: usize,
@@ -179,8 +191,9 @@ impl Table {
         }
     }
 
-    /// Marks an outsider as known (authenticated). Returns false if the limit for this kind of
-    /// owner is reached. The connection then stays an outsider.
+    /// Marks the connection `id` as authenticated. `owner` is the client that opened it. Returns
+    /// false if the connection limits leave no room for that client. The connection then still
+    /// counts as unauthenticated.
     pub(crate) fn make_known(&mut self, id: u64, owner: Owner) -> bool {
         let kind = owner.kind();
         if !self.outsiders.contains_key(&id) {
@@ -205,8 +218,8 @@ impl Table {
         }
     }
 
-    /// Closes outsiders that are idle for too long, and known connections that never sent a
-    /// request. Returns their number.
+    /// Closes the connections that have been idle for too long, and returns how many it closed. An
+    /// authenticated connection is closed only if it has never sent a request.
     pub(crate) fn close_idle(&mut self, now: Instant) -> usize {
         let long = |since: Instant| now.saturating_duration_since(since) >= IDLE_MAX;
         let outsiders = self.outsiders.iter().filter(|(_, o)| long(o.idle_since)).map(|(id, _)| id);

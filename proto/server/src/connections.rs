@@ -19,8 +19,8 @@ use crate::descriptors::ConnectionLimits;
 /// Limit for the connections that were told to close, but still have their file descriptor. While
 /// this limit is reached, the server accepts no new connections.
 const CLOSING_MAX: usize = 32;
-/// The number of requests without a valid credential that one connection may send. One more closes
-/// the connection.
+/// How many requests the server refuses on one connection for lack of a valid credential. At the
+/// next refusal, the server closes the connection.
 const REFUSALS_MAX: u32 = 8;
 /// The shortest time between two log lines about too many connections.
 const LOG_INTERVAL: Duration = Duration::from_secs(60);
@@ -44,7 +44,8 @@ pub struct Connections {
 }
 
 impl Connections {
-    /// Creates an empty table with these limits.
+    /// Creates the list of a server's open connections, which starts empty. `shares` limits how
+    /// many connections the server accepts.
     pub fn new(shares: ConnectionLimits) -> Arc<Connections> {
         Arc::new(Connections {
             table: Mutex::new(Table::new(shares)),
@@ -142,8 +143,9 @@ pub(crate) struct Usage {
     id: u64,
     /// Closes the connection.
     pub(crate) close: CancellationToken,
-    /// Whether the connection has authenticated and sent a request. Later requests then need not
-    /// update the table.
+    /// Whether the connection has authenticated and sent a request. From then on, the server never
+    /// closes it for being idle. So later requests do not need to record their time in the
+    /// connection table.
     settled: Arc<AtomicBool>,
     /// The number of requests without a valid credential.
     refusals: Arc<AtomicU32>,
@@ -164,8 +166,9 @@ impl Usage {
         }
     }
 
-    /// Marks the connection as authenticated. Returns false if the limit for connections of this
-    /// owner is reached.
+    /// Marks the connection as authenticated, which this module calls "known". `owner` is the
+    /// client that opened the connection. Returns false if the connection limits leave no room for
+    /// that client.
     pub(crate) fn make_known(&self, owner: Owner) -> bool {
         let known = self.connections.table().make_known(self.id, owner);
         if !known {

@@ -1,9 +1,9 @@
-//! The limit of open files of the process. It is raised as far as the host allows, and divided
-//! between connections and other uses.
+//! Raises the process's limit on open files as far as the host allows, and decides how many file
+//! descriptors go to incoming connections.
 //!
-//! Each connection, outgoing request and open file uses a descriptor. Anyone can open connections,
-//! so all connections together only get a share. The rest is for the server's own work:
-//! notifications, members, probes and the store.
+//! Every socket and every open file uses a descriptor. Anyone can connect to a server, so incoming
+//! connections get only a share. The server needs the rest to send notifications, reach other
+//! coordinators, run probes and open its store.
 
 use nix::sys::resource::{Resource, getrlimit, setrlimit};
 
@@ -18,8 +18,9 @@ const LOW_LIMIT: u64 = 16_384;
 /// 1,024 descriptors). A coordinator delivers at most 128 notifications at once, and each needs a
 /// connection and a DNS lookup. This share is enough for them.
 const RESERVED_EIGHTHS: u64 = 3;
-/// The maximum number of descriptors that a coordinator reserves for its own work. It is this high
-/// because a delivery to a receiver with several replicas uses one connection for each replica.
+/// The maximum number of file descriptors that a coordinator reserves for its own work.
+/// Notifications can need many of them. A coordinator delivers up to 128 notifications at once, and
+/// each delivery uses one connection for each replica of its receiver.
 const RESERVED_MAX: u64 = 2_048;
 /// Limit for the connections of a coordinator. It has room for 8,192 probers, plus 1,024
 /// connections of users, members and outsiders.
@@ -29,10 +30,13 @@ const COORDINATOR_MAX: u64 = 9_216;
 const SCRAPERS_PART: u64 = 16;
 /// Limit for the connections to a prober's HTTP server.
 const SCRAPERS_MAX: u64 = 128;
-/// Connections to an exporter get 1/4 of the descriptors, and the rest is for probes. Each
-/// connection asks for one probe, which uses one or two descriptors.
+/// A server such as `probity blackbox` runs probes when Prometheus asks for them. It gives 1/4 of
+/// its file descriptors to incoming connections. The probes need the rest: each connection starts
+/// one run, and a run uses one or two more descriptors.
 const EXPORTER_PART: u64 = 4;
-/// Limit for the connections to an exporter. Prometheus keeps one connection for each target.
+/// Limit for the incoming connections of a server that runs probes for Prometheus, such as `probity
+/// blackbox`. The limit is high because Prometheus keeps a separate connection open for each probed
+/// target.
 const EXPORTER_MAX: u64 = 8_192;
 
 /// Limit for the total number of outsiders. An outsider is a connection that has not sent a valid
@@ -50,18 +54,19 @@ const CONNECTIONS_MIN: u64 = 16;
 pub struct ConnectionLimits {
     /// Limit for the connections that have not sent a valid credential yet.
     pub outsiders: usize,
-    /// Limit for the connections with a valid credential, except those of coordinators.
+    /// Limit for the authenticated ("known") connections. Connections from coordinators do not
+    /// count towards this limit.
     pub known: usize,
-    /// Limit for the `known` connections of one client, which is identified by the name of its
-    /// certificate or token.
+    /// Limit for the authenticated connections of a single client. The name in a certificate or
+    /// token identifies the client. Coordinators are exempt.
     pub each_name: usize,
     /// Limit for the connections with the certificate of a coordinator.
     pub members: usize,
 }
 
 impl ConnectionLimits {
-    /// The connection limits for both ports of a coordinator together. `limit` is the limit of open
-    /// files.
+    /// Returns the connection limits for a coordinator. Its gRPC port and its HTTP port share them.
+    /// `limit` is the number of files that the process may open.
     pub fn of_coordinator(limit: u64) -> ConnectionLimits {
         let own = (limit / 8 * RESERVED_EIGHTHS).min(RESERVED_MAX);
         let all = connections((limit - own).min(COORDINATOR_MAX));
@@ -81,9 +86,12 @@ impl ConnectionLimits {
         ConnectionLimits::of_scrapers(connections((limit / EXPORTER_PART).min(EXPORTER_MAX)))
     }
 
-    /// Splits a total of `all` connections into the limits for a server that Prometheus scrapes. A
-    /// single Prometheus can use the whole `known` limit. `members` is 0, because coordinators do
-    /// not connect here.
+    /// Returns the connection limits for a server that Prometheus scrapes. The parameter `all` is
+    /// the total number of connections.
+    ///
+    /// A single client may use all authenticated connections, because one Prometheus may be the
+    /// only client. Nothing is reserved for coordinators, because they do not connect to this
+    /// server.
     fn of_scrapers(all: usize) -> ConnectionLimits {
         let outsiders = (all / 4).min(OUTSIDERS_MAX);
         let known = all - outsiders;

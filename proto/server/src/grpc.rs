@@ -1,8 +1,8 @@
-//! HTTP/2 for gRPC: one loop that serves connections within limits, and gives each request to a
-//! handler.
+//! The HTTP/2 server for gRPC. One loop serves the connections within limits, and passes each
+//! request to a handler.
 //!
-//! Nothing here is generic. So the server is compiled in this crate, which is optimised for speed,
-//! and not in the crate of its caller.
+//! This module avoids type parameters on purpose. Rust compiles generic code in the crate that
+//! calls it. Without generics, the server is compiled in this crate, which is optimised for speed.
 
 use std::convert::Infallible;
 use std::pin::Pin;

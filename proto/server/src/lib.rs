@@ -1,7 +1,8 @@
-//! The parts that all servers of Probity share: coordinators, probers, `up` and `blackbox`.
+//! Code that all Probity servers share. The servers are the coordinator, the prober, `probity up`
+//! and `probity blackbox`.
 //!
-//! They accept connections within limits, serve HTTP with the same checks, divide the open files of
-//! the process, and end the process if anything in it panics.
+//! This crate accepts connections within limits, and checks incoming HTTP requests. It decides how
+//! many file descriptors the connections may use. It also ends the process after any panic.
 
 mod coalescing_stream;
 mod connection_table;

@@ -36,7 +36,7 @@ const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
 const WRITE_TIMEOUT: Duration = Duration::from_secs(30);
 /// Limit for the queue of accepted connections that the server has not begun to serve.
 const READY_MAX: usize = 64;
-/// How often idle connections are closed.
+/// How often the server looks for connections that have been idle for too long, and closes them.
 const CLOSE_IDLE_INTERVAL: Duration = Duration::from_secs(1);
 /// The pause after a failure to accept a connection. The usual cause is that no file descriptors
 /// are left.
@@ -49,25 +49,27 @@ pub struct Link {
     pub address: SocketAddr,
     /// The identity in the client's certificate.
     pub certified: Option<Arc<Certified>>,
-    /// Records the requests of this connection. `None` for a request that another member has
-    /// forwarded.
+    /// Reports the connection's activity to the server, which closes idle connections. `None` if
+    /// the client is not connected to this server, because another coordinator forwarded its
+    /// request.
     usage: Option<Usage>,
 }
 
 impl Link {
-    /// Creates the link for a request that another member has forwarded. It identifies the original
-    /// client.
+    /// Creates a `Link` for a client whose request was forwarded by another coordinator. The
+    /// arguments describe the original client, not the forwarding coordinator.
     pub fn forwarded(address: SocketAddr, certified: Option<Arc<Certified>>) -> Link {
         Link { address, certified, usage: None }
     }
 
-    /// A token that closes the connection when cancelled. `None` for a request that another member
-    /// has forwarded.
+    /// Returns a token that closes the client's connection when cancelled. Returns `None` if the
+    /// client is not connected to this server, because another coordinator forwarded its request.
     pub fn close_token(&self) -> Option<CancellationToken> {
         self.usage.as_ref().map(|usage| usage.close.clone())
     }
 
-    /// Records a request, with or without a credential.
+    /// Tells the server that a request has arrived on this connection. The server uses this to
+    /// decide which connections are idle.
     pub fn on_request(&self) {
         if let Some(usage) = &self.usage {
             usage.on_request();
@@ -81,8 +83,10 @@ impl Link {
         }
     }
 
-    /// Records a request with a valid credential. The connection then counts as authenticated,
-    /// unless the connection limit for this kind of owner is reached.
+    /// Records a request with a valid credential. `owner` returns the client that sent it.
+    ///
+    /// The server limits the number of authenticated connections. If there is room for this client,
+    /// its connection counts as authenticated from now on.
     pub fn on_admitted(&self, owner: impl FnOnce() -> Owner) {
         if let Some(usage) = &self.usage {
             usage.on_admitted(owner);
@@ -211,7 +215,7 @@ impl AsyncWrite for Socket {
 #[derive(Debug)]
 pub struct Conn {
     stream: CoalescingStream<Socket>,
-    /// The other end of the connection.
+    /// The address and identity of the client.
     pub link: Link,
     closed: Pin<Box<WaitForCancellationFutureOwned>>,
     place: Place,
@@ -411,11 +415,13 @@ mod tests {
     /// How long a blocked handshake waits for the test to let it continue.
     const PATIENCE: Duration = Duration::from_secs(20);
 
-    /// Blocks the thread of each handshake until the test allows it to continue.
+    /// A fake certificate resolver that stalls the server's TLS handshakes. It blocks the calling
+    /// thread until the test releases it.
     #[derive(Debug)]
     struct Blocking {
         begun: mpsc::UnboundedSender<()>,
-        /// Reports whether the test allowed the handshake to continue in time.
+        /// Sends true when the test releases the stalled handshake. Sends false if the test has not
+        /// done so within `PATIENCE`.
         continued: mpsc::UnboundedSender<bool>,
         allowed: Mutex<blocking::Receiver<()>>,
     }
@@ -440,8 +446,9 @@ mod tests {
         hello
     }
 
-    /// The runtime of this test has only one thread. If a handshake ran on that thread, it would
-    /// block the test.
+    /// Checks that TLS handshakes do not run on the async runtime's thread. The test stalls a
+    /// handshake on purpose, and then releases it. The runtime has only one thread, so the test can
+    /// release the handshake only if the handshake runs elsewhere.
     #[tokio::test]
     async fn other_tasks_do_not_wait_for_handshakes() {
         let _ = rustls::crypto::ring::default_provider().install_default();

@@ -1,10 +1,10 @@
-//! A panic anywhere in a server ends its process with [`EXIT_CODE`], so that a supervisor starts it
-//! again.
+//! Makes any panic end the server's process with [`EXIT_CODE`], so that a supervisor restarts the
+//! server.
 //!
-//! By default, a process survives the panic of a tokio task or of a thread. A server that has lost
-//! a task looks healthy, but does only part of its work. The panic hook runs in the panicking
-//! thread before tokio or std catches the panic, so the hook ends the process. As a result, a
-//! server cannot catch a panic, except inside [`expected`].
+//! By default, a process survives a panic in a tokio task or a thread. The server then looks
+//! healthy, but does only part of its work. So this module installs a panic hook that exits the
+//! process. The hook runs before any code can catch the panic. The only exception is a panic inside
+//! [`expected`].
 
 use std::cell::Cell;
 use std::io::Write;

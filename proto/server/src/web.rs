@@ -48,7 +48,9 @@ const SECURITY_HEADERS: [(&str, &str); 7] = [
     ("cache-control", "no-store"),
 ];
 
-/// Serves connections until `stop`. Each request carries its [`crate::listen::Link`].
+/// Serves HTTP on the connections from `conns` until `stop` is cancelled. Adds a
+/// [`crate::listen::Link`] to the extensions of each request, so that handlers can see the client's
+/// address and certificate.
 ///
 /// The future is boxed so that the server is compiled once, and not in the crate of each caller.
 pub fn serve(
@@ -107,7 +109,7 @@ pub struct Guard {
     names: Arc<[String]>,
     /// Whether only GET and HEAD are allowed, except for `writable` paths.
     read_only: bool,
-    /// The paths that accept POST on a read-only server.
+    /// The exceptions to `read_only`: URL paths that still accept POST requests.
     writable: &'static [&'static str],
     /// A path prefix under which all HTTP methods are allowed, even on a read-only server.
     except: Option<&'static str>,
@@ -121,9 +123,11 @@ impl Guard {
         Guard { names, read_only, writable: &[], except: None }
     }
 
-    /// Accepts POST for these paths. Such a request must have the content type `application/json`.
-    /// Browsers do not let foreign web pages send this type here, so such pages cannot change
-    /// anything on behalf of the browser's user.
+    /// Lets a read-only server accept POST requests to `paths`. The requests must have the content
+    /// type `application/json`.
+    ///
+    /// The content type prevents cross-site request forgery: a browser does not let another website
+    /// send `application/json` to this server.
     pub fn with_writable(self, paths: &'static [&'static str]) -> Guard {
         Guard { writable: paths, ..self }
     }
@@ -153,7 +157,8 @@ impl Guard {
         })
     }
 
-    /// Allows all methods below a path, such as `/webhooks/`.
+    /// Exempts all URL paths that start with `path`, such as `/webhooks/`, from the read-only rule.
+    /// They accept every HTTP method.
     pub fn except(self, path: &'static str) -> Guard {
         Guard { except: Some(path), ..self }
     }

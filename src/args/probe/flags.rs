@@ -73,8 +73,9 @@ fn family(text: &str) -> Result<AddressFamily, String> {
     })
 }
 
-/// Parses `host:address` or `host:port:address`. The port is ignored, because a run has only one
-/// target.
+/// Parses a host name and the fixed IP address to use for it, such as `example.com:10.0.0.7`. Also
+/// accepts curl's form, `example.com:443:10.0.0.7`. The port is ignored: a run has only one target,
+/// so it does not need a different address for each port.
 fn host_address(text: &str) -> Result<(String, IpAddr), String> {
     let (host, rest) = text.split_once(':').unwrap_or((text, ""));
     let parse_ip = |t: &str| t.trim_matches(['[', ']']).parse::<IpAddr>().ok();
@@ -103,7 +104,7 @@ pub(super) struct TlsArgs {
     /// Client key in PEM, if --cert does not contain it
     #[arg(long, requires = "cert", value_name = "FILE", help_heading = TLS)]
     key: Option<PathBuf>,
-    /// Name to request and to verify, instead of the target's host
+    /// Host name to send as SNI and to verify in the certificate, instead of the target's host
     #[arg(long, value_name = "NAME", help_heading = TLS)]
     server_name: Option<String>,
     /// Lowest TLS version to accept: 1.2 or 1.3
@@ -150,8 +151,8 @@ fn read_file(path: &PathBuf) -> Result<String, String> {
 }
 
 impl TlsArgs {
-    /// Returns the TLS options, whether TCP targets use TLS, and the STARTTLS protocol. Adds client
-    /// certificate and key to `secrets`.
+    /// Returns three values: the TLS options, a flag that turns on TLS for TCP targets, and the
+    /// STARTTLS protocol. Also reads the client's certificate and key into `secrets`.
     pub(super) fn options(
         &self,
         secrets: &mut BTreeMap<String, String>,
@@ -215,7 +216,7 @@ pub(super) struct HttpArgs {
         help_heading = HTTP
     )]
     max_redirs: u32,
-    /// HTTP version: auto, 1.1, 2 or 3 (QUIC straight to the target)
+    /// HTTP version: auto, 1.1, 2 or 3; 3 uses QUIC, and does not work with --proxy
     #[arg(long, value_parser = http_version, value_name = "VERSION", help_heading = HTTP)]
     http: Option<HttpVersion>,
     /// Request compressed answers, and decode them

@@ -7,8 +7,9 @@ use probity_prober::ProberConfig;
 
 const CONFIG_BYTES_MAX: u64 = 1 << 20;
 
-/// Returns `servers` (the addresses from `--server`), and the coordinators and OTLP collectors of
-/// all probers that run on this host.
+/// Returns the addresses that a fault must not cut off. The list starts from `servers`, the
+/// coordinators given with `--server`. Each prober on this host adds its own coordinators and its
+/// OTLP collectors.
 pub(super) fn coordinators(servers: &[String]) -> Vec<String> {
     let mut found = servers.to_vec();
     for entry in std::fs::read_dir("/proc").into_iter().flatten().flatten() {

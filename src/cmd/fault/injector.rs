@@ -1,5 +1,5 @@
-//! The command `injector`: reads the configuration, and runs the service until a signal. Also
-//! runs the injector of `probity up`.
+//! Implements `probity injector`, which reads a configuration file and runs the injector until a
+//! signal stops it. This module also lets `probity up` run an injector in a thread.
 
 use std::path::PathBuf;
 use std::process::ExitCode;

@@ -1,4 +1,5 @@
-//! Plans a fault: reads the arguments, and decides whether this command or the injector runs it.
+//! Turns command-line arguments into a plan for a fault. Also decides which process injects the
+//! fault: a child of this process, or the injector.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -73,7 +74,8 @@ impl Place {
     }
 }
 
-/// Makes a plan, and tests it without disturbing the host. Reports all problems at once.
+/// Plans the fault that `args` describes, and tests the plan without disturbing the host. The
+/// returned `Place` says which process will inject the fault. An error lists all problems at once.
 pub(super) fn make_plan(args: &FaultRunArgs, global: &Global) -> Result<(Plan, Place), Fail> {
     let mut problems: Vec<String> = Vec::new();
     let length_us = parse_duration(&args.length).unwrap_or_else(|message| {

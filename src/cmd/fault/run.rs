@@ -1,9 +1,10 @@
-//! The command `fault run`: injects a fault, renews its lease, shows its effect, and undoes it at
-//! its end or on a signal.
+//! The command `fault run`. It injects a fault, renews the lease and shows the effect. It undoes
+//! the fault when the time is up or a signal arrives.
 //!
-//! The fault is injected, renewed and undone in the main thread, because the kernel ends the fault
-//! when the thread that started its worker process exits. Other threads only wait for signals, and
-//! make the connections for `--watch`.
+//! The main thread injects, renews and undoes the fault. A fault can run in a child process, and
+//! the kernel kills that child as soon as its parent thread exits. So a short-lived thread would
+//! end the fault early. Other threads only wait for signals, and make the connections for
+//! `--watch`.
 
 use std::process::ExitCode;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
@@ -40,7 +41,8 @@ struct Ending {
     lost: Option<String>,
 }
 
-/// The results of `--watch` before, during and after a fault.
+/// The latency measurements taken before, during and after a fault. The flag `--watch` names the
+/// host to measure.
 #[derive(Default)]
 struct Observed {
     before: Option<Attempt>,

@@ -32,7 +32,8 @@ pub(super) fn parse(target: &str) -> Result<(&str, Option<u16>), String> {
     }
 }
 
-/// The result of one attempt.
+/// The result of one attempt to reach the `--watch` host, with a TCP connection or a series of
+/// pings.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Attempt {
     Connected { took: Duration },

@@ -30,7 +30,7 @@ const CONCURRENT_MAX: usize = 512;
 /// How long to wait for the answer to a datagram.
 const ANSWER_WAIT: Duration = Duration::from_secs(1);
 
-/// The kind of exchange.
+/// The protocol that the benchmark uses to talk to a target.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
 pub(crate) enum Kind {
     Http,

@@ -123,7 +123,8 @@ impl Cluster {
         Operator::new(self.servers.clone(), self.tls("me"), Duration::from_secs(10))
     }
 
-    /// The certificate of a member or of the admin "me", if the cluster uses TLS.
+    /// Returns the TLS files that belong to `name`, or `None` if the cluster does not use TLS. Pass
+    /// a member's name, or "me" for the administrator's files.
     pub(crate) fn tls(&self, name: &str) -> Option<TlsFiles> {
         self.is_secure.then(|| TlsFiles::new(self.dir.path().join("tls").join(name)))
     }

@@ -1,9 +1,12 @@
-//! Measures how long members wait for each other while a client opens many TLS connections at once.
+//! Measures how fast the leader answers another member while a client opens many TLS connections at
+//! once.
 //!
-//! The client sends the same ClientHello on each connection, which costs the client nothing. The
-//! leader has to answer each one with a signature. Meanwhile, the benchmark uses a follower's
-//! certificate to pose as that follower. It asks the leader to identify itself, over an existing
-//! connection. The answer takes the same path as raft messages.
+//! The benchmark opens these connections, and sends the same ClientHello on each. That is cheap for
+//! the benchmark, but the leader must compute a signature every time.
+//!
+//! Meanwhile, the benchmark poses as a follower, using that follower's certificate. Over an
+//! existing connection, it repeatedly asks the leader to identify itself, and times each answer.
+//! These answers take the same path as raft messages.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -24,7 +27,8 @@ use crate::stats::{median, percentile, print_table};
 
 type Error = Box<dyn std::error::Error>;
 
-/// The pause between two identity requests to the leader.
+/// The benchmark measures the leader's response time with one request after another. It pauses this
+/// long between two requests.
 const PAUSE: Duration = Duration::from_millis(5);
 /// How long the cluster is idle before each measurement.
 const SETTLE: Duration = Duration::from_secs(2);

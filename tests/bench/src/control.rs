@@ -1,8 +1,10 @@
-//! Measures committed changes per second, for Probity and for etcd.
+//! Measures how many changes per second Probity commits, compared with etcd.
 //!
-//! Probity parses, validates, replicates, applies and audits a change, and records an event. For
-//! etcd a change is a put. Both use the same disk, value size and number of clients, with eight
-//! clients per connection, and take turns.
+//! For each change, Probity parses, validates, replicates, applies and audits it, and records an
+//! event. In etcd, a change is a single `put` request.
+//!
+//! The benchmark measures the two systems in turns. Both get the same disk, value size and number
+//! of clients. Eight clients share each connection.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -19,7 +21,7 @@ type Error = Box<dyn std::error::Error>;
 const VALUE_BYTES: usize = 256;
 /// How many keys each client writes, in turn.
 const KEYS: u64 = 16;
-/// How many clients share a connection.
+/// How many of the benchmark's clients share one connection to the measured cluster.
 const PER_CONNECTION: usize = 8;
 
 /// The result of one measurement.

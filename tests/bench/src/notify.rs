@@ -1,8 +1,9 @@
-//! Measures how fast a failure becomes a notification: from the failed answer of a target to the
-//! arrival of the alert at its receiver, with three coordinators and a real prober.
+//! Measures how fast a failure becomes a notification. The clock starts when a target answers with
+//! an error, and stops when the receiver gets the alert. The benchmark uses three coordinators and
+//! a real prober.
 //!
-//! Each probe has its own alert, runs once a minute, and fails every time. Its first run fires the
-//! alert, so the number of probes is the number of alerts per minute.
+//! Each probe runs once a minute and always fails. Its first run fires an alert of its own. So
+//! 1,000 probes fire 1,000 alerts within one minute.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -23,7 +24,7 @@ type Error = Box<dyn std::error::Error>;
 
 /// The interval of the probes.
 const MINUTE: Duration = Duration::from_secs(60);
-/// How long to wait for the last notifications after each probe has run twice.
+/// Extra time for late notifications. The benchmark waits for at most two minutes plus this time.
 const GRACE: Duration = Duration::from_secs(20);
 /// The latency goal: 99 % of the alerts should reach the receiver within this time after the
 /// failure.
@@ -51,10 +52,11 @@ spec:
   alertPolicies: [{alertPolicyRef: first}]
 ";
 
-/// What happened to each probe.
+/// Records when each probe first failed, and how long its notification took to arrive.
 #[derive(Debug, Default)]
 struct Times {
-    /// When the target gave its first bad answer, which fires the alert.
+    /// Maps each probe's name to the time of its first failure. That failure fires the probe's
+    /// alert.
     failed: BTreeMap<String, Instant>,
     /// The time from the bad answer to the notification, in seconds.
     notified: BTreeMap<String, f64>,

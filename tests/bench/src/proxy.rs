@@ -1,13 +1,13 @@
-//! Compares Probity's fault proxy with Toxiproxy, in the same run and without toxics. It measures
-//! how many bytes and connections each proxy handles per second, and per second of processor time.
+//! Compares Probity's fault proxy with Toxiproxy, without toxics. It counts the bytes and
+//! connections that each proxy handles, both per elapsed second and per CPU second.
 //!
-//! The load consists of clients and servers, which run in this process. Each load runs twice: first
-//! on the same cores as the proxy, and then with one core reserved for the proxy. On shared cores,
-//! a faster proxy leaves less processor time for the load. So the rates per second understate the
-//! difference between the proxies.
+//! This process runs the clients and servers that create the traffic. Each kind of traffic is
+//! measured twice: first on shared cores, then with one core reserved for the proxy. On shared
+//! cores, more traffic makes the clients and servers use more CPU, which holds back the faster
+//! proxy. So the rates per elapsed second understate the difference between the proxies.
 //!
-//! The speed of a virtual machine changes within seconds. So the two programs take short turns.
-//! Each round gives a ratio between them, and the benchmark reports the median ratio.
+//! The speed of a virtual machine changes within seconds, so the two proxies take short turns. Each
+//! round gives a ratio between them, and the benchmark reports the median ratio.
 
 mod connections;
 mod streams;
@@ -29,8 +29,9 @@ use streams::Streams;
 
 type Error = Box<dyn std::error::Error>;
 
-/// For short connections, each program runs this many proxies, each with its own upstream. A single
-/// address has only enough ports for 14,000 connections per second.
+/// The number of proxies in the benchmark of short connections. It applies to both Probity and
+/// Toxiproxy. Each proxy has its own upstream server. A closed connection blocks its port for a
+/// while, so a single address would run out of ports at 14,000 connections per second.
 const PROXIES: usize = 16;
 const WARM_UP: Duration = Duration::from_millis(50);
 /// How long one program is measured in one round.
@@ -49,7 +50,8 @@ struct Measured {
     per_s: Vec<f64>,
 }
 
-/// The clients and their servers.
+/// The traffic that the benchmark sends through a proxy: either long streams of bytes or many short
+/// connections.
 enum Load {
     Streams(Streams),
     Connections(Exchanges),
@@ -70,7 +72,8 @@ impl Load {
         }
     }
 
-    /// Runs the clients for a time. Returns the number of bytes or connections.
+    /// Sends traffic to `addresses` for the given duration. For streams, it returns the number of
+    /// bytes sent. For short connections, it returns the number of completed connections.
     fn run(&mut self, addresses: &[SocketAddr], time: Duration) -> std::io::Result<u64> {
         match self {
             Load::Streams(streams) => streams.run(addresses, time),

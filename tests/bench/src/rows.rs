@@ -31,8 +31,8 @@ type Error = Box<dyn std::error::Error>;
 
 /// How many targets each probe has. Each target is one check.
 const TARGETS: usize = 1_000;
-/// How many probers share a TCP connection. Coordinators accept only a few hundred connections
-/// without a certificate.
+/// How many simulated probers share one TCP connection. These probers have no client certificates,
+/// and a coordinator accepts only a few hundred connections from such clients.
 const PER_CONNECTION: usize = 8;
 /// How often rows are sent.
 const FLUSH: Duration = Duration::from_secs(10);
@@ -49,7 +49,8 @@ pub(crate) struct Plan {
     pub(crate) seconds: u64,
 }
 
-/// The sums over all simulated probers.
+/// Statistics that all simulated probers collect together, such as the number of rows sent and the
+/// time until each acknowledgement.
 #[derive(Debug, Default)]
 struct Seen {
     /// How many assignments the probers received.
@@ -213,7 +214,8 @@ async fn measure(
     ])
 }
 
-/// The cluster's own account of all runs.
+/// Asks the cluster how many runs it has counted (good, bad, missed and so on). Returns the counts
+/// as a line of text.
 async fn account(cluster: &Cluster) -> Result<String, Error> {
     let request = ReadRequest { path: "/api/v1/status".to_owned(), stale: false };
     let mut operator = cluster.operator();

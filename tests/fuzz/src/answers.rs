@@ -15,7 +15,8 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, UdpSocket};
 use tokio::runtime::Runtime;
 
-/// The probes. PORT stands for the port of the server.
+/// The probes to fuzz, each as a piece of YAML. The fuzzer starts a fake server, and replaces the
+/// word `PORT` in each string with that server's port.
 const KINDS: [&str; 20] = [
     "http: {url: 'http://127.0.0.1:PORT/', compression: [gzip, br, zstd, deflate], expect: \
      {headers: [{name: a, matches: b}], body: [{jsonPath: $.a, equals: b}, {contains: x}]}}",
@@ -136,7 +137,8 @@ pub(crate) fn run(bytes: &[u8]) {
     });
 }
 
-/// For each probe, an answer that is nearly correct.
+/// Returns the fuzzer's starting inputs, one for each probe in `KINDS`. Each input holds the
+/// probe's index and a nearly correct server answer, which the fuzzer then mutates.
 pub(crate) fn seeds() -> Vec<Vec<u8>> {
     let answers: [&[u8]; 20] = [
         b"HTTP/1.1 200 OK\r\ncontent-length: 9\r\na: b\r\n\r\n{\"a\":\"b\"}",

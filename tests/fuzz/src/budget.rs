@@ -19,32 +19,36 @@ const TIME_FACTOR: u32 = if cfg!(fuzzing) { 10 } else { 1 };
 /// How many times an input is tried. It exceeds its time budget only if every try is too slow.
 const TRIES: usize = 3;
 
-/// The limits of one entry.
+/// The processor time and the memory that a fuzzed parser may use for one input. Both limits grow
+/// with the input's length.
 #[derive(Debug, Clone, Copy)]
 pub struct Budget {
-    /// Time for the shortest input.
+    /// The base time limit. Every input gets this much processor time, however short it is.
     pub time: Duration,
-    /// Time for each further KiB.
+    /// How much the time limit grows with each KiB of input.
     pub time_per_kib: Duration,
-    /// Memory for the shortest input, in bytes.
+    /// The base memory limit, in bytes. Every input gets this much memory, however short it is.
     pub memory: usize,
-    /// Memory for each byte of input, in bytes.
+    /// How many bytes the memory limit grows with each byte of input.
     pub memory_per_byte: usize,
 }
 
 impl Budget {
-    /// For parsers whose result is about as large as their input.
+    /// The default limits on time and memory. They suit a parser whose result is about as large as
+    /// its input.
     pub const LINEAR: Budget = Budget {
         time: Duration::from_millis(250),
         time_per_kib: Duration::from_millis(10),
         memory: 4 << 20,
         memory_per_byte: 400,
     };
-    /// For texts with regular expressions, which take long to compile.
+    /// Higher limits on time and memory, for parsers that compile regular expressions. Compiling is
+    /// slow.
     pub const PATTERNS: Budget =
         Budget { time: Duration::from_secs(5), memory: 32 << 20, ..Budget::LINEAR };
-    /// The budget for formats in which a few bytes can expand to many, up to a fixed limit.
-    /// Examples are aliases, references and compression.
+    /// Generous limits on time and memory, for parsers that can expand a tiny input into a large
+    /// result. Examples are formats with aliases, references or compression. These parsers limit
+    /// the expansion to a fixed size.
     pub const EXPANDS: Budget =
         Budget { time: Duration::from_secs(10), memory: 192 << 20, ..Budget::LINEAR };
 
@@ -57,7 +61,7 @@ impl Budget {
     }
 }
 
-/// The resources that one run used.
+/// The processor time and the memory that one function call used.
 #[derive(Debug, Clone, Copy)]
 pub struct Used {
     /// The processor time of the thread.
@@ -103,8 +107,9 @@ impl Entry {
         measure(|| (self.run)(input))
     }
 
-    /// Runs the entry's seeds once per thread. An entry keeps some data between inputs. That data
-    /// is created here, so that it does not count against the budget.
+    /// Runs the parser on its sample inputs, once per thread. Some fuzz functions build test data
+    /// on their first call, and reuse it later. After this warm-up, that setup does not count
+    /// against an input's limits on time and memory.
     fn warm_up(&self) {
         thread_local! {
             static WARM: std::cell::RefCell<BTreeSet<&'static str>> = const {

@@ -1,19 +1,27 @@
-//! Lists a fuzz entry for each parser of untrusted bytes. The targets of cargo-fuzz (`libfuzzer/`)
-//! use this list, and so do the bounded, seeded runs of `cargo test -p probity-fuzz`.
+//! Fuzzes Probity's parsers of untrusted bytes. Each parser has a fuzz entry: a function that feeds
+//! it arbitrary bytes. An entry must not panic, and must stay within its [`Budget`] of time and
+//! memory.
 //!
-//! An entry accepts any bytes. It must not panic, and must stay within its [`Budget`] of time and
-//! memory. [`ENTRIES`] says which parser each entry covers. A new parser of untrusted bytes needs a
-//! row there and a file in `libfuzzer/fuzz_targets`. A test checks that the rows and the files
-//! match.
+//! [`ENTRIES`] lists the entries, and says which parser each one covers. For a new parser, add an
+//! entry to that list and a file to `libfuzzer/fuzz_targets`. A test checks that the list and the
+//! files match.
 //!
-//! Parsers in libraries that run before our code are left out on purpose: TLS records, HTTP's
-//! framing, HTTP/2, gRPC's frames, QUIC and HTTP/3 (quinn and h3), and the HTTP and DNS of the
-//! Kubernetes and SRV queries. Our code that reads the results of these libraries is also fuzzed
-//! through real sockets. HTTP/3 shares the code for headers, bodies, redirects and expectations
-//! with the other HTTP versions.
+//! Two tools run the entries. cargo-fuzz (`libfuzzer/`) needs nightly Rust. `cargo test -p
+//! probity-fuzz` generates a limited number of inputs from a fixed seed, and works with stable Rust
+//! and in CI.
 //!
-//! cargo-fuzz needs nightly Rust. `cargo test` makes its inputs from a seed, so it also works with
-//! stable Rust and in CI.
+//! Some bytes are parsed by a library before our code sees them. We leave those parsers out on
+//! purpose:
+//!
+//! - TLS records
+//! - HTTP framing, HTTP/2 and gRPC frames
+//! - QUIC and HTTP/3 (quinn and h3)
+//! - the HTTP client that queries Kubernetes
+//! - the DNS client that looks up SRV records
+//!
+//! We do fuzz our own code that reads the libraries' results, partly through real sockets. For
+//! headers, bodies, redirects and expectations, HTTP/3 uses the same code as the other HTTP
+//! versions.
 
 mod answers;
 pub mod budget;
@@ -37,9 +45,10 @@ pub struct Entry {
     /// How many mutated inputs this entry gets, in thousandths of the usual number. Slow entries,
     /// such as those with real sockets, get fewer.
     pub per_mille: usize,
-    /// The resources that one input may use.
+    /// The processor time and the memory that the parser may use for one input.
     pub budget: Budget,
-    /// Longer inputs never reach the parser, so they are truncated to this length.
+    /// The length of the longest input that can reach the parser in production. The fuzzer
+    /// truncates its inputs to this length.
     pub bytes_max: usize,
 }
 

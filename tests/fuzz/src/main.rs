@@ -1,6 +1,8 @@
-//! Writes the seed inputs of all fuzz entries for cargo-fuzz: `cargo run -p probity-fuzz --
-//! tests/fuzz/libfuzzer/corpus`. If the arguments are an entry and a file, the program instead runs
-//! the entry on that file. It then prints the time and memory used.
+//! Writes the seed inputs of all fuzz targets for cargo-fuzz: `cargo run -p probity-fuzz --
+//! tests/fuzz/libfuzzer/corpus`.
+//!
+//! You can instead pass the name of a fuzz target and an input file. The program then runs that
+//! target on the file, and prints the time and memory used.
 
 use std::path::Path;
 

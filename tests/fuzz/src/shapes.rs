@@ -1,8 +1,10 @@
-//! Generates long inputs with shapes that make parsers slow or use much memory: aliases, many keys,
-//! deep nesting, long scalars, many documents, many brackets, long numbers. Each shape is also
-//! placed inside documents that the entries accept.
+//! Generates long inputs that can make a parser slow or memory-hungry. Each input follows one
+//! pattern, called a shape: aliases, many keys, deep nesting, long scalars, many documents, many
+//! brackets, long numbers. Each shape is tried alone, and also inserted into documents that the
+//! fuzzed parsers accept.
 
-/// The name of a shape, and a function that returns its text with about the given number of bytes.
+/// A kind of text that is hard to parse, such as deeply nested lists. The pair holds a name and a
+/// generator. The generator takes the approximate length of the text, in bytes.
 type Shape = (&'static str, fn(usize) -> String);
 
 const SHAPES: &[Shape] = &[
@@ -59,7 +61,8 @@ const SHAPES: &[Shape] = &[
     ("zeros", |n| "\0".repeat(n)),
 ];
 
-/// The documents in which each shape is placed. The shape replaces the word FLOW.
+/// Templates for long fuzz inputs. The word FLOW is replaced with text that is hard to parse, such
+/// as deeply nested lists.
 const FRAMES: &[&str] = &[
     "FLOW",
     "FLOW\n---\nFLOW\n",
@@ -76,7 +79,8 @@ const FRAMES: &[&str] = &[
     "{\"items\": [{\"metadata\": {\"name\": \"a\", \"labels\": FLOW}, \"spec\": FLOW}]}",
 ];
 
-/// Documents that are repeated as a whole.
+/// Short documents for building long fuzz inputs. Each input consists of many copies of one
+/// document.
 const REPEATED: &[&str] = &[
     "--- a\n",
     "---\napiVersion: probity/v1\nkind: Probe\nmetadata: {name: aNUMBER}\nspec: {target: 'a:1', \
@@ -85,8 +89,11 @@ const REPEATED: &[&str] = &[
     "- {targets: ['aNUMBER:1'], labels: {a: b}}\n",
 ];
 
-/// Returns long inputs: every shape in every document of `FRAMES`, and many copies of each document
-/// of `REPEATED`. Each input has about `bytes` bytes, and comes with a description.
+/// Returns long fuzz inputs, each with a description. An input is about `bytes` long. There are two
+/// kinds:
+///
+/// - a template from `FRAMES`, filled with hard-to-parse text from `SHAPES`, in every combination
+/// - many copies of one document from `REPEATED`
 pub fn all(bytes: usize) -> impl Iterator<Item = (String, Vec<u8>)> {
     let framed = SHAPES.iter().flat_map(move |(name, shape)| {
         FRAMES.iter().enumerate().map(move |(i, frame)| {

@@ -1,14 +1,19 @@
-//! Runs every entry on its seeds, on inputs that once broke it, on variations of its seeds, and on
-//! long inputs with difficult shapes. The number of inputs is limited, and they are the same in
-//! every run. No input may cause a panic, or use more time and memory than the entry's budget.
+//! Fuzzes every parser in `ENTRIES` with a limited, repeatable set of inputs. A parser gets its
+//! valid samples, random variations of those samples, inputs that once broke it, and long inputs
+//! that are hard to parse. It must not panic, and must stay within its limits on time and memory.
 //!
-//! Settings: `PROBITY_FUZZ_INPUTS` is the number of variations per entry (2,000),
-//! `PROBITY_FUZZ_SEED` selects other ones, `PROBITY_FUZZ_BYTES` is the size of the long inputs, and
-//! `PROBITY_FUZZ_ENTRY` runs one entry only.
+//! Environment variables:
 //!
-//! An input that breaks an entry is written to a file. Copy it to `tests/fuzz/regressions/NAME/`. A
-//! stack overflow ends the whole process before the file is written. With `PROBITY_FUZZ_KEEP=FILE`,
-//! each input is written to that file before it runs.
+//! - `PROBITY_FUZZ_INPUTS`: the number of variations per parser (2,000 by default); slow parsers
+//!   get only a fraction of this number
+//! - `PROBITY_FUZZ_SEED`: the random seed for the variations
+//! - `PROBITY_FUZZ_BYTES`: the size of the long inputs
+//! - `PROBITY_FUZZ_ENTRY`: the name of the only parser to fuzz
+//!
+//! If an input breaks a parser, the test saves the input in a file. Copy that file to
+//! `tests/fuzz/regressions/NAME/`. A stack overflow ends the process before the input is saved. In
+//! that case set `PROBITY_FUZZ_KEEP=FILE`: the test then writes each input to FILE before trying
+//! it.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -21,7 +26,7 @@ use probity_fuzz::{ENTRIES, Entry, shapes};
 const INPUTS: usize = 2_000;
 /// The size of a long input.
 const BYTES: usize = 64 << 10;
-/// If one input takes longer than this, the entry counts as hanging.
+/// If a parser needs longer than this for one input, the test reports that the parser hangs.
 const PATIENCE: Duration = Duration::from_secs(120);
 
 fn setting(name: &str, default: usize) -> usize {

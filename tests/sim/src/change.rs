@@ -1,8 +1,9 @@
-//! The operator's changes of the group: members join, are replaced or removed, leadership moves,
-//! and builds and the cluster's version go up.
+//! Simulates an operator who maintains the cluster. The operator adds, replaces and removes
+//! members, and moves the leadership. The operator also upgrades the members' software, and raises
+//! the command version.
 //!
-//! Only one change of members runs at a time. The operator repeats it until it is complete, as a
-//! person would.
+//! Only one membership change is in progress at a time. The operator retries that change until it
+//! is complete, as a person would.
 
 use probity_proto::v1::command::Op;
 use probity_proto::v1::*;
@@ -39,15 +40,19 @@ impl World {
         Some((leader, self.members[leader].node.as_ref()?.replica().status()))
     }
 
-    /// The member whose disk may be damaged, even if the damage is not found yet. No other member
-    /// may lose its disk until this one is replaced.
+    /// Returns the cluster member that has a damaged disk, even if the damage has not been noticed
+    /// yet. Until that member is replaced, the simulation must keep all other members' disks
+    /// intact.
     pub(crate) fn fragile(&self) -> Option<usize> {
         self.members
             .iter()
             .position(|member| !member.gone && (member.damaged || member.disk.is_rotten()))
     }
 
-    /// Starts a change of members, or a change of the leader.
+    /// Starts at most one change to the cluster: a leadership transfer, or the addition, removal or
+    /// replacement of a member. `turn` is a random number that picks the change. If that change is
+    /// not possible now, tries to replace a member instead. While a membership change is in
+    /// progress, only a leadership transfer can start.
     pub(crate) fn change_members(&mut self, turn: u64) {
         let Some((leader, status)) = self.group() else { return };
         let in_group = |m: &usize| status.voters.contains(&self.members[*m].id);
@@ -195,9 +200,9 @@ impl World {
         }
     }
 
-    /// Whether a quorum knows that the change of members is complete. The proof is a committed log
-    /// entry that was added after the change. `cluster join`, `replace` and `remove` wait for the
-    /// same condition.
+    /// Whether a quorum knows that the membership change is complete. Members learn this only with
+    /// the next log entry. So this function proposes one more entry, and returns true once that
+    /// entry is committed. `cluster join`, `replace` and `remove` wait in the same way.
     fn is_over(&mut self, leader: usize, status: &Status) -> bool {
         if self.settled_at.is_none() {
             self.settled_at = Some(status.last);
@@ -217,8 +222,10 @@ impl World {
         self.request(leader, Request::Configure(Box::new(command)));
     }
 
-    /// Restarts a member with another build, or raises the cluster's version. After the version was
-    /// raised, a member may also be restarted with the older build. That start must fail.
+    /// Simulates one step of an upgrade, picked by the random number `turn`. One kind of step
+    /// raises the cluster's command version from 1 to 2. The other kind restarts a member with
+    /// newer or older software. The older software supports only version 1, so it must fail to
+    /// start once the cluster uses version 2.
     pub(crate) fn upgrade(&mut self, turn: u64) {
         let m = turn as usize % self.members.len();
         let raised = self
@@ -255,7 +262,9 @@ impl World {
         }
     }
 
-    /// Updates the records of members whose build has changed, as `keep_own_record` does.
+    /// Updates the member records in the cluster's state. Each record says which command version
+    /// its member supports. If a running member's record is out of date, the leader proposes a new
+    /// record. A real coordinator does this in `keep_own_record`.
     pub(crate) fn announce(&mut self, leader: usize) {
         let Some(node) = &self.members[leader].node else { return };
         let records = node.replica().state().members.iter();

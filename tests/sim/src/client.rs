@@ -45,7 +45,9 @@ pub(crate) enum Ask {
     Halt,
     Lift,
     RemoveProber(String),
-    /// Accepts the held set of targets with this revision.
+    /// Approves a new list of discovered targets for a probe. The cluster waits for this approval
+    /// if the new list is more than 30% shorter than the current list. The number is the new list's
+    /// revision.
     AcceptTargets(u64),
     /// Holds back all notifications for some seconds.
     Silence,
@@ -58,12 +60,14 @@ pub(crate) struct Call {
     ask: Ask,
 }
 
-/// The client that gets the answer.
+/// The return address of a request: it says which simulated client gets the answer, and by which
+/// route.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Caller {
     client: usize,
     op: u64,
-    /// The coordinator that forwarded the request, and the number of its process (`life`).
+    /// The coordinator that forwarded the request, as (host index, `life`). `life` identifies the
+    /// process on that host. `None` if the request came directly from the client.
     via: Option<(usize, u64)>,
 }
 
@@ -74,7 +78,8 @@ pub(crate) enum Answer {
         index: u64,
         name: String,
     },
-    /// The request was refused, either while it was applied or earlier. Nothing was changed.
+    /// The cluster rejected the request, and nothing was changed. The rejection can come before or
+    /// after the request enters the raft log.
     Refused,
     /// This coordinator does not lead. Nothing was proposed.
     NotLeader(Option<usize>),
@@ -177,7 +182,8 @@ impl World {
         self.attempt(c);
     }
 
-    /// Returns a prober that is silent in the leader's state.
+    /// Returns the name of a prober that the leader has marked as not alive, because its heartbeats
+    /// stopped.
     fn silent_prober(&self) -> Option<String> {
         let node = self.members[self.leader()?].node.as_ref()?;
         node.replica().state().probers.iter().find(|p| !p.alive).map(|p| p.name.clone())
@@ -361,7 +367,8 @@ impl Ask {
         matches!(self, Ask::Put(_) | Ask::Delete(_))
     }
 
-    /// Whether this change creates the base resources, which a simulation needs before all others.
+    /// Whether this request creates the resources that every simulation starts with. They include
+    /// the probe "steady", by which the request is recognised.
     fn is_base(&self) -> bool {
         matches!(self, Ask::Put(resources) if resources.iter().any(|r| r.name == "steady"))
     }

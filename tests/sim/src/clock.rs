@@ -8,7 +8,8 @@ pub(crate) const EPOCH_US: i64 = 1_780_000_000 * 1_000_000;
 #[derive(Debug, Clone)]
 pub(crate) struct HostClock {
     drift_ppm: i64,
-    /// (true time, monotonic time) of the last change of the drift.
+    /// The moment when the monotonic clock last changed its speed. The first number is the
+    /// simulation's time at that moment. The second number is what the monotonic clock showed.
     base: (u64, u64),
     pub(crate) wall_offset_us: i64,
 }

@@ -14,7 +14,9 @@ use crate::rng::Rng;
 /// The unit that a disk writes completely or not at all.
 const SECTOR: usize = 512;
 
-/// How many of a file's latest syncs are protected from bit rot. A commit needs up to two syncs.
+/// How many of a file's most recent sync calls are safe from simulated bit rot. The data that these
+/// calls wrote is never damaged. A database commit needs up to two calls, so four calls protect at
+/// least the last two commits.
 const SYNCS_SPARED: usize = 4;
 
 /// Whether the host dies before or after the operation takes effect.
@@ -47,7 +49,7 @@ enum Pending {
 
 #[derive(Debug, Default)]
 struct File {
-    /// The content that the host sees.
+    /// The content that a read returns. It includes writes that are not synced yet.
     current: Vec<u8>,
     /// The content that survives a power failure.
     durable: Vec<u8>,
@@ -122,7 +124,8 @@ impl Disk {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Opens the database on this disk, for one life of the host.
+    /// Opens the database on this disk. The returned handle stops working when the simulated
+    /// process ends, so each restart must open the database again.
     pub(crate) fn open(&self) -> Result<redb::Database, redb::DatabaseError> {
         let life = {
             let mut inner = self.inner();
@@ -141,7 +144,9 @@ impl Disk {
         Ok(opened)
     }
 
-    /// Lets `n` more disk operations of the kind `at` pass, and makes the host die at the next one.
+    /// Plans a crash of the host during a future disk operation. `at` selects the kind of
+    /// operation. The next `n` operations of that kind succeed, and the one after them crashes the
+    /// host. `when` says whether that last operation still takes effect.
     pub(crate) fn set_trap(&self, n: u64, at: At, when: When) {
         self.inner().trap = Some(Trap { left: n, at, when });
     }
@@ -170,7 +175,7 @@ impl Disk {
         self.inner().sync_fails = true;
     }
 
-    /// Lets the next sync succeed.
+    /// Cancels the sync failure that `fail_next_sync` has planned.
     pub(crate) fn mend_syncs(&self) {
         self.inner().sync_fails = false;
     }
@@ -191,8 +196,11 @@ impl Disk {
         self.inner().rotten
     }
 
-    /// Flips some bits while the disk is not in use. The data of the last commits is spared,
-    /// because damage there looks like a commit that a power failure interrupted.
+    /// Simulates bit rot: flips up to `bits` random bits, and returns how many were flipped. The
+    /// disk must not be in use.
+    ///
+    /// The data of the latest commits is never damaged. The store would mistake such damage for a
+    /// write that a power failure interrupted, and so would not report it.
     pub(crate) fn rot(&self, bits: u64, rng: &mut Rng) -> u64 {
         let mut inner = self.inner();
         let mut done = 0;
@@ -220,7 +228,8 @@ impl Disk {
         (inner.syncs, inner.writes)
     }
 
-    /// The process was killed. Its unsynced writes stay in the host's memory and reach the disk.
+    /// Simulates that the process is killed while its host keeps running. No write is lost, because
+    /// the operating system still flushes the unsynced writes to disk.
     pub(crate) fn kill(&self) {
         let mut inner = self.inner();
         inner.files.iter_mut().for_each(File::sync);
@@ -257,8 +266,8 @@ impl File {
         self.take_pending().iter().for_each(|op| apply(&mut self.durable, op));
     }
 
-    /// Takes the pending operations. Adds the byte ranges of their writes to `recent`, which
-    /// protects them from bit rot.
+    /// Removes and returns the operations that are not synced yet. Also remembers which byte ranges
+    /// they wrote, because simulated bit rot must not damage recently written data.
     fn take_pending(&mut self) -> Vec<Pending> {
         let pending = std::mem::take(&mut self.pending);
         let range = |op: &Pending| match op {
@@ -282,7 +291,12 @@ impl Inner {
         self.life += 1;
     }
 
-    /// Whether the host dies at this operation, and whether before or after its effect.
+    /// Decides whether the current disk operation crashes the host. `set_trap` plans a crash with a
+    /// countdown, for example "after three more writes". The argument `at` says whether the current
+    /// operation is a write or a sync. Only operations of the planned kind advance the countdown.
+    ///
+    /// If the crash is due, marks the host as dead and returns the timing of the crash: before or
+    /// after the operation takes effect. Otherwise returns `None`.
     fn check_trap(&mut self, at: At) -> Option<When> {
         let trap = self.trap.as_mut().filter(|t| t.at == At::Any || t.at == at)?;
         if trap.left > 0 {

@@ -8,7 +8,8 @@ use probity_proto::v1::*;
 use crate::member::{Request, Waiter, command};
 use crate::world::{Event, World};
 
-/// How often the duties run.
+/// How often a leader does its periodic work, such as looking for unresponsive probers and sending
+/// notifications.
 const LOOK_EVERY_US: u64 = 200_000;
 /// How long a prober must be silent before its checks move.
 const SILENT_US: u64 = 3_000_000;

@@ -13,12 +13,14 @@ const GRACE_US: u64 = 1_000_000;
 
 #[derive(Debug)]
 struct Active {
-    /// The time of the last renewal, in true time.
+    /// When the fault's lease was last renewed. This is the simulation's exact time, not a reading
+    /// of the host's clock.
     renewed_at: u64,
     ends_by: u64,
 }
 
-/// The engine of one process.
+/// Starts and ends the faults of one simulated prober process. It only tracks the faults, and
+/// changes nothing on the real host.
 #[derive(Debug)]
 pub(crate) struct Engine {
     rules: Lifecycle,
@@ -57,8 +59,11 @@ impl Engine {
         !self.active.is_empty()
     }
 
-    /// Starts a fault. An error means that a rule is broken. `clock_us` is the clock that measures
-    /// leases.
+    /// Starts a fault. Returns an error if a fault with this id has started before, which R4
+    /// forbids.
+    ///
+    /// `clock_us` is the current time on the host's clock, and the lease is measured from it. `now`
+    /// is the simulation's exact time, which is used to verify that the fault ends on time.
     pub(crate) fn start(
         &mut self,
         order: Order,

@@ -15,8 +15,8 @@ use crate::member::{ProberInput, Request, Waiter, command};
 use crate::net::Host;
 use crate::world::{Event, World};
 
-/// How many messages with rows of one prober may wait for their commit. When the queue is full, the
-/// coordinator stops reading the stream.
+/// How many reports a coordinator queues for each prober. The reports wait there to be committed.
+/// When the queue is full, the coordinator stops reading from that prober.
 const ROWS_WAITING: usize = 4;
 /// The time between two heartbeats of a prober.
 pub(crate) const HEARTBEAT_US: u64 = 1_000_000;
@@ -177,8 +177,9 @@ impl World {
         }
     }
 
-    /// Reads messages from a stream while the queue has space. Heartbeats wait behind reports that
-    /// cannot be queued.
+    /// Lets member `m` read the messages that a prober has sent on `stream`. Each report enters a
+    /// queue, where it waits to be committed. Reading stops at a report that does not fit into the
+    /// queue, so later heartbeats stay unread too.
     fn read_on(&mut self, m: usize, stream: u64) {
         loop {
             let Some(session) =
@@ -203,7 +204,8 @@ impl World {
         }
     }
 
-    /// Returns the probers that only seem silent, because the member has not read their messages.
+    /// Returns the probers that have unread messages waiting at cluster member `m`. An unread
+    /// message may be a heartbeat, so the member must not declare these probers dead.
     pub(crate) fn unheard(&self, m: usize) -> Vec<String> {
         let sessions = self.members[m].node.iter().flat_map(|n| n.sessions.values());
         sessions.filter(|s| !s.unread.is_empty()).map(|s| s.prober.clone()).collect()
@@ -235,7 +237,9 @@ impl World {
         self.tell_prober(stream, ToProber::Heartbeat(reply));
     }
 
-    /// Proposes a command for a prober, as `Node::propose_while_leading` does.
+    /// Proposes a command to raft on behalf of a prober. `said` is the kind of message that the
+    /// prober sent, and decides how the prober is answered. In production,
+    /// `Node::propose_while_leading` does this.
     fn propose_for(&mut self, m: usize, stream: u64, command: Box<Command>, said: ProberInput) {
         self.request(
             m,
@@ -243,8 +247,9 @@ impl World {
         );
     }
 
-    /// Proposes the command again after raft was too busy to accept it. If the member no longer
-    /// leads, its streams have ended and there is nothing to do.
+    /// Retries a prober's command that raft was too busy to accept. Does nothing if member `m` has
+    /// closed the prober's stream in the meantime. A member does that when it stops leading, for
+    /// example.
     pub(crate) fn propose_again(
         &mut self,
         m: usize,
@@ -354,7 +359,8 @@ impl World {
         self.read_on(m, stream);
     }
 
-    /// Tells the prober to connect to another coordinator, and ends the stream.
+    /// Sends a `NotLeader` message to the prober on `stream`, and stops serving that stream. The
+    /// message makes the prober reconnect. It names the leader, if member `m` knows one.
     pub(crate) fn not_leader(&mut self, m: usize, stream: u64) {
         let leader_address = self.hint(m).map_or_else(String::new, |to| format!("c{to}"));
         self.tell_prober(stream, ToProber::NotLeader(NotLeader { leader_address }));

@@ -149,8 +149,8 @@ impl World {
         self.request(m, Request::Propose(command(Op::DiscoverTargets(found)), Waiter::Found));
     }
 
-    /// Returns the revision of the discovered targets that wait for an operator to accept them, if
-    /// the leader's state has any.
+    /// Asks the leader whether a list of discovered targets is waiting for an operator's approval.
+    /// If so, returns the list's revision number, which the approval must name.
     pub(crate) fn held_targets(&self) -> Option<u64> {
         let node = self.members[self.leader()?].node.as_ref()?;
         let record = probity_core::discovery::of_probe(node.replica().state(), "default", PROBE)?;

@@ -1,5 +1,7 @@
-//! Follows changes of leadership, and passes replies to their callers
-//! (`coordinator/src/node/mod.rs`). A caller gets an answer, or learns that the outcome is unknown.
+//! Simulates how a coordinator reacts when the leader changes, and how it passes on raft's replies
+//! to requests. A requester either gets an answer, or learns that the result is unknown.
+//!
+//! The production code for this is in `coordinator/src/node/mod.rs`.
 
 use probity_proto::v1::*;
 use probity_replica::{Leadership, Reply};
@@ -9,18 +11,24 @@ use crate::inventory::QueryState;
 use crate::member::{Member, ProberInput, Waiter};
 use crate::world::{Event, World};
 
-/// How far two wall clocks may differ before the simulation's clock check fails. This is the
-/// difference that members tolerate (1 s), plus half of the longest round trip (0.5 s), plus a
-/// margin.
+/// The simulation counts two wall clocks as agreeing if they differ by at most 1.6 s. That is the
+/// sum of:
+///
+/// - 1 s, the difference that the cluster's members tolerate
+/// - 0.5 s, the largest error when members compare clocks over the network (half of the longest
+///   round trip)
+/// - 0.1 s as a margin
 const CLOCKS_DIFFER_US: u64 = 1_600_000;
-/// After a wall clock was set, the simulation's clock check ignores it for this long. The members
-/// may have compared their clocks before the change.
+/// The grace period after a member's wall clock jumps. The simulation checks that most members
+/// agree with a new leader about the time. During the grace period, the member always counts as
+/// agreeing, because the leader may have compared the clocks just before the jump.
 const CLOCK_SET_LATELY_US: u64 = 10_000_000;
 /// How long to wait before a proposal that raft did not accept is repeated.
 const BUSY_RETRY_US: u64 = 200_000;
 
 impl World {
-    /// Publishes a new leadership to the other tasks of the process.
+    /// Updates member `m`'s view of which member leads. If `m` is not the leader, it also tells its
+    /// probers to reconnect.
     pub(crate) fn follow_leadership(&mut self, m: usize, leadership: Leadership) {
         let member = &mut self.members[m];
         let Some(node) = &mut member.node else { return };
@@ -53,8 +61,11 @@ impl World {
         }
     }
 
-    /// Checks that the wall clock of a new leader agrees with the clocks of a quorum. A clock that
-    /// was set recently counts as agreeing.
+    /// Checks that a majority of the voters agree with `wall`, the wall-clock time of the new
+    /// leader `m`. Returns an error message if too few agree.
+    ///
+    /// A voter also counts as agreeing if its clock jumped recently. The leader may have compared
+    /// the clocks before that jump.
     fn wrong_leader_time(&self, m: usize, wall: i64, voters: &[u64]) -> Option<String> {
         let agrees = |member: &Member| {
             let set_lately = self.now.saturating_sub(member.clock_set_at) < CLOCK_SET_LATELY_US
@@ -124,7 +135,10 @@ impl World {
         }
     }
 
-    /// Gives up waiting for the reply to a request.
+    /// Handles the time-out of a request that member `m` passed to raft. If the request is still
+    /// unanswered, the member stops waiting. Requests on behalf of probers never time out.
+    ///
+    /// `ticket` identifies the request, and `life` identifies the process that made it.
     pub(crate) fn member_expire(&mut self, m: usize, life: u64, ticket: u64) {
         if self.members[m].life != life {
             return;

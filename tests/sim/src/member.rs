@@ -22,9 +22,11 @@ use crate::world::{Event, World};
 
 /// The length of raft's tick on the host's monotonic clock.
 pub(crate) const TICK_US: u64 = 50_000;
-/// The duration of a step without its syncs.
+/// How long a member normally needs to process one batch of events (one step). The time for disk
+/// syncs is added to this.
 pub(crate) const STEP_US: u64 = 30;
-/// The caller that waits for the result of a proposal or a read.
+/// Says where a reply from raft should go. A member keeps one `Waiter` for each unanswered request,
+/// such as a proposed command.
 #[derive(Debug)]
 pub(crate) enum Waiter {
     Call {
@@ -36,9 +38,12 @@ pub(crate) enum Waiter {
         caller: Caller,
         key: String,
     },
-    /// A prober waits for the result of its hello or report. For a fault report, `said` holds the
-    /// acknowledgement to send back. The wait lasts as long as this member leads. If raft is busy,
-    /// the member proposes the command again.
+    /// A prober waits for its hello message or report to be committed. The wait has no time-out,
+    /// but it is abandoned if the member stops leading.
+    ///
+    /// The field `command` is kept for a retry, in case raft is busy. The field `said` tells which
+    /// kind of message the prober sent, because each kind gets a different answer. For a fault
+    /// report, `said` also holds the acknowledgement to send back.
     Prober {
         stream: u64,
         command: Box<Command>,
@@ -54,7 +59,8 @@ pub(crate) enum Waiter {
     Operator,
 }
 
-/// A message from a prober that has to be committed.
+/// The kind of message that a prober sent. The leader must commit each of these messages before it
+/// answers.
 #[derive(Debug, Clone)]
 pub(crate) enum ProberInput {
     Hello,
@@ -83,9 +89,10 @@ pub(crate) struct Node {
     /// Drives the replica. Each `u64` is a ticket number, which identifies a caller that waits for
     /// an answer.
     pub(crate) driver: Driver<u64>,
-    /// The cluster's time, as the other tasks of the process know it.
+    /// This coordinator's estimate of the cluster's shared time. It is copied from the output of
+    /// `driver`.
     pub(crate) clock: ClusterClock,
-    /// The leadership, as the other tasks of the process know it.
+    /// This coordinator's view of which member leads. It is copied from the output of `driver`.
     pub(crate) leadership: Leadership,
     pub(crate) ticks: u64,
     /// The callers that wait for a reply, by the ticket number of their request.
@@ -126,13 +133,16 @@ pub(crate) struct Member {
     /// If set: the next time the process ends, it restarts after this delay.
     pub(crate) restart_us: Option<u64>,
     pub(crate) sync_us: u64,
-    /// How long a step takes without its syncs.
+    /// How long the coordinator needs to process one batch of events. The time for disk syncs is
+    /// added to this.
     pub(crate) step_us: u64,
     /// Whether the member accepts new connections.
     pub(crate) accepts: bool,
-    /// Whether the host is neither in the group nor running. Only such a host may join.
+    /// Whether the host is unused: it is not a member of the cluster, and runs no process. Only an
+    /// unused host may be added to the cluster.
     pub(crate) gone: bool,
-    /// The newest command version that the member's build understands.
+    /// The newest command version that this host supports. The simulation uses this number to model
+    /// older and newer releases of Probity.
     pub(crate) build: u32,
     /// How many disks this host has had.
     disks: u64,
@@ -229,7 +239,8 @@ fn open(config: Config, disk: &Disk, incarnation: u64) -> Result<Replica, OpenFa
     })
 }
 
-/// Locks a mutex. The simulation has only one thread, but the hooks need a mutex.
+/// Locks a mutex. The simulation has only one thread. It still needs mutexes to share data with the
+/// replica's callbacks, because those callbacks must be `Send`.
 pub(crate) fn lock<T>(shared: &Mutex<T>) -> MutexGuard<'_, T> {
     shared.lock().unwrap_or_else(PoisonError::into_inner)
 }
@@ -246,7 +257,11 @@ impl World {
         (0..self.members.len()).find(|m| self.members[*m].id == id)
     }
 
-    /// Returns the member that leads and may act. If there are two, the one with the newest term.
+    /// Returns the index of the current leader. A newly elected member counts only after it has
+    /// applied its `LeaderStarted` command.
+    ///
+    /// An old leader may not know yet that it was replaced. So if several members claim to lead,
+    /// the one with the highest term is returned.
     pub(crate) fn leader(&self) -> Option<usize> {
         let leads =
             |m: &usize| self.members[*m].node.as_ref().is_some_and(|n| n.leadership.leading);
@@ -373,8 +388,9 @@ impl World {
         self.replace(m);
     }
 
-    /// Ends the process. If only the process ends, its writes reach the disk. If the host loses
-    /// power, they may be lost.
+    /// Crashes member `m`, and schedules its restart. If `power` is true, the host loses power, and
+    /// unsynced writes may be lost. Otherwise the process is just killed, and all its writes reach
+    /// the disk.
     pub(crate) fn crash_member(&mut self, m: usize, power: bool) {
         self.end_member(m, power);
         let soon = self.members[m]

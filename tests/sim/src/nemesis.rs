@@ -1,4 +1,5 @@
-//! Injects the faults of a run, and ends them.
+//! Injects failures into the simulated cluster, such as crashes and network partitions, and repairs
+//! them later.
 
 use crate::disk::{At, When};
 use crate::member::STEP_US;
@@ -53,7 +54,8 @@ impl World {
         self.nemesis.rng.below(self.plan.probers as u64) as usize
     }
 
-    /// Returns a prober that holds a fault, or any prober if there is none.
+    /// Returns the index of a prober that has an active game-day fault. If no prober has one, picks
+    /// a prober at random.
     fn prober_with_fault(&mut self) -> usize {
         let holding = self
             .probers
@@ -81,9 +83,10 @@ impl World {
         }
     }
 
-    /// Called when a restarted prober finds a fault of its previous process in the journal. The
-    /// prober will report that this fault has ended. This function may crash the prober again
-    /// before the report arrives.
+    /// Sometimes schedules a second crash of prober `p`, right after its restart.
+    ///
+    /// Call this when the restarted prober finds an unfinished fault in its journal. The prober
+    /// must report that the fault has ended. The second crash tests that this report is not lost.
     pub(crate) fn after_a_fault_was_left(&mut self, p: usize) {
         if self.phase == Phase::Chaos
             && self.plan.has(Fault::ProberCrash)
@@ -280,8 +283,10 @@ impl World {
         }
     }
 
-    /// Splits the hosts into two sides. If `alone` names a member, that member is cut off from all
-    /// other members. About half of the probers and clients stay on that member's side.
+    /// Splits the network into two sides for a while. Each host goes to a random side.
+    ///
+    /// If `alone` names a member, that member goes to one side and all other members go to the
+    /// opposite side. Probers and clients are still placed at random.
     fn partition(&mut self, alone: Option<usize>) {
         let hosts = self.hosts();
         let side: Vec<bool> = hosts

@@ -94,8 +94,9 @@ impl Net {
         copies
     }
 
-    /// Returns the delay of a message in a stream. A loss only adds to the delay. `None` means that
-    /// the stream breaks.
+    /// Returns how long a message takes on a stream. If a packet is lost, it is sent again as in
+    /// TCP, so the message just arrives later. Returns `None` if the link is blocked, which breaks
+    /// the stream.
     pub(crate) fn stream(&mut self, from: Host, to: Host, counts: &mut Counts) -> Option<u64> {
         // A stream needs both directions, because acknowledgements go the other way.
         if self.is_blocked(from, to) || self.is_blocked(to, from) {

@@ -23,9 +23,11 @@ pub(crate) enum Fault {
     CrashInWrite,
     /// The process or the host of a prober ends.
     ProberCrash,
-    /// A prober is cut off for a long time. Usually it is one that holds a fault.
+    /// A prober cannot reach any coordinator for a long time. The simulation prefers a prober that
+    /// has an active game-day fault.
     ProberAlone,
-    /// A member is paused, and does not notice it.
+    /// A member's process is frozen for a while, as by SIGSTOP. Its clocks keep running, and it is
+    /// not told about the pause.
     Pause,
     /// A wall clock is set to another time.
     ClockJump,
@@ -84,11 +86,11 @@ const ALL: &[Fault] = &[
     Fault::Inventory,
 ];
 
-/// Faults that exhaust a host's resources. A plan draws the random numbers for these faults last.
-/// So adding these faults did not change the other choices that a seed makes.
+/// Faults that exhaust a host's resources. They are not in `ALL`, because a plan chooses them last.
+/// Choosing them earlier would use up random numbers, and so change the rest of every seed's plan.
 const LIMITS: &[Fault] = &[Fault::Busy, Fault::NoDescriptors];
 
-/// The parameters of a run.
+/// The parameters of one simulation. They are chosen at random from its seed.
 #[derive(Debug, Clone)]
 pub(crate) struct Plan {
     /// The number of initial voters.
@@ -110,18 +112,20 @@ pub(crate) struct Plan {
     pub(crate) weather: LinkQuality,
     pub(crate) flush_entries: u64,
     pub(crate) flush_ticks: u64,
-    /// About how many bytes of the state are written per tick. A small value splits each write of
-    /// the state into many steps.
+    /// A member saves its state to disk in pieces, one piece per tick. This is the approximate size
+    /// of a piece. With a small value, saving the state takes many ticks.
     pub(crate) piece_bytes: usize,
-    /// A step stops applying committed entries once it has applied this many bytes. A small value
-    /// splits a backlog into many steps.
+    /// A member applies about this many bytes of committed log entries at a time, and leaves the
+    /// rest for later. A small value splits a backlog into many batches.
     pub(crate) apply_bytes: u64,
-    /// The changes on disk must exceed this size before their size can trigger a rewrite of the
-    /// whole state. A small value causes frequent rewrites.
+    /// A cluster member normally appends only the changes to its state on disk. It rewrites the
+    /// whole state when these changes grow too large. Up to this many bytes, the changes never
+    /// count as too large. A small value causes frequent rewrites.
     pub(crate) changes_bytes_min: u64,
     pub(crate) log_entries_max: u64,
-    /// Election time-outs differ by at most this many ticks. A small value makes split votes
-    /// likely.
+    /// Each member picks its raft election time-out at random. This is the width of the range that
+    /// it picks from, in ticks. With a narrow range, members often start elections together, and
+    /// none of them wins.
     pub(crate) election_spread: u64,
     /// How often a member crashes right after it has voted, in parts per million.
     pub(crate) crash_after_vote_ppm: u64,

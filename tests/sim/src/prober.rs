@@ -27,8 +27,9 @@ const WRITE_US: u64 = 20_000;
 /// per prober.
 const WIPES_MAX: u32 = 5;
 
-/// If a prober's estimate of cluster time jumps ahead by more than this, the simulation allows the
-/// prober to skip slots. Such a jump can make several slots of a check due at once.
+/// The threshold above which a forward jump of a prober's clock excuses skipped slots. The clock is
+/// the prober's estimate of the cluster's time. After a jump, several slots of a check can be due
+/// at once, and the prober runs only the newest.
 const CLOCK_STEP_US: i64 = 100_000;
 
 /// The shortest interval of a probe.
@@ -43,13 +44,15 @@ pub(crate) struct Prober {
     /// Identifies the host's current process. The number grows each time the process ends.
     pub(crate) life: u64,
     pub(crate) process: Option<Process>,
-    /// When the prober stopped, if it is down now. `off_us` is its total downtime.
+    /// When the prober's process stopped. `None` while the process runs. Each restart adds the
+    /// downtime to the total in `off_us`.
     pub(crate) off_since: Option<u64>,
     pub(crate) off_us: u64,
     pub(crate) starts: u64,
     pub(crate) wiped: u32,
-    /// An upper bound on the slots that the prober skipped because its estimate of cluster time
-    /// jumped ahead.
+    /// How many skipped slots the simulation tolerates for this prober. A prober may skip slots
+    /// when its estimate of the cluster's time jumps ahead. So each jump raises this limit by the
+    /// most slots that the jump could have skipped.
     pub(crate) skipped_max: u64,
 }
 
@@ -59,8 +62,9 @@ pub(crate) struct Process {
     /// The batch that is being written to disk. A crash loses it.
     writing: Option<Batch>,
     clock: Clock,
-    /// The times of the wall clock and the monotonic clock when the process started. The session's
-    /// clock starts at that wall time, and advances with the monotonic clock.
+    /// What the host's clocks showed when this process started, as (wall clock, monotonic clock).
+    /// The process computes the current time as this wall time plus the monotonic time that has
+    /// passed.
     start: (i64, u64),
     pub(crate) stream: Option<u64>,
     pub(crate) welcomed: bool,
@@ -86,7 +90,9 @@ impl Process {
 }
 
 impl Prober {
-    /// The clock of the session.
+    /// Converts the simulation's time `now` to the time that the prober's process sees. That time
+    /// starts from the wall clock when the process starts, and then advances with the monotonic
+    /// clock. Returns 0 if the process is not running.
     fn mono_us(&self, now: u64) -> u64 {
         let Some(process) = &self.process else { return 0 };
         let (wall, mono) = process.start;
@@ -204,8 +210,8 @@ impl World {
         self.counts.add("prober lost its disk");
     }
 
-    /// Connects to a coordinator after a pause: to `hint` if it is given, otherwise to the next
-    /// one.
+    /// Makes prober `p` connect to a coordinator after a short delay. `hint` names the coordinator
+    /// to try. Without a hint, the prober tries the coordinators in turn.
     pub(crate) fn connect_later(&mut self, p: usize, hint: Option<usize>) {
         let (members, life) = (self.plan.hosts(), self.probers[p].life);
         let Some(process) = &mut self.probers[p].process else { return };
@@ -335,7 +341,8 @@ impl World {
         true
     }
 
-    /// Does everything that is due now.
+    /// Lets prober `p` do all its pending work, such as starting runs and sending reports. Then
+    /// schedules its next wake-up.
     fn prober_turn(&mut self, p: usize) {
         let now = self.now;
         let cluster = self.probers[p].cluster_us(now);

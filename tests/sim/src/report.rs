@@ -1,5 +1,5 @@
-//! The result of a simulation: how many times each fault was injected, a hash of all events, and
-//! the broken rule.
+//! The result of a simulation. It says how often each fault was injected, and holds a hash of all
+//! events. If the cluster broke a rule, the result also names that rule.
 
 use std::collections::BTreeMap;
 

@@ -9,7 +9,8 @@ use rand_chacha::rand_core::{RngCore, SeedableRng};
 pub(crate) struct Rng(ChaCha8Rng);
 
 impl Rng {
-    /// Creates the stream with this name for a seed.
+    /// Creates a random number generator from `seed` and `name`. With one seed, different names
+    /// give independent sequences of numbers.
     pub(crate) fn new(seed: u64, name: &str) -> Rng {
         let mut key = [0u8; 32];
         key[..8].copy_from_slice(&seed.to_le_bytes());

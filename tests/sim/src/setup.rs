@@ -141,7 +141,8 @@ pub(crate) fn maintenance(rng: &mut Rng) -> Resource {
     resource("Maintenance", &name, Spec::Maintenance(spec))
 }
 
-/// The probe that discovers its targets, with a random interval.
+/// Returns the probe named "found", which discovers its targets from the simulated inventory. Its
+/// checks run every 1 s or every 2 s, chosen at random.
 pub(crate) fn found(rng: &mut Rng) -> Resource {
     let interval = *rng.pick(&[SECOND_US, 2 * SECOND_US]);
     let mut probe = probe_of(PROBE, interval, 1, 0);

@@ -13,9 +13,10 @@ use crate::member::{Request, TICK_US, Waiter, guarded, lock};
 use crate::net::Host;
 use crate::world::{Event, World};
 
-/// After this time, the outcome of a proposal counts as unknown.
+/// How long a member waits for raft to answer a proposal. After that, the member treats the result
+/// as unknown.
 const PROPOSE_TIMEOUT_US: u64 = 5_000_000;
-/// The number of ticks between two reports of disk commit latency from a member to its driver.
+/// How often a member's raft driver is told the latency of the disk, in ticks.
 const PERSISTENCE_TICKS: u64 = 20;
 
 /// Values recorded before a member's step, to compare with those after it.
@@ -74,7 +75,7 @@ impl World {
         self.schedule_step(m);
     }
 
-    /// Lets a member join the group with its next step.
+    /// Tells member `m` to join the cluster. The member does so the next time it processes events.
     pub(crate) fn join(&mut self, m: usize) {
         if let Some(node) = &mut self.members[m].node {
             node.joins = true;
@@ -149,7 +150,11 @@ impl World {
         }
     }
 
-    /// Ends the process of a member whose step failed. `error` is `None` if the step panicked.
+    /// Handles a member that failed while it processed events. Ends the member's process if the
+    /// failure has a known cause, and otherwise reports a violation.
+    ///
+    /// `error` is `None` after a panic. `role` is the member's raft role before the failure.
+    /// `early` holds the messages that the member sent without waiting for its disk.
     fn member_fails(
         &mut self,
         m: usize,
@@ -188,8 +193,9 @@ impl World {
         }
     }
 
-    /// Checks a step that succeeded, and schedules its actions for the time when its disk writes
-    /// finish.
+    /// Finishes a successful step, in which member `m` processed one batch of events. Checks that
+    /// the member broke no rule about elections or the log. Then schedules the resulting actions,
+    /// such as sending messages, for the moment when the step's data is on disk.
     fn end_step(&mut self, m: usize, before: Before, applied: &[Applied], actions: Actions<u64>) {
         for notice in &actions.notices {
             self.take_notice(m, notice);

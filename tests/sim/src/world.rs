@@ -1,4 +1,5 @@
-//! The world of a simulation: true time, and the queue of events with their dispatch.
+//! The main loop of a simulation. It keeps the simulated time and a queue of future events. It
+//! takes the earliest event from the queue, advances the time, and calls the event's handler.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BinaryHeap};
@@ -22,8 +23,11 @@ use crate::report::{Counts, Report, Trace, Violation};
 use crate::rng::Rng;
 use probity_session::RunDone;
 
-/// An event at a certain time. `life` identifies the process on the host that should get the event.
-/// If that process has ended, the event is ignored.
+/// Something that is scheduled to happen in the simulation.
+///
+/// A process can end before an event reaches it. So each host numbers its processes, and many
+/// events carry the number of their process in the field `life`. The simulation ignores an event if
+/// that process has ended.
 #[derive(Debug)]
 pub(crate) enum Event {
     Tick { m: usize, life: u64 },
@@ -102,7 +106,7 @@ pub(crate) enum Phase {
     Chaos,
     /// No more faults are injected, and all open work must complete.
     Heal,
-    /// All conditions for progress are met.
+    /// The cluster has recovered and finished all its work, so the simulation ends.
     Done,
 }
 
@@ -122,7 +126,7 @@ pub(crate) struct World {
     pub(crate) streams: BTreeMap<u64, Stream>,
     pub(crate) next_stream: u64,
     pub(crate) nemesis: Nemesis,
-    /// The change of members that is not complete yet.
+    /// The membership change that is in progress, if any.
     pub(crate) change: Option<Change>,
     /// Set when the leader's configuration first shows that the change of members is complete. The
     /// value is the leader's last log index at that moment.
@@ -208,8 +212,11 @@ impl World {
         }
     }
 
-    /// Adds an event to the trace, if it is a start, a step or a message. The trace contains events
-    /// that happened, not planned ones.
+    /// Adds an event to the hash that shows whether two simulations behaved identically. Call this
+    /// when the event happens, not when it is scheduled.
+    ///
+    /// Only process starts, steps of members and message deliveries are hashed. All other events
+    /// follow from these and from the seed.
     fn trace_event(&mut self, event: &Event) {
         let (kind, subject, content) = match event {
             Event::Step { m, .. } => (1, *m as u64, Vec::new()),

@@ -1,5 +1,7 @@
-//! Runs the seeds that every change must pass. To show that the simulation can find bugs, the same
-//! seeds must also find each known bug.
+//! Runs the simulation with a fixed set of seeds. With the normal code, no seed may break a rule.
+//!
+//! Another test switches on deliberate bugs, one at a time. Each bug must make a seed fail, which
+//! shows that the simulation can find bugs.
 
 use std::collections::BTreeMap;
 use std::sync::Mutex;
@@ -10,7 +12,9 @@ use probity_sim::{BUGS, Bug, Counts, Report, run};
 /// The number of seeds in one test run.
 const SEEDS: u64 = 300;
 
-/// Runs seeds in parallel until one breaks a rule. Returns all counters, and the failure.
+/// Runs one simulation for each seed in `0..seeds`, in parallel. Stops early if a simulation breaks
+/// a rule. Returns the summed event counts of all simulations, and the report of the failed
+/// simulation, if any.
 fn run_seeds(seeds: u64, bug: Option<Bug>) -> (Counts, Option<Report>) {
     let next = AtomicU64::new(0);
     let all: Mutex<(Counts, Option<Report>)> = Mutex::default();
@@ -117,7 +121,8 @@ fn same_seed_gives_the_same_run() {
     assert_ne!(run(0, None).trace, run(1, None).trace);
 }
 
-/// Each known bug, and the number of seeds within which it must be found.
+/// The deliberate bugs that a test can switch on, each with a number of seeds to try. The
+/// simulation must detect the bug with at least one of those seeds.
 const WITHIN: &[(Bug, u64)] = &[
     (Bug::VoteNotPersisted, 120),
     (Bug::AckBeforeCommit, 10),

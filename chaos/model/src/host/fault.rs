@@ -24,7 +24,8 @@ pub enum Direction {
 }
 
 impl Direction {
-    /// The one or two directions that this value stands for.
+    /// Splits this value into single directions. For example, `Both` gives `[Way::In, Way::Out]`,
+    /// and `In` gives `[Way::In]`.
     pub fn parts(self) -> &'static [Way] {
         match self {
             Direction::In => &[Way::In],
@@ -99,7 +100,7 @@ pub enum DnsEffect {
 }
 
 impl Names {
-    /// Whether the fault disturbs this name.
+    /// Whether the domain name `name` matches one of the patterns and is not exempt.
     pub fn contain(&self, name: &str) -> bool {
         let matches = |pattern: &String| match pattern.strip_prefix('*') {
             Some(rest) => name.ends_with(rest),
@@ -150,7 +151,7 @@ pub enum Effect {
         /// Duplicated packets per million.
         ppm: u32,
     },
-    /// Connections pass a proxy, which disturbs HTTP or TLS.
+    /// Connections are redirected to a proxy, which injects an HTTP or TLS fault.
     Proxy(Proxied),
     /// DNS answers for some names are changed.
     Dns {

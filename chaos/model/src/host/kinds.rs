@@ -15,9 +15,10 @@ use super::proxied::{HttpEffect, Proxied, TlsFault};
 pub struct Kind {
     /// The name, such as `network.latency`.
     pub name: &'static str,
-    /// The parameters specific to this kind. The scope can add more, such as `pod`.
+    /// The kind's own parameters. The method `parameters` adds the shared ones. For example, it
+    /// adds `pod` if the fault can be restricted to a pod.
     parameters: &'static [Parameter],
-    /// The targets that a fault of this kind can be restricted to, such as a container.
+    /// The parts of a host to which a user can restrict the fault, such as one container.
     pub scope: Scope,
     /// How reliably it is undone.
     pub undo: UndoClass,
@@ -29,22 +30,22 @@ pub struct Kind {
 /// The targets that a kind of fault can be restricted to, instead of the whole host.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Scope {
-    /// None: the fault always applies to the host.
+    /// The fault cannot be restricted to a container or a pod. It always applies to the host.
     Host,
     /// A container or a pod.
     Container,
-    /// The fault can be restricted to the packets of a container, a pod, or a process's cgroup. A
-    /// fault on a pod can also follow the pods that replace it.
+    /// The fault can be restricted to the packets of one container, pod or cgroup. If the chosen
+    /// pod ends, the fault can optionally move to the replacement pod.
     Network,
 }
 
-/// The result of parsing a fault's parameters. Even if some parameters are invalid, `fault`
-/// contains the valid values, so that the caller can check them against the host.
+/// The result of parsing a fault's parameters. `fault` is set even if some parameters are invalid.
+/// So the caller can still check the valid parameters, and report all problems at once.
 #[derive(Debug, Clone)]
 pub struct Parsed {
     /// The fault.
     pub fault: Fault,
-    /// The container or pod that it disturbs.
+    /// The container or pod that the fault disturbs.
     pub container: Option<Container>,
     /// The problems of all parameters.
     pub problems: Vec<Problem>,
@@ -367,7 +368,8 @@ pub fn kind(name: &str) -> Option<&'static Kind> {
 }
 
 impl Kind {
-    /// All parameters of this kind, including those that its scope adds.
+    /// Returns all parameters that this kind of fault accepts. The list includes shared parameters
+    /// such as `container` and `pod`, if they apply.
     pub fn parameters(&self) -> Vec<Parameter> {
         let of_scope: &[Parameter] = match self.scope {
             Scope::Host => &[],
@@ -377,7 +379,8 @@ impl Kind {
         [self.parameters, of_scope].concat()
     }
 
-    /// Parses the parameters. Without a host, it checks only the form of their values.
+    /// Builds a fault of this kind from the `given` parameters. `host` looks up the objects that
+    /// they refer to, such as pods and processes. If `host` is `None`, only the syntax is checked.
     pub fn parse(&self, given: &BTreeMap<String, String>, host: Option<&dyn Lookup>) -> Parsed {
         let mut reader = Reader::new(self.name, self.parameters(), given, host);
         if self.scope != Scope::Host {

@@ -51,8 +51,8 @@ pub struct Container {
     /// The process that keeps its network namespace alive. In a pod, this process outlives the
     /// containers.
     pub sandbox: Process,
-    /// The oldest process in the container, or in the pod's containers. Load and fill faults join
-    /// the cgroups of this process.
+    /// The oldest process in the container, or in the pod's containers. A fault that consumes CPU,
+    /// memory or disk space runs in the cgroups of this process.
     pub main: Process,
     /// The id of the container, or the ids of the pod's containers.
     pub ids: Vec<String>,
@@ -61,7 +61,7 @@ pub struct Container {
     pub successors: Option<Successors>,
 }
 
-/// The pods that can replace a pod.
+/// Describes which new pods can inherit a fault when the disturbed pod ends.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Successors {
     /// A successor matches this selector.
@@ -71,13 +71,15 @@ pub struct Successors {
     pub neighbours: Vec<String>,
 }
 
-/// Finds objects on a host. An error says what is wrong, and what would work.
+/// Looks up the things on a host that a fault's parameters name, such as processes, containers and
+/// systemd units. An error tells the user what is wrong, and what would work.
 pub trait Lookup {
     /// Finds the addresses of a name.
     fn resolve(&self, name: &str) -> io::Result<Vec<IpAddr>>;
     /// Finds a container by the beginning of its id.
     fn find_container(&self, id: &str) -> Result<Container, String>;
-    /// Finds the only pod that matches, and describes its successors.
+    /// Finds the pod that matches `selector`. Fails unless exactly one pod matches. The result's
+    /// `successors` field says how to recognise a later replacement of this pod.
     fn find_pod(&self, selector: &PodSelector) -> Result<Container, String>;
     /// Finds the matching processes, on the host or in a container. Fails if more than `max` match.
     fn find_processes(

@@ -34,7 +34,8 @@ pub struct Parameter {
     pub name: &'static str,
     /// Its value if it is not given. A parameter without a default is required.
     pub default: Option<&'static str>,
-    /// An example value. For an optional parameter, this is the default, which can be empty.
+    /// A value to show as an example. For an optional parameter, this is a copy of the default,
+    /// even if the default is an empty string.
     pub example: &'static str,
 }
 
@@ -103,7 +104,8 @@ pub(crate) struct Reader<'g> {
     kind: &'static str,
     parameters: Vec<Parameter>,
     given: &'g BTreeMap<String, String>,
-    /// Looks up objects on the host. `None` if only the syntax of the values is checked.
+    /// The means to find pods, processes and similar objects on the host. Without it, the reader
+    /// checks only the syntax of the values.
     host: Option<&'g dyn Lookup>,
     pub(crate) container: Option<Container>,
     pub(crate) problems: Vec<Problem>,
@@ -250,7 +252,9 @@ impl<'g> Reader<'g> {
         peers
     }
 
-    /// Asks the host for the object that a parameter names.
+    /// Calls `find` to look up an object on the host, such as a pod. If that fails, records a
+    /// problem for the parameter `name` and returns `None`. Also returns `None` if the reader only
+    /// checks syntax.
     fn look_up<T>(
         &mut self,
         name: &str,
@@ -284,8 +288,9 @@ impl<'g> Reader<'g> {
         };
     }
 
-    /// Finds the cgroup of the processes that the parameter `process` names. A network fault then
-    /// disturbs only this cgroup's packets.
+    /// Reads the parameter `process`, and returns the cgroup of the matching processes. A network
+    /// fault then disturbs only this cgroup's packets. Returns `None` if the parameter is absent or
+    /// invalid, and also if the reader only checks syntax.
     pub(crate) fn cgroup(&mut self) -> Option<Cgroup> {
         let wanted = self.given.get("process")?;
         if self.given.contains_key("pod") || self.given.contains_key("container") {
@@ -320,7 +325,9 @@ impl<'g> Reader<'g> {
         Fault::Network { effect: Effect::Dns { names, effect }, traffic }
     }
 
-    /// The file system at `path`, as the host or the container sees it.
+    /// Reads the fault's `path` parameter, and returns a `Space` that names the file system at that
+    /// path. If the fault targets a container, the path is inside that container. Otherwise the
+    /// path is on the host.
     pub(crate) fn disk(&mut self) -> Space {
         let path = self.text("path").unwrap_or_default().into();
         let root = self.container.as_ref().map(|c| format!("/proc/{}/root", c.main.pid).into());

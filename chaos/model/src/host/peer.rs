@@ -10,7 +10,8 @@ use serde::{Deserialize, Serialize};
 /// An address or network, and perhaps a port.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Peer {
-    /// An address of the network.
+    /// The peer's IP address. If the peer is a whole network, this can be any address in that
+    /// network.
     pub address: IpAddr,
     /// The prefix length: the number of leading bits that all addresses of the network share.
     pub prefix: u8,
@@ -50,7 +51,8 @@ impl Peer {
         self.address.is_ipv4() == address.is_ipv4() && other.network() == self.network()
     }
 
-    /// Whether all traffic of the other peer is also traffic of this one.
+    /// Whether this peer's addresses and ports include all those of `other`. For example,
+    /// `10.0.0.0/8` covers `10.0.0.7:5432`.
     pub fn covers(&self, other: &Peer) -> bool {
         let has_port = self.port.is_none() || self.port == other.port;
         has_port && self.prefix <= other.prefix && self.contains(other.address)
@@ -97,7 +99,8 @@ fn split_port(text: &str) -> Result<(&str, Option<u16>), String> {
     }
 }
 
-/// Parses one peer. `resolve` finds the addresses of a name; each becomes a peer.
+/// Parses text such as `10.0.0.0/8` or `db:5432` into peers. For a host name, `resolve` looks up
+/// the IP addresses, and the result has one peer per address.
 pub fn parse_peer(
     text: &str,
     resolve: impl Fn(&str) -> io::Result<Vec<IpAddr>>,

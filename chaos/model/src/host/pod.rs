@@ -18,7 +18,8 @@ pub struct PodSelector {
 }
 
 impl PodSelector {
-    /// Parses labels and at most one name, separated by commas.
+    /// Parses a comma-separated list, such as `app=checkout,shop/checkout-1`. Each item is a label
+    /// (`key=value`) or a pod's name. The list can have at most one name.
     pub fn parse(text: &str) -> Result<PodSelector, String> {
         let invalid = || {
             format!("invalid pod {text:?}: expected for example app=checkout or shop/checkout-1")

@@ -1,12 +1,12 @@
-//! The data types that describe faults on HTTP and TLS. Connections to the peers are redirected
-//! through a proxy in the worker, so no program has to be reconfigured.
+//! The data types that describe HTTP faults and TLS faults. These faults make the kernel redirect
+//! the chosen connections to a proxy that Probity starts. So no program has to be reconfigured.
 
 use std::fmt;
 
 use probity_proto::units::format_duration;
 use serde::{Deserialize, Serialize};
 
-/// What the proxy does.
+/// A fault that works by redirecting connections to a proxy: an HTTP fault or a TLS fault.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Proxied {
     /// The proxy disturbs some HTTP requests.
@@ -52,7 +52,7 @@ pub enum TlsFault {
     Expired,
     /// The server has a certificate for another name, signed by the host's test authority.
     WrongName,
-    /// The server never answers the first message.
+    /// The server accepts the connection, but never answers the client's TLS handshake.
     Stalled,
 }
 

@@ -25,7 +25,8 @@ impl Reader<'_> {
         })
     }
 
-    /// The name and value in `NAME: VALUE`.
+    /// Parses the fault's `header` parameter, which has the form `NAME: VALUE`. Returns the name
+    /// and the value.
     pub(crate) fn header(&mut self) -> (String, String) {
         self.parsed("header", parse_header)
     }

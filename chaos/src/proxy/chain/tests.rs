@@ -34,7 +34,9 @@ impl Bench {
         self.push(now_us, Event::Data(vec![0; bytes].into()));
     }
 
-    /// The queue as text: the time in milliseconds, and the number of bytes or the event.
+    /// Returns one string for each queue entry: its send time in milliseconds, then its content.
+    /// For example, `"100 5"` means 5 bytes at 100 ms, and `"100 end"` means that the stream ends
+    /// at 100 ms.
     fn departures(&self) -> Vec<String> {
         let text = |departure: &Departure| {
             let event = match &departure.event {

@@ -1,8 +1,9 @@
-//! Acknowledgements: a person takes care of a firing alert.
+//! Acknowledgements. A person acknowledges a firing alert to say "I am taking care of this".
 //!
-//! The alert itself does not change, and the acknowledgement ends with the alert. Probity forwards
-//! it to the receivers that support acknowledgements. Acknowledgements that people make at a
-//! receiver arrive here as events.
+//! The alert keeps firing, and the acknowledgement ends when the alert resolves. Probity forwards
+//! each acknowledgement to the receivers that support acknowledgements. A person can also
+//! acknowledge in a receiver, such as PagerDuty. That acknowledgement reaches this module as an
+//! event.
 
 use probity_proto::key;
 use probity_proto::v1::*;
@@ -13,8 +14,11 @@ use crate::state::State;
 use crate::table::pair_key;
 use crate::{audit, events};
 
-/// How far a receiver's clock may be ahead. Later event times are capped, because an event from the
-/// far future would make all following events look outdated.
+/// How far a receiver's clock may be ahead of the cluster's clock.
+///
+/// A receiver reports events, such as acknowledgements, with its own timestamps. Probity ignores an
+/// event that is older than the previous one. One timestamp in the far future would therefore block
+/// all further events, so timestamps are capped at now plus this limit.
 const AHEAD_US: i64 = 600 * 1_000_000;
 
 /// Acknowledges a firing alert on behalf of the command's author, or withdraws the acknowledgement.
@@ -91,8 +95,11 @@ fn episode_id(state: &State, op: &ReceiverEvent) -> String {
     }
 }
 
-/// Stores an acknowledgement, or removes it if `reason` is `None`. Notifies the alert's receivers,
-/// except `receiver`, from which the change came.
+/// Marks the episode `id` as acknowledged, or removes the acknowledgement if `reason` is `None`.
+/// Then notifies the episode's receivers.
+///
+/// If a person made the change in a receiver, such as PagerDuty, `receiver` is its name. That
+/// receiver is not notified.
 fn set(state: &mut State, command: &Command, id: &str, reason: Option<&str>, receiver: &str) {
     let now = state.now();
     let Some(episode) = state.episodes.get_mut(id) else { return };

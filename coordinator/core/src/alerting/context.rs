@@ -19,7 +19,8 @@ const MINUTE_US: i64 = 60 * 1_000_000;
 /// An alert mentions an earlier change, such as a deploy, if it happened at most this long before
 /// the failure.
 const CHANGED_BEFORE_US: i64 = 30 * MINUTE_US;
-/// An earlier alert is mentioned if it ended at most this long ago.
+/// If an alert fires again within this time after it resolved, its new description mentions the
+/// previous firing.
 const AGAIN_WITHIN_US: i64 = 24 * 60 * MINUTE_US;
 /// Maximum number of changes, such as deploys, that an alert mentions. The most relevant ones come
 /// first.
@@ -27,23 +28,25 @@ const CHANGES_MAX: usize = 2;
 /// Maximum number of game days that an alert mentions.
 const GAME_DAYS_MAX: usize = 2;
 
-/// Other events around the beginning of a failure: deploys, game days and earlier alerts.
+/// Events that may explain a failure because they happened around its start: deploys, game days,
+/// maintenance and earlier alerts.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Context {
-    /// One sentence per line, such as `Changed: checkout v2 was deployed (ci, 4 min before it
-    /// began)`.
+    /// Lines for the alert's description, one for each event. For example, a line can say that a
+    /// deploy happened 4 minutes before the failure began.
     pub(crate) lines: Vec<String>,
     /// How to undo the change that is the most likely cause: a command, or a sentence.
     pub(crate) rollback: Option<String>,
 }
 
-/// The names that an alert refers to. A name that does not apply to the alert is empty.
+/// The names of an alert's namespace, service, source, probe and rule. A field is empty if it does
+/// not apply to the alert.
 #[derive(Debug, Clone, Copy, Default)]
 pub(crate) struct Subject<'a> {
     pub(crate) namespace: &'a str,
     pub(crate) service: &'a str,
-    /// The [`AlertSource`](super::AlertSource) as text. For an SLO's alert, this is the name of the
-    /// SLO.
+    /// What the alert is about: an [`AlertSource`](super::AlertSource) as text. Examples are
+    /// `checkout` for an SLO and `probe:web` for a probe.
     pub(crate) source: &'a str,
     pub(crate) probe: &'a str,
     pub(crate) rule: &'a str,
@@ -95,7 +98,8 @@ impl Context {
     }
 }
 
-/// How closely a change is related to an alert, closest first.
+/// How closely an announced change, such as a deploy, is related to an alert. The variants are
+/// listed from the closest relation to the most distant.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Relation {
     Same,
@@ -104,8 +108,9 @@ enum Relation {
 }
 
 impl Subject<'_> {
-    /// How closely a change is related to the alert. `of` is the subject of the change:
-    /// `KIND/NAME`, or empty for the whole namespace.
+    /// Returns how closely an announced change, such as a deploy, is related to this alert. The
+    /// argument names what was changed, as `KIND/NAME`. An empty argument means the whole
+    /// namespace.
     fn relation(&self, of: &str) -> Relation {
         let is_same = match of.split_once('/') {
             None => return Relation::Namespace,
@@ -134,8 +139,9 @@ impl Beginning {
     }
 }
 
-/// Names the author of a change, and also the user who sent the annotation, if they differ. A user
-/// can put any name in the author field, but cannot fake the sender.
+/// Returns the author of an announced change, such as a deploy. If a different user sent the
+/// announcement, adds that user: `anna, sent by ci`. A user can put any name in the author field,
+/// but cannot fake the sender.
 fn author(change: &AnnotationRecord) -> String {
     let (author, sender) = (printable(&change.author), printable(&change.actor));
     match author.is_empty() || author == sender {
@@ -171,8 +177,10 @@ fn game_days(state: &State, subject: Subject<'_>, beginning: Beginning) -> Vec<S
     found.into_iter().take(GAME_DAYS_MAX).map(|(_, _, line)| line).collect()
 }
 
-/// Returns a sentence about a running maintenance of the SLO or the probe. The sentence uses the
-/// past tense, because the maintenance can hold the notification back until its window ends.
+/// Returns a line for an alert's description if the alert's SLO or probe is under maintenance now.
+///
+/// The line is in the past tense. A maintenance can delay the alert's notification, so people may
+/// read the line only after the maintenance has ended.
 fn running_maintenance(state: &State, subject: Subject<'_>) -> Option<String> {
     let find = |kind, name| state.resources.get(&resource_key(kind, subject.namespace, name));
     let object = find("SLO", subject.source).or_else(|| find("Probe", subject.probe))?;
@@ -182,7 +190,8 @@ fn running_maintenance(state: &State, subject: Subject<'_>) -> Option<String> {
     Some(if reason.is_empty() { line } else { format!("{line} ({reason})") })
 }
 
-/// Says if the same alert fired a short time ago.
+/// Returns a line for an alert's description if this alert has fired before, and resolved within
+/// the last 24 hours. Example: `Again: this alert was resolved 13 min ago`.
 fn earlier_alert(state: &State, subject: Subject<'_>) -> Option<String> {
     let prefix = format!("{}#", path_key([subject.namespace, subject.source, subject.rule]));
     let earlier = state.episodes.prefix(&prefix).map(|e| e.resolved_at_us).max()?;

@@ -19,7 +19,8 @@ const NEXT_STEP: &str = "next_step";
 /// How many episodes are kept.
 const EPISODES_KEPT: usize = 500;
 
-/// Opens an episode, and notifies the receivers that its labels are routed to. Returns its id.
+/// Opens an episode for `alert`, and queues its notifications in the outbox. The labels decide
+/// which receivers are notified. Returns the episode's id.
 pub(crate) fn open(
     state: &mut State,
     alert: &AlertRecord,
@@ -86,8 +87,9 @@ pub(crate) fn cool_down(state: &mut State, id: &str) {
     facts::record(state, Fact::AlertResolved { namespace, alert });
 }
 
-/// Records that the problem of an episode has come back. Receivers that already know of the alert
-/// are not notified again, because they still believe that it is firing.
+/// Marks an episode as firing again, after its problem briefly seemed to be over. Receivers were
+/// never told about that pause. So a receiver that already knows of the alert gets no new
+/// notification.
 pub(crate) fn fire_again(state: &mut State, id: &str) {
     let Some(episode) = state.episodes.get_mut(id) else { return };
     episode.cooling_since_us = 0;
@@ -132,7 +134,8 @@ pub(crate) fn resolve(state: &mut State, id: &str) {
     state.current.recheck_holds(&[&namespace, &source]);
 }
 
-/// Returns an alert's description without the lines that were only true while the alert fired.
+/// Returns an alert's description without the lines that start with `How bad:` or `Meanwhile:`.
+/// These lines describe the present situation, so they are outdated once the alert resolves.
 fn without_present(description: &str) -> String {
     let is_past = |line: &&str| !line.starts_with("How bad: ") && !line.starts_with("Meanwhile: ");
     description.lines().filter(is_past).collect::<Vec<_>>().join("\n")

@@ -45,7 +45,7 @@ pub enum Hold {
     },
     /// A more urgent rule of the same SLO has already paged a person.
     Page {
-        /// The name of the rule.
+        /// The name of the more urgent rule.
         rule: String,
     },
 }
@@ -86,7 +86,8 @@ pub struct Mute {
     pub namespace: String,
     /// The silence or the maintenance.
     pub hold: Hold,
-    /// The labels or names that select the muted alerts. Empty: everything in the namespace.
+    /// Describes which alerts are muted, as a comma-separated list. The list holds either labels
+    /// (`key=value`) or resource names. An empty text means all alerts in the namespace.
     pub of: String,
 }
 
@@ -153,19 +154,25 @@ pub fn in_effect(state: &State, episode: &EpisodeRecord) -> Vec<Hold> {
     if is_held { of_episode(state, episode) } else { Vec::new() }
 }
 
-/// The next time at which the holds must be checked again: when the next silence ends. Maintenances
-/// need no such time, because `recheck_holds` is called when a window starts or ends.
+/// Returns the earliest end time of any silence, or `None` if there are no silences. The holds must
+/// be checked again at that time.
+///
+/// Maintenance windows are left out, because their start and end already trigger `recheck_holds`.
 fn next_change_us(state: &State) -> Option<i64> {
     silences::next_end_us(state)
 }
 
-/// The next time at which a notification can be released without another command.
+/// Returns the time at which the next silence expires, or `None` if no expiry is scheduled. At that
+/// time, the caller must check whether held notifications can be released.
 pub(crate) fn next_deadline(state: &State) -> Option<i64> {
     Some(state.meta().holds_due_at_us).filter(|at| *at != 0)
 }
 
-/// Holds back or releases the notifications of the alerts that this command marked with
-/// `recheck_holds`. When a silence has expired, checks all firing alerts.
+/// Decides whether the notifications of firing alerts are held back or released. Runs at the end of
+/// each command.
+///
+/// Normally, only the alerts marked by `recheck_holds` are examined. If a silence has expired, all
+/// firing alerts are examined.
 pub(crate) fn update(state: &mut State) {
     let mut changed = std::mem::take(&mut state.current.held_alerts);
     if next_deadline(state).is_some_and(|at| at <= state.now()) {
@@ -200,8 +207,12 @@ fn is_urgent(episode: &EpisodeRecord) -> bool {
     severity::is_urgent(episode.severity_text())
 }
 
-/// Returns the hold that an urgent alert of the same SLO puts on a non-urgent `episode`. The urgent
-/// alert counts only if it reaches a receiver.
+/// Returns a `Hold::Page` if a more urgent alert should delay the notifications of `episode`. This
+/// is the case if all of these are true:
+///
+/// - `episode` is not urgent.
+/// - An urgent alert is firing for the same SLO or probe target.
+/// - A receiver has accepted the urgent alert, or probably will soon.
 fn page(state: &State, episode: &EpisodeRecord) -> Option<Hold> {
     if is_urgent(episode) {
         return None;

@@ -31,8 +31,9 @@ pub use source::AlertSource;
 pub(crate) use text::AlertText;
 pub use unnotified::{ADD_ALERT, Unnotified, is_unnotified};
 
-/// Records a test notification to a receiver. A test takes two commands: the first adds the audit
-/// record, and the second stores the receiver's answer.
+/// Records the test of a receiver. Each test takes two commands, and this function handles both.
+/// The first command adds an audit record. The second stores the receiver's answer to the test
+/// notification.
 pub(crate) fn record_test(
     state: &mut State,
     command: &Command,
@@ -55,8 +56,11 @@ pub(crate) fn record_test(
     Ok(())
 }
 
-/// Sends firing alerts to the new receivers of a changed route. Retries the undelivered
-/// notifications of a changed receiver.
+/// Updates the outbox after the resources in `changed` were changed.
+///
+/// - A `Route` resource decides which receivers get which alerts. If a route has new receivers,
+///   they are notified of the alerts that are already firing.
+/// - If a `Receiver` resource has changed, its undelivered notifications are retried.
 pub(crate) fn on_resources_changed(state: &mut State, changed: &[&ResourceKey]) {
     for key in changed.iter().filter(|key| key.kind == "Route") {
         outbox::follow_route(state, &key.namespace, &key.name);

@@ -8,9 +8,11 @@ use crate::checks;
 use crate::state::State;
 use crate::table::path_key;
 
-/// Returns the pending and firing alerts with this name, which has the form `SLO/RULE` or
-/// `PROBE/RULE`. A probe can have one such alert for each target. The longer name that `probity
-/// alert list` shows also works.
+/// Returns the pending and firing alerts that match `name`.
+///
+/// The name has the form `SLO/RULE` or `PROBE/RULE`. A probe's rule has a separate alert for each
+/// target, so several alerts can match. To select one target, use `probe:PROBE/TARGET/RULE`, as
+/// shown by `probity alert list`.
 pub(crate) fn named<'a>(state: &'a State, namespace: &str, name: &str) -> Vec<&'a AlertRecord> {
     let Some((source, rule)) = name.rsplit_once('/') else { return Vec::new() };
     let with_source = |source: &str| state.alerts.get(&path_key([namespace, source, rule]));

@@ -1,8 +1,11 @@
-//! The outbox: for each episode and receiver, the newest state that the receiver should know.
+//! The outbox: the notifications that receivers should get. It has one entry for each pair of
+//! episode and receiver. The entry holds the newest state that the receiver should know.
 //!
-//! The leader sends the rows that are due. Delivery is at least once, with an id by which receivers
-//! recognise a repeat, and a resolve is never lost (rule R4). A new row is held back until the end
-//! of its command, or longer ([`super::holds`]).
+//! The leader sends the entries that are due. Each notification is delivered at least once, with an
+//! id that identifies repeats. The notification that an alert has resolved is never lost (rule R4).
+//!
+//! A new entry is held back until the end of the command that added it. [`super::holds`] then
+//! releases the entry, or keeps it back while a hold applies.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -19,7 +22,8 @@ use crate::table::{pair_key, pair_prefix};
 /// After this many failed attempts in a row, a receiver is not expected to answer soon.
 const FAILED_ATTEMPTS: u32 = 3;
 
-/// Adds a row for each receiver of each route that matches the episode's labels.
+/// Adds the notifications for a new episode to the outbox, one per receiver. The receivers come
+/// from the `Route` resources that match the episode's labels.
 pub(crate) fn open(state: &mut State, episode: &EpisodeRecord) {
     let prefix = key::prefix(&["Route", &episode.namespace]);
     let mut receivers = BTreeSet::new();
@@ -107,7 +111,8 @@ pub(super) fn is_held(state: &State, episode: &str) -> bool {
     state.outbox.prefix(&pair_prefix(episode)).any(|row| row.suppressed)
 }
 
-/// Whether a receiver knows of an episode, or is likely to know soon.
+/// Whether at least one receiver has been notified of this episode, or probably will be soon. The
+/// second case means that a notification is being sent, and has not failed too often.
 pub(super) fn is_heard(state: &State, episode: &str) -> bool {
     state.outbox.prefix(&pair_prefix(episode)).any(|row| {
         let receiver = resource_key("Receiver", &row.namespace, &row.receiver);
@@ -121,9 +126,10 @@ fn is_accepted_or_promising(row: &OutboxRecord) -> bool {
         || !row.suppressed && !row.given_up && row.attempts < FAILED_ATTEMPTS
 }
 
-/// Queues a resolve for each receiver of an episode, even if the first notification may not have
-/// arrived yet. A receiver whose first notification was held back for the whole episode gets
-/// nothing.
+/// Queues the notifications that say that an episode has resolved.
+///
+/// A receiver is skipped only if its "firing" notification was never released for sending. All
+/// other receivers are notified, even if they have not confirmed the "firing" notification.
 pub(crate) fn resolve(state: &mut State, episode: &str) {
     let now = state.now();
     for key in of_episode(state, episode) {
@@ -150,21 +156,24 @@ pub(crate) fn settled(state: &State, episode: &str) -> bool {
         .all(|row| row.suppressed || row.given_up || row.delivered_revision == row.revision)
 }
 
-/// Removes the rows of an episode.
+/// Removes all notifications about an episode from the outbox.
 pub(crate) fn forget(state: &mut State, episode: &str) {
     for key in of_episode(state, episode) {
         state.outbox.remove(&key);
     }
 }
 
-/// Whether a row has to be sent at `now`. An attempt time of 0 means that nothing is left to send.
+/// Whether a notification in the outbox is due to be sent. A `next_attempt_at_us` of 0 means that
+/// nothing is left to send.
 pub fn due(row: &OutboxRecord, now: i64) -> bool {
     !row.suppressed && row.next_attempt_at_us != 0 && row.next_attempt_at_us <= now
 }
 
-/// Queues a notice that an episode was acknowledged or unacknowledged. Only receivers that already
-/// know of the episode and support the notice get it. The receiver `from` is skipped, because the
-/// person acted there.
+/// Queues a message that an episode was acknowledged or unacknowledged. A receiver gets the message
+/// only if it already knows of the episode and supports this kind of message.
+///
+/// If the change was made in a receiver, such as PagerDuty, `from` is its name. That receiver
+/// already knows, and is skipped.
 pub(super) fn tell_acknowledged(state: &mut State, episode: &str, notice: Notice, from: &str) {
     for key in of_episode(state, episode) {
         let is_told = state.outbox.get(&key).is_some_and(|row| {
@@ -186,7 +195,8 @@ fn send_notice(state: &mut State, key: &str, notice: Notice) {
     }
 }
 
-/// Whether the receiver of a row supports this notice.
+/// Whether the receiver of this outbox entry supports `notice`. A notice tells a receiver that an
+/// alert was acknowledged or unacknowledged.
 fn understands(state: &State, row: &OutboxRecord, notice: Notice) -> bool {
     let key = resource_key("Receiver", &row.namespace, &row.receiver);
     let Some(Spec::Receiver(spec)) = state.resources.get(&key).and_then(|r| r.spec.as_ref()) else {
@@ -208,7 +218,8 @@ fn understands(state: &State, row: &OutboxRecord, notice: Notice) -> bool {
     }
 }
 
-/// Records in the outbox the results of the leader's attempts to deliver notifications.
+/// Updates the outbox after the leader has tried to deliver notifications. `done` holds the result
+/// of each attempt.
 pub(crate) fn on_effects_done(state: &mut State, done: &[EffectDone]) {
     for effect in done {
         let key = pair_key(&effect.episode, &effect.receiver);
@@ -251,8 +262,11 @@ pub(crate) fn on_effects_done(state: &mut State, done: &[EffectDone]) {
     }
 }
 
-/// Records that a receiver now knows whether an alert is firing or resolved. If a person has
-/// already acknowledged the alert, also queues that acknowledgement for this receiver.
+/// Records that a "firing" or "resolved" notification was delivered to a receiver.
+///
+/// A person may have acknowledged the alert before the "firing" notification arrived. This function
+/// then queues a notice of the acknowledgement, if the receiver supports such notices. A receiver
+/// gets no notice of an acknowledgement that it sent itself.
 fn on_state_known(state: &mut State, row: &OutboxRecord) {
     let Some(episode) = state.episodes.get(&row.episode) else { return };
     // A person may have acknowledged the alert before this receiver knew of it.

@@ -24,13 +24,14 @@ use crate::{assign, checks, probe_alerts, slo};
 pub struct Answer {
     /// When the receiver answered.
     pub at_us: i64,
-    /// The status code; 0 if there was no answer.
+    /// The status code of the receiver's response, such as HTTP 200. It is 0 if the receiver did
+    /// not respond.
     pub status: u32,
     /// Why the notification was not delivered. It is empty if the receiver accepted it.
     pub error: String,
 }
 
-/// The newest answer of each receiver.
+/// For each receiver, the result of the latest attempt to notify it.
 #[derive(Debug, Clone, Default)]
 pub struct Answers(BTreeMap<Key, Answer>);
 
@@ -43,7 +44,8 @@ impl Answers {
         answers
     }
 
-    /// Adds a row of the outbox.
+    /// Records the result of the last attempt to deliver this notification. Does nothing if a newer
+    /// result is already recorded for its receiver.
     pub fn add(&mut self, row: &OutboxRecord) {
         if row.attempted_at_us == 0 {
             return;
@@ -59,7 +61,8 @@ impl Answers {
         );
     }
 
-    /// Adds the answer to a test notification.
+    /// Records the result of a test notification. Does nothing if a newer result is already
+    /// recorded for the tested receiver.
     pub fn add_test(&mut self, test: &ReceiverTestRecord) {
         if let Some(answer) = &test.answer {
             let key = path_key([&test.namespace, &test.receiver]);
@@ -67,7 +70,8 @@ impl Answers {
         }
     }
 
-    /// The error of a failed test notification. `None` if the receiver has a newer answer.
+    /// Returns the error of a test notification that failed. Returns `None` if the test succeeded,
+    /// or if Probity has tried to notify the receiver again since the test.
     pub fn failed_test(&self, test: &ReceiverTestRecord) -> Option<&str> {
         let newest = self.get(&test.namespace, &test.receiver)?;
         let is_newest = test.answer.as_ref().is_some_and(|answer| answer.at_us == newest.at_us);
@@ -86,15 +90,15 @@ impl Answers {
     }
 }
 
-/// A receiver that a matching route names.
+/// A receiver that an alert would be sent to, and whether notifications can reach it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ReceiverReach {
     /// The name of the receiver.
     pub name: String,
     /// Whether a `Receiver` resource with this name exists.
     pub exists: bool,
-    /// The receiver's newest answer. `None` if neither the outbox nor a test notification has an
-    /// answer from this receiver.
+    /// The result of the latest attempt to notify this receiver, including test notifications.
+    /// `None` if no attempt is on record.
     pub last: Option<Answer>,
     /// Why no coordinator can notify the receiver now, such as a missing secret.
     pub problem: Option<String>,
@@ -113,7 +117,9 @@ pub fn is_unusable(state: &State, namespace: &str, receiver: &str) -> bool {
     problem_of(state, namespace, receiver).is_some()
 }
 
-/// Returns the first coordinator's error if every coordinator reports the receiver as unusable.
+/// Returns the reason why a receiver is unusable, but only if all coordinators report it as
+/// unusable. If their reasons differ, the reason comes from the first coordinator in
+/// `state.members`.
 fn problem_of(state: &State, namespace: &str, receiver: &str) -> Option<String> {
     let mut errors = state.members.iter().map(|member| {
         let is_it = |u: &&UnusableReceiver| u.receiver == receiver && u.namespace == namespace;
@@ -153,8 +159,8 @@ impl fmt::Display for Obstacle {
     }
 }
 
-/// Returns the routes and receivers that each alert rule of an SLO or a probe will have after
-/// `change` is applied.
+/// Returns the routes and receivers for each alert rule of `resource`, as they will be after
+/// `change` is applied. The result is empty unless `resource` is an SLO or a probe.
 pub fn of_resource(
     state: &State,
     change: &Change<'_>,
@@ -333,8 +339,8 @@ pub fn silent_rules(resource: &Resource, rules: &[RuleReach]) -> Vec<String> {
     by_reason.into_iter().map(line).collect()
 }
 
-/// Describes the rules of an SLO or a probe that can notify a receiver now, but not after a change
-/// of routes or receivers.
+/// Returns warnings if `change` would cut off alert rules of `resource` from all their receivers.
+/// `resource` is an SLO or a probe. A rule that already notifies nobody causes no warning.
 pub fn silenced_rules(
     state: &State,
     change: &Change<'_>,
@@ -377,8 +383,9 @@ pub fn dead_route(state: &State, change: &Change<'_>, resource: &Resource) -> Op
     })
 }
 
-/// The severities that alerts in a namespace can have: the default severities, plus any that the
-/// namespace's policies and probes use. Probity's own tickets use the defaults.
+/// Returns the severities that alerts in a namespace can have. These are the severities used by the
+/// namespace's burn rate policies and probes, plus the defaults `page` and `ticket`. Probity's
+/// built-in alerts need no extra entry, because they use a default.
 fn severities<'a>(after: &After<'a>, namespace: &str) -> impl Iterator<Item = &'a str> + use<'a> {
     let policies = after.with_prefix(&key::prefix(&["BurnRatePolicy", namespace]));
     let probes = after.with_prefix(&key::prefix(&["Probe", namespace]));
@@ -407,8 +414,11 @@ pub fn untested_receiver(resource: &Resource, answers: &Answers) -> Option<Strin
     })
 }
 
-/// Describes why Probity's own alerts about probers cannot notify any receiver. Returns `None` if
-/// the cluster has no routes at all, because then it is not meant to send notifications.
+/// Returns a warning if an alert about a prober would not reach any receiver. The warning gives the
+/// reason.
+///
+/// Never warns if the cluster has no `Route` resources, because such a cluster is not meant to send
+/// notifications.
 pub fn silent_prober_alerts(state: &State, answers: &Answers) -> Option<String> {
     let has_routes = state.resources.prefix(&key::prefix(&["Route"])).next().is_some();
     if state.probers.is_empty() || !has_routes {
@@ -421,7 +431,8 @@ pub fn silent_prober_alerts(state: &State, answers: &Answers) -> Option<String> 
     Some(format!("alerts about probers cannot notify anybody: {obstacle}"))
 }
 
-/// Returns a warning if no route names this receiver after a change.
+/// Returns a warning if `resource` is a receiver that no `Route` resource refers to. Looks at the
+/// routes as they will be once `change` is applied.
 pub fn unused_receiver(state: &State, change: &Change<'_>, resource: &Resource) -> Option<String> {
     let (name, namespace) = (&resource.name, &resource.namespace);
     let after = After { state, change };

@@ -76,7 +76,7 @@ pub(crate) fn add(
     Ok(id)
 }
 
-/// Ends a silence before its time.
+/// Ends a silence now, earlier than its planned end.
 pub(crate) fn end(state: &mut State, command: &Command, op: &EndSilence) -> Result<(), Refused> {
     let Some(silence) = state.silences.remove(&path_key([&op.namespace, &op.id])) else {
         let message = format!(
@@ -118,8 +118,10 @@ pub(super) fn matching<'a>(
     silences.filter(|s| outbox::has_labels(&episode.labels, &s.r#match))
 }
 
-/// Returns the labels that identify the alert `SLO/RULE` or `PROBE/RULE`, or all alerts of an SLO
-/// or a probe.
+/// Returns the labels that select the alerts with a given name.
+///
+/// A name such as `SLO/RULE` or `PROBE/RULE` selects the alerts of one rule. Without the `/RULE`
+/// part, the name selects all alerts of that SLO or probe.
 fn labels_of_alert(
     state: &State,
     namespace: &str,

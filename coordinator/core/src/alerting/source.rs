@@ -10,8 +10,10 @@ const PROBER: &str = "prober";
 const TARGETS: &str = "targets";
 const PROBE: &str = "probe";
 
-/// What an alert is about. The field `slo` of alerts and episodes holds it as text: the name of an
-/// SLO, `prober:NAME`, `targets:PROBE`, `probe:NAME` or `probe:NAME/TARGET`.
+/// What an alert is about. The text form of an SLO source is just the SLO's name. The other sources
+/// have a prefix: `prober:NAME`, `targets:PROBE`, `probe:NAME` or `probe:NAME/TARGET`.
+///
+/// Alerts and episodes store this text in their field `slo`, even if the source is not an SLO.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum AlertSource<'a> {
     /// The SLO with this name.
@@ -24,13 +26,14 @@ pub enum AlertSource<'a> {
     Probe {
         /// The name of the probe.
         probe: &'a str,
-        /// The key of the target.
+        /// The name that identifies the target within its probe.
         target: &'a str,
     },
 }
 
 impl<'a> AlertSource<'a> {
-    /// Reads the text form. The name of an SLO never contains a colon.
+    /// Parses a source such as `prober:p1`. A text without a known prefix is the name of an SLO.
+    /// The two cannot be confused, because an SLO's name never contains a colon.
     pub fn parse(text: &'a str) -> Self {
         match text.split_once(':') {
             Some((PROBER, name)) => AlertSource::Prober(name),

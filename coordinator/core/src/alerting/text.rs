@@ -12,14 +12,14 @@ use super::context::Context;
 /// The annotation with the address of the runbook.
 pub(crate) const RUNBOOK: &str = "runbook_url";
 
-/// The texts of an alert that Probity writes. An empty text is left out.
+/// The texts that Probity generates for an alert. Empty texts are not added to the alert.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct AlertText {
     /// The title: what is broken for users, and how badly.
     pub(crate) summary: String,
-    /// The evidence, one fact per line.
+    /// The details of the problem, one fact per line, such as when it began and how bad it is.
     pub(crate) description: String,
-    /// The action that is suggested to the notified person.
+    /// What the person who gets the alert should do next.
     pub(crate) next_step: String,
     /// The trace of a run that shows the problem.
     pub(crate) trace_id: String,
@@ -36,9 +36,9 @@ pub(crate) struct Evidence {
     pub(crate) extent: String,
     /// The consequence if it continues: `at this rate the 30 d budget is gone in 2 h`.
     pub(crate) outlook: String,
-    /// When it began; 0 if this is not known.
+    /// The time at which the problem began, or 0 if unknown.
     pub(crate) since_us: i64,
-    /// Who sees it: `3 of 3 probers, in eu, us`.
+    /// Which probers observe the problem, such as `3 of 3 probers, in eu, us`.
     pub(crate) seen_from: String,
     /// The cause, as far as a prober can tell: `connect_refused`.
     pub(crate) why: String,

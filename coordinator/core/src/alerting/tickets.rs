@@ -1,4 +1,5 @@
-//! Tickets: alerts that belong to no SLO. Probity opens them about its own parts.
+//! Tickets: built-in alerts that report a problem in Probity itself, such as a sick prober. They
+//! have the severity `ticket`, and belong to no SLO.
 
 use std::collections::BTreeMap;
 
@@ -12,10 +13,11 @@ use crate::table::path_key;
 /// The namespace of alerts about probers. The probers themselves belong to no namespace.
 const PROBER_NAMESPACE: &str = "default";
 
-/// The reason for a ticket. Each reason has at most one open ticket.
+/// A problem in Probity itself that raises a built-in alert, called a ticket. Each problem has at
+/// most one firing alert at a time.
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum Ticket<'a> {
-    /// The network of a prober is broken, so its runs do not count.
+    /// A prober is sick: its network is broken, so its outcomes do not count.
     ProberSick { prober: &'a str },
     /// A prober has been silent for some time.
     ProberSilent { prober: &'a str },
@@ -23,7 +25,7 @@ pub(crate) enum Ticket<'a> {
     TargetsHeld { namespace: &'a str, probe: &'a str },
 }
 
-/// The names that identify a ticket's alert.
+/// Identifies one of Probity's built-in alerts by its namespace, source, rule and alert name.
 struct Identity<'a> {
     namespace: &'a str,
     source: AlertSource<'a>,
@@ -56,7 +58,9 @@ impl<'a> Ticket<'a> {
     }
 }
 
-/// The namespace and the labels of an example alert about a prober, without the `prober` label.
+/// Returns the namespace and the labels of a sample alert about a prober. The caller uses the
+/// sample to check whether such alerts would reach a receiver. The sample stands for any prober, so
+/// it has no `prober` label.
 pub(super) fn example_about_probers() -> (&'static str, BTreeMap<String, String>) {
     let Identity { namespace, rule, alert_name, .. } =
         Ticket::ProberSilent { prober: "" }.identity();
@@ -67,7 +71,8 @@ fn labels<const N: usize>(pairs: [(&str, &str); N]) -> BTreeMap<String, String> 
     pairs.map(|(key, value)| (key.to_owned(), value.to_owned())).into()
 }
 
-/// Opens a ticket, unless it is open already. Its labels route it like any other alert.
+/// Fires the built-in alert for the problem in `ticket`, unless that alert is already firing. As
+/// with any alert, its labels decide which receivers are notified.
 pub(crate) fn open(state: &mut State, ticket: Ticket<'_>, message: &str) {
     let Identity { namespace, source, rule, alert_name } = ticket.identity();
     let slo = source.to_string();
@@ -89,7 +94,8 @@ pub(crate) fn open(state: &mut State, ticket: Ticket<'_>, message: &str) {
     state.alerts.put(alert);
 }
 
-/// Resolves a ticket if it is open.
+/// Resolves the built-in alert for the problem in `ticket`. Does nothing if that alert is not
+/// firing.
 pub(crate) fn resolve(state: &mut State, ticket: Ticket<'_>) {
     let Identity { namespace, source, rule, .. } = ticket.identity();
     let key = path_key([namespace, &source.to_string(), rule]);

@@ -1,9 +1,11 @@
-//! Notifications that receivers do not accept.
+//! Tracks notifications that could not be delivered.
 //!
-//! The leader retries as long as a retry can succeed. An outbox row that failed stays in the list
-//! of undelivered notifications until the receiver accepts the alert's newest state. When a
-//! receiver works again, people get only the newest state of each alert, not one message for each
-//! firing.
+//! The leader retries a failed notification, unless the failure shows that retrying cannot help.
+//! The notification is listed as undelivered until its receiver accepts it or a newer version of
+//! it.
+//!
+//! An alert may fire several times while a receiver is broken. When the receiver works again,
+//! people get only the newest state of that alert, not one message for each firing.
 
 use probity_proto::v1::receiver_spec::Receiver;
 use probity_proto::v1::resource::Spec;
@@ -19,8 +21,8 @@ pub fn is_undelivered(row: &OutboxRecord) -> bool {
     row.undelivered_since_us != 0
 }
 
-/// Whether this row belongs in the list of undelivered notifications. The rows of a deleted
-/// receiver are left out, because they are never sent.
+/// Whether a notification belongs in the list of undelivered notifications. It is left out if its
+/// receiver was deleted, because it will never be sent.
 pub fn is_listed(state: &State, row: &OutboxRecord) -> bool {
     let receiver = || resource_key("Receiver", &row.namespace, &row.receiver);
     is_undelivered(row) && state.resources.get(&receiver()).is_some()
@@ -42,7 +44,8 @@ pub(crate) fn retry(state: &mut State, namespace: &str, receiver: &str) {
     }
 }
 
-/// Notes in a row whether its receiver accepted the notification.
+/// Updates a notification after an attempt to send it. Records whether the receiver accepted it,
+/// and whether the leader gave up.
 pub(super) fn on_answer(row: &mut OutboxRecord, effect: &EffectDone) {
     if effect.delivered {
         row.undelivered_since_us = 0;
@@ -64,13 +67,18 @@ pub(super) fn record_given_up(state: &mut State, row: &OutboxRecord) {
     events::record(state, "alert", &row.namespace, &subject, message);
 }
 
-/// Removes a receiver's undelivered rows about earlier, resolved episodes of the same alert. A row
-/// stays if the receiver already knows of its episode. The row with `key` takes the place of the
-/// removed rows, and counts them in `replaced`.
+/// Lets a new notification replace older ones that could not be delivered. `key` identifies the new
+/// notification. Its field `replaced` counts the removed ones.
 ///
-/// This applies only to Slack, Teams and email, which people read. Any other receiver may have
-/// stored the earlier alert, even though its answer was lost. That receiver needs the resolve of
-/// the earlier episode to close the alert.
+/// An older notification is removed only if all of these are true:
+///
+/// - It has the same alert and the same receiver as the new one.
+/// - Its episode has resolved, and the receiver never accepted a notification about that episode.
+/// - The receiver is Slack, Teams or email, which people read.
+///
+/// Other receivers keep track of open alerts. A delivery can look failed although it arrived,
+/// because the reply was lost. Such a receiver still needs the "resolved" notification to close the
+/// alert.
 pub(super) fn replace_earlier(state: &mut State, key: &str) {
     let Some(new) = state.outbox.get(key) else { return };
     let Some((alert, _)) = new.episode.rsplit_once('#') else { return };

@@ -16,7 +16,8 @@ pub const ADD_ALERT: &str = "add `alerts: [{downFor: 5m}]` to the probe";
 /// nobody.
 const NAMED_MAX: usize = 2;
 
-/// Whether no alert covers a probe.
+/// Whether an outage of this probe would go unannounced. That is the case if neither the probe nor
+/// any of its SLOs has alerts configured.
 pub fn is_unnotified(state: &State, namespace: &str, probe: &str) -> bool {
     let resource = state.resources.get(&crate::resource_key("Probe", namespace, probe));
     let has_alerts = match resource.and_then(|resource| resource.spec.as_ref()) {
@@ -26,18 +27,24 @@ pub fn is_unnotified(state: &State, namespace: &str, probe: &str) -> bool {
     !has_alerts && !slo::of_probe(state, namespace, probe).any(|(_, slo)| !slo.no_alerts)
 }
 
-/// Finds the probes in a change that would notify nobody of an outage. A change can have thousands
-/// of probes and SLOs, and an SLO can come before or after its probe.
+/// Finds probes whose outages would notify nobody, while an operator creates or updates resources.
+///
+/// A probe needs alert rules, either its own or those of an SLO. One change can list thousands of
+/// probes and SLOs in any order. So this struct collects both first, and matches them at the end.
 #[derive(Debug, Default)]
 pub struct Unnotified {
-    /// Namespace and name of probes without alerts.
+    /// The probes for which no alert rules have been found so far, as (namespace, name) pairs. An
+    /// SLO in the same change may still provide the rules. The probe is then listed in `covered`
+    /// too.
     probes: BTreeSet<(String, String)>,
     /// Namespace and name of probes that an SLO with alerts covers.
     covered: BTreeSet<(String, String)>,
 }
 
 impl Unnotified {
-    /// Adds a resource that the change creates or updates.
+    /// Takes note of one resource that `change` creates or updates. A probe that seems to lack
+    /// alerts becomes a candidate for a warning. An SLO that has alerts cancels the warning for its
+    /// probe.
     pub fn add(&mut self, state: &State, change: &Change<'_>, resource: &Resource) {
         let Resource { namespace, name, .. } = resource;
         match &resource.spec {

@@ -14,11 +14,14 @@ use crate::state::State;
 use crate::table::path_key;
 use crate::{desired, events, lanes};
 
-/// The deadline for a game day's expectations is at least this long after all faults are undone.
-/// This matters for an alert that must never fire, because that expectation has no time limit.
+/// The minimum time between undoing a game day's faults and the deadline for its expectations.
+///
+/// The deadline normally comes from the time limits in the expectations. But the expectation "this
+/// alert never fires" has no time limit. Without a minimum, the game day could stop watching that
+/// alert too soon.
 const SETTLE_US: i64 = 2 * 1_000_000;
 
-/// Starts a planned game day and returns its name.
+/// Starts a game day from the plan in `op`, and returns the game day's name.
 pub(crate) fn start(state: &mut State, op: &StartGameDay, actor: &str) -> Result<String, Refused> {
     let Some(mut plan) = op.plan.clone() else {
         return Err(refused(RefusalCode::Invalid, "the game day has no plan"));
@@ -86,8 +89,8 @@ fn of_scenario<'a>(
         .filter(|d| d.plan.as_ref().is_some_and(|p| p.scenario == plan.scenario))
 }
 
-/// Names a plan after its scenario, with the next free number. The ids of its faults begin with
-/// that name.
+/// Gives a plan its name: the scenario's name plus the next free number, such as `failover-3`. Also
+/// prefixes each fault id with the plan's namespace and new name.
 fn name_plan(state: &State, plan: &mut GameDayPlan) {
     let newest = of_scenario(state, plan)
         .filter_map(|d| d.plan.as_ref()?.name.rsplit_once('-')?.1.parse::<u64>().ok())
@@ -152,7 +155,8 @@ pub(crate) fn abort(state: &mut State, op: &AbortGameDay) -> Result<(), Refused>
     Ok(())
 }
 
-/// Aborts every running game day because of a halt.
+/// Aborts every running game day. Called on a halt, which is an emergency stop of all faults in the
+/// cluster.
 pub(crate) fn on_halt(state: &mut State) {
     for key in super::running(state) {
         if let Some(mut day) = state.game_days.get(&key).cloned() {
@@ -162,8 +166,8 @@ pub(crate) fn on_halt(state: &mut State) {
     }
 }
 
-/// Shows the running game days what happened in the current command, such as bad runs and alerts.
-/// Then moves each game day forward as far as the state allows.
+/// Updates each running game day with the events of the current command, such as bad runs and
+/// alerts. Then moves each game day through its phases, as far as it can go now.
 pub(crate) fn advance(state: &mut State) {
     observe(state);
     for key in super::running(state) {

@@ -11,7 +11,8 @@ use crate::{desired, events};
 
 /// A prober must confirm a fault within this time after the order.
 pub(super) const CONFIRM_US: i64 = 15 * 1_000_000;
-/// A fault may outlast the hold time of its step by this much, because orders take time to arrive.
+/// Extra time in a fault's deadline, on top of its planned duration and the time to confirm it. The
+/// margin is needed because the leader's messages take time to reach the prober.
 const MARGIN_US: i64 = 5 * 1_000_000;
 
 /// Returns the faults of a game day.
@@ -90,8 +91,9 @@ pub(super) fn end_unreported(state: &mut State, faults: &[FaultRecord]) {
     }
 }
 
-/// Estimates until when a prober was running: now if it is alive, or else the time at which it was
-/// marked as silent. The faults of a silent prober count as in force only until this time.
+/// Returns the last time at which a prober is believed to have been running. For a live prober,
+/// that is the current time. For a prober that stopped sending heartbeats, it is the time when the
+/// leader noticed. The prober's faults count as active only up to the returned time.
 fn heard_until_us(state: &State, prober: &str) -> i64 {
     match state.probers.get(prober) {
         Some(prober) if prober.alive => state.now(),

@@ -1,11 +1,16 @@
-//! Corrects the numbers of game days when outcomes arrive late.
+//! Corrects the outcome counts of game days when outcomes arrive late.
 //!
-//! A game day stores the account of each probe twice, at its start and at its end, and reports the
-//! difference. Outcomes can arrive long after their slots, for example from a prober that was cut
-//! off for hours. While the game day runs, the outcome of a slot that was due before its start is
-//! added to the start account. After the game day has ended, the outcome of a slot that was due
-//! during the game day is added to the end account. So the difference covers exactly the slots that
-//! were planned within the game day.
+//! A game day takes two snapshots of each probe's outcome counts: one when the game day starts, and
+//! one when it ends. Its report shows the difference. But an outcome can arrive after a snapshot
+//! that should have included it. For example, its prober may have been cut off for hours.
+//!
+//! This module corrects the snapshots, so that the difference covers exactly the slots within the
+//! game day:
+//!
+//! - While the game day runs, the first snapshot gets the late outcomes of slots before the game
+//!   day.
+//! - After the game day ends, the second snapshot gets the late outcomes of slots within the game
+//!   day.
 
 use probity_proto::check::CheckName;
 use probity_proto::reason::Class;
@@ -16,26 +21,29 @@ use crate::facts::LateSlots;
 use crate::slo::{self, ledger};
 use crate::state::State;
 
-/// How the counts of some slots change.
+/// The two ways in which a game day's outcome counts can be corrected.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Change {
-    /// The outcome is new.
+    /// An outcome has just arrived, and is counted for the first time.
     Counted,
-    /// The outcome was counted before, and now counts as missed(prober_sick).
+    /// An outcome was counted earlier, but its prober turned out to be sick. The outcome moves from
+    /// its old total to the "missed" total.
     BecameMissed,
 }
 
-/// The correction that late slots cause in the numbers of one game day.
+/// A correction to one game day's outcome counts and error budgets. It is needed when outcomes
+/// arrive after the game day has taken a snapshot of the counts.
 struct Correction {
     game_day: String,
     slots: u64,
-    /// One pair for each budget of the game day. The first number counts the bad runs among the
-    /// late slots. The second is the share of the budget that these runs spend, in parts per
-    /// million.
+    /// One pair for each SLO that the game day watches. The first number is how many bad runs this
+    /// correction covers. The second is how much of the SLO's error budget those runs use, in parts
+    /// per million.
     spent: Vec<(u64, u64)>,
 }
 
-/// Corrects the numbers of the game days that these slots belong to.
+/// Applies outcomes that arrived late to the game days that they affect. Corrects the outcome
+/// counts and the error budgets that those game days have stored.
 pub(super) fn correct(state: &mut State, late: &LateSlots) {
     let change = if late.became_missed { Change::BecameMissed } else { Change::Counted };
     let slots = &late.span();
@@ -65,8 +73,9 @@ pub(super) fn correct(state: &mut State, late: &LateSlots) {
     }
 }
 
-/// Computes how the late `slots` of the check `name` change the numbers of a game day. Returns
-/// `None` if the slots do not affect that game day.
+/// Computes the correction to a game day's outcome counts and error budgets. `slots` holds outcomes
+/// that arrived late, and `name` identifies their check. Returns `None` if these outcomes do not
+/// affect the game day.
 fn correction(
     state: &State,
     day: &GameDayRecord,

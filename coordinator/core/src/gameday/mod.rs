@@ -30,9 +30,11 @@ use crate::state::State;
 pub const KEPT: usize = 100;
 /// How many game days may run at once.
 pub const RUNNING_MAX: usize = 16;
-/// How long the leader's order to inject a fault is valid without renewal. Each fault also has a
-/// lease in the kernel or the fault engine. So even if all processes die, the fault ends within
-/// this time plus 5 s.
+/// The lease of a fault: how long the leader's order to inject the fault stays valid without
+/// renewal.
+///
+/// A fault on a host also has a second, local lease of 5 s. So even if all processes die, an
+/// `automatic` fault ends within the sum of the two leases.
 pub const LEASE_US: i64 = 15 * 1_000_000;
 
 /// Returns the key of a game day: `namespace/name`.

@@ -46,7 +46,9 @@ pub(super) fn observe(state: &mut State) {
     }
 }
 
-/// Updates a copy of one running game day with what happened in the current command.
+/// Updates one running game day with the events of the current command, such as bad runs and
+/// alerts. It works on a copy of the game day, so that the caller can skip the write if nothing
+/// changed.
 struct Observer<'a> {
     now: i64,
     plan: &'a GameDayPlan,
@@ -187,7 +189,12 @@ impl Observer<'_> {
     }
 }
 
-/// Records the first time at which an expected failure was noticed.
+/// Stores the time at which an event first happened during a game day. The event depends on what
+/// the game day expects:
+///
+/// - If a probe must fail: its check went down.
+/// - If an alert must fire: a receiver accepted the notification.
+/// - If an alert must never fire: the alert fired.
 fn mark_fired(progress: &mut ExpectationProgress, at: Moment) {
     if progress.fired_at_us == 0 {
         progress.fired_at_us = at.at_us;
@@ -195,7 +202,8 @@ fn mark_fired(progress: &mut ExpectationProgress, at: Moment) {
     }
 }
 
-/// Records the latest recovery from an expected failure.
+/// Stores the time of a recovery during a game day: an alert has resolved, or a check is up again.
+/// Only the latest time is kept. Does nothing unless `progress` already holds a failure.
 fn mark_recovered(progress: &mut ExpectationProgress, at: Moment) {
     if progress.fired_at_us != 0 {
         progress.recovered_at_us = at.at_us;

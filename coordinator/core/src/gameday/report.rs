@@ -14,11 +14,11 @@ use crate::verdict::verdict_label;
 use crate::{account, probe_alerts, slo};
 
 const SECOND_US: u64 = 1_000_000;
-/// A fault may end this much earlier than planned and still count as complete. The fault's clock
-/// error is added to this tolerance, because the compared times come from two clocks.
+/// A fault may end this much earlier than planned and still count as complete. The prober's clock
+/// error is allowed on top, because the prober's clock may differ from the leader's.
 const EARLY_TOLERANCE_US: u64 = SECOND_US / 2;
-/// Maximum number of faults that an inconclusive result describes as having ended early. The result
-/// only counts any further ones.
+/// When faults end early, the game day's report describes at most this many of them. It sums up the
+/// rest, as in "2 more faults ended early".
 const EARLY_NAMED_MAX: usize = 3;
 
 /// Returns the current account of a probe: its numbers of planned, good, bad and missed runs.
@@ -68,8 +68,8 @@ pub(crate) fn settle_by(day: &GameDayRecord, plan: &GameDayPlan) -> i64 {
     day.undone_at_us + plan.expect.iter().map(within).max().unwrap_or(0) as i64
 }
 
-/// How long a game day waits beyond a time limit, so that reports that are still on their way do
-/// not count as missing.
+/// How long a game day keeps waiting after an expectation's time limit has passed. An event may
+/// have happened in time, while the prober's message about it is still on its way.
 const MARGIN_US: i64 = 1_000_000;
 
 /// Whether the game day can stop waiting: each expected event has happened, or its time limit has
@@ -131,8 +131,8 @@ fn describe_early_end(fault: &FaultRecord) -> String {
     )
 }
 
-/// The share of the planned time for which the faults of a game day were in force, in parts per
-/// million. `None` until the first fault has ended.
+/// Returns how long `faults` were active, as a share of their planned duration, in parts per
+/// million. Only faults that have ended count. Returns `None` if none has ended yet.
 pub fn tested_ppm<'f>(faults: impl Iterator<Item = &'f FaultRecord>) -> Option<u32> {
     let (mut planned, mut tested) = (0u128, 0u128);
     for fault in faults.filter(|f| f.ended_at_us != 0) {
@@ -142,9 +142,11 @@ pub fn tested_ppm<'f>(faults: impl Iterator<Item = &'f FaultRecord>) -> Option<u
     (tested * 1_000_000).checked_div(planned).and_then(|ppm| u32::try_from(ppm).ok())
 }
 
-/// Measures the expectations, and derives the result of the game day. The result is inconclusive if
-/// an undo was not verified. It is also inconclusive if a fault ended early or had no effect,
-/// because the game day then tested less than planned.
+/// Decides the result of a game day, by comparing what happened with what its plan expected.
+/// Returns the result and the reason for it. The reason is empty if the game day passed.
+///
+/// The result is inconclusive if the undo of a fault was not verified. It is also inconclusive if a
+/// fault ended early or had no effect, because the game day then tested less than planned.
 pub(crate) fn result(
     state: &State,
     day: &mut GameDayRecord,
@@ -208,8 +210,8 @@ enum Line {
     Paged,
     Recovered,
     Resolved,
-    /// The line for an expectation without a change: a verdict that must stay, or an alert that
-    /// must not fire.
+    /// Shows whether something stayed as expected: a probe kept its verdict, or an alert never
+    /// fired.
     Unchanged,
     Budget,
 }
@@ -276,7 +278,8 @@ fn measure_alert(
     lines
 }
 
-/// Measures the time from the injection to the expected failure.
+/// Measures how long the first injected faults took to be noticed, by a verdict of "down" or by an
+/// alert notification. `within_us` is the longest acceptable time.
 fn after_injection(
     what: &str,
     within_us: u64,
@@ -301,7 +304,9 @@ fn after_undo(
     between(what, within_us, from, to)
 }
 
-/// Measures the time between two events. An event that never happened has the time 0.
+/// Measures the time between two events, and compares it with the limit `within_us` (0 means no
+/// limit). The caller passes a timestamp of 0 for an event that never happened. The report then
+/// shows "never".
 fn between(what: &str, within_us: u64, from: Moment, to: Moment) -> Measured {
     let happened = from.at_us != 0 && to.at_us != 0;
     let measured_us = if happened { (to.at_us - from.at_us).max(0) } else { 0 };
@@ -342,7 +347,8 @@ fn never_fires(e: &AlertExpectation, p: &ExpectationProgress) -> Measured {
     }
 }
 
-/// Explains why no receiver accepted an expected alert.
+/// Explains why an expected alert paged no person: the alert did not fire, or its notification was
+/// not delivered.
 fn why_not_paged(state: &State, day: &GameDayRecord, plan: &GameDayPlan, alert: &str) -> String {
     if !timeline::entries(day, Event::Firing).any(|entry| entry.detail == alert) {
         return format!("{alert} did not fire");

@@ -11,14 +11,14 @@ use crate::state::State;
 enum Stage {
     /// The probers have not been asked to inject the faults yet.
     Waiting,
-    /// A prober refused its fault.
+    /// A prober refused to inject one of the step's faults.
     Refused { reason: String },
-    /// Not all probers have confirmed their fault.
+    /// The step waits for the probers to confirm that they have injected all its faults.
     Confirming,
     /// All faults are in force until this time.
     Holding { until_us: i64 },
-    /// The faults must be withdrawn now, because the hold time is over or one fault has ended
-    /// early.
+    /// The step has finished keeping its faults in force, and must now withdraw them. Either the
+    /// planned duration is over, or one fault has ended early.
     Held,
     /// The faults are withdrawn, but not all of them have ended.
     Undoing,

@@ -68,7 +68,8 @@ impl std::fmt::Display for Event {
     }
 }
 
-/// Adds an entry to the timeline. `now` is the log time.
+/// Adds an event to the timeline of a game day. `at` says when the event happened. `now` says when
+/// the coordinators record it.
 pub(super) fn note(day: &mut GameDayRecord, now: i64, event: Event, at: Moment, detail: String) {
     day.timeline.push(TimelineEntry {
         at_us: at.at_us,

@@ -1,12 +1,15 @@
-//! Cells: the compact form of closed buckets. A cell has exact counts, and stores each duration as
-//! a code on a logarithmic scale with steps of 3 to 6 %. A packed cell takes about 5 bytes.
+//! Cells: the compact form of closed time buckets. A cell holds exact outcome counts, three latency
+//! percentiles, and the mean duration of each phase of a run. The percentiles and means are rounded
+//! to a logarithmic scale with steps of 3 to 6 %. A packed cell takes about 5 bytes.
 
 use super::coding::{BitReader, BitWriter};
 
-/// The phases that the history keeps. `first_byte` covers all the time that a run waits for its
-/// target, including the phases `request` and `rtt`.
+/// The phases of a run for which the history stores a duration. The phase `starttls` counts as
+/// `tls`. The history adds the time of all other phases, such as `request` and `rtt`, to
+/// `first_byte`.
 pub const PHASES: [&str; 5] = ["resolve", "connect", "tls", "first_byte", "transfer"];
-/// The largest code of a duration, about 38 hours.
+/// The history stores each duration as a small integer, called a code. This is the largest code,
+/// and it stands for about 38 hours.
 pub(super) const CODE_MAX: i64 = 16 * 37;
 
 /// The number of slots in a bucket, by outcome. A bucket can be stored in several parts, which
@@ -16,7 +19,8 @@ pub(super) const CODE_MAX: i64 = 16 * 37;
 pub struct Counts {
     /// Runs that met the expectations.
     pub good: i64,
-    /// Runs that failed, without the excused ones.
+    /// Runs that failed. If a maintenance excludes a failed run from error budgets, the run counts
+    /// in `excused` instead.
     pub bad: i64,
     /// Slots that are neither good nor bad.
     pub missed: i64,
@@ -37,22 +41,25 @@ impl Counts {
     }
 }
 
-/// A bucket of one check and zone, or a part of it.
+/// The outcome counts and latencies of one time bucket, for one check and one zone of probers. A
+/// bucket can have several cells, for example after a late report. Readers add these cells up.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Cell {
-    /// The start time of the bucket, divided by the width of a bucket.
+    /// The number of the time bucket. With 5-minute buckets, bucket 0 starts at the Unix epoch, and
+    /// bucket 1 starts 5 minutes later.
     pub index: i64,
-    /// The number of slots in the bucket, by outcome.
+    /// How many slots this cell counts for each kind of outcome.
     pub counts: Counts,
     /// The 50th, 95th and 99th percentile of the good runs' durations. Each is a code that
     /// [`duration_us`] decodes.
     pub quantiles: [i64; 3],
-    /// The mean duration of each of the [`PHASES`], encoded like the percentiles.
+    /// The mean duration of each of the [`PHASES`] of a run. Each value is a compact code, which
+    /// `duration_us` converts to microseconds.
     pub phases: [i64; 5],
 }
 
-/// Converts a duration to its code, which is the duration's index in a `LatencySketch`. The code 0
-/// means "no duration".
+/// Compresses a duration into a small integer, called its code. The code is the number of the
+/// matching histogram bin in a `LatencySketch`. The code 0 means that nothing was measured.
 pub(super) fn code_of(us: i64) -> i64 {
     let Some(exponent) = us.checked_ilog2() else { return 0 };
     let fraction = ((i128::from(us) << 4) >> exponent) as i64 & 15;
@@ -66,7 +73,9 @@ pub fn duration_us(code: i64) -> Option<u64> {
 }
 
 impl Cell {
-    /// Adds another part of the same bucket. The durations become a mean, weighted by good runs.
+    /// Merges `other` into this cell. Both must describe the same time bucket. The counts are
+    /// added. The percentiles and phase durations are averaged, weighted by each cell's number of
+    /// good runs.
     pub(super) fn merge(&mut self, mut other: Cell) {
         let weight = |cell: &Cell| i128::from(cell.counts.good.max(1));
         let (own, others) = (weight(self), weight(&other));
@@ -81,9 +90,12 @@ impl Cell {
         self.quantiles.iter_mut().chain(&mut self.phases)
     }
 
-    /// All numbers of the cell, each paired with the `order` parameter of its Golomb code
-    /// (`coding.rs`). Durations change more often than counts, so they get a higher `order`, which
-    /// suits larger differences.
+    /// Returns each number of the cell, together with the `order` parameter for its Golomb code
+    /// (`coding.rs`).
+    ///
+    /// A number is stored as its difference from the previous cell. Counts rarely differ, so they
+    /// get a low `order`. Durations vary more, so they get a higher `order`, which stores large
+    /// differences in fewer bits.
     fn numbers(&mut self) -> impl Iterator<Item = (&mut i64, u32)> {
         let steady = std::iter::once(&mut self.index).chain(self.counts.fields());
         let codes = self.quantiles.iter_mut().chain(&mut self.phases);

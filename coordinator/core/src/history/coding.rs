@@ -43,7 +43,8 @@ pub(super) struct BitWriter {
 }
 
 impl BitWriter {
-    /// Writes a number. With a higher `order`, 0 takes more bits, and larger numbers take fewer.
+    /// Writes `value` as an exponential Golomb code. `order` tunes the code: a low order saves bits
+    /// on values near 0, and a high order saves bits on large values.
     pub(super) fn put(&mut self, value: i64, order: u32) {
         let code = zigzag(value).saturating_add(1 << order);
         let top = code.ilog2();

@@ -1,7 +1,8 @@
-//! Adds the outcomes of slots to the open buckets of their check.
+//! Adds the outcomes of slots to the history of their check.
 //!
-//! Each slot counts in the bucket in which it was due. A row has one histogram for all its good
-//! runs, so all their durations count in the bucket of the newest good run.
+//! Each slot counts in the time bucket in which it was due. Latencies cannot be split up like this,
+//! because a row reports only one histogram for all its good runs. So the whole histogram goes into
+//! the time bucket of the newest good run.
 
 use std::ops::Range;
 
@@ -19,14 +20,18 @@ use crate::{checks, maintenance};
 
 /// Maximum number of zones of a check. Runs from further zones count under the empty zone name.
 const ZONES_MAX: usize = 16;
-/// Maximum number of deleted checks that still have open buckets. The daily sweep removes the
-/// buckets of these checks.
+/// Extra room in the history table for deleted checks. The table's limit is the number of existing
+/// checks plus this number. While the table is full, a new check gets no history.
+///
+/// A deleted check stays in the table until a daily job moves its history to files.
 const GONE_CHECKS_MAX: usize = 100_000;
 
-/// A range of slots, and the counts that each of these slots adds to its bucket.
+/// A range of slots, and what each slot adds to the history. For example, each slot in a range of
+/// good runs adds 1 to `good`.
 type Part = (Range<u64>, Counts);
 
-/// Counts slots that have the same outcome. `row` is the row that reported them, if any.
+/// Adds the slots in `span` to the history of their check. If a prober reported the slots, `row` is
+/// its report and supplies the latencies.
 pub(crate) fn on_slots(state: &mut State, span: &SlotSpan<'_>, row: Option<&ReportRow>) {
     let durations = row.filter(|_| span.reason == Reason::Good).and_then(|row| {
         let newest = row.details.iter().rfind(|run| run.reason == Reason::Good as i32);
@@ -95,8 +100,8 @@ fn add(
     record.zones = write_zones(&zones);
 }
 
-/// Creates the open history record of a check if it has none. Returns false if the limit for these
-/// records is reached.
+/// Makes sure that the state has a record for the recent history of the span's check. Returns false
+/// if the record is missing and the table has no room for it.
 fn ensure_record(state: &mut State, span: &SlotSpan<'_>) -> bool {
     let check = &span.assignment.check;
     if state.open_history.holds(check) {

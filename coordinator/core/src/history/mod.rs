@@ -1,13 +1,15 @@
-//! The history of checks: counts, latency and phases by zone, in buckets of 5 minutes for 2 days
-//! and of an hour for 90 days.
+//! The history of each check: outcome counts, latency, and the time spent in phases such as
+//! connecting. Each zone of probers is counted separately. Buckets of 5 minutes are kept for 2
+//! days. Buckets of an hour are kept for 90 days.
 //!
-//! The history of 10,000 checks has hundreds of megabytes, so it is in files and not in the state.
-//! The state has only the newest buckets of each check (`open.rs`). A sweep moves them into
-//! *segments*, whose content never changes (`sweep.rs`), and lists each segment with its hash.
+//! The history of 10,000 checks takes hundreds of megabytes, so most of it lives in files. The
+//! state holds only the newest buckets (`open.rs`). A periodic sweep moves them into *segments*,
+//! which never change afterwards (`sweep.rs`). The state lists each segment with its hash.
 //!
-//! Apply makes the segments, so they follow from the log alone, and the state hash covers their
-//! content (rule R3). The replica writes them to files, and fetches those that it lacks from other
-//! members. Late reports become a part of a later segment, and readers add the parts up.
+//! The sweep runs while a command is applied. So the log alone determines the segments, and the
+//! state hash covers their content (rule R3). Each coordinator writes the segments to files, and
+//! fetches missing ones from other coordinators. A late report goes into a later segment, so
+//! readers add up a bucket's counts from all segments.
 
 mod cell;
 mod coding;

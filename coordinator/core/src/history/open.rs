@@ -1,8 +1,12 @@
-//! The encoding of a check's newest buckets in `OpenHistoryRecord.zones`.
+//! Encodes the newest time buckets of a check, which stay in the state until they move to a
+//! segment. The bytes are stored in `OpenHistoryRecord.zones`.
 //!
-//! Each zone has five fields: its name, then two fields for each of the two tiers. A tier's first
-//! field holds the open buckets (tallies), and its second holds the packed closed buckets (cells).
-//! Adding a report decodes only the tallies of the report's zone, and copies the rest.
+//! Buckets are grouped by the `zone` label of the probers. Each zone has five fields: its name,
+//! then two fields for each of the two tiers. A tier's first field holds the buckets that still
+//! collect runs (`Tally`). Its second field holds the finished buckets, in compressed form
+//! (`Cell`).
+//!
+//! When a report arrives, only the unfinished buckets of its zone are decoded. The rest is copied.
 
 use std::borrow::Cow;
 
@@ -11,10 +15,10 @@ use super::coding::{put_field, take_field};
 use super::tally::Tally;
 use super::tier::Tier;
 
-/// A bucket is closed this long after its end, so that all probers of its zone have time to report.
+/// How long a time bucket stays open after its end, so that the probers have time to report.
 pub(super) const GRACE_US: i64 = 30_000_000;
 
-/// The buckets of one zone.
+/// The recent history of one check, as seen by the probers that share one `zone` label.
 #[derive(Debug, Default)]
 pub(super) struct Zone<'a> {
     pub(super) name: &'a [u8],
@@ -39,8 +43,8 @@ impl<'a> Buckets<'a> {
         std::iter::from_fn(|| Tally::read(&mut bytes)).collect()
     }
 
-    /// Replaces the tallies (the open buckets). A tally whose bucket is closed at `time_us` is
-    /// stored as a cell instead.
+    /// Stores `tallies` as the new list of open buckets, which still collect runs. Any bucket that
+    /// has closed by `time_us` is compressed and moves to the list of closed buckets, `cells`.
     pub(super) fn store(&mut self, tier: Tier, mut tallies: Vec<Tally>, time_us: i64) {
         let first_open = (time_us - GRACE_US) / tier.width_us;
         let over: Vec<Tally> = tallies.extract_if(.., |tally| tally.index < first_open).collect();
@@ -72,7 +76,8 @@ pub(super) fn read_zones(mut bytes: &[u8]) -> Vec<Zone<'_>> {
     std::iter::from_fn(next).collect()
 }
 
-/// Writes the zones that have any bucket.
+/// Encodes the recent history of a check as bytes, one zone of probers after another. Leaves out
+/// zones that have no data.
 pub(super) fn write_zones(zones: &[Zone<'_>]) -> Vec<u8> {
     let bytes = |zone: &Zone<'_>| zone.tiers.iter().map(Buckets::bytes).sum::<usize>();
     let mut out = Vec::with_capacity(zones.iter().map(|z| bytes(z) + z.name.len() + 9).sum());

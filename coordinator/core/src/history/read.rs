@@ -14,7 +14,8 @@ use super::tally::Tally;
 use super::tier::Tier;
 use crate::state::State;
 
-/// The data needed to read some checks: their open buckets, and the hashes of their segments.
+/// Everything that a history query needs from the state. It holds a copy of the newest buckets of
+/// the requested checks, and the hashes of the segments to read.
 #[derive(Debug)]
 pub struct Selection {
     tier: Tier,
@@ -42,11 +43,11 @@ impl Selection {
         Selection { tier, time_us, checks, open, segments }
     }
 
-    /// Reads the selected history. `visit` gets a check's key, a zone, and cells of that check in
-    /// that zone. The counts of one time bucket can be spread over several calls.
+    /// Reads the selected history. Returns the number of segments that could not be loaded.
     ///
-    /// `load` returns the content of the segment with a given hash. The result is the number of
-    /// segments that `load` could not provide.
+    /// `load` fetches a segment by its hash. `visit` receives the data: a check's key, the `zone`
+    /// label of the probers, and a list of cells. A cell holds counts and latencies for one time
+    /// bucket. A bucket can have several cells, which may arrive in separate calls.
     pub fn read(
         &self,
         mut load: impl FnMut(u64) -> Option<Vec<u8>>,

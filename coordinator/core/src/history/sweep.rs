@@ -1,12 +1,15 @@
-//! A sweep moves closed buckets out of the state into segments, and removes old segments.
+//! A sweep is a periodic job that moves finished history buckets from the state into segments. It
+//! also removes old segments.
 //!
-//! A sweep visits the checks in the order of their names, and makes at most one segment per
-//! command. So a segment covers a range of names, and reading one check opens only one file per
-//! sweep. A sweep does not request ticks. It can wait for the next command, because only commands
-//! create new buckets.
+//! A sweep advances only when a command is applied, and makes at most one segment per command. When
+//! no commands arrive, no new buckets appear either, so the sweep can simply wait. It never asks
+//! the leader for a timer command (a tick).
 //!
-//! For each check, a segment has two fields: the check's name, and its zones. Each zone has two
-//! fields too: its name, and its packed cells.
+//! A sweep visits the checks in name order, so each segment covers a range of names. To read one
+//! check, a query needs only one segment from each sweep.
+//!
+//! Inside a segment, each check's name is followed by its history. The history is split by the
+//! probers' zones: each zone's name is followed by its compressed buckets.
 
 use std::hash::Hasher;
 
@@ -25,10 +28,11 @@ const SEGMENT_BYTES: usize = 120 << 10;
 /// Maximum number of checks that are visited for one segment, so that applying a command stays
 /// fast.
 const SEGMENT_CHECKS: usize = 512;
-/// The pause between two segments of a sweep, because each segment costs a disk sync.
+/// How long to wait after making one segment file before making the next. Each file costs a disk
+/// sync, and the pause spreads these syncs out.
 const PAUSE_US: i64 = 200_000;
-/// A sweep begins this long after the top of the hour. By then, the buckets of the previous hour
-/// are closed.
+/// How long after the full hour the history starts to move from the state into segments. The delay
+/// lets the buckets of the previous hour close first.
 const DELAY_US: i64 = 4 * GRACE_US;
 /// The disk space of a segment is rounded up to a multiple of this size.
 const BLOCK_BYTES: u64 = 4_096;
@@ -42,12 +46,14 @@ pub fn hash_segment(data: &[u8]) -> u64 {
     hasher.finish()
 }
 
-/// Takes the new segments. The caller must store them before it stores the state that lists them.
+/// Removes and returns the finished segments that wait in `state` to be written to disk. The caller
+/// must save these segments before it saves the state, because the state refers to them.
 pub fn take_sealed(state: &mut State) -> Vec<SegmentData> {
     std::mem::take(&mut state.sealed)
 }
 
-/// Continues the sweeps that are due.
+/// Moves the next batch of finished history buckets from the state into a segment, and removes old
+/// segments. Does this for each tier whose scheduled time has come.
 pub(crate) fn advance(state: &mut State) {
     if state.open_history.is_empty() && state.history_segments.is_empty() {
         return;
@@ -106,8 +112,9 @@ fn seal_segment(state: &mut State, tier: Tier, sweep: &mut HistorySweepRecord) {
     state.history_segments.put(segment);
 }
 
-/// Takes the closed buckets out of a check's record, and extends the time range of `segment` to
-/// cover them. Returns `None` if the check has no record.
+/// Removes the finished buckets of a check from the state, and returns them encoded for a segment.
+/// Also widens the time range of `segment` to cover these buckets. Returns `None` if the state
+/// holds no history for the check.
 fn take_cells(
     state: &mut State,
     tier: Tier,

@@ -17,7 +17,8 @@ pub(super) struct Tally {
     /// The number of runs whose phase durations were added to `phase_sums_us`.
     sampled: i64,
     phase_sums_us: [i64; 5],
-    /// Codes of durations in ascending order, each with its number of runs.
+    /// The latency histogram, as pairs of bin number and run count, sorted by bin number. `code_of`
+    /// gives the bin number of a duration.
     histogram: Vec<(i64, i64)>,
 }
 

@@ -41,7 +41,8 @@ impl Tier {
     /// All tiers, in the order of their ids.
     pub const ALL: [Tier; 2] = [Tier::MINUTES, Tier::HOURS];
 
-    /// The key of the tier's sweep, and the prefix of the keys of its segments.
+    /// Returns the name of the tier, for use in table keys. It is the whole key in
+    /// `history_sweeps`, and the key prefix in `history_segments`.
     pub(super) fn key(self) -> &'static str {
         self.id.as_str_name()
     }

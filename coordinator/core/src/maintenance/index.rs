@@ -17,12 +17,14 @@ pub(crate) fn key_of(window: &MaintenanceWindowRecord) -> Key {
 /// stored.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct WindowIndex {
-    /// The windows by the time of their next change: they begin, end, or are forgotten.
+    /// All windows, sorted by when they next change. A future window changes when it begins, a
+    /// running window when it ends, and an ended window when its record is deleted.
     turns: BTreeSet<(i64, Key)>,
     /// The running windows of each namespace.
     running: BTreeMap<String, BTreeSet<Key>>,
-    /// For each namespace, the windows that exclude runs from the budget, sorted by end time. A
-    /// window that is over stays here, because reports can arrive a day late.
+    /// The windows whose runs do not count against the error budget, per namespace and sorted by
+    /// end time. Ended windows stay listed, because a prober can report a run a day late, and that
+    /// run must still be excluded.
     excluding: BTreeMap<String, BTreeSet<(i64, Key)>>,
 }
 
@@ -68,12 +70,14 @@ impl WindowIndex {
         remove_from(&mut self.excluding, &window.namespace, &(window.end_us, turn.1));
     }
 
-    /// The time and the key of the next window to begin, end or be forgotten.
+    /// Returns when the next change to any window is due, and the key of that window. A window
+    /// changes when it begins, when it ends, and when its record is deleted.
     pub(crate) fn next_turn(&self) -> Option<&(i64, Key)> {
         self.turns.first()
     }
 
-    /// All windows, sorted by the next time at which each one begins, ends or is forgotten.
+    /// Returns the keys of all windows, sorted by when each window next changes. A window changes
+    /// three times: it begins, it ends, and its record is deleted.
     pub(crate) fn in_turn(&self) -> impl Iterator<Item = &Key> {
         self.turns.iter().map(|(_, key)| key)
     }
@@ -88,7 +92,8 @@ impl WindowIndex {
         self.running.get(namespace).into_iter().flatten()
     }
 
-    /// The windows of a namespace that exclude runs from the budget, and end after a time.
+    /// Returns the keys of the windows in `namespace` that end later than `time`. Includes only
+    /// windows whose runs do not count against the error budget.
     pub(crate) fn excluding_after(&self, namespace: &str, time: i64) -> impl Iterator<Item = &Key> {
         let of_namespace = self.excluding.get(namespace).into_iter();
         let first = (time.saturating_add(1), Key::default());

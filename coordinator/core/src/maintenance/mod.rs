@@ -43,7 +43,10 @@ pub(crate) fn spec_of(resource: &Resource) -> Option<&MaintenanceSpec> {
     }
 }
 
-/// Whether a maintenance directly selects a probe or an SLO of its namespace.
+/// Whether a probe or an SLO has the name and labels that a maintenance asks for.
+///
+/// The caller must make sure that `object` is in the maintenance's namespace. An SLO is matched
+/// only by its own name and labels, not by those of its probe.
 pub fn selects(spec: &MaintenanceSpec, object: &Resource) -> bool {
     let mut labels = spec.selector.iter().flat_map(|selector| &selector.match_labels);
     let has_name = |name: &String| name == EVERYTHING || *name == object.name;
@@ -123,7 +126,8 @@ pub fn all_running(state: &State) -> impl Iterator<Item = &MaintenanceWindowReco
     state.index.windows.all_running().filter_map(|key| state.maintenance_windows.get(key))
 }
 
-/// Returns the running windows that concern a probe or an SLO, in the order of their names.
+/// Returns the maintenance windows that apply to `object` right now, sorted by maintenance name.
+/// `object` is a probe or an SLO.
 pub fn running_for<'a>(
     state: &'a State,
     object: &Resource,
@@ -134,7 +138,8 @@ pub fn running_for<'a>(
         .map(|(window, _)| window)
 }
 
-/// Returns the running window that pauses a probe. Of several, returns the one that ends last.
+/// Returns the maintenance window that pauses `probe` right now. If several windows do, returns the
+/// one that ends last.
 pub fn pause_of<'a>(
     state: &'a State,
     namespace: &str,

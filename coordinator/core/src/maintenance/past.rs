@@ -8,11 +8,12 @@ use crate::table::Record;
 
 /// How many windows are kept. The oldest one is removed first.
 const KEPT: usize = 2_000;
-/// Size limit for the part of a window that selects probes and SLOs: its names and its selector. A
-/// window that exceeds the limit is not remembered.
+/// Size limit, in bytes, for the names and labels by which a maintenance selects probes and SLOs.
+/// If they are larger, the maintenance's past windows are not saved for the history charts.
 const SELECTION_BYTES_MAX: usize = 2_048;
 
-/// Remembers a window that ends at `end_us`.
+/// Saves a maintenance window that has just ended, so that history charts can show it. `end_us` is
+/// its actual end time.
 pub(super) fn remember(state: &mut State, window: &MaintenanceWindowRecord, end_us: i64) {
     let Some(MaintenanceSpec { names, selector, .. }) = window.spec.clone() else { return };
     let spec = MaintenanceSpec { names, selector, ..MaintenanceSpec::default() };

@@ -1,8 +1,12 @@
 //! The life cycle of maintenance windows: planned, running, over.
 //!
-//! A window copies the specification of its maintenance when it begins. If a later change affects
-//! which runs are excluded from the budget, a new record continues the window from then on. So
-//! earlier counts never change, and a late report is treated as if it had arrived in time.
+//! When a window begins, it stores a copy of its maintenance's specification. An operator may then
+//! edit the maintenance, so that different runs are excluded from the error budget. In that case
+//! the window is split in two: the old settings apply before the edit, and the new settings after
+//! it.
+//!
+//! So earlier counts never change. A run that is reported late still gets the settings that applied
+//! when it was due.
 
 use probity_proto::key;
 use probity_proto::times::duration;
@@ -16,17 +20,21 @@ use crate::state::State;
 use crate::table::{Record, path_key};
 use crate::{audit, checks, events, placement, rebalance};
 
-/// The leader plans windows at least this far ahead, unless more than half of `PLANNED_MAX` windows
-/// are planned already. So if the cluster has no leader for hours, the next windows are already
-/// known.
+/// How far ahead the leader aims to compute the windows of a recurring maintenance. The next
+/// windows are then known even if the cluster has no leader for hours.
+///
+/// A frequent maintenance may be planned less far ahead, because any number of future windows above
+/// `PLANNED_MAX / 2` counts as enough.
 const PLANNED_AHEAD_US: i64 = 24 * HOUR_US;
 const HOUR_US: i64 = 3_600 * 1_000_000;
-/// How long a window of a recurring maintenance is kept after its end, if it excludes runs from the
-/// budget. A disconnected prober may still report such runs.
+/// How long to keep an ended window of a recurring maintenance. This applies only to windows that
+/// exclude runs from the error budget. A disconnected prober reports its runs late, and the window
+/// is needed to exclude those runs too.
 const LATE_US: i64 = SPOOL_AGE_US + 2 * HOUR_US;
 /// How long a maintenance with a single window is kept after its end.
 const SINGLE_KEPT_US: i64 = 7 * 24 * HOUR_US;
-/// Maximum number of stored windows. Planned windows can take up about a third of this limit.
+/// Maximum number of stored maintenance windows, whether future, running or ended. Future windows
+/// have stricter limits, so they can fill only about a third of this room.
 pub(crate) const WINDOWS_MAX: usize = 100_000;
 /// Maximum number of windows that begin, end or are forgotten in one command.
 const WINDOWS_PER_COMMAND: usize = 100;
@@ -97,8 +105,9 @@ fn note_event(state: &mut State, window: &MaintenanceWindowRecord, message: Stri
     events::record(state, "maintenance", &window.namespace, &subject, message);
 }
 
-/// Updates placement and holds after a window has begun, changed or ended. Paused checks lose or
-/// get back their probers, and notifications are held back or released.
+/// Applies the effects of a maintenance window that has just begun, changed or ended. If the
+/// maintenance pauses probing, the affected checks stop or restart. If the maintenance suppresses
+/// notifications, the holds in its namespace are marked to be checked again.
 fn take_effect(state: &mut State, namespace: &str, specs: &[&MaintenanceSpec]) {
     if specs.iter().any(|spec| spec.suppress_notifications) {
         state.current.recheck_holds(&[namespace]);
@@ -117,7 +126,8 @@ fn take_effect(state: &mut State, namespace: &str, specs: &[&MaintenanceSpec]) {
     }
 }
 
-/// Begins a window with the present specification of its maintenance.
+/// Begins a maintenance window. The window gets its own copy of the maintenance's current
+/// specification.
 fn begin(state: &mut State, window: MaintenanceWindowRecord) {
     let maintenance = find(state, KIND, &window.namespace, &window.maintenance);
     let Some(spec) = maintenance.and_then(spec_of).cloned() else {
@@ -139,7 +149,13 @@ fn begin(state: &mut State, window: MaintenanceWindowRecord) {
     take_effect(state, &namespace, &[&spec]);
 }
 
-/// Ends a running window. Its record stays as long as it is needed.
+/// Ends a running maintenance window. How long the window's record stays depends on the
+/// maintenance:
+///
+/// - A one-off maintenance keeps the record for a week.
+/// - A recurring maintenance with `exclude_budget` keeps the record for `LATE_US`. Runs that are
+///   reported late can then still be excluded from the error budget.
+/// - Any other maintenance deletes the record at once.
 fn end(state: &mut State, window: MaintenanceWindowRecord, end_us: i64) {
     let spec = window.spec.clone().unwrap_or_default();
     let namespace = window.namespace.clone();
@@ -163,8 +179,8 @@ fn over(window: MaintenanceWindowRecord, end_us: i64, kept_us: i64) -> Maintenan
     MaintenanceWindowRecord { phase, end_us, forget_at_us, ..window }
 }
 
-/// Forgets a window that is over. If the maintenance does not recur and has no other window, it is
-/// removed too; otherwise old maintenances would accumulate.
+/// Deletes the record of an ended window. If this was the last window of a one-off maintenance,
+/// also deletes the maintenance, so that old maintenances do not pile up.
 fn forget(state: &mut State, window: &MaintenanceWindowRecord) {
     remove(state, window);
     let (namespace, name) = (&window.namespace, &window.maintenance);
@@ -179,7 +195,8 @@ fn forget(state: &mut State, window: &MaintenanceWindowRecord) {
     }
 }
 
-/// Begins, ends and forgets the windows that are due.
+/// Moves each maintenance window to its next phase once the time has come. A future window begins,
+/// a running window ends, and the record of an old window is deleted.
 pub(crate) fn advance(state: &mut State) {
     for _ in 0..WINDOWS_PER_COMMAND {
         let next = state.index.windows.next_turn().filter(|(at, _)| *at <= state.now());
@@ -198,7 +215,8 @@ pub(crate) fn advance(state: &mut State) {
     }
 }
 
-/// Whether a window begins, ends or is forgotten at this time or earlier.
+/// Whether any maintenance window is due for a change by `time_us`. A window changes three times:
+/// it begins, it ends, and its record is deleted.
 pub(crate) fn is_due(state: &State, time_us: i64) -> bool {
     next_deadline(state).is_some_and(|at| at <= time_us)
 }
@@ -228,7 +246,9 @@ pub(crate) fn on_put(state: &mut State, old: Option<&Resource>, new: &Resource) 
     plan(state, namespace, name, vec![single_window(spec, created_at_us)], true);
 }
 
-/// Continues a running window with a new specification.
+/// Applies an edited specification to a window that is already running. If the edit changes which
+/// runs are excluded from the error budget, the window is split in two. Earlier runs then keep the
+/// old settings.
 fn change_running(state: &mut State, window: MaintenanceWindowRecord, spec: &MaintenanceSpec) {
     let now = state.now();
     let old = window.spec.clone().unwrap_or_default();
@@ -256,9 +276,13 @@ fn remove_planned(state: &mut State, namespace: &str, name: &str) {
     }
 }
 
-/// Replaces the planned windows of a maintenance. With `new_schedule`, also makes the running
-/// window match `windows`: begins it, changes its end time, or ends it. A window whose start has
-/// already passed begins now.
+/// Replaces the future windows of a maintenance with those in `windows`.
+///
+/// If `new_schedule` is true, the change also takes effect right now:
+///
+/// - If a new window covers the current time, the maintenance runs until that window ends. A window
+///   that is already running keeps its start time.
+/// - Otherwise, any running window ends now.
 fn plan(
     state: &mut State,
     namespace: &str,
@@ -306,8 +330,9 @@ fn plan(
     }
 }
 
-/// Applies the windows that the leader has planned. Ignores a plan that was made for an older
-/// generation of the maintenance, because the leader will plan again.
+/// Stores the future windows that the leader has computed for recurring maintenances. If a
+/// maintenance was edited in the meantime, its plan is outdated and is ignored. The leader then
+/// computes a new plan.
 pub(crate) fn plan_all(state: &mut State, plans: &[MaintenancePlan]) {
     for new in plans {
         let maintenance = find(state, KIND, &new.namespace, &new.name);
@@ -360,21 +385,25 @@ pub(crate) fn end_now(
     Ok(())
 }
 
-/// A recurring maintenance whose next windows the leader has to plan.
+/// A recurring maintenance that needs more future windows. The leader computes them from the cron
+/// schedule, because the replicated core knows neither cron nor time zones.
 #[derive(Debug, Clone)]
 pub struct Unplanned {
     /// The maintenance.
     pub maintenance: ResourceKey,
-    /// The generation of the maintenance. The plan must name this generation, or it is ignored.
+    /// The generation of the maintenance, which grows each time its specification changes. The
+    /// leader sends this number back with the windows that it has computed. If the number is
+    /// outdated by then, the windows are ignored.
     pub generation: u64,
     /// The specification of the maintenance.
     pub spec: MaintenanceSpec,
-    /// Whether the maintenance has no planned windows yet. If so, the new plan must include the
-    /// current window.
+    /// Whether the maintenance has no future windows stored, as happens when its schedule is new.
+    /// If true, the leader also plans a window that should already be running.
     pub new_schedule: bool,
 }
 
-/// Returns recurring maintenances with too few planned windows, at most `max` of them.
+/// Returns up to `max` recurring maintenances that are running out of future windows. The leader
+/// must compute more windows for them.
 pub fn unplanned(state: &State, max: usize) -> Vec<Unplanned> {
     let ahead = state.now().saturating_add(PLANNED_AHEAD_US);
     let needs_plan = |resource: &Resource| {

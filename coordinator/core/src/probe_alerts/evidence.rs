@@ -18,7 +18,8 @@ const SLOW_RUNS_MIN: u64 = 2;
 pub(super) struct Subject<'a> {
     pub(super) check: &'a str,
     pub(super) name: CheckName<'a>,
-    /// The source of the check's alerts (`AlertSource`), as text.
+    /// The probe and the target that the alerts are about, such as `probe:web/host1`. This is the
+    /// text form of an `AlertSource`.
     pub(super) source: String,
 }
 
@@ -43,7 +44,8 @@ pub(super) fn rules_of<'a>(state: &'a State, check: &str) -> &'a [ProbeAlert] {
     }
 }
 
-/// Evaluates `downFor`. `since` is when the target began to fail, if that is known.
+/// Evaluates a `downFor` alert rule, which fires once the check has been down for `for_us`. If the
+/// caller already knows when the failure began, it passes that time as `since`.
 pub(super) fn down(state: &State, check: &str, for_us: u64, since: Option<i64>) -> Evidence {
     match state.checks.get(check).map(|c| c.verdict()) {
         Some(Verdict::Down) => {
@@ -56,9 +58,11 @@ pub(super) fn down(state: &State, check: &str, for_us: u64, since: Option<i64>) 
     }
 }
 
-/// Returns the time since which a quorum of probers has seen this check fail. The check must be
-/// down. The returned time is earlier than the verdict "down", which needs several bad runs in a
-/// row. With a long probe interval, it can be hours earlier.
+/// Returns when a check began to fail: the time by which a quorum of probers had each seen their
+/// first bad run. Call this only for a check that is down.
+///
+/// A prober votes "down" only after several consecutive bad runs. So the failure begins before the
+/// verdict changes. With a long probe interval, the gap can be hours.
 fn failing_since_us(state: &State, check: &str) -> i64 {
     let mut first_failures: Vec<i64> = probers_down(state, check)
         .map(|(a, voter)| {
@@ -132,11 +136,11 @@ pub(super) fn slow_since_us(state: &State, check: &str, slow: &SlowerThan) -> Op
     Some((first * series.width_us) as i64)
 }
 
-/// Evaluates `slowerThan`. The window must have at least half of its expected runs. With fewer
-/// runs, the alert neither fires nor resolves.
+/// Evaluates a `slowerThan` rule. The rule allows a share of recent runs to be slow, for example 5
+/// %. If fewer than half of the expected runs are available, the alert neither fires nor resolves.
 ///
-/// Each report changes the share of slow runs a little, which could make the alert flap near its
-/// limit. So a firing alert ends only when the share drops to 3/4 of the allowed share.
+/// Each report changes the share of slow runs a little, which could make the alert flap. So a
+/// firing alert resolves only when the share drops to 3/4 of what the rule allows.
 pub(super) fn slower(state: &State, check: &str, slow: &SlowerThan, fires: bool) -> Evidence {
     let counted = count_slow(state, check, slow);
     let open = assign::of_check(state, check).filter(|a| a.until_us == 0);

@@ -37,7 +37,9 @@ pub(crate) fn rule_names(state: &State, namespace: &str, probe: &str) -> Option<
     Some(spec.alerts.iter().map(|alert| alert.name.clone()).collect())
 }
 
-/// Creates, updates or removes the data behind a check's alerts, after the check's probe changed.
+/// Updates the alert data of a check after its probe changed. The data consists of counts of slow
+/// runs, certificate expiry dates, and the time of the next evaluation. A check has this data only
+/// while its probe has alert rules.
 pub(crate) fn follow_check(state: &mut State, check: &str) {
     let rules = rules_of(state, check).to_vec();
     if rules.is_empty() {
@@ -93,8 +95,8 @@ fn update(state: &mut State, check: &str, change: impl FnOnce(&mut CheckAlertsRe
     }
 }
 
-/// Counts the good runs in `span` for each `slowerThan` rule of their check, as slow or as fast
-/// enough.
+/// Counts the good runs in `span` for the `slowerThan` alert rules of their check. Each rule has a
+/// duration limit, and keeps two counts: slow runs and fast runs.
 pub(crate) fn on_slots(state: &mut State, span: &SlotSpan<'_>) {
     change_counts(state, span, |count, slots| *count += slots);
 }
@@ -131,8 +133,8 @@ fn change_counts(state: &mut State, span: &SlotSpan<'_>, change: impl Fn(&mut u6
     });
 }
 
-/// Stores the newest certificate expiry that `row` reports. If it has changed, schedules an
-/// evaluation.
+/// Stores the expiry date of the last certificate that the prober saw in `row`. If this date has
+/// changed, schedules an evaluation of the check's alert rules.
 pub(crate) fn on_details(state: &mut State, a: &AssignmentRecord, row: &ReportRow) {
     let newest = row.details.iter().rev().find(|detail| detail.certificate_expires_s != 0);
     let (Some(newest), Some(record)) = (newest, state.check_alerts.get(&a.check)) else { return };
@@ -170,7 +172,8 @@ pub(crate) fn evaluate(state: &mut State) {
     }
 }
 
-/// Returns when an alert can change without another command.
+/// Returns the earliest time at which the alert rules of any check must be evaluated. Returns
+/// `None` if no evaluation is scheduled.
 pub(crate) fn next_deadline(state: &State) -> Option<i64> {
     state.index.check_alerts_due.first().map(|(at, _)| *at)
 }

@@ -19,8 +19,8 @@ use crate::state::{State, resource_key};
 use crate::table::{Key, path_key};
 use crate::{Record, events};
 
-/// Returns the text that names the source of a check's alerts: the probe and the target. Alert
-/// records store this text in their `slo` field.
+/// Returns a text that names the check's probe and target as the source of an alert. An alert
+/// record keeps its source in the field `slo`, even if the source is not an SLO.
 fn source_of(name: &CheckName<'_>) -> String {
     AlertSource::Probe { probe: name.probe, target: name.target }.to_string()
 }
@@ -127,8 +127,11 @@ pub(super) fn drop_orphans(state: &mut State, check: &str, rules: &[ProbeAlert])
     orphans.iter().for_each(|key| end(state, key));
 }
 
-/// The labels that an alert of a probe has, besides those that every alert has. Receivers identify
-/// an alert by its labels, so the set of labels must stay the same.
+/// Returns the labels that are specific to a probe's alert. Common labels, such as the namespace,
+/// are added later.
+///
+/// Do not add or rename labels. Receivers identify an alert by its labels, so they would see a
+/// different alert.
 pub(crate) fn labels_of(
     probe: &str,
     target: &str,

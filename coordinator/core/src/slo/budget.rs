@@ -12,7 +12,8 @@ pub(crate) fn allowed_of(whole: u64, target_ppm: u32) -> u64 {
     (u128::from(whole) * u128::from(allowed_ppm(target_ppm)) / 1_000_000) as u64
 }
 
-/// The error budget of an SLO as the duration of a full outage.
+/// Returns how long a full outage takes to use up the SLO's error budget. For example, 99.9% over
+/// 30 days allows about 43 minutes.
 pub(crate) fn full_outage_us(slo: &SloSpec) -> u64 {
     allowed_of(slo.window_us, slo.target_ppm)
 }

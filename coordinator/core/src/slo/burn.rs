@@ -1,8 +1,11 @@
-//! Burn rates and error budgets, computed from the ledgers.
+//! Computes burn rates and error budgets from the ledgers.
 //!
-//! The error ratio is bad / (planned - missed) over the whole window. Slots before the SLO existed
-//! count as good, and so do slots that are still pending. Otherwise a few bad runs could page when
-//! the SLO is new or reports are slow (rule R10).
+//! Both depend on the error ratio of a time window, such as the last hour. This ratio is bad /
+//! (planned - missed).
+//!
+//! Slots that are not reported yet count as good. If the window begins before the SLO was created,
+//! that part counts as good too. Without this, a new SLO or slow reports would leave very few runs
+//! to divide by. A few bad runs could then fire an alert (rule R10).
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -15,38 +18,44 @@ use crate::state::State;
 use crate::table::path_key;
 use crate::{assign, checks};
 
-/// Maximum number of votes that are searched for a traced run. A probe can have thousands of votes,
-/// and possibly no traced run at all.
+/// Maximum number of votes to examine when looking for a bad run with a trace id. Each vote stores
+/// the details of its recent runs. A probe can have thousands of votes, and perhaps none of them
+/// has a trace id.
 const TRACED_VOTERS_MAX: usize = 100;
 const HOUR_US: u64 = 3_600 * 1_000_000;
 
-/// The counts of a window and its burn rate.
+/// An SLO's slot counts and burn rate over a period, such as the last hour.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Burn {
-    /// All slots of the window, including those before the SLO existed.
+    /// The number of planned slots in the measured period. If the period begins before the SLO was
+    /// created, this includes an estimate for that part. So a few bad runs do not give a new SLO a
+    /// huge burn rate.
     pub planned: u64,
     /// Slots with a bad run.
     pub bad: u64,
     /// Missed slots.
     pub missed: u64,
-    /// Slots with a good run that was reported.
+    /// The number of good runs that probers have reported so far.
     pub good: u64,
-    /// The burn rate in thousandths. At 1,000 the budget lasts exactly for the objective's window.
+    /// How fast the error budget is being spent, in thousandths. For a 30-day SLO, a value of 1,000
+    /// spends the budget in exactly 30 days, and 2,000 spends it in 15 days.
     pub burn_milli: u64,
 }
 
 impl Burn {
-    /// The slots that were not missed: good, bad, or still pending.
+    /// Returns the denominator of the error ratio: the number of planned slots, minus the missed
+    /// ones. It includes slots that are not reported yet.
     pub(crate) fn known(&self) -> u64 {
         self.planned.saturating_sub(self.missed).max(self.bad + self.good)
     }
 }
 
-/// Returns the number of slots in a window, in thousandths, based on the average slot rate so far.
+/// Estimates how many slots the SLO's probe has in a period of length `window_us`. The result is
+/// multiplied by 1,000 for precision.
 ///
-/// The present rate would give wrong results. If one of two probers is lost, the window would seem
-/// to have half the slots, so each earlier bad run would count double. Only a new SLO uses the
-/// present rate, because it has no average yet.
+/// The error budget is a share of these slots, so the estimate must be stable. It therefore uses
+/// the probe's average rate of slots. With the current rate, losing one of two probers would halve
+/// the budget. Only a new SLO uses the current rate, because it has no average yet.
 fn slots_milli(state: &State, record: &LedgerRecord, slo: &SloSpec, window_us: u64) -> u64 {
     let average = ledger::average_schedule(state, record, &slo.probe);
     if average.time_us > 0 {
@@ -108,18 +117,23 @@ pub fn excluded_counts(state: &State, namespace: &str, name: &str) -> Option<Buc
     Some(record.excluded.as_ref().map_or_else(Bucket::default, |e| ledger::sum(e, oldest, newest)))
 }
 
-/// Returns the spent share of the error budget in parts per million: bad runs / allowed bad runs.
-/// The allowed number is for the objective's whole window, at the average slot rate. Runs that
-/// maintenance excludes do not spend the budget.
+/// Returns how much of the error budget is spent, in parts per million. Returns `None` if the SLO
+/// does not exist.
+///
+/// The budget is the number of bad runs that the SLO allows in its whole period, such as 30 days.
+/// It is estimated from how often the probe has run on average. Maintenance can exclude bad runs,
+/// which then spend no budget.
 pub fn budget_spent_ppm(state: &State, namespace: &str, name: &str) -> Option<u64> {
     let bad = window_counts(state, namespace, name)?.bad;
     let excluded = excluded_counts(state, namespace, name)?.bad;
     share_of_budget_ppm(state, namespace, name, bad.saturating_sub(excluded))
 }
 
-/// Returns the spent share of the error budget, counting even the bad runs that maintenance
-/// excludes. Game days use this share because their limits protect users, and users notice failures
-/// during maintenance too.
+/// Returns how much of the error budget is spent, in parts per million. Bad runs during maintenance
+/// always count here.
+///
+/// A game day can limit how much budget it spends. That limit uses this number, because users
+/// notice failures during maintenance too.
 pub(crate) fn budget_burnt_ppm(state: &State, namespace: &str, name: &str) -> Option<u64> {
     let bad = window_counts(state, namespace, name)?.bad;
     share_of_budget_ppm(state, namespace, name, bad)
@@ -134,20 +148,22 @@ pub fn share_of_budget_ppm(state: &State, namespace: &str, name: &str, bad: u64)
     Some((u128::from(bad) * 1_000 * 1_000_000 / u128::from(allowed_milli)) as u64)
 }
 
-/// The probers of an SLO's probe, and what they saw.
+/// Which probers run a probe, and which of them recently had a bad run. A burn rate alert fires
+/// only if enough probers have seen a bad run.
 #[derive(Debug, Default)]
 pub(crate) struct Witnesses {
     /// The probers that run a check of the probe.
     pub(crate) assigned: BTreeSet<String>,
-    /// The assigned probers that had a bad run.
+    /// The probers in `assigned` that had a bad run recently. The caller of `witnesses` chooses how
+    /// far to look back.
     pub(crate) bad: BTreeSet<String>,
-    /// How many times each reason occurs among the newest runs of the failing probers. The keys are
-    /// the numbers of [`Reason`].
+    /// How many recently failing assignments have each [`Reason`] as their latest outcome. The key
+    /// is the reason's enum value. An assignment that has recovered counts under the reason `Good`.
     pub(crate) reasons: BTreeMap<i32, u32>,
 }
 
-/// Returns the trace id of a bad run from a prober that has failed since the time `since`. Returns
-/// an empty text if no such run was traced.
+/// Returns the trace id of one bad run of the probe, or an empty string if it finds none. Searches
+/// only probers whose latest bad run is not older than the time `since`.
 pub(crate) fn traced_bad_run(state: &State, namespace: &str, probe: &str, since: i64) -> String {
     let checks = checks::of_probe(state, namespace, probe);
     let voters = checks.iter().flat_map(|check| {

@@ -115,8 +115,10 @@ fn beginning(state: &State, slo: &SloRules, rule: &BurnRateRule) -> Option<Begin
     Some(bad.find(within).unwrap_or(rough))
 }
 
-/// Returns the counts since the failures began, and the microseconds since then. Returns `None` if
-/// the failures began before the short window, or if the counts have no bad run.
+/// Measures an outage that has only just begun. Returns the SLO's slot counts from `beginning`
+/// until now, and the length of that period in microseconds.
+///
+/// Returns `None` if the period is longer than `rule.short_us`, or contains no bad run.
 fn since_beginning(
     state: &State,
     slo: &SloRules,

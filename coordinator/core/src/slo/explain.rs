@@ -21,7 +21,8 @@ pub struct Explain {
     pub spent_ppm: u64,
     /// The counts over the window, without the excluded outcomes.
     pub window: Burn,
-    /// The outcomes in the window that maintenance excludes from the budget.
+    /// The number of outcomes that do not count against the error budget because of maintenance. It
+    /// covers the SLO's whole period, such as 30 days.
     pub excluded: u64,
     /// The alert rules.
     pub rules: Vec<RuleExplain>,
@@ -36,7 +37,7 @@ pub struct RuleExplain {
     pub rule: BurnRateRule,
     /// The state of its alert.
     pub state: AlertState,
-    /// When that state began, in log time.
+    /// The time at which the alert entered its current state, by the cluster's clock.
     pub since_us: i64,
     /// The burn rate over the long window, in thousandths.
     pub long_burn_milli: u64,

@@ -1,15 +1,19 @@
-//! Ledgers: per SLO, counts of slots in buckets of time.
+//! Keeps a ledger for each SLO. A ledger counts slots in time buckets, and a series is a list of
+//! buckets of equal width.
 //!
-//! For each alert rule, a ledger has a series of buckets that covers the rule's long window. Each
-//! bucket is a twelfth of the short window wide. A series of hourly buckets covers the objective's
-//! window. Ledgers hold integers only, and ratios are computed when they are read (rule R14), so
-//! all replicas have equal ledgers.
+//! One series has hourly buckets and covers the SLO's whole period, such as 30 days. Each alert
+//! rule needs a series too. A rule looks at a long and a short time window, such as 1 hour and 5
+//! minutes. Its series covers the long window, with twelve buckets per short window.
 //!
-//! The outcomes that maintenance excludes from the budget are also counted in a separate series.
-//! Alert rules never subtract them, so an outage during maintenance still raises the burn rate.
+//! Ledgers hold only integers, so they are equal on all coordinators. Ratios are computed when a
+//! ledger is read (rule R14).
 //!
-//! A ledger counts all checks of its probe, including those of removed targets. The probe's account
-//! of runs ([`crate::account`]) does the same, so the two always agree.
+//! Maintenance can exclude outcomes from the error budget. An extra series counts these outcomes,
+//! so that the budget can leave them out. Alert rules still count them, so an outage during
+//! maintenance raises the burn rate.
+//!
+//! A ledger counts all checks of its probe, even the checks of removed targets. The probe's own
+//! totals ([`crate::account`]) include those checks too, so the two always agree.
 
 use std::ops::Range;
 
@@ -30,8 +34,10 @@ pub(crate) const NEVER: i64 = i64::MAX;
 const EVALUATION_PAUSE_US: i64 = 100_000;
 const HOUR_US: u64 = 3_600 * 1_000_000;
 
-/// Creates the ledger of an SLO, or adapts the existing ledger to changed rules. A series of
-/// buckets keeps its counts if the ledger still needs buckets of that width.
+/// Creates the ledger of an SLO, or adapts the existing ledger to changed rules.
+///
+/// A ledger has one series of time buckets for each bucket width that the SLO needs, such as one
+/// hour. A series that is still needed keeps its counts.
 pub(crate) fn ensure(state: &mut State, namespace: &str, name: &str, spec: &SloSpec) {
     let now = state.now();
     let mut wanted: Vec<(u64, u32)> = Vec::new();
@@ -86,7 +92,8 @@ pub(crate) fn ensure(state: &mut State, namespace: &str, name: &str, spec: &SloS
     state.ledgers.put(new);
 }
 
-/// Adds the outcome of some slots to the ledgers of the SLOs on their probe.
+/// Counts the outcomes in `span` for every SLO that measures the span's probe. Each SLO counts them
+/// in its own ledger.
 pub(crate) fn on_slots(state: &mut State, span: &SlotSpan<'_>) {
     each_series(state, span, |series, class, schedule, slots| {
         spread(series, schedule, slots.start, slots.end, |bucket, slots| {
@@ -121,7 +128,8 @@ fn field(bucket: &mut Bucket, class: Class) -> &mut u64 {
     }
 }
 
-/// Classifies the slots for an SLO with this duration limit: a good run that is too slow is bad.
+/// Returns whether the slots in `span` count as good, bad or missed. A good run counts as bad if it
+/// took longer than `max_duration_us`. The value 0 means no limit.
 pub(crate) fn class_for(span: &SlotSpan<'_>, max_duration_us: u64) -> Class {
     // `slower_than` says how many of the assignment's limits the run exceeded. Find the position of
     // this SLO's limit among them.
@@ -133,9 +141,13 @@ pub(crate) fn class_for(span: &SlotSpan<'_>, max_duration_us: u64) -> Class {
     }
 }
 
-/// Calls `change` for each bucket series of every SLO on the probe that `span` belongs to. `change`
-/// gets the outcome as that SLO counts it: a good run that is too slow for the SLO is bad. For the
-/// series of excluded slots, `change` gets only the slots that maintenance excludes.
+/// Updates the ledger of every SLO that measures the probe of `span`. Calls `change` for each
+/// series of time buckets in the ledger:
+///
+/// - An ordinary series gets all the slots in `span`.
+/// - The `excluded` series gets only the slots that maintenance excludes from the budget.
+///
+/// `change` also gets the outcome as the SLO counts it: a run that is too slow for the SLO is bad.
 fn each_series(
     state: &mut State,
     span: &SlotSpan<'_>,
@@ -172,9 +184,11 @@ fn hours_kept(window_us: u64) -> u32 {
     u32::try_from(window_us.div_ceil(HOUR_US) + 2).unwrap_or(u32::MAX)
 }
 
-/// Updates the `planned` counts up to now, for every SLO on the check's probe. Call this before
-/// removing an assignment of `check`. Otherwise the newest slots of that assignment are never
-/// counted as planned.
+/// Brings the ledgers' `planned` counts up to date. This affects every SLO that measures the
+/// check's probe.
+///
+/// Call this before removing an assignment of `check`. Otherwise the newest slots of that
+/// assignment are never counted as planned.
 pub(crate) fn materialize_check(state: &mut State, check: &str) {
     let Some((namespace, probe)) = checks::probe_of(state, check) else { return };
     let (namespace, probe) = (namespace.to_owned(), probe.to_owned());
@@ -186,16 +200,19 @@ pub(crate) fn materialize_check(state: &mut State, check: &str) {
     }
 }
 
-/// The average rate of a probe's slots, as a fraction: `slots_micro` per `time_us`.
+/// How often a probe runs on average. The rate is a number of slots (`slots_micro`) divided by a
+/// duration (`time_us`).
 #[derive(Debug, Clone, Copy, Default)]
 pub(crate) struct AverageSchedule {
-    /// The number of slots of all assignments, in millionths of a slot.
+    /// The number of planned runs, multiplied by 1,000,000 to allow fractions. For example, if a
+    /// probe runs every 60 s, an assignment that lasts 30 s counts as half a run and adds 500,000.
     pub(crate) slots_micro: u64,
-    /// The total time during which the probe had an assignment.
+    /// How long the probe had at least one assignment. Overlapping assignments count only once.
     pub(crate) time_us: u64,
 }
 
-/// Returns the average slot rate of the ledger's probe, up to now.
+/// Returns the average rate of planned runs for `probe`. The average covers the time since the
+/// ledger was created, but older times weigh less.
 pub(crate) fn average_schedule(
     state: &State,
     ledger: &LedgerRecord,
@@ -249,8 +266,8 @@ pub(crate) fn materialize(state: &mut State, key: &str, namespace: &str, probe: 
     ledger.excluded.iter_mut().for_each(|excluded| trim(excluded, now));
 }
 
-/// Calls `add` for each bucket that has some of the slots [first, end), with the count of these
-/// slots.
+/// Distributes the slots `first..end` over the buckets of `series`, by their planned times. Calls
+/// `add` once for each bucket that gets slots, and passes the number of slots in that bucket.
 pub(crate) fn spread(
     series: &mut BucketSeries,
     schedule: Schedule,
@@ -301,7 +318,8 @@ pub(crate) fn sum(series: &BucketSeries, from: u64, to: u64) -> Bucket {
     total
 }
 
-/// Returns when the SLO is evaluated next. For a deleted SLO, returns when its ledger is removed.
+/// Returns the time of the SLO's next evaluation. If the SLO was deleted, returns the time at which
+/// to remove its ledger.
 pub(crate) fn due_at(ledger: &LedgerRecord) -> i64 {
     if ledger.deleted_at_us == 0 {
         ledger.judge_at_us
@@ -310,8 +328,8 @@ pub(crate) fn due_at(ledger: &LedgerRecord) -> i64 {
     }
 }
 
-/// Applies `change` to a ledger. If this moves the time at which the ledger is due, updates the
-/// index of due evaluations.
+/// Applies `change` to a ledger. The change may reschedule the next evaluation of the SLO's alert
+/// rules, so this also updates the index `evaluations_due`.
 pub(crate) fn update(state: &mut State, key: &str, change: impl FnOnce(&mut LedgerRecord)) {
     let Some(ledger) = state.ledgers.get_mut(key) else { return };
     let before = due_at(ledger);
@@ -331,9 +349,12 @@ pub(crate) fn forget(state: &mut State, key: &str) {
     }
 }
 
-/// Schedules an evaluation after new outcomes. A bad or missed slot always needs one soon. A good
-/// slot needs one only while the SLO is `restless` (it has recent bad runs, missing slots or an
-/// alert), because the slot may end an alert.
+/// Schedules an evaluation of an SLO's alert rules after a new outcome. A bad or missed outcome
+/// always causes an evaluation soon.
+///
+/// A good outcome matters only if it might end an alert. So it causes an evaluation only while the
+/// SLO has an alert, recent bad runs or missing data. The ledger's flag `restless` marks this
+/// state.
 fn schedule_evaluation(state: &mut State, key: &str, class: Class) {
     let now = state.now();
     update(state, key, |ledger| {

@@ -13,7 +13,8 @@ const HOUR: u64 = 60 * MINUTE;
 /// Name of the rule that fires when too many runs are missing.
 pub const NO_DATA: &str = "no-data";
 
-/// The three rules of the workbook, for an SLO that names no policy.
+/// Returns the default alert policy, for an SLO that does not name its own. The three burn-rate
+/// rules come from chapter 5 of Google's SRE workbook.
 pub fn workbook() -> BurnRatePolicySpec {
     let rule = |name: &str, severity: &str, burn_rate_milli, long_us, short_us| BurnRateRule {
         name: name.to_owned(),
@@ -52,8 +53,9 @@ pub fn of(state: &State, namespace: &str, slo: &SloSpec) -> Option<BurnRatePolic
     in_force(slo, named)
 }
 
-/// Returns `named`, the policy that the SLO refers to, or else the workbook's rules. Returns `None`
-/// if the SLO has alerts turned off.
+/// Returns the alert policy that applies to an SLO, or `None` if the SLO has alerts turned off.
+/// `named` is the policy resource that the SLO refers to. If there is none, the default policy
+/// applies.
 pub fn in_force(slo: &SloSpec, named: Option<&Resource>) -> Option<BurnRatePolicySpec> {
     if slo.no_alerts {
         return None;

@@ -1,14 +1,16 @@
 //! Evaluates the alert rules of SLOs.
 //!
-//! A rule compares the burn rates of a long and a short window with its limit. The alert is pending
-//! while only the long window exceeds the limit, and fires when both do. When the short window
-//! recovers, the alert cools down until the long window recovers too. An alert never resolves
-//! because data is missing.
+//! A rule measures the burn rate over a long and a short time window, such as 1 hour and 5 minutes.
+//! It compares both rates with its limit. The alert is pending while only the long window exceeds
+//! the limit. It fires when both windows do, if there are enough bad runs from enough probers. When
+//! the short window drops below the limit again, the alert is cooling down. It becomes inactive
+//! when the long window drops below the limit too. An alert never resolves because data is missing.
 //!
-//! A firing alert opens an episode ([`crate::alerting`]), which notifies the receivers. They get
-//! the resolve once the short window has stayed below the limit for the length of that window. So
-//! intermittent failures cause only one page. A failure that returns later opens a new episode,
-//! because the receivers already got the resolve.
+//! A firing alert opens an episode ([`crate::alerting`]), and the receivers are notified. The
+//! episode stays open when the cool-down begins, so intermittent failures cause only one
+//! notification. The episode ends once the cool-down has lasted as long as the short window, or
+//! earlier if the alert becomes inactive. The receivers then learn that the alert is resolved. If
+//! the alert fires again later, it opens a new episode.
 //!
 //! An SLO is evaluated after new outcomes, or when its next evaluation is due. So the cost depends
 //! on the new outcomes, not on the number of SLOs.
@@ -25,16 +27,17 @@ use crate::state::State;
 use crate::table::{Key, path_key};
 use crate::{Record, assign, checks, events, maintenance};
 
-/// The grace period of the no-data rule. An unreported slot counts as missing once it is late by
-/// more than its time-out + two intervals + this period.
+/// Extra time that a prober gets to report a run. After a slot, the no-data rule first waits for
+/// the probe's time-out and two probe intervals. Then it waits for this extra time. A run that is
+/// still not reported counts as missing.
 const OVERDUE_US: i64 = 30 * 1_000_000;
 
-/// The time between two evaluations of a quiet SLO (see `is_quiet`). These evaluations detect
-/// overdue slots. All quiet SLOs are due at the same moments, so an idle cluster needs one tick for
-/// all of them.
+/// The time between two evaluations of an SLO that has no sign of trouble (see `is_quiet`). These
+/// evaluations notice when probers stop reporting. All such SLOs are evaluated at the same moments,
+/// so one command in the Raft log serves them all.
 const QUIET_US: i64 = 10 * 1_000_000;
 
-/// One SLO with the policy that holds its rules.
+/// An SLO together with its alert rules, which are in `policy`.
 pub(super) struct SloRules {
     pub(super) namespace: String,
     pub(super) name: String,
@@ -96,8 +99,11 @@ fn rules_of(state: &State, key: &str) -> Option<SloRules> {
     })
 }
 
-/// Whether the SLO is quiet: it has no bad run in the window of any rule, no missing slot, and no
-/// pending or firing alert.
+/// Whether the SLO shows no sign of trouble. This requires all of the following:
+///
+/// - No alert is active.
+/// - No alert rule has a bad run in the period that it measures.
+/// - `missing_ppm`, the current share of missing data, is zero.
 fn is_quiet(state: &State, slo: &SloRules, missing_ppm: u32) -> bool {
     let prefix = key::prefix(&[&slo.namespace, &slo.name]);
     let alive = state.alerts.prefix(&prefix).any(|a| {
@@ -121,8 +127,9 @@ fn bad_in_windows(state: &State, slo: &SloRules) -> bool {
     })
 }
 
-/// Returns the share of the assigned (check, prober) pairs whose newest slots are missed or
-/// overdue, in parts per million.
+/// Returns the share of the probe's current assignments that deliver no data, in parts per million.
+/// An assignment delivers no data if its latest outcome is missed, or if its next report is too
+/// late (see `OVERDUE_US`).
 fn missing_ppm(state: &State, slo: &SloRules) -> u32 {
     let now = state.now();
     let (mut pairs, mut missing) = (0u64, 0u64);
@@ -274,7 +281,7 @@ fn set_state(
     }
 }
 
-/// Ends the episode of an alert, which notifies the receivers.
+/// Ends the alert's episode. The receivers are then told that the alert is resolved.
 fn end_episode(state: &mut State, slo: &SloRules, alert: &mut AlertRecord) {
     episodes::resolve(state, &std::mem::take(&mut alert.episode));
     record_event(state, slo, format!("{} resolved", alert.rule));
@@ -284,8 +291,11 @@ fn record_event(state: &mut State, slo: &SloRules, message: String) {
     events::record(state, "alert", &slo.namespace, &format!("SLO/{}", slo.name), message);
 }
 
-/// The labels that an alert of an SLO has, besides those that every alert has. Receivers identify
-/// an alert by its labels, so the set of labels must stay the same.
+/// Returns the labels that are specific to an SLO's alert. Common labels, such as the namespace,
+/// are added later.
+///
+/// Do not add or rename labels. Receivers identify an alert by its labels, so they would see a
+/// different alert.
 pub(crate) fn labels_of(
     policy: &BurnRatePolicySpec,
     service: &str,
@@ -305,8 +315,8 @@ fn open_episode(state: &mut State, slo: &SloRules, alert: &AlertRecord, text: Al
     episodes::open(state, alert, labels, slo.policy.annotations.clone(), text)
 }
 
-/// Resolves and removes each alert of an SLO whose rule no longer exists. If the SLO itself is
-/// gone, all of its alerts are removed.
+/// Resolves and removes an SLO's alerts if their rules no longer exist. If the SLO itself was
+/// deleted, this affects all of its alerts.
 pub(crate) fn drop_orphans(state: &mut State, namespace: &str, name: &str) {
     let policy = super::find(state, namespace, name)
         .and_then(|(_, spec)| policy::of(state, namespace, spec));

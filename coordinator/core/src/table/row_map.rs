@@ -17,10 +17,11 @@ use siphasher::sip::SipHasher13;
 
 /// Values are stored in blocks of this many, so that a growing map copies no values.
 const BLOCK_ROWS: usize = 64;
-/// A map has hints once it has this many keys. A smaller tree fits in the processor's cache.
+/// Minimum number of keys for which a map builds a hash table to speed up its lookups. A smaller
+/// map fits in the processor's cache, so it is fast without a hash table.
 const HINTED_KEYS_MIN: usize = 256;
-/// The hint table has at least this many entries per key. With 2 entries per key, four of five keys
-/// have a valid hint.
+/// The hash table that speeds up lookups has at least this many places per key. Keys that hash to
+/// one place overwrite each other. With 2 places per key, about four of five keys keep their entry.
 const PLACES_PER_KEY: usize = 2;
 
 /// Where a value is stored. After the value is removed, its id can be reused.
@@ -29,7 +30,8 @@ pub(super) struct RowId(u32);
 
 #[derive(Debug, Clone, Copy, Default)]
 struct Hint {
-    /// The upper 32 bits of the key's hash. They rule out most wrong hints without reading the row.
+    /// The upper 32 bits of a key's hash. A lookup compares these bits first. If they differ, this
+    /// entry belongs to another key, and the lookup need not read the stored key.
     check: u32,
     id: RowId,
 }
@@ -39,7 +41,8 @@ pub(super) struct RowMap<V> {
     order: BTreeMap<Key, RowId>,
     blocks: Vec<Vec<Option<(Key, V)>>>,
     free: Vec<RowId>,
-    /// The hash table of hints. Its length is 0 or a power of two.
+    /// A hash table that speeds up lookups. Each entry is a hint: a guess at the id under which a
+    /// key is stored. The table's length is 0 or a power of two.
     hints: Vec<Hint>,
 }
 
@@ -125,7 +128,7 @@ impl<V> RowMap<V> {
         self.blocks[block][position].take()
     }
 
-    /// Iterates over the keys and their ids in key order, starting at `from`.
+    /// Iterates over the entries in key order, starting at `from`. Yields each entry's key and id.
     pub(super) fn range<'m>(
         &'m self,
         from: Bound<&str>,
@@ -144,8 +147,8 @@ fn add_row<T>(blocks: &mut Vec<Vec<Option<T>>>) -> RowId {
     RowId((last * BLOCK_ROWS + blocks[last].len() - 1) as u32)
 }
 
-/// Returns the index in `hints` for a key, and the hash bits for [`Hint::check`]. Returns `None` if
-/// `hints` is empty.
+/// Hashes `key` and returns two values: its index in the hash table `hints`, and the bits to store
+/// in [`Hint::check`]. Returns `None` if `hints` is empty.
 fn place_of_hint(hints: &[Hint], key: &str) -> Option<(usize, u32)> {
     let mask = hints.len().checked_sub(1)?;
     let hash = SipHasher13::new().hash(key.as_bytes());

@@ -1,5 +1,5 @@
-//! A cluster that consists of one state. Each command is applied to it, then the invariants are
-//! checked.
+//! A stand-in for a cluster in tests. It applies commands directly to a single `State`, and checks
+//! the invariants after each command.
 #![allow(dead_code, unreachable_pub, missing_docs)]
 
 use std::collections::BTreeMap;
@@ -23,8 +23,9 @@ pub struct World {
     pub spools: BTreeMap<String, (String, u64)>,
     /// All commands that were applied.
     pub log: Vec<Command>,
-    /// The last known version of every assignment that ever existed. If an assignment ended and was
-    /// removed within one command, its end is computed.
+    /// The last known version of every assignment that ever existed, by id. One command can both
+    /// end and remove an assignment. The state then never shows the end time, so `World` computes
+    /// that time itself.
     pub history: BTreeMap<u64, AssignmentRecord>,
 }
 

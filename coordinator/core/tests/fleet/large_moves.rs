@@ -1,4 +1,4 @@
-//! Changes of a large fleet.
+//! Tests that moving thousands of checks to other probers is split over several commands.
 
 use std::collections::BTreeMap;
 
@@ -13,8 +13,10 @@ fn all_runners(world: &World) -> BTreeMap<String, Vec<String>> {
     world.state.checks.iter().map(|c| (c.check.clone(), world.runners(&c.check))).collect()
 }
 
-/// A fleet with one probe of many targets, and a replica that restarts from disk in the middle of
-/// each placement pass. That replica has no cached scores.
+/// A fleet of probers, and one probe with many targets.
+///
+/// `restarted` is a second copy of the state. It simulates a coordinator that restarts, and so
+/// loses its caches, while checks are being moved. Both copies must still place the checks alike.
 struct LargeFleet {
     world: World,
     restarted: State,
@@ -53,7 +55,8 @@ impl LargeFleet {
         self.world.apply(Op::FleetChange(FleetChange { joined, ..FleetChange::default() }));
     }
 
-    /// Restarts the second replica from the rows of the first.
+    /// Simulates a coordinator's restart: rebuilds `restarted` from the encoded records of
+    /// `world.state`.
     fn restart(&mut self) {
         self.restarted = State::default();
         for (table, key, value) in self.world.state.rows() {

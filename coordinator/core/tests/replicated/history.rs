@@ -21,7 +21,7 @@ const REASONS: [Reason; 5] = [
     Reason::NoPermission,
 ];
 
-/// One step of a history.
+/// One action in a randomly generated test case. For example, time passes or a prober joins.
 #[derive(Debug, Clone)]
 pub(crate) enum Step {
     Pass {
@@ -137,15 +137,18 @@ pub(crate) fn step() -> impl Strategy<Value = Step> {
     ]
 }
 
-/// The expected result of a history, computed without the state.
+/// An independent observer of a random test. It records the assignments and the reports. The test
+/// computes the expected run counts from these records, and compares them with the cluster's
+/// counts.
 #[derive(Default)]
 pub(crate) struct Witness {
-    /// The newest version of every assignment that ever existed.
+    /// The newest version of every assignment that ever existed, by id. Each assignment gives the
+    /// time interval in which its runs are planned.
     pub(crate) intervals: BTreeMap<u64, AssignmentRecord>,
     /// The rows that each prober sent.
     pub(crate) sent: BTreeMap<String, Vec<ReportRow>>,
-    /// Two sets of (assignment, slot): the runs that were reported as good, and those reported as
-    /// bad.
+    /// The runs that probers reported: good runs at index 0, bad runs at index 1. Each run is a
+    /// pair of assignment id and slot number.
     pub(crate) reported: [BTreeSet<(u64, u64)>; 2],
 }
 
@@ -283,7 +286,8 @@ fn abort_game_day(world: &mut World) {
     world.apply(Op::AbortGameDay(abort));
 }
 
-/// Every prober reports this state of each of its faults.
+/// Sends a report for every fault, on behalf of its prober. Each report says that the fault is now
+/// in `state`.
 fn report_faults(world: &mut World, state: i32) {
     let reports = world.state.faults.iter().map(|f| ProberFaultReport {
         prober: f.prober.clone(),

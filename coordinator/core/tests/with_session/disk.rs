@@ -1,8 +1,9 @@
-//! A disk that survives the process.
+//! A fake disk in memory. It keeps its data when the test kills a simulated prober.
 
 use std::sync::{Arc, Mutex};
 
-/// A disk that survives the process.
+/// A fake disk in memory. Clones share the same bytes, so the data survives when the test kills a
+/// simulated prober.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Disk(pub(crate) Arc<Mutex<Vec<u8>>>);
 

@@ -14,18 +14,21 @@ use crate::common::*;
 pub(crate) struct Ledger {
     /// (spool id, last sequence number, retired spool ids) of each prober.
     pub(crate) spools: BTreeMap<String, (String, u64, BTreeSet<String>)>,
-    /// For each assignment, the first slot whose outcome is not known.
+    /// How far each assignment has been counted: the number of the next slot to count, by
+    /// assignment id.
     pub(crate) known: BTreeMap<u64, u64>,
     pub(crate) good: u64,
     pub(crate) bad: u64,
     pub(crate) missed: BTreeMap<u32, u64>,
     pub(crate) extra: u64,
-    /// Slots that no row covers, although a later row exists.
+    /// The number of slots that the reported rows skipped. For example, if an assignment's row ends
+    /// with slot 4 and its next row starts with slot 7, two slots were skipped.
     pub(crate) gaps: u64,
 }
 
 impl Ledger {
-    /// Whether a row is the next one of its spool.
+    /// Accepts `row` if it is next in its prober's sequence, and remembers the new position.
+    /// Returns whether the row was accepted. A new spool restarts the sequence at 1.
     pub(crate) fn is_next_row(&mut self, row: &ReportRow) -> bool {
         let (spool, last, retired) = self.spools.entry(row.prober.clone()).or_default();
         let fresh = *spool != row.spool_id && row.sequence == 1 && !retired.contains(&row.spool_id);
@@ -39,8 +42,9 @@ impl Ledger {
         next
     }
 
-    /// Counts a row. `present` is the row's assignment as it was before the row arrived, or `None`
-    /// if the assignment is closed.
+    /// Adds a row's outcomes to the expected counts. `present` is the row's assignment, looked up
+    /// in the state before the row is applied. It is `None` if the assignment has ended and left
+    /// the state.
     pub(crate) fn count_row(&mut self, row: &ReportRow, present: Option<&AssignmentRecord>) {
         if !self.is_next_row(row) {
             return;

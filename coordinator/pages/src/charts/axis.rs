@@ -122,8 +122,8 @@ impl Axis {
             .collect()
     }
 
-    /// Draws the axis around its lanes. If `class` is `zoom`, the viewer can drag to select a
-    /// range.
+    /// Draws a whole chart: the chart rows in `lanes`, with this time axis below them. If `class`
+    /// is `zoom`, the viewer can drag to select a time range.
     pub(crate) fn draw(&self, now: Now<'_>, class: &str, lanes: &Markup) -> Markup {
         let line = |words: &[Label]| {
             let words = html! { svg.words height="16" aria-hidden="true" { (labels(words)) } };
@@ -147,7 +147,8 @@ fn first_words(name: &str) -> String {
     format!("{}…", name[..end].rsplit_once(' ').map_or(&name[..end], |(words, _)| words))
 }
 
-/// One lane: its name, its drawing, and its newest value.
+/// Renders a lane, which is one horizontal row of a chart. The lane shows a name, a drawing and the
+/// newest value.
 pub(crate) fn lane(name: &Markup, drawing: &Markup, value: &Markup) -> Markup {
     html! { div.lane { span.name { (name) } (drawing) span.val { (value) } } }
 }

@@ -22,8 +22,11 @@ pub(crate) struct Label {
 }
 
 impl Label {
-    /// Returns the SVG text anchor, the share of the text that lies left of the label's position,
-    /// and the horizontal offset in pixels.
+    /// Returns three values that align the label:
+    ///
+    /// - The SVG `text-anchor`.
+    /// - The fraction of the text's width that lies left of the anchor, from 0 to 1.
+    /// - The horizontal offset in pixels.
     fn anchor(&self) -> (&'static str, f64, i32) {
         match (self.is_centred, self.at > 0.6) {
             (true, _) => ("middle", 0.5, 0),

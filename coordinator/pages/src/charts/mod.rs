@@ -1,4 +1,4 @@
-//! The parts of all charts. On a page, everything that is drawn over time shares one axis.
+//! Shared building blocks for charts. All time charts on a web page use the same time axis.
 //!
 //! Shapes stretch with the width of the page, because their positions are percentages. Text and
 //! strokes keep their size. So one drawing serves a phone, a wall display and the report file.

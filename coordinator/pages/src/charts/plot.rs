@@ -19,8 +19,12 @@ fn stretches(values: &[Option<f64>], has_value: bool) -> impl Iterator<Item = Ra
     })
 }
 
-/// Draws the share of bad runs in each step. The line is flat where no run is bad, rises with the
-/// share, and is dotted where data is missing. A share below `loud_from` stays grey.
+/// Draws a small chart of bad runs over time. Each entry of `shares` is the fraction of runs that
+/// were bad in one time interval.
+///
+/// The line is flat where no run is bad, and dotted where data is missing. A fraction below
+/// `loud_from` gets a low grey bar. Any other fraction gets a red bar, which is taller for larger
+/// fractions.
 pub(crate) fn strip(shares: &[Option<f64>], loud_from: f64, height: u32, name: &str) -> Markup {
     let base = |has_value| -> String {
         stretches(shares, has_value).map(|r| format!("M{} 19h{}", r.start, r.len())).collect()
@@ -65,7 +69,8 @@ pub(crate) fn round_top(values: &[Option<f64>]) -> f64 {
     round.find(|top| *top >= high).unwrap_or(10.0 * decade)
 }
 
-/// The size of a chart: `steps` values wide, with a vertical scale from 0 to `top`.
+/// The size and scale of a chart. The field `steps` is the number of values along the horizontal
+/// axis. The vertical axis goes from 0 to `top`.
 pub(crate) struct Plot {
     pub(crate) steps: usize,
     pub(crate) top: f64,
@@ -99,8 +104,11 @@ impl Plot {
         html! { path.area.(class) d=(stretches(values, true).map(closed).collect::<String>()) {} }
     }
 
-    /// Draws a grid line for each value in `grid`, then `paths`, then `over`. `paths` stretches
-    /// with the chart; `over` does not.
+    /// Draws the chart as SVG, in three layers from back to front:
+    ///
+    /// - `grid`: horizontal lines, each given as (value, label).
+    /// - `paths`: the curves, which stretch with the chart.
+    /// - `over`: extras such as labels, which do not stretch.
     pub(crate) fn draw(
         &self,
         name: &str,

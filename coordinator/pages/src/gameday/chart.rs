@@ -1,4 +1,5 @@
-//! A game day on one axis: faults, runs, verdicts, burn rates, alerts and deliveries.
+//! Draws the chart of a game day. Faults, runs, verdicts, burn rates, alerts and delivered
+//! notifications all appear on one time axis.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,7 +12,11 @@ use crate::times::{Now, clock};
 use crate::view::{BurnSample, Fault, GameDay, Happening, Lane};
 use crate::words::{count, duration, text, thousands};
 
-/// Maximum number of rows for the faults, and for the probers of each probe.
+/// Limits the height of the chart in two ways:
+///
+/// - The chart shows at most this many faults, one below the other.
+/// - Each prober of a probe gets a horizontal strip for its runs. A probe has at most this many
+///   strips, so further probers must share them.
 const ROWS_MAX: usize = 8;
 /// The number of distinct positions on the axis. Runs at the same position share a stroke.
 const PLACES: usize = 500;

@@ -9,10 +9,11 @@ use crate::marks::with_commands;
 use crate::surroundings::{EventKind, Surroundings};
 use crate::words::{between, capitalized, text};
 
-/// Maximum number of lines that are shown from the `steps` annotations.
+/// The section "What to do" shows at most this many custom instructions in total. Operators write
+/// these instructions in the `steps` annotation of a probe, SLO or policy.
 const STEPS_MAX: usize = 12;
 
-/// The sources of the advice.
+/// The data needed to render the section "What to do" on an incident's page.
 pub(super) struct Advice<'a> {
     pub(super) around: &'a Surroundings,
     pub(super) first_bad: Timestamp,

@@ -1,4 +1,5 @@
-//! The list of game days. Running ones come first, then the scenarios whose last run failed.
+//! The web page that lists game days. Game days in progress come first, then current failures, then
+//! all the rest. A failure is current until a later game day of the same scenario passes or fails.
 
 use std::collections::BTreeSet;
 
@@ -14,7 +15,10 @@ use crate::words::{capitalized, names, text};
 
 const COLUMNS: Columns = Columns("of-game-days", &["Game day", "Result", "Answer", "Began", "By"]);
 
-/// Builds the list of the game days that contain `words`. `days` is sorted newest first.
+/// Builds the web page that lists game days. `days` must be sorted newest first.
+///
+/// `words` is the viewer's search text. A game day is listed only if every word matches. The search
+/// looks at the namespace, the name, the result and the person who started the game day.
 pub fn gamedays(site: &Site, days: &List<GameDay>, words: &str) -> String {
     let (mut running, mut failed, mut others) = (Vec::new(), Vec::new(), Vec::new());
     let mut judged = BTreeSet::new();

@@ -34,12 +34,13 @@ pub struct ProbeList {
     pub down: usize,
     /// The probes of this page, worst first.
     pub rows: Vec<ProbeRow>,
-    /// The alerts that are pending, firing or cooling down. While a probe is down, these alerts
-    /// decide the colour of the page's head.
+    /// The alerts that are currently active: pending, firing or about to resolve. If any matching
+    /// probe is down, the most urgent alert sets the colour of the banner at the top of the page.
     pub alerts: List<Alert>,
 }
 
-/// A probe, described by its worst target.
+/// One table row in the list of probes. If a probe has several targets, the table row shows the
+/// target with the worst verdict: down is worst, then unknown, then up.
 #[derive(Debug, Clone, Default)]
 pub struct ProbeRow {
     /// The probe's name and namespace.
@@ -54,7 +55,8 @@ pub struct ProbeRow {
     pub target: String,
     /// How many targets the probe has.
     pub targets: usize,
-    /// A prober that agrees with the verdict.
+    /// The prober whose newest runs this table row shows. If possible, it is a prober whose vote
+    /// matches the target's verdict. `None` if none of the target's probers has reported yet.
     pub voter: Option<Voter>,
 }
 

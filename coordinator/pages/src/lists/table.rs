@@ -32,7 +32,8 @@ pub(crate) fn filter(things: &str, words: &str, found: usize) -> Markup {
     }
 }
 
-/// The CSS class that sets the column widths of a table, and the column headers.
+/// The columns of a table. The first field is a CSS class that sets the column widths. The second
+/// field holds the column headers.
 pub(crate) struct Columns(pub(crate) &'static str, pub(crate) &'static [&'static str]);
 
 impl Columns {

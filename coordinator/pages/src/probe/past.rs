@@ -1,4 +1,6 @@
-//! The past of a probe: its uptime, and its runs, latency, phases and zones on one time axis.
+//! Draws a probe's uptime and its history charts. The charts share one time axis. They show the bad
+//! runs, the latency, the time spent in each phase of a run (such as connecting), and the results
+//! from each zone.
 
 use maud::{Markup, html};
 use probity_core::history::PHASES;
@@ -50,11 +52,15 @@ pub(super) fn uptime(hours: &History, runs_per_second: f64, now: Now<'_>) -> Mar
     }
 }
 
-/// Converts the bad runs of the newest `steps` hours to seconds of full outage. For each hour, it
-/// divides the bad runs by that hour's runs per second.
+/// Estimates the downtime, in seconds, during the last `steps` hours.
 ///
-/// An incomplete hour, such as the current one, has too low a rate. So the divisor is the highest
-/// of three rates: the hour's own, the previous hour's, and `runs_per_second`.
+/// The function divides each hour's bad runs by a rate: at 2 runs per second, 60 bad runs mean 30 s
+/// of downtime. An incomplete hour has too few runs to show the true rate, so the function divides
+/// by the highest of these:
+///
+/// - the hour's runs / 3,600
+/// - the previous hour's runs / 3,600
+/// - the planned rate, `runs_per_second`
 fn downtime_s(hours: &Series, steps: usize, runs_per_second: f64) -> f64 {
     let rate = |hour: usize| (hours.good[hour] + hours.bad[hour]).max(1) as f64 / 3_600.0;
     let of_hour = |hour: usize| {
@@ -63,8 +69,9 @@ fn downtime_s(hours: &Series, steps: usize, runs_per_second: f64) -> f64 {
     (0..hours.bad.len()).rev().take(steps).map(of_hour).sum()
 }
 
-/// Draws the chart of a time range. `range` is the range's key in [`RANGES`]. It is empty if the
-/// viewer selected a custom range in a chart.
+/// Draws the chart of a probe's history. `range` names the period shown, and is a key of [`RANGES`]
+/// such as `24h`. An empty `range` means that the viewer selected a custom period by dragging over
+/// a chart.
 pub(super) fn chart(history: &History, range: &str, events: &[Event], now: Now<'_>) -> Markup {
     let mut axis = Axis::of(history);
     axis.add_events(events, now);
@@ -190,8 +197,10 @@ fn phases(zone: &Series) -> Markup {
     html! { @if stack.len() > 1 { (lane(&name, &drawing, &values)) } }
 }
 
-/// Draws the latency and bad runs of a zone. The scale follows the zone's own usual latency,
-/// because a distant zone is slower without being broken.
+/// Draws the latency and the bad runs that the probers in one location (zone) measured.
+///
+/// Each zone gets its own vertical scale, from 0 to twice its usual latency. A zone far from the
+/// target is always slower, and this should not look like a problem.
 fn of_zone(zone: &Series) -> Markup {
     let usual = median(&zone.p95_seconds);
     let plot = Plot { steps: zone.good.len(), top: 2.0 * usual.unwrap_or(1.0), height: 26 };
@@ -207,7 +216,9 @@ fn of_zone(zone: &Series) -> Markup {
     lane(&html! { (zone.name()) " " small { "p95" } }, &drawing, &value)
 }
 
-/// A table of each zone's good, bad, excused and missed runs in the time range of the chart.
+/// Renders a table that counts each zone's runs in `history`. The columns are good, bad, excused
+/// and missed. A run is excused if it failed during a maintenance that does not count against
+/// budgets.
 pub(super) fn zone_counts(history: &History) -> Markup {
     const COLUMNS: [&str; 4] = ["Good", "Bad", "Excused", "Missed"];
     html! {

@@ -14,11 +14,11 @@ use crate::words::text;
 pub struct NewsEditor {
     /// The namespace of the incident.
     pub namespace: String,
-    /// The number of the incident.
+    /// The number that identifies the incident for which a person is writing a public update.
     pub incident: u64,
     /// Whether the incident is over.
     pub is_resolved: bool,
-    /// The name of its service on the status page.
+    /// The name of the affected service, as the status page shows it.
     pub service: String,
     /// The news items that are already published, newest first.
     pub news: Vec<News>,

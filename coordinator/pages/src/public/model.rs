@@ -1,4 +1,4 @@
-//! What the status page says. Every field here is public.
+//! The data that the public status page shows. Anyone can read this data without logging in.
 
 use jiff::Timestamp;
 use serde::Serialize;
@@ -9,7 +9,7 @@ use serde::Serialize;
 pub struct PublicStatus {
     /// The name by which users know the whole site or product.
     pub title: String,
-    /// Its home page, or empty.
+    /// The URL of the product's home page. Empty if not configured.
     pub home_url: String,
     /// The time that this status describes, to the minute.
     pub as_of: Timestamp,
@@ -30,7 +30,8 @@ pub enum ServiceState {
     /// All its targets are up.
     #[default]
     Working,
-    /// A maintenance runs, and the service is not up.
+    /// Planned maintenance is in progress on a probe of the service. Without the maintenance, that
+    /// probe would count as `Unknown`, `Partly` or `Down`.
     Maintenance,
     /// There is too little data.
     Unknown,
@@ -48,7 +49,8 @@ pub struct Service {
     pub name: String,
     /// Whether it works.
     pub state: ServiceState,
-    /// The page's headline for when this is the only service that is down. Empty if not configured.
+    /// A custom headline for the status page. The page uses it when this service is down and no
+    /// other service is. Empty if not configured.
     #[serde(skip)]
     pub when_down: String,
     /// The regions from which the service cannot be reached.
@@ -57,11 +59,11 @@ pub struct Service {
     pub days: Vec<Day>,
 }
 
-/// One day of a service.
+/// The downtime of one service on one day, as the status page shows it.
 #[derive(Debug, Clone, Default, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Day {
-    /// When it began.
+    /// The start of the day.
     pub start: Timestamp,
     /// How long the service did not work. `None`: there were no runs.
     pub down_seconds: Option<u64>,

@@ -129,7 +129,9 @@ fn service(service: &Service) -> Markup {
     }
 }
 
-/// A bar for each day. The red part grows with the outage, and is full after an hour.
+/// Draws one bar for each day. If the service had downtime on a day, the lower part of that day's
+/// bar is red. More downtime makes the red part taller. With an hour of downtime or more, the whole
+/// bar is red.
 fn days(days: &[Day], label: &str) -> Markup {
     let bars = |height: fn(Option<u64>) -> u64| -> String {
         let heights = days.iter().map(|day| height(day.down_seconds)).enumerate();
@@ -172,7 +174,11 @@ fn planned(status: &PublicStatus, now: Now<'_>) -> Markup {
     }
 }
 
-/// The news of incidents that are over, and the outages that have no news.
+/// Renders the section "Earlier" of the status page, newest entry first. The section lists the
+/// updates that people published about past incidents.
+///
+/// If a service had downtime on a day but got no update, the section adds an automatic entry.
+/// Today's entry is left out while the service is still down.
 fn earlier(status: &PublicStatus, now: Now<'_>) -> Markup {
     let over = status.news.iter().filter(|news| !news.is_current);
     let mut all: Vec<_> = over.map(|news| (news.at, entry(&news.headline, &news.text))).collect();

@@ -10,11 +10,12 @@ use crate::times::{Now, moment};
 use crate::view::Slo;
 use crate::words::{count, duration, percent, thousands};
 
-/// The number of chart steps for the past SLO window. The forecast part of the chart has 10 % more
-/// steps than this.
+/// The number of time steps that the budget chart uses for the past. The past covers one SLO
+/// window, such as the last 30 days. The forecast covers 1.1 windows, so it has 264 steps.
 const STEPS: usize = 240;
-/// The maximum number of failures that are labelled with a letter. The failures that spent the most
-/// budget are chosen.
+/// The SLO page lists at most this many incidents and game days, and picks those that spent the
+/// most budget. Each one gets a letter (A, B, ...), which identifies it in the charts and in the
+/// table.
 const SPENDERS_MAX: usize = 10;
 
 /// A failure that spent a part of the budget.
@@ -115,8 +116,8 @@ fn chart(spending: &Spending, spenders: &[Spender<'_>], now: Now<'_>) -> Markup 
     axis.draw(now, "wide", &lane(&html! {}, &drawing, &value))
 }
 
-/// Draws the letter of each failure where the budget line drops. A letter that would cover another
-/// moves down.
+/// Labels the drops in the budget chart. Each label is a letter (A, B, ...) that identifies the
+/// incident or game day behind the drop. If two labels would overlap, the later label moves down.
 fn keys(axis: &Axis, plot: &Plot, spending: &Spending, spenders: &[Spender<'_>]) -> Markup {
     let mut places: Vec<(f64, f64)> = Vec::new();
     for spender in spenders {
@@ -141,8 +142,9 @@ fn keys(axis: &Axis, plot: &Plot, spending: &Spending, spenders: &[Spender<'_>])
     }
 }
 
-/// Draws the whole budget as one bar. It has a part for each failure with a letter, one for the
-/// other bad runs, and one for the remaining budget.
+/// Draws a bar that shows how the budget was spent. Each incident or game day in `spenders` gets
+/// its own part of the bar. One more part stands for all other bad runs, and the last part is the
+/// remaining budget.
 fn shares(slo: &Slo, spenders: &[Spender<'_>]) -> Markup {
     let (spent, left) = (1.0 - slo.left(), slo.left().max(0.0));
     let named = spenders.iter().map(|s| (s.share, s.class(), s.letter.to_string()));

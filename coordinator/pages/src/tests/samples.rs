@@ -192,7 +192,8 @@ pub(super) fn view(probes: &[(usize, &str)], alerts: &[&Value]) -> Overview {
     view
 }
 
-/// The events of a probe, all with the same name.
+/// Returns sample background data for a probe: two deployments, an incident, a maintenance and a
+/// game day. Each of these events is called `name`.
 pub(super) fn around(name: &str) -> Surroundings {
     let at = |time: &str| of(json!(format!("2026-12-23T{time}Z")));
     let event = |(kind, from, to): (EventKind, &str, Option<&str>)| Event {

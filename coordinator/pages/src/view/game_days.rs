@@ -28,7 +28,8 @@ views! {
         accounts: Vec<Account>,
         /// Its faults.
         faults: Vec<Fault>,
-        /// The runs of its probes and the burn rates of its alerts. Empty in a list of game days.
+        /// The data for the game day's chart. One lane holds the runs of one probe, or the burn
+        /// rates of one alert. The API omits the lanes when it lists game days.
         lanes: Vec<Lane>,
     }
 
@@ -44,25 +45,29 @@ views! {
         detail: String,
     }
 
-    /// An expectation of a scenario.
+    /// One expectation of a scenario, together with the result that the game day measured.
     Measured {
-        /// What was expected.
+        /// The expectation in words, such as `paged after injection`.
         what: String,
         /// The time limit of the expectation.
         within_seconds: Option<f64>,
-        /// The limit, if it is not a duration.
+        /// The highest value that meets the expectation, as text. An example is `5%` for the spent
+        /// error budget. Empty if the expectation has only a time limit, or no limit.
         limit: String,
         /// The measured duration, to compare with the time limit.
         measured_seconds: Option<f64>,
-        /// The measured value, if it is not a duration.
+        /// What the game day observed, as text, such as `up` or `3.5%`. Empty if the result is a
+        /// duration, which is in `measured_seconds`.
         text: String,
         /// Whether the expectation was met.
         ok: bool,
-        /// A remark.
+        /// Extra detail that Probity adds to the result, such as why an expected alert reached no
+        /// receiver. It may be empty.
         note: String,
     }
 
-    /// The runs of a probe during a game day.
+    /// Accounts for one probe's runs during a game day: how many were planned, good, bad and
+    /// missed.
     Account {
         /// The probe.
         probe: String,
@@ -118,7 +123,8 @@ views! {
         reason: String,
     }
 
-    /// The burn rates of a rule at one time.
+    /// The two burn rates of an alert rule at a given moment. A rule measures the burn rate over
+    /// both a long and a short time window.
     BurnSample {
         /// When.
         at: Timestamp,

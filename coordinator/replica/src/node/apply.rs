@@ -16,8 +16,9 @@ use crate::segments::Segments;
 use crate::{Fatal, convert};
 
 impl Replica {
-    /// Handles each pending `Ready`, until none is left or the step has applied `apply_bytes` of
-    /// entries.
+    /// Does the work that raft has pending: stores new entries, sends messages and applies
+    /// committed entries. The raft crate hands out this work in batches of type `Ready`. Stops
+    /// early after applying `Config::apply_bytes` bytes.
     pub(super) fn drain(&mut self, out: &mut Outputs) -> Result<(), Fatal> {
         let mut applied_bytes = self.apply_waiting(out)?;
         loop {
@@ -84,8 +85,9 @@ impl Replica {
         }
     }
 
-    /// Applies the entries that were queued behind a slow command, up to the limit for one step.
-    /// Returns their size in bytes.
+    /// Applies committed entries that had to wait, for example while another thread applied an
+    /// earlier command. Stops after about `Config::apply_bytes` bytes. Returns the number of bytes
+    /// applied.
     fn apply_waiting(&mut self, out: &mut Outputs) -> Result<u64, Fatal> {
         if self.waiting.is_empty() {
             return Ok(0);
@@ -188,9 +190,9 @@ impl Replica {
         if cluster > build { Err(Fatal::Version { cluster, build }) } else { Ok(()) }
     }
 
-    /// Sets a callback that applies slow ("long") commands on another thread. `run` must return at
-    /// once. The caller must pass the result of each job back as
-    /// [`Input::Applied`](crate::Input::Applied).
+    /// Lets another thread apply slow commands. For each slow command, this member calls `run` with
+    /// an `ApplyJob`. `run` must hand the job to another thread and return at once. The caller must
+    /// later pass the job's result back as [`Input::Applied`](crate::Input::Applied).
     pub fn apply_beside(&mut self, run: impl FnMut(ApplyJob) + Send + 'static) {
         self.beside.run = Some(Box::new(run));
     }
@@ -206,7 +208,8 @@ impl Replica {
         self.beside.run.is_some() && entry.data.len() > self.config.apply_in_place_bytes_max
     }
 
-    /// Whether a command changes so many rows that another thread should apply it.
+    /// Whether a command should be applied on a background thread, because it changes very many
+    /// records of the state.
     pub(crate) fn is_long(&self, command: &Command) -> bool {
         self.beside.run.is_some()
             && probity_core::is_long(&self.state, command, self.config.apply_rows_max)

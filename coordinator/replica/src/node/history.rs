@@ -14,7 +14,8 @@ impl Replica {
         self.segments = Some(Segments::new(Box::new(files)));
     }
 
-    /// Stores the segments that the last command has made.
+    /// Takes the new history segments out of the state, and stores them as files. Applying a
+    /// command can create a segment, so this runs after each command.
     pub(super) fn store_segments(&mut self) {
         let sealed = probity_core::history::take_sealed(&mut self.state);
         if let Some(segments) = &mut self.segments {

@@ -21,8 +21,11 @@ impl Replica {
         }
     }
 
-    /// The replicated state, as of [`Status::applied`]. While [`Replica::is_applying`], it contains
-    /// only the members and the log time.
+    /// Returns the replicated state after the log entry [`Status::applied`].
+    ///
+    /// While another thread applies a slow command ([`Replica::is_applying`]), that thread holds
+    /// the real state. The result is then a placeholder with only the members and the metadata,
+    /// such as the cluster's time.
     pub fn state(&self) -> &State {
         &self.state
     }
@@ -126,10 +129,12 @@ impl Replica {
         }
     }
 
-    /// On a follower, returns the number of ticks since it last heard from the leader. On the
-    /// leader, returns the ticks since raft last reset its election timer, normally at a quorum
-    /// check. The leader may have last heard from a quorum up to one election time-out before that
-    /// check. Returns `None` while no leader is known.
+    /// Returns the number of ticks since this member was last in contact with its Raft group.
+    /// Returns `None` if it knows no leader.
+    ///
+    /// A follower counts from the leader's last message. The leader normally counts from its last
+    /// quorum check, which raft makes once per election time-out. The real contact happened before
+    /// that check, so the leader's result can be up to one time-out too low.
     pub fn silent_ticks(&self) -> Option<u64> {
         let inner = &self.raft.as_ref()?.raft;
         (inner.leader_id != 0).then_some(inner.election_elapsed as u64)

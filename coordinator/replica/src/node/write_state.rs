@@ -1,6 +1,7 @@
-//! Writes the state to the disk in rounds. A round saves the state as of one log entry, and writes
-//! one piece (a batch of rows) per tick. The result can also become the snapshot that followers
-//! pull.
+//! Saves the replicated state to disk. The saved state can also serve as a snapshot for followers.
+//!
+//! Each save stores the state as it was after one particular log entry. The data is written
+//! gradually, normally one piece per tick. The code calls a whole save a "round".
 
 use probity_proto::v1::*;
 use raft::RawNode;
@@ -11,14 +12,15 @@ use crate::snapshot::SnapshotSource;
 use crate::store::{RoundEnd, Store};
 use crate::{Fatal, state_chunks};
 
-/// If the log exceeds its limits by this factor, every step writes a piece of the state, not only
-/// every tick. This shortens the log sooner, because the log is truncated only after the state is
-/// written.
+/// The log is far too long once it exceeds `log_entries_max` or `log_bytes_max` by this factor.
+///
+/// Old log entries can be deleted only after the state is saved, so the member then saves faster.
+/// It writes a part of the state on every call of `Replica::step`, instead of once per tick.
 const LONG: u64 = 2;
 
 impl Replica {
-    /// Whether the log is far over its limits. The log is truncated only after the state is
-    /// written, so writing one piece of the state per tick is then too slow.
+    /// Whether the log is far over one of its limits. If so, the member must save its state faster
+    /// than usual, because old log entries can be deleted only after a save.
     pub(super) fn log_is_long(&self) -> bool {
         self.raft.as_ref().is_some_and(|raft| {
             raft.store()
@@ -27,12 +29,12 @@ impl Replica {
         })
     }
 
-    /// Starts a round of writing the state to disk, if one is due. Then writes one piece (a batch
-    /// of rows) of the current round.
+    /// Starts saving the state to disk, if a save is due. Then writes the next part of the save in
+    /// progress.
     ///
-    /// This normally runs once per tick and not once per step, because a busy member has many
-    /// steps. Fewer, longer rounds also save writes: a row that changes several times is written
-    /// only once.
+    /// The member normally calls this only once per tick, so a large save takes many ticks. The
+    /// next save has to wait, which reduces disk writes: a record that changes several times during
+    /// the wait is written only once.
     pub(super) fn maybe_flush(&mut self) -> Result<(), Fatal> {
         if self.is_applying() {
             return Ok(());
@@ -114,8 +116,8 @@ impl Replica {
         Ok(())
     }
 
-    /// Makes the member start writing its state to the disk before the regular time. The write
-    /// still proceeds at one piece (a batch of rows) per tick.
+    /// Asks the member to save its state to disk without waiting for the next periodic save. The
+    /// save is still gradual: each tick writes one part of the state.
     pub fn write_soon(&mut self) {
         self.write_due = true;
     }
@@ -132,7 +134,8 @@ impl Replica {
         self.finish_round()
     }
 
-    /// Abandons the round of writing in progress, because the disk is full.
+    /// Abandons any unfinished write of the state. Called when the disk is full, and when this
+    /// member leaves its Raft group to form a new one.
     pub(crate) fn stop_writing(&mut self) {
         self.round = None;
     }

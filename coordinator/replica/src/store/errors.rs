@@ -21,21 +21,22 @@ pub enum OpenError {
          cluster replace` this member"
     )]
     Decode(String),
-    /// Rows of the state are missing or differ from those that were written.
+    /// The loaded state does not match the hash that was saved with it. Some records are missing or
+    /// have changed.
     #[error(
         "the store is damaged: the rows as of index {index} have state hash {found:016x}, but \
          {written:016x} was written; delete the data directory, then `probity cluster replace` \
          this member"
     )]
     StateHash {
-        /// The log index as of which the state rows were written.
+        /// The index of the last log entry that the saved state includes.
         index: u64,
-        /// The hash of the rows that were found.
+        /// The hash computed from the state that was loaded from disk.
         found: u64,
-        /// The hash of the rows that were written.
+        /// The expected hash, which was saved together with the state.
         written: u64,
     },
-    /// A row of the state cannot be loaded.
+    /// A record in the saved state cannot be loaded.
     #[error(transparent)]
     State(#[from] probity_core::LoadError),
     /// Parts of the store are missing or contradict each other.
@@ -66,7 +67,7 @@ pub enum OpenError {
     Removed {
         /// The id of the member.
         id: u64,
-        /// The cluster that it belonged to.
+        /// The id of the cluster that removed the member.
         cluster_id: String,
     },
 }

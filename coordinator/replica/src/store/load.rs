@@ -142,7 +142,8 @@ impl Store {
     }
 }
 
-/// Repeats one stored write on the log and the hard state in memory.
+/// Replays a record that was read from disk: adds its entries to `log`. If the record contains a
+/// hard state, that value replaces `hard_state`.
 fn replay(record: RaftEntries, log: &mut Log, hard_state: &mut HardState) -> Result<(), OpenError> {
     let entries = record.entries.into_iter().map(convert::to_entry).collect::<Result<_, _>>();
     log.replay(entries.map_err(|e| OpenError::Inconsistent(e.to_string()))?)

@@ -1,21 +1,22 @@
-//! Stores the Raft log in two files that take turns. During its turn, a file is the "newer" file
-//! and receives all writes.
+//! Stores the Raft log in two files, which are reused in turn.
 //!
-//! Every change waits for the log, so a write must be cheap: one record at the end of the newer
-//! file, and one sync. A redb transaction writes several scattered pages instead. Log crates that
-//! open files themselves are not an option, because the simulator must be able to replace the disk.
+//! Every change waits for the log, so a write must be cheap: it appends one record and syncs once.
+//! A redb transaction would write several scattered disk pages. Log crates that open files
+//! themselves are not an option, because the simulator must be able to replace the disk.
 //!
-//! A record holds the entries and the hard state of one write, so both are stored or neither is.
-//! Once the older file holds only truncated entries, it becomes the newer file and is overwritten
-//! from its start. Overwriting is faster than growing, because the sync then writes no metadata.
-//! Each record has a tag, a number that identifies its turn. The tag distinguishes new records from
-//! the leftovers of earlier turns.
+//! A record holds the entries and raft's hard state from one write, so both are stored or neither
+//! is.
 //!
-//! redb decides which tag is current. It stores the tag in a [`LogFilesRecord`], which changes in
-//! the same transaction as the state.
+//! All writes go to one file, called the newer file. Once no entry in the other file is needed, the
+//! files swap roles, and writing starts again at offset 0. Overwriting a file is faster than
+//! growing it, because the sync then writes no metadata.
 //!
-//! A record can share a disk sector with the previous record. So, like redb with its header, this
-//! module assumes that a power failure leaves each sector either old or new.
+//! A reused file still contains old records. To tell old from new, each record carries a number,
+//! called its tag, which increases with each swap. The current tag is kept in the redb database, in
+//! a [`LogFilesRecord`]. It changes in the same transaction as the state.
+//!
+//! A record can share a disk sector with the previous record. So this module assumes that a power
+//! failure never leaves a sector half written. redb assumes the same for its header.
 
 use std::io;
 use std::ops::Range;
@@ -27,7 +28,8 @@ use redb::StorageBackend;
 
 use super::errors::OpenError;
 
-/// One of the two files of the log.
+/// A file that holds part of the Raft log. The log alternates between two files, so that it can
+/// overwrite old entries in one while the other keeps the recent entries.
 pub type LogFile = Box<dyn StorageBackend>;
 
 /// The names of the two log files in a data directory.
@@ -39,28 +41,35 @@ const HEADER_BYTES: usize = 16;
 const ALIGNMENT: usize = 8;
 /// The size of a new file, and the smallest step by which a file grows.
 const GROWTH_BYTES_MIN: u64 = 16 << 10;
-/// The largest step by which a file grows beyond its last record.
+/// When a log file grows, it reserves extra space for future records. It reserves at most this many
+/// bytes at a time.
 const GROWTH_BYTES_MAX: u64 = 1 << 20;
 
 /// The two open files of the log.
 #[derive(Debug)]
 pub(super) struct LogFiles {
     files: [LogFile; 2],
-    /// The current tag, and how much of each file is in use.
+    /// How much of each file is in use, and the current tag. The tag is a number that is written
+    /// into every new record. A reused file still contains old records, and they can be recognised
+    /// by their older tag.
     extent: LogFilesRecord,
-    /// The size of the newer file, including its unused end.
+    /// The size in bytes of the file that receives the writes. This includes space reserved for
+    /// future records.
     capacity: u64,
 }
 
 impl LogFiles {
-    /// Starts an empty log. `tag` marks the valid records, and must be random in production.
-    /// Otherwise a user could hide a forged record in a resource, and the log could accept that
-    /// record when it reuses the file.
+    /// Starts an empty log. `tag` is the number that marks a record as valid, and must be random in
+    /// production.
+    ///
+    /// A user who guessed the tag could put a forged record inside a resource. Log files are reused
+    /// without being erased, so those bytes could later be read as a real record.
     pub(super) fn new(files: [LogFile; 2], tag: u64) -> LogFiles {
         LogFiles { files, extent: LogFilesRecord { tag, ..LogFilesRecord::default() }, capacity: 0 }
     }
 
-    /// Whether one of the files may hold records. A file without records begins with zeros.
+    /// Whether either log file seems to hold records. This only looks for a non-zero byte in the
+    /// first record header, because an unused file contains only zeros.
     pub(super) fn have_content(&self) -> io::Result<bool> {
         for file in &self.files {
             let mut header = vec![0; file.len()?.min(HEADER_BYTES as u64) as usize];
@@ -72,8 +81,8 @@ impl LogFiles {
         Ok(false)
     }
 
-    /// Sets both files to their initial size. From then on, an empty file means that the log was
-    /// deleted or emptied.
+    /// Gives both log files their initial size, which is above zero. So if a file later has size
+    /// zero, something has deleted or emptied it.
     pub(super) fn create(&self) -> io::Result<()> {
         self.files.iter().try_for_each(|file| {
             file.set_len(GROWTH_BYTES_MIN)?;
@@ -81,18 +90,25 @@ impl LogFiles {
         })
     }
 
-    /// Returns the extent, which redb stores: the current tag, and how much of each file is in use.
+    /// Returns how much of each log file is in use, and the current tag. The database stores these
+    /// values.
+    ///
+    /// The tag is a number that is written into each record. In a reused file, leftover records
+    /// have an older tag, and so can be recognised.
     pub(super) fn extent(&self) -> LogFilesRecord {
         self.extent
     }
 
-    /// Returns the extent of a log whose records are all discarded.
+    /// Returns a `LogFilesRecord` that marks both log files as empty. This call changes nothing:
+    /// the log discards its records only when the caller passes the result to `set_extent`.
     pub(super) fn emptied(&self) -> LogFilesRecord {
         LogFilesRecord { tag: self.extent.tag.wrapping_add(1), ..LogFilesRecord::default() }
     }
 
-    /// Returns the extent for a log that holds only the entries `truncated + 1..=last`. The files
-    /// swap their roles if the older one holds none of these entries.
+    /// Returns a `LogFilesRecord` for a log that keeps only the entries `truncated + 1..=last`.
+    ///
+    /// The log fills two files in turn. If all entries in the older file are discarded, the files
+    /// swap roles in the returned value. Future writes then overwrite the discarded entries.
     pub(super) fn truncated(&self, truncated: u64, last: u64) -> LogFilesRecord {
         if self.extent.older_last_index > truncated {
             return self.extent;
@@ -104,8 +120,10 @@ impl LogFiles {
         }
     }
 
-    /// Switches to `extent`. The caller must commit `extent` to redb before it appends the next
-    /// record, because that record may overwrite the older file.
+    /// Sets which parts of the two log files are valid, and which file gets new records.
+    ///
+    /// The caller must commit `extent` to redb before it appends again, because the next append may
+    /// overwrite old records.
     pub(super) fn set_extent(&mut self, extent: LogFilesRecord) {
         self.extent = extent;
     }
@@ -137,9 +155,11 @@ impl LogFiles {
         Ok(())
     }
 
-    /// Shrinks the newer file before it is overwritten, if the file has more than twice the needed
-    /// size. The needed size is the number of bytes that the previous turn used, but at least
-    /// 1 MiB. Returns the size of the file.
+    /// Shrinks the log file that is about to be reused, if that file is more than twice as large as
+    /// needed. Returns the size of the file.
+    ///
+    /// The log has two files and fills them in turn. The needed size is the number of bytes used in
+    /// the other file, but at least 1 MiB.
     fn shrink_newer_file(&self) -> io::Result<u64> {
         let file = self.file(self.extent.tag);
         let (size, needed) = (file.len()?, self.extent.older_bytes.max(GROWTH_BYTES_MAX));
@@ -150,12 +170,14 @@ impl LogFiles {
         Ok(needed)
     }
 
-    /// Calls `replay` with each record, oldest first.
+    /// Reads the log files, and calls `replay` with each record, oldest first.
     ///
-    /// If a record was written before redb last stored the extent, `replay` gets it without its
-    /// hard state, because redb has a newer hard state. Only the last record may be incomplete.
-    /// That happens if a power failure interrupts the write, and such a record was never
-    /// acknowledged.
+    /// Raft's hard state is stored in each record, and from time to time also in redb. If a record
+    /// is older than the copy in redb, the function removes the record's hard state before calling
+    /// `replay`.
+    ///
+    /// Only the last record may be incomplete. That happens if a power failure interrupts the
+    /// write. Such a record was never acknowledged.
     pub(super) fn load(
         &mut self,
         mut replay: impl FnMut(RaftEntries) -> Result<(), OpenError>,
@@ -177,9 +199,10 @@ impl LogFiles {
         Ok(())
     }
 
-    /// Writes and syncs the last record again. After `kill -9` or a failed sync, that record can be
-    /// in the kernel's cache without being on the disk. After a failed sync, the kernel would not
-    /// write it by itself.
+    /// Writes and syncs the last record again, to make sure that it is on the disk.
+    ///
+    /// After `kill -9` or a failed sync, the record may be only in the kernel's cache. Another sync
+    /// is not enough, because the kernel does not retry a write that failed.
     fn write_again(&self, newer: &Turn, record: Range<usize>) -> io::Result<()> {
         let bytes = &newer.bytes[record.start..record.end.min(newer.bytes.len())];
         self.file(newer.tag).write(record.start as u64, bytes)?;
@@ -197,20 +220,30 @@ impl LogFiles {
     }
 }
 
-/// Returns the name of the file whose records have this tag.
+/// Returns the name of the log file that `tag` selects. The log alternates between two files: even
+/// tags select the first file, and odd tags the second.
 fn name(tag: u64) -> &'static str {
     LOG_FILE_NAMES[(tag % 2) as usize]
 }
 
-/// The content of one file, and the tag of its valid records.
+/// One log file, read into memory.
+///
+/// The two log files take turns to receive writes. Each turn has a number, the `tag`, which is
+/// written into its records. Records with another tag are left over from earlier turns, and are
+/// ignored.
 struct Turn {
     tag: u64,
     bytes: Vec<u8>,
 }
 
 impl Turn {
-    /// Calls `replay` with each record before the offset `limit`, and returns the byte range of the
-    /// last record. According to redb, the records reach at least to the offset `known`.
+    /// Passes the records in this log file to the callback `replay`. Returns the byte range of the
+    /// last record.
+    ///
+    /// - `limit` is the byte offset at which reading stops.
+    /// - `known` is the number of bytes that the redb database lists as written. Records in these
+    ///   bytes must be intact. The callback gets these records without Raft's hard state, because
+    ///   redb has a newer copy.
     fn replay(
         &self,
         known: u64,
@@ -279,7 +312,8 @@ fn payload_at(file: &[u8], tag: u64, offset: usize) -> Option<&[u8]> {
     (checksum(offset as u64, payload) == u32::from_le_bytes(*crc)).then_some(payload)
 }
 
-/// Whether the disk lets `file` grow by `bytes`. The file gets its old size again.
+/// Whether the disk has room to append `bytes` to `file`. To find out, this function appends the
+/// bytes, and then cuts the file back to its old size.
 pub(super) fn can_grow(file: &dyn StorageBackend, bytes: &[u8]) -> bool {
     let Ok(size) = file.len() else { return false };
     let grown = file.set_len(size + bytes.len() as u64).and_then(|()| file.write(size, bytes));

@@ -12,7 +12,8 @@ use super::tables::{LOG, META, decode, error, existing, unseal};
 use super::{Store, log_record};
 
 impl Store {
-    /// Reads the rows of the old table, oldest first.
+    /// Reads the Raft log, oldest entries first, from the redb table in which earlier versions of
+    /// Probity kept it.
     pub(super) fn read_log_table(&self) -> Result<Vec<RaftEntries>, OpenError> {
         let Some(table) = existing(self.read()?.open_table(LOG))? else { return Ok(Vec::new()) };
         let mut records = Vec::new();
@@ -33,7 +34,8 @@ impl Store {
         Ok(records)
     }
 
-    /// Writes the loaded log to the log files, and deletes the old table.
+    /// Moves the Raft log out of the redb table that earlier versions of Probity used. Writes the
+    /// entries from memory to the log files, and then deletes the table.
     pub(super) fn move_log_to_files(&mut self) -> Result<(), redb::Error> {
         self.log_files.create()?;
         if let Err(error) = self.log_files.append(&log_record(self.log.entries(), &self.hard_state))

@@ -17,7 +17,8 @@ pub(super) const STATE: TableDefinition<'_, (u32, &str), &[u8]> = TableDefinitio
 pub(super) enum LogPlace {
     /// In the two log files.
     Files,
-    /// In a redb table, which an earlier build wrote.
+    /// In a redb table. Only old versions of Probity write this table. Opening the store moves the
+    /// log to the log files.
     Table,
 }
 

@@ -41,7 +41,8 @@ impl Disk {
         self.0.lock().expect("not poisoned").sync_fails = on;
     }
 
-    /// Makes one write fail because the disk is full, after this many successful writes.
+    /// Makes a single future write fail with a "disk full" error. `after` is the number of writes
+    /// that succeed first.
     pub fn fail_writes(&self, after: u64) {
         self.0.lock().expect("not poisoned").full_after = Some(after);
     }
@@ -84,7 +85,8 @@ impl Medium for Disk {
     }
 }
 
-/// A disk, and the number of one of its files.
+/// A handle to one file on an in-memory disk. The `usize` selects the file: 0 is the redb file, and
+/// 1 and 2 are the log files.
 #[derive(Debug)]
 struct File(Arc<Mutex<DiskState>>, usize);
 
@@ -148,7 +150,8 @@ pub struct Net {
     pub replies: Vec<(u64, u64, Reply)>,
     /// The leadership transfers that have begun, each with the id of the leader that began it.
     pub handovers: Vec<(u64, Handover)>,
-    /// Whether a running member can reopen its files, which it needs to survive a full disk.
+    /// Whether each member starts with a `Medium`, which lets it reopen its files. A member must
+    /// reopen its files to recover from a full disk.
     pub media: bool,
     /// The time of the next command.
     pub time_us: i64,
@@ -195,7 +198,8 @@ impl Net {
         net
     }
 
-    /// Creates a group whose members survive a full disk.
+    /// Creates a Raft group in which each member has a `Medium`. The `Medium` lets a member reopen
+    /// its files, and so recover from a full disk.
     pub fn on_media(ids: &[u64]) -> Net {
         let mut net = Net::empty(Config {
             log_entries_max: 200,
@@ -374,7 +378,8 @@ impl Net {
         Ok(())
     }
 
-    /// Writes a halt with this reason.
+    /// Commits a sample change to the cluster's state. The change is a `SetHalt` command, which
+    /// stores the text `reason`.
     pub fn write(&mut self, reason: &str) {
         self.change(Op::SetHalt(SetHalt { reason: reason.to_owned() })).expect("applied");
     }

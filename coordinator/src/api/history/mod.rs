@@ -23,8 +23,8 @@ use super::error::{ViewError, not_found};
 use super::incremental::StateReader;
 use crate::node::{Live, ProposeError};
 
-/// Maximum number of checks that one read sums up. This limit is divided equally among the
-/// requested probes.
+/// Maximum number of checks whose history is read for a single request. If the request names
+/// several probes, each probe gets an equal share of this limit.
 const CHECKS_MAX: usize = 500;
 
 /// A probe, or one of its targets.
@@ -37,7 +37,8 @@ pub(crate) struct HistoryOf {
 }
 
 impl HistoryOf {
-    /// Returns up to `limit` checks, and how many more there are.
+    /// Returns the names of the probe's checks, at most `limit` of them, and the number of checks
+    /// that were left out. If `self.target` is set, returns only the check for that target.
     fn checks(&self, state: &State, limit: usize) -> (Vec<String>, usize) {
         let (namespace, probe) = (self.namespace.as_str(), self.probe.as_str());
         if let Some(target) = &self.target {

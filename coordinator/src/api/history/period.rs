@@ -2,7 +2,8 @@
 
 use probity_core::history::Tier;
 
-/// The approximate limit for the number of steps in an answer, if the request gives no step length.
+/// The default number of time steps in a history, used if the request gives no step length. The
+/// actual number can be lower, because each step is rounded up to whole time buckets.
 const STEPS_USUAL: i64 = 360;
 
 /// The period that a reader asks for.
@@ -47,7 +48,7 @@ impl Period {
     }
 }
 
-/// Divides, and rounds up.
+/// Returns `whole / part`, rounded up: the number of parts that are needed to cover the whole.
 fn parts_of(whole: i64, part: i64) -> i64 {
     (whole + part - 1) / part
 }

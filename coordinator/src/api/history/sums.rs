@@ -1,7 +1,9 @@
-//! Sums the buckets of the history into the steps of an answer.
+//! Merges the stored time buckets of a probe's history into time steps of the length that a client
+//! requests.
 //!
-//! Counts are exact. If a step has several buckets or targets, its durations are their mean,
-//! weighted by good runs.
+//! Counts of runs are added exactly. A zone's durations are averaged over all buckets and targets
+//! in a step, weighted by the number of good runs. In each step, the total of all zones takes its
+//! durations from the zone with the highest p95.
 
 use std::collections::BTreeMap;
 
@@ -17,7 +19,11 @@ const ZONES_MAX: usize = 16;
 struct Step {
     counts: Counts,
     weight: f64,
-    /// Weighted sums of durations: three percentiles, then the phases of a run.
+    /// Weighted sums of durations, for computing averages. The weight of a time bucket is its
+    /// number of good runs.
+    ///
+    /// The first three elements are for p50, p95 and p99. The other five are for the `PHASES` of a
+    /// run, such as connect and TLS.
     weighted_us: [f64; 8],
 }
 
@@ -27,7 +33,7 @@ impl Step {
     }
 }
 
-/// The steps of one probe, by zone.
+/// The totals for one probe's history. Each zone has a list with one total per time interval.
 #[derive(Debug, Default)]
 pub(super) struct Sums(BTreeMap<String, Vec<Step>>);
 

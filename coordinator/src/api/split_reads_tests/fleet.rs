@@ -24,7 +24,8 @@ impl Fleet {
         self.state.take_changes();
     }
 
-    /// Applies a probe without targets, with this document.
+    /// Creates or updates the probe `name`, and stores `document_json` as its source document. The
+    /// probe has no targets.
     pub(super) fn put_document(&mut self, name: &str, document_json: String) {
         let spec = ProbeSpec { interval_us: 30_000_000, ..ProbeSpec::default() };
         let put = Resource {

@@ -54,8 +54,8 @@ probity_rpc::config_object! {
         roles_claim: String = "groups",
         /// Roles of each group, as `GROUP: [viewer, viewer:NAMESPACE]`.
         roles: BTreeMap<String, Vec<String>>,
-        /// Lets browsers log in, with `audience` as the id of the client.
-        /// The roles of users then also apply to the buttons of the pages.
+        /// Lets users log in with a browser, using `audience` as the OpenID client id. Users can
+        /// then act on the web pages, for example silence an alert, if their roles allow it.
         login: Option<LoginConfig>,
     }
 }

@@ -31,8 +31,8 @@ fn config(issuer: &str) -> OpenIdConfig {
     }
 }
 
-/// Another JWT implementation created this token once. The private key that signed the token was
-/// then deleted.
+/// Checks that a token signed by a different JWT implementation is accepted. The token below is a
+/// fixed sample. It cannot be signed again, because its private key was deleted.
 #[test]
 fn signature_of_another_implementation_is_accepted() {
     let jwk = json!({"kty": "RSA", "kid": "r1", "use": "sig", "alg": "RS256", "e": "AQAB", "n":

@@ -14,9 +14,9 @@ const FILES_MAX: usize = 1_000;
 /// Maximum number of directory entries that are searched for matching files.
 const ENTRIES_MAX: usize = 100_000;
 
-/// Reads the targets from all files that `file` selects. If a file cannot be read and parsed
-/// completely, the whole discovery fails. Such a file may be half written, because the program that
-/// wrote it was stopped.
+/// Reads the targets from all files that match the configured patterns. Fails as a whole if one
+/// file cannot be read and parsed completely. That file may be half written, and a partial result
+/// would drop targets that still exist.
 pub(super) async fn query(sources: &Sources, file: &FileDiscovery) -> Result<Inventory, String> {
     let dir = sources.targets_dir.as_deref();
     let dir = dir.ok_or("no targetsDir is configured on this coordinator")?;
@@ -74,8 +74,8 @@ async fn matching(dir: &Path, patterns: &[String]) -> Result<Vec<String>, String
     }
 }
 
-/// Whether a name matches a pattern, in which `*` stands for any text. Each part between two `*` is
-/// searched for only once, so no pattern can cause backtracking.
+/// Whether `name` matches `pattern`, in which `*` stands for any text. The search moves through the
+/// name from left to right and never backtracks, so no pattern can make it slow.
 fn matches(pattern: &str, name: &str) -> bool {
     let mut parts = pattern.split('*');
     let Some(mut rest) = parts.next().and_then(|first| name.strip_prefix(first)) else {

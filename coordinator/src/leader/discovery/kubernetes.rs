@@ -1,9 +1,11 @@
 //! Discovers targets from a Kubernetes API server: each port of a Service, and each host and path
 //! of an Ingress.
 //!
-//! The `__meta_kubernetes_*` labels are those of Prometheus' kubernetes_sd, as far as a list call
-//! returns the values. The module does not use watches: one list call per refresh puts little load
-//! on the server, and needs no rights besides `list`.
+//! The module only lists these objects, and does not use Kubernetes watches. One list call per
+//! refresh puts little load on the server, and needs only the `list` permission.
+//!
+//! Targets get the same `__meta_kubernetes_*` labels as in Prometheus' kubernetes_sd. A label is
+//! left out if the list call does not supply its value.
 
 use std::collections::BTreeSet;
 
@@ -20,7 +22,8 @@ const ACCOUNT: &str = "/var/run/secrets/kubernetes.io/serviceaccount";
 /// Objects per page. A list has at most `PAGES_MAX` pages.
 const PAGE: usize = 500;
 const PAGES_MAX: usize = 100;
-/// At most this many labels, and this many annotations, of one object are used.
+/// Maximum number of labels that discovery takes from one Kubernetes object. Annotations have a
+/// separate limit of the same size.
 const LABELS_MAX: usize = 100;
 /// Size limit for the value of a label or annotation. Longer values are skipped: they hold whole
 /// documents, which are of no use for selecting targets.
@@ -123,8 +126,8 @@ fn text<'v>(value: &'v Value, path: &str) -> &'v str {
     value.pointer(path).and_then(Value::as_str).unwrap_or_default()
 }
 
-/// Returns the discovery labels that Services and Ingresses have in common. They hold the object's
-/// namespace, name, labels and annotations.
+/// Turns the metadata of a Service or an Ingress into `__meta_kubernetes_*` labels. The metadata
+/// consists of the namespace, the name, the Kubernetes labels and the annotations.
 fn common_labels(item: &Value, kind: &str) -> Found {
     let mut labels = Found::from([
         ("__meta_kubernetes_namespace".to_owned(), text(item, "/metadata/namespace").to_owned()),
@@ -218,7 +221,8 @@ fn covers(secure: &BTreeSet<&str>, host: &str) -> bool {
         || wildcard.is_some_and(|(_, zone)| secure.contains(format!("*.{zone}").as_str()))
 }
 
-/// Entry for tests/fuzz.
+/// Parses the input as a Kubernetes list of Ingresses, and again as a list of Services. The fuzzer
+/// in tests/fuzz calls this function.
 #[cfg(feature = "fuzz")]
 pub(super) fn fuzz(bytes: &[u8]) {
     let text = String::from_utf8_lossy(bytes);

@@ -35,7 +35,8 @@ pub(crate) use sources::Sources;
 
 /// Maximum number of sources that are queried at the same time.
 const ASKED_MAX: usize = 16;
-/// Time limit for one source, including all its pages and names.
+/// Time limit for discovering the targets of one probe. If that takes several requests or DNS
+/// lookups, they share this limit.
 const TIMEOUT: Duration = Duration::from_secs(20);
 /// How often the leader checks which sources are due for a query.
 const LOOK_EVERY: Duration = Duration::from_millis(500);
@@ -180,9 +181,11 @@ fn plan(planned: &mut BTreeMap<(String, String), Planned>, jobs: Vec<Job>) {
     }
 }
 
-/// Drops each target that contains a secret which was sent to the source, because keys, addresses
-/// and labels are visible to every reader. Redacting the secret instead could give two targets the
-/// same key.
+/// Drops each target that contains a secret. A discovery server can echo a secret from the request
+/// in its answer, and anyone with read access can see the targets.
+///
+/// Redacting the secret is not an option, because two different targets could end up with the same
+/// identifier.
 fn without_secrets(
     hidden: &Redactor,
     mut targets: Vec<Target>,

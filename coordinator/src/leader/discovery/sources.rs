@@ -1,4 +1,5 @@
-//! The context for querying any kind of source: settings, secrets, and the queue for parsing.
+//! Holds what the leader needs to discover targets: settings, secrets, and a queue in which the
+//! fetched target lists wait to be parsed.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -49,13 +50,16 @@ impl Sources {
         self.parsing.run(&caller, parse).await?
     }
 
-    /// Returns a copy of these settings for a probe in `namespace`.
+    /// Returns a copy of `self` for discovering the targets of one probe. The copy reads secrets on
+    /// behalf of `namespace`, and starts with an empty list of secrets to redact.
     pub(super) fn of(&self, namespace: &str) -> Sources {
         let (namespace, hidden) = (namespace.to_owned(), Redactor::default());
         Sources { namespace, hidden, ..self.clone() }
     }
 
-    /// Reads a secret that is sent to `url`.
+    /// Reads the secret `name`, which the caller is about to send to `url`. Fails if the secret may
+    /// not be sent to that host. Also remembers the value, so that it can be redacted from error
+    /// messages.
     pub(super) async fn secret(&self, name: &str, url: &str) -> Result<String, String> {
         let secret = self.secrets.read_for(name, &self.namespace, Some(&host_of(url))).await?;
         self.hidden.add(&secret);

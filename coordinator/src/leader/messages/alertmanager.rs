@@ -1,4 +1,4 @@
-//! Alertmanager: an alert for its API v2.
+//! Formats a notification as an alert for Alertmanager's API v2.
 
 use probity_proto::text::printable_lines;
 use serde_json::{Value, json};

@@ -27,7 +27,8 @@ pub(in crate::leader) struct Delivery {
     pub(in crate::leader) template: MessageTemplate,
     pub(in crate::leader) cluster: String,
     pub(in crate::leader) links: Links,
-    /// Redacts the secrets that were sent to the receiver, for example in error messages.
+    /// Remembers the secrets that this delivery uses, and removes them from texts such as error
+    /// messages.
     pub(in crate::leader) hidden: Redactor,
 }
 
@@ -37,7 +38,7 @@ pub(super) enum Event {
     Firing,
     /// A person is handling the alert.
     Acknowledged,
-    /// The person has stopped handling the alert.
+    /// The alert's acknowledgement was withdrawn, so no one is handling the alert any more.
     Unacknowledged,
     Resolved,
 }
@@ -69,8 +70,11 @@ impl Delivery {
         severity::is_urgent(self.episode.severity_text())
     }
 
-    /// An id for the notification about an event. It is a hex string, so it is safe in headers. The
-    /// hash includes the firing time, because another cluster can have an episode with the same id.
+    /// Returns the id of the notification about `event`. The id is a hash in hex, so it is safe in
+    /// headers.
+    ///
+    /// Episodes in two clusters can have the same id. The hash includes the time at which the alert
+    /// fired, so their notifications still get different ids.
     pub(super) fn id_of(&self, event: Event) -> String {
         let (episode, at) = (&self.episode.id, self.episode.fired_at_us);
         let mut name = format!("{}\n{episode}\n{at}\n{}", self.cluster, event.word());
@@ -83,10 +87,12 @@ impl Delivery {
         hash.as_ref()[..16].iter().map(|byte| format!("{byte:02x}")).collect()
     }
 
-    /// The key by which a receiver recognises all notifications of one episode. This is normally
-    /// the episode's id. If a long target key makes the id exceed `bytes_max`, a shorter form is
-    /// used. Both forms end with the episode's number, which
-    /// `probity_core::alerting::acknowledgements` uses to find the episode.
+    /// Returns the key by which a receiver groups all notifications of one episode. Normally the
+    /// key is the episode's id. That id can be long, because it may contain a target's URL. If it
+    /// exceeds `bytes_max`, the key is `NAMESPACE/RULE#NUMBER` instead.
+    ///
+    /// Both forms end with the episode's number, which `probity_core::alerting::acknowledgements`
+    /// uses to find the episode.
     pub(super) fn key(&self, bytes_max: usize) -> String {
         let EpisodeRecord { id, namespace, rule, number, .. } = &self.episode;
         if id.len() <= bytes_max { id.clone() } else { format!("{namespace}/{rule}#{number}") }
@@ -103,7 +109,9 @@ impl Delivery {
 pub(super) struct Texts {
     /// What is broken, in one line.
     pub(super) title: String,
-    /// The title with `FIRING` or `RESOLVED` in front, for receivers that do not show the event.
+    /// The title with `FIRING` or `RESOLVED` in front. It is for receivers such as Slack, which do
+    /// not show an alert's status themselves. A title from the receiver's template gets no such
+    /// prefix.
     pub(super) heading: String,
     /// The evidence and what to do, in several lines.
     pub(super) text: String,

@@ -60,7 +60,8 @@ pub(super) fn mail(
     Ok(mail.formatted())
 }
 
-/// Encodes a text so that no line is longer than 76 characters, and all of them are ASCII.
+/// Builds one MIME part of an e-mail. The text is encoded as quoted-printable, so each line is pure
+/// ASCII and at most 76 characters long.
 fn part(content_type: ContentType, text: String) -> SinglePart {
     SinglePart::builder()
         .header(content_type)

@@ -36,7 +36,8 @@ pub(super) struct Message {
     pub(super) body: Body,
 }
 
-/// Writes the notification for its receiver. `explain` describes the SLO, for webhooks.
+/// Formats a notification for the kind of receiver that `delivery` names. `explain` is a summary of
+/// the alert's SLO. Only webhook messages include that summary.
 pub(super) fn message(
     delivery: &Delivery,
     now_us: i64,

@@ -10,7 +10,8 @@ use serde_json::{Value, json};
 use super::delivery::{Delivery, Event, Texts};
 use crate::leader::limits::*;
 
-/// The path of the request.
+/// Returns the URL path of the Opsgenie API call for this notification. For example, a firing alert
+/// uses the call "create", and a resolved alert uses the call "close".
 pub(super) fn path(delivery: &Delivery) -> String {
     let action = match delivery.event() {
         Event::Firing => return "/v2/alerts".to_owned(),
@@ -22,7 +23,8 @@ pub(super) fn path(delivery: &Delivery) -> String {
     format!("/v2/alerts/{alias}/{action}?identifierType=alias")
 }
 
-/// Encodes the characters of an alias that have a meaning in a URL.
+/// Percent-encodes an alias so that it is safe in a URL path. An alias is the key by which Opsgenie
+/// identifies an alert.
 fn encoded(alias: &str) -> String {
     let is_plain = |b: u8| b.is_ascii_alphanumeric() || b == b'-';
     alias

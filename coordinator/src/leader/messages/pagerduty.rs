@@ -1,4 +1,5 @@
-//! PagerDuty: an event for its Events API v2, without the routing key.
+//! Formats a notification as an event for PagerDuty's Events API v2. The routing key is a secret,
+//! so the HTTP sender adds it later.
 
 use std::collections::BTreeMap;
 

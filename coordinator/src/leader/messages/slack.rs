@@ -6,8 +6,9 @@ use serde_json::{Value, json};
 use super::delivery::{Delivery, Texts};
 use crate::leader::limits::SLACK_TEXT_MAX;
 
-/// Builds the Slack message, as plain text. In Slack's markup, `<!channel>` would notify everybody,
-/// and `<URL|text>` would hide where a link leads.
+/// Builds the Slack message as plain text. An alert can quote untrusted text from a target, so
+/// Slack must not interpret markup. For example, `<!channel>` would notify everybody, and
+/// `<URL|text>` would hide where a link leads.
 pub(super) fn message(delivery: &Delivery, texts: &Texts) -> Value {
     let (subject, namespace) = (delivery.subject(), &delivery.episode.namespace);
     let text = format!("{}\n{}\n({subject} in {namespace})", texts.heading, texts.text);

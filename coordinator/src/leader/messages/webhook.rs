@@ -1,4 +1,5 @@
-//! Webhooks: an event in the structured mode of CloudEvents 1.0.
+//! Formats a notification for a webhook. The format is CloudEvents 1.0 in structured mode: the JSON
+//! body holds the whole event.
 
 use serde_json::{Value, json};
 

@@ -1,4 +1,5 @@
-//! Desired sets, and a prober that joins another cluster.
+//! Tests how a session applies changes to its desired set, and what happens when a prober moves
+//! from one cluster to another.
 
 use super::*;
 

@@ -1,4 +1,5 @@
-//! Tests of the session on an in-memory database, or on a file where a test restarts the prober.
+//! Tests of the session. A test that restarts the prober keeps its database in a file. The other
+//! tests keep it in memory.
 
 mod clusters;
 mod faults;
@@ -89,7 +90,8 @@ fn outcomes(rows: &[ReportRow]) -> Vec<(u64, u32, Reason)> {
     found
 }
 
-/// Closes and stores everything, and returns the rows to send.
+/// Moves all unfinished rows into the spool, and writes them to the store. Returns the rows that
+/// are ready to send.
 fn stored_rows(session: &mut Session, now_s: i64) -> Vec<ReportRow> {
     session.close_everything(now_s * SECOND);
     session.commit().expect("stored");

@@ -1,4 +1,5 @@
-//! Restarts, crashes and older copies of the store lose no slot.
+//! Tests that a prober still accounts for every slot after it restarts, crashes, or is restored
+//! from a backup.
 
 use super::*;
 

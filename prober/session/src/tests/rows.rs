@@ -1,4 +1,5 @@
-//! Rows are sent in time, and old ones lose their content.
+//! Tests the timing of rows, and the spool's limits on size and age. When a limit is exceeded, old
+//! rows stay in the spool but lose their outcomes.
 
 use super::*;
 

@@ -1,18 +1,26 @@
-//! Verifies that a zone's trust anchor has signed the zone's key set, so that all keys in the set
-//! can be trusted (RFC 4035, section 5).
+//! Verifies the keys of a DNS zone with a trust anchor, which is a key that is trusted in advance.
+//! If an anchor has signed the zone's key set, all keys in the set can be trusted (RFC 4035,
+//! section 5).
 //!
-//! The DNSSEC validator accepts a zone's keys in only two cases: each key is an anchor, or the
-//! parent zone's DS record lists one of them. The first case fails if the zone has a signing key in
-//! addition to its anchor key. The second can fail because the zone's server need not know the
-//! parent zone. So this module verifies the keys, and the caller adds them as anchors.
+//! The DNSSEC validator does not make this step. It accepts a key set in only two cases:
+//!
+//! - All keys in the set are anchors. But a zone may have a separate signing key that is not an
+//!   anchor.
+//! - The parent zone has a DS record for a key in the set. But the queried server may not know the
+//!   parent zone, and then cannot return the record.
+//!
+//! So this module verifies the key set, and the caller adds all its keys as anchors.
 
 use hickory_proto::dnssec::rdata::{DNSKEY, DNSSECRData, RRSIG};
 use hickory_proto::dnssec::{TrustAnchors, Verifier};
 use hickory_proto::rr::{DNSClass, LowerName, Name, RData, Record, RecordType, SerialNumber};
 
-/// Returns the zone's keys from the answers to a DNSKEY query, or nothing if no anchor signed the
-/// keys. The result includes revoked keys (RFC 5011, section 2.1), because the validator needs the
-/// complete set. This is safe: the validator rejects signatures made with a revoked key.
+/// Returns all keys of a DNS zone, if one of the trusted keys in `anchors` has signed them.
+/// Otherwise returns an empty list. `answers` is the result of a DNSKEY query.
+///
+/// The caller passes the keys to the DNSSEC validator, which accepts a key set only if it knows
+/// every key. So the list includes revoked keys (RFC 5011, section 2.1). This is safe, because the
+/// validator rejects signatures made with a revoked key.
 pub(super) fn proven_keys<'m>(
     zone: &Name,
     answers: &'m [Record],

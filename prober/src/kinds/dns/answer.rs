@@ -9,7 +9,8 @@ use hickory_proto::rr::{Name, RData, Record};
 
 /// Length of the header before the first question (RFC 1035, section 4.1.1).
 const HEADER_BYTES: usize = 12;
-/// Length of the shortest question (section 4.1.2) and of the shortest record (section 4.1.3).
+/// Minimum length of one question in a DNS message (RFC 1035, section 4.1.2). `RECORD_BYTES` is the
+/// minimum length of one record (section 4.1.3).
 const QUESTION_BYTES: usize = 5;
 const RECORD_BYTES: usize = 11;
 
@@ -31,7 +32,8 @@ pub(super) enum ReceivedMessage {
     Malformed(String),
 }
 
-/// Classifies received bytes.
+/// Parses a received DNS message, and decides whether it answers `query`. A message that does not
+/// answer the query is reported as unrelated or as malformed.
 pub(super) fn read(bytes: &[u8], query: &Message) -> ReceivedMessage {
     let Some(header) = bytes.get(..HEADER_BYTES) else { return ReceivedMessage::Foreign };
     if u16::from_be_bytes([header[0], header[1]]) != query.metadata.id || header[2] & 0x80 == 0 {

@@ -35,9 +35,10 @@ const DATAGRAM_BYTES: usize = 4_096;
 struct Querier {
     server: Server,
     net: Arc<NetOptions>,
-    /// Set for transports that use TLS.
+    /// The TLS settings for connecting to the DNS server. `None` if the transport does not use TLS.
     tls: Option<ExtraTls>,
-    /// Counts the processor time of the connections.
+    /// Adds up the processor time that the HTTPS connections to the DNS server use. This time
+    /// counts as work of the run.
     work: WorkClock,
 }
 

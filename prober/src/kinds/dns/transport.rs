@@ -25,15 +25,15 @@ use super::answer::{Answer, ReceivedMessage, read, text};
 
 /// ALPN protocols for HTTPS, the preferred one first (RFC 8484, section 5.2).
 pub(super) const ALPN_HTTPS: &[&[u8]] = &[b"h2", b"http/1.1"];
-/// Minimum size of the UDP receive buffer. An answer may be larger than the size that the query
-/// announced, and should still be read.
+/// Minimum size of the buffer for a UDP answer. With EDNS, a query tells the server how large the
+/// answer may be. A server may send a larger answer anyway, and the prober should still read it.
 const DATAGRAM_BYTES_MIN: usize = 4_096;
 /// Maximum size of a message, set by its length field (RFC 1035, section 4.2.2).
 const MESSAGE_BYTES_MAX: usize = 65_535;
 /// Maximum size of the fact `dns.answers`, which lists the records of the answer.
 const FACT_BYTES_MAX: usize = 1_024;
-/// A UDP query stops waiting this long before the attempt's deadline. The query can then report a
-/// more precise reason than a time-out, such as an overloaded host.
+/// A UDP query gives up 5 ms before the attempt's deadline. This leaves time to report a more
+/// precise reason than a time-out, such as an overloaded host.
 const TIMEOUT_MARGIN: Duration = Duration::from_millis(5);
 
 /// Creates the failure for a probe with options that this prober does not support.

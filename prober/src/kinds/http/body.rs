@@ -166,9 +166,11 @@ async fn decode(
     Ok((decoded, held))
 }
 
-/// Decodes a small body on the current thread, so that it does not wait behind large ones. Returns
-/// `None` if the body is too large, before or after decoding. Each thread decodes one such body at
-/// a time, so its memory needs no reservation.
+/// Decompresses a small body on the current thread. A small body thus never waits in the queue of
+/// large bodies. Returns `None` if the body is too large, before or after decompression.
+///
+/// This function reserves nothing in the shared memory budget, because each thread decompresses
+/// only one small body at a time.
 fn decode_small(codings: &[String], bytes: &Bytes, max: u64) -> Option<Result<Bytes, Failure>> {
     let limit = max.min(FREE_BYTES);
     if bytes.len() as u64 > FREE_BYTES {
@@ -183,8 +185,8 @@ fn decode_small(codings: &[String], bytes: &Bytes, max: u64) -> Option<Result<By
     }
 }
 
-/// Removes one content coding. Calls `on_decoded` with the size of each decoded chunk, to reserve
-/// memory.
+/// Decompresses `bytes` with one algorithm, such as gzip. Calls `on_decoded` with the size of each
+/// decompressed chunk, so that the caller can count the chunk against the shared memory budget.
 fn decode_one(
     coding: &str,
     bytes: &[u8],

@@ -59,8 +59,11 @@ impl<'u> Endpoint<'u> {
     }
 }
 
-/// Sends one request and returns its response. Checks that the status is one that `step` expects.
-/// If the step follows redirects, a redirect is returned unchecked and without its body.
+/// Sends one request and returns its response. Fails if the response has a status that `step` does
+/// not expect.
+///
+/// Redirects are an exception if `step` allows following them. This function then returns the
+/// redirect without its body and without checking its status, and the caller follows it.
 pub(super) async fn exchange(
     attempt: &mut Attempt<'_>,
     shared: Shared<'_>,
@@ -133,8 +136,8 @@ struct Exchange<'x> {
 }
 
 impl Exchange<'_> {
-    /// Sends the request on a connection that is closed afterwards. For HTTP/1.1, this function
-    /// drives the connection itself, which saves a task.
+    /// Sends the request on a connection that is closed afterwards. An HTTP/1.1 connection is
+    /// polled inside this function, which avoids the cost of spawning a task.
     async fn send_once(
         self,
         attempt: &mut Attempt<'_>,

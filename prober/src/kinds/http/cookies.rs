@@ -10,8 +10,8 @@
 use http::header::{HeaderMap, HeaderValue, SET_COOKIE};
 use http::{Uri, uri::Scheme};
 
-/// Maximum number of cookies in one chain of redirects. The next constant limits the size of each
-/// cookie. Browsers have the same limits, so servers expect them.
+/// Maximum number of cookies that are kept during one chain of redirects. `COOKIE_BYTES_MAX` limits
+/// the size of each cookie. Both numbers match the limits of browsers, which servers are built for.
 const COOKIES_MAX: usize = 180;
 const COOKIE_BYTES_MAX: usize = 4_096;
 

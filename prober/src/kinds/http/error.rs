@@ -14,7 +14,7 @@ pub(super) enum Error {
     Unsent,
     /// The request was sent, but no response head arrived.
     Unanswered(Failure),
-    /// The request or the response failed in another way.
+    /// Any failure that is neither `Unsent` nor `Unanswered`.
     Failed(Failure),
 }
 
@@ -36,8 +36,9 @@ impl From<Error> for Failure {
     }
 }
 
-/// Returns a failure if the server ended the connection with GOAWAY, or the stream with RST_STREAM
-/// (RFC 9113, sections 6.8 and 6.4). These do not count as protocol errors.
+/// Converts an HTTP/2 error to a failure if the server ended the exchange on purpose. A GOAWAY
+/// frame gives the reason `ConnectionClosed`, and an RST_STREAM frame gives `ConnectionReset` (RFC
+/// 9113, sections 6.8 and 6.4). Returns `None` for all other errors.
 fn ended_by_server(error: &h2::Error) -> Option<Failure> {
     let code = error.reason().filter(|_| error.is_remote())?;
     if error.is_go_away() {

@@ -19,8 +19,8 @@ use super::super::{Attempt, Failure};
 use super::error::{Error, HEAD_BYTES_MAX};
 use super::step::content_length;
 
-/// A QUIC connection limits the received bytes that are not part of a head or body. Each response
-/// raises that limit by this many bytes, to cover acknowledgements and control frames.
+/// How many extra bytes a target may send with each response, to cover QUIC acknowledgements and
+/// control frames. These bytes are added to the connection's limit on received data.
 const OVERHEAD_BYTES: usize = 1_024;
 /// How many empty frames in a row a body may contain. More are treated as a protocol error, as with
 /// HTTP/2.
@@ -136,7 +136,8 @@ impl Sender {
     }
 }
 
-/// Sends the body of a request, and returns the head of the final answer.
+/// Sends the body of a request, and returns the status and headers of the response. Skips
+/// informational (1xx) responses.
 async fn exchange(
     attempt: &mut Attempt<'_>,
     mut to: RequestStream<h3_quinn::SendStream<Bytes>, Bytes>,
@@ -206,7 +207,8 @@ impl Body {
         Ok(data)
     }
 
-    /// How many announced bytes did not arrive.
+    /// Returns how many more bytes the body needs to reach its `Content-Length`. Returns 0 if the
+    /// response has no such header.
     pub(super) fn missing(&self) -> u64 {
         self.remaining.unwrap_or(0)
     }
@@ -216,9 +218,12 @@ impl Body {
     }
 }
 
-/// The next chunk of a body, or `None` at its end. h3 reports an empty frame as the end of the
-/// body, although empty frames may appear anywhere (RFC 9114, section 7.2.1). So the end is only
-/// accepted when no further data follows. Trailers are read and ignored.
+/// Returns the next chunk of a response body, or `None` at the end of the body. Trailers are read
+/// and ignored.
+///
+/// The `h3` crate returns `None` both at the end and for an empty frame. An empty frame may appear
+/// anywhere in a body (RFC 9114, section 7.2.1). So this function believes `None` only after
+/// `EMPTY_FRAMES_MAX` reads in a row have returned it.
 async fn next_chunk(
     from: &mut RequestStream<h3_quinn::RecvStream, Bytes>,
 ) -> Result<Option<Bytes>, StreamError> {

@@ -31,7 +31,8 @@ pub(super) use tokens::Tokens;
 /// The largest body that is checked on the run's own thread. Larger ones use another thread.
 const INLINE_BODY_BYTES_MAX: usize = FREE_BYTES as usize;
 
-/// Minimum length of a captured value that is treated as a credential.
+/// A probe can capture a string from one response to use in a later request. A string shorter than
+/// this is never treated as a credential, so messages do not hide it.
 const CAPTURED_SECRET_BYTES_MIN: usize = 8;
 
 pub(crate) async fn run(attempt: &mut Attempt<'_>, check: &HttpCheck) -> Result<(), Failure> {
@@ -71,9 +72,11 @@ async fn run_step(
     Ok(())
 }
 
-/// Checks the body, and returns the response. Checking a large body takes milliseconds or more, so
-/// it happens on another thread. On the run's own thread, that work would delay other runs, and
-/// this run's time-out would fire late.
+/// Checks the response body against `expect`, and hands `answer` back if the body passes.
+///
+/// A large body takes milliseconds or more, so it is checked on a separate thread. The current
+/// thread serves many runs. Blocking it would delay them all, and this run's time-out would fire
+/// late.
 async fn check_body(
     attempt: &mut Attempt<'_>,
     expect: &HttpExpect,
@@ -89,7 +92,9 @@ async fn check_body(
         .await?
 }
 
-/// Captures a value. Like in [`check_body`], a large body is processed on another thread.
+/// Extracts the value that `wanted` describes from a response, so that a later request can use it.
+/// Returns the value and the response. As in [`check_body`], a large body is processed on a
+/// separate thread.
 async fn capture_value(
     attempt: &mut Attempt<'_>,
     wanted: &Capture,
@@ -107,10 +112,12 @@ async fn capture_value(
         .await?
 }
 
-/// Marks the strings in a captured value as secret, so that messages hide them. Strings shorter
-/// than `CAPTURED_SECRET_BYTES_MIN` are skipped. This happens only if the run has already used a
-/// secret, because the target may have exchanged that secret for a credential, such as a session
-/// id.
+/// Marks the strings in `value` as secret, so that messages hide them. `value` was taken from a
+/// response. It may be a credential, such as a session id that the target issued in return for a
+/// password.
+///
+/// Does nothing if the run has not used a secret yet. Never marks strings shorter than
+/// `CAPTURED_SECRET_BYTES_MIN`.
 fn hide_captured_value(attempt: &Attempt<'_>, value: &Value) {
     if attempt.hidden.is_empty() {
         return;

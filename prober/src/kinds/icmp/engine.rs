@@ -32,10 +32,13 @@ const BATCHES_PER_TURN: usize = 16;
 /// How many events a run can queue for each packet that it sends. Duplicate replies can fill the
 /// queue, and further events are then dropped.
 pub(crate) const EVENTS_PER_PACKET: usize = 8;
-/// How many times a send is tried before it counts as failed. Retries are needed because, on a
-/// datagram socket, a send can fail with the error of an earlier packet.
+/// Maximum number of tries to send one packet. When an ICMP error arrives on a datagram socket, the
+/// kernel reports it by failing the next call on that socket. So a send can fail with a stale error
+/// about an earlier packet, and succeed on the next try.
 const STALE_ERRORS_MAX: usize = 4;
-/// How many times a run checks whether the reader has caught up, with a pause in between.
+/// How many times a run checks for unread replies before it concludes that the prober has fallen
+/// behind. Between the tries, the run pauses so that the background task can read the shared ICMP
+/// socket.
 const CATCH_UP_TRIES: usize = 4;
 const CATCH_UP_PAUSE: Duration = Duration::from_millis(1);
 /// How far the wall clock and the monotonic clock may differ over one round trip. A larger
@@ -64,7 +67,8 @@ pub(crate) enum EventKind {
 pub(crate) struct Stamps {
     pub(crate) transmit_by_kernel: bool,
     pub(crate) receive_by_kernel: bool,
-    /// The TTL of the received reply.
+    /// The time to live (TTL) in the reply's IP header, or `None` if it is unknown. This is not a
+    /// time stamp, but it arrives with the reply too.
     pub(crate) ttl: Option<u8>,
 }
 
@@ -82,8 +86,9 @@ struct Pending {
 #[derive(Debug)]
 struct Table {
     pending: HashMap<u64, Pending>,
-    /// For each sequence number, the token of the last packet that used it. Some ICMP errors quote
-    /// only the header of a packet, which has the sequence number but not the token.
+    /// Maps a sequence number to the token of the latest packet with that number. A token is a
+    /// random id in the packet's payload. Some ICMP errors quote a packet's header but not its
+    /// payload, so the token must be looked up here.
     tokens: Vec<u64>,
 }
 
@@ -94,7 +99,9 @@ struct Shared {
     sequence: AtomicU16,
     /// How many times the reader has emptied the socket.
     drained: AtomicU64,
-    /// Whether the reader has taken messages from the kernel and not yet passed them to their runs.
+    /// Whether the background task is busy passing replies from the socket to their runs. During
+    /// that time, a reply may have left the socket but not yet reached its run. So an empty socket
+    /// does not prove that all replies were delivered.
     delivering: AtomicBool,
 }
 
@@ -135,7 +142,8 @@ impl Engine {
         Ok(Engine { shared, reader })
     }
 
-    /// Creates a session for one run that sends at most `packets` packets.
+    /// Creates a handle through which one run sends pings and receives the replies. `packets` is
+    /// the maximum number of pings that the run sends.
     pub(crate) fn session(&self, packets: usize) -> Session {
         let (events, inbox) = mpsc::channel(packets.max(1) * EVENTS_PER_PACKET);
         Session {
@@ -148,8 +156,8 @@ impl Engine {
     }
 }
 
-/// Sends the packets of one run and receives their answers. Answers that arrive after the session
-/// is dropped are discarded.
+/// One run's handle to the shared ICMP socket. The run sends its pings and receives the replies
+/// through this handle. Once the handle goes out of scope, late replies are discarded.
 #[derive(Debug)]
 pub(crate) struct Session {
     shared: Arc<Shared>,
@@ -199,9 +207,13 @@ impl Session {
             .await
     }
 
-    /// Whether replies may be missing because this process did not read them in time. This is the
-    /// case if the kernel has dropped messages since the run began, or if the reader does not catch
-    /// up within a few milliseconds (or by `until`, if that is earlier).
+    /// Whether the prober may be to blame for missing replies, because it reads the socket too
+    /// slowly. Returns `true` in two cases:
+    ///
+    /// - The kernel has dropped incoming messages since the run began.
+    /// - The background task that reads the socket still has a backlog after a short wait.
+    ///
+    /// The wait lasts a few milliseconds, and never goes past `until`.
     pub(crate) async fn reader_is_behind(&self, until: tokio::time::Instant) -> bool {
         let before = self.shared.drained.load(Ordering::Acquire);
         for _ in 0..CATCH_UP_TRIES {
@@ -348,8 +360,11 @@ fn deliver(shared: &Shared, results: &mut ReadResults, now: Instant, wall_now_ns
     }
 }
 
-/// Returns the duration of a round trip, and two flags: whether the send time and the receive time
-/// come from the kernel. Falls back to the monotonic clock if the wall clock was set in between.
+/// Returns the round-trip time of a ping, and two flags. The first flag says whether the send time
+/// is a kernel time stamp. The second flag says the same about the receive time.
+///
+/// Kernel time stamps use the wall clock. If the wall clock was changed during the round trip, this
+/// function uses the monotonic clock, and both flags are false.
 fn round_trip(
     pending: &Pending,
     stamp_ns: Option<i64>,

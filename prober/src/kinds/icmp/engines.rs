@@ -6,15 +6,17 @@ use std::sync::{Arc, OnceLock};
 use super::engine::Engine;
 use super::socket::{IcmpSocket, PERMISSION_HINT};
 
-/// The ICMP sockets that all runs share. Each socket is opened on first use. Each thread has its
-/// own set of sockets, because the kernel lets only one thread at a time send on a raw socket. If
-/// there are more threads than processors, some threads share a set.
+/// All ICMP sockets of the prober. Each socket is opened on first use, and serves many runs.
+///
+/// The kernel lets only one thread at a time send on a raw socket. So there is one set of sockets
+/// per processor, and the threads are spread over these sets.
 #[derive(Debug)]
 pub(crate) struct Sockets {
     of_threads: Vec<Engines>,
 }
 
-/// The engines of a thread: IPv4 and IPv6, each with and without the don't-fragment bit.
+/// The four ICMP sockets that one thread uses: IPv4 and IPv6, each with and without the
+/// don't-fragment bit. An `Engine` is a socket together with the task that reads it.
 type Engines = [OnceLock<Option<Arc<Engine>>>; 4];
 
 impl Default for Sockets {

@@ -1,5 +1,5 @@
-//! ICMP echo (ping) probes for IPv4 and IPv6. They use sockets of their own; the header of
-//! [`engine`] explains why.
+//! ICMP echo (ping) probes for IPv4 and IPv6. Probity handles the ICMP sockets itself and does not
+//! use a ping library. The documentation of [`engine`] explains why.
 
 mod engine;
 mod engines;
@@ -109,7 +109,8 @@ async fn run_trace(
     }
 }
 
-/// Traces the path to a target after the first bad run.
+/// Runs a traceroute to `peer`, and returns the hops. The prober calls this when an ICMP check with
+/// the `trace` option turns bad. Returns an empty list if the traceroute cannot run.
 pub(crate) async fn path_of_bad(
     context: &ProbeContext,
     net: &NetOptions,

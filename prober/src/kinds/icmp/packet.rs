@@ -45,8 +45,9 @@ pub(crate) enum IcmpError {
 pub(crate) enum IcmpMessage {
     /// An echo reply.
     Reply(Echo),
-    /// An error about an echo request to `to`. The token is missing if the router quoted less than
-    /// 16 bytes of the request.
+    /// An error about an echo request. `to` is the request's destination. `token` is the random id
+    /// in the request's payload. The token is `None` if the error quotes fewer than 16 bytes of the
+    /// request.
     Error { trouble: IcmpError, to: IpAddr, id: u16, sequence: u16, token: Option<u64> },
 }
 
@@ -98,8 +99,9 @@ fn token_at(bytes: &[u8], at: usize) -> Option<u64> {
     Some(u64::from_be_bytes(bytes.get(at..at + TOKEN_BYTES)?.try_into().ok()?))
 }
 
-/// Reads the token from the end of a sent packet. The kernel returns such packets together with
-/// their transmit time stamps.
+/// Reads the last 8 bytes of a sent packet, which hold its token (a random id). The kernel reports
+/// a packet's send time together with a copy of the packet. That copy starts with a link header of
+/// unknown length, so the token is read from the end.
 pub(crate) fn token_at_end(bytes: &[u8]) -> Option<u64> {
     token_at(bytes, bytes.len().checked_sub(TOKEN_BYTES)?)
 }
@@ -154,8 +156,9 @@ fn reply(message: &[u8]) -> Option<Echo> {
     })
 }
 
-/// Builds the message for an ICMP error. `inner` is the echo request that the error quotes. The
-/// quote may end after the request's header.
+/// Converts a received ICMP error to an `IcmpMessage`. An ICMP error quotes the start of the packet
+/// that caused it. `inner` is that quote without its IP header. Returns `None` unless `inner`
+/// begins with the complete header of an echo request. The payload may be missing.
 pub(crate) fn error(
     trouble: IcmpError,
     to: IpAddr,

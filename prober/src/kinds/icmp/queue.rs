@@ -17,8 +17,9 @@ use super::socket::IcmpSocket;
 const BATCH_MAX: usize = 32;
 /// The largest message: a payload of 9,000 bytes with its headers.
 const MESSAGE_BYTES_MAX: usize = 9_216;
-/// Buffer for control messages: time stamps of both kinds, the TTL, and an ICMP error with its
-/// sender.
+/// Size of the buffer for the metadata that the kernel attaches to a packet (control messages). It
+/// has room for two time stamps (`SO_TIMESTAMPNS` and `SO_TIMESTAMPING`), the TTL, and an ICMP
+/// error with its sender.
 const CONTROL_BYTES: usize = 256;
 
 /// A received message.
@@ -36,7 +37,8 @@ pub(super) struct ReadResults {
     pub(super) transmitted: Vec<(u64, i64)>,
 }
 
-/// The receive buffers of one queue.
+/// Buffers for reading a batch of messages from an ICMP socket. A socket has a receive queue and an
+/// error queue, and `flags` selects which one is read.
 pub(super) struct Queue {
     flags: MsgFlags,
     buffers: Vec<Vec<u8>>,

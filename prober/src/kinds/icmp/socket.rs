@@ -23,9 +23,11 @@ use super::super::failure::io_reason;
 pub(crate) const PERMISSION_HINT: &str =
     "allow ping: sudo sysctl net.ipv4.ping_group_range=\"0 2147483647\"";
 
-/// Requested size of the receive buffer. It is large so that no reply is lost while this process is
-/// paused. At 150,000 packets/s and 768 bytes per packet (including overhead), this size lasts for
-/// about 140 ms. Linux doubles the size that it grants.
+/// The size that the prober requests for the socket's receive buffer. A large buffer keeps replies
+/// from being lost while the prober gets no processor time.
+///
+/// A packet takes 768 bytes, including overhead. So 16 MiB last about 140 ms at 150,000 packets/s.
+/// The real buffer can last twice as long, because Linux doubles the size that it grants.
 const RECEIVE_BUFFER_BYTES: usize = 16 << 20;
 
 sockopt_impl!(
@@ -60,8 +62,9 @@ sockopt_impl!(
 const QUEUE_BYTES: usize = 1;
 /// The index in [`MemoryInfo`] that holds the number of dropped packets (`SK_MEMINFO_DROPS`).
 const DROPS: usize = 8;
-/// The minimum number of bytes that a packet occupies in the receive queue. Linux counts 768 bytes
-/// for a datagram of one byte.
+/// A lower bound for the bytes that one packet takes in a socket's receive queue. It is used to
+/// estimate the most packets that the queue can hold. The bound leaves a margin: Linux counts 768
+/// bytes even for a datagram of one byte.
 const QUEUED_BYTES_MIN: u32 = 512;
 /// The default time to live.
 const TTL: u8 = 64;

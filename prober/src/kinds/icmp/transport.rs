@@ -18,7 +18,8 @@ use super::hop::HopReply;
 use super::packet::{self, IcmpError};
 use crate::kinds::net::bind;
 
-/// Buffer for control messages: an ICMP error with its sender.
+/// The size of the buffer for the control messages of `recvmsg`. The buffer must hold one ICMP
+/// error and the address of the host that sent the error.
 const CONTROL_BYTES: usize = 256;
 
 fn open(
@@ -63,7 +64,11 @@ pub(super) async fn udp(
     }
 }
 
-/// Starts a connection. If it is accepted or refused, the target has answered.
+/// Tests one hop of a traceroute by trying to open a TCP connection. `ttl` limits how many hops the
+/// packet may travel.
+///
+/// Returns which host answered, and how quickly. A router answers with an ICMP error. The target
+/// answers by accepting or refusing the connection.
 pub(super) async fn tcp(
     net: &NetOptions,
     to: IpAddr,
@@ -89,7 +94,8 @@ pub(super) async fn tcp(
     }
 }
 
-/// Takes an ICMP error about this socket's packet from the error queue, with its sender.
+/// Takes one ICMP error from the socket's error queue, without waiting. Returns the error and the
+/// address of the host that sent it.
 fn take_icmp_error(socket: &impl AsRawFd) -> io::Result<Option<(IcmpError, IpAddr)>> {
     let mut buffer = [0; 256];
     let mut slices = [IoSliceMut::new(&mut buffer)];

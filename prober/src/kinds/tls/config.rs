@@ -17,10 +17,11 @@ use rustls::{ClientConfig, DigitallySignedStruct, RootCertStore, SignatureScheme
 use super::super::{Failure, certificate};
 use crate::cache::Cache;
 
-/// Maximum number of TLS configurations in each of the cache's two generations. A configuration
-/// takes a few kilobytes.
+/// Limits the cache of TLS configurations. The cache holds up to this many recently used
+/// configurations, plus as many older ones. A configuration takes a few kilobytes.
 const CONFIGS_MAX: usize = 512;
-/// Maximum number of parsed certificate chains in each of the cache's two generations.
+/// Limits the cache of parsed certificate chains. The cache holds up to this many recently used
+/// chains, plus as many older ones.
 const CHAINS_MAX: usize = 2_048;
 
 pub(super) type ConfigKey = (TlsOptions, Vec<Vec<u8>>, String);
@@ -117,7 +118,8 @@ pub(crate) fn add_pem(roots: &mut RootCertStore, pem: &str) -> Result<(), String
     Ok(())
 }
 
-/// What a server sent in a handshake, and the result of its verification.
+/// The certificates and the OCSP response that a server sent in a TLS handshake. Also says whether
+/// the certificates passed verification.
 #[derive(Debug)]
 pub(super) struct Seen {
     pub(super) chain: Vec<CertificateDer<'static>>,
@@ -126,13 +128,16 @@ pub(super) struct Seen {
 }
 
 thread_local! {
-    /// Passes data from the verifier to the handshake that is being polled on this thread. Many
-    /// handshakes share a verifier, so it cannot return the data directly.
+    /// The server certificates that were last verified on this thread. The certificate verifier
+    /// stores them here, and the code that polls the TLS handshake takes them out.
+    ///
+    /// The verifier cannot keep the certificates in a field, because many handshakes share one
+    /// verifier.
     pub(super) static LAST_SEEN: RefCell<Option<Seen>> = const { RefCell::new(None) };
 }
 
-/// Holds the certificates that the server of one connection sent. Unlike `LAST_SEEN`, this also
-/// works if another thread drives the handshake, as with QUIC.
+/// Holds the certificates that a server sent on one connection. Any thread can read them. QUIC
+/// needs this, because its handshake may happen on a different thread from the run.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct ServerIdentity(Arc<Mutex<Option<Seen>>>);
 
@@ -147,15 +152,16 @@ impl ServerIdentity {
     }
 }
 
-/// Verifies a server's certificates, and records them with the result. If `skip` is set, the
-/// handshake continues even if the verification fails.
+/// Verifies a server's certificates. Also records the certificates and whether they passed, so that
+/// the run can report both. If `skip` is set, the handshake continues even after a failed
+/// verification.
 #[derive(Debug, Clone)]
 pub(super) struct RecordingVerifier {
     pub(super) inner: Arc<WebPkiServerVerifier>,
     pub(super) skip: bool,
-    /// Where to record the server's certificates if this verifier serves a single connection. If
-    /// `None`, they are recorded in `LAST_SEEN`, for the handshake that is being polled on this
-    /// thread.
+    /// The shared cell that receives the server's certificates. Only a verifier for a single
+    /// connection has one. With `None`, the certificates go to the thread-local variable
+    /// `LAST_SEEN` instead.
     pub(super) recipient: Option<ServerIdentity>,
 }
 

@@ -45,7 +45,9 @@ impl Attempt<'_> {
         Ok(QuicTls { made, server_name: server_name.to_str().into_owned() })
     }
 
-    /// Reports what the server sent in a QUIC handshake, and checks its certificate.
+    /// Checks the server's certificate after a QUIC handshake, and adds the certificate's details
+    /// to the run's result. Returns the value in `handshake` if the handshake succeeded and the
+    /// certificate is acceptable.
     pub(crate) fn check_quic_handshake<T>(
         &mut self,
         shown: &ServerIdentity,

@@ -6,7 +6,8 @@ use tokio::io::AsyncWriteExt;
 use super::{assert_reasons, ok_with, start_server};
 use crate::common::*;
 
-/// The body of the test server for expectations.
+/// The response body that the test server sends. The tests in this file match their `expect`
+/// options against it.
 const STATUS_BODY: &str =
     r#"{"status": "ok", "items": [{"price": 5}, {"price": 9}], "text": "abc"}"#;
 

@@ -61,8 +61,9 @@ async fn secrets_are_sent_but_never_reported() {
     }
 }
 
-/// The host that stores a secret decides which probes may use it. Otherwise, any user who may apply
-/// a probe could send the secret to their own server.
+/// A file beside a secret can list which namespaces may use the secret, and which hosts may receive
+/// it. Without these limits, a user could apply a probe that sends the secret to the user's own
+/// server.
 #[tokio::test]
 async fn secrets_are_sent_only_to_allowed_hosts_and_namespaces() {
     let secrets = tempfile::tempdir().expect("a directory");

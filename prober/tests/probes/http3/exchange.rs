@@ -1,4 +1,5 @@
-//! Requests, answers and connections.
+//! Tests HTTP/3 probes: sending requests, checking responses, following redirects and reusing
+//! connections.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};

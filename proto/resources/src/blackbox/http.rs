@@ -78,9 +78,10 @@ pub enum Authorization {
     },
     /// OAuth 2 client credentials (RFC 6749, section 4.4).
     OAuth2(OAuth2),
-    /// An `Authorization` header with another scheme.
+    /// An `Authorization` header that consists of a configured scheme and its credentials, such as
+    /// `Bearer <token>`.
     Scheme {
-        /// The scheme, usually `Bearer`.
+        /// The first word of the header's value, usually `Bearer`.
         scheme: String,
         /// The text after the scheme, such as a token.
         credentials: Secret,

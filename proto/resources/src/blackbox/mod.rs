@@ -45,7 +45,7 @@ pub struct Config {
     pub modules: BTreeMap<String, Module>,
 }
 
-/// One module.
+/// One entry under `modules` in `blackbox.yml`. It describes how to probe a target.
 #[derive(Debug, Clone)]
 pub struct Module {
     /// Time limit of a run. 0: the time limit of the scrape.

@@ -84,7 +84,7 @@ fn step(at: &At<'_>, used: bool, mistakes: &mut Mistakes) -> Option<QueryRespons
     Some(step)
 }
 
-/// Limit for the labels of one step.
+/// Maximum number of labels in one `query_response` step of a blackbox_exporter configuration.
 const LABELS_MAX: usize = 100;
 
 /// Reads the `labels` of a `query_response` step: `[{name, value}]`.
@@ -158,11 +158,14 @@ pub struct Dns {
 pub struct Section {
     /// The run is bad if a record matches one of these.
     pub fail_if_matches: Vec<String>,
-    /// The run is bad if every record matches all of these.
+    /// Regular expressions. The run is bad if every record matches every expression. A section
+    /// without records passes this rule.
     pub fail_if_all_match: Vec<String>,
-    /// The run is bad unless there are records, and every record matches all of these.
+    /// Regular expressions that every record must match. A single mismatch makes the run bad. So
+    /// does a section without records.
     pub fail_if_not_matches: Vec<String>,
-    /// The run is bad if no record matches any of these.
+    /// Regular expressions, of which at least one must match a record. The run is bad if there is
+    /// not a single match.
     pub fail_if_none_matches: Vec<String>,
 }
 

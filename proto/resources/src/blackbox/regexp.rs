@@ -22,7 +22,8 @@ pub fn from_go(pattern: &str) -> Result<String, String> {
     compile(&translated, pattern).map(|_| translated)
 }
 
-/// Translates an expression without compiling it.
+/// Translates a regular expression from Go's syntax to the syntax of Rust's `regex` crate. Does not
+/// check that the result compiles.
 pub(super) fn translated(pattern: &str) -> Result<String, String> {
     check_length(pattern)?;
     translate(pattern).map_err(|e| format!("invalid regular expression {pattern:?}: {e}"))

@@ -60,9 +60,13 @@ pub struct Tls {
     pub cert: Option<Secret>,
     /// The private key of the client's certificate.
     pub key: Option<Secret>,
-    /// The name that the server's certificate must contain. If empty, an HTTP probe uses its `Host`
-    /// header, and a TCP probe uses the request's `hostname` parameter. In all other cases, the
-    /// target's name is used.
+    /// The name that the server's certificate must contain. If this field is empty, the default
+    /// depends on the probe:
+    ///
+    /// - An HTTP probe uses its `Host` header, if it sets one.
+    /// - A TCP probe uses the `hostname` parameter in the URL that Prometheus scrapes, if there is
+    ///   one.
+    /// - In all other cases, the probe uses the target's host name.
     pub server_name: String,
     /// The lowest TLS version: "1.2", "1.3" or empty.
     pub min_version: &'static str,
@@ -139,7 +143,8 @@ pub(super) fn texts(f: &mut Fields<'_>, key: &'static str, mistakes: &mut Mistak
     items.iter().filter_map(|at| at.text(mistakes)).collect()
 }
 
-/// Reads a list of Go's regular expressions, and translates them.
+/// Reads the list of regular expressions under `key`. Translates each one from Go's syntax to the
+/// syntax of Rust's `regex` crate.
 pub(super) fn patterns(
     f: &mut Fields<'_>,
     key: &'static str,

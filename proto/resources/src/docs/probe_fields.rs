@@ -2,7 +2,7 @@
 
 use super::row::Row;
 
-/// Schedule, network options, targets and alerts.
+/// Documents the YAML fields for a probe's schedule, network options, targets and alerts.
 pub(super) const FIELDS: &[Row] = &[
     (
         "probe",
@@ -369,7 +369,7 @@ pub(super) const TLS_FIELDS: &[Row] = &[
     ("skipVerify", "boolean", "false", "Accept any certificate. Every result mentions this."),
 ];
 
-/// The paths that have TLS options.
+/// The YAML fields of a probe that contain TLS options.
 pub(super) const TLS_PATHS: [&str; 6] = [
     "probe.spec.http.tls",
     "probe.spec.tcp.tls",

@@ -1,7 +1,8 @@
 //! Parses untrusted JSON into a tree, within a memory limit.
 //!
-//! An object with one small member takes about 10 bytes as text and 700 bytes as a tree. So the
-//! size of the tree is estimated first, in one pass over the text.
+//! A short text can need a lot of memory: `{"a":0}` takes about 700 bytes once it is parsed. So
+//! this module first scans the text and estimates the memory. If the estimate exceeds the limit,
+//! the text is rejected without being parsed.
 
 pub mod path;
 pub mod schema;
@@ -10,10 +11,11 @@ use serde_json::Value;
 
 /// Limit for the memory of one tree.
 const TREE_BYTES_MAX: usize = 256 << 20;
-/// The estimated memory of an object. Even the smallest map allocates room for 11 members.
+/// The estimated memory of one parsed JSON object. The number is high because even an object with
+/// one entry allocates room for 11 entries.
 const OBJECT_BYTES: usize = 700;
-/// The estimated memory of a value in a list, including the spare capacity of a list that grows by
-/// doubling.
+/// The estimated memory of one item in a parsed JSON list. A list doubles its capacity when it is
+/// full, so the estimate also covers one unused place per item.
 const VALUE_BYTES: usize = 64;
 
 /// Parses one JSON document.

@@ -8,28 +8,32 @@ use serde_json::Value;
 
 /// Limit for the steps of one evaluation: about a second.
 const STEPS_MAX: u64 = 20_000_000;
-/// The estimated steps of one call of `match()` or `search()`. These functions compile their
-/// regular expression again for each value.
+/// The estimated cost of one call to `match()` or `search()`, in the unit of `STEPS_MAX`. The cost
+/// is high because each call compiles its regular expression again.
 const REGEX_STEPS: u64 = 1_000;
 
 /// Counts of the features that make a JSONPath slow to evaluate.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Effort {
-    /// How often the path can select the same value through selector lists such as `[0,0]`.
+    /// The maximum number of times that the JSONPath can select one value. For example, `$[0,0]`
+    /// selects the first item twice.
     repeats: u64,
     /// The number of `..` (descendant segments). Each `..` after the first multiplies the work by
     /// the depth of the document, because it can visit a value once per ancestor.
     descents: u32,
-    /// The number of root queries (`$`) inside filters. Such a query can visit the whole document
-    /// for each value that is filtered. The count is 0 if the path has no `..`, `*` or slice, and
-    /// at most one filter.
+    /// The number of `$` queries inside filters. Each of them might scan the whole document again
+    /// for every value that the filter tests.
+    ///
+    /// A scan needs `..`, `*`, a slice or a second filter. If the path has none of these, the count
+    /// is 0. For example, `$.items[?@.price > $.limit]` only looks up one value.
     whole: u32,
     /// The number of calls to functions that compile a regular expression.
     regexes: u64,
 }
 
 impl Effort {
-    /// Analyses the text of a path. The result for an invalid path has no meaning.
+    /// Counts the features that make the JSONPath `path` slow to evaluate. The counts are
+    /// meaningless if the path is invalid.
     pub fn of(path: &str) -> Effort {
         let mut effort = Effort { repeats: 1, descents: 0, whole: 0, regexes: 0 };
         let outside = without_strings(path);
@@ -105,7 +109,8 @@ impl Size {
     }
 }
 
-/// The path without its quoted strings.
+/// Removes all quoted strings from a JSONPath: `$['a[b']` becomes `$[]`. The caller can then count
+/// brackets and operators without being misled by the text in a string.
 pub(crate) fn without_strings(path: &str) -> String {
     let mut outside = String::with_capacity(path.len());
     let mut quote = None;

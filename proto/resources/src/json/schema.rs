@@ -10,27 +10,34 @@ use std::collections::BTreeMap;
 
 use serde_json::Value;
 
-/// Limit for the schema evaluations of one JSON value and all the values that enclose it. At most
-/// `LEVELS` nesting levels are counted.
+/// Limit for the estimated cost of a JSON Schema. Applying one subschema to one JSON value costs 1.
+/// Each entry in the subschema's `enum` adds 1.
+///
+/// The estimate adds up these costs along one path into a document, such as the root, then `a`,
+/// then `a.b`. It assumes the most expensive path, and goes at most `LEVELS` levels deep.
 pub const EVALUATIONS_MAX: u64 = 10_000;
 /// Limit for the number of subschemas in one JSON Schema, including the root.
 const SCHEMAS_MAX: usize = 10_000;
 /// Limit for the nesting depth of schemas, with references followed. The validator recurses for
 /// each level.
 const NESTED_MAX: usize = 200;
-/// How many nesting levels of a document the count of evaluations covers. This is deep enough to
-/// reject a schema whose evaluations double with each level: its count exceeds `EVALUATIONS_MAX`.
+/// The cost estimate for a JSON Schema assumes a document with this many levels of nesting. Some
+/// schemas double their cost with each level. At this depth, they exceed `EVALUATIONS_MAX` and are
+/// rejected.
 const LEVELS: usize = 16;
 
-/// Which JSON values the subschemas of a JSON Schema keyword apply to.
+/// A JSON Schema keyword such as `allOf` or `items` contains subschemas. This enum says which part
+/// of the JSON document they validate.
 #[derive(Clone, Copy)]
 enum Applies {
     /// The subschemas apply to the current value itself. The keyword holds one schema, or a list or
     /// object of schemas.
     Here,
-    /// Each subschema applies to a different member or item, as in `properties`.
+    /// The keyword gives each child of the current JSON value at most one subschema. For example,
+    /// `properties` has a separate subschema for each key of an object.
     ToOneEach,
-    /// Each subschema can apply to all members or items, as in `items`.
+    /// Each subschema of the keyword may validate every child of the current JSON value. For
+    /// example, `items` applies its subschema to every element of an array.
     ToAll,
 }
 
@@ -91,8 +98,9 @@ fn schemas<'s>(keyword: &str, value: &'s Value) -> Vec<&'s Value> {
     }
 }
 
-/// Returns how many evaluations a schema takes for each value of a document. The error says why the
-/// schema is rejected.
+/// Estimates the worst-case cost of validating one JSON value against `schema`. The cost is the
+/// number of times that a subschema is applied. Returns an error with the reason if the schema is
+/// rejected, for example because it costs too much.
 pub fn evaluations(schema: &Value) -> Result<u64, String> {
     let mut anchors = BTreeMap::new();
     let mut count = 0;
@@ -125,9 +133,11 @@ pub fn evaluations(schema: &Value) -> Result<u64, String> {
 struct Counter<'s> {
     root: &'s Value,
     anchors: BTreeMap<&'s str, &'s serde_json::Map<String, Value>>,
-    /// Cached counts of evaluations. The key is the schema's memory address and the number of
-    /// remaining levels. The value is `None` while the schema is being counted. So a lookup that
-    /// finds `None` has found a cycle of references.
+    /// Caches the estimated work of validating a value against each subschema. The key is a pair:
+    /// the subschema's memory address, and the number of document levels left to examine.
+    ///
+    /// An entry is `None` while its estimate is being computed. So a lookup that finds `None` has
+    /// found a cycle of `$ref` references.
     known: BTreeMap<(usize, usize), Option<u64>>,
     nested: usize,
 }

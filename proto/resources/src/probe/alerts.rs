@@ -9,22 +9,24 @@ use super::super::alerting::severity_or;
 use super::super::mistakes::Mistakes;
 use super::super::read::{At, Fields};
 
-/// Limit for the alerts of one probe. Every alert applies to each of the probe's targets.
+/// Limit for the number of entries in a probe's `alerts:` list. Each entry applies to every target,
+/// so the work grows with entries times targets.
 const ALERTS_MAX: usize = 20;
 /// The minimum number of runs per prober in the window of a `slowerThan` alert.
 const WINDOW_RUNS_MIN: u64 = 2;
 const DEFAULT_WINDOW_US: u64 = 10 * 60 * 1_000_000;
 const CONDITIONS: [&str; 3] = ["downFor", "certificateExpiresWithin", "slowerThan"];
 
-/// The interval and timeout of a probe, which limit the values in its alerts.
+/// The interval and timeout of a probe, needed to validate its `slowerThan` alerts. An alert's
+/// threshold must be below the timeout, and its `for` duration must cover at least two intervals.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Times {
     pub(super) interval_us: u64,
     pub(super) timeout_us: u64,
 }
 
-/// Reads the alerts. `kind` is the kind of the probe, and can still contain `$(target...)`
-/// references.
+/// Reads a probe's `alerts:` list. `kind` holds the probe's protocol settings, such as its URL.
+/// Placeholders such as `$(target.address)` in these settings are not filled in yet.
 pub(super) fn alerts(
     at: &At<'_>,
     times: Times,
@@ -76,7 +78,8 @@ fn no_certificate(item: &At<'_>, mistakes: &mut Mistakes) {
     );
 }
 
-/// Whether a probe may use TLS. An address that is still a `$(...)` reference counts as TLS.
+/// Whether a probe might use TLS, and so might see a certificate. If the probe's URL starts with a
+/// `$(...)` placeholder, the scheme is unknown, and the answer is true.
 fn may_have_certificate(kind: &Kind) -> bool {
     let is_secure = |url: &str, scheme: &str| url.starts_with(scheme) || url.starts_with("$(");
     match kind {

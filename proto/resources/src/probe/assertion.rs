@@ -9,8 +9,8 @@ use super::super::read::{At, Fields};
 use crate::json::path::{Effort, without_strings};
 use crate::json::schema::{each_schema, evaluations};
 
-/// Limits for a JSONPath: its length in bytes, the nesting depth of all brackets, and the nesting
-/// depth of square brackets alone.
+/// Limit for the length of a JSONPath. The next two constants limit how deeply its brackets are
+/// nested: all brackets together, and square brackets alone.
 const JSON_PATH_BYTES_MAX: usize = 1_024;
 const JSON_PATH_DEPTH_MAX: usize = 8;
 const JSON_PATH_SQUARE_DEPTH_MAX: usize = 4;
@@ -34,7 +34,7 @@ pub fn regex(text: &str) -> Result<String, String> {
     patterns::compile(text, text).map(|_| text.to_owned())
 }
 
-/// The largest number of brackets that are open at the same time.
+/// Returns how deeply the brackets in `text` are nested. For example, `[[a][b]]` has depth 2.
 fn depth(text: &str, opening: &str, closing: &str) -> usize {
     let (mut open, mut deepest) = (0usize, 0);
     for c in text.chars() {

@@ -22,7 +22,8 @@ const LIST_MAX: usize = 100;
 const MAX_DEFAULT: u64 = 1_000;
 const SOURCES: [&str; 5] = ["static", "httpSD", "fileSD", "dnsSRV", "kubernetes"];
 
-/// The content of `targets`.
+/// A probe's targets, as its YAML describes them: either a fixed list, or a source to discover them
+/// from.
 #[derive(Default)]
 pub(super) struct Targets {
     pub(super) fixed: Vec<Target>,

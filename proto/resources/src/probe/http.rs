@@ -9,7 +9,8 @@ use super::assertion::{body_assertion, header_assertion, json_path};
 use super::fields::{secret_field, secret_ref, target_or, undefined_captures};
 use super::tls;
 
-/// Limit for the requests of one probe, and for the captures of one request.
+/// Limit for the number of requests in one HTTP probe. It also limits how many values a probe can
+/// capture from one response for use in later requests.
 const REQUESTS_MAX: usize = 20;
 const METHODS: &[&str] = &["GET", "HEAD", "POST", "PUT", "PATCH", "DELETE", "OPTIONS"];
 

@@ -104,8 +104,11 @@ pub(super) fn read(mut fields: Fields<'_>, mistakes: &mut Mistakes) -> Option<Pr
     Some(spec)
 }
 
-/// Reads a probe's targets from `target` or `targets`. A probe with neither key gets one target
-/// without an address.
+/// Reads a probe's targets. `default_target` is the value of the YAML key `target`, and
+/// `targets_at` is the value of `targets`.
+///
+/// A probe can omit both keys, for example if it gives a full `http.url`. It then gets one target
+/// with an empty address, so that it still has one check.
 fn targets(
     default_target: Option<String>,
     targets_at: Option<&At<'_>>,

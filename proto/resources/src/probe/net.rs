@@ -9,7 +9,7 @@ use super::super::mistakes::Mistakes;
 use super::super::read::{At, Fields};
 use super::fields::duration_in;
 
-/// Limit for the servers of one probe's resolver.
+/// Limit for the number of DNS servers that a probe lists in `resolver.servers`.
 const SERVERS_MAX: usize = 8;
 /// Limit for the static addresses of one probe.
 const HOSTS_MAX: usize = 100;

@@ -15,7 +15,11 @@ pub fn target_check(spec: &ProbeSpec, target: &Target) -> Result<CheckSpec, Stri
     Ok(check)
 }
 
-/// Checks the values that are only known after references to the target are replaced.
+/// Validates the URLs of an HTTP check, or the address of a TCP or TLS check. Other kinds of check
+/// always pass.
+///
+/// Call this after placeholders such as `$(target.address)` are filled in (the check is then
+/// "lowered"), because the values are incomplete until then.
 pub(super) fn lowered(spec: &CheckSpec) -> Result<(), String> {
     match spec.kind.as_ref().and_then(|k| k.kind.as_ref()) {
         Some(Kind::Http(check)) if check.steps.is_empty() => {

@@ -1,5 +1,6 @@
-//! Reads `tls:` of a probe. The key has two uses. Inside a probe kind such as `http`, it holds the
-//! TLS options. On its own, it is the probe kind that watches a certificate.
+//! Reads the `tls:` section of a probe. This section has two uses. Inside another section such as
+//! `http:`, it holds TLS options. Directly under `spec:`, it defines a probe that monitors a
+//! server's certificate.
 
 use probity_proto::v1::*;
 
@@ -70,7 +71,8 @@ fn options(tls: &mut Fields<'_>, mistakes: &mut Mistakes) -> TlsOptions {
     }
 }
 
-/// Reads `ca:`, which adds certificate authorities.
+/// Reads the YAML field `ca:`, which holds extra certificate authorities to trust. Returns their
+/// PEM text, or an empty string if the field is missing or invalid.
 pub(super) fn ca(f: &mut Fields<'_>, mistakes: &mut Mistakes) -> String {
     f.get("ca").and_then(|at| at.parsed(mistakes, pem)).unwrap_or_default()
 }

@@ -1,4 +1,5 @@
-//! Requests and expectations of HTTP probes.
+//! Tests the error messages for mistakes in an HTTP probe, both in its requests and in the
+//! responses that it expects.
 
 use crate::{check, check_kind, problems};
 

@@ -69,9 +69,10 @@ fn changed_request_is_refused() {
     assert_ne!(a.key_hash(), b.key_hash());
 }
 
-/// Clients enforce the names to which an issuer is constrained.
+/// An issuer may sign certificates only for certain host names and addresses. Checks that a client
+/// rejects a certificate for any other host.
 #[test]
-fn issuer_is_limited_to_its_names_and_cannot_create_authorities() {
+fn issuer_is_limited_to_its_names() {
     let _ = rustls::crypto::ring::default_provider().install_default();
     let (root_pem, _, issuer) = authorities(&["example.com", "127.0.0.1"]);
     let dir = tempfile::tempdir().expect("a directory");

@@ -1,25 +1,30 @@
-//! The encodings of a secret: plain, escaped for JSON, HTML, URLs and debug output, base64 and
-//! hexadecimal digits.
+//! Lists the forms in which a secret can appear in a text, so that each form can be redacted.
+//!
+//! A secret can appear as plain text, in base64 or in hexadecimal. It can also be escaped for JSON,
+//! HTML, a URL or debug output.
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD_NO_PAD;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use serde_json::Value;
 
-/// A fragment of a secret is hidden too if it has at least this many bytes.
+/// A message may contain only a fragment of a secret. The fragment is redacted if it has at least
+/// this many bytes.
 pub(super) const PART_BYTES: usize = 8;
-/// Limit for the bytes at the beginning of a secret value that are hidden. The rest of a longer
-/// value is not searched for. Such values are files that a probe sends as a request body.
+/// Only the first 64 KiB of a secret are redacted from messages. In practice, a longer secret is a
+/// file that a probe sends as a request body.
 const VALUE_BYTES_MAX: usize = 64 << 10;
 /// Secrets of up to this many bytes are searched for in all encodings. A longer secret is only
 /// found as plain text and in JSON, because each encoding takes memory.
 const ENCODED_BYTES_MAX: usize = 4 << 10;
-/// Limit for the number of inner values taken from one value, such as the fields of a JSON body.
+/// Limit for the number of values that are extracted from one secret. For example, if the secret is
+/// a JSON document, the value of each field is redacted as a separate secret.
 const INNER_MAX: usize = 64;
 /// A part of a URL counts as a word, not a secret, if it is shorter than this and has only
 /// lower-case letters, `-`, `_` and `.`.
 const WORD_BYTES_MAX: usize = 16;
-/// Minimum length of an inner value, such as a cookie's value, that is hidden on its own.
+/// A secret can contain smaller values, such as `abcd` in the cookie `session=abcd`. A value with
+/// at least this many bytes is redacted even when it appears without the rest of the secret.
 const INNER_BYTES_MIN: usize = 4;
 
 /// All characters that a URL escapes (RFC 3986, section 2.3).
@@ -82,8 +87,9 @@ fn encodings(secret: &str) -> Vec<String> {
     encoded
 }
 
-/// Encodes a secret as it appears inside a longer base64 text, when `shift` other bytes precede it.
-/// Leaves out the characters at both ends that also depend on the neighbouring bytes.
+/// Encodes `secret` as it appears inside a longer base64 text, where `shift` bytes come before it.
+/// The first and last base64 characters can contain bits of the neighbouring bytes. If they do,
+/// they are left out.
 fn base64_after(secret: &str, shift: usize) -> String {
     let bytes = [&[0; 2][..shift], secret.as_bytes()].concat();
     let text = STANDARD_NO_PAD.encode(&bytes);

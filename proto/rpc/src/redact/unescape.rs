@@ -1,6 +1,8 @@
-//! Undoes escapes such as `%4B`, `&#75;` and `\u004b` in a text that is searched for secrets.
+//! Decodes escape sequences such as `%4B`, `&#75;` and `\u004b`, so that secrets can be found in
+//! the decoded text.
 //!
-//! A target can escape any character of a secret, so the escaped forms cannot be listed.
+//! When a target sends a secret back, it may write any character as an escape sequence. There are
+//! too many combinations to search for each one.
 
 use std::ops::Range;
 
@@ -13,10 +15,12 @@ const LAYERS_MAX: usize = 4;
 const ENTITIES: [(&[u8], u8); 5] =
     [(b"&amp;", b'&'), (b"&lt;", b'<'), (b"&gt;", b'>'), (b"&quot;", b'"'), (b"&apos;", b'\'')];
 
-/// A text that `fold` has normalised, with its escapes decoded.
+/// A text whose escape sequences, such as `%4B`, have been decoded. Its bytes are also normalised
+/// with `forms::fold`, so that a search for secrets ignores case.
 pub(super) struct Unescaped {
     pub(super) bytes: Vec<u8>,
-    /// For each decoded byte, the range of the original text that it came from.
+    /// For each decoded byte, the range of the original text that it came from. For example, a byte
+    /// decoded from `%4B` has a range of three bytes.
     places: Vec<Range<usize>>,
 }
 
@@ -84,7 +88,9 @@ fn escaped_byte(text: &[u8]) -> Option<(u8, usize)> {
     }
 }
 
-/// As [`escaped_byte`], for escapes that contain the number of a character.
+/// Decodes a Unicode escape sequence, such as `&#75;` or `\u004b`, at the start of `text`. Returns
+/// the character and the length of the sequence in bytes. [`escaped_byte`] handles the other kinds
+/// of escape sequence.
 fn escaped_character(text: &[u8]) -> Option<(char, usize)> {
     let (prefix, radix, digits_max, end): (usize, u32, usize, &[u8]) = match text {
         [b'&', b'#', b'x', ..] => (3, 16, usize::MAX, b";"),

@@ -1,5 +1,6 @@
-//! Measures the web pages of a large cluster: how long a page takes to arrive, its compressed size,
-//! and the processor time of the leader for each update of each viewer.
+//! Measures the web pages of a large cluster: how long a page takes to arrive, and its compressed
+//! size. The leader also sends live updates to every open page. The benchmark measures the leader's
+//! processor time per update and viewer.
 //!
 //! A page needs no script, so the browser can paint it as soon as it arrives. No request here gets
 //! a cached page: the coordinator shares a rendered page only among simultaneous requests.

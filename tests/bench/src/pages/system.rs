@@ -18,15 +18,15 @@ pub(super) type Error = Box<dyn std::error::Error>;
 
 const ZONES: [&str; 3] = ["fra", "iad", "sin"];
 const NAMESPACES: usize = 20;
-/// How many probes fail. The failing probes have the lowest numbers, and run in all zones. The
-/// remaining probes run in one zone each.
+/// How many of the benchmark's probes fail. The failing probes come first in the list, and run in
+/// all zones. The healthy probes run in one zone each.
 pub(super) const FAILING: usize = 5;
 const PROBES_PER_APPLY: usize = 1_000;
 /// How long the probes can take to get their verdicts.
 const VERDICT_TIMEOUT: Duration = Duration::from_secs(65);
 
 pub(super) struct System {
-    /// The HTTP address of the leader. `pid` is the leader's process id.
+    /// The HTTP address of the cluster's leader.
     pub(super) address: String,
     pub(super) pid: u32,
     _parts: (Vec<Process>, Cluster, TempDir),

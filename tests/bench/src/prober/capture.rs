@@ -1,9 +1,9 @@
-//! Captures pings on the loopback interface, as a reference for the round-trip times that the
-//! prober reports.
+//! Captures pings on the loopback interface and measures their round-trip times. The benchmark
+//! compares these times with the times that the prober reports.
 //!
-//! A packet socket receives every packet with a kernel time stamp, as in `tcpdump`. The kernel
-//! stamps a request when it hands the request to the device. The prober's own stamp comes from a
-//! different place. A reply is stamped when it arrives. Opening the socket needs CAP_NET_RAW.
+//! The capture uses a packet socket, as `tcpdump` does, and needs CAP_NET_RAW. The kernel stamps a
+//! request when it hands the request to the device, and stamps a reply on arrival. The prober gets
+//! its send times from another source, so the two measurements can differ.
 
 use std::collections::HashMap;
 use std::io::{self, IoSliceMut};
@@ -115,7 +115,8 @@ fn watch(socket: &Socket, stop: &AtomicBool) -> io::Result<RoundTrips> {
 
 #[derive(Default)]
 struct Matcher {
-    /// When each request left, by address, identifier and sequence number.
+    /// The send time of each unanswered ping, in nanoseconds. The key is the ping's destination
+    /// address, identifier and sequence number.
     left: HashMap<(Ipv4Addr, [u8; 4]), i64>,
     found: RoundTrips,
 }

@@ -181,7 +181,8 @@ pub(super) async fn measure_scaling(
     Ok(())
 }
 
-/// Runs the same load for a long time, to find growth of memory, store or descriptors.
+/// Keeps a prober under constant load for a long time, to find leaks. Each minute, it records the
+/// prober's memory, database size and open file descriptors.
 pub(super) async fn soak(
     probity: &Path,
     targets: &Targets,

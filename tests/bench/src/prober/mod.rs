@@ -1,12 +1,12 @@
 //! Measures a prober under load.
 //!
-//! It covers the complete path of a scheduled run: slot, run, assertion, row on disk, report over
-//! the real stream, traces of bad runs, and metrics. The cost is compared with a bare loop of the
-//! same exchanges. Other parts measure how late slots start, how much memory a probe needs, and
-//! whether these costs depend on the number of probes.
+//! The benchmark measures the full cost of a run, from scheduling to reporting. That includes
+//! assertions, disk writes, metrics, and traces of bad runs. As a baseline, a minimal client sends
+//! the same requests in a loop. The benchmark also measures how punctually runs start, how much
+//! memory a probe needs, and whether the costs depend on the number of probes.
 //!
-//! The prober is a process of its own. This process is the coordinator, the trace collector and the
-//! load generator. The targets are nginx and knot.
+//! The prober runs in its own process. The benchmark's process acts as the coordinator, the trace
+//! collector and the load generator. The targets are nginx and the DNS server knot.
 
 mod capture;
 mod measurements;
@@ -49,14 +49,15 @@ const WARM_UP: Duration = Duration::from_secs(2);
 /// A part of the benchmark.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
 pub(crate) enum Part {
-    /// CPU per run compared with a bare loop: HTTP, TCP, DNS
+    /// Compare the CPU time of HTTP, TCP and DNS runs with that of a minimal client
     Cost,
-    /// How late slots start at 5,000 runs/s
+    /// Measure the delay between a run's planned and actual start, at 5,000 runs/s
     Lag,
-    /// CPU per run and memory per probe, from 100 to 100,000 probes
+    /// Show whether the cost stays flat from 100 to 100,000 probes: CPU per run, and memory per
+    /// probe
     Flat,
-    /// Pings: CPU compared with fping, losses, and round-trip times compared with the kernel's time
-    /// stamps
+    /// Measure pings. Count the lost pings, compare the CPU time with that of fping, and check the
+    /// round-trip times against a packet capture
     Icmp,
 }
 
@@ -70,7 +71,8 @@ pub(crate) struct Options {
     pub(crate) soak_minutes: u64,
 }
 
-/// Whether only pings are measured. They need no other process.
+/// Whether the benchmark measures only pings. In that case it needs neither the `probity` binary
+/// nor any target servers.
 pub(crate) fn only_pings(parts: &[Part], soak_minutes: u64) -> bool {
     soak_minutes == 0 && parts.iter().all(|part| *part == Part::Icmp)
 }
@@ -143,7 +145,8 @@ impl Targets {
         check(&spec)
     }
 
-    /// Makes `count` probes that run every `interval_us`, with evenly spread start times.
+    /// Creates `count` assignments for the prober. Each runs one check every `interval_us`
+    /// microseconds. Their start times are spread evenly over that interval.
     fn assignments(
         &self,
         kind: Kind,
@@ -234,7 +237,8 @@ impl Running {
         self.process.0.id()
     }
 
-    /// The number of finished runs, from the prober's own metrics.
+    /// Reads the prober's metrics, and returns two counts: runs with an expected result, and all
+    /// other runs.
     async fn counts(&self) -> Result<Counts, Error> {
         let mut stream = TcpStream::connect(("127.0.0.1", self.http)).await?;
         stream
@@ -299,8 +303,8 @@ async fn collector() -> std::io::Result<u16> {
     Ok(port)
 }
 
-/// Runs a bare loop. Returns the microseconds of processor time per exchange, and the exchanges per
-/// second.
+/// Runs a minimal client against `targets`, as a baseline for the prober's cost. Returns two
+/// numbers: microseconds of processor time per request, and requests per second.
 async fn bare(kind: Kind, targets: &Targets, seconds: u64, rate: u64) -> Result<(f64, f64), Error> {
     let addresses = targets.of(kind);
     let kind = format!("{kind:?}").to_lowercase();

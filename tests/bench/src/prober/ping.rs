@@ -36,11 +36,13 @@ const FPING_PACKETS_MAX: u64 = 60_000;
 ///
 /// Prints one line with these numbers:
 ///
-/// - pings per second, pings sent, and pings lost by targets
+/// - pings per second
+/// - pings sent
+/// - unanswered pings in bad runs (the target is to blame)
 /// - microseconds of processor time per ping
 /// - the percentage of runs with kernel timestamps
-/// - the 50th and the 99th percentile of the runs' mean round trips, in microseconds
-/// - pings lost by this host, in runs that count as missed because of overload
+/// - the 50th and 99th percentile of a run's mean round-trip time, in microseconds
+/// - unanswered pings in missed runs (this host was overloaded)
 pub(crate) async fn flood(rate: u64, seconds: u64) {
     let runners = (rate * PACKET_INTERVAL_US / 1_000_000).max(1);
     let context = Arc::new(ProbeContext::new(ContextConfig {
@@ -104,11 +106,14 @@ pub(crate) async fn flood(rate: u64, seconds: u64) {
     );
 }
 
-/// Sends `rate` pings per second, one per run, while a capture records them. The prober and the
-/// capture each measure the round trip of every ping.
+/// Compares the prober's round-trip times with those from a packet capture. It sends `rate` pings
+/// per second, one per run.
 ///
-/// Prints one line of numbers: compared pings, pings that only one of the two saw, and the 50th,
-/// 99th and 100th percentile of the difference between their measurements, in microseconds.
+/// Prints one line with these numbers:
+///
+/// - how many pings were compared
+/// - how many pings could not be matched between the prober and the capture
+/// - the 50th, 99th and 100th percentile of the difference in round-trip time, in microseconds
 pub(crate) async fn compare(rate: u64, seconds: u64) -> Result<(), Error> {
     let runners = (rate * PACKET_INTERVAL_US / 1_000_000).max(1);
     let context = Arc::new(ProbeContext::new(ContextConfig {
@@ -180,8 +185,8 @@ fn check(host: Ipv4Addr, count: u32) -> CheckSpec {
     }
 }
 
-/// Runs the measurement `what` (`flood` or `compare`) in a separate process, and returns the
-/// numbers that it prints.
+/// Runs one of our own ping benchmarks in a child process, and returns the numbers that the child
+/// prints. The argument `what` names the subcommand: `flood` or `compare`.
 async fn ours<const N: usize>(what: &str, rate: u64, seconds: u64) -> Result<[f64; N], Error> {
     let output = tokio::process::Command::new(std::env::current_exe()?)
         .args([what, &rate.to_string(), &seconds.to_string()])

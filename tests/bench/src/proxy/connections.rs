@@ -1,8 +1,9 @@
-//! A load of short connections. Each client connects, exchanges 100 bytes with an echo server, and
-//! closes the connection.
+//! Generates many short connections for the proxy benchmark. Each client connects, exchanges 100
+//! bytes with an echo server, and closes the connection.
 //!
-//! One thread runs all clients and servers. With one thread each, waking the threads would take
-//! more processor time than the proxy does, and the benchmark would measure its own overhead.
+//! One thread runs all clients and servers. If every client and server had its own thread, waking
+//! those threads would cost more processor time than the proxy uses. The benchmark would then
+//! measure its own overhead.
 
 use std::io::{self, ErrorKind, Read, Write};
 use std::net::SocketAddr;
@@ -25,16 +26,16 @@ enum Socket {
     Waiting(TcpStream, usize),
 }
 
-/// The load of short connections: the echo servers, and the clients that are currently running.
+/// A traffic generator that makes many short connections. It runs both the clients and the echo
+/// servers that answer them.
 pub(super) struct Exchanges {
     poll: Poll,
     /// The sockets, indexed by file descriptor. The descriptor is also the socket's poll token.
     sockets: Vec<Option<Socket>>,
     pub(super) servers: Vec<SocketAddr>,
-    /// The number of clients that have a connection at the same time.
+    /// The configured number of concurrent clients.
     pub(super) clients: usize,
-    /// The number of connections that clients have opened. `answered` counts the connections that
-    /// received a complete answer.
+    /// How many connections the clients have opened so far, including closed ones.
     opened: usize,
     answered: usize,
 }
@@ -59,7 +60,9 @@ impl Exchanges {
         Ok(exchanges)
     }
 
-    /// Connects to the addresses in turn. Returns the number of connections that got their answer.
+    /// Keeps opening short connections for the given duration, cycling through `addresses`. Each
+    /// connection sends one message and waits for its echo. Returns the number of completed
+    /// connections.
     pub(super) fn run(&mut self, addresses: &[SocketAddr], time: Duration) -> io::Result<u64> {
         let (end, answered_before) = (Instant::now() + time, self.answered);
         let mut events = Events::with_capacity(4 * self.clients);
@@ -106,7 +109,9 @@ impl Exchanges {
         Ok(())
     }
 
-    /// Continues the work of a socket that is ready. Returns the socket unless it has ended.
+    /// Handles an event on a socket. A listener accepts connections, and a server echoes what it
+    /// reads. A client sends its message or reads the echo. Returns the socket if it is still
+    /// needed.
     fn serve(&mut self, socket: Socket, is_closed: bool) -> io::Result<Option<Socket>> {
         let mut buffer = [0; MESSAGE.len()];
         Ok(match socket {

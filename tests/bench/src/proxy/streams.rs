@@ -17,7 +17,8 @@ pub(super) struct Streams {
 }
 
 impl Streams {
-    /// Starts some servers.
+    /// Starts `count` TCP servers that discard everything they receive. The argument `congestion`
+    /// names a TCP congestion control algorithm, and `None` selects the host's default.
     pub(super) fn new(count: usize, congestion: Option<&'static str>) -> io::Result<Streams> {
         let mut servers = Vec::new();
         for _ in 0..count {
@@ -38,7 +39,8 @@ impl Streams {
         format!("{count} stream{plural}{congestion}")
     }
 
-    /// Sends one stream to each address. Returns the number of bytes.
+    /// Connects to all addresses in parallel, and sends as much data as possible for the given
+    /// duration. Returns the total number of bytes sent.
     pub(super) fn run(&self, addresses: &[SocketAddr], time: Duration) -> io::Result<u64> {
         let (end, congestion) = (Instant::now() + time, self.congestion);
         let start = |&address| thread::spawn(move || send_until(open(congestion)?, address, end));

@@ -1,3 +1,3 @@
 #![no_main]
-//! Written by tests/fuzz/libfuzzer/write_targets.
+//! A libFuzzer target. Do not edit: the script `write_targets` generates this file.
 libfuzzer_sys::fuzz_target!(|bytes: &[u8]| probity_fuzz::entry("jwt").check(bytes));

@@ -54,8 +54,9 @@ pub(crate) fn peer_seeds() -> Vec<Vec<u8>> {
     ]
 }
 
-/// A message from another member, received by a follower in a group of three. The sender is always
-/// a member of the group, because messages from others are rejected at the connection.
+/// Fuzzes how a Raft follower handles a message. The follower's cluster has three members. The
+/// sender is always set to one of the other two, so this function does not cover messages from
+/// non-members.
 pub(crate) fn raft_step(bytes: &[u8]) {
     let Ok(mut peer) = PeerMessage::decode(bytes) else { return };
     let files = probity_replica::StoreFiles::in_memory().expect("a store in memory");
@@ -80,7 +81,8 @@ pub(crate) fn raft_step(bytes: &[u8]) {
     }
 }
 
-/// A cluster with two probers and a check.
+/// Builds the state of a cluster that has two probers and one check. Returns that state and its
+/// last log index.
 fn watched() -> (State, u64) {
     let mut state = State::new();
     let mut index = 0;
@@ -142,8 +144,8 @@ fn watched() -> (State, u64) {
     (state, index)
 }
 
-/// Messages that a prober can send, applied by the core. The core's invariants must hold
-/// afterwards.
+/// Fuzzes how a coordinator handles a prober's message. Decodes `bytes` as the message, applies it
+/// to a sample state, and asserts that the state's invariants still hold.
 pub(crate) fn prober_message(bytes: &[u8]) {
     let Ok(message) = ProberMessage::decode(bytes) else { return };
     let op = match message.message {
@@ -206,7 +208,9 @@ pub(crate) fn prober_seeds() -> Vec<Vec<u8>> {
     seeds
 }
 
-/// Every message that can be decoded can be encoded again, and is then read as the same message.
+/// Fuzzes the decoding of protobuf messages and stored records. The first byte selects the type. If
+/// the remaining bytes decode as a message, asserts that encoding and decoding it again gives an
+/// equal message.
 pub(crate) fn protobufs(bytes: &[u8]) {
     fn one<M: Message + Default + PartialEq>(bytes: &[u8]) {
         if let Ok(message) = M::decode(bytes) {

@@ -1,4 +1,5 @@
-//! Fuzz entries for crates whose parsers are public, and the seeds that they begin with.
+//! The functions that feed fuzzed bytes to the public parsers of Probity's crates. This module also
+//! provides seeds: the valid inputs from which fuzzing starts.
 
 mod message;
 mod request;

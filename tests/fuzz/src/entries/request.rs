@@ -81,7 +81,7 @@ pub(crate) fn jwt_seeds() -> Vec<Vec<u8>> {
     ])
 }
 
-/// Credentials that people and hosts present.
+/// Fuzzes the parsers of `Authorization` headers, join tokens and role grants.
 pub(crate) fn credentials(bytes: &[u8]) {
     let text = &text(bytes);
     probity_coordinator::fuzz::authorization(text);

@@ -9,7 +9,7 @@ use prost::Message;
 
 use super::{text, texts};
 
-/// The target argument of `probity probe`.
+/// Fuzzes the parser of the address that a user types after `probity probe`.
 pub(crate) fn target(bytes: &[u8]) {
     let _ = probity_prober::oneshot::parse_target(
         &text(bytes),
@@ -32,7 +32,7 @@ pub(crate) fn target_seeds() -> Vec<Vec<u8>> {
     ])
 }
 
-/// Resource documents.
+/// Fuzzes the parser of YAML resources.
 pub(crate) fn resources(bytes: &[u8]) {
     let parsed = probity_resources::parse(
         &[SourceFile { name: "fuzz".to_owned(), text: text(bytes) }],
@@ -101,7 +101,7 @@ pub(crate) fn resource_seeds() -> Vec<Vec<u8>> {
     found
 }
 
-/// `blackbox.yml`.
+/// Fuzzes the parser of `blackbox.yml`, and the translation of its Go regular expressions.
 pub(crate) fn blackbox(bytes: &[u8]) {
     let text = text(bytes);
     let _ = probity_resources::blackbox::parse(&SourceFile {
@@ -127,7 +127,7 @@ pub(crate) fn blackbox_seeds() -> Vec<Vec<u8>> {
     ])
 }
 
-/// Parsers of single values, such as durations, patterns and proxy URLs.
+/// Fuzzes the parsers of single values, such as durations, regular expressions and proxy URLs.
 pub(crate) fn values(bytes: &[u8]) {
     let text = &text(bytes);
     if let Ok(us) = units::parse_duration(text) {

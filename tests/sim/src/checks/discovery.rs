@@ -27,7 +27,8 @@ pub(crate) struct Discovered {
     found_sets: BTreeSet<Keys>,
     /// Targets that the probe had at some time.
     known: BTreeSet<String>,
-    /// The highest index that was checked.
+    /// The highest log index that `check_change` has seen. Several members apply each change, and
+    /// this index keeps the statistics from counting it twice.
     checked_to: u64,
     pub(crate) counts: Counts,
 }
@@ -51,9 +52,12 @@ impl Discovered {
         }
     }
 
-    /// Checks how a member's discovered targets changed between two log indexes. Returns an error
-    /// if the commands in between cannot explain the change. The check does not know which commands
-    /// were refused, so it assumes that any of them may have taken effect.
+    /// Verifies that the committed commands explain how a probe's discovered targets changed.
+    /// `before` and `after` are one cluster member's state at two log indexes. Returns an error
+    /// message if the commands between those indexes cannot explain the difference.
+    ///
+    /// This function does not know which commands were refused, so it allows for both possibilities
+    /// with each command.
     pub(crate) fn check_change(
         &mut self,
         (from, before): (u64, &DiscoveryRecord),

@@ -18,7 +18,8 @@ pub(crate) enum Kind {
     Read(Option<String>),
 }
 
-/// One operation on a key.
+/// One read or write by a simulated client, with its start and end times. Its key is the name of
+/// the resource that it accesses.
 #[derive(Debug, Clone)]
 pub(crate) struct Entry {
     pub(crate) key: String,
@@ -29,7 +30,7 @@ pub(crate) struct Entry {
     pub(crate) to: Option<u64>,
 }
 
-/// All operations of a simulation.
+/// The reads and writes of keys that the simulated clients made, with their start and end times.
 #[derive(Debug, Default)]
 pub(crate) struct History {
     entries: Vec<Option<Entry>>,
@@ -54,12 +55,15 @@ impl History {
         }
     }
 
-    /// Removes an operation that had no effect.
+    /// Removes an operation from the history, because it had no effect. `entry` is the index that
+    /// `begin` returned for the operation.
     pub(crate) fn discard(&mut self, entry: usize) {
         self.entries[entry] = None;
     }
 
-    /// Returns the first key whose history is not linearizable, and the number of undecided keys.
+    /// Checks that the reads and writes of each key are linearizable. Returns the first key that
+    /// fails, if any. Also returns how many keys were skipped because they were too costly to
+    /// check.
     pub(crate) fn check_keys(&self) -> (Option<String>, u64) {
         let mut keys: BTreeMap<&str, Vec<Entry>> = BTreeMap::new();
         for entry in self.entries.iter().flatten() {
@@ -82,7 +86,11 @@ impl History {
 
 type Configuration = (Vec<u64>, Option<String>);
 
-/// Whether some order explains the history of a key. `None` if the search reached its limit.
+/// Whether the reads and writes of one key are linearizable. They are if they can be put in a
+/// sequence where each read returns the latest write. The sequence must respect their start and end
+/// times.
+///
+/// Returns `None` if the search for such a sequence takes too many steps.
 pub(crate) fn linearizable(mut entries: Vec<Entry>) -> Option<bool> {
     let read: BTreeSet<Option<String>> = entries
         .iter()

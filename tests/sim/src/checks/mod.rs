@@ -1,7 +1,8 @@
-//! Checks the rules of the design and of raft, and reports violations under their names.
+//! Verifies that a simulated cluster keeps the design rules and raft's rules. Each violation is
+//! reported with the name of the broken rule, such as "R3".
 //!
-//! All checks work from the outside: they use messages and actions of the hosts, and compare the
-//! states of the replicas.
+//! This module observes the cluster from outside. It watches what the simulated hosts send and do,
+//! and it compares the states of the members.
 
 mod discovery;
 pub(crate) mod history;
@@ -24,7 +25,7 @@ use rows::Rows;
 /// checking a large state is slow.
 const CHECK_EVERY: u64 = 8;
 
-/// raft's message types, by their numbers in messages.
+/// The number that raft gives to the message type "request vote".
 const REQUEST_VOTE: u32 = 5;
 const REQUEST_VOTE_RESPONSE: u32 = 6;
 const PRE_VOTES: [u32; 2] = [17, 18];
@@ -34,7 +35,8 @@ struct MemberView {
     applied: u64,
     /// The highest term that the member sent to others.
     term: u64,
-    /// The discovered targets in the member's state at the log index `applied`.
+    /// The discovered targets that this member had when the simulation last checked it. The next
+    /// check compares the member's current targets with this copy, to detect a change.
     found: DiscoveryRecord,
 }
 
@@ -56,7 +58,8 @@ pub(crate) struct Checks {
     hashes: BTreeMap<u64, u32>,
     acked_changes: Vec<(u64, String)>,
     delivered: BTreeMap<(String, String), Vec<bool>>,
-    /// For each delivered revision of a notification: whether it said that the alert is resolved.
+    /// Whether each delivered notification said "resolved". The key is (episode, receiver,
+    /// revision). The revision is a counter that grows when the notification changes.
     notified: BTreeMap<(String, String, u32), bool>,
     pub(crate) rows: Rows,
     pub(crate) discovered: discovery::Discovered,
@@ -64,7 +67,8 @@ pub(crate) struct Checks {
     progress: progress::Wait,
 }
 
-/// The vote in a message: (voter, term, candidate).
+/// Returns the raft election vote that a message casts, as (voter, term, candidate). A request for
+/// votes counts as the sender's vote for itself. Returns `None` if the message casts no vote.
 fn vote(message: &PeerMessage) -> Option<(u64, u64, u64)> {
     let Some(Peer::Raft(m)) = &message.message else { return None };
     match m.msg_type {
@@ -107,7 +111,8 @@ impl Checks {
         Checks::default()
     }
 
-    /// A new member with a new disk runs on this host.
+    /// Forgets what was recorded about the member on host `m`. Call this when the host gets a new
+    /// disk, because the host then becomes a new member.
     pub(crate) fn renewed(&mut self, m: usize) {
         self.members[m] = MemberView::default();
     }
@@ -120,7 +125,8 @@ impl Checks {
         self.violation.get_or_insert(Violation { rule, detail, at_us: now });
     }
 
-    /// A member's process has started again.
+    /// Records the state with which member `m` starts. Reports a violation if the member has
+    /// forgotten a raft term, that is, if it sent messages in a higher term earlier.
     pub(crate) fn started(&mut self, m: usize, replica: &Replica, now: u64) {
         let status = replica.status();
         let view = &mut self.members[m];
@@ -261,7 +267,9 @@ impl Checks {
         self.acked_changes.push((index, request_id));
     }
 
-    /// R2: an acknowledged change must be committed at its index.
+    /// Looks for a change that was acknowledged to a client and then lost (R2). Each
+    /// acknowledgement names a log index, and the change must be committed there. Returns a
+    /// description of the first lost change.
     fn lost_change(&self) -> Option<String> {
         self.acked_changes.iter().find_map(|(index, request_id)| match self.committed.get(index) {
             Some(c) if c.request_id == *request_id => None,
@@ -277,8 +285,9 @@ impl Checks {
         })
     }
 
-    /// R2: a repeated request must take effect only once. Each request writes a different value, so
-    /// the same value twice is an error.
+    /// Looks for a request that took effect twice (R2), and returns a description of it. Each
+    /// request writes a unique value. So the audit records must never show a key being set to the
+    /// same value twice.
     fn done_twice(&self, state: &State) -> Option<String> {
         let mut seen = BTreeSet::new();
         let mut writes = state

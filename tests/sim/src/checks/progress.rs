@@ -15,11 +15,13 @@ const CHECK_EVERY_US: u64 = 500_000;
 /// How many unacknowledged rows a prober may have in a healthy fleet.
 const UNACKED_ROWS_MAX: u64 = 8;
 
-/// The state of the wait for progress.
+/// After all faults are repaired, the simulation waits for the cluster to recover. This struct
+/// holds the deadline, and the log index that the members must reach.
 #[derive(Debug, Default)]
 pub(crate) struct Wait {
     until: u64,
-    /// The index that every member must reach.
+    /// The last log index that the leader had applied at the previous poll. The cluster counts as
+    /// recovered only when every member has applied this index too.
     applied: u64,
 }
 

@@ -13,14 +13,17 @@ pub(crate) struct Rows {
     /// Every run, by assignment and slot.
     ran: BTreeSet<(u64, u64)>,
     ran_in_life: BTreeSet<(usize, u64, u64, u64)>,
-    /// The runs in each row that was sent, by spool and sequence number.
+    /// The runs that each sent row reports. The key identifies the row as (spool id, sequence
+    /// number). Each run is a pair of (assignment, slot number).
     sent: BTreeMap<(String, u64), Vec<(u64, u64)>>,
     /// The highest acknowledged sequence number of each spool.
     acked: BTreeMap<String, u64>,
 }
 
 impl Rows {
-    /// Records a finished run. A prober must not run the same slot twice without a restart.
+    /// Records that prober `p` has run slot `n` of an assignment. Returns an error message if the
+    /// same process has already run that slot. `life` identifies the process, so a repeat after a
+    /// restart is not reported.
     pub(crate) fn ran(
         &mut self,
         (p, life): (usize, u64),
@@ -58,7 +61,8 @@ impl Rows {
         (counted > ran).then(|| format!("{counted} runs are counted, but only {ran} were made"))
     }
 
-    /// R2: the account must contain all acknowledged runs.
+    /// Checks that the cluster has counted every run that it acknowledged to a prober (R2). Returns
+    /// a description of the loss if `state` lacks acknowledged rows or runs.
     pub(crate) fn lost(&self, state: &State) -> Option<String> {
         for (spool, sequence) in &self.acked {
             let prober = state
@@ -99,8 +103,8 @@ impl Rows {
     }
 }
 
-/// The number of runs that the cluster has counted: good, bad and extra runs, and runs of sick
-/// probers.
+/// Returns how many runs the cluster has counted. Besides good and bad runs, this includes the runs
+/// of sick probers. It also includes unplanned runs, such as a run after its assignment has ended.
 fn counted(state: &State) -> u64 {
     let total = account::total(state, state.now());
     let sick = total.missed.get(&(Reason::ProberSick as u32)).copied().unwrap_or(0);
@@ -126,7 +130,9 @@ pub(crate) struct Excuses {
     pub(crate) skipped_max: u64,
 }
 
-/// R9: reports missed slots that the events of this simulation do not explain.
+/// Checks that every missed slot has a known cause, such as a stopped prober (R9). `excuses` says
+/// which causes occurred in this simulation. Returns an error message if more slots were missed
+/// than these causes explain.
 pub(crate) fn unexplained_misses(state: &State, excuses: Excuses) -> Option<String> {
     let Excuses { probers_stopped, clocks_set, spools_lost, skipped_max } = excuses;
     let removed = state.probers.iter().any(|p| was_removed(state, &p.name));

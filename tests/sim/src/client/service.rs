@@ -1,4 +1,5 @@
-//! The coordinator's side of an operator's call: it forwards, proposes and answers.
+//! Simulates how a coordinator handles an operator's request. A follower forwards a change to the
+//! leader. The leader proposes the change to raft, and sends the answer back.
 
 use super::*;
 

@@ -37,7 +37,8 @@ fn first_file(log: &LogFiles) -> Vec<u8> {
     log.read(TAG).expect("read").bytes
 }
 
-/// Loads the log as a restart does, when redb has the extent `stored`.
+/// Loads the log as a restart does, and returns its records. `stored` says which parts of the log
+/// files are valid. A real restart reads that value from redb.
 fn load(log: &mut LogFiles, stored: LogFilesRecord) -> Result<Vec<RaftEntries>, OpenError> {
     let mut records = Vec::new();
     log.set_extent(stored);
@@ -140,8 +141,8 @@ fn lost_file_is_reported_even_before_redb_knows_a_record() {
     assert!(error.contains("raft-0.wal is missing or empty"), "{error}");
 }
 
-/// A file as Linux leaves it after a failed sync: `cache` is readable, but only new writes reach
-/// the disk.
+/// Simulates a file on Linux after a failed sync. Reads still see the unsynced data, because it is
+/// in the kernel's cache. But that data reaches the disk only if it is written again.
 #[derive(Debug)]
 struct AfterFailedSync {
     cache: LogFile,
