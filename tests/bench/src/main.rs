@@ -29,9 +29,9 @@ use std::process::ExitCode;
 
 use clap::{Parser, Subcommand};
 
-/// The same allocator as in probity, so that a bare loop differs only in its work.
-#[global_allocator]
-static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+// The memory allocator that `probity` also uses. A benchmark compares the prober with a minimal
+// client in this program, and a different allocator would distort that comparison.
+use probity_allocator as _;
 
 /// Benchmarks of Probity and of comparable systems
 #[derive(Debug, Parser)]
@@ -73,7 +73,7 @@ enum Benchmark {
     /// Time from a failed answer of a target to the arrival of its alert at the receiver, with
     /// three members and a prober
     Notify {
-        /// Number of alerts per minute
+        /// Number of alerts to fire within one minute
         #[arg(long, default_value_t = 1_000)]
         alerts: usize,
     },
@@ -94,12 +94,13 @@ enum Benchmark {
         /// Number of rounds; the medians are printed
         #[arg(long, default_value_t = 10)]
         rounds: usize,
-        /// Another probity binary, which is measured in alternation
+        /// A second probity binary to compare with the binary from --probity; the two take turns
         #[arg(long, value_name = "FILE")]
         compare: Option<PathBuf>,
     },
-    /// Three members process the reports of a large fleet: simulated probers, checks once a second,
-    /// rows every 10 s
+    /// Measure how three coordinators handle reports from many simulated probers
+    ///
+    /// Each check runs once a second, and each prober reports every 10 s.
     Rows {
         /// Number of probers
         #[arg(long, default_value_t = 1_000)]
@@ -111,8 +112,9 @@ enum Benchmark {
         #[arg(long, default_value_t = 30)]
         seconds: u64,
     },
-    /// Processor time of a probe through /probe, compared with Debian's blackbox_exporter if it is
-    /// installed
+    /// Measure the processor time that `probity blackbox` needs for one /probe request
+    ///
+    /// If Debian's blackbox_exporter is installed, it is measured too.
     Blackbox {
         /// Probes per round
         #[arg(long, default_value_t = 5_000)]
@@ -124,8 +126,9 @@ enum Benchmark {
         #[arg(long, default_value_t = 3)]
         rounds: usize,
     },
-    /// Scheduled runs of a prober: processor time compared with a bare loop, slot lag, memory, and
-    /// pings compared with fping
+    /// Measure a prober's processor time and memory, and how late its runs start
+    ///
+    /// The processor time is compared with that of a minimal client. Pings are compared with fping.
     Prober {
         /// The parts to measure
         #[arg(long, value_delimiter = ',', value_enum, default_value = "cost,lag,flat,icmp")]
@@ -139,12 +142,13 @@ enum Benchmark {
         /// Runs per second
         #[arg(long, default_value_t = 10_000)]
         rate: u64,
-        /// Runs under load for this many minutes instead, to find leaks
+        /// Look for leaks: keep the prober under load for this many minutes, and ignore --parts
         #[arg(long, default_value_t = 0, value_name = "MINUTES")]
         soak: u64,
     },
-    /// Bytes and connections per second of processor time through the fault proxy, compared with
-    /// Toxiproxy if it is installed
+    /// Measure how many bytes and connections the fault proxy forwards per second of processor time
+    ///
+    /// If Toxiproxy is installed, it is measured too.
     Proxy {
         /// The Toxiproxy binary
         #[arg(long, default_value = "toxiproxy-server", value_name = "FILE")]
@@ -153,18 +157,19 @@ enum Benchmark {
         #[arg(long, default_value_t = 21)]
         rounds: usize,
     },
-    /// A loop that makes one kind of exchange and nothing else; `prober` compares with it
+    /// Run a minimal HTTP, TCP or DNS client in a loop, as a baseline for the `prober` benchmark
     #[command(hide = true)]
     Bare {
         kind: bare::Kind,
         #[arg(long, default_value_t = 5)]
         seconds: u64,
-        /// Exchanges per second; 0 means as many as possible, 32 at the same time
+        /// Requests per second; with 0, run at full speed with 32 concurrent requests
         #[arg(long, default_value_t = 0)]
         rate: u64,
         addresses: Vec<String>,
     },
-    /// Sends pings at a fixed rate; `prober` compares this with fping
+    /// Send pings at a fixed rate. The `prober` benchmark runs this subcommand, and compares the
+    /// results with those of fping
     #[command(hide = true)]
     Flood { rate: u64, seconds: u64 },
     /// Compares the prober's round-trip times with a capture of the same pings
