@@ -11,6 +11,7 @@ use probity_rpc::redact::{LogWriter, note_for_log};
 use probity_rpc::tls::{Certified, TlsFiles, format_time};
 use probity_server::{descriptors, panics};
 use tokio_util::sync::CancellationToken;
+use tracing_subscriber::fmt::writer::BoxMakeWriter;
 
 use crate::args::{ProberArgs, ServerArgs};
 use crate::output::print_out;
@@ -45,25 +46,12 @@ pub(super) fn stop_on_signal() -> CancellationToken {
 /// The first steps of every server: sets up logging and tracing, makes any panic end the process,
 /// and raises the limit of open files.
 pub(super) fn begin(log_level: &str, otel: &Otel) {
-    log(log_level, otel);
+    // `LogWriter` hides secrets, because libraries log whole requests.
+    otel.start_logging(BoxMakeWriter::new(|| LogWriter(std::io::stderr())), log_level);
     panics::end_the_process();
     descriptors::raise_limit();
     #[cfg(debug_assertions)]
     super::test_panic::wait();
-}
-
-/// Writes log lines to standard error, filtered by `RUST_LOG`. Secrets are hidden, because
-/// libraries log whole requests.
-fn log(default: &str, otel: &Otel) {
-    use std::io::IsTerminal;
-    use tracing_subscriber::util::SubscriberInitExt;
-    let filter = tracing_subscriber::EnvFilter::try_from_default_env()
-        .unwrap_or_else(|_| tracing_subscriber::EnvFilter::new(default));
-    let format = tracing_subscriber::fmt::layer()
-        .with_writer(|| LogWriter(std::io::stderr()))
-        .with_target(false)
-        .with_ansi(std::io::stderr().is_terminal() && std::env::var_os("NO_COLOR").is_none());
-    let _ = otel.subscriber(format, filter).try_init();
 }
 
 /// Environment variables with credentials for an OpenTelemetry collector.

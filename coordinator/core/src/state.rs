@@ -26,8 +26,8 @@ pub enum LoadError {
     },
 }
 
-/// Working data that the early steps of a command pass to its later steps. It is empty between
-/// commands, and never stored.
+/// Working data that the early steps of a command pass to its later steps. Each command starts
+/// with empty data. The data is never stored.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct CurrentCommand {
     /// The number of checks for which `rebalance::place_or_defer` has chosen probers during this

@@ -9,6 +9,7 @@
 //! resources and texts that passed a `Redactor` may be attributes.
 
 use std::collections::HashMap;
+use std::io::IsTerminal;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -22,7 +23,9 @@ use tracing::Subscriber;
 use tracing::level_filters::LevelFilter;
 use tracing_opentelemetry::OpenTelemetrySpanExt;
 use tracing_subscriber::filter::{EnvFilter, Targets};
+use tracing_subscriber::fmt::writer::BoxMakeWriter;
 use tracing_subscriber::layer::SubscriberExt;
+use tracing_subscriber::util::SubscriberInitExt;
 use tracing_subscriber::{Layer, Registry, registry};
 
 use crate::{Inner, Otel, SpanIds, traceparent};
@@ -54,6 +57,19 @@ impl SpanProcessor for Queue {
 }
 
 impl Otel {
+    /// Starts the logging and tracing of this process. `stderr` must write to standard error.
+    /// `RUST_LOG` selects the log lines. Without that variable, `default_filter` selects them.
+    // Not generic, so that the formatter is compiled here. The caller's crate is not optimised.
+    pub fn start_logging(&self, stderr: BoxMakeWriter, default_filter: &str) {
+        let filter =
+            EnvFilter::try_from_default_env().unwrap_or_else(|_| EnvFilter::new(default_filter));
+        let format = tracing_subscriber::fmt::layer()
+            .with_writer(stderr)
+            .with_target(false)
+            .with_ansi(std::io::stderr().is_terminal() && std::env::var_os("NO_COLOR").is_none());
+        let _ = self.subscriber(format, filter).try_init();
+    }
+
     /// Creates a `tracing` subscriber that passes log messages to `log`. The subscriber also
     /// exports spans for Probity's internal operations, such as sending a notification. The
     /// environment variables `OTEL_TRACES_SAMPLER` and `OTEL_TRACES_SAMPLER_ARG` choose which spans

@@ -44,8 +44,8 @@ pub(super) fn policy(mut f: Fields<'_>, mistakes: &mut Mistakes) -> BurnRatePoli
     let no_data = f.get("noData").and_then(|at| at.fields(mistakes)).map(|mut n| {
         let rule = NoDataRule {
             severity_text: severity_or(&mut n, severity::TICKET, mistakes),
-            // The rule fires above this share, so with 100 it would never fire.
-            missing_ppm: n.int("missingPercent", 1..=99, mistakes).unwrap_or(50) as u32 * 10_000,
+            // The rule fires above this share, so 100 switches the rule off.
+            missing_ppm: n.int("missingPercent", 1..=100, mistakes).unwrap_or(50) as u32 * 10_000,
             for_us: n.duration("for", mistakes).unwrap_or(300_000_000),
             ..NoDataRule::default()
         };

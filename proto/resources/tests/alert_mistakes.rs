@@ -47,17 +47,6 @@ fn severity_is_any_short_word() {
 }
 
 #[test]
-fn no_data_rule_that_can_never_fire_is_refused() {
-    let found = |percent: u32| {
-        let no_data = format!("noData: {{missingPercent: {percent}, ");
-        problems("BurnRatePolicy", &policy("page").replace("noData: {", &no_data))
-    };
-
-    assert_eq!(found(99), [""; 0]);
-    assert!(found(100).concat().starts_with("spec.noData.missingPercent: "), "{:?}", found(100));
-}
-
-#[test]
 fn alert_of_a_probe_has_one_condition_that_can_occur() {
     let https = "target: 'https://a.test/'";
     for fine in [

@@ -68,7 +68,8 @@ pub(super) const FIELDS: &[Row] = &[
         "burnratepolicy.spec.noData",
         "object",
         "{severity: ticket, missingPercent: 50, for: 5m}",
-        "Alerts if more than this share of the probers reports nothing for this time.",
+        "Alerts if more than this share of the probers reports nothing for this time. \
+         `missingPercent: 100` switches this alert off.",
     ),
     (
         "burnratepolicy.spec.labels",
