@@ -222,7 +222,9 @@ macro_rules! print_err {
 
 pub(crate) use {print_err, print_out};
 
-/// Escapes control characters in JSON. They only occur in strings, and JSON has escapes for them.
+/// Makes JSON text safe to print on a terminal. serde_json leaves some control characters
+/// unescaped, such as the mark that reverses the direction of text. This function writes them as
+/// `\uXXXX`. They only occur inside strings, so the JSON keeps its meaning.
 fn json_safe(text: &str) -> String {
     let mut out = String::with_capacity(text.len());
     for c in text.chars() {
@@ -332,7 +334,7 @@ pub(crate) fn seconds(s: f64) -> String {
     }
 }
 
-/// Formats the number of seconds at a path as a duration for people.
+/// Reads a number of seconds from the JSON field `path`. Returns it as text, such as `14m24s`.
 pub(crate) fn duration(value: &Value, path: &str) -> String {
     at(value, path).as_f64().map_or("-".to_owned(), seconds)
 }

@@ -15,13 +15,13 @@ use probity_rpc::tls::{Certified, TlsFiles, format_time};
 use crate::output::print_err;
 use crate::settings::Settings;
 
-/// How long a command waits for the renewal.
+/// How long a CLI command waits for the cluster to renew the user's certificate.
 const RENEWAL_TIMEOUT: Duration = Duration::from_secs(5);
 /// The file that a renewal locks. Without the lock, two concurrent renewals could leave a key and a
 /// certificate that do not match.
 const LOCK: &str = "renewal.lock";
-/// The user is warned about a failed renewal when less than this fraction (1/6) of the
-/// certificate's lifetime is left.
+/// If a renewal fails, the user is warned only in the last sixth of the certificate's lifetime.
+/// This constant is the 6 in that 1/6.
 const WARN_BELOW_FRACTION: i64 = 6;
 
 /// Takes the renewal lock. Returns `None` if another command holds the lock, and an error with the
@@ -54,7 +54,10 @@ pub(crate) fn complete_renewal(settings: &Settings) {
     }
 }
 
-/// Renews the certificate if necessary. `reached` is the coordinator that has answered the command.
+/// Renews the user's certificate after a CLI command, if the renewal is due.
+///
+/// `reached` is the address of the coordinator that answered the CLI command. That coordinator is
+/// asked first for the new certificate. If `reached` is `None`, nothing is renewed.
 pub(crate) async fn renew_if_due(settings: &Settings, reached: Option<&str>) {
     let (Some(files), Some(reached)) = (settings.tls_dir.as_ref().map(TlsFiles::new), reached)
     else {

@@ -97,7 +97,8 @@ impl Screen {
     }
 }
 
-/// The first `columns` characters of a line, with all its colour codes.
+/// Cuts a line after `columns` visible characters. Colour codes do not count as characters. Even
+/// the codes after the cut are kept, so that the line still resets its colour.
 fn cut(line: &str, columns: usize) -> String {
     let (mut text, mut count, mut is_in_code) = (String::new(), 0, false);
     for c in line.chars() {

@@ -310,7 +310,8 @@ fn call_that_is_never_read_ends_its_connection() {
     });
 }
 
-/// A client with a credential requests page after page and reads none.
+/// An authorised client keeps sending HTTP requests, but never reads the responses. The server must
+/// close the connection.
 #[test]
 fn client_that_never_reads_is_closed() {
     let dir = tempfile::tempdir().expect("a directory");

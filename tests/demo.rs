@@ -132,8 +132,8 @@ fn demo_runs_a_game_day_and_remembers_it() {
     assert!(!server.log().contains("panicked"), "{}", server.log());
 }
 
-/// The parts of the demo stop one after another. No run may fail because the shop or its fault
-/// proxy has already stopped.
+/// Stopping the demo must not cause failed runs. The demo's parts stop one after another. If the
+/// shop or its fault proxy stopped too early, the last runs would fail to reach the shop.
 #[test]
 fn stopping_the_demo_fails_no_run() {
     let dir = tempfile::tempdir().expect("a directory");

@@ -27,7 +27,7 @@ impl Prober {
         Prober::start_with("")
     }
 
-    /// Starts a prober whose configuration also has the lines `more`.
+    /// Starts a prober. The argument holds extra lines for its configuration file.
     fn start_with(more: &str) -> Prober {
         let dir = tempfile::tempdir().expect("a directory");
         let (tls, port) = (dir.path().join("tls"), free_ports(1)[0]);

@@ -43,7 +43,9 @@ impl Setup {
         (client, self.upstream.accept().expect("the proxy connects").0)
     }
 
-    /// How many more files the proxy can open. Inherited descriptors above the limit do not count.
+    /// Returns how many more files the proxy can open. This is the count of unused file descriptor
+    /// numbers below `limit`. An inherited descriptor with a higher number does not reduce the
+    /// count.
     fn free_descriptors(&self, limit: u32) -> usize {
         let is_free =
             |fd: &u32| std::fs::read_link(format!("/proc/{}/fd/{fd}", self.proxy.id())).is_err();

@@ -1,5 +1,5 @@
-//! Receivers as their users see them: real processes notify servers that enforce the documented
-//! rules of services such as PagerDuty and Slack.
+//! End-to-end tests of notifications. Real coordinators send them to fake receivers. The fakes
+//! enforce the documented rules of services such as PagerDuty and Slack.
 
 mod common;
 

@@ -106,7 +106,9 @@ pub struct HeartbeatConfig {
     pub url_secret_ref: String,
     /// The time between two calls.
     pub every: Duration,
-    /// The namespace whose receivers the switch covers. Empty: those of the whole cluster.
+    /// If set, heartbeats are sent only while every receiver in this namespace can be notified. The
+    /// field `receiver` can narrow this to one receiver. If `namespace` is empty, one working
+    /// receiver anywhere in the cluster is enough, provided that a route uses that receiver.
     pub namespace: String,
     /// The name of one receiver in `namespace`. Heartbeats are sent only while this receiver can be
     /// notified. If the name is empty, all receivers in the namespace must work.
@@ -114,8 +116,12 @@ pub struct HeartbeatConfig {
 }
 
 impl HeartbeatConfig {
-    /// Returns the name of this dead man's switch for log lines. The name says which receivers it
-    /// monitors: `cluster`, `NAMESPACE` or `NAMESPACE/RECEIVER`.
+    /// Returns a label that identifies these settings in log lines. The label depends on what is
+    /// monitored:
+    ///
+    /// - the whole cluster: `cluster`
+    /// - one namespace: `NAMESPACE`
+    /// - one receiver: `NAMESPACE/RECEIVER`
     pub(crate) fn stands_for(&self) -> String {
         match (self.namespace.as_str(), self.receiver.as_str()) {
             ("", _) => "cluster".to_owned(),

@@ -109,8 +109,8 @@ impl HelloBatcher {
     }
 }
 
-/// The ids of the faults that were already ordered on one prober's stream. They are kept so that
-/// each order is traced only once.
+/// The ids of the faults that one prober has already been told to inject. The coordinator sends
+/// these instructions repeatedly, but starts a trace span only the first time.
 #[derive(Debug, Default)]
 struct FaultOrders(BTreeSet<String>);
 

@@ -110,7 +110,8 @@ config_object! {
         data_dir: PathBuf,
         /// Addresses that the prober listens on.
         listen: Option<ListenAddresses>,
-        /// Host names that requests to the HTTP port may use, besides IP addresses and localhost.
+        /// Host names under which clients may reach the HTTP port. IP addresses and localhost are
+        /// always allowed.
         http_names: Vec<String> = "[]",
         /// Secret that scrapers can send as a bearer token instead of a client certificate; at
         /// least 16 characters.
@@ -124,7 +125,8 @@ config_object! {
         /// Let probes use a secret `NAME` only if it has a file `NAME.allow`. That file says which
         /// probes may use the secret.
         secrets_need_allow: bool = "false",
-        /// Limits of the results that no coordinator has confirmed yet.
+        /// Size and age limits for the spool. The spool keeps results on disk until a coordinator
+        /// confirms them.
         spool: Spool = "{}",
         /// Limits of the response bodies that the prober holds in memory.
         bodies: Bodies = "{}",

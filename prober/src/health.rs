@@ -97,8 +97,8 @@ impl Health {
         }
     }
 
-    /// Adds one run to the prober's metrics: how late the run started, and how many of its attempts
-    /// failed. Call it after the run has finished.
+    /// Records in the prober's metrics how late a run started, and how many of its attempts failed.
+    /// Despite its name, this function is called at the end of the run, when both values are known.
     pub(crate) fn started(&self, lag_us: u64, failed_attempts: usize) {
         let Ok(mut shown) = self.0.lock() else { return };
         shown.lag[LAG_BUCKETS_US.partition_point(|bound| *bound < lag_us)] += 1;

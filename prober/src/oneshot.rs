@@ -130,8 +130,8 @@ fn http_flags(options: &ProbeOptions) -> [(&'static str, bool); 6] {
     ]
 }
 
-/// The flags that check the server's certificate or send a client certificate, and whether they are
-/// used.
+/// Lists command-line flags that are rejected if the target does not use TLS. Each pair holds a
+/// flag's name, and whether the user gave that flag.
 fn tls_flags(tls: &TlsOptions) -> [(&'static str, bool); 5] {
     [
         ("--cert", !tls.client_certificate_secret_ref.is_empty()),

@@ -27,7 +27,8 @@ pub struct ProbeOptions {
     pub timeout_us: u64,
     /// How many times a failed run is retried.
     pub retries: u32,
-    /// Whether the probe succeeds if the target cannot be reached.
+    /// Whether the target must be unreachable. If true, the probe succeeds for an unreachable
+    /// target, and fails for a reachable one.
     pub invert: bool,
     /// Limits on the duration of phases.
     pub limits: Vec<PhaseLimit>,

@@ -23,8 +23,8 @@ use crate::cache::Cache;
 const RESOLVERS_MAX: usize = 256;
 /// How many times a failed query is retried within a run.
 const RETRIES: usize = 1;
-/// After one address family has an answer, how long a lookup waits for the other family (RFC 8305,
-/// section 3).
+/// How long a DNS lookup waits for its second answer, once the first has arrived (RFC 8305, section
+/// 3). A lookup expects two answers when it asks for both IPv4 and IPv6 addresses.
 const RESOLUTION_DELAY: Duration = Duration::from_millis(50);
 
 /// The wanted address family.

@@ -25,9 +25,9 @@ const BATCHES_MAX: usize = 256;
 /// The runs of a slice thus share one wakeup and warm processor caches, while idle threads can
 /// sleep. A thread may keep working after its slice has ended, in parallel with the next thread.
 const SLICE_US: i64 = 20_000;
-/// After a lane (a thread that executes runs) wakes up, its timer does not wake it again for at
-/// least this long. Runs that become due during this pause then start together. New slots from the
-/// scheduler can still wake the lane earlier.
+/// The minimum gap between a thread's last wakeup and the next time that its timer fires to start
+/// runs. All runs that become due in this gap start together, and share one wakeup. A message from
+/// the scheduler can still wake the thread earlier.
 const START_GAP: Duration = Duration::from_micros(200);
 /// Interval of a dummy timer that saves system calls. Each thread that executes runs keeps such a
 /// timer while it is busy.

@@ -27,15 +27,16 @@ const RUNS_MAX: usize = 4_096;
 /// starting many overdue runs in a burst.
 const LATENESS_MAX_US: u64 = 1_000_000;
 
-/// The prober caches a check in decoded form if the check's interval is at most this long. The
-/// prober stores all checks encoded, so it decodes a check with a longer interval again for each
-/// run.
-const KEPT_INTERVAL_MAX_US: u64 = 2_000_000;
-/// Limits the cache of decoded checks. The cache has two generations, each with up to this many
-/// checks. A check takes about 2 KiB.
+/// The prober caches a check only if the check's interval is at most this long.
 ///
-/// Only checks with short intervals are cached. One generation fits as many of these checks as a
-/// prober can run, so a check is not evicted before its next run.
+/// Checks are stored as encoded bytes, and each run must first decode its check. The cache saves
+/// this work for frequent checks, by keeping a decoded copy.
+const KEPT_INTERVAL_MAX_US: u64 = 2_000_000;
+/// Limits the cache of decoded checks. The cache has room for at least this many checks, and never
+/// holds more than twice as many. A check takes about 2 KiB.
+///
+/// Only checks with an interval of at most 2 seconds are cached. So at up to about 8,000 runs per
+/// second, a check stays in the cache until its next run.
 const KEPT_MAX: usize = 16_384;
 
 /// A decoded check, ready to run.

@@ -1,9 +1,9 @@
-//! Reads secrets from files in the secrets directory of the host, when they are used (rule R11). No
-//! message contains their values.
+//! Reads secrets from files in the host's secrets directory. A file is read each time that its
+//! secret is needed. No message contains a secret's value (rule R11).
 //!
-//! The file `NAME.allow` beside a secret says which probes may use it (see
-//! [`probity_rpc::secrets`]). Otherwise, a user who may apply a probe could send any secret to a
-//! server of their own.
+//! The file `NAME.allow` beside a secret says which probes may use the secret (see
+//! [`probity_rpc::secrets`]). Without this restriction, a user could write a probe that sends any
+//! secret to the user's own server.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
@@ -13,8 +13,9 @@ use probity_rpc::secrets::{self, allowed};
 
 use crate::cache::Cache;
 
-/// Limits the cache of secrets that come from a blackbox_exporter configuration. The cache has two
-/// generations, each with up to this many secrets.
+/// Limits the cache of "lent" secrets, which are the secrets that come from a blackbox_exporter
+/// configuration. The cache has room for at least this many secrets, and never holds more than
+/// twice as many.
 const LENT_MAX: usize = 1_024;
 
 /// The secrets of a host.

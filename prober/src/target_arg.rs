@@ -184,10 +184,11 @@ const TEXT_KEYS: [&str; 2] = ["send", "expect"];
 /// gRPC probes, the `expect` option is a YAML mapping.
 const KINDS_WITH_TEXT_KEYS: [&str; 2] = ["udp", "websocket"];
 
-/// Formats a value as YAML. Strings are quoted, with one exception: a string that starts with `[`
-/// or `{` is meant as a YAML list or mapping, so it stays unquoted.
+/// Formats a value as YAML. Most strings are quoted. A string that starts with `[` or `{` stays
+/// unquoted, because it is meant as a YAML list or mapping.
 ///
-/// The exception does not apply to the values of the top-level keys in `text_keys`.
+/// `text_keys` names top-level keys that hold plain text. Their strings are always quoted, even a
+/// string such as `[0-9]+`.
 fn yaml(value: &Value, text_keys: &[&str]) -> String {
     match value {
         Value::Object(map) => {

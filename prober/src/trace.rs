@@ -282,8 +282,11 @@ const CONVENTIONAL_FACTS: [&str; 10] = [
     "url.scheme",
 ];
 
-/// Converts a fact of a run into a span attribute. A name that the semantic conventions do not
-/// define gets the prefix `probity.`.
+/// Converts a fact into a span attribute. A fact is a named value that a run records, such as a
+/// status code.
+///
+/// OpenTelemetry defines standard names for attributes. If `name` is not a standard name, it gets
+/// the prefix `probity.`.
 fn fact_attribute(name: &'static str, value: &str) -> KeyValue {
     let number = value.parse::<i64>();
     match (name, &number) {

@@ -4,8 +4,8 @@
 //! coordinators must get exactly the same bytes (rule R3). A JSON library cannot guarantee that: it
 //! rewrites numbers, and the digits depend on its Cargo features.
 
-/// The short escapes of JSON: each character, and the letter after its backslash. Other control
-/// characters are written in the form `\u001f`.
+/// The characters that have a short escape in JSON. For example, the pair `('\n', 'n')` means that
+/// a newline is written as `\n`. Other control characters are written in the form `\u001f`.
 const ESCAPES: [(char, char); 7] = [
     ('"', '"'),
     ('\\', '\\'),

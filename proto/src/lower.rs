@@ -9,7 +9,8 @@ use crate::json_text;
 use crate::v1::check_kind::Kind;
 use crate::v1::*;
 
-/// The maximum number of bytes that replacing `$(...)` references may add to one text.
+/// Limit for how many bytes a text may grow when its `$(...)` placeholders are replaced with their
+/// values.
 const ADDED_BYTES_MAX: usize = 1 << 20;
 /// Limit for the total size, in bytes, of all checks that one change of resources creates. The
 /// total can be large, because the replicated state holds a copy of a probe's options for each
@@ -112,8 +113,8 @@ fn resolved_kind(probe: &ProbeSpec, lookup: Lookup<'_>) -> Result<CheckKind, Str
     Ok(kind)
 }
 
-/// Replaces the references in the strings of a JSON document. The values are escaped as JSON
-/// requires.
+/// Fills in the `$(...)` placeholders in the strings of a JSON document. `lookup` supplies the text
+/// for each placeholder. The inserted text is escaped, so the document remains valid JSON.
 fn resolve_json(text: &mut String, lookup: Lookup<'_>) -> Result<(), String> {
     *text = json_text::change_strings(text, "$(", |string| substitute(string, lookup))?;
     Ok(())

@@ -80,7 +80,8 @@ impl From<Name> for String {
     }
 }
 
-/// Checks the name of a prober, a coordinator, a person or a program. The error is for people.
+/// Checks that `text` is a valid name for a prober, a coordinator, a person or a program. If not,
+/// returns a message that says which names are valid.
 pub fn check_party(text: &str) -> Result<(), String> {
     let fine = (1..=NAME_BYTES_MAX).contains(&text.len())
         && !text.starts_with('.')

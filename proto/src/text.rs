@@ -88,9 +88,12 @@ fn is_joined(c: char) -> bool {
 
 /// Shortens `kept`, a prefix of `text`, so that it does not end in the middle of a word.
 ///
-/// If that would remove more than about half of `kept`, the partial word stays. Even then, the cut
-/// does not separate a letter from its accent, or an emoji from its skin tone. It also keeps emojis
-/// together if a zero-width joiner links them.
+/// If that would remove more than about half of `kept`, the function cuts inside the word instead.
+/// Even then, it does not split these symbols:
+///
+/// - a letter with its accent
+/// - an emoji with its skin tone
+/// - emojis linked by a zero-width joiner
 fn whole_words<'t>(kept: &'t str, text: &str) -> &'t str {
     let rest = &text[kept.len()..];
     if rest.starts_with(char::is_whitespace) {

@@ -9,7 +9,8 @@ pub(crate) struct ServerArgs {
     /// Configuration file
     #[arg(long, value_name = "FILE")]
     pub(crate) config: PathBuf,
-    /// Check the configuration, and exit; `cluster restore` also checks the backup
+    /// Only check the configuration, and exit. With `cluster restore`, this flag checks the backup
+    /// too
     #[arg(long)]
     pub(crate) check: bool,
     /// Use plain text instead of mutual TLS; allowed only if every address is on loopback

@@ -161,7 +161,7 @@ fn parser_files(files: &[SourceFile]) -> Vec<probity_resources::SourceFile> {
         .collect()
 }
 
-/// The result of checking files without a cluster.
+/// What the CLI finds when it validates resource files locally, without asking a cluster.
 struct Shape {
     /// The number of resources.
     count: usize,

@@ -76,8 +76,8 @@ fn check_reads_and_commands(cluster: &Cluster) {
     assert!(error_line(&refused).contains("e9 (prober) may not do this"), "{refused:?}");
 }
 
-/// Checks that the audit log records Anna's two changes to a probe, and the halt. Returns the
-/// serial number of her certificate.
+/// Checks the audit log. It must show that Anna created a probe and then changed it, and that all
+/// faults were halted. Returns the serial number of Anna's certificate.
 fn check_audit(cluster: &Cluster) -> String {
     let (admin, otto) = (&cluster.admin, cluster.client("otto"));
     let audit = admin.json(&["audit", "-n", "shop", "--for", "Probe/till"]).expect("the audit");

@@ -70,7 +70,8 @@ impl Group {
         group
     }
 
-    /// Reserves ports for `room` coordinators, without starting one.
+    /// Creates a group and reserves ports for its coordinators, but does not start them. `room` is
+    /// the number of coordinators that the group can hold.
     pub fn prepare(
         dir: &Path,
         room: usize,

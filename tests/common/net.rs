@@ -27,7 +27,8 @@ fn ip(args: &[&str]) -> bool {
 }
 
 impl Net {
-    /// Creates the hosts 0, 1, ... They and this process can reach each other.
+    /// Creates a network with the given number of hosts, numbered from 0. The hosts and the test
+    /// process can all reach each other.
     pub fn start(hosts: usize) -> Net {
         let id = std::process::id() % 10_000;
         let (bridge, subnet) = (format!("pb{id}"), (id % 250) as u8);

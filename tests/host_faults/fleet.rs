@@ -88,8 +88,8 @@ impl FleetHost {
     }
 }
 
-/// Starts "the shop", a small TCP server on port 8080. A test kills this server with a fault, but
-/// faults never kill Probity's own processes. So the server is a Perl script.
+/// Starts "the shop", a small TCP server on port 8080. The server is a Perl script so that a test
+/// can kill it with a fault. A fault would refuse to kill a `probity` process.
 fn start_shop(host: &mut FleetHost, directory: &Path) -> Server {
     let script = "$s = IO::Socket::INET->new(LocalPort => 8080, Listen => 64, ReuseAddr => 1); \
                   close $c while $c = $s->accept";

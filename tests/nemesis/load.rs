@@ -21,7 +21,8 @@ const READERS: usize = 4;
 /// 32 watches per identity. This number is lower, to leave room for the watches that verify the
 /// test's results.
 const WATCHERS: usize = 20;
-/// The paths that are read: lists that grow during the run, the whole status, and the events.
+/// The API paths that clients read and watch to put load on a coordinator. Other clients keep
+/// changing the receivers during the test.
 const PATHS: [&str; 4] =
     ["/api/v1/status", "/api/v1/receivers", "/api/v1/probes", "/api/v1/events"];
 

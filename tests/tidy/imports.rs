@@ -1,9 +1,9 @@
 //! Finds dependency cycles ("circles") between files: `a.rs` uses `b.rs`, which uses `a.rs`,
 //! directly or through other files. Such files can only be understood together.
 //!
-//! A file uses another one if it has a path to an item that the other file defines. `mod`, `use` of
-//! a whole module, and re-exports do not count. Code that is only compiled for tests does not count
-//! either. The parser only understands Rust as rustfmt formats it.
+//! A file uses `b.rs` if it names an item from `b.rs`, for example `crate::b::Item`. `mod`, `use`
+//! of a whole module, and re-exports do not count. Code that is only compiled for tests does not
+//! count either. The parser only understands Rust as rustfmt formats it.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -27,9 +27,8 @@ pub(crate) struct Circles {
     /// Maps each file in a cycle to a line number. The number shows where the file first uses
     /// another file of the cycle.
     pub(crate) files: BTreeMap<String, usize>,
-    /// The needless entries in the list of exceptions. An exception allows one file to use another
-    /// even though this forms a cycle. It is needless if that cycle does not exist. Each pair is
-    /// (file, file that it uses).
+    /// Exceptions that can be deleted. The exception `(a, b)` allows file `a` to use file `b`, even
+    /// if this forms a cycle. An exception is listed here if that cycle does not exist.
     pub(crate) needlessly_allowed: Vec<(String, String)>,
 }
 

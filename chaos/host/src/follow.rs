@@ -22,9 +22,9 @@ pub(crate) struct Placed {
     held: Option<Held>,
     /// The effect that the fault had in earlier pods.
     earlier: Option<Observation>,
-    /// A socket that reserves a replacement pod after this fault has moved there. The socket is
-    /// named after the kind of fault, and each name can be bound only once per pod. So two faults
-    /// of one kind cannot both move to the same new pod.
+    /// A socket that acts as a lock on a replacement pod. The fault takes the lock when it moves to
+    /// that pod, so a second fault of the same kind cannot move there too. The socket is named
+    /// after the kind of fault, and a name can be bound only once per pod.
     reservation: Option<UnixDatagram>,
 }
 

@@ -29,9 +29,9 @@ const DELETE_CONNECTION: u16 = 2;
 /// A table flag: the kernel removes the table when the socket that created it closes.
 const TABLE_HAS_OWNER: u32 = 2;
 const SET_HAS_TIMEOUTS: u32 = 0x10;
-/// The number by which nftables identifies the data type `ether_type`. Probity's set `alive`
-/// contains EtherTypes, and declares this type. Without a declared type, the `nft` program could
-/// not print the set.
+/// The nftables id of the data type `ether_type`. Each of Probity's tables has a set of EtherTypes,
+/// named `alive`. The set declares its data type, because the `nft` program could not print the set
+/// otherwise.
 const TYPE_ETHER_TYPE: u32 = 10;
 const ETHER_TYPES: [u16; 2] = [0x0800, 0x86dd];
 

@@ -37,7 +37,7 @@ pub enum Observation {
         /// The bytes that are used up.
         bytes: u64,
     },
-    /// A unit of systemd.
+    /// The state of the systemd unit that the fault has stopped.
     Unit {
         /// Whether it is still stopped.
         stopped: bool,

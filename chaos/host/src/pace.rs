@@ -33,8 +33,8 @@ impl Delay {
     /// Returns the time at which to release a packet that arrives now. `random` is between 0 and 1.
     ///
     /// Packets keep their order, so one long delay also holds up the packets behind it. That raises
-    /// the average delay. To limit this effect, each random delay is reused for `2 * jitter_us`.
-    /// Packets that arrive so far apart cannot hold each other up.
+    /// the average delay. To make this rarer, the function picks a new random delay at most once
+    /// every `2 * jitter_us`. That interval is the largest possible difference between two delays.
     fn pass_at(&mut self, now_us: u64, random: f64) -> u64 {
         let is_old = |chosen_at_us| now_us - chosen_at_us >= 2 * self.jitter_us;
         if self.chosen_at_us.is_none_or(is_old) {

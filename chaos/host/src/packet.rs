@@ -43,9 +43,11 @@ pub(crate) fn destination(packet: &[u8]) -> Option<IpAddr> {
     }
 }
 
-/// Returns a copy of the packet in which two adjacent 16-bit words of the payload are swapped. The
-/// application gets wrong data, but the checksum stays valid because it is a sum. `None` if the
-/// packet is not valid TCP or UDP, or if no 4-byte group of the payload has two different words.
+/// Returns a copy of the packet with a corrupted payload. The function splits the payload into
+/// pairs of 16-bit words, and swaps the words of one pair. The checksum is a sum of the words, so
+/// it stays valid.
+///
+/// Returns `None` if the packet is not valid TCP or UDP, or if swapping would not change any pair.
 pub(crate) fn corrupt(packet: &[u8], random: f64) -> Option<Vec<u8>> {
     let layout = layout(packet)?;
     let pairs = (packet.len() - layout.payload) / 4;

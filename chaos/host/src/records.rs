@@ -60,8 +60,9 @@ pub struct Record {
     pub(crate) owner_is: Owner,
     /// The worker process that holds the fault. `None` until the worker has started.
     pub worker: Option<Process>,
-    /// The network namespace of the `owner` process, even if the fault is in a container. The
-    /// clean-up code searches for leftover nftables tables only if it runs in this namespace.
+    /// The network namespace of the `owner` process. For a fault in a container, this is still the
+    /// owner's namespace. A process that cleans up after the fault must run in this namespace, or
+    /// it skips the search for leftover nftables tables.
     pub namespace: String,
     /// The host's boot id at the time when the fault's processes were started.
     boot: String,
@@ -251,9 +252,9 @@ impl Record {
         Ok(tables)
     }
 
-    /// Ends the fault, undoes its changes to the host, and deletes its record. If a Probity process
-    /// that runs the fault hangs, kills that process. Returns an error if the fault cannot be fully
-    /// undone.
+    /// Ends the fault, undoes its changes to the host, and deletes its record. Kills the Probity
+    /// processes that run the fault if they do not exit in time. Returns an error if the fault
+    /// cannot be fully undone.
     pub fn undo(&self, directory: &Path) -> io::Result<()> {
         // An injector is not signalled: it notices that the worker has ended, and keeps running.
         let owner = (self.owner_is == Owner::Command).then_some(self.owner);

@@ -25,7 +25,8 @@ const ICMP: u8 = 1;
 const TCP: u8 = 6;
 const UDP: u8 = 17;
 const ICMP_V6: u8 = 58;
-/// The first and the last ICMPv6 type of router and neighbour discovery.
+/// The range of ICMPv6 message types that IPv6 uses to discover routers and neighbours. Both ends
+/// are included.
 const DISCOVERY: [u8; 2] = [133, 137];
 const TCP_FLAGS_AT: u32 = 13;
 const TCP_RESET: u8 = 4;

@@ -42,7 +42,8 @@ pub struct Supervisor {
     records: PathBuf,
 }
 
-/// A fault that a worker of this process holds.
+/// The supervisor's handle for one fault. The fault itself runs in a child process, called the
+/// worker.
 pub struct Supervised {
     supervisor: Supervisor,
     plan: Plan,

@@ -51,9 +51,9 @@ impl Counts {
         self.is_over.load(Ordering::Relaxed)
     }
 
-    /// Waits until the target processes have used `left_s` more seconds of processor time, but no
-    /// later than `ends_at`. The count starts from `before`, an earlier reading of their total
-    /// processor time.
+    /// Waits until the total processor time of the targets reaches `before` plus `left_s` seconds.
+    /// `before` is an earlier reading of that total. The wait ends early at the deadline `ends_at`,
+    /// or when the fault is over.
     fn wait(&self, targets: &[Target], before: Duration, left_s: f64, ends_at: Instant) {
         let used_s = || used_time(targets).saturating_sub(before).as_secs_f64();
         while used_s() < left_s && Instant::now() < ends_at && !self.is_over() {

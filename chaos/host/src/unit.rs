@@ -8,8 +8,8 @@ use crate::select::{processes_in, protected_name};
 use crate::wait::wait_until;
 
 /// How long to wait for a systemd unit to begin its shutdown. If the shutdown has not begun by
-/// then, the fault fails. The shutdown itself may take longer. This timeout must be shorter than
-/// the fault's lease.
+/// then, the fault fails, and Probity makes sure that the unit runs. The shutdown itself may take
+/// longer. This timeout must be shorter than the fault's lease.
 const STOP_TIMEOUT: Duration = Duration::from_secs(4);
 const START_TIMEOUT: Duration = Duration::from_secs(20);
 

@@ -1,6 +1,6 @@
-//! Conflicts between faults. A fault claims each object that it cannot share with another fault.
-//! Faults without a common claim can run together. For example, two delays of the same packets add
-//! up.
+//! Detects conflicts between faults. A fault claims each object that it cannot share, such as a
+//! process that it pauses. Two faults conflict if they claim the same object. A network delay
+//! claims nothing, so two delays can run together, and their times add up.
 
 use std::fmt;
 

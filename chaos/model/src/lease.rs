@@ -1,5 +1,5 @@
-//! The lease of a fault (rule R5). A fault ends when its lease is not renewed in time, and at its
-//! maximum duration even if the lease is renewed.
+//! The lease of a fault (rule R5). A fault ends if its lease is not renewed in time. Renewals
+//! cannot extend a fault beyond its maximum duration.
 //!
 //! All times come from one monotonic clock of the host. The wall clock is not used, because it can
 //! be set back.

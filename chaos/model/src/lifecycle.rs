@@ -17,7 +17,7 @@ const TURN_WAIT_US: u64 = 300_000;
 /// What a driver must do for a fault.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Step {
-    /// Write the data that the undo needs to disk.
+    /// Save a record of the fault on disk, so that the fault can be undone later.
     Record,
     /// Change the host.
     Apply,

@@ -13,7 +13,7 @@ use super::interface::EngineConfig;
 /// How often the engine asks the injector for the supported faults and the pods. The announced list
 /// of pods can be out of date by this much.
 const ASK_INTERVAL: Duration = Duration::from_secs(3);
-/// The name of the capability to list the pods of the host.
+/// The capability that says that a prober can list the pods on its host.
 const PODS: &str = "target/pods";
 
 /// What a host supports and allows.

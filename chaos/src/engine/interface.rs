@@ -18,7 +18,8 @@ pub struct EngineConfig {
     /// The kinds of fault that the owner of the host allows, such as `proxy.reset` or `proxy.*`. An
     /// empty list allows none.
     pub allow: Vec<String>,
-    /// A toxic that was added through Toxiproxy's API ends after this time, unless it is changed.
+    /// The lifetime of a toxic that was added through Toxiproxy's API. Each change to the toxic
+    /// restarts its timer.
     pub toxic_age_max: Duration,
     /// The path of the injector's socket. The engine connects to this socket to request host
     /// faults.

@@ -55,9 +55,10 @@ struct Active {
 impl Active {
     /// Sets `confirmed_at` to the current time.
     ///
-    /// If this is a host fault, a gap of more than one lease between confirmations means that the
-    /// injector has ended it. The exact time of that end is unknown. So `undo_at` gets the earliest
-    /// possible time: the start of the gap.
+    /// For a host fault, first checks whether the old `confirmed_at` is more than one lease ago. If
+    /// so, the lease has expired, and the injector has ended the fault at an unknown time. The old
+    /// `confirmed_at` is the earliest possible time. It becomes `undo_at`, unless `undo_at` is
+    /// already set.
     fn confirm(&mut self) {
         if self.on_proxy.is_none() && self.confirmed_at.elapsed() > LEASE {
             self.undo_at.get_or_insert(self.confirmed_at);
@@ -177,9 +178,11 @@ impl Task {
         }
     }
 
-    /// Checks an order, and starts to track its fault. An error says why the fault is refused. On
-    /// success, returns `Some` with the parsed fault for a proxy fault. Returns `None` for a host
-    /// fault, because the injector parses host faults.
+    /// Checks an order, and starts to track its fault. The result depends on the fault:
+    ///
+    /// - A proxy fault is parsed here, and returned in `Some`.
+    /// - A host fault gives `None`, because the injector parses host faults.
+    /// - A refused fault gives an error with the reason.
     fn admit(&mut self, order: &FaultOrder) -> Result<Option<Fault>, String> {
         let on_proxy = match AnyKind::find(&order.spec.kind) {
             Some(AnyKind::Host(_)) => None,

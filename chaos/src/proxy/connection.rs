@@ -255,8 +255,9 @@ impl Connection {
         Ok(Some(if self.client.can_read() { 0 } else { self.cut().0 }))
     }
 
-    /// The earliest time at which a timeout or reset toxic will end the connection, and how: by a
-    /// close or a reset.
+    /// Returns the earliest time at which a toxic is due to end the connection. Also returns
+    /// whether that toxic closes or resets the connection. Only `Timeout` and `Reset` toxics count.
+    /// If none is due to end the connection, the time is `NEVER`.
     fn cut(&self) -> (u64, Cut) {
         let cuts = self.up.cut().into_iter().chain(self.down.cut());
         cuts.min_by_key(|(at_us, _)| *at_us).unwrap_or((NEVER, Cut::Close))

@@ -6,7 +6,8 @@ use rand_chacha::ChaCha8Rng;
 use super::dice::{Dice, vary};
 use super::toxic::{Effect, Stream, Toxic};
 
-/// The toxics of one direction, with their random numbers.
+/// The toxics that disturb one direction of a UDP client's traffic. Each toxic has its own random
+/// number generator.
 #[derive(Debug, Default)]
 pub(super) struct DatagramToxics(Vec<(Effect, ChaCha8Rng)>);
 

@@ -10,7 +10,7 @@ use super::toxic::Toxic;
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Dice {
     pub(super) seed: u64,
-    /// The first connection of a proxy has number 0.
+    /// The number of this connection. Each proxy numbers its connections, starting at 0.
     pub(super) connection: u64,
 }
 

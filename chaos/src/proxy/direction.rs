@@ -19,8 +19,9 @@ use super::toxic::{Stream, Toxic};
 /// Limit for the bytes that toxics hold back in one direction. It also limits throughput: with a
 /// delay of 100 ms, 4 MiB allow 40 MB/s.
 const HELD_BYTES_MAX: usize = 4 << 20;
-/// Limit for the bytes that toxics hold back in all connections of a proxy. Once this limit is
-/// reached, a direction reads more data only if its own queue holds less than [`CHUNK_BYTES`].
+/// Limit for the bytes that toxics hold back in all connections of a proxy. Each direction of a
+/// connection keeps its held bytes in a queue. At this limit, the proxy reads more data only for
+/// queues that hold less than [`CHUNK_BYTES`].
 const HELD_BYTES_TOTAL_MAX: usize = 256 << 20;
 /// Limit for the pieces of data that are queued for one direction of a connection. At this limit,
 /// the proxy stops reading from the sender. The queue can exceed the limit, because a toxic can
@@ -142,7 +143,8 @@ impl Direction {
         self.is_finished
     }
 
-    /// Whether data passes without the queue.
+    /// Whether the proxy can forward data at once: this direction has no toxics, and no delayed
+    /// data is still waiting.
     fn is_direct(&self) -> bool {
         self.chain.is_empty() && self.queue.departures.is_empty()
     }
@@ -157,11 +159,10 @@ impl Direction {
         self.relay.read_first(from, self.queue.link.counter(self.stream))
     }
 
-    /// Returns the buffered bytes that still have to be sent to the upstream.
-    /// [`Direction::read_first`] fills the buffer when a client connects.
+    /// Returns the client's first bytes, which [`Direction::read_first`] has buffered. The caller
+    /// sends them while it connects to the upstream. Bytes that were already sent are left out.
     ///
-    /// The result is empty if this direction has toxics, because the bytes then wait in a separate
-    /// queue.
+    /// The result is empty if this direction has toxics, because the data must not bypass them.
     pub(super) fn unsent(&self) -> &[u8] {
         self.relay.unsent()
     }

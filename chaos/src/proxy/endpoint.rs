@@ -1,7 +1,7 @@
-//! One socket of a connection, and what the proxy knows about its readiness.
+//! One socket of a connection, and whether it is ready to read or write.
 //!
-//! epoll reports only changes (it is edge-triggered). So a socket counts as ready from its event
-//! until a system call shows that it is not.
+//! epoll reports only once that a socket has become ready (it is edge-triggered). So the proxy
+//! remembers the report, until a system call shows that the socket is not ready any more.
 
 use std::io::{self, Read};
 use std::net::Shutdown;
@@ -22,8 +22,9 @@ use super::buffer::with_buffer;
 enum Input {
     Nothing,
     Data,
-    /// Reads return any remaining data, then the end of the stream or an error. epoll will not
-    /// report this state again.
+    /// The peer has stopped sending, or the connection has failed. The proxy can still read any
+    /// remaining data, and then gets the end of the stream or an error. epoll will not report this
+    /// state again.
     End,
 }
 

@@ -83,8 +83,8 @@ impl Link {
         u64::try_from(self.start.elapsed().as_micros()).unwrap_or(u64::MAX)
     }
 
-    /// Whether the time `at_us`, counted from the start of the proxy, has been reached. For 0 and
-    /// [`NEVER`], the clock is not read.
+    /// Whether the time `at_us` has been reached. Times count from the start of the proxy. Two
+    /// values give a result without reading the clock: 0 gives `true`, and [`NEVER`] gives `false`.
     pub(super) fn has_reached(&self, at_us: u64) -> bool {
         at_us == 0 || (at_us != NEVER && at_us <= self.now_us())
     }

@@ -67,7 +67,7 @@ impl Pipe {
         Ok(())
     }
 
-    /// Reads the content.
+    /// Takes all remaining bytes out of the pipe, and returns them. The pipe is then closed.
     pub(super) fn into_content(self) -> io::Result<Vec<u8>> {
         let mut content = vec![0; self.bytes];
         let mut read = 0;

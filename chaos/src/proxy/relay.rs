@@ -1,5 +1,5 @@
-//! Forwards the data of one direction of a connection that has no toxics, with as little processor
-//! time as possible.
+//! Forwards data from one socket to another, with as little processor time as possible. The proxy
+//! uses this module for each direction of a connection, unless that direction has toxics.
 //!
 //! Small messages are copied through a buffer that all connections of a thread share. A direction
 //! that moves much data gets a pipe, through which the kernel moves the data without copying it.

@@ -6,7 +6,8 @@ use tokio::net::{TcpListener, TcpSocket, TcpStream};
 
 const MS: u64 = 1_000;
 
-/// A server that sends back what it receives, until the client closes its direction.
+/// Starts a TCP server that sends all received data back to the client. Returns the server's
+/// address.
 async fn echo() -> SocketAddr {
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
     let address = listener.local_addr().expect("bound");

@@ -22,7 +22,8 @@ impl Stream {
     }
 }
 
-/// One disturbance of one direction.
+/// One disturbance in a fault proxy, such as a delay. A toxic affects traffic in one direction
+/// only: to the server or to the client.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub struct Toxic {
     /// Identifies the toxic among those of its proxy. A changed toxic keeps its id, so its byte

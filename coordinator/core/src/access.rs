@@ -1,6 +1,8 @@
-//! Access control (rule R13): tokens, kept as hashes, and revocations.
+//! Stores the tokens and revocations for access control (rule R13). Only the hash of each token's
+//! secret is stored.
 //!
-//! Signatures are not checked here. The coordinator checks them before it proposes a command.
+//! This module does not verify the signatures of certificates or certificate requests. The
+//! coordinator does that before it proposes a command.
 
 use probity_proto::v1::*;
 
@@ -8,8 +10,8 @@ use crate::audit;
 use crate::refusal::refused;
 use crate::state::State;
 
-/// Maximum number of stored tokens. Each host that is being added needs one, and there are also
-/// tokens for reading and annotating.
+/// Maximum number of stored tokens, of all kinds together. The limit is high because each new host
+/// needs its own token to join.
 pub const TOKENS_KEPT: usize = 10_000;
 /// Maximum number of stored revocations. A revocation is never dropped, so new ones are refused at
 /// this limit.
@@ -79,8 +81,8 @@ pub fn use_word(token_use: TokenUse) -> &'static str {
     }
 }
 
-/// Deletes each access token once its expiry and its first use are both more than [`TOKEN_KEPT_US`]
-/// ago. For an unused token, only the expiry matters.
+/// Deletes the tokens that have been expired for longer than [`TOKEN_KEPT_US`]. If a token's first
+/// use is later than its expiry, the time counts from that use instead.
 fn drop_old_tokens(state: &mut State) {
     let now = state.now();
     let old =

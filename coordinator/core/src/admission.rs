@@ -53,7 +53,10 @@ pub fn put_problems(
 
 /// Checks that a new or updated burn rate policy suits one SLO. Returns a problem for each rule
 /// that could never fire for the SLO. Returns no problems if `change` leaves the SLO's policy
-/// alone.
+/// alone, or if the SLO has no alerts.
+///
+/// The function starts from the SLO, because an SLO names its policy. Finding the SLOs of a policy
+/// would need a scan of all SLOs.
 fn policy_problems(change: &Change<'_>, slo: &Resource) -> Vec<AdmissionProblem> {
     let Some(Spec::Slo(spec)) = &slo.spec else { return Vec::new() };
     let policy = change.put("BurnRatePolicy", &slo.namespace, &spec.policy);

@@ -73,9 +73,11 @@ pub(crate) fn next_action_at(a: &AssignmentRecord) -> i64 {
     }
 }
 
-/// Returns the end time of the first run in the slots `from..to`, by the prober's clock. Only runs
-/// with details in `row` are considered, because the details hold the timing. If no run has
-/// details, returns the planned time of slot `from` as an estimate.
+/// Estimates when a run in the slots `from..to` ended.
+///
+/// `row` may hold the timing of some of these runs, measured by the prober's clock. The result is
+/// the end of the first run that has a timing. If none has, the planned time of slot `from` serves
+/// as the estimate.
 pub(crate) fn ended_at(a: &AssignmentRecord, row: Option<&ReportRow>, from: u64, to: u64) -> i64 {
     let detail = row.and_then(|r| r.details.iter().find(|d| d.n >= from && d.n < to));
     detail.map_or_else(

@@ -110,14 +110,17 @@ impl Shares {
     }
 }
 
-/// Returns the key of the group that an audit record belongs to. Records are grouped by namespace,
-/// and cluster-wide records have the empty key. When the audit log is full, the largest group loses
-/// a record.
+/// Returns the key of an audit record's group. When the audit log is full, the largest group loses
+/// a record. The key is the record's namespace, which is empty for a cluster-wide record.
 ///
-/// Two cluster-wide actions have groups of their own: `/renew` for certificate renewals, and
-/// `/halt` for emergency stops of all faults. Even a user who is limited to one namespace can
-/// repeat these actions. Without separate groups, that user could push all other cluster-wide
-/// records out of the log. The slash keeps the two keys distinct from namespaces.
+/// Two cluster-wide actions get separate keys, so that repeating them cannot push the other
+/// cluster-wide records out of the log. Even a user who is limited to one namespace can repeat
+/// them.
+///
+/// - Certificate renewals have the key `/renew`.
+/// - Emergency stops of all faults have the key `/halt`.
+///
+/// The slash keeps these keys distinct from namespaces.
 fn share(record: &AuditRecord) -> Key {
     match record.action.as_str() {
         own @ ("halt" | "renew") if record.namespace.is_empty() => Key::from("/") + own,

@@ -77,8 +77,8 @@ pub(crate) fn fold_if_done(state: &mut State, id: u64) {
     }
 }
 
-/// Adds the outcome counts in `account` to a cluster-wide total. That total covers the checks of
-/// which the state has no record any more.
+/// Keeps the outcome counts of a deleted check, by adding them to a cluster-wide total. `account`
+/// holds the counts.
 pub(crate) fn fold_closed(state: &mut State, account: &Account) {
     merge(state.meta_mut().closed.get_or_insert_default(), account);
 }

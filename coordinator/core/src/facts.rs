@@ -87,9 +87,10 @@ pub(crate) fn record(state: &mut State, fact: Fact) {
     state.current.facts.push(fact);
 }
 
-/// Records a `LateSlots` fact if the outcomes in `span` are late, so that game days can correct
-/// their totals. Here, "late" means that the first slot was due before the latest start or end of a
-/// game day. Late outcomes are rare.
+/// Records a `LateSlots` fact if the outcomes in `span` may have arrived too late for a game day.
+///
+/// A game day copies the outcome counts when it starts and when it ends. If a slot was due before
+/// such a copy and its outcome arrives afterwards, the copy must be corrected. This is rare.
 pub(crate) fn record_late_slots(state: &mut State, span: &SlotSpan<'_>, became_missed: bool) {
     let SlotSpan { assignment, first_n, count, reason, slower_than } = *span;
     if assign::schedule(assignment).due(first_n) < state.index.game_days_until_us {

@@ -28,11 +28,14 @@ use crate::{
     account, assign, closing, events, placement, prober_health, ranking, rebalance, votes,
 };
 
-/// When a silent prober comes back, it must stay alive this long before it gets checks again. This
-/// is as long as two fault leases. The wait doubles each time the prober drops out and comes back.
+/// When a silent prober comes back, it must stay alive this long before it gets checks again. The
+/// wait doubles each time the prober drops out and comes back, up to `RETURN_MAX_US`.
+///
+/// This is also the grace period after an outage of all probers. Once the first prober is back, the
+/// absent probers keep their checks this long.
 const RETURN_US: i64 = 30 * 1_000_000;
-/// The longest that a prober must wait for checks after it comes back. The wait is `RETURN_US` the
-/// first time, and doubles each time the prober drops out again.
+/// Upper limit on the time that a returning prober must stay alive before checks are assigned to it
+/// again. That time starts at `RETURN_US`, and doubles whenever the prober drops out again.
 const RETURN_MAX_US: i64 = 600 * 1_000_000;
 /// The cluster counts how often each prober drops out and comes back ("flaps"). That count is reset
 /// to zero if the prober stays alive this long.

@@ -37,7 +37,8 @@ pub(crate) struct Index {
     pub(crate) evaluations_due: BTreeSet<(i64, Key)>,
     /// Names of the SLOs of a probe. The key is the namespace and name of the probe.
     pub(crate) slos_of_probe: BTreeMap<(String, String), BTreeSet<String>>,
-    /// Checks by the time at which their alerts must be evaluated. Most checks have no such time.
+    /// The schedule for evaluating the alerts of checks, as (due time, check) pairs, earliest
+    /// first. Most checks have no entry.
     pub(crate) check_alerts_due: BTreeSet<(i64, Key)>,
     /// Number and size of the resources.
     pub(crate) sizes: Sizes,

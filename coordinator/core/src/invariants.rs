@@ -52,12 +52,12 @@ pub struct Patrol {
     last_round: Vec<(Place, Violation)>,
 }
 
-/// A position in the scan that searches the state for broken rules. Each violation is stored with
-/// the position where the scan found it.
+/// A position in the scan that searches the state's tables for broken rules. Each violation is
+/// stored with the position where the scan found it.
 ///
-/// The scan goes through the variants from top to bottom. It examines all small tables at once. It
-/// examines a large table in batches, so the variant for that table holds the key of the last
-/// record visited.
+/// The variants are the stages of the scan, in order. The first stage examines all small tables at
+/// once. Each later stage examines one large table in batches, and holds the key of the last record
+/// visited.
 #[derive(Debug, Default, Clone, PartialEq, Eq, PartialOrd, Ord)]
 enum Place {
     #[default]
@@ -292,7 +292,8 @@ fn spools(state: &State, found: &mut Found) {
 /// - The fault has not ended, and its game day still runs.
 /// - No emergency stop of all faults (a halt) is active.
 /// - The fault has an end time.
-/// - The fault's fence is not above the cluster's current fence, because it was copied from there.
+/// - The fault's fence is not above the cluster's fence. A new fault copies the cluster's fence,
+///   and the cluster's fence only grows.
 fn faults(state: &State, found: &mut Found) {
     for fault in state.faults.iter().filter(|f| f.wanted) {
         let id = &fault.id;

@@ -28,9 +28,14 @@ pub(crate) fn keeps_checks(prober: &ProberRecord, now: i64) -> bool {
     !prober.alive && prober.kept_until_us > now
 }
 
-/// Returns the times at which the timers of a prober expire. A live prober has one timer: the end
-/// of its wait before it may get checks. An absent prober has up to three: its checks move to other
-/// probers, an alert fires, and its record is deleted.
+/// Returns the times at which something changes for a prober without any new input.
+///
+/// A live prober has at most one such time: when checks may be assigned to it. An absent prober has
+/// up to three:
+///
+/// - when its checks move to other probers
+/// - when an alert about its absence fires
+/// - when its record is deleted
 pub(crate) fn change_times(prober: &ProberRecord) -> impl Iterator<Item = i64> {
     let eligible = prober.alive.then_some(prober.eligible_at_us);
     let kept = (!prober.alive && prober.kept_until_us != UNTIL_ANY_RETURNS)

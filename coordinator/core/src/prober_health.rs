@@ -69,8 +69,8 @@ struct Compared {
     /// One entry for each check that fails on this prober and is up elsewhere: the time at which
     /// its failures began. Includes checks that have not failed often enough for a down vote.
     failing_since: Vec<i64>,
-    /// The longest time between two runs, among the checks that fail on this prober and are up
-    /// elsewhere.
+    /// Each check has an interval between its runs. This is the longest interval of any check that
+    /// fails on this prober but is up elsewhere.
     interval_us: i64,
 }
 
@@ -177,12 +177,16 @@ pub(crate) fn compare_suspects(state: &mut State, turned: &BTreeSet<String>) {
     }
 }
 
-/// Whether all other probers in the zone of `prober` are failing. Here, a prober is failing if most
-/// of its checks are down for it but up elsewhere.
+/// Whether the problem of `prober` affects its whole zone. This is the case if every other prober
+/// in the zone finds most of its own checks down, although those checks are up elsewhere.
 ///
-/// Ignores probers that are offline or fail their own network test. Also ignores probers that share
-/// too few votes with others for a comparison. Returns false if no other prober remains, or if
-/// `prober` has no zone.
+/// A prober is left out if it:
+///
+/// - is offline
+/// - fails its own network test
+/// - shares too few votes with other probers for a comparison
+///
+/// Returns false if no other prober remains, or if `prober` has no zone.
 fn whole_zone_fails(state: &State, prober: &ProberRecord) -> bool {
     let zone = prober.labels.get("zone");
     let others = state.probers.iter().filter(|p| {

@@ -185,11 +185,12 @@ pub(crate) fn selects(placement: &Placement, labels: &BTreeMap<String, String>) 
         .is_none_or(|s| s.match_labels.iter().all(|(k, v)| labels.get(k) == Some(v)))
 }
 
-/// The placement scores of the probers that run one check. Placement prefers probers with higher
-/// scores. When a prober joins the cluster, these scores show quickly whether it should take over
-/// the check.
+/// A cache of the placement scores of one check's current probers. Placement prefers probers with
+/// higher scores. When a new prober joins the cluster, its score is compared with the cached ones.
+/// This shows quickly whether the new prober should take over the check.
 ///
-/// This cache exists only in memory. Without it, the check's probers are chosen again from scratch.
+/// The cache exists only in memory. If it is missing, the check's probers are chosen again from
+/// scratch.
 #[derive(Debug, Clone)]
 pub(crate) struct CachedScores {
     hash: u64,

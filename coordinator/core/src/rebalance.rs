@@ -138,8 +138,8 @@ fn place_now(state: &mut State, fleet: &Fleet, check: &str) {
     verdict::update(state, check, state.now(), 0);
 }
 
-/// Returns the current time while checks are still being rebalanced, so that the next batch runs at
-/// once. Otherwise returns `None`.
+/// Returns the time at which the next batch of checks should be rebalanced. If any work remains,
+/// that time is now. If not, returns `None`.
 pub(crate) fn next_deadline(state: &State) -> Option<i64> {
     (!state.passes.is_empty()).then(|| state.now())
 }

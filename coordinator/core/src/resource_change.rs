@@ -146,11 +146,12 @@ impl<'a> After<'a> {
         put.chain(stays)
     }
 
-    /// Whether `name` refers to a probe with alerts. A scenario can name either an SLO or a probe
-    /// as the source of an alert. If both have this name, the SLO wins and the result is false.
+    /// Whether `name` refers to a probe with alerts. A scenario names the source of an alert
+    /// without saying whether it is a probe or an SLO. If an SLO has this name, the name refers to
+    /// the SLO.
     ///
-    /// The result is true even if the change deletes the probe. The caller then reports a missing
-    /// probe, rather than a missing SLO.
+    /// A probe that the change deletes still counts. This lets the caller report "missing probe"
+    /// rather than "missing SLO".
     pub(crate) fn has_alerts(&self, namespace: &str, name: &str) -> bool {
         let deleted = self.state.resources.get(&resource_key("Probe", namespace, name));
         let probe = self.get("Probe", namespace, name).or(deleted);

@@ -32,7 +32,7 @@ const DETAIL_BYTES_MAX: usize = 4_096;
 pub const RETIRED_SPOOLS_KEPT: usize = 8;
 /// The largest valid run duration or clock error.
 pub(crate) const LONGEST_US: u64 = 24 * 3_600 * 1_000_000;
-/// How far a prober's clock may run ahead of log time.
+/// How far a prober's clock may run ahead of the cluster's clock (`State::now`).
 pub(crate) const AHEAD_US: i64 = 10 * 1_000_000;
 
 /// Returns why a row is invalid, or `None`. Checks only the row itself, not the state.

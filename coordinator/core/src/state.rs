@@ -38,11 +38,14 @@ pub(crate) struct CurrentCommand {
     pub(crate) pass_goes_on: bool,
     /// The names of the checks that got a changed vote during this command.
     pub(crate) turned: BTreeSet<String>,
-    /// Events of this command that running game days need to know.
+    /// The events that this command has caused, such as a fired alert. A later step passes them to
+    /// the game days in progress.
     pub(crate) facts: Vec<Fact>,
-    /// The alerts for which this command may have started or ended a hold. A later step delays or
-    /// releases their notifications. Each entry is a prefix of episode ids, and selects a whole
-    /// namespace or one alert source, such as an SLO.
+    /// Prefixes of episode ids. For example, `shop/` selects all episodes in the namespace `shop`,
+    /// and `shop/checkout/` selects those of the SLO `checkout`.
+    ///
+    /// This command may have started or ended a hold on the selected episodes. So a later step
+    /// decides again whether to delay their notifications.
     pub(crate) held_alerts: BTreeSet<String>,
 }
 
@@ -64,14 +67,18 @@ macro_rules! state {
             pub(crate) index: crate::index::Index,
             pub(crate) desired: crate::desired_log::Log,
             pub(crate) placed: std::collections::BTreeMap<String, crate::ranking::CachedScores>,
-            /// The working area of the command that is being applied.
+            /// Temporary data that the early steps of a command leave for its later steps, such as
+            /// the checks whose votes changed. It is reset at the start of each command.
             pub(crate) current: CurrentCommand,
             /// New history segments that still have to be written to disk. The coordinator collects
             /// them after each command. This queue is local, and not part of the replicated state.
             pub(crate) sealed: Vec<SegmentData>,
             hash: u64,
-            /// The amount to add to `hash` when the current save to disk is complete. A save goes
-            /// table by table, and each finished table adds its share here.
+            /// The pending change to `hash`. The field `hash` is the sum of the hashes of all saved
+            /// records.
+            ///
+            /// A save to disk writes one table after another, and each table's hash difference (new
+            /// minus old) is added here. After the last table, the total is added to `hash`.
             round_sum: u64,
         }
 
@@ -102,8 +109,9 @@ macro_rules! state {
             /// Call `freeze` first. `bytes` is the approximate size of a batch. The last batch
             /// brings [`State::hash`] up to date.
             ///
-            /// The records come table by table. If `freeze` was called with `all` set, each table
-            /// comes in key order. Only a record that changed after `freeze` can come out of order.
+            /// The records come table by table. In a full save (`freeze(true)`), each table is
+            /// mostly in key order. The exception is a record that changes during the save: it may
+            /// come early.
             pub fn drain(&mut self, bytes: usize) -> (Vec<Change>, bool) {
                 let (mut left, mut out) = (bytes, Vec::new());
                 $(match self.$field.drain(&mut left, &mut out) {
@@ -182,13 +190,13 @@ state! {
     assignments: AssignmentRecord = 7, key |r| number_key(r.id);
     /// The ledger of each SLO: its counts of outcomes, in time buckets.
     ledgers: LedgerRecord = 8, key |r| path_key([&r.namespace, &r.slo]);
-    /// The alerts. An alert rule has one record for each SLO or check that the rule watches.
+    /// The alerts. There are three kinds:
     ///
-    /// Two more kinds of alert exist only while their problem lasts:
+    /// - Alerts from rules. A rule has one record for each SLO or check that it watches.
+    /// - Alerts about a sick or silent prober.
+    /// - Alerts about a discovery that lost many targets and needs an operator's approval.
     ///
-    /// - A prober has a problem.
-    /// - A discovery has found far fewer targets than before, and an operator must approve the
-    ///   change.
+    /// A record of the last two kinds exists only while the problem lasts.
     alerts: AlertRecord = 9, key |r| path_key([&r.namespace, &r.slo, &r.rule]);
     /// Firings of alerts. Only the newest are kept.
     episodes: EpisodeRecord = 10, key |r| Key::from(&r.id);
@@ -262,7 +270,8 @@ impl State {
         state
     }
 
-    /// Identity, log time and counters.
+    /// Returns the record that describes the cluster as a whole. It holds, for example, the
+    /// cluster's name and the counters for new ids.
     pub fn meta(&self) -> &MetaRecord {
         self.meta.only().expect("State::new and every stored state hold the meta row")
     }

@@ -80,7 +80,7 @@ pub struct Change {
     pub table: u32,
     /// The record's key in its table (see [`Record::key`]).
     pub key: Key,
-    /// The encoded record.
+    /// The encoded record to write, or `None` to delete the record from disk.
     pub value: Option<Vec<u8>>,
 }
 
@@ -93,10 +93,11 @@ struct Row<R> {
     /// Saves to disk are numbered. When the record changes, this field is set to the number of the
     /// next save, which must write the change. 0 if the record has not changed since it was loaded.
     changed: u32,
-    /// The number of the last save to disk that encoded this record. A save skips every record that
-    /// already has the save's number here.
+    /// Saves to disk are numbered. The save with this number must skip this record, for one of two
+    /// reasons:
     ///
-    /// A record that is added during save 7 starts with 7, so save 7 skips it and save 8 writes it.
+    /// - The save has already encoded the record.
+    /// - The record was added after the save began, so it belongs to the next save.
     written: u32,
 }
 
@@ -174,11 +175,10 @@ impl<R> Default for Table<R> {
 }
 
 impl Frozen {
-    /// Encodes a record for the current save to disk. Returns `None` if this save does not need the
-    /// record, or has already encoded it.
+    /// Encodes a record for the save to disk that is in progress, and marks the record as encoded.
+    /// Returns `None` if the save does not need the record, or has already encoded it.
     ///
-    /// Saves are numbered, and `round` is the number of the next save. The function marks the
-    /// record as encoded by the current save, `round - 1`.
+    /// Saves are numbered. The save in progress has the number `round - 1`.
     fn encode<R: Record>(&mut self, key: &str, row: &mut Row<R>, round: u32) -> Option<Change> {
         let due = row.written < round - 1
             && (row.changed == round - 1 || matches!(self.rest, Rest::All(_)));
@@ -271,9 +271,10 @@ impl<R: Record> Table<R> {
 
     /// Removes a record, and keeps its memory for the next [`Table::blank`].
     ///
-    /// This speeds up a full table such as the audit log, which drops an old record for each new
-    /// one. The new record reuses the old record's strings, so they need not be freed and allocated
-    /// again.
+    /// This speeds up a full table such as the audit log, which drops its oldest record for each
+    /// new one. The new record reuses the old record's strings. If the strings were freed, the next
+    /// allocation would get their memory. That is slow, because such old memory has left the
+    /// processor's cache.
     pub(crate) fn recycle(&mut self, key: &str) {
         self.spare = self.remove(key);
     }

@@ -19,11 +19,11 @@ use protox::prost_reflect::{
 const HUGE: usize = 2 << 20;
 /// More elements than any list may have.
 const MANY: usize = 20_000;
-/// The size limit in bytes for a command that [`bounds::fit`] returns in this test. The test gives
-/// each command one huge field, so `fit` must shorten the field or refuse the command.
+/// The largest size, in bytes, that the test accepts for a shortened command.
 ///
-/// There is one exception: if the huge field is in a game day's plan, the limit is
-/// `PLAN_BYTES_MAX`.
+/// The test builds commands with one huge field each. [`bounds::fit`] must refuse each command or
+/// shorten it to this size. For the fields of a game day's plan, the test uses `PLAN_BYTES_MAX`
+/// instead.
 const SMALL: usize = TEXT_BYTES_MAX + 100;
 
 /// Fields whose size is limited elsewhere. Each entry has the field and a note on what limits it.

@@ -171,9 +171,9 @@ impl<'a> Findings<'a> {
 
     /// Returns the urgent alerts to mention below the headline of the overview page.
     ///
-    /// The result is empty unless the headline describes a single outage. That happens when the
-    /// first urgent alert reports a down probe, and no other urgent alert reports any down probe.
-    /// The result is then every urgent alert except the first.
+    /// If only the first urgent alert has a probe that is down, the headline describes that outage.
+    /// The function then returns the remaining urgent alerts. In all other cases it returns an
+    /// empty list.
     pub(crate) fn beside_the_outage(&self) -> &[Firing<'a>] {
         match &self.urgent[..] {
             [first, rest @ ..] if first.is_down() && !rest.iter().any(Firing::is_down) => rest,

@@ -17,7 +17,8 @@ pub struct History {
     pub from: Timestamp,
     /// How long each step is.
     pub step_seconds: i64,
-    /// The counts summed over all zones. Each step has the percentiles of its slowest zone.
+    /// The run counts and latencies of all zones together. For each time interval, the counts are
+    /// summed, and the latencies are taken from the zone with the highest 95th percentile.
     pub total: Series,
     /// A separate series of run counts and latencies for each zone in which probers run the probe.
     pub zones: Vec<Series>,

@@ -96,8 +96,8 @@ fn bad_runs(runs: &[&str]) -> String {
     format!("{bad} of {} bad", runs.len())
 }
 
-/// Whether the reason `label` counts as good, bad or missed. An unknown reason comes from a prober
-/// with a newer version, and counts as bad.
+/// Classifies a run as good, bad or missed. `label` names the reason for the run's outcome, such as
+/// `status_mismatch`. An unknown label comes from a prober with a newer version, and counts as bad.
 pub(crate) fn class(label: &str) -> Class {
     reason(label).map_or(Class::Bad, |reason| reason.class())
 }

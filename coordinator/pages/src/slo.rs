@@ -44,7 +44,8 @@ pub struct SloPage {
     pub alerts: List<Alert>,
     /// The history of its budget: the bad runs in each hour.
     pub spending: Spending,
-    /// The events of its probe.
+    /// Background that helps to explain failures of the SLO's probe, such as incidents,
+    /// maintenances and recent deployments.
     pub around: Surroundings,
 }
 
@@ -117,7 +118,9 @@ fn head(view: &SloPage, now: Now<'_>) -> Head {
     head
 }
 
-/// A table of each rule's burn rates. They are drawn as bars, with the rule's limit in the middle.
+/// Draws a table of the SLO's alert rules and their burn rates. A burn rate says how fast the error
+/// budget is being spent. Each rate appears as a bar, which is half full when the rate equals the
+/// rule's limit.
 fn burn_rates(site: &Site, slo: &Slo) -> Markup {
     html! {
         section {

@@ -35,13 +35,17 @@ pub struct Trend {
     /// The share of good runs in the last 30 days. It is calculated only for a small overview, with
     /// at most [`FEW_PROBES`] probes. On a larger overview it is `None`.
     pub uptime: Option<f64>,
-    /// Whether an urgent alert of this probe can reach a receiver. This is checked only if the
-    /// overview loads the history of at most [`FEW_PROBES`] probes. Otherwise the field is false.
+    /// Whether an urgent alert of this probe can reach a receiver. Only a small overview page needs
+    /// the answer. If the page has charts for more than [`FEW_PROBES`] probes, the field is always
+    /// false.
     pub can_page: bool,
     /// The last 24 hours.
     pub day: Series,
-    /// The groups that the probe is in, each with the probe's history of the last 24 hours. When
-    /// probes are grouped by zone, each history has only the runs from that zone.
+    /// The overview page groups healthy probes by namespace, service, team or zone. This list has
+    /// one entry for each of this probe's groups: the group's name, and the probe's runs in the
+    /// last 24 hours.
+    ///
+    /// If the page groups by zone, the probe has one entry per zone, with only that zone's runs.
     pub groups: Vec<(String, Series)>,
 }
 

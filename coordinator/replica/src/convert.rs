@@ -16,8 +16,8 @@ pub(crate) enum BadMessage {
     /// The message type is unknown, or peers may not send it.
     #[error("message type {0} is not accepted from a peer")]
     Type(u32),
-    /// The message contains a log entry of an unsupported type. The number is that type. Only
-    /// commands and membership changes are supported.
+    /// The message contains a log entry of an unsupported type. Only commands and membership
+    /// changes are supported. The field holds the entry's type code.
     #[error("entry type {0} is not supported")]
     Entry(u32),
     /// The change of members cannot be decoded, or is invalid.

@@ -55,8 +55,8 @@ pub(crate) fn is_full(error: &Fatal) -> bool {
 }
 
 impl Replica {
-    /// Opens a member that can recover from a full disk. To recover, the member must reopen its
-    /// files, and `medium` provides that access. The member also compacts its state file when
+    /// Opens a member that can recover from a full disk. The member keeps `medium`, and uses it to
+    /// reopen its files once the disk has space again. The member also compacts its state file when
     /// needed.
     pub fn open_on(
         config: crate::Config,

@@ -1,16 +1,15 @@
-//! Drives a [`Replica`]: it batches proposals, routes replies to callers, and takes an elected
-//! member through the steps before it may act as the leader.
+//! Drives a [`Replica`]: it batches proposals, routes replies to callers, and prepares a newly
+//! elected member to lead.
 //!
-//! The driver has no clock, thread or socket. Its host collects [`DriverEvent`]s while a step runs,
-//! passes them to the next step together with the time, and carries out the [`Actions`]. A
-//! coordinator does this on a thread of its own, and the simulator does it in simulated time.
+//! The driver has no clock, thread or socket. The caller runs it in a loop: collect
+//! [`DriverEvent`]s, pass them to `Driver::step` with the current time, and carry out the returned
+//! [`Actions`]. A coordinator runs this loop on a thread, and the simulator in simulated time.
 //!
 //! An elected member does not lead at once. It waits until its wall clock agrees with a quorum's,
 //! sets the cluster's time, and commits `LeaderStarted`. From then on it proposes a `Tick` whenever
 //! a deadline in the state has passed.
 //!
-//! While a long command is applied on another thread, that thread owns the state, and proposals
-//! wait.
+//! While another thread applies a long command, that thread owns the state, and proposals wait.
 
 use std::collections::BTreeMap;
 
@@ -88,7 +87,8 @@ impl std::fmt::Debug for Proposal {
 /// The current leader, as far as this member knows.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Leadership {
-    /// This member leads and has applied its own LeaderStarted, so it may act as the leader.
+    /// Whether this member may act as the leader. Winning the election is not enough: the member
+    /// must also commit and apply a `LeaderStarted` command, which announces the new leader.
     pub leading: bool,
     /// The term.
     pub term: u64,

@@ -12,8 +12,7 @@
 //! Two rules ensure that a new attempt never creates a second cluster beside one with data:
 //!
 //! - A member never leaves its group once `InitCluster` is in its log, because the command may be
-//!   committed. An attempt proposes `InitCluster` only after every first member has joined. So one
-//!   member that stays in the old group blocks every new attempt.
+//!   committed. A new attempt then cannot finish, because it needs every first member to join.
 //! - A member leaves its group only for an attempt with a higher number. So the member never
 //!   returns to a group that it has left, and can safely forget how it voted there.
 
@@ -44,11 +43,14 @@ pub struct Founder {
     pub formation: Option<Formation>,
 }
 
-/// Chooses the attempt number for forming a cluster from `founders`.
+/// Chooses the attempt number for forming a cluster from `founders`. The first attempt has number
+/// 1.
 ///
-/// The founders may have begun earlier attempts. If the newest attempt lists exactly the ids that
-/// the founders have now, its number is reused. Otherwise the next number is returned. An error
-/// lists every reason why the founders cannot form a cluster.
+/// If earlier attempts were interrupted, the newest one continues, provided that it lists exactly
+/// the ids that the founders have now. Otherwise a new attempt starts, with the next number. For
+/// example, a founder that lost its data has a new id, and so forces a new attempt.
+///
+/// An error lists every reason why the founders cannot form a cluster.
 pub fn next_attempt(founders: &[Founder]) -> Result<u32, Vec<String>> {
     let names: BTreeSet<&str> = founders.iter().map(|f| f.record.name.as_str()).collect();
     let mut problems = Vec::new();
@@ -83,9 +85,9 @@ pub fn next_attempt(founders: &[Founder]) -> Result<u32, Vec<String>> {
 }
 
 impl Replica {
-    /// Returns the unfinished attempt to form a cluster that this member has joined. A newer
-    /// attempt may still replace it. Once the member's log contains `InitCluster`, the attempt is
-    /// final, and this method returns `None`.
+    /// Returns this member's unfinished attempt to form a cluster, if it has one. A newer attempt
+    /// may still replace it. Once the member's log contains `InitCluster`, the attempt is final,
+    /// and this method returns `None`.
     pub fn formation(&self) -> Option<&Formation> {
         if !self.state.meta().cluster_id.is_empty() {
             return None;

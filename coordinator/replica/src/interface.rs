@@ -243,9 +243,9 @@ pub struct Outputs {
     /// True if the replicated state may have changed, because a command was applied or the state
     /// was replaced.
     ///
-    /// While another thread applies a slow command, the state cannot be read, so this flag stays
-    /// false. The flag is set after that command has finished. It then also covers earlier changes
-    /// that were not yet reported.
+    /// The driver cannot read the state while another thread applies a slow command. So the flag
+    /// stays false during that time, even if earlier commands have changed the state. The flag is
+    /// set when the slow command has finished.
     pub applied: bool,
     /// Whether another step is needed at once, even without new inputs.
     pub more: bool,
@@ -279,9 +279,9 @@ pub struct Status {
     pub commit: u64,
     /// The index of the newest applied entry.
     pub applied: u64,
-    /// The log index of the newest change in the state on disk. `state_hash` is the hash of that
-    /// state. This index can lag behind `applied`, because the state is written only from time to
-    /// time.
+    /// The state on disk includes all log entries up to this index. `state_hash` is the hash of
+    /// that state. The index can lag behind `applied`, because the state is written only from time
+    /// to time.
     pub hashed: u64,
     /// The hash of the state on disk, which includes all changes up to the log index in `hashed`.
     /// All members have the same hash at the same index. To compare members, use this field:

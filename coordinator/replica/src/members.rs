@@ -28,8 +28,8 @@ use crate::validate_message::{Claim, NUMBER_MAX};
 /// as a voter, and may need its vote to elect a leader. Without a leader, they would never learn of
 /// the removal.
 const LINGER_TICKS: u64 = 200;
-/// How long "not a member" replies must keep arriving before a member believes that it was removed.
-/// The unit is election time-outs.
+/// A member believes that it was removed only after its peers have kept replying "not a member" for
+/// this many election time-outs.
 ///
 /// A member without a leader asks for votes every one to two time-outs. So a removed member gets
 /// the reply several times in this period.

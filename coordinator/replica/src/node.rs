@@ -99,9 +99,9 @@ pub struct Replica {
     /// Set while the disk is full. Raft does not run then.
     pub(crate) full: Option<Full>,
     pub(crate) compactions: u64,
-    /// The number of the last turn in which this member checked whether its store file needs
-    /// compacting. Members take turns, because compacting pauses a member. The check walks through
-    /// the file, so a member makes it only once per turn.
+    /// Members take numbered turns to compact their state files, because compacting pauses a
+    /// member. This field holds the last turn in which this member measured the unused space in its
+    /// file. Measuring walks through the file, so a member does it only once per turn.
     pub(crate) looked_in_turn: i64,
     pub(crate) disks: Disks,
     /// When this member last heard from each other member, in ticks.
@@ -111,10 +111,10 @@ pub struct Replica {
     pub(crate) leaps: TermLimiter,
     /// Tracks how often and for how long other members have said "you were removed" to this member.
     pub(crate) said_removed: Claim,
-    /// Counts the heartbeats that suggest that this member has lost log entries. Such a heartbeat
-    /// has a commit index beyond the end of this member's log.
+    /// Evidence that this member has lost log entries, as `((leader id, term), claim)`.
     ///
-    /// The two numbers are the id and the term of the leader that sent the heartbeats.
+    /// The claim counts the suspicious heartbeats from that leader in that term. A heartbeat is
+    /// suspicious if its commit index is beyond the end of this member's log.
     pub(crate) said_lost: ((u64, u64), Claim),
     /// The latest readings of this host's monotonic clock and wall clock.
     pub(crate) host: Option<HostTime>,
@@ -138,8 +138,9 @@ impl Replica {
     /// `incarnation` must differ for every start of every member. It separates new proposals from
     /// those made before a restart.
     ///
-    /// In production, `incarnation` must also be random, to prevent forged log records. A new store
-    /// marks its log records as valid with this number, so users must not be able to guess it.
+    /// In production, `incarnation` must also be random. A new store writes this number into its
+    /// log records, and recognises real records by it. A user who guessed the number could hide a
+    /// fake record inside a resource, and the store might later read the fake as real.
     pub fn open(config: Config, files: StoreFiles, incarnation: u64) -> Result<Replica, OpenError> {
         let (store, state) = Store::open(files, config.new_id, incarnation)?;
         let (cluster, build) = (state.meta().version, config.command_version);

@@ -89,8 +89,10 @@ impl Replica {
         }
     }
 
-    /// Adds a chunk to the snapshot that this member downloads. After the last chunk, this member
-    /// passes the leader's snapshot offer to raft.
+    /// Adds a chunk to the snapshot that this member is downloading.
+    ///
+    /// The download began when the leader sent a message that offered the snapshot. This member
+    /// holds that message back, and passes it to raft only after the last chunk has arrived.
     fn on_snapshot_chunk(&mut self, from: u64, chunk: SnapshotChunk, out: &mut Outputs) {
         let offered_by = |s: &&mut SnapshotDownload| s.message.from == from;
         let Some(staging) = self.staging.as_mut().filter(offered_by) else { return };

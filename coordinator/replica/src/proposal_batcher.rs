@@ -1,10 +1,9 @@
 //! A queue that batches proposals.
 //!
 //! Each batch costs every member one disk write and a message or two, whatever its size. So new
-//! proposals wait in the queue while earlier ones are unanswered. The queue is sent once it holds
-//! as many proposals as are unanswered. For example, if 10 are unanswered, the queue waits until it
-//! holds 10. A queue of 512 is always sent. A lone caller never waits, and no caller waits longer
-//! than a tick.
+//! proposals wait in the queue while earlier ones are in flight (sent, but not yet answered). The
+//! queue is sent once it holds as many proposals as are in flight. A queue of 512 is always sent. A
+//! lone caller never waits, and no caller waits longer than a tick.
 
 /// A batch of this size is sent without further waiting.
 const BATCH_MAX: usize = 512;

@@ -1,5 +1,6 @@
-//! Proposes all commands of a step together, to save messages. Each follower gets one append
-//! message for about 1 MiB of commands, and answers it once.
+//! Proposes commands to raft in batches, to save messages. The commands from one call of
+//! `Replica::step` are split into batches of up to about 1 MiB. Each follower gets one append
+//! message per batch, and sends one reply.
 //!
 //! By default, raft would send a message for each proposal. raft has its own batching, but that
 //! does not limit the bytes in a batch.

@@ -19,8 +19,8 @@ pub(crate) struct Disks {
     own_us: u64,
     /// The tick at which this leader's disk became slow.
     slow_since: Option<u64>,
-    /// The latest disk report of each other member, by member id, as (commit time, tick of
-    /// arrival).
+    /// The latest report from each of the other members, by member id. Each value is a pair: the
+    /// member's sync latency in microseconds, and the tick at which the report arrived.
     others: BTreeMap<u64, (u64, u64)>,
 }
 

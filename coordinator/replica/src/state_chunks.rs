@@ -19,12 +19,14 @@ use prost::Message;
 /// message.
 pub(crate) const PIECE_BYTES: usize = 512 << 10;
 
-/// Limits how many bytes of changes pile up on disk, as a multiple of the last full copy of the
-/// state. Above this limit, a new full copy is written. The changes must also exceed
-/// `Config::changes_bytes_min`.
+/// The state is saved as one full copy, followed by changes. A new full copy is written when the
+/// changes exceed both of these sizes:
+///
+/// - this factor times the size of the last full copy
+/// - `Config::changes_bytes_min`
 const CHANGES_RATIO: u64 = 2;
-/// After this many writes that stored only changes, the whole state is written again. Until then,
-/// deleted records still use disk space.
+/// The maximum number of incremental writes between two full copies of the state. Deleted records
+/// use disk space until the next full copy.
 const ROUNDS_MAX: u64 = 256;
 
 /// The state is stored on disk in numbered parts, called pieces. This struct tracks which pieces
@@ -177,7 +179,7 @@ impl Loader {
         self.rows
     }
 
-    /// The hash of the rows that are loaded so far.
+    /// Returns the hash of the state that has been loaded so far.
     pub(crate) fn hash(&self) -> u64 {
         self.state.hash()
     }

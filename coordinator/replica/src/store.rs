@@ -178,8 +178,8 @@ impl Store {
     /// - the index and term of the last entry that was discarded from the log
     /// - `extent`, which says how far the log files are filled at this moment
     ///
-    /// Each record in the log files also contains a hard state. A record beyond `extent` was
-    /// appended after this call, so after a restart its hard state replaces the one written here.
+    /// Later appends store newer hard states in the log files, beyond `extent`. After a restart,
+    /// the newest hard state wins.
     fn put_log(
         txn: &redb::WriteTransaction,
         hard_state: &eraftpb::HardState,

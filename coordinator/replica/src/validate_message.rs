@@ -45,8 +45,8 @@ const LEAP_FROM: u64 = 1_024;
 const LEAP_MAX: u64 = 1 << 32;
 /// The minimum number of ticks between two large jumps of this member's Raft term (half a second).
 ///
-/// A faulty member could push the term to its maximum, and then no election could follow. With this
-/// pause between jumps, that takes 30 years.
+/// Once the term reaches its maximum, elections are impossible. With this pause, a faulty member
+/// would need 30 years to push the term that high.
 const LEAP_TICKS: u64 = 10;
 
 /// Checks whether raft can handle `m`. The error says why not.
@@ -222,9 +222,12 @@ pub(crate) struct TermLimiter {
 /// What to do about the term of a message.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum Term {
-    /// Pass the message to raft. Its term is not far ahead of ours, or the rate limit allows the
-    /// jump to that term. Pre-vote requests and granted pre-votes always pass, because raft does
-    /// not adopt their term.
+    /// Pass the message to raft. This applies in three cases:
+    ///
+    /// - The message's term is at most slightly ahead of ours.
+    /// - The message's term is far ahead, but we may catch up now. Such large rises are
+    ///   rate-limited.
+    /// - The message requests or grants a pre-vote, so raft will not adopt the term.
     Near,
     /// The sender's term is too far ahead to reach in one jump. Drop the message, and raise our
     /// term only part of the way, to the given value. Each time the sender retries, our term can
@@ -264,8 +267,7 @@ impl TermLimiter {
 /// it in between.
 #[derive(Debug, Default)]
 pub(crate) struct Claim {
-    /// The ticks in which this member received the claim for the first time and for the most recent
-    /// time.
+    /// When this member received the claim, as (first tick, latest tick).
     heard: Option<(u64, u64)>,
     times: u32,
 }

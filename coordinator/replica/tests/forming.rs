@@ -22,7 +22,8 @@ struct Hosts {
 struct Init {
     formation: Option<Formation>,
     /// The identities of the members that have answered so far. `cluster init` asks the members one
-    /// by one. If it asks them all a second time, this list holds only the new answers.
+    /// by one, and clears this list after the last answer. If it asks them all a second time,
+    /// `seen_first` keeps the first set of answers.
     seen: Vec<Founder>,
     seen_first: Option<Vec<Founder>>,
     formed: usize,

@@ -24,7 +24,8 @@ pub(super) struct AlertLabels {
 }
 
 impl AlertLabels {
-    /// Maximum number of notification routes that are checked for whether they can match an alert.
+    /// The search for typos in notification routes covers at most this many routes. Further routes
+    /// are ignored.
     const ROUTES_MAX: usize = 1_000;
 
     pub(super) fn add(&mut self, resource: &Resource, rules: &[RuleReach]) {

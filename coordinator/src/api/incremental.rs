@@ -38,7 +38,8 @@ pub(crate) trait StateReader: Sync {
         look: impl FnOnce(&State, &Live<'_>) -> T + Send + 'static,
     ) -> impl Future<Output = Result<T, ProposeError>> + Send;
 
-    /// Runs work that does not need the state and may take long, on a thread for blocking work.
+    /// Runs `work` on a thread that is allowed to block. Use this for slow work that does not need
+    /// the state.
     fn run_blocking<T: Send + 'static>(
         &self,
         work: impl FnOnce() -> T + Send + 'static,
@@ -241,9 +242,10 @@ where
     }
 }
 
-/// Folds all resources of one kind into one value, and returns that value. The value starts as
-/// `sum`, and `see` updates it for each resource. The read skips all other kinds, and pauses every
-/// few milliseconds to let Raft work.
+/// Folds all resources of one kind into a single value, and returns that value. The argument `sum`
+/// is the initial value, and the callback `see` updates the value for each resource.
+///
+/// This function pauses every few milliseconds to let Raft work.
 pub(crate) async fn fold_kind<S, F>(
     node: &impl StateReader,
     kind: &'static str,

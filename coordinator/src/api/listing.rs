@@ -180,7 +180,8 @@ struct Current {
     bytes: usize,
     /// Whether this probe is continued from an earlier page, which already has its summary.
     goes_on: bool,
-    /// Set once the page is full: the last check on the page, and whether more checks follow.
+    /// Where this page of the list ends, or `None` while the page still has room. Holds the name of
+    /// the last listed check, and whether the probe has more checks.
     cut: Option<(String, bool)>,
 }
 

@@ -52,7 +52,7 @@ impl Query {
     }
 }
 
-/// The request that a path stands for.
+/// A request to the read API, parsed from a URL path such as `/api/v1/probes?namespace=shop`.
 #[derive(Debug)]
 pub(super) enum ReadRequest {
     Status,

@@ -49,8 +49,8 @@ impl Scope {
         Scope { queue: format!("{} (watches)", self.queue), ..self.clone() }.nameless()
     }
 
-    /// This scope without the caller's name in its error messages, for a page that several viewers
-    /// share.
+    /// Removes the caller's name from this scope, so that error messages say "your login" instead.
+    /// Use this when several viewers share one response.
     pub(crate) fn nameless(self) -> Scope {
         Scope { who: "your login".to_owned(), ..self }
     }

@@ -104,13 +104,12 @@ fn game_days(state: &State, probe: &Resource) -> Vec<Event> {
 
 /// Adds a probe's alerts to `events`, the timeline for the probe's charts.
 ///
-/// The timeline shows a failure as an incident or a game day. One failure can trigger several
-/// alerts, but should appear only once. So an alert is merged into an existing event in these
-/// cases:
+/// One outage can trigger several alerts, but should appear only once. So an alert is merged into
+/// an existing incident or game day in these cases:
 ///
-/// - The alert's bad runs began at about the same time as the event.
-/// - The alert's bad runs began before the event, and the alert fired during the event.
-/// - The event is a game day, and the alert fired during that game day.
+/// - The alert's bad runs began at about the same time as that event.
+/// - The alert fired during an incident, and its bad runs began before the incident.
+/// - The alert fired during a game day.
 fn add_incidents(state: &State, probe: &Resource, events: &mut Vec<Event>) {
     let is_of_probe = |episode: &&EpisodeRecord| match AlertSource::parse(&episode.slo) {
         AlertSource::Probe { probe: name, .. } => name == probe.name,
@@ -225,9 +224,11 @@ pub(crate) fn documents(state: &State, episode: &EpisodeRecord, probe: &str) -> 
         .collect()
 }
 
-/// Returns the instructions for handling an alert from a resource's JSON document. Looks in
-/// `metadata.annotations.steps` first. Then looks in `spec.annotations.steps`, where a
-/// `BurnRatePolicy` may have them.
+/// Reads the `steps` annotation from a resource's JSON document. This annotation tells a person how
+/// to handle an alert.
+///
+/// Looks in `metadata.annotations` first, and then in `spec.annotations`, which a `BurnRatePolicy`
+/// may use.
 pub(crate) fn steps_in(document: &str) -> Option<String> {
     let document: serde_json::Value = serde_json::from_str(document).ok()?;
     let steps = |part: &str| document[part]["annotations"]["steps"].as_str().map(str::to_owned);

@@ -142,7 +142,8 @@ impl Seen {
     }
 }
 
-/// The account of all runs, as of `t`.
+/// Adds up the runs of all checks as of time `t`: how many were planned, good, bad, missed and so
+/// on.
 pub(crate) async fn total(node: &impl StateReader, t: i64) -> Result<AccountView, ProposeError> {
     Ok(run(node, Total::at(t)).await?.view.finish())
 }
@@ -161,9 +162,10 @@ const WALKS: usize = 4;
 pub(super) struct Total {
     t: i64,
     after: Option<String>,
-    /// The run counts of all deleted probes, as they were when this attempt to add up the runs
-    /// began. If they differ at the end, a probe was deleted in the meantime. Its runs could be
-    /// counted twice, so a new attempt begins. There are at most `WALKS` attempts.
+    /// The run counts of all deleted probes, copied from the state when the summing starts.
+    ///
+    /// This copy reveals whether a probe is deleted during the summing. That probe's runs could be
+    /// counted twice, so the summing then starts again, for at most `WALKS` attempts in all.
     gone: Option<Account>,
     walks: usize,
     pub(super) view: AccountView,

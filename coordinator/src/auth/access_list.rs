@@ -23,8 +23,8 @@ use crate::node::{Live, Node, ProposeError};
 
 /// Interval at which connections and long responses are checked for expired credentials.
 pub(super) const LOOK_EVERY: Duration = Duration::from_secs(1);
-/// How long the task that watches tokens and revocations sleeps after a needless wake-up. Every
-/// state change wakes the task, even an unrelated change. The sleep combines many changes into one
+/// A pause for the task that watches tokens and revocations. Every state change wakes this task. If
+/// the change is unrelated, the task sleeps this long, so that it handles a burst of changes in one
 /// wake-up.
 const COALESCE: Duration = Duration::from_millis(20);
 
@@ -61,9 +61,10 @@ impl AccessList {
         list
     }
 
-    /// Reads the list from the state incrementally. The revision is read first. So if the state's
-    /// list changes during the read, the result has an outdated revision, and the list is read
-    /// again.
+    /// Copies the revocations and bearer tokens from the state, a few at a time.
+    ///
+    /// The state can change midway, so this function notes the revision number before it starts.
+    /// After a change, the background task sees that this number is outdated, and makes a new copy.
     async fn read(node: &Node) -> Result<AccessList, ProposeError> {
         let revision = node.query(|state, _| state.meta().access_revision).await?;
         let list = AccessList { revision, ..AccessList::default() };

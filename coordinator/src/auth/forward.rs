@@ -45,8 +45,8 @@ use crate::node::Node;
 /// requires base64 encoding and a name that ends with `-bin`.
 pub(crate) const ON_BEHALF_OF: &str = "probity-on-behalf-of-bin";
 /// How long to wait for the leader's answer. The limit is high, because the leader may have to
-/// parse large files, finish earlier changes, and commit. If the leader hangs, the connection's
-/// keep-alive pings detect that much sooner.
+/// parse large files, finish earlier changes, and commit. Keep-alive pings detect a hung leader
+/// long before this time is up.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(60);
 /// How long to wait for the leader after forwarding an event from a receiver's webhook. PagerDuty
 /// itself waits only 5 s, and then tries again.
@@ -228,7 +228,8 @@ impl Forward {
         }
     }
 
-    /// Forwards a halt that this coordinator has already accepted.
+    /// Forwards a halt (a request to end all faults) to the leader, on behalf of `sender`. This
+    /// coordinator already enforces the halt, but only the leader can commit it.
     pub(crate) async fn halt(
         &self,
         leader: &str,

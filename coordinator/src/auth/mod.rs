@@ -36,9 +36,9 @@ pub(crate) use services::AuthorizedServices;
 
 /// The gRPC methods that the web pages call when a user presses a button.
 ///
-/// If browser login is configured, an OpenID Connect user may call these methods with all roles
-/// that `coordinator.yaml` grants to that user. In every other method, the user can only read and
-/// add annotations.
+/// Normally, an OpenID Connect user has only two rights: to read data, and to add annotations. If
+/// browser login is configured, these methods are an exception. For them, the user has every role
+/// that `coordinator.yaml` grants to that user.
 const PAGE_METHODS: [&str; 5] = [
     "Operator/AcknowledgeAlert",
     "Operator/SilenceAlerts",
@@ -47,11 +47,11 @@ const PAGE_METHODS: [&str; 5] = [
     "Operator/PublishNews",
 ];
 
-/// Limits an OpenID Connect user to reading and to adding annotations, such as deploy notes.
-/// Returns any other caller unchanged.
+/// Leaves an OpenID Connect user with at most two rights: to read data, and to add annotations such
+/// as deploy notes. Returns any other caller unchanged.
 ///
-/// Actions that have a button on the web pages may need more rights, so the coordinator skips this
-/// function for them.
+/// The coordinator applies this limit to every request, with one exception. If browser login is
+/// configured, the user keeps all roles for button actions on the web pages.
 pub(crate) fn outside_pages(caller: Caller) -> Caller {
     if !caller.credential.starts_with("openid ") {
         return caller;
@@ -102,11 +102,10 @@ impl Authorizer {
         self.openid.as_ref().filter(|openid| openid.offers_login())
     }
 
-    /// Identifies the sender of a request. If browser login is configured, an OpenID Connect user
-    /// keeps all roles. The web pages need those roles for actions such as silencing an alert.
+    /// Identifies the sender of a request, for actions on the web pages such as silencing an alert.
     ///
-    /// In contrast, `Authorizer::caller` always limits such a user to reading and adding
-    /// annotations.
+    /// `Authorizer::caller` lets an OpenID Connect user only read data and add annotations. This
+    /// function gives the user their full roles instead, provided that browser login is configured.
     pub(crate) async fn page_caller(
         &self,
         link: &Link,

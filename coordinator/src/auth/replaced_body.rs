@@ -27,8 +27,8 @@ where
     response
 }
 
-/// Replaces the body of a gRPC response with the ready-made body in its extensions. The function
-/// [`response`] stores that body there. A response without a stored body is returned unchanged.
+/// Swaps in the ready-made body that the function [`response`] attached to a gRPC response. Changes
+/// nothing if no body was attached.
 pub(crate) fn replaced(mut response: http::Response<Body>) -> http::Response<Body> {
     let own = response.extensions_mut().remove::<OwnBody>();
     match own.and_then(|own| own.0.lock().unwrap_or_else(PoisonError::into_inner).take()) {

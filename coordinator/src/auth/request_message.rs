@@ -177,7 +177,7 @@ impl HttpBody for LimitedBody {
 mod tests {
     use super::*;
 
-    /// The beginning of a message of this length.
+    /// Returns the 5-byte gRPC header that announces a message of `length` bytes.
     fn prefix(length: u32) -> Vec<u8> {
         [&[0], &length.to_be_bytes()[..]].concat()
     }

@@ -50,11 +50,12 @@ struct WatchedBody {
     reader: Option<String>,
 }
 
-/// Wraps a response so that the connection closes if the client reads too slowly.
+/// Wraps a response so that the connection closes if the client reads too slowly. The client must
+/// read each large data frame within `TAKE_TIMEOUT`.
 ///
-/// Unread response data uses memory. To count this response towards the limit `UNREAD_BYTES_MAX`,
-/// pass the client's name as `reader`. When the limit is exceeded, the client with the most unread
-/// data loses a connection.
+/// To count the unread large frames towards the memory limit `UNREAD_BYTES_MAX`, pass the client's
+/// name as `reader`. When that limit is exceeded, the client with the most unread data loses a
+/// connection.
 pub(crate) fn watched(
     response: http::Response<Body>,
     link: &Link,
@@ -64,8 +65,8 @@ pub(crate) fn watched(
     response.map(|body| Body::new(WatchedBody { body, close, reader }))
 }
 
-/// Tracks the large parts of responses that clients have not read yet, and limits the memory that
-/// they use.
+/// Tracks response data until the client has read it, and limits the total memory for this data.
+/// Only data frames of at least `LARGE_BYTES` count.
 struct UnreadParts {
     bytes_max: usize,
     parts: Mutex<Parts>,
@@ -142,9 +143,9 @@ impl Parts {
         }
     }
 
-    /// Frees memory by closing one connection. Picks the client with the most unread response
-    /// bytes, and closes the connection on which its data has waited longest. That connection's
-    /// data then no longer counts as unread. Returns false if nothing is unread.
+    /// Frees memory by closing one connection. Picks the client with the most unread bytes, and
+    /// closes the connection that holds this client's oldest unread data. All data on that
+    /// connection stops counting towards the memory limit. Returns false if nothing is unread.
     fn close_one(&mut self) -> bool {
         let mut held: BTreeMap<&str, usize> = BTreeMap::new();
         for part in self.waiting.values() {
@@ -169,7 +170,7 @@ impl Drop for CountedPart {
     }
 }
 
-/// A part of a response that waits for the client.
+/// One data frame of a response. The client has not read this frame yet.
 struct UnreadPart {
     part: Bytes,
     _until_taken: DropGuard,

@@ -1,9 +1,9 @@
 //! Finds the endpoints of a receiver: its URLs or its mail server. Each endpoint includes the
 //! credentials and TLS settings from the receiver's secrets.
 //!
-//! The lookup fails if a secret is missing. Dead man's switches and the cluster status repeat this
-//! lookup regularly, exactly as a real delivery would. So they reveal a missing secret before the
-//! first alert needs it.
+//! The lookup fails if a secret is missing. Such a problem should be noticed before the first
+//! alert. So the coordinator also does the lookup regularly without sending a notification. The
+//! result affects the cluster status and the heartbeats to a dead man's switch.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -70,7 +70,8 @@ struct Reader<'a> {
 }
 
 impl Reader<'_> {
-    /// Reads a secret that is sent to the host of `url`.
+    /// Reads the secret called `name`. The caller plans to send the secret to `url`, so the read
+    /// fails if the secret is not allowed for that host.
     async fn secret(&self, name: &str, url: Option<&str>) -> Result<String, String> {
         let host = url.map(host_of);
         let secret = self.secrets.read_for(name, self.namespace, host.as_deref()).await?;

@@ -1,5 +1,6 @@
-//! What the receivers of notifications accept: the lengths of their texts, their rates, and which
-//! errors a retry cannot fix. Each number is from the documentation of the receiver.
+//! The limits of each kind of receiver: how long a text may be, and how often a message may be
+//! sent. Most numbers are based on the receiver's documentation. This module also decides which
+//! errors are not worth a retry.
 //!
 //! Lengths are in characters unless the name says bytes.
 

@@ -14,8 +14,8 @@ use lettre::transport::smtp::client::AsyncTokioStream;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
 /// The most bytes that a mail server may send on one connection. `LINES_MAX` limits the number of
-/// lines. Both limits allow the server to refuse 50 recipients, with several lines for each
-/// refusal.
+/// lines. Both limits are large enough for 50 error replies (one per recipient) of several lines
+/// each.
 const BYTES_MAX: usize = 64 << 10;
 const LINES_MAX: usize = 500;
 

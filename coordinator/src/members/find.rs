@@ -13,16 +13,16 @@ use tokio_util::sync::CancellationToken;
 use super::records;
 use crate::node::{Node, Peers};
 
-/// Asks the other initial members for their ids, to learn which id belongs to which address. After
-/// a restart, a message can arrive before the state contains the sender's address. This member
-/// needs that address to reply.
+/// Asks the other initial members for their ids, and records the address for each id. A coordinator
+/// needs these addresses to answer messages. Just after a restart, its state may not contain them
+/// yet.
 ///
-/// Also reports an error if a cluster already lists this member's name under a different id. This
-/// happens when a member loses its data directory, and so gets a new id. An operator must then run
-/// `cluster replace`.
+/// Also reports an error if a cluster already lists this coordinator's name under a different id.
+/// This happens when a coordinator loses its data directory, and so gets a new id. An operator must
+/// then run `cluster replace`.
 ///
-/// The error can also go away by itself, for example when an old cluster is shut down. So this
-/// function keeps asking until this member belongs to a cluster.
+/// The error can also go away by itself, for example when an old cluster is shut down. So the
+/// function keeps asking until this coordinator belongs to a cluster.
 pub(crate) async fn find_members(
     addresses: Vec<String>,
     tls: Option<TlsFiles>,

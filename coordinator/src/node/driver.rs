@@ -36,8 +36,8 @@ const SLOW_STEP: Duration = Duration::from_millis(250);
 /// Warnings that could repeat endlessly are logged at most once per interval.
 const WARN_EVERY: Duration = Duration::from_secs(10);
 
-/// The time budget for reading the state in one iteration of the main loop. Queries and proposals
-/// have separate budgets, each of this length. Reads that do not fit wait for the next iteration.
+/// How long one iteration of the main loop may spend on queries. Proposals can be slow too, so they
+/// get a second budget of the same length. Any remaining work waits for the next iteration.
 const LOOKS: Duration = Duration::from_millis(10);
 
 /// How many records the patrol reads in each tick. The patrol scans the state in the background for
@@ -102,8 +102,8 @@ pub(crate) struct ReplicaThread {
     address_of: BTreeMap<u64, String>,
     /// The latest desired-set revision that the probers' streams have been notified of.
     woken_for: u64,
-    /// When this member last heard from the leader. On the leader itself, this is normally the time
-    /// of the last quorum check. Queries report the time since then as the age of the state.
+    /// The time of this member's last contact with the leader. The leader itself normally uses its
+    /// last quorum check instead. Queries use this field to report how stale the state may be.
     current_at: Instant,
     /// Scans the cluster state for violations of the rules in ARCHITECTURE.md. Each tick advances
     /// the scan by a limited number of records.

@@ -9,9 +9,11 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-/// Maximum number of halts that wait to be committed. Above this limit, the caller with the most
-/// waiting halts loses its oldest one. So a flood of halts from one caller cannot push out the halt
-/// of another caller.
+/// Maximum number of pending halts. A halt is a request to end all faults, and is pending until it
+/// is committed.
+///
+/// Above this limit, the caller with the most pending halts loses its oldest one. So one caller
+/// cannot push out another caller's halt by sending a flood of halts.
 const WAITING_MAX: usize = 64;
 
 /// The halts (requests to end all faults) that this member has accepted but that are not committed
@@ -23,9 +25,11 @@ pub(crate) struct HaltLatch {
 
 #[derive(Debug, Default)]
 struct Halts {
-    /// The number of the newest halt. The latch numbers the halts as it accepts them.
+    /// The sequence number of the newest halt (a request to end all faults). Each new halt gets the
+    /// next number.
     newest: u64,
-    /// The halts that wait to be committed, by number.
+    /// The halts (requests to end all faults) that are not committed yet. The key is the halt's
+    /// sequence number.
     waiting: BTreeMap<u64, Halt>,
 }
 
@@ -84,12 +88,11 @@ impl HaltLatch {
         self.lock().newest
     }
 
-    /// Removes the pending halts (requests to end all faults) whose sequence numbers are at most
+    /// Cancels the pending halts (requests to end all faults), up to and including halt number
     /// `up_to`.
     ///
-    /// When an operator asks to cancel the halts, the caller notes the newest number. Once the
-    /// cancellation is committed, the caller passes that number here. So a halt that arrives in
-    /// between stays in effect.
+    /// Newer halts stay in effect. They arrived after the operator asked to cancel, so the
+    /// cancellation does not cover them.
     pub(crate) fn lift(&self, up_to: u64) {
         self.lock().waiting.retain(|id, _| *id > up_to);
     }

@@ -413,7 +413,7 @@ impl Node {
     /// the commit. Returns the halt's sequence number, and `false` if the request is a repeat.
     ///
     /// This member forgets the halt when the leader commits or refuses it, or when an operator
-    /// cancels it.
+    /// cancels all halts.
     pub(crate) fn take_halt(&self, caller: &str, request_id: &str) -> (u64, bool) {
         let taken = self.shared.halt_latch.take(caller, request_id);
         self.shared.fleet.wake(&Touched::Everybody);

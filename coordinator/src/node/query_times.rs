@@ -33,12 +33,13 @@ const LOGGED_EVERY: Duration = Duration::from_secs(10);
 const READING_AGE_MAX: Duration = Duration::from_micros(500);
 
 thread_local! {
-    /// When this thread last read its processor time, and the value.
+    /// This thread's latest reading of its processor time, as a pair: (moment of the reading,
+    /// processor time used).
     static READING: Cell<Option<(Instant, Duration)>> = const { Cell::new(None) };
 }
 
-/// Times queries (closures that read the state), and counts how often each query was slow. A query
-/// is identified by its name.
+/// Measures how long queries take, and counts the slow calls for each query name. A query is a
+/// closure that reads the state.
 #[derive(Debug, Default)]
 pub(crate) struct QueryTimes(Mutex<Slow>);
 

@@ -218,9 +218,9 @@ fn serial_of(text: &str) -> Option<String> {
     fine.then_some(padded)
 }
 
-/// An operator can revoke certificates by serial number or by name. Hexadecimal input counts as a
-/// serial number if it has at least this many digits. Shorter input, such as `cafe`, may be a name,
-/// unless it has colons, as in `CA:FE`.
+/// Hexadecimal text counts as a certificate's serial number if it has at least this many digits. An
+/// operator can revoke certificates by serial number or by name, and short text such as `cafe`
+/// could be a name. Text with colons, such as `CA:FE`, needs no minimum length.
 const SERIAL_DIGITS_MIN: usize = 16;
 
 /// Converts a request to a `Revoke` command. The request's `kind` says whether its field `what`

@@ -85,8 +85,9 @@ pub(super) fn one_line(text: &str) -> String {
     text.split_whitespace().collect::<Vec<_>>().join(" ")
 }
 
-/// Parses `probe/web` to `Probe/web`. The object need not exist: a deploy can come before its
-/// probe.
+/// Parses the subject of an annotation: for example, `probe/web` becomes `Probe/web`. Does not
+/// check that the subject exists, because a user may announce a deploy before creating the probe
+/// for it.
 fn parse_subject(text: &str) -> Result<String, String> {
     if text.is_empty() {
         return Ok(String::new());

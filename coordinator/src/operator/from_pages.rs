@@ -1,5 +1,6 @@
-//! Handles the buttons of the web pages. Each button calls a method of the gRPC API. A member that
-//! does not lead forwards the change, and the leader checks the credential again.
+//! Handles the buttons of the web pages. Each button calls a method of the gRPC API. If this member
+//! is not the leader, it forwards the call to the leader. The leader then checks the user's
+//! credential again.
 
 use probity_rpc::v1::operator_client::OperatorClient;
 use tonic::transport::Channel;

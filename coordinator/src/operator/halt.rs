@@ -96,8 +96,8 @@ impl OperatorService {
     /// `hand_on_for` identifies the client. If it is set, a follower forwards the halt to the
     /// leader on that client's behalf.
     ///
-    /// Returns whether the halt is committed, and how many probers the leader told about the halt.
-    /// The count is 0 if the halt was not forwarded.
+    /// Returns whether the halt is committed, and how many probers were told by another member.
+    /// That count comes from the leader's reply to a forwarded halt, and is otherwise 0.
     async fn commit_halt(
         &self,
         id: u64,

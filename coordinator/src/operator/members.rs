@@ -173,9 +173,10 @@ impl OperatorService {
         Ok(MembershipReply { member: Some(member), voters: left.len() as u32, notes })
     }
 
-    /// Waits until a change of Raft's voting members is complete and known to a quorum. Only then
-    /// is it safe to switch off a removed member. `as_intended` checks that the voting members are
-    /// the expected ones. Returns `false` if the wait fails or times out.
+    /// Waits until a change of Raft's voting members is complete and known to a quorum. From then
+    /// on, it is safe to switch off a removed member, and the cluster survives the loss of one more
+    /// member. `as_intended` checks that the voting members are the expected ones. Returns `false`
+    /// if the wait fails or times out.
     ///
     /// Members learn that the change is complete only with the next log entry. So this function
     /// proposes one more entry, and waits for its commit.

@@ -79,8 +79,8 @@ pub(crate) struct Review {
     /// The command to propose. So far it contains only the resources to create or update. The
     /// resources to delete are added when the review ends.
     draft: Draft,
-    /// The placements that the probes' targets need. Each comes with the index of its probe in
-    /// `change.puts`.
+    /// The rules by which the probes in the change choose their probers. Each rule is paired with
+    /// the index of its probe in `change.puts`.
     placements: Vec<(usize, Placement)>,
     /// Number of deletions that the caller requested by name.
     deletes: usize,
@@ -101,8 +101,8 @@ pub(crate) struct Review {
     /// For each maintenance in the change, a text that describes its current or next window. The
     /// key is the index of the maintenance in `change.puts`.
     windows: BTreeMap<usize, String>,
-    /// Warnings for the operator that notifications may not arrive. Each warning is about one
-    /// alert, route or receiver.
+    /// Warnings to show to the operator. Each one explains why an alert, route or receiver may fail
+    /// to notify anyone.
     silent: Vec<String>,
     /// Probes that no alert covers.
     unnotified: Unnotified,
@@ -447,9 +447,9 @@ fn problems_of_file(resource: &ParsedResource, problems: &mut Vec<Problem>) {
     }
 }
 
-/// Returns warnings that notifications may not arrive, for `probity apply` to print. For example,
-/// `resource` may be a route that matches no alert. SLOs, probes and receivers can get warnings
-/// too.
+/// Returns the reasons why `resource` may fail to notify anyone. For example, a route may match no
+/// alert. `probity apply` prints the reasons as warnings. Only SLOs, probes, routes and receivers
+/// are checked.
 fn silent_notes(
     state: &State,
     change: &Change<'_>,

@@ -93,9 +93,11 @@ fn sum_days(probes: &[History], created_s: &[i64], now: Timestamp, zone: &TimeZo
     days
 }
 
-/// Estimates a probe's downtime in one hour, in seconds. `length_s` is less than a full hour for
-/// the current hour, and for the hour in which the probe was created. Returns `None` if the probe
+/// Estimates for how many seconds a probe was down in the given hour. Returns `None` if the probe
 /// had no runs.
+///
+/// `length_s` says how many seconds of that hour count. It is 3,600, unless the hour is still in
+/// progress or the probe was created during it.
 fn outage_s(probe: &History, hour: usize, length_s: u64) -> Option<u64> {
     let count = |runs: &[u64]| runs.get(hour).copied().unwrap_or(0);
     let (runs, bad) = (&probe.total, count(&probe.total.bad));

@@ -31,8 +31,8 @@ use super::shared::Shared;
 use super::viewers::{Drawing, STREAMS_MAX, Viewer};
 
 const PERIOD: Duration = Duration::from_secs(2);
-/// How often a probe's web page gets fresh history charts: once in this many update periods. The
-/// other updates leave the charts out.
+/// A probe's web page is updated every 2 seconds, but only every 15th update includes the history
+/// charts.
 const HISTORY_PERIODS: u64 = 15;
 const EVENT_STREAM: &str = "text/event-stream";
 /// Size limit for a page. Real pages are far smaller, because their lists are limited.

@@ -142,8 +142,9 @@ async fn log_in(
     }
 }
 
-/// The URL to which the identity provider sends the browser after a login. The URL may contain the
-/// request's `Host` header, which the server's `Guard` has already checked.
+/// Returns the URL to which the identity provider sends the browser after a login. If
+/// `external_url` is not configured, the host name comes from the request's `Host` header. The
+/// server's `Guard` has already checked that header.
 fn callback_url(shared: &Shared, request: &HeaderMap) -> String {
     let host = request.get(header::HOST).and_then(|host| host.to_str().ok()).unwrap_or_default();
     match shared.operator.config.links.external_url.as_str() {

@@ -1,9 +1,9 @@
-//! Recomputes the slow part of the status (the survey) in the background, for the pages of a large
-//! cluster.
+//! Computes the survey in the background, so that the web pages of a large cluster never wait for
+//! it. The survey is the slow part of the cluster status: it counts runs, and it finds problems
+//! with routes.
 //!
-//! The survey provides the warnings about routes and the counts of runs. A page never waits for the
-//! survey, so this data is a few seconds old. After an idle period, the first page lacks this data
-//! until its first live update.
+//! A web page shows the latest finished survey, which is a few seconds old. After an idle period,
+//! the cache is empty. A web page then loads without the survey, and gets it in a live update.
 
 use std::collections::HashMap;
 use std::hash::Hash;

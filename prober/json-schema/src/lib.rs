@@ -1,10 +1,10 @@
 //! Validates documents against a JSON Schema. The document comes from a probe's target and is not
 //! trusted, so the work for one validation is limited.
 //!
-//! This is a separate crate so that the generic code of `jsonschema`, which is most of that
-//! library, is compiled only once. This crate and `jsonschema` are both optimised for size, so they
-//! can share the compiled code. If this code were in the prober's crate, a release build would
-//! compile the generic code a second time.
+//! This is a separate crate to save build time. Most of the `jsonschema` library is generic code. A
+//! release build can reuse that code between two crates only if both are optimised for size. This
+//! crate and `jsonschema` are. The prober's crate is not, so it would compile the generic code a
+//! second time.
 
 use jsonschema::{PatternOptions, Validator};
 use probity_resources::json::path::Size;

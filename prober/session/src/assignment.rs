@@ -191,8 +191,8 @@ impl Assignment {
         n >= self.row_n && n < self.next_n
     }
 
-    /// Records the outcome of the run in slot `n`. Returns whether the outcome must wait for the
-    /// prober to test its own network before it can be reported.
+    /// Records the outcome of the run in slot `n`. Returns `true` if the outcome is held back while
+    /// the prober tests its own network.
     pub(crate) fn finish(&mut self, n: u64, piece: PendingOutcome, now_us: i64) -> bool {
         let held_back = piece.held_back.is_some();
         if n == self.row_n && piece.is_ready(now_us) && self.finished.is_empty() {

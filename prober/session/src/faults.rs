@@ -75,9 +75,9 @@ pub struct FaultBook {
     /// Whether the store may lack some ids of faults that ran here. This happens if the store is an
     /// older copy or replaces a damaged store.
     ids_are_incomplete: bool,
-    /// Whether `complete_ids` has just repaired the prober's list of started faults, after that
-    /// list may have lost entries. If true, the session must still clear the "fault ids lost" flag
-    /// on disk.
+    /// Whether the session must still clear the "fault ids lost" flag on disk. That flag warns of
+    /// gaps in the prober's list of started faults. `complete_ids` fills the gaps and sets this
+    /// field.
     ids_completed: bool,
     actions: Vec<FaultAction>,
     pending_starts: Vec<PendingStart>,
@@ -216,16 +216,17 @@ impl FaultBook {
         std::mem::take(&mut self.ids_completed)
     }
 
-    /// Fills the gaps in the prober's list of started faults. Does nothing unless that list may
-    /// have lost entries. The prober never starts a fault that is on the list.
+    /// Prevents a fault from starting twice when the prober may have lost data. Does nothing at
+    /// other times.
     ///
-    /// `wishes` holds the faults of the desired set. Any of them may have run already, so this
-    /// function adds them all to the list, once per loss. As a side effect, a new fault among them
-    /// is blocked too, and is reported as `Unknown`.
+    /// The prober keeps a list of the faults that it has started, and never starts a listed fault.
+    /// After a loss of data, the list may have gaps. So this function adds every fault in `wishes`,
+    /// the first desired set after the loss. This also blocks faults that never ran: they are
+    /// reported as `Unknown`.
     ///
-    /// With gaps in the list, a fault could start twice. The cluster keeps requesting a fault until
-    /// it hears that the fault has ended. The repeated request would look valid: it has the newest
-    /// fence, and its deadline (`notAfter`) may not have passed.
+    /// The fence and the deadline (`notAfter`) cannot prevent a second start. The cluster keeps
+    /// requesting a fault until it hears that the fault has ended. Each request has the newest
+    /// fence, and the deadline may not have passed.
     fn complete_ids(&mut self, wishes: &[FaultWish]) {
         if !std::mem::take(&mut self.ids_are_incomplete) {
             return;

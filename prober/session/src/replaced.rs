@@ -13,9 +13,11 @@ use crate::{Session, StoreError};
 pub struct OldStore(#[expect(dead_code, reason = "it is only kept to be dropped")] Arc<Store>);
 
 impl Session {
-    /// Switches the session to the empty database `db`. The next batch writes the session's whole
-    /// state to `db` in one transaction. If the prober crashes before that write, the next process
-    /// finds an empty file and starts a new spool. So no sequence number is used twice.
+    /// Switches the session to the empty database `db`. The next write stores the session's whole
+    /// state in one transaction.
+    ///
+    /// A crash before that write cannot make two rows share an id. The restarted prober finds an
+    /// empty database, so it numbers its rows under a new spool id.
     pub fn replace_store(&mut self, db: redb::Database) -> Result<OldStore, StoreError> {
         let changed = self.assignments.iter().map(|(id, running)| {
             let stored = running

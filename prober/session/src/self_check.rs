@@ -107,7 +107,8 @@ impl Session {
         }
     }
 
-    /// When this prober stopped trusting its network, and the error of its self-check.
+    /// If this prober is sick, returns the time at which it became sick and the error from its
+    /// network test. Otherwise returns `None`.
     pub fn self_check_failure(&self) -> Option<(i64, &str)> {
         self.trust.sick.as_ref().map(|(since, error)| (*since, error.as_str()))
     }

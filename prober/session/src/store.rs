@@ -213,7 +213,8 @@ pub(crate) enum Change {
     /// Records whether the prober may have forgotten some faults that it has started. This happens
     /// when an earlier store was lost, or when the store was restored from a backup.
     FaultIdsLost(bool),
-    /// New fault reports with their numbers, and the numbers of confirmed ones.
+    /// Stores the fault reports in `added`, each under its sequence number. Deletes the reports
+    /// whose numbers are in `confirmed`, because a coordinator has confirmed them.
     FaultReports { added: Vec<(u64, FaultReport)>, confirmed: Vec<u64> },
     /// Sets the spool id, cluster id, sequence number and fence. The session uses this change to
     /// fill a new, empty store.

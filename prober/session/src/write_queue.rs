@@ -56,7 +56,8 @@ pub(crate) struct Writes {
     /// Identifies the current spool. The value starts at 0, and grows by 1 whenever the prober
     /// switches to a new spool.
     spool: u32,
-    /// The number of the current spool's newest row on disk.
+    /// The sequence number of the newest row that has been written to disk. It goes back to 0 when
+    /// the prober starts a new spool.
     sequence: u64,
 }
 

@@ -26,7 +26,8 @@ pub(super) struct Record {
     pub(super) result: RunResult,
 }
 
-/// Keeps at most `limit` recent probes, and at most `limit` older failed ones.
+/// The records of the most recent runs, and of older runs that failed. The two lists have the same
+/// maximum length.
 #[derive(Debug)]
 pub(super) struct History {
     limit: usize,

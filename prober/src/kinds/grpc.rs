@@ -13,7 +13,8 @@ use tokio::time::Instant;
 
 use super::{Attempt, Failure, check_header_count, net};
 
-/// Maximum size of a response. A real one has a few bytes.
+/// Maximum size of the response body of a gRPC health check. The body normally holds only a status,
+/// which takes a few bytes.
 const ANSWER_BYTES_MAX: usize = 64 * 1024;
 /// Size of the prefix of each gRPC message. The prefix holds a compression flag and the length.
 const PREFIX_BYTES: usize = 5;

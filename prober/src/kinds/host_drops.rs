@@ -52,8 +52,8 @@ impl Drops {
 }
 
 impl HostDrops {
-    /// Returns the host's count of dropped packets, for `explain` to compare with at the end of a
-    /// run.
+    /// Returns how many incoming packets this host has dropped so far. The count can be up to 1
+    /// second old. Call this method at the start of a run, and later pass the result to `explain`.
     pub(crate) fn mark(&self) -> u64 {
         let mut drops = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         if drops.read_at.is_none_or(|at| at.elapsed() >= FRESH) {

@@ -1,5 +1,6 @@
-//! Dialogues of line-based protocols such as SMTP, IRC and SSH. Each pattern is matched against one
-//! line at a time, so that `^`, `$` and capture groups end with the line.
+//! Talks to servers of line-based protocols such as SMTP, IRC and SSH. A regular expression is
+//! matched against one received line at a time. So `^` and `$` match the start and the end of a
+//! line, and a capture group never spans two lines.
 
 use std::collections::BTreeMap;
 

@@ -1,12 +1,13 @@
 //! Connects to a target through a proxy: HTTP CONNECT (RFC 9110, section 9.3.6) or SOCKS5 (RFC
 //! 1928). The proxy resolves the target's name.
 //!
-//! Failures of the proxy, or on the way to it, have the reason `proxy_error` and the phase `proxy`,
-//! because they are not the target's fault. Failures of the target that the proxy reports keep
-//! their own reason.
+//! If the proxy fails or cannot be reached, the target is not at fault. The run then fails with the
+//! reason `proxy_error`, in the phase `proxy`. A SOCKS5 proxy can also report that the target
+//! failed, for example that the target refused the connection. The run then gets the same reason as
+//! without a proxy. With HTTP CONNECT, every status other than 2xx is a `proxy_error`.
 //!
-//! The proxy connectors of hyper-util are not used, because they hide the proxy's status code. That
-//! code tells whether the proxy or the target failed.
+//! The proxy connectors of hyper-util are not used, because they hide the proxy's status code. With
+//! SOCKS5, that code tells whether the proxy or the target failed.
 
 use std::net::IpAddr;
 

@@ -45,11 +45,11 @@ const WINDOW_BYTES: u32 = 1 << 20;
 /// A well-behaved target may fill one receive window, and may have to resend that data. So the
 /// limit is two windows.
 const IDLE_BYTES_MAX: u64 = 2 * WINDOW_BYTES as u64;
-/// A fixed allowance for the protocol overhead of each body chunk and each block of headers. It
-/// covers the frame header and part of a datagram header.
+/// How many bytes of protocol overhead a target may send with each body chunk and each block of
+/// headers. This covers the frame header and part of a datagram header.
 ///
-/// The prober limits how many bytes a target may send. Each chunk or block raises that limit by its
-/// own size, plus an eighth of that size, plus this allowance.
+/// On top of this fixed amount, the prober allows an eighth of the data's size. For example, a
+/// chunk of 800 bytes may take 800 + 100 + 16 bytes on the network.
 const FRAME_BYTES: u64 = 16;
 /// How many streams a server may open. It needs one control stream and two for QPACK, and may open
 /// reserved streams, which are ignored (RFC 9114, section 6.2).
@@ -135,12 +135,12 @@ impl ProbeSocket {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Raises the limit on how many bytes the target may send. Call it when response headers or a
-    /// body chunk have arrived. The limit rises by their size (`bytes`), plus an allowance for QUIC
-    /// overhead.
+    /// Lets the target send more data, because the response headers or a body chunk have arrived.
+    /// `bytes` is their size. The connection's limit on received bytes rises by this size, plus a
+    /// margin for QUIC overhead.
     ///
-    /// An incomplete frame never raises the limit. So an endless frame can fill at most
-    /// [`IDLE_BYTES_MAX`] bytes of memory, plus any unused allowance.
+    /// The limit starts at [`IDLE_BYTES_MAX`], and only this method raises it. So a target cannot
+    /// fill the prober's memory with data that never completes, such as endless headers.
     pub(super) fn on_useful_bytes(&self, bytes: usize) {
         let bytes = bytes as u64;
         self.state().allowed_bytes += bytes + bytes / 8 + FRAME_BYTES;
@@ -315,8 +315,8 @@ async fn start_handshake(
 }
 
 impl Trouble {
-    /// Converts this error into a run's failure. `too_much` is the reason to report if the target
-    /// sent too many bytes without progress.
+    /// Converts this error into a run's failure. For `NoProgress`, the failure gets the reason
+    /// `too_much`, and its message starts with `what`.
     pub(super) fn failure(self, too_much: Reason, what: &str) -> Failure {
         match self {
             Trouble::Socket(e) => Failure::new(io_reason(&e, Reason::ConnectError), e.to_string()),

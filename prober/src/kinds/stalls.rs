@@ -1,15 +1,15 @@
 //! Keeps a target from being blamed when the prober itself was stalled. A stall is a time in which
 //! a run cannot execute. For example, the process is stopped, all processors are busy, or other
-//! runs occupy the thread.
+//! runs occupy the thread. The run's own processor time never counts as a stall.
 //!
-//! A run's time-out keeps ticking during a stall, so a stall can make the run fail. If the stalls
-//! were long enough to explain the failure, the run counts as missed with the reason `overloaded`,
-//! not as bad (rule R10).
+//! A run's time-out keeps ticking during a stall, so a stall can make the run fail. Such a run
+//! counts as missed with the reason `overloaded`, not as bad (rule R10). This requires two things:
 //!
-//! A target can also slow a run down, for example by flooding it with data. That run must stay bad.
-//! A flooded run uses much processor time (see [`super::work`]), while a stalled run uses almost
-//! none. So time spent computing never counts as a stall. And the prober takes the blame only if
-//! the stalls lasted more than 50 times as long as the run's computing.
+//! - The stalls were long enough to explain the failure.
+//! - The stalls lasted more than 50 times the run's processor time (see [`super::work`]).
+//!
+//! The second condition catches a target that slows a run down by flooding it with data. That run
+//! must stay bad. A flooded run uses much processor time, while a stalled run uses almost none.
 
 use std::time::Duration;
 
@@ -28,21 +28,25 @@ const MEASUREMENTS: u32 = 10;
 /// A waiting run sets a repeating timer to notice when the prober is stalled. This is the shortest
 /// interval of that timer.
 const PAUSE_MIN: Duration = Duration::from_millis(10);
-/// A run's timer must fire at least this late for the delay to count as a stall of the prober.
+/// The shortest delay that counts as a stall of the prober. A run measures delays by how late its
+/// timer fires.
 ///
-/// Shorter delays are common on a busy host, and adding them up would overstate their effect. For
-/// example, ten separate delays of 20 ms make a response at most 20 ms late, not 200 ms. The
-/// response arrives only once, so only one of the delays can affect it.
+/// Shorter delays are common on a busy host, and their sum would overstate the harm. A response
+/// arrives only once, so only the delay at that moment can hold it up. Ten separate delays of 20 ms
+/// thus cost the run at most 20 ms, not 200 ms.
 const LATE_MIN: Duration = Duration::from_millis(100);
 /// The prober takes the blame for a failed attempt only if it was stalled for at least a quarter of
 /// that attempt. This constant is the divisor: an attempt of 6 s needs 1.5 s of stalls.
 const LOST_PART: u32 = 4;
-/// The ratio of waiting to computing that separates a stalled prober from a target that floods it
-/// with data. A failed run counts as the prober's fault only above this ratio.
+/// A failed run is blamed on the prober only if the run's waiting time is more than this many times
+/// its processor time. The waiting time is the time in which the run could not execute.
 ///
-/// - A stalled run waits at least 100 ms, and computes for about 1 ms. Its ratio is 100 or more.
-/// - A run that receives a flood computes whenever it gets a processor. Even with 40 competing
-///   threads, its ratio is only 40.
+/// This ratio tells two kinds of slow run apart:
+///
+/// - The prober was stalled. The run waits at least 100 ms, and uses about 1 ms of processor time.
+///   The ratio is 100 or more.
+/// - The target floods the run with data. The run is busy whenever it gets a processor. Even with
+///   40 competing threads, the ratio is only 40.
 const WORKED_PART: u32 = 50;
 
 /// How an attempt spent its time.
@@ -58,12 +62,12 @@ struct TimeSpent {
 }
 
 impl TimeSpent {
-    /// Whether a failed attempt is the prober's fault, because the prober was stalled (unable to
-    /// run). All of these must be true:
+    /// Whether stalls of the prober explain why an attempt failed. A stall is a time in which the
+    /// attempt could not execute. All of these must be true:
     ///
     /// - `reason` is a kind of failure that a stall can cause, such as a time-out.
-    /// - The stalls took at least a quarter of the attempt's time.
-    /// - The stalls lasted more than 50 times as long as the attempt computed.
+    /// - The stalls took at least a quarter of the attempt's duration.
+    /// - The stalls lasted more than 50 times the attempt's processor time.
     fn explains(self, reason: Reason) -> bool {
         is_caused_by_delay(reason, self.timed_out)
             && self.lost * LOST_PART >= self.elapsed

@@ -20,9 +20,9 @@ use super::{Attempt, Failure, check_header_count, net};
 const PING: &[u8] = b"probity";
 /// Size of the read buffer of a run.
 const READ_BYTES: usize = 16 << 10;
-/// Size of the header of a server's ping or pong (RFC 6455, section 5.2). The header has neither of
-/// the two optional fields. Only clients send the masking key. Only frames with more than 125 bytes
-/// of data have the extended length, and a ping or pong is never that large.
+/// Size of the header of a server's ping or pong (RFC 6455, section 5.2). The size never varies.
+/// The header has no masking key, because only clients send one. It has no extended length field,
+/// because a ping or pong carries at most 125 bytes.
 const CONTROL_HEADER_BYTES: usize = 2;
 /// How many bytes of an unexpected message are quoted in the run's facts.
 const QUOTE_BYTES_MAX: usize = 80;

@@ -18,12 +18,13 @@ use std::time::{Duration, Instant};
 use nix::time::{ClockId, clock_gettime};
 use tokio::task::JoinHandle;
 
-/// One poll of a future counts as long if it takes at least this much time.
+/// If one poll of a future lasts at least this long, the prober asks the kernel how much processor
+/// time the thread has used.
 ///
-/// The prober measures how much processor time each poll uses. For a short poll, it takes the
-/// elapsed time, which saves a system call. During a long poll, the thread may have been paused. So
-/// the prober also asks the kernel for the thread's recent processor time, and uses the smaller
-/// value.
+/// The prober measures the processor time of every poll. The poll's duration is usually a good
+/// estimate, and saves a system call. But a long poll may include a time in which the thread was
+/// paused. So a long poll counts with the kernel's number, if that number is smaller than the
+/// duration.
 const LONG_POLL: Duration = Duration::from_millis(1);
 
 thread_local! {
@@ -125,8 +126,8 @@ impl OwnWork {
         }
     }
 
-    /// Returns the processor time that this attempt has used so far. This includes the work that
-    /// reused connections have done during the attempt.
+    /// Returns the processor time that this attempt has used so far. If the attempt reuses a
+    /// connection, the connection's processor time counts too, from the moment of the reuse.
     pub(super) fn total(&self) -> Duration {
         let reused = self.reused.lock().unwrap_or_else(PoisonError::into_inner);
         let of_reused = reused.iter().map(|(clock, before)| clock.total().saturating_sub(*before));

@@ -32,7 +32,8 @@ pub(super) fn read(root: &Path, path: &str) -> String {
     std::fs::read_to_string(root.join(path)).unwrap_or_default()
 }
 
-/// Returns the default routes in the Linux routing tables below `root`. IPv4 routes come first.
+/// Reads the default routes from Linux's routing tables in `/proc`. IPv4 routes come first. `root`
+/// is the directory that contains `proc`, normally `/`.
 pub(super) fn default_routes(root: &Path) -> Vec<DefaultRoute> {
     let v4 = read(root, "proc/thread-self/net/route");
     let v6 = read(root, "proc/thread-self/net/ipv6_route");

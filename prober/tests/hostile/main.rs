@@ -41,10 +41,10 @@ const BROTLI_RUN_KIB_MAX: u64 = RUN_KIB_MAX + 16 * 1024;
 
 /// The memory budget that the response bodies share, in the test with `MANY_RUNS` concurrent runs.
 ///
-/// The test allows the process to use more memory than this budget. Its limit is the sum of:
+/// The process as a whole needs more memory than this budget. So the test allows the process:
 ///
 /// - four times the budget, because vectors reserve more than they hold
-/// - 256 KiB per connection, for client and server together
+/// - plus 256 KiB per connection, for client and server together
 const BUDGET_BYTES: u64 = 4 << 20;
 const MANY_RUNS: u64 = 200;
 const MANY_RUNS_KIB_MAX: u64 = 4 * BUDGET_BYTES / 1024 + MANY_RUNS * 256;

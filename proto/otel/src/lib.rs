@@ -1,10 +1,12 @@
 //! Exports spans and metrics to OpenTelemetry, for coordinators and probers.
 //!
-//! Spans of runs are exported when they are finished, with measured times, because the outcome of a
-//! run decides whether it is sampled. Other work uses live spans (see [`work`]). The export is off
-//! unless `OTEL_EXPORTER_OTLP_ENDPOINT` (or `..._TRACES_ENDPOINT`) is set.
-//! `OTEL_EXPORTER_OTLP_PROTOCOL` is `grpc` (default) or `http/protobuf`. If the collector is down,
-//! spans are dropped and nothing else is affected, because the queue is bounded.
+//! A run's outcome decides whether the run is traced. So the prober builds a run's spans only after
+//! the run has ended, from the times that it measured. All other work opens a span when it starts
+//! (see [`work`]).
+//!
+//! The export is off unless `OTEL_EXPORTER_OTLP_ENDPOINT` (or `..._TRACES_ENDPOINT`) is set.
+//! `OTEL_EXPORTER_OTLP_PROTOCOL` is `grpc` (default) or `http/protobuf`. Spans wait in a bounded
+//! queue. If the collector is down, spans are dropped, and nothing else is affected.
 
 mod exporters;
 pub mod work;
@@ -185,8 +187,9 @@ impl Instruments {
 /// Handles to the run counter and the duration histogram for one set of attributes. Callers keep
 /// these handles, because finding a metric by its attributes costs more than counting a run.
 ///
-/// Both metrics are exported as soon as the series exists, even with a count of 0. So do not create
-/// a series for missed runs. They have no duration, and the histogram would stay empty.
+/// Do not create a `Series` for missed runs. They have no duration, so their histogram would stay
+/// empty. That useless histogram would still be exported, because creating a `Series` starts the
+/// export of both metrics.
 ///
 /// The OpenTelemetry SDK calls such handles "bound instruments". They are experimental, and only
 /// this type uses them.

@@ -5,8 +5,12 @@
 //! Without an OTLP endpoint these spans are disabled: creating one costs a comparison, and no
 //! allocation or lock. They never appear in the log.
 //!
-//! A span must not contain secrets or text from other systems (rule R11). Only counts, names of
-//! resources and texts that passed a `Redactor` may be attributes.
+//! A span must not contain secrets or text from other systems (rule R11). Only these values may be
+//! attributes:
+//!
+//! - counts
+//! - resource names
+//! - text that has passed through a `Redactor`
 
 use std::collections::HashMap;
 use std::io::IsTerminal;

@@ -69,8 +69,11 @@ const ITEM_KEYS: &[(&str, &[&str])] = &[
     ),
 ];
 
-/// The allowed keys of the YAML mappings that [`TABLES`] does not document key by key. Each entry
-/// holds the path of a mapping and its keys. The JSON Schema rejects any other key in that mapping.
+/// The keys that are allowed in certain YAML mappings. [`TABLES`] documents each of these mappings
+/// as a whole, without an entry for each key.
+///
+/// Each pair here holds the path of a mapping and its allowed keys. The JSON Schema rejects any
+/// other key in that mapping.
 const OBJECT_KEYS: &[(&str, &[&str])] = &[
     ("burnratepolicy.spec.evidence", &["badRuns", "probers"]),
     ("burnratepolicy.spec.noData", &["severity", "missingPercent", "for"]),

@@ -14,7 +14,8 @@ pub const TARGETS_MAX: usize = 10_000;
 /// even those that the probe does not keep.
 const LABELS_MAX: usize = 200;
 /// Limit for the total memory of the targets that one discovery source returns. All labels count,
-/// even those that the probe does not keep. Each target has its own copy of its group's labels.
+/// even those that the probe does not keep. If several targets share a label, the label counts once
+/// per target, because each target stores its own copy.
 const FOUND_BYTES_MAX: usize = 64 << 20;
 /// The memory that a label takes in addition to its text.
 const LABEL_BYTES: usize = 64;

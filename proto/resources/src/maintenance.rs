@@ -9,7 +9,7 @@ use probity_proto::v1::*;
 use super::mistakes::Mistakes;
 use super::read::{At, Fields};
 
-/// Limit for the names in a selector.
+/// The maximum number of entries in a selector's `names` list.
 const NAMES_MAX: usize = 50;
 /// Limit for the bytes of a reason, because events and notifications quote the reason.
 const REASON_BYTES_MAX: usize = 500;

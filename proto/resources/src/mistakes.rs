@@ -22,8 +22,8 @@ const MESSAGE_CHARS_MAX: usize = 1_000;
 pub(super) struct Mistakes {
     /// The regular expressions that were compiled so far.
     pub(super) patterns: Patterns,
-    /// Each target of a probe becomes a check. This field adds up the bytes of those checks across
-    /// all documents, because the documents share one size limit.
+    /// The total size of the checks built so far, in bytes when encoded as protobuf. The total
+    /// covers all documents, because they share one size limit.
     pub(super) checks: ChecksSize,
     /// The file of the current document.
     file: String,
@@ -50,8 +50,8 @@ impl Mistakes {
         self.found.len() >= PROBLEMS_MAX
     }
 
-    /// Counts a mistake that will not be shown to the user. Used once `PROBLEMS_MAX` problems are
-    /// stored.
+    /// Counts a mistake without storing its message. Called when the report already holds
+    /// `PROBLEMS_MAX` problems.
     pub(super) fn count(&mut self) {
         self.in_document += 1;
         self.not_shown += 1;

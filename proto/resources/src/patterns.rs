@@ -18,14 +18,14 @@ const SIZES: [usize; 3] = [8 << 10, 128 << 10, 1 << 20];
 /// Limit for the total memory of all compiled regular expressions in one `probity apply`. It also
 /// bounds the time: compiling this much takes up to 5 s.
 const ALL_BYTES_MAX: usize = 256 << 20;
-/// The penalty for one character class, such as `\pL`, in a regular expression. Classes are slow to
-/// parse. So each class uses up this many extra bytes of the `ALL_BYTES_MAX` budget, which limits
-/// compile time as well as memory.
+/// The extra bytes that each character class, such as `\pL`, adds to the counted size of a regular
+/// expression. The size serves as an estimate of compile time, and classes are slow to parse. The
+/// extra bytes count towards `ALL_BYTES_MAX`.
 const CLASS_BYTES: usize = 16 << 10;
-/// The penalty for one character class, such as `\pL`, in a regular expression that ignores case.
-/// The penalty counts towards the `ALL_BYTES_MAX` budget, which limits compile time as well as
-/// memory. It is higher than `CLASS_BYTES`, because ignoring case makes a class slow to compile
-/// (200 us).
+/// The extra bytes that each character class, such as `\pL`, adds to the counted size of a
+/// case-insensitive regular expression. The size serves as an estimate of compile time, and counts
+/// towards `ALL_BYTES_MAX`. Ignoring case makes a class slow to compile (200 us), so this value is
+/// higher than `CLASS_BYTES`.
 const FOLDED_CLASS_BYTES: usize = 256 << 10;
 
 /// Remembers the regular expressions found in resources, so that each is compiled only once. Also

@@ -159,9 +159,9 @@ impl<'t> At<'t> {
         self.translated_regex(mistakes, |text| Ok(text.to_owned()))
     }
 
-    /// Reads a regular expression, converts it to the regex crate's syntax with `translate`, and
-    /// checks that the result compiles. For example, blackbox_exporter configurations use Go's
-    /// syntax.
+    /// Reads a regular expression that may be in a foreign syntax, such as Go's syntax in a
+    /// blackbox_exporter configuration. Converts it to the regex crate's syntax with `translate`,
+    /// and checks that the result compiles.
     pub(super) fn translated_regex(
         &self,
         mistakes: &mut Mistakes,

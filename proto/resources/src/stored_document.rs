@@ -7,8 +7,9 @@ use serde::ser::{Serialize, SerializeMap, Serializer};
 
 use crate::tree::{Node, Value};
 
-/// The top-level keys and the `metadata` keys that only the server sets. They are accepted and
-/// ignored, so that the output of `get -o yaml` can be applied again.
+/// The keys that only the server sets, at the top level of a document. `SERVER_METADATA` lists such
+/// keys inside `metadata`. The parser accepts and ignores all these keys, so that the output of
+/// `get -o yaml` can be applied again.
 pub(super) const SERVER_KEYS: &[&str] = &["status", "asOf"];
 pub(super) const SERVER_METADATA: &[&str] = &["generation", "createdAt", "updatedAt", "createdBy"];
 

@@ -78,7 +78,7 @@ impl Default for Remaining {
 struct Size {
     values: usize,
     bytes: usize,
-    /// Levels below the node.
+    /// How deeply the value is nested: 0 for `a`, 1 for `[a]`, and 2 for `[[a]]`.
     levels: usize,
 }
 

@@ -10,7 +10,9 @@ use serde_json::{Value, json};
 const UNKNOWN: &str = "qqqqqqqqqqqq";
 /// The path element that stands for any item of a list.
 const ITEM: &str = "[]";
-/// The paths of list items that have several variants, each with different keys.
+/// The places in a resource where an object can take several forms, each with its own keys. For
+/// example, an item of `spec.expect` can be about an alert or a probe. The test does not require
+/// the parser to report an unknown key in these places.
 const WITH_VARIANTS: [&str; 1] = ["spec.expect.[]"];
 /// Keys that the parser recognises only to report that they are unsupported or in the wrong place.
 const UNSUPPORTED: [&str; 2] = ["indicatorRef", "maxDuration"];

@@ -235,7 +235,7 @@ impl Caller {
     }
 }
 
-/// Where the caller needs the role.
+/// The namespaces in which a caller must have a role in order to call a gRPC method.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Scope {
     /// No role is necessary: the request contains its own proof, such as a token.

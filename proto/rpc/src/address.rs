@@ -1,12 +1,17 @@
-//! Decides which addresses a server of a cluster can connect to. Probers use it for probes,
-//! coordinators for receivers and discovery.
+//! Decides which IP addresses probers and coordinators may connect to. The decision covers probes,
+//! receivers and discovery.
 //!
-//! Any user who can apply a resource chooses where probers and coordinators connect. An address is
-//! "near" if it belongs to the host itself, to its link, or to its cloud's metadata service, which
-//! returns credentials. Services at near addresses trust the host, so these addresses are refused
-//! unless the owner of the host allows them. Private networks are allowed, because most targets are
-//! there. Callers check an address after name resolution and before each connection, including
-//! redirects.
+//! Any user who can apply a resource chooses where probers and coordinators connect. That is
+//! dangerous for "near" addresses, because the services there trust the host. These addresses are
+//! near:
+//!
+//! - the host's own addresses
+//! - link-local addresses
+//! - the cloud's metadata service, which returns credentials
+//!
+//! Near addresses are refused unless the owner of the host allows them. Private networks are
+//! allowed, because most targets are there. Callers check an address after name resolution and
+//! before each connection, including redirects.
 
 use std::collections::BTreeSet;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
@@ -91,7 +96,9 @@ impl AddressPolicy {
         self.check(address).is_ok()
     }
 
-    /// Like [`AddressPolicy::allows`]. The error is for people, and begins with the address.
+    /// Checks that this policy allows a connection to `address`. If not, returns a human-readable
+    /// message that begins with the address. [`AddressPolicy::allows`] gives the answer as a
+    /// `bool`.
     pub fn check(self, address: IpAddr) -> Result<(), String> {
         self.check_with(address, is_host_address)
     }

@@ -98,11 +98,11 @@ pub(crate) fn channel_with(address: &str, trust: Trust) -> Result<Channel, Addre
 /// leader among them.
 ///
 /// A cluster can briefly lack a leader, as in an election, so the client retries failed calls.
-/// Retries keep the request id, so a change is applied only once. The client gives up when the time
-/// `patience` has passed and it has tried every coordinator.
+/// Retries keep the request id, so a change is applied only once. The client gives up when its
+/// timeout, `patience`, has expired and it has tried every coordinator.
 ///
-/// A large change can take longer than `patience`. If the coordinator then fails midway, no time
-/// would be left for a retry. So the first such failure restarts the timer.
+/// The timeout starts again the first time that a coordinator fails in the middle of a call.
+/// Otherwise a large change could use up the whole timeout and leave no time for a retry.
 ///
 /// The client skips coordinators that do not belong to a cluster. Such a coordinator has lost its
 /// data or is waiting to join.

@@ -102,8 +102,8 @@ enum Part {
 }
 
 impl Part {
-    /// Returns the message type that is nested in the protobuf field with the number `tag`. Returns
-    /// `None` for all fields that the decoder does not look into when it checks its size limits.
+    /// Returns the message type of the protobuf field with the number `tag`, if the decoder must
+    /// also count the items inside that field. Otherwise returns `None`.
     fn inner(self, tag: u32) -> Option<Part> {
         match (self, tag) {
             (Part::Message, 1) => Some(Part::Hello),

@@ -26,7 +26,8 @@ use crate::v1::{EnrolReply, EnrolRequest, RenewRequest};
 const PREFIX: &str = "probity-join-";
 /// The prefix of a token that gives read access.
 pub const READ_PREFIX: &str = "probity-read-";
-/// The prefix of a token for annotations.
+/// The prefix of an access token that lets its holder add annotations, such as a note about a
+/// deploy.
 pub const ANNOTATE_PREFIX: &str = "probity-annotate-";
 /// How often this host checks the age of its certificate. The interval matters only for very
 /// short-lived certificates, as in tests and at very strict sites.

@@ -29,9 +29,11 @@ use crate::tls::{LIFETIME_PREFIX, hex};
 pub const LIFETIME: Duration = Duration::from_secs(30 * 86_400);
 /// Limit for the lifetime of certificates. Without a renewal, access ends after this time.
 pub const LIFETIME_MAX: Duration = Duration::from_secs(3_650 * 86_400);
-/// The host name in the certificates of all probers. Clients verify a prober's HTTPS server by it
-/// (`server_name` in Prometheus). These certificates contain no other host names, so that a prober
-/// cannot impersonate a coordinator.
+/// The only host name in a prober's certificate. All probers share this name. A prober gets no
+/// other host name, so that it cannot impersonate a coordinator.
+///
+/// An HTTPS client must expect this name when it connects to a prober. In Prometheus, the setting
+/// is `server_name`.
 pub const PROBER_HOST: &str = "probity-prober";
 /// How far the start of a certificate's validity is backdated, because clocks differ.
 const BACKDATED: Duration = Duration::from_secs(300);
@@ -95,12 +97,12 @@ pub struct Subject {
     /// revocation covers all certificates that became valid up to that moment. So the new
     /// certificate must become valid later.
     pub after_s: i64,
-    /// The latest time at which the certificate may become valid, in seconds since the epoch.
+    /// The certificate becomes valid no later than this time, in seconds since the epoch.
     ///
-    /// A coordinator sets this to the commit time of the certificate request, because signing may
-    /// be delayed. Suppose that the request is committed at 10:00, the name is revoked at 10:05,
-    /// and signing happens at 10:20. A certificate that became valid only at 10:20 would escape the
-    /// revocation.
+    /// A coordinator sets this field to the time when the certificate request was committed. The
+    /// reason is that a revocation covers only certificates that have already become valid. If
+    /// validity began at signing, a delayed certificate could escape a revocation made after its
+    /// request.
     pub valid_from_s: i64,
 }
 
@@ -309,11 +311,11 @@ impl Authority {
 /// are in seconds since the epoch.
 ///
 /// The period normally starts shortly before now, and lasts for `lifetime` (at most
-/// `LIFETIME_MAX`). Three arguments restrict it:
+/// `LIFETIME_MAX`). It also follows these rules:
 ///
-/// - `after_s`: the period always starts after this time.
-/// - `valid_from_s`: the period is extended backwards to this time, as far as `after_s` allows.
-/// - `at_most_s`: the period ends at this time at the latest.
+/// - It always starts after `after_s`.
+/// - It starts no later than `valid_from_s`, unless that would break the first rule.
+/// - It ends no later than `at_most_s`.
 fn validity(
     params: &mut CertificateParams,
     lifetime: Duration,

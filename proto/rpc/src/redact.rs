@@ -126,11 +126,11 @@ impl Secret {
     }
 }
 
-/// Whether the bytes at `place` seem to be a quoted value. They must be the whole `text`, or the
-/// last word before a double quote.
+/// Whether the bytes at `place` are the last word before a double quote. Also returns true if they
+/// are the whole `text`.
 ///
-/// A short secret is hidden only if it seems quoted, because it can also occur by chance. For
-/// example, the secret `ok` is hidden in `"Bearer ok"`, but not in `look`.
+/// A short secret can occur by chance, so the caller uses this test to decide whether to hide a
+/// match. For example, the secret `ok` is hidden in `"Bearer ok"`, but not in `look`.
 fn ends_a_quotation(text: &[u8], place: &Range<usize>) -> bool {
     let before = place.start.checked_sub(1).map(|i| text[i]);
     let begins = before.is_none_or(|b| !b.is_ascii_alphanumeric());

@@ -43,9 +43,10 @@ impl From<io::Error> for ReadError {
     }
 }
 
-/// Reads a file of `secretsDir`. A symbolic link may lead to another file in the directory, as in a
-/// mounted secret of Kubernetes, but not out of it. Otherwise a user who can write to the directory
-/// could make a probe send any file that this process can read.
+/// Reads a file in the secrets directory (`secretsDir`). Symbolic links are followed, because
+/// Kubernetes uses them to mount secrets. But a link that leads outside the directory is refused.
+/// Otherwise a user who can write to the directory could make a probe send any file that this
+/// process can read.
 pub async fn read(dir: &Path, file: &str) -> Result<String, ReadError> {
     let (dir, file) = (dir.to_owned(), file.to_owned());
     let read = tokio::task::spawn_blocking(move || read_now(&dir, &file));
@@ -115,9 +116,11 @@ fn matches(pattern: &str, host: &str) -> bool {
     }
 }
 
-/// Checks whether a resource of `namespace` may use the secret `name` in `dir` and send it to
-/// `host`. `host` is `None` if the secret is itself the destination, such as a webhook URL. The
-/// error is for a person.
+/// Checks that a resource may use a secret. The file `NAME.allow` beside the secret can restrict
+/// the resource's `namespace`, and the `host` that receives the secret. The error is a
+/// human-readable message.
+///
+/// `host` is `None` if the secret is itself the destination, such as a webhook URL.
 pub async fn allowed(
     dir: &Path,
     need_allow: bool,

@@ -9,7 +9,8 @@ use serde_saphyr::{MessageFormatter, UserMessageFormatter};
 
 /// Limit for the bytes of one file.
 const FILE_BYTES_MAX: usize = 1 << 20;
-/// Limit for the aliases in one file. One alias can expand to at most the size of the file.
+/// The maximum number of YAML aliases (`*name`) in one file. Each alias can copy a large part of
+/// the file, so many aliases could use up the host's memory.
 const ALIASES_MAX: usize = 100;
 
 /// Parses the text of a file. The error begins with the line and column, and names the key.

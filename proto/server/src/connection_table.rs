@@ -19,21 +19,19 @@ use tokio_util::sync::CancellationToken;
 
 use crate::descriptors::ConnectionLimits;
 
-/// How long a connection may go without sending a request before the server closes it. For an
-/// authenticated connection, the limit applies only until its first request.
+/// How long a connection may go without sending a request before the server closes it. An
+/// authenticated connection is exempt after its first request.
 ///
-/// An unauthenticated connection is closed even if it is still waiting for a reply. So the limit
-/// leaves enough time for enrolment, the slowest unauthenticated request.
+/// Waiting for a reply also counts as idle time. So this value must be long enough for enrolment,
+/// the slowest unauthenticated request.
 const IDLE_MAX: Duration = Duration::from_secs(20);
-/// How long a new connection is assumed to be in its handshake.
+/// How long an unauthenticated connection is assumed to be in its handshake. The time starts when
+/// the connection opens, and starts again with each request.
 ///
-/// A full server makes room for a new connection by closing an unauthenticated one. But it spares a
-/// connection for this long after the connection opens, and after each of its requests. Otherwise,
-/// when a whole fleet reconnects from one address, no handshake would finish.
-///
-/// For fairness, the server may still close such a connection if it comes from the busiest address.
-/// That address must have at least two more unauthenticated connections than the new client's
-/// address.
+/// A full server makes room for a new connection by closing an unauthenticated one. It normally
+/// spares connections that are in their handshake. Otherwise, when a whole fleet reconnects from
+/// one address, no handshake would finish. `Table::oldest_for` describes the one exception, which
+/// keeps the server fair to all addresses.
 const HANDSHAKE_AGE_MAX: Duration = Duration::from_secs(5);
 
 /// Returns the address under which a client's connections are counted. For IPv6 this is the
@@ -115,8 +113,8 @@ pub(crate) struct Table {
     next: u64,
     outsiders: BTreeMap<u64, Outsider>,
     known: BTreeMap<u64, Known>,
-    /// The number of authenticated connections for each `Kind` of client: coordinators, anonymous
-    /// clients, and each named client.
+    /// The number of entries in `known` for each group of clients (`Kind`). The server compares
+    /// these counts with its connection limits.
     known_by_kind: BTreeMap<Kind, usize>,
     /// The number of connections that were told to close, but still have their file descriptor.
     pub(crate) closing: usize,
@@ -159,9 +157,12 @@ impl Table {
     /// Chooses which outsider (unauthenticated connection) to close, to make room for a new
     /// connection from the address `newcomer`.
     ///
-    /// The busiest address is the one with the most outsiders. If it has at least two more than
-    /// `newcomer`, its longest-idle outsider is chosen. Otherwise, the longest-idle outsider of any
-    /// address is chosen, unless that connection may still be in its handshake.
+    /// Normally picks the outsider that has been idle longest. Returns `None` if that outsider may
+    /// still be in its handshake.
+    ///
+    /// The exception is for fairness. If the busiest address has at least two more outsiders than
+    /// the newcomer's address has, the busiest address loses its longest-idle outsider, even during
+    /// a handshake.
     fn oldest_for(&self, newcomer: IpAddr, now: Instant) -> Option<u64> {
         let mut per_host: BTreeMap<IpAddr, usize> = BTreeMap::new();
         for outsider in self.outsiders.values() {

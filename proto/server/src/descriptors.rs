@@ -14,9 +14,10 @@ const UNKNOWN_LIMIT: u64 = 1_024;
 /// the number of connections that the server accepts.
 const LOW_LIMIT: u64 = 16_384;
 
-/// The share of the descriptors that a coordinator reserves for its own work, in eighths (384 of
-/// 1,024 descriptors). A coordinator delivers at most 128 notifications at once, and each needs a
-/// connection and a DNS lookup. This share is enough for them.
+/// A coordinator reserves this many eighths of its file descriptors (at most `RESERVED_MAX`) for
+/// its own work, such as notifications. With the usual 1,024 descriptors, it reserves 384. That is
+/// enough for the maximum of 128 notifications at once. Each notification needs two descriptors:
+/// one for the connection and one for the DNS lookup.
 const RESERVED_EIGHTHS: u64 = 3;
 /// The maximum number of file descriptors that a coordinator reserves for its own work.
 /// Notifications can need many of them. A coordinator delivers up to 128 notifications at once, and

@@ -36,7 +36,8 @@ pub type Answer = Pin<Box<dyn Future<Output = Result<Response<Body>, Infallible>
 
 /// Answers the requests of all connections.
 pub trait Handler: Send + Sync {
-    /// Answers a request, which carries its [`crate::listen::Link`].
+    /// Answers one request. The request's extensions contain a [`crate::listen::Link`], which
+    /// identifies the client.
     fn handle(self: Arc<Self>, request: Request<Body>) -> Answer;
 }
 

@@ -101,7 +101,8 @@ async fn serve_until(mut conns: mpsc::Receiver<Conn>, router: Router, stop: Canc
     let _ = tokio::time::timeout(STOP_TIMEOUT, tasks.wait()).await;
 }
 
-/// Checks whether a request is for this server.
+/// HTTP middleware that rejects a request if its `Host` header does not name this server. On a
+/// read-only server, the guard also rejects writes, except to the paths in `writable` and `except`.
 #[derive(Debug, Clone)]
 pub struct Guard {
     /// The host names of the server, in lower case. IP addresses and localhost are always accepted,

@@ -133,8 +133,9 @@ fn yaml_in_docs_is_valid() {
     }
 }
 
-/// Fields of a check that the help does not list as options of a target. Each field is set in
-/// another way: by the target itself, by a flag, or only in a resource.
+/// The help of `probity probe` lists the options that a target URL accepts, such as `?count=10`. It
+/// leaves out these fields, because users set them in another way: elsewhere in the URL, with a
+/// flag, or in a resource.
 const SET_ELSEWHERE: [&str; 14] = [
     "dnssec.validate",
     "server",

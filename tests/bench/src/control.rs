@@ -19,7 +19,8 @@ type Error = Box<dyn std::error::Error>;
 
 /// The size of the value that one change writes.
 const VALUE_BYTES: usize = 256;
-/// How many keys each client writes, in turn.
+/// How many keys each client has. A client writes its keys one after another, and then starts
+/// again.
 const KEYS: u64 = 16;
 /// How many of the benchmark's clients share one connection to the measured cluster.
 const PER_CONNECTION: usize = 8;

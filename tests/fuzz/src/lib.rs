@@ -36,7 +36,8 @@ use budget::Budget;
 pub struct Entry {
     /// The name of its fuzz target.
     pub name: &'static str,
-    /// What it covers: the source of the bytes, and the file that parses them.
+    /// Describes the parser for people: its input, and where its code is. An example is
+    /// "certificates of servers: prober/src/kinds/certificate.rs".
     pub covers: &'static str,
     /// Parses any bytes.
     pub run: fn(&[u8]),

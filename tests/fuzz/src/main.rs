@@ -8,7 +8,8 @@ use std::path::Path;
 
 use probity_fuzz::shapes;
 
-/// The size of the long inputs for cargo-fuzz, which changes each of them many times.
+/// Besides the normal seeds, this program writes long inputs that are hard to parse. This is their
+/// approximate size. It is only 4 KiB, because cargo-fuzz runs many variations of each input.
 const LONG_BYTES: usize = 4 << 10;
 
 fn main() -> std::io::Result<()> {

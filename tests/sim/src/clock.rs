@@ -4,7 +4,8 @@
 /// The wall-clock time at which every simulation starts: a day in 2026.
 pub(crate) const EPOCH_US: i64 = 1_780_000_000 * 1_000_000;
 
-/// The clocks of one host. The parameter `now` is the simulation's true time, which no host knows.
+/// The monotonic clock and the wall clock of one simulated host. Several methods take `now`. This
+/// is the simulation's true time, which no host knows.
 #[derive(Debug, Clone)]
 pub(crate) struct HostClock {
     drift_ppm: i64,

@@ -151,7 +151,7 @@ impl Disk {
         self.inner().trap = Some(Trap { left: n, at, when });
     }
 
-    /// Cancels the death of the host that `set_trap` has planned.
+    /// Cancels the crash that `set_trap` has planned.
     pub(crate) fn clear_trap(&self) {
         self.inner().trap = None;
     }

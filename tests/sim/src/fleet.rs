@@ -44,7 +44,8 @@ pub(crate) struct Session {
     joined: bool,
     waiting: VecDeque<FromProber>,
     committing: bool,
-    /// Messages that were received while the queue was full.
+    /// Messages from the prober that the coordinator has not read yet. They pile up here while the
+    /// report queue, `waiting`, is full.
     unread: VecDeque<FromProber>,
     /// The newest revision of the desired set that was sent to the prober.
     told: u64,

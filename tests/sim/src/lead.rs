@@ -19,9 +19,11 @@ use crate::world::{Event, World};
 ///   round trip)
 /// - 0.1 s as a margin
 const CLOCKS_DIFFER_US: u64 = 1_600_000;
-/// The grace period after a member's wall clock jumps. The simulation checks that most members
-/// agree with a new leader about the time. During the grace period, the member always counts as
-/// agreeing, because the leader may have compared the clocks just before the jump.
+/// For this long after its wall clock jumps, a cluster member is assumed to agree with a new leader
+/// about the time.
+///
+/// The simulation requires that a majority agrees with each new leader. But the leader may have
+/// compared the clocks just before the jump, and so could not know about it.
 const CLOCK_SET_LATELY_US: u64 = 10_000_000;
 /// How long to wait before a proposal that raft did not accept is repeated.
 const BUSY_RETRY_US: u64 = 200_000;

@@ -331,7 +331,8 @@ impl World {
         }
     }
 
-    /// Runs the process of a member whose store is open.
+    /// Starts the simulated process of cluster member `m`, and schedules its first events.
+    /// `replica` holds the data that the member has loaded from its disk.
     fn run_member(&mut self, m: usize, mut replica: Replica) {
         let member = &mut self.members[m];
         if self.plan.early {

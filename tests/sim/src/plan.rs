@@ -53,7 +53,8 @@ pub(crate) enum Fault {
     ProberWiped,
     /// Operators remove silent probers, which later come back.
     ProberRemoved,
-    /// The source of discovered targets changes, fails or is empty.
+    /// A fault in the inventory, the service from which targets are discovered. The inventory
+    /// returns a changed list, an empty list or an error.
     Inventory,
     /// A member's host has little processor time, so each step takes long.
     Busy,
@@ -118,9 +119,9 @@ pub(crate) struct Plan {
     /// A member applies about this many bytes of committed log entries at a time, and leaves the
     /// rest for later. A small value splits a backlog into many batches.
     pub(crate) apply_bytes: u64,
-    /// A cluster member normally appends only the changes to its state on disk. It rewrites the
-    /// whole state when these changes grow too large. Up to this many bytes, the changes never
-    /// count as too large. A small value causes frequent rewrites.
+    /// A size threshold for rewriting a cluster member's whole state on disk. The member normally
+    /// appends only the changes. Their size can trigger a rewrite only when it exceeds this
+    /// threshold. So a small value causes frequent rewrites.
     pub(crate) changes_bytes_min: u64,
     pub(crate) log_entries_max: u64,
     /// Each member picks its raft election time-out at random. This is the width of the range that

@@ -1,4 +1,5 @@
-//! The host of a prober: the real session, with a small driver that copies `prober/src/driver.rs`.
+//! Simulates the host of a prober. The host runs the real session code. A small driver imitates the
+//! production driver in `prober/src/driver.rs`.
 
 mod faults;
 
@@ -27,9 +28,9 @@ const WRITE_US: u64 = 20_000;
 /// per prober.
 const WIPES_MAX: u32 = 5;
 
-/// The threshold above which a forward jump of a prober's clock excuses skipped slots. The clock is
-/// the prober's estimate of the cluster's time. After a jump, several slots of a check can be due
-/// at once, and the prober runs only the newest.
+/// If a prober's estimate of the cluster's time jumps ahead by more than this, the simulation
+/// allows the prober to skip some slots. After such a jump, several slots of a check can be due at
+/// once, and the prober runs only the newest.
 const CLOCK_STEP_US: i64 = 100_000;
 
 /// The shortest interval of a probe.
@@ -50,9 +51,9 @@ pub(crate) struct Prober {
     pub(crate) off_us: u64,
     pub(crate) starts: u64,
     pub(crate) wiped: u32,
-    /// How many skipped slots the simulation tolerates for this prober. A prober may skip slots
-    /// when its estimate of the cluster's time jumps ahead. So each jump raises this limit by the
-    /// most slots that the jump could have skipped.
+    /// How many slots the simulation allows this prober to skip. The limit grows when the prober's
+    /// estimate of the cluster's time jumps ahead, because a jump can pass over slots. Each
+    /// increase assumes the worst case.
     pub(crate) skipped_max: u64,
 }
 

@@ -37,7 +37,8 @@ impl World {
         }
     }
 
-    /// Returns until when a member is paused, or `None`.
+    /// Returns the time at which the pause of cluster member `m` ends, or `None` if the member is
+    /// not paused.
     pub(crate) fn paused(&self, m: usize) -> Option<u64> {
         Some(self.members[m].paused_until).filter(|until| *until > self.now)
     }

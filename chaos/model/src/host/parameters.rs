@@ -104,8 +104,8 @@ pub(crate) struct Reader<'g> {
     kind: &'static str,
     parameters: Vec<Parameter>,
     given: &'g BTreeMap<String, String>,
-    /// The means to find pods, processes and similar objects on the host. Without it, the reader
-    /// checks only the syntax of the values.
+    /// Finds pods, processes and similar objects on the host. If this is `None`, the reader checks
+    /// only the syntax of the values.
     host: Option<&'g dyn Lookup>,
     pub(crate) container: Option<Container>,
     pub(crate) problems: Vec<Problem>,

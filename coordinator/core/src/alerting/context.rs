@@ -150,9 +150,12 @@ fn author(change: &AnnotationRecord) -> String {
     }
 }
 
-/// Returns one sentence for each game day whose faults were active at some time since the failure
-/// began, up to `GAME_DAYS_MAX`. Game days that concern the alert's probe come first. The sentences
-/// are worded to stay true when they are read later.
+/// Returns sentences that tell an alert's reader about game days, one sentence per game day. A game
+/// day counts if it is in the alert's namespace, and its faults were active at any time since the
+/// failure began.
+///
+/// The result has at most `GAME_DAYS_MAX` sentences. Game days that concern the alert's probe come
+/// first. The sentences are worded to stay true when they are read later.
 fn game_days(state: &State, subject: Subject<'_>, beginning: Beginning) -> Vec<String> {
     let mut found: Vec<(bool, i64, String)> = Vec::new();
     for day in state.game_days.iter().filter(|day| day.injected_at_us != 0) {

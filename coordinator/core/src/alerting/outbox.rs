@@ -111,8 +111,9 @@ pub(super) fn is_held(state: &State, episode: &str) -> bool {
     state.outbox.prefix(&pair_prefix(episode)).any(|row| row.suppressed)
 }
 
-/// Whether at least one receiver has been notified of this episode, or probably will be soon. The
-/// second case means that a notification is being sent, and has not failed too often.
+/// Whether at least one receiver knows of this episode, or probably will soon. A receiver counts if
+/// its notification has been delivered. It also counts if the notification is still being sent, and
+/// has failed fewer than `FAILED_ATTEMPTS` times in a row.
 pub(super) fn is_heard(state: &State, episode: &str) -> bool {
     state.outbox.prefix(&pair_prefix(episode)).any(|row| {
         let receiver = resource_key("Receiver", &row.namespace, &row.receiver);
@@ -265,8 +266,8 @@ pub(crate) fn on_effects_done(state: &mut State, done: &[EffectDone]) {
 /// Records that a "firing" or "resolved" notification was delivered to a receiver.
 ///
 /// A person may have acknowledged the alert before the "firing" notification arrived. This function
-/// then queues a notice of the acknowledgement, if the receiver supports such notices. A receiver
-/// gets no notice of an acknowledgement that it sent itself.
+/// then queues an "acknowledged" notification too, if the receiver supports that kind. It queues
+/// nothing if the person acknowledged the alert through this very receiver.
 fn on_state_known(state: &mut State, row: &OutboxRecord) {
     let Some(episode) = state.episodes.get(&row.episode) else { return };
     // A person may have acknowledged the alert before this receiver knew of it.

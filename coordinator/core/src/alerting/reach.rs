@@ -36,7 +36,8 @@ pub struct Answer {
 pub struct Answers(BTreeMap<Key, Answer>);
 
 impl Answers {
-    /// Collects the answers of all receivers. This scans the whole outbox.
+    /// Collects, for each receiver, the result of the latest attempt to notify it. This scans the
+    /// whole outbox and all test notifications.
     pub fn of(state: &State) -> Answers {
         let mut answers = Answers::default();
         state.outbox.iter().for_each(|row| answers.add(row));
@@ -322,8 +323,8 @@ fn no_working_receiver(namespace: &str, receivers: &[ReceiverReach]) -> Option<O
     Some(Obstacle { reason, fix })
 }
 
-/// Describes the rules of an SLO or a probe that cannot notify any receiver, with one line for each
-/// reason.
+/// Returns warnings about the alert rules that cannot notify any receiver. Rules that fail for the
+/// same reason share one warning. `resource` is the SLO or probe that owns the rules.
 pub fn silent_rules(resource: &Resource, rules: &[RuleReach]) -> Vec<String> {
     let mut by_reason: BTreeMap<&Obstacle, Vec<&str>> = BTreeMap::new();
     for rule in rules {

@@ -46,7 +46,8 @@ impl<'a> AlertSource<'a> {
         }
     }
 
-    /// The object that the alert is about, as events and the audit log name it.
+    /// Returns the kind and name of the object that the alert is about, such as `SLO/shop`. Events
+    /// and the audit log use this form.
     pub(crate) fn subject(self) -> String {
         match self {
             AlertSource::Slo(name) => format!("SLO/{name}"),

@@ -101,8 +101,8 @@ impl Evidence {
     }
 }
 
-/// Returns the advice to follow the runbook that the annotations link to. Without a runbook,
-/// returns `otherwise`.
+/// Returns the text "follow URL" if `annotations` contains the URL of a runbook. If not, returns
+/// `otherwise`.
 pub(crate) fn next_step(annotations: &BTreeMap<String, String>, otherwise: String) -> String {
     annotations.get(RUNBOOK).map_or(otherwise, |url| format!("follow {url}"))
 }

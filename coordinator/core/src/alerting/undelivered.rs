@@ -15,8 +15,9 @@ use crate::events;
 use crate::state::{State, resource_key};
 use crate::table::{Key, Record};
 
-/// Whether an attempt to notify the receiver has failed, and the receiver has not accepted the
-/// episode's newest state since then.
+/// Whether a notification is undelivered. It becomes undelivered when an attempt to send it fails,
+/// or when it replaces an older undelivered notification. It stays undelivered until the receiver
+/// accepts it.
 pub fn is_undelivered(row: &OutboxRecord) -> bool {
     row.undelivered_since_us != 0
 }
@@ -67,8 +68,8 @@ pub(super) fn record_given_up(state: &mut State, row: &OutboxRecord) {
     events::record(state, "alert", &row.namespace, &subject, message);
 }
 
-/// Lets a new notification replace older ones that could not be delivered. `key` identifies the new
-/// notification. Its field `replaced` counts the removed ones.
+/// Removes older undelivered notifications in favour of a new one. `key` identifies the new
+/// notification, which records how many it has replaced.
 ///
 /// An older notification is removed only if all of these are true:
 ///
@@ -76,9 +77,9 @@ pub(super) fn record_given_up(state: &mut State, row: &OutboxRecord) {
 /// - Its episode has resolved, and the receiver never accepted a notification about that episode.
 /// - The receiver is Slack, Teams or email, which people read.
 ///
-/// Other receivers keep track of open alerts. A delivery can look failed although it arrived,
-/// because the reply was lost. Such a receiver still needs the "resolved" notification to close the
-/// alert.
+/// Other receivers, such as PagerDuty, keep an alert open until they get its "resolved"
+/// notification. They may have opened the alert even if the delivery seemed to fail, because a
+/// reply can get lost.
 pub(super) fn replace_earlier(state: &mut State, key: &str) {
     let Some(new) = state.outbox.get(key) else { return };
     let Some((alert, _)) = new.episode.rsplit_once('#') else { return };

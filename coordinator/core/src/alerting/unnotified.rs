@@ -27,17 +27,18 @@ pub fn is_unnotified(state: &State, namespace: &str, probe: &str) -> bool {
     !has_alerts && !slo::of_probe(state, namespace, probe).any(|(_, slo)| !slo.no_alerts)
 }
 
-/// Finds probes whose outages would notify nobody, while an operator creates or updates resources.
+/// Finds probes whose outages would notify nobody. It looks at the resources that an operator
+/// creates or updates in one change.
 ///
 /// A probe needs alert rules, either its own or those of an SLO. One change can list thousands of
 /// probes and SLOs in any order. So this struct collects both first, and matches them at the end.
 #[derive(Debug, Default)]
 pub struct Unnotified {
-    /// The probes for which no alert rules have been found so far, as (namespace, name) pairs. An
-    /// SLO in the same change may still provide the rules. The probe is then listed in `covered`
-    /// too.
+    /// The probes that seem to lack alert rules, as (namespace, name) pairs. They are only
+    /// candidates for a warning, because the change may also contain an SLO that provides the
+    /// rules.
     probes: BTreeSet<(String, String)>,
-    /// Namespace and name of probes that an SLO with alerts covers.
+    /// The probes that get alert rules from an SLO in this change, as (namespace, name) pairs.
     covered: BTreeSet<(String, String)>,
 }
 

@@ -42,8 +42,8 @@ struct Correction {
     spent: Vec<(u64, u64)>,
 }
 
-/// Applies outcomes that arrived late to the game days that they affect. Corrects the outcome
-/// counts and the error budgets that those game days have stored.
+/// Corrects the game days that are affected by late outcomes. Updates their stored outcome counts
+/// and error budgets.
 pub(super) fn correct(state: &mut State, late: &LateSlots) {
     let change = if late.became_missed { Change::BecameMissed } else { Change::Counted };
     let slots = &late.span();

@@ -1,10 +1,14 @@
-//! Game days: a game day is one run of a scenario, from its steady state to its report. It is a
-//! state machine that depends on the replicated state only.
+//! Runs game days. A game day is one run of a scenario. It is a state machine that depends only on
+//! the replicated state.
 //!
-//! The phases are: steady -> steps (wait, inject, hold, undo) -> settling -> ended. An abort, a
-//! halt or reaching `maxDuration` leads from any phase to undoing. When a game day ends, all of its
-//! faults have been withdrawn. Each fault also ends by itself, at `notAfter` or when its lease
-//! expires (rules R4, R5).
+//! The phases are: steady -> steps -> undoing -> settling -> ended. Each step waits, injects its
+//! faults, keeps them in force for a while, and withdraws them.
+//!
+//! An abort or a halt moves a game day from any phase to undoing. Reaching `maxDuration` during the
+//! steps counts as an abort. After an abort or a halt, the game day skips settling.
+//!
+//! When a game day ends, all of its faults have been withdrawn. Each fault also ends by itself, at
+//! `notAfter` or when its lease expires (rules R4, R5).
 
 mod conditions;
 mod engine;
@@ -33,8 +37,9 @@ pub const RUNNING_MAX: usize = 16;
 /// The lease of a fault: how long the leader's order to inject the fault stays valid without
 /// renewal.
 ///
-/// A fault on a host also has a second, local lease of 5 s. So even if all processes die, an
-/// `automatic` fault ends within the sum of the two leases.
+/// A fault on a host also has a local lease of 5 s. The prober keeps renewing the local lease while
+/// the order is valid, and may die just before the order expires. So an `automatic` fault ends at
+/// most 15 s + 5 s after the leader's last renewal, even if all processes die.
 pub const LEASE_US: i64 = 15 * 1_000_000;
 
 /// Returns the key of a game day: `namespace/name`.

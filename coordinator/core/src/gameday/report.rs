@@ -58,7 +58,9 @@ pub(crate) fn budgets_at_start(state: &State, plan: &GameDayPlan) -> Vec<BudgetS
         .collect()
 }
 
-/// Returns the time by which everything that was expected must have happened.
+/// Returns the deadline for the recovery after a game day's faults are undone. The plan's
+/// expectations set time limits for an alert to fire or resolve, and for a probe to be up again.
+/// The deadline is the time of the undo plus the longest of these limits.
 pub(crate) fn settle_by(day: &GameDayRecord, plan: &GameDayPlan) -> i64 {
     let within = |e: &Expectation| match &e.expect {
         Some(Expect::Alert(e)) => e.resolves_within_us.max(e.fires_within_us),
@@ -278,8 +280,9 @@ fn measure_alert(
     lines
 }
 
-/// Measures how long the first injected faults took to be noticed, by a verdict of "down" or by an
-/// alert notification. `within_us` is the longest acceptable time.
+/// Measures the time from the injection of faults to their detection. The time starts when all
+/// faults of the game day's first step are in force. It ends with a verdict of "down" or an alert
+/// notification. `within_us` is the longest acceptable time.
 fn after_injection(
     what: &str,
     within_us: u64,

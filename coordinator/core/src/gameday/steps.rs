@@ -17,8 +17,8 @@ enum Stage {
     Confirming,
     /// All faults are in force until this time.
     Holding { until_us: i64 },
-    /// The step has finished keeping its faults in force, and must now withdraw them. Either the
-    /// planned duration is over, or one fault has ended early.
+    /// The time for holding the faults is over, and the step must now withdraw them. This happens
+    /// after the planned duration, or as soon as one fault ends early.
     Held,
     /// The faults are withdrawn, but not all of them have ended.
     Undoing,
@@ -60,7 +60,8 @@ impl Stage {
     }
 }
 
-/// Moves the present step of a game day forward. After the last step, the game day undoes any
+/// Does the work that is due in a game day's current step, such as injecting or withdrawing faults.
+/// When that step is done, goes on to the next one. After the last step, the game day undoes any
 /// remaining faults.
 pub(super) fn advance(state: &mut State, day: &mut GameDayRecord, plan: &GameDayPlan) {
     let now = state.now();

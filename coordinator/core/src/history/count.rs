@@ -20,10 +20,11 @@ use crate::{checks, maintenance};
 
 /// Maximum number of zones of a check. Runs from further zones count under the empty zone name.
 const ZONES_MAX: usize = 16;
-/// Extra room in the history table for deleted checks. The table's limit is the number of existing
-/// checks plus this number. While the table is full, a new check gets no history.
+/// A deleted check stays in the history table until a daily job moves its history to files. This
+/// number makes room for such checks: the table may hold this many entries more than there are
+/// existing checks.
 ///
-/// A deleted check stays in the table until a daily job moves its history to files.
+/// While the table is full, a new check gets no history.
 const GONE_CHECKS_MAX: usize = 100_000;
 
 /// A range of slots, and what each slot adds to the history. For example, each slot in a range of

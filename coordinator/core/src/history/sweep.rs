@@ -31,8 +31,8 @@ const SEGMENT_CHECKS: usize = 512;
 /// How long to wait after making one segment file before making the next. Each file costs a disk
 /// sync, and the pause spreads these syncs out.
 const PAUSE_US: i64 = 200_000;
-/// How long after the full hour the history starts to move from the state into segments. The delay
-/// lets the buckets of the previous hour close first.
+/// A periodic job moves history from the state into segments. The job starts this long after the
+/// hour, so that the buckets of the previous hour can close first.
 const DELAY_US: i64 = 4 * GRACE_US;
 /// The disk space of a segment is rounded up to a multiple of this size.
 const BLOCK_BYTES: u64 = 4_096;

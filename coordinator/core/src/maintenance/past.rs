@@ -8,8 +8,9 @@ use crate::table::Record;
 
 /// How many windows are kept. The oldest one is removed first.
 const KEPT: usize = 2_000;
-/// Size limit, in bytes, for the names and labels by which a maintenance selects probes and SLOs.
-/// If they are larger, the maintenance's past windows are not saved for the history charts.
+/// Size limit for saving an ended window, in bytes. Each saved window includes a copy of the names
+/// and labels that select its probes and SLOs. If that copy would exceed the limit, the window is
+/// not saved, and history charts do not show it.
 const SELECTION_BYTES_MAX: usize = 2_048;
 
 /// Saves a maintenance window that has just ended, so that history charts can show it. `end_us` is

@@ -23,8 +23,8 @@ use crate::{audit, checks, events, placement, rebalance};
 /// How far ahead the leader aims to compute the windows of a recurring maintenance. The next
 /// windows are then known even if the cluster has no leader for hours.
 ///
-/// A frequent maintenance may be planned less far ahead, because any number of future windows above
-/// `PLANNED_MAX / 2` counts as enough.
+/// The leader also stops planning once a maintenance has more than `PLANNED_MAX / 2` future
+/// windows. So a frequent maintenance may be planned less far ahead.
 const PLANNED_AHEAD_US: i64 = 24 * HOUR_US;
 const HOUR_US: i64 = 3_600 * 1_000_000;
 /// How long to keep an ended window of a recurring maintenance. This applies only to windows that
@@ -33,8 +33,9 @@ const HOUR_US: i64 = 3_600 * 1_000_000;
 const LATE_US: i64 = SPOOL_AGE_US + 2 * HOUR_US;
 /// How long a maintenance with a single window is kept after its end.
 const SINGLE_KEPT_US: i64 = 7 * 24 * HOUR_US;
-/// Maximum number of stored maintenance windows, whether future, running or ended. Future windows
-/// have stricter limits, so they can fill only about a third of this room.
+/// Maximum number of stored maintenance windows, including ended ones. Future windows can reach
+/// only about a third of this number: the number of maintenances is limited, and each has at most
+/// `PLANNED_MAX` future windows.
 pub(crate) const WINDOWS_MAX: usize = 100_000;
 /// Maximum number of windows that begin, end or are forgotten in one command.
 const WINDOWS_PER_COMMAND: usize = 100;

@@ -27,9 +27,11 @@ const HOUR_US: u64 = 3_600 * 1_000_000;
 /// An SLO's slot counts and burn rate over a period, such as the last hour.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Burn {
-    /// The number of planned slots in the measured period. If the period begins before the SLO was
-    /// created, this includes an estimate for that part. So a few bad runs do not give a new SLO a
-    /// huge burn rate.
+    /// The number of planned slots in the measured period.
+    ///
+    /// If the SLO is younger than the period, this includes estimated slots for the time before the
+    /// SLO existed. Without this estimate, a new SLO would divide its bad runs by very few slots,
+    /// and get a huge burn rate.
     pub planned: u64,
     /// Slots with a bad run.
     pub bad: u64,
@@ -43,8 +45,8 @@ pub struct Burn {
 }
 
 impl Burn {
-    /// Returns the denominator of the error ratio: the number of planned slots, minus the missed
-    /// ones. It includes slots that are not reported yet.
+    /// Returns the number of planned slots that are not known to be missed. So a slot counts even
+    /// if its outcome has not arrived yet. This number is the denominator of the error ratio.
     pub(crate) fn known(&self) -> u64 {
         self.planned.saturating_sub(self.missed).max(self.bad + self.good)
     }
@@ -157,8 +159,9 @@ pub(crate) struct Witnesses {
     /// The probers in `assigned` that had a bad run recently. The caller of `witnesses` chooses how
     /// far to look back.
     pub(crate) bad: BTreeSet<String>,
-    /// How many recently failing assignments have each [`Reason`] as their latest outcome. The key
-    /// is the reason's enum value. An assignment that has recovered counts under the reason `Good`.
+    /// The number of assignments for each [`Reason`], keyed by the reason's enum value. Only
+    /// assignments with a recent bad run are counted. Each counts under the reason of its latest
+    /// outcome, which is `Good` if it has recovered since.
     pub(crate) reasons: BTreeMap<i32, u32>,
 }
 

@@ -88,8 +88,8 @@ pub(crate) fn common_reasons(counts: &BTreeMap<i32, u32>) -> String {
     names.join(", ")
 }
 
-/// When the present failures began. Walks back through the buckets with bad runs, and stops at the
-/// first gap that is longer than the rule's short window.
+/// Returns the time bucket in which the SLO's latest outage began. Bad runs belong to one outage as
+/// long as the time between them does not exceed the rule's short window.
 fn beginning(state: &State, slo: &SloRules, rule: &BurnRateRule) -> Option<Beginning> {
     let width = policy::bucket_width_us(rule);
     let gap = rule.short_us / width;

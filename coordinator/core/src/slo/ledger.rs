@@ -1,5 +1,5 @@
-//! Keeps a ledger for each SLO. A ledger counts slots in time buckets, and a series is a list of
-//! buckets of equal width.
+//! Keeps a ledger for each SLO. A ledger counts slots in time buckets. It holds several lists of
+//! buckets, called series. All buckets of a series have the same width.
 //!
 //! One series has hourly buckets and covers the SLO's whole period, such as 30 days. Each alert
 //! rule needs a series too. A rule looks at a long and a short time window, such as 1 hour and 5
@@ -141,13 +141,12 @@ pub(crate) fn class_for(span: &SlotSpan<'_>, max_duration_us: u64) -> Class {
     }
 }
 
-/// Updates the ledger of every SLO that measures the probe of `span`. Calls `change` for each
-/// series of time buckets in the ledger:
+/// Updates the ledgers of all SLOs that measure one probe. `span` holds consecutive slots of that
+/// probe, all with the same outcome.
 ///
-/// - An ordinary series gets all the slots in `span`.
-/// - The `excluded` series gets only the slots that maintenance excludes from the budget.
-///
-/// `change` also gets the outcome as the SLO counts it: a run that is too slow for the SLO is bad.
+/// Calls `change` on each series (list of time buckets) in these ledgers, and passes the outcome
+/// and the slots. The outcome is passed as bad if the runs were too slow for the SLO. A ledger's
+/// `excluded` series gets only the slots that maintenance excludes from the budget.
 fn each_series(
     state: &mut State,
     span: &SlotSpan<'_>,
@@ -235,7 +234,8 @@ pub(crate) fn average_schedule(
     AverageSchedule { slots_micro, time_us }
 }
 
-/// Adds the slots that became due since the last call to the `planned` counts of a ledger.
+/// Brings a ledger's `planned` counts up to date. Adds the slots that have become due since the
+/// last call.
 pub(crate) fn materialize(state: &mut State, key: &str, namespace: &str, probe: &str) {
     let now = state.now();
     let Some(ledger) = state.ledgers.get(key) else { return };

@@ -112,8 +112,8 @@ pub(crate) fn evaluate(state: &mut State) {
     }
 }
 
-/// Returns when the next evaluation is due. At that time an alert can change even without new
-/// outcomes.
+/// Returns the time of the next scheduled evaluation of an SLO. At that time an alert can change
+/// even without new outcomes.
 pub(crate) fn next_deadline(state: &State) -> Option<i64> {
     state.index.evaluations_due.first().map(|(at, _)| *at).filter(|at| *at != ledger::NEVER)
 }

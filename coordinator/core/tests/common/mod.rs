@@ -182,7 +182,8 @@ impl World {
         self.apply(Op::AcceptRows(AcceptRows { rows }));
     }
 
-    /// Reports one outcome for all due slots of an open assignment.
+    /// Reports the runs of `check` that `prober` should have made by now and has not yet reported.
+    /// Every run gets the outcome `reason`. Panics if the prober does not currently run the check.
     pub fn report(&mut self, check: &str, prober: &str, reason: Reason) {
         let a = self.open(check, prober).unwrap_or_else(|| panic!("{prober} does not run {check}"));
         let due = assign::end_n(&a, self.time_us);

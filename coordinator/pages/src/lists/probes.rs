@@ -1,4 +1,4 @@
-//! The list of probes: each with its target and its newest runs, a hundred on a page.
+//! The web page that lists probes, 100 at a time. It shows each probe's target and newest runs.
 
 use jiff::Timestamp;
 use maud::{Markup, html};
@@ -55,8 +55,9 @@ pub struct ProbeRow {
     pub target: String,
     /// How many targets the probe has.
     pub targets: usize,
-    /// The prober whose newest runs this table row shows. If possible, it is a prober whose vote
-    /// matches the target's verdict. `None` if none of the target's probers has reported yet.
+    /// One of the target's probers. The table row shows this prober's newest runs. A prober whose
+    /// vote matches the target's verdict is preferred. `None` if none of the target's probers has
+    /// reported yet.
     pub voter: Option<Voter>,
 }
 

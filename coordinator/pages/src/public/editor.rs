@@ -9,7 +9,8 @@ use crate::shell::{Head, Section, Site, Tone, document};
 use crate::times::moment;
 use crate::words::text;
 
-/// What the editor shows.
+/// The data for the web form in which a person writes public news about an incident. The news
+/// appears on the status page.
 #[derive(Debug, Clone, Default)]
 pub struct NewsEditor {
     /// The namespace of the incident.

@@ -37,7 +37,8 @@ pub enum ServiceState {
     Unknown,
     /// Some targets are down, or cannot be reached from some zones.
     Partly,
-    /// At least one probe of the service has a target that is down, and no target that is up.
+    /// At least one probe of the service is down. A probe is down if none of its targets is up and
+    /// at least one is down.
     Down,
 }
 

@@ -10,7 +10,8 @@ use crate::{Group, Incident, Overview, Site, SloPage, Trend};
 
 const NOW: &str = "2026-12-23T03:12:00Z";
 const BEGAN: &str = "2026-12-23T03:04:00Z";
-/// The fields whose values are keywords, such as `down`, that decide what a page draws.
+/// The names of the fields that hold a keyword, such as `down`. These keywords decide what a web
+/// page draws.
 const WORDS: [&str; 10] = [
     "verdict",
     "voice",

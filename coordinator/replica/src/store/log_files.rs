@@ -107,8 +107,9 @@ impl LogFiles {
 
     /// Returns a `LogFilesRecord` for a log that keeps only the entries `truncated + 1..=last`.
     ///
-    /// The log fills two files in turn. If all entries in the older file are discarded, the files
-    /// swap roles in the returned value. Future writes then overwrite the discarded entries.
+    /// The log has two files: one takes the writes, and the other holds older entries. If all those
+    /// older entries are discarded, the result directs future writes to their file, to reuse the
+    /// space.
     pub(super) fn truncated(&self, truncated: u64, last: u64) -> LogFilesRecord {
         if self.extent.older_last_index > truncated {
             return self.extent;
@@ -237,13 +238,12 @@ struct Turn {
 }
 
 impl Turn {
-    /// Passes the records in this log file to the callback `replay`. Returns the byte range of the
-    /// last record.
+    /// Passes each record in this log file to the callback, and stops at byte offset `limit`.
+    /// Returns the byte range of the last record.
     ///
-    /// - `limit` is the byte offset at which reading stops.
-    /// - `known` is the number of bytes that the redb database lists as written. Records in these
-    ///   bytes must be intact. The callback gets these records without Raft's hard state, because
-    ///   redb has a newer copy.
+    /// The redb database confirms that the file was written up to offset `known`. So every record
+    /// before that offset must be intact. Raft's hard state is removed from those records, because
+    /// redb has a newer copy.
     fn replay(
         &self,
         known: u64,

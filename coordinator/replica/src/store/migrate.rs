@@ -1,8 +1,9 @@
-//! Moves the log of an earlier build from a redb table to the log files.
+//! Moves the Raft log to the log files. Earlier builds kept the log in a redb table.
 //!
 //! The table is deleted only after the files are synced, so an interrupted move can start again.
-//! The move also deletes the key `truncated`, which earlier builds need. After a downgrade, an
-//! earlier build therefore refuses to open the store instead of running without the log.
+//!
+//! After a downgrade, an earlier build must not run without its log. So the move deliberately
+//! deletes the key `truncated`. Without that key, earlier builds refuse to open the store.
 
 use probity_proto::v1::{RaftEntries, RaftEntry};
 use redb::{ReadableTable, ReadableTableMetadata};

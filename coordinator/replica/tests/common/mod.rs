@@ -153,7 +153,8 @@ pub struct Net {
     /// Whether each member starts with a `Medium`, which lets it reopen its files. A member must
     /// reopen its files to recover from a full disk.
     pub media: bool,
-    /// The time of the next command.
+    /// The simulated clock. When a test submits a command through `Net`, the command gets this
+    /// value as its timestamp.
     pub time_us: i64,
     next_tag: u64,
     incarnation: u64,

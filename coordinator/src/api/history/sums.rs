@@ -1,9 +1,11 @@
-//! Merges the stored time buckets of a probe's history into time steps of the length that a client
-//! requests.
+//! Merges the stored time buckets of a probe's history into time steps. The client chooses the
+//! length of a step.
 //!
 //! Counts of runs are added exactly. A zone's durations are averaged over all buckets and targets
-//! in a step, weighted by the number of good runs. In each step, the total of all zones takes its
-//! durations from the zone with the highest p95.
+//! in a step, weighted by the number of good runs.
+//!
+//! Durations are not averaged across zones. Instead, the overall series shows the slowest zone of
+//! each step, judged by p95.
 
 use std::collections::BTreeMap;
 

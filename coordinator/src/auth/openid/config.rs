@@ -43,8 +43,8 @@ probity_rpc::config_object! {
 probity_rpc::config_object! {
     /// `openid` in `coordinator.yaml`.
     pub(crate) struct OpenIdFile {
-        /// Issuer of the tokens, an https URL.
-        /// Its discovery document names the keys.
+        /// Issuer of the tokens, an https URL. The keys that verify the tokens are found through
+        /// the issuer's discovery document.
         issuer: String,
         /// Audience that the tokens must name.
         audience: String,

@@ -79,7 +79,7 @@ struct Job {
 struct Planned {
     job: Job,
     due: Instant,
-    /// The task that queries the source now.
+    /// The id of the task that is currently discovering the targets of this job's probe, if any.
     asked: Option<tokio::task::Id>,
 }
 
@@ -167,8 +167,8 @@ fn add_job(jobs: &mut Vec<Job>, _: &State, _: &Live<'_>, r: &Resource) {
     }
 }
 
-/// Replaces the planned jobs with `jobs`. The source of a new or changed probe is due for a query
-/// at once. Unchanged probes keep their due time.
+/// Replaces the discovery schedule with `jobs`. Each job discovers the targets of one probe. If the
+/// probe is new or has changed, its job is due at once. All other jobs keep their due time.
 fn plan(planned: &mut BTreeMap<(String, String), Planned>, jobs: Vec<Job>) {
     let now = Instant::now();
     let mut old = std::mem::take(planned);

@@ -113,7 +113,8 @@ pub(super) struct Texts {
     /// not show an alert's status themselves. A title from the receiver's template gets no such
     /// prefix.
     pub(super) heading: String,
-    /// The evidence and what to do, in several lines.
+    /// The body of the notification, in several lines. By default, it describes the problem and
+    /// says what to do.
     pub(super) text: String,
     /// All annotations, for receivers that are programs. Unprintable characters are escaped,
     /// because some annotations repeat text from targets, inventories and probers.

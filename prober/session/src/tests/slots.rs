@@ -1,4 +1,5 @@
-//! Slots are started on time, and late ones are missed.
+//! Tests how the session schedules runs. A run should start in its slot. If the prober is too late,
+//! the run should count as missed.
 
 use prost::Message;
 

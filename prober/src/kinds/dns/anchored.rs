@@ -2,12 +2,10 @@
 //! If an anchor has signed the zone's key set, all keys in the set can be trusted (RFC 4035,
 //! section 5).
 //!
-//! The DNSSEC validator does not make this step. It accepts a key set in only two cases:
-//!
-//! - All keys in the set are anchors. But a zone may have a separate signing key that is not an
-//!   anchor.
-//! - The parent zone has a DS record for a key in the set. But the queried server may not know the
-//!   parent zone, and then cannot return the record.
+//! The DNSSEC validator does not apply this rule. It requires that every key in the set is an
+//! anchor, or that the parent zone has a DS record for one of the keys. A valid zone can fail both
+//! tests. It may have a signing key that is not an anchor, and the queried server may not know the
+//! parent zone.
 //!
 //! So this module verifies the key set, and the caller adds all its keys as anchors.
 
@@ -18,9 +16,9 @@ use hickory_proto::rr::{DNSClass, LowerName, Name, RData, Record, RecordType, Se
 /// Returns all keys of a DNS zone, if one of the trusted keys in `anchors` has signed them.
 /// Otherwise returns an empty list. `answers` is the result of a DNSKEY query.
 ///
-/// The caller passes the keys to the DNSSEC validator, which accepts a key set only if it knows
-/// every key. So the list includes revoked keys (RFC 5011, section 2.1). This is safe, because the
-/// validator rejects signatures made with a revoked key.
+/// The list includes revoked keys (RFC 5011, section 2.1). The caller passes the list to the DNSSEC
+/// validator. If even one key were missing, the validator would reject the zone's whole key set.
+/// Revoked keys do no harm, because the validator rejects their signatures.
 pub(super) fn proven_keys<'m>(
     zone: &Name,
     answers: &'m [Record],

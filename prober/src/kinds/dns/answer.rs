@@ -21,7 +21,7 @@ pub(super) struct Answer {
     pub(super) bytes: usize,
 }
 
-/// How received bytes relate to our query.
+/// The result of parsing a received DNS message. It says whether the message answers our query.
 #[derive(Debug)]
 pub(super) enum ReceivedMessage {
     /// The answer to our query.

@@ -62,7 +62,8 @@ impl Received {
         }
     }
 
-    /// How many announced bytes did not arrive. For TCP this is 0, because hyper checks the length.
+    /// Returns by how many bytes an HTTP/3 body is shorter than its `Content-Length`. For HTTP/1
+    /// and HTTP/2 the result is always 0, because hyper itself reports a short body as an error.
     fn missing(&self) -> u64 {
         match self {
             Received::Tcp(_) => 0,

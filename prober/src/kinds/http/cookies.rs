@@ -11,7 +11,7 @@ use http::header::{HeaderMap, HeaderValue, SET_COOKIE};
 use http::{Uri, uri::Scheme};
 
 /// Maximum number of cookies that are kept during one chain of redirects. `COOKIE_BYTES_MAX` limits
-/// the size of each cookie. Both numbers match the limits of browsers, which servers are built for.
+/// the size of each cookie. Browsers have the same two limits, so servers should stay within them.
 const COOKIES_MAX: usize = 180;
 const COOKIE_BYTES_MAX: usize = 4_096;
 

@@ -124,8 +124,13 @@ fn parse_incoming(
     }
 }
 
-/// Parses a message of the error queue: a transmit time stamp with its packet, or (only on datagram
-/// sockets) an ICMP error with the packet that caused it.
+/// Parses one message from the socket's error queue, and adds it to `results`. The kernel puts two
+/// kinds of message in this queue:
+///
+/// - The time at which a packet was sent.
+/// - An ICMP error that a sent packet caused. These errors are used only on datagram sockets.
+///
+/// In both cases, `bytes` holds the sent packet.
 fn parse_error_queue(
     socket: &IcmpSocket,
     bytes: &[u8],

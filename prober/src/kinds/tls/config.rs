@@ -159,9 +159,9 @@ impl ServerIdentity {
 pub(super) struct RecordingVerifier {
     pub(super) inner: Arc<WebPkiServerVerifier>,
     pub(super) skip: bool,
-    /// The shared cell that receives the server's certificates. Only a verifier for a single
-    /// connection has one. With `None`, the certificates go to the thread-local variable
-    /// `LAST_SEEN` instead.
+    /// Where the verifier stores the server's certificates. This field is set only for QUIC, where
+    /// each connection has its own verifier. With `None`, the certificates go to the thread-local
+    /// variable `LAST_SEEN`.
     pub(super) recipient: Option<ServerIdentity>,
 }
 

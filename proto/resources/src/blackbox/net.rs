@@ -164,8 +164,8 @@ pub struct Section {
     /// Regular expressions that every record must match. A single mismatch makes the run bad. So
     /// does a section without records.
     pub fail_if_not_matches: Vec<String>,
-    /// Regular expressions, of which at least one must match a record. The run is bad if there is
-    /// not a single match.
+    /// Regular expressions. The run is bad if no record matches any of them. An empty list turns
+    /// this rule off.
     pub fail_if_none_matches: Vec<String>,
 }
 

@@ -329,7 +329,8 @@ pub(super) const PLACEMENT_FIELDS: &[Row] = &[
     ),
 ];
 
-/// TLS options, which exist below each path of `TLS_PATHS`.
+/// The documentation of the TLS options. A probe accepts the same options in several YAML fields,
+/// such as `probe.spec.http.tls`. `TLS_PATHS` lists those fields.
 pub(super) const TLS_FIELDS: &[Row] = &[
     ("serverName", "string", "the target's host", "Name to request (SNI) and to verify."),
     ("ca", "string", "", "Additional certificate authorities, in PEM."),

@@ -21,11 +21,12 @@ pub struct Effort {
     /// The number of `..` (descendant segments). Each `..` after the first multiplies the work by
     /// the depth of the document, because it can visit a value once per ancestor.
     descents: u32,
-    /// The number of `$` queries inside filters. Each of them might scan the whole document again
-    /// for every value that the filter tests.
+    /// The number of queries inside filters that might scan the whole document. Such a query starts
+    /// with `$`, and runs again for every value that its filter tests.
     ///
-    /// A scan needs `..`, `*`, a slice or a second filter. If the path has none of these, the count
-    /// is 0. For example, `$.items[?@.price > $.limit]` only looks up one value.
+    /// The estimate is rough. It counts every `$` except the first, but only if the JSONPath
+    /// contains one of these: `..`, `*`, a slice, a second filter. For example, the count for
+    /// `$.items[?@.price > $.limit]` is 0.
     whole: u32,
     /// The number of calls to functions that compile a regular expression.
     regexes: u64,

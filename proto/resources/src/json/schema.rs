@@ -2,9 +2,11 @@
 //! is an evaluation: applying one subschema to one value.
 //!
 //! With references, a short schema can cause much work. If each of thirty definitions uses the next
-//! one twice, they cause 2^30 evaluations. A definition that uses itself twice doubles the
-//! evaluations with each nesting level of the document. So the count follows all references, and
-//! covers the first nesting levels of a document.
+//! one twice, they cause 2^30 evaluations. So the estimate follows all references.
+//!
+//! The work can also grow with the depth of the document. A definition that uses itself twice
+//! doubles the evaluations with each nesting level. The real depth is not known in advance, so the
+//! estimate assumes 16 levels.
 
 use std::collections::BTreeMap;
 
@@ -21,9 +23,9 @@ const SCHEMAS_MAX: usize = 10_000;
 /// Limit for the nesting depth of schemas, with references followed. The validator recurses for
 /// each level.
 const NESTED_MAX: usize = 200;
-/// The cost estimate for a JSON Schema assumes a document with this many levels of nesting. Some
-/// schemas double their cost with each level. At this depth, they exceed `EVALUATIONS_MAX` and are
-/// rejected.
+/// How many levels of nesting a document is assumed to have when the cost of a JSON Schema is
+/// estimated. A schema whose cost doubles with each level reaches 2^16. That exceeds
+/// `EVALUATIONS_MAX`, so the schema is rejected.
 const LEVELS: usize = 16;
 
 /// A JSON Schema keyword such as `allOf` or `items` contains subschemas. This enum says which part
@@ -36,8 +38,8 @@ enum Applies {
     /// The keyword gives each child of the current JSON value at most one subschema. For example,
     /// `properties` has a separate subschema for each key of an object.
     ToOneEach,
-    /// Each subschema of the keyword may validate every child of the current JSON value. For
-    /// example, `items` applies its subschema to every element of an array.
+    /// In the worst case, the keyword applies all its subschemas to every child of the current JSON
+    /// value. For example, `items` applies its subschema to every element of an array.
     ToAll,
 }
 

@@ -9,8 +9,9 @@ use super::super::read::{At, Fields};
 use crate::json::path::{Effort, without_strings};
 use crate::json::schema::{each_schema, evaluations};
 
-/// Limit for the length of a JSONPath. The next two constants limit how deeply its brackets are
-/// nested: all brackets together, and square brackets alone.
+/// Limit for the length of a JSONPath, in bytes. The next two constants limit how deeply its
+/// brackets are nested. The first counts round and square brackets, and the second counts only
+/// square brackets.
 const JSON_PATH_BYTES_MAX: usize = 1_024;
 const JSON_PATH_DEPTH_MAX: usize = 8;
 const JSON_PATH_SQUARE_DEPTH_MAX: usize = 4;

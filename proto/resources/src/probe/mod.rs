@@ -204,7 +204,8 @@ fn wrong_target(path: &str, i: usize, place: (u32, u32), message: String, mistak
     mistakes.add(&format!("{path}.targets[{i}]"), place, message, hint);
 }
 
-/// The option that makes a check contact more than one host, if there is one.
+/// Returns the name of an option, such as `followRedirects`, that can lead the check to more than
+/// one host. Returns `None` if the check uses no option of that kind.
 fn more_than_one_target(kind: &CheckKind) -> Option<&'static str> {
     match kind.kind.as_ref()? {
         Kind::Http(check) if !check.steps.is_empty() => Some("requests"),

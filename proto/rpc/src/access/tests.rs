@@ -5,7 +5,8 @@ fn caller(grants: &[&str]) -> Caller {
     Caller { name: "me".to_owned(), grants, credential: String::new(), origin: String::new() }
 }
 
-/// The methods of the schema, to find a method that was added without a rule.
+/// Returns the names of all gRPC methods in `api.proto`, such as `Operator/Apply`. A test uses the
+/// list to check that each method has an access rule.
 fn methods() -> Vec<String> {
     let dir = env!("CARGO_MANIFEST_DIR");
     let set = protox::compile(

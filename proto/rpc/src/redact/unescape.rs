@@ -40,8 +40,10 @@ pub(super) fn layers(folded: &[u8]) -> impl Iterator<Item = Unescaped> {
         .take(LAYERS_MAX)
 }
 
-/// Decodes one layer of escapes in `text`. The callback `original` maps a range of `text` to its
-/// range in the original text.
+/// Decodes one layer of escapes, such as `%4B`, in `text`. Returns `None` if it finds no escapes.
+///
+/// `text` may itself be the result of an earlier decoding. The callback `original` says where a
+/// range of `text` was before any decoding.
 fn unescape(text: &[u8], original: impl Fn(&Range<usize>) -> Range<usize>) -> Option<Unescaped> {
     if !text.iter().any(|byte| matches!(byte, b'%' | b'&' | b'\\')) {
         return None;

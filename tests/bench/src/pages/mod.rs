@@ -106,7 +106,7 @@ async fn request(system: &System, path: &str, accept: &str) -> Result<Incoming, 
     Ok(response.into_body())
 }
 
-/// Returns the milliseconds until the last byte of a page, and its kilobytes.
+/// Downloads a web page. Returns the download time in milliseconds and the size in kilobytes.
 async fn load(system: &System, path: &str) -> Result<(f64, f64), Error> {
     let began = Instant::now();
     let page = request(system, path, "text/html").await?.collect().await?.to_bytes();

@@ -14,7 +14,8 @@ use mio::net::{TcpListener, TcpStream};
 use mio::{Events, Interest, Poll, Token};
 
 const MESSAGE: [u8; 100] = [7; 100];
-/// The benchmark fails if no socket is ready for this long.
+/// The longest wait for an event on any socket. If this time passes without an event, the benchmark
+/// fails.
 const SILENCE_MAX: Duration = Duration::from_secs(10);
 
 enum Socket {

@@ -56,8 +56,8 @@ impl Discovered {
     /// `before` and `after` are one cluster member's state at two log indexes. Returns an error
     /// message if the commands between those indexes cannot explain the difference.
     ///
-    /// This function does not know which commands were refused, so it allows for both possibilities
-    /// with each command.
+    /// A committed command may have taken effect, or it may have been refused. This function does
+    /// not know which happened, so it accepts both results.
     pub(crate) fn check_change(
         &mut self,
         (from, before): (u64, &DiscoveryRecord),

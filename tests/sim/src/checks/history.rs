@@ -1,7 +1,8 @@
 //! Checks that reads and writes are linearizable, separately for each key.
 //!
-//! It searches for one order of all operations that explains every answer (Wing and Gong 1993, with
-//! Lowe's memory of visited configurations). It knows nothing about raft.
+//! This module searches for a sequence of all operations that explains every answer. The algorithm
+//! is by Wing and Gong (1993). As Lowe proposed, it caches the search states that it has already
+//! visited. The module knows nothing about raft.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -126,7 +126,8 @@ impl Checks {
     }
 
     /// Records the state with which member `m` starts. Reports a violation if the member has
-    /// forgotten a raft term, that is, if it sent messages in a higher term earlier.
+    /// forgotten a raft term. For example, a member that has sent messages in term 5 must not
+    /// restart in term 4.
     pub(crate) fn started(&mut self, m: usize, replica: &Replica, now: u64) {
         let status = replica.status();
         let view = &mut self.members[m];

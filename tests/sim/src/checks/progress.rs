@@ -110,7 +110,8 @@ impl World {
         None
     }
 
-    /// Describes the first condition for progress that prober `p` does not meet yet.
+    /// Returns the first reason why prober `p` has not yet recovered from the simulation's faults,
+    /// such as "prober 2 is not running". Returns `None` if the prober has recovered.
     fn unmet_by_prober(&self, p: usize, state: &State) -> Option<String> {
         let prober = &self.probers[p];
         let Some(process) = &prober.process else {
