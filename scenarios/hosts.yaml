@@ -2,7 +2,7 @@
 #   zone a   10.0.1.0/24, the hosts that run the probes
 #   zone b   10.0.2.0/24, with the shop on 10.0.2.1:8080
 #   shared   a database on 10.0.0.7:5432, and a name server on 10.0.0.53
-# Each host needs a prober and an injector that allow the faults: see docs/game-days.md.
+# Each host needs a prober and an injector that allow the faults: see docs/how-to/game-days.md.
 apiVersion: probity/v1
 kind: Probe
 metadata: {name: database, namespace: hosts}

@@ -84,7 +84,7 @@ pub(crate) enum Format {
     Table,
     /// Table with more columns
     Wide,
-    /// JSON of the read API (docs/api.md)
+    /// JSON of the read API (docs/reference/api.md)
     Json,
     /// Like `json`, but written as YAML
     Yaml,

@@ -1,7 +1,7 @@
 //! Tests configuration files: the documented keys, the examples and the errors.
 //!
-//! `PROBITY_WRITE=1 cargo test --test configuration` writes docs/configuration.md. Without
-//! `PROBITY_WRITE`, the test fails if that page is outdated.
+//! `PROBITY_WRITE=1 cargo test --test configuration` writes docs/reference/configuration.md.
+//! Without `PROBITY_WRITE`, the test fails if that page is outdated.
 
 use std::fmt::Write;
 use std::path::{Path, PathBuf};
@@ -36,12 +36,12 @@ const END: &str = "
 
 - [Security](security.md): certificates, tokens, secrets and OpenID providers
 - [Limits of files](limits.md): the maximum size of a configuration file
-- [Faults on a host](faults.md): the injector
-- [Probers](fleet.md): labels, placement and the spool
+- [Faults on a host](../how-to/faults.md): the injector
+- [Probers](../design/fleet.md): labels, placement and the spool
 ";
 
-/// Returns the section of docs/configuration.md that describes one configuration file, such as
-/// `prober.yaml`. The section has an example, then a table of all keys.
+/// Returns the section of docs/reference/configuration.md that describes one configuration file,
+/// such as `prober.yaml`. The section has an example, then a table of all keys.
 fn section(name: &str, example: &str, rows: &[FieldRow]) -> String {
     let mut text = format!("\n## {name}.yaml\n\n```yaml\n{example}```\n\n");
     text.push_str("| Key | Type | Default | Meaning |\n|---|---|---|---|\n");
@@ -69,7 +69,7 @@ fn page_shows_every_key() {
         END.to_owned(),
     ]
     .concat();
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("docs/configuration.md");
+    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("docs/reference/configuration.md");
     if std::env::var_os("PROBITY_WRITE").is_some() {
         std::fs::write(&path, &page).expect("written");
     }
@@ -78,7 +78,8 @@ fn page_shows_every_key() {
 
     assert!(
         written == page,
-        "docs/configuration.md is outdated: run PROBITY_WRITE=1 cargo test --test configuration"
+        "docs/reference/configuration.md is outdated: \
+         run PROBITY_WRITE=1 cargo test --test configuration"
     );
 }
 

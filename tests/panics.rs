@@ -7,7 +7,7 @@ use std::path::Path;
 
 use common::{Server, free_ports, wait_for};
 
-/// The exit code that docs/operations.md promises.
+/// The exit code that docs/how-to/operations.md promises.
 const PANIC_EXIT_CODE: i32 = 70;
 
 fn write(dir: &Path, name: &str, text: &str) -> String {

@@ -147,8 +147,9 @@ fn receiver_test_shows_the_answer_of_the_receiver() {
 }
 
 /// When a receiver answers with an error, Probity must show only the beginning of that answer. An
-/// operator can point a receiver at any host that the coordinators reach (docs/security.md).
-/// Showing the whole answer would let the operator read internal web pages.
+/// operator can point a receiver at any host that the coordinators reach
+/// (docs/reference/security.md). Showing the whole answer would let the operator read internal web
+/// pages.
 #[test]
 fn only_the_beginning_of_an_error_page_is_repeated() {
     let dir = tempfile::tempdir().expect("a directory");
@@ -337,9 +338,10 @@ fn mail_goes_to_the_recipients_that_the_server_accepts() {
     assert!(mails[0].body.contains("TEST of receiver one"), "{}", mails[0].body);
 }
 
-/// Runs the example of docs/receivers.md that verifies a signature. Returns `None` without Python.
+/// Runs the example of docs/how-to/receivers.md that verifies a signature. Returns `None` without
+/// Python.
 fn run_documented_example(secret: &str, request: &Accepted, body: &str) -> Option<String> {
-    let docs = Path::new(env!("CARGO_MANIFEST_DIR")).join("docs/receivers.md");
+    let docs = Path::new(env!("CARGO_MANIFEST_DIR")).join("docs/how-to/receivers.md");
     let docs = std::fs::read_to_string(docs).expect("the page");
     let (_, example) = docs.split_once("```python\n").expect("an example");
     let (example, _) = example.split_once("```").expect("its end");

@@ -1,5 +1,6 @@
 //! Defines how the fields of resources and configuration files are documented. `probity explain`,
-//! the JSON Schema and docs/configuration.md are all generated from this field documentation.
+//! the JSON Schema and docs/reference/configuration.md are all generated from this field
+//! documentation.
 
 use std::borrow::Cow;
 

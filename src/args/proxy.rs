@@ -15,7 +15,7 @@ use super::blackbox::listen_address;
         \"127.0.0.1:15432\", \"upstream\": \"127.0.0.1:5432\"}' \\\n    \
         http://127.0.0.1:8474/proxies\n  curl -d '{\"type\": \"latency\", \"attributes\": \
         {\"latency\": 300}}' \\\n    http://127.0.0.1:8474/proxies/db/toxics\n\nAll toxics: \
-        docs/proxy.md")]
+        docs/how-to/proxy.md")]
 pub(crate) struct ProxyArgs {
     /// Address of the API. Everybody who can reach it can control the proxies; :8474 means all
     /// addresses of this host

@@ -107,8 +107,8 @@ fn check_audit(cluster: &Cluster) -> String {
     credential.and_then(|c| c.strip_prefix("certificate ")).expect("a serial").to_owned()
 }
 
-/// Creates a certificate with openssl, as docs/certificates.md describes, signed by the cluster's
-/// root.
+/// Creates a certificate with openssl, as docs/how-to/certificates.md describes, signed by the
+/// cluster's root.
 fn by_openssl(cluster: &Cluster, dir: &str, subject: &str, extensions: &str) -> Client {
     let dir = cluster.path(dir);
     std::fs::create_dir_all(&dir).expect("a directory");

@@ -27,7 +27,7 @@ CASES = [
     ("dns", DNS), ("dns_tcp", DNS), ("dns_nx", DNS), ("dns_nx_wanted", DNS), ("dns_any", DNS), ("icmp", "127.0.0.1"), ("icmp_large", "127.0.0.1"),
     ("grpc_plain", DEAD),
 ]
-# Where blackbox is wrong or says less (docs/blackbox.md): these series may be on Probity's side alone.
+# Where blackbox is wrong or says less (docs/how-to/blackbox.md): these series may be on Probity's side alone.
 BETTER = {
     # The certificate of a handshake that failed.
     "http_tls_untrusted": {"probe_ssl_earliest_cert_expiry", "probe_ssl_last_chain_expiry_timestamp_seconds", "probe_ssl_last_chain_info"},

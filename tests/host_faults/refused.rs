@@ -55,16 +55,16 @@ fn doctor_supports_all_kinds_here() {
 
 #[test]
 fn each_kind_is_documented() {
-    let page = std::fs::read_to_string("docs/faults.md").expect("the page");
+    let page = std::fs::read_to_string("docs/how-to/faults.md").expect("the page");
     for kind in probity_scenario::host::KINDS {
         assert!(
             page.contains(&format!("| `{}` |", kind.name)),
-            "docs/faults.md lacks {}",
+            "docs/how-to/faults.md lacks {}",
             kind.name
         );
         for parameter in kind.parameters() {
             let option = format!("--{}", parameter.name);
-            assert!(page.contains(&option), "docs/faults.md lacks {option}");
+            assert!(page.contains(&option), "docs/how-to/faults.md lacks {option}");
         }
     }
 }

@@ -1,6 +1,6 @@
 //! Keeps API watches open while the cluster is disturbed. A watch is a request that streams
-//! changes. The test then checks that the streams kept the guarantees in docs/api.md. A separate
-//! task records when the cluster has a leader.
+//! changes. The test then checks that the streams kept the guarantees in docs/reference/api.md. A
+//! separate task records when the cluster has a leader.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};

@@ -1,5 +1,5 @@
-//! The responses of the read API (docs/api.md), with only the fields that the pages use. A field
-//! that is missing from a response gets its default value.
+//! The responses of the read API (docs/reference/api.md), with only the fields that the pages use.
+//! A field that is missing from a response gets its default value.
 
 use std::collections::BTreeMap;
 

@@ -1,6 +1,6 @@
-//! The read API (docs/api.md): functions from the state to JSON, shared by HTTP, the command line
-//! and the web page. All of them read the state in short pieces (`incremental.rs`), and every list
-//! is split into pages (`page.rs`).
+//! The read API (docs/reference/api.md): functions from the state to JSON, shared by HTTP, the
+//! command line and the web page. All of them read the state in short pieces (`incremental.rs`),
+//! and every list is split into pages (`page.rs`).
 
 mod alert_labels;
 mod answer;

@@ -90,7 +90,7 @@ pub(super) fn parse_request(path: &str, scope: &Scope) -> Result<ReadRequest, Vi
         .ok_or_else(|| not_found(format!("no path {path:?} (the read API is below /api/v1/)")))?;
     let parts: Vec<String> = rest.split('/').filter(|p| !p.is_empty()).map(decode).collect();
     let (kind, name) = match parts.split_first() {
-        None => return Err(not_found("the path is incomplete (see docs/api.md)")),
+        None => return Err(not_found("the path is incomplete (see docs/reference/api.md)")),
         Some((one, [])) if one == "status" => return Ok(ReadRequest::Status),
         Some((kind, name)) => (Kind::parse(kind)?, name),
     };

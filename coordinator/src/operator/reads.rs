@@ -1,4 +1,4 @@
-//! Handles reads and watches of the read API (docs/api.md).
+//! Handles reads and watches of the read API (docs/reference/api.md).
 
 use std::pin::Pin;
 

@@ -1,7 +1,7 @@
 //! A replacement for prometheus/blackbox_exporter. It reads the same `blackbox.yml`, serves the
 //! same paths and exports the same metrics, but runs probes like the rest of the prober.
 //!
-//! docs/blackbox.md lists where its behaviour differs. A module that asks for something that
+//! docs/how-to/blackbox.md lists where its behaviour differs. A module that asks for something that
 //! Probity does not support is rejected when the file is read, never ignored. Results are not sent
 //! to coordinators.
 

@@ -1,8 +1,8 @@
 //! Defines the keys of configuration files: `coordinator.yaml`, `prober.yaml` and `injector.yaml`.
 //!
 //! [`config_object!`](crate::config_object) defines each key once: its name, type, default, meaning
-//! and parser. The parser and the documentation (`probity explain prober`, docs/configuration.md)
-//! come from this definition, so they cannot differ.
+//! and parser. The parser and the documentation (`probity explain prober`,
+//! docs/reference/configuration.md) come from this definition, so they cannot differ.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;

@@ -10,17 +10,17 @@ use crate::args::{Cli, Command};
 
 /// Pages in docs/ whose commands and YAML the tests parse.
 const PROBE_PAGES: [&str; 11] = [
-    "probes.md",
-    "probes-dns.md",
-    "probes-grpc.md",
-    "probes-http.md",
-    "probes-ping.md",
-    "probes-targets.md",
-    "probes-tcp.md",
-    "probes-tls.md",
-    "probes-udp.md",
-    "probes-websocket.md",
-    "verdicts.md",
+    "how-to/probes.md",
+    "how-to/probes-dns.md",
+    "how-to/probes-grpc.md",
+    "how-to/probes-http.md",
+    "how-to/probes-ping.md",
+    "how-to/probes-targets.md",
+    "how-to/probes-tcp.md",
+    "how-to/probes-tls.md",
+    "how-to/probes-udp.md",
+    "how-to/probes-websocket.md",
+    "design/verdicts.md",
 ];
 
 fn help() -> String {

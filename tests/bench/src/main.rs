@@ -1,8 +1,8 @@
 //! Benchmarks of the whole system. Several of them also measure a comparable system in the same
 //! run.
 //!
-//! The benchmarks print the tables of docs/benchmarks.md. They do not assert any times, because
-//! machines differ. The ratios between the systems can be compared across machines.
+//! The benchmarks print the tables of docs/reference/benchmarks.md. They do not assert any times,
+//! because machines differ. The ratios between the systems can be compared across machines.
 //!
 //! `cargo build --release && cargo run --release -p probity-bench -- control`
 

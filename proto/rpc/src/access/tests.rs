@@ -34,7 +34,7 @@ fn every_method_has_one_row() {
     assert_eq!(rows, methods, "RULES in access.rs must have one row for each method of api.proto");
 }
 
-/// Expected access by method and role, written by hand from docs/security.md.
+/// Expected access by method and role, written by hand from docs/reference/security.md.
 #[test]
 fn access_by_method_and_role_is_as_documented() {
     let roles = "coordinator prober viewer operator chaos admin viewer:shop operator:shop \
