@@ -2,15 +2,14 @@
 //! with three child zones. One child is signed correctly, one is unsigned, and one has a broken
 //! chain of trust.
 
-mod common;
-
 use std::net::{SocketAddr, TcpStream};
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
-use common::*;
 use probity_proto::v1::Reason;
+
+use crate::common::*;
 
 /// A running Knot DNS server, which is stopped when dropped.
 struct Knot {

@@ -1,12 +1,8 @@
 //! UDP, gRPC health and WebSocket probes against the test's own servers: correct ones, and ones
 //! that misbehave.
 
-mod common;
-
 use std::net::SocketAddr;
 
-use common::tls::Authority;
-use common::*;
 use futures_util::{SinkExt, StreamExt};
 use http::{Request, Response};
 use http_body_util::{BodyExt, StreamBody};
@@ -18,6 +14,10 @@ use tokio::net::UdpSocket;
 use tokio_tungstenite::tungstenite::Message;
 use tokio_tungstenite::tungstenite::protocol::CloseFrame;
 use tokio_tungstenite::tungstenite::protocol::frame::coding::CloseCode;
+
+use crate::common;
+use crate::common::tls::Authority;
+use crate::common::*;
 
 #[tokio::test]
 async fn udp_answers_are_matched() {

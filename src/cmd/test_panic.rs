@@ -1,5 +1,5 @@
-//! Panics on demand, for `tests/panics.rs`. Only debug builds have this module: a release cannot be
-//! made to panic.
+//! Panics on demand, for `tests/processes/panics.rs`. Only debug builds have this module: a release
+//! cannot be made to panic.
 //!
 //! `PROBITY_TEST_PANIC` names a file. A test writes `thread`, `task` or `blocking` into this file,
 //! to cause a panic in a thread, an async task or a blocking task.

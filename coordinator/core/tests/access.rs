@@ -1,14 +1,14 @@
 //! Tokens and revocations in the replicated state.
 
-mod common;
-
 use std::collections::BTreeMap;
 
-use common::{HOUR, S, World};
 use probity_core::audit::AUDIT_KEPT;
 use probity_proto::v1::command::Op;
 use probity_proto::v1::command_result::Result as Answer;
 use probity_proto::v1::*;
+
+use crate::common;
+use crate::common::{HOUR, S, World};
 
 fn create(world: &mut World, id: &str, kind: TokenUse, valid_us: i64) -> Answer {
     let token = TokenRecord {

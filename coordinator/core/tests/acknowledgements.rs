@@ -1,14 +1,13 @@
 //! Acknowledgements: made by people in Probity, or reported by a receiver.
 
-mod common;
-
-use common::*;
 use probity_core::alerting::outbox;
 use probity_proto::v1::command::Op;
 use probity_proto::v1::command_result::Result as Answer;
 use probity_proto::v1::receiver_spec::Receiver;
 use probity_proto::v1::resource::Spec;
 use probity_proto::v1::*;
+
+use crate::common::*;
 
 /// A world in which an SLO's `page` alert is firing. No receiver has been notified yet.
 fn firing() -> World {

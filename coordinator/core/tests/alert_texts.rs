@@ -1,10 +1,9 @@
 //! Tests the text that an alert sends to the person on call. Also tests when an alert resolves.
 
-mod common;
-
-use common::*;
 use probity_proto::v1::resource::Spec;
 use probity_proto::v1::*;
+
+use crate::common::*;
 
 /// Three probers in two zones run the probe `web`, whose SLO fires within seconds.
 fn world(annotations: &[(&str, &str)]) -> World {

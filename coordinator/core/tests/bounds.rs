@@ -2,11 +2,8 @@
 //! large as a whole message. The test reads the fields from the schema, so it covers new fields
 //! too.
 
-mod common;
-
 use std::path::{Path, PathBuf};
 
-use common::*;
 use probity_core::bounds::{self, PLAN_BYTES_MAX, TEXT_BYTES_MAX};
 use probity_proto::v1::command::Op;
 use probity_proto::v1::*;
@@ -14,6 +11,8 @@ use prost::Message as _;
 use protox::prost_reflect::{
     DescriptorPool, DynamicMessage, FieldDescriptor, Kind, MapKey, MessageDescriptor, Value,
 };
+
+use crate::common::*;
 
 /// More bytes than any limit allows.
 const HUGE: usize = 2 << 20;

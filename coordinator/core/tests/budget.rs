@@ -1,10 +1,9 @@
 //! Checks the error budget of an SLO while its probers come and go.
 
-mod common;
-
-use common::*;
 use probity_core::slo::budget_spent_ppm;
 use probity_proto::v1::*;
+
+use crate::common::*;
 
 fn spent_percent(world: &World) -> f64 {
     budget_spent_ppm(&world.state, "default", "web").expect("an SLO") as f64 / 10_000.0

@@ -1,12 +1,11 @@
 //! Tests how commands are refused, how they are retried, and how they change resources.
 
-mod common;
-
-use common::*;
 use probity_core::{State, is_long, path_key};
 use probity_proto::v1::command::Op;
 use probity_proto::v1::command_result::Result::{Applied, Refused};
 use probity_proto::v1::*;
+
+use crate::common::*;
 
 fn code(result: &command_result::Result) -> RefusalCode {
     match result {

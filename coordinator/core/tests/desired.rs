@@ -1,16 +1,15 @@
 //! Tests the desired set of a prober. A prober that applies the changes since its last revision
 //! must end up with the full set.
 
-mod common;
-
 use std::collections::BTreeMap;
 
-use common::*;
 use probity_core::State;
 use probity_core::desired::{
     CHANGES_KEPT, Touched, desired_set, desired_since, is_news, touched_since,
 };
 use probity_proto::v1::*;
+
+use crate::common::*;
 
 /// A prober that follows the desired set and does nothing else.
 #[derive(Default)]

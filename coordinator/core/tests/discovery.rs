@@ -2,17 +2,16 @@
 //! effect only after an operator accepts it. A target that comes back keeps its earlier outcome
 //! counts.
 
-mod common;
-
 use std::collections::BTreeSet;
 
-use common::*;
 use probity_core::discovery::{self, SHRINK_PERCENT};
 use probity_core::{account, assign, checks};
 use probity_proto::v1::command::Op;
 use probity_proto::v1::resource::Spec;
 use probity_proto::v1::*;
 use proptest::prelude::*;
+
+use crate::common::*;
 
 fn discovering(name: &str, max: u32) -> Resource {
     let mut resource = probe_with(name, S, Placement { count: 1, ..Placement::default() }, &[]);

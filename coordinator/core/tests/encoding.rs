@@ -2,8 +2,8 @@
 //! and command. A second file holds every field number.
 //!
 //! Both files only grow. After a change of the schema, `PROBITY_BLESS=1 cargo test -p probity-core
-//! --test encoding` appends the new lines. If an existing line fails, the new schema would misread
-//! stored data: fix the schema, not the fixture.
+//! --test core encoding` appends the new lines. If an existing line fails, the new schema would
+//! misread stored data: fix the schema, not the fixture.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;

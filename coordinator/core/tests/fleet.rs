@@ -1,15 +1,13 @@
 //! Tests how checks are assigned as probers join and leave. No slot may be planned twice, and no
 //! planned slot may be forgotten.
 
-mod common;
-#[path = "fleet/large_moves.rs"]
 mod large_moves;
-#[path = "fleet/removal.rs"]
 mod removal;
 
-use common::*;
 use probity_core::assign;
 use probity_proto::v1::*;
+
+use crate::common::*;
 
 const WEB: &str = "default/web";
 

@@ -1,15 +1,14 @@
 //! Checks what a game day reports: its timeline, and whether faults that ended early make it
 //! inconclusive.
 
-mod common;
-
-use common::*;
 use probity_core::assign;
 use probity_core::gameday::tested_ppm;
 use probity_proto::v1::command::Op;
 use probity_proto::v1::expectation::Expect;
 use probity_proto::v1::resource::Spec;
 use probity_proto::v1::*;
+
+use crate::common::*;
 
 const HOLD: i64 = 300 * S;
 const FAULT: &str = "default/outage-1/f1";

@@ -1,17 +1,16 @@
 //! Tests the stored history of outcomes. Its counts must equal each check's own totals. It must
 //! lose nothing when its buckets move into segments, and it must stay within its size limits.
 
-mod common;
-
 use std::collections::BTreeMap;
 
-use common::*;
 use probity_core::history::{self, Cell, Counts, Selection, Tier, duration_us};
 use probity_core::{State, apply, assign};
 use probity_proto::v1::command::Op;
 use probity_proto::v1::resource::Spec;
 use probity_proto::v1::*;
 use prost::Message;
+
+use crate::common::*;
 
 const WEB: &str = "default/web";
 type Files = BTreeMap<u64, Vec<u8>>;

@@ -1,15 +1,14 @@
 //! Notifications that are held back by a silence, or by a paging alert of the same SLO. The tests
 //! compare the notifications that a receiver gets, in order.
 
-mod common;
-
-use common::*;
 use probity_core::alerting::{holds, outbox};
 use probity_core::resource_key;
 use probity_proto::v1::command::Op;
 use probity_proto::v1::command_result::Result as Answer;
 use probity_proto::v1::resource::Spec;
 use probity_proto::v1::*;
+
+use crate::common::*;
 
 /// An SLO and its receivers. The SLO has two alerts, `page` and `ticket`. `page` fires and resolves
 /// a few seconds before `ticket` does.

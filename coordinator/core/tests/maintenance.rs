@@ -2,9 +2,6 @@
 //! notifications, exclude runs from the budget report, or pause probing. Runs that are already
 //! counted never change afterwards.
 
-mod common;
-
-use common::*;
 use probity_core::admission::Change;
 use probity_core::alerting::outbox;
 use probity_core::bounds::{self, PLANNED_MAX};
@@ -13,6 +10,8 @@ use probity_core::{account, slo};
 use probity_proto::v1::command::Op;
 use probity_proto::v1::resource::Spec;
 use probity_proto::v1::*;
+
+use crate::common::*;
 
 const WEB: &str = "default/web";
 

@@ -1,13 +1,12 @@
 //! Tests that a command with an invalid name is refused when it is applied, even if the leader let
 //! it through. Also tests that the keys of different records never collide.
 
-mod common;
-
-use common::*;
 use probity_core::{State, pair_key, path_key};
 use probity_proto::v1::command::Op;
 use probity_proto::v1::command_result::Result::{Applied, Refused};
 use probity_proto::v1::*;
+
+use crate::common::*;
 
 fn in_namespace(namespace: &str, name: &str) -> Resource {
     Resource { namespace: namespace.to_owned(), ..probe(name, S) }

@@ -1,11 +1,10 @@
 //! Alerts of probes: when they fire, when they resolve, and what they say.
 
-mod common;
-
-use common::*;
 use probity_proto::v1::probe_alert::Condition;
 use probity_proto::v1::resource::Spec;
 use probity_proto::v1::*;
+
+use crate::common::*;
 
 const MINUTE: i64 = 60 * S;
 const DAY: i64 = 24 * HOUR;

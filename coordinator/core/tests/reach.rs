@@ -1,14 +1,13 @@
 //! Checks whether Probity knows which alerts can reach a receiver, and why the others cannot.
 
-mod common;
-
-use common::*;
 use probity_core::admission::Change;
 use probity_core::alerting::Unnotified;
 use probity_core::alerting::reach::{self, Answers, RuleReach};
 use probity_proto::v1::command::Op;
 use probity_proto::v1::resource::Spec;
 use probity_proto::v1::*;
+
+use crate::common::*;
 
 fn route(name: &str, labels: &[(&str, &str)], receivers: &[&str]) -> Resource {
     let spec = RouteSpec {

@@ -1,18 +1,17 @@
 //! Properties over random histories: replicas agree (R3), written state can be loaded again, and
 //! every slot is accounted for exactly once (R1, R2).
 
-mod common;
-#[path = "replicated/history.rs"]
 mod history;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use common::*;
 use history::{PROBES, history, step};
 use probity_core::{Key, State, apply};
 use probity_proto::v1::command::Op;
 use probity_proto::v1::*;
 use proptest::prelude::*;
+
+use crate::common::*;
 
 type Rows = Vec<(u32, Key, Vec<u8>)>;
 

@@ -1,10 +1,9 @@
 //! How rows change accounts and verdicts.
 
-mod common;
-
-use common::*;
 use probity_core::{account, assign, rows};
 use probity_proto::v1::*;
+
+use crate::common::*;
 
 const WEB: &str = "default/web";
 const ALL: [&str; 3] = ["p0", "p1", "p2"];

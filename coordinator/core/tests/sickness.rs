@@ -1,14 +1,13 @@
 //! Tests sick probers: how they are detected, how their runs are counted, and which alert they
 //! raise.
 
-mod common;
-
-use common::*;
 use probity_core::account;
 use probity_core::verdict::{Finding, findings};
 use probity_proto::v1::command::Op;
 use probity_proto::v1::resource::Spec;
 use probity_proto::v1::*;
+
+use crate::common::*;
 
 const SICK: u32 = Reason::ProberSick as u32;
 

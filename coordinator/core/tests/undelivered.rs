@@ -1,15 +1,14 @@
 //! Tests notifications that a receiver does not accept. They stay in a list, and are sent again
 //! when the receiver works. They must not flood the receiver.
 
-mod common;
-
-use common::*;
 use probity_core::alerting::outbox;
 use probity_core::alerting::undelivered::is_undelivered;
 use probity_proto::v1::command::Op;
 use probity_proto::v1::receiver_spec::Receiver;
 use probity_proto::v1::resource::Spec;
 use probity_proto::v1::*;
+
+use crate::common::*;
 
 fn pager(receiver: Receiver) -> Resource {
     let spec = ReceiverSpec { receiver: Some(receiver), template: None };

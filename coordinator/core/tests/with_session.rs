@@ -6,16 +6,12 @@
 //! the planned slots from the assignments. It takes the outcomes from the rows, but ignores any row
 //! that arrives out of sequence.
 
-mod common;
-#[path = "with_session/disk.rs"]
 mod disk;
-#[path = "with_session/expected.rs"]
 mod expected;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Mutex};
 
-use common::*;
 use disk::Disk;
 use expected::{Ledger, planned};
 use probity_core::desired::{desired_since, is_news};
@@ -24,6 +20,8 @@ use probity_proto::v1::command::Op;
 use probity_proto::v1::*;
 use probity_session::{Config, RunDone, Session};
 use proptest::prelude::*;
+
+use crate::common::*;
 
 const PROBERS: [&str; 4] = ["p0", "p1", "p2", "p3"];
 const PROBES: [&str; 3] = ["web", "db", "mail"];

@@ -1,13 +1,12 @@
 //! Tests snapshots and backups. Each must show the state at a single log index, even if the cluster
 //! commits more changes while the copy is being read.
 
-mod common;
-
-use common::*;
 use probity_proto::v1::backup_part::Part;
 use probity_proto::v1::command::Op;
 use probity_proto::v1::*;
 use probity_replica::{Backup, BackupError, Checked, Config, Replica};
+
+use crate::common::*;
 
 fn parts(mut backup: Backup) -> Vec<BackupPart> {
     std::iter::from_fn(|| backup.next_part().expect("it can be read")).collect()

@@ -1,12 +1,11 @@
 //! Tests members whose disk is full or broken, and the compaction of their files.
 
-mod common;
-
-use common::*;
 use probity_proto::v1::command::Op;
 use probity_proto::v1::*;
 use probity_replica::{Config, Fatal, HandoverReason, Input, Medium, Reply, Role};
 use prost::Message;
+
+use crate::common::*;
 
 fn reasons(net: &Net, id: u64) -> String {
     net.member(id).state().meta().halt.as_ref().map(|h| h.reason.clone()).unwrap_or_default()

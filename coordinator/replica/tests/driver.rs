@@ -1,16 +1,15 @@
 //! Tests the `Driver`, which runs a replica. The tests cover when an elected member may start to
 //! lead, and how the driver batches proposals.
 
-mod common;
-
 use std::collections::{BTreeMap, VecDeque};
 
-use common::{CLUSTER, Disk, formation};
 use probity_proto::v1::command::Op;
 use probity_proto::v1::*;
 use probity_replica::{
     Config, Draft, Driver, DriverEvent, HostTime, Leadership, Notice, Proposal, Replica, Reply,
 };
+
+use crate::common::{CLUSTER, Disk, formation};
 
 type Event = DriverEvent<&'static str>;
 

@@ -1,13 +1,12 @@
 //! Tests that `cluster init` forms exactly one cluster, even when things go wrong. The tests
 //! interrupt the command, run it concurrently, and erase members' data.
 
-mod common;
-
-use common::*;
 use probity_proto::v1::command::Op;
 use probity_proto::v1::*;
 use probity_replica::{Config, Founder, Input, Replica, Reply, Role, next_attempt};
 use prost::Message as _;
+
+use crate::common::*;
 
 /// The simulated hosts that form a new cluster. They are named `c0`, `c1` and so on. Each host runs
 /// one member. When a host gets a new disk, its member gets a new id.

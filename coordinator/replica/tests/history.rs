@@ -1,15 +1,14 @@
 //! Tests that all members get the same history files, even after joining or after damage.
 
-mod common;
-
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard};
 
-use common::*;
 use probity_core::assign;
 use probity_proto::v1::command::Op;
 use probity_proto::v1::*;
 use probity_replica::SegmentFiles;
+
+use crate::common::*;
 
 const HOUR_US: i64 = 3_600_000_000;
 

@@ -4,17 +4,17 @@
 //! Some tests also send messages that look valid but state something false. Raft believes those
 //! messages, so these tests only require that no member panics.
 //!
-//! `PROBITY_HOSTILE_SEEDS=1000 cargo test -p probity-replica --test hostile` tries more seeds.
+//! `PROBITY_HOSTILE_SEEDS=1000 cargo test -p probity-replica --test replica hostile` tries more
+//! seeds.
 
-mod common;
-
-use common::*;
 use probity_proto::v1::command::Op;
 use probity_proto::v1::peer_message::Message as Peer;
 use probity_proto::v1::*;
 use probity_replica::{Fatal, Input, Role, Status};
 use prost::Message as _;
 use raft::eraftpb::MessageType;
+
+use crate::common::*;
 
 /// Random numbers from a seed (splitmix64).
 struct Dice(u64);

@@ -1,12 +1,11 @@
 //! Tests which member should be the leader, and which builds may take part in the group.
 
-mod common;
-
-use common::*;
 use probity_proto::v1::command::Op;
 use probity_proto::v1::*;
 use probity_replica::{Config, Fatal, HandoverReason, Input, OpenError, Reply};
 use prost::Message as _;
+
+use crate::common::*;
 
 /// Runs the group for `n` seconds. Once a second, tells each member the p99 commit time of its
 /// disk, as given by `p99_us`.

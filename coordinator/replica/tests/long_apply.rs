@@ -1,15 +1,14 @@
 //! Tests that a long command does not delay a member's ticks and messages. The driver applies such
 //! a command on another thread; here, the test decides when it runs.
 
-mod common;
-
 use std::sync::{Arc, Mutex};
 
-use common::*;
 use probity_proto::v1::command::Op;
 use probity_proto::v1::*;
 use probity_replica::{ApplyJob, Config, Input, Reply};
 use prost::Message as _;
+
+use crate::common::*;
 
 /// The jobs that the members have started, with the id of the member.
 #[derive(Clone, Default)]

@@ -1,12 +1,11 @@
 //! Changes of the group: learners, joint consensus, changes interrupted by a crash, and members
 //! that must not return.
 
-mod common;
-
-use common::*;
 use probity_proto::v1::command::Op;
 use probity_proto::v1::*;
 use probity_replica::{Fatal, HandoverReason, Input, OpenError, Role};
+
+use crate::common::*;
 
 fn remove(id: u64) -> Op {
     Op::RemoveMember(RemoveMember { id })

@@ -1,12 +1,11 @@
 //! Tests what a member does at its start with a damaged store, or the store of an earlier build.
 
-mod common;
-
-use common::*;
 use probity_proto::v1::*;
 use probity_replica::StoreFiles;
 use prost::Message;
 use redb::{ReadableDatabase, ReadableTable, TableDefinition, WriteTransaction};
+
+use crate::common::*;
 
 const PIECES: TableDefinition<'_, u64, &[u8]> = TableDefinition::new("pieces");
 const LOG: TableDefinition<'_, u64, &[u8]> = TableDefinition::new("log");

@@ -6,8 +6,8 @@ use std::sync::Arc;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpListener;
 
+use super::exporter::{assert_lines, start_exporter, start_exporter_with, start_shop};
 use crate::common;
-use crate::exporter::{assert_lines, start_exporter, start_exporter_with, start_shop};
 
 #[tokio::test]
 async fn http_modules_report_what_blackbox_exporter_reports() {

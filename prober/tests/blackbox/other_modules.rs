@@ -2,8 +2,8 @@
 
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
+use super::exporter::{assert_lines, start_banner_server, start_exporter, start_exporter_with};
 use crate::common;
-use crate::exporter::{assert_lines, start_banner_server, start_exporter, start_exporter_with};
 
 #[tokio::test]
 async fn tcp_modules_match_line_by_line() {

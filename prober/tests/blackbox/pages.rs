@@ -1,6 +1,6 @@
 //! Tests of the exporter's web pages, its error responses, and the loading of its configuration.
 
-use crate::exporter::{assert_lines, start_exporter, start_shop};
+use super::exporter::{assert_lines, start_exporter, start_shop};
 
 #[tokio::test]
 async fn invalid_requests_get_an_error_status() {

@@ -12,11 +12,11 @@ use hickory_proto::rr::rdata::A;
 use hickory_proto::rr::{DNSClass, Name, RData, Record, RecordSet, RecordType};
 use probity_proto::v1::Reason;
 
-use crate::common::tls::Authority;
-use crate::common::*;
-use crate::server::{
+use super::server::{
     AnswerFn, answer_stream, answer_to, encode, name, start_https2_server, start_udp_server,
 };
+use crate::common::tls::Authority;
+use crate::common::*;
 
 /// A zone that is signed with one key, which is also its trust anchor.
 struct SignedZone {

@@ -4,8 +4,8 @@ use hickory_proto::rr::rdata::SOA;
 use hickory_proto::rr::{RData, Record};
 use probity_proto::v1::Reason;
 
+use super::server::{answer_to, encode, name, start_udp_server, zone_answer};
 use crate::common::*;
-use crate::server::{answer_to, encode, name, start_udp_server, zone_answer};
 
 /// Runs one DNS probe against the test zone for each case. A case holds the probe's options, the
 /// expected reason and the expected message.

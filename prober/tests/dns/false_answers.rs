@@ -8,8 +8,8 @@ use probity_proto::v1::Reason;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::UdpSocket;
 
+use super::server::{encode, name, start_udp_server, zone_answer};
 use crate::common::*;
-use crate::server::{encode, name, start_udp_server, zone_answer};
 
 /// Asks a server for shop.example, with a short time-out.
 async fn query_shop(server: SocketAddr) -> RunResult {

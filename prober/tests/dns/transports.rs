@@ -7,12 +7,12 @@ use hickory_proto::op::Message;
 use probity_proto::v1::Reason;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
-use crate::common::tls::Authority;
-use crate::common::*;
-use crate::server::{
+use super::server::{
     AnswerFn, answer_stream, answer_to, encode, start_https2_server, start_udp_and_tcp_server,
     start_udp_server, zone_answer,
 };
+use crate::common::tls::Authority;
+use crate::common::*;
 
 #[tokio::test]
 async fn truncated_answers_are_queried_again_over_tcp() {

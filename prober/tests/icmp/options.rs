@@ -6,9 +6,9 @@ use std::time::Duration;
 use probity_proto::v1::Reason;
 use socket2::{Domain, Protocol, Socket, Type};
 
+use super::{may_ping, numeric_fact};
 use crate::common::netns::*;
 use crate::common::*;
-use crate::{may_ping, numeric_fact};
 
 #[tokio::test]
 async fn loopback_is_pinged_over_ipv4_and_ipv6() {

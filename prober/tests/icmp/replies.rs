@@ -8,9 +8,9 @@ use std::time::Duration;
 use probity_proto::v1::Reason;
 use socket2::{Domain, Protocol, Socket, Type};
 
+use super::{may_ping, numeric_fact};
 use crate::common::netns::*;
 use crate::common::*;
-use crate::{may_ping, numeric_fact};
 
 #[test]
 fn replies_that_do_not_match_the_request_are_ignored() {

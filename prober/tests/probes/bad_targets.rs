@@ -4,8 +4,8 @@
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
-use super::common::tls::Authority;
-use super::common::*;
+use crate::common::tls::Authority;
+use crate::common::*;
 use probity_proto::v1::Reason;
 use tokio::io::AsyncWriteExt;
 

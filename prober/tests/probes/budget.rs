@@ -1,7 +1,7 @@
 //! The shared memory budget for answer bodies. When it is exhausted, runs report the prober's
 //! overload, and not a failure of their target.
 
-use super::common::*;
+use crate::common::*;
 use flate2::Compression;
 use flate2::write::GzEncoder;
 use probity_prober::ProbeContext;

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use probity_proto::v1::Reason;
 
-use super::common::*;
+use crate::common::*;
 
 /// How many datagrams the server sends to overflow the receive queue of the client's socket.
 const FLOOD: usize = 20_000;

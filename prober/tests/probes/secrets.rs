@@ -8,7 +8,7 @@ use probity_prober::{ProbeContext, RunResult};
 use probity_proto::v1::Reason;
 use tokio::io::AsyncWriteExt;
 
-use super::common::*;
+use crate::common::*;
 
 const SECRET: &str = "s3cr3t\"value/with+more=than&80-characters-so-that-every-message-\
     that-shows-a-part-of-it-cuts-it-in-the-middle";

@@ -2,8 +2,8 @@
 
 use std::net::SocketAddr;
 
-use super::common::tls::Authority;
-use super::common::*;
+use crate::common::tls::Authority;
+use crate::common::*;
 use probity_proto::v1::Reason;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;

@@ -4,9 +4,9 @@
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use super::common::ocsp::{der, response};
-use super::common::tls::{Authority, Identity, acceptor};
-use super::common::*;
+use crate::common::ocsp::{der, response};
+use crate::common::tls::{Authority, Identity, acceptor};
+use crate::common::*;
 use probity_prober::policy::AddressPolicy;
 use probity_prober::{ProbeContext, RunResult};
 use probity_proto::v1::Reason;
@@ -315,7 +315,7 @@ async fn client_certificate_is_read_from_one_or_two_secrets() {
 async fn client_certificates_are_sent_only_to_the_target() {
     let test = ClientCertificates::new().await;
     let port = test.server.port();
-    let from = super::common::answer(format!(
+    let from = crate::common::answer(format!(
         "HTTP/1.1 302 Found\r\nlocation: https://shop.test:{port}/\r\ncontent-length: 0\r\n\r\n"
     ))
     .await;

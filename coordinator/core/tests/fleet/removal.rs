@@ -3,8 +3,8 @@
 use probity_core::assign;
 use probity_proto::v1::*;
 
+use super::{WEB, three};
 use crate::common::*;
-use crate::{WEB, three};
 
 const DAY: i64 = 24 * HOUR;
 

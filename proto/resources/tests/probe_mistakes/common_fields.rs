@@ -1,6 +1,6 @@
 //! Fields that all kinds of probe have.
 
-use crate::check;
+use super::check;
 
 #[test]
 fn address_options() {

@@ -1,7 +1,7 @@
 //! Tests the error messages for mistakes in an HTTP probe, both in its requests and in the
 //! responses that it expects.
 
-use crate::{check, check_kind, problems};
+use super::{check, check_kind, problems};
 
 #[test]
 fn http_methods_headers_and_bodies() {

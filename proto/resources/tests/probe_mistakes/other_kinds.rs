@@ -1,6 +1,6 @@
 //! All kinds of probe but HTTP.
 
-use crate::{check, check_kind};
+use super::{check, check_kind};
 
 #[test]
 fn tls_and_tcp() {

@@ -1,6 +1,6 @@
 //! Mistakes in the target discovery of a probe.
 
-use crate::check;
+use super::check;
 
 #[test]
 fn sources_of_targets() {

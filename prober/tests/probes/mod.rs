@@ -1,0 +1,12 @@
+//! Tests of probe options. Each probe is written in YAML, as a user would write it, and runs
+//! against a real server on loopback.
+
+mod bad_targets;
+mod budget;
+mod frame;
+mod http;
+mod http3;
+mod overload;
+mod secrets;
+mod tcp;
+mod tls;

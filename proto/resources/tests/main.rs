@@ -1,0 +1,8 @@
+//! Tests of the parser of resources: its errors, its limits and its JSON Schema.
+
+mod alert_mistakes;
+mod bounds;
+mod maintenance_mistakes;
+mod probe_mistakes;
+mod receiver_mistakes;
+mod schema;

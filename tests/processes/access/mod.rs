@@ -1,0 +1,11 @@
+//! Tests who gets access, with real processes: certificates, tokens, roles, renewals and
+//! revocations. Clients without access get a clear error.
+
+mod certificates;
+mod cluster;
+mod enrolment;
+mod exposure;
+mod openid;
+mod probers;
+mod read_tokens;
+mod roles;

@@ -1,0 +1,103 @@
+//! Tests read access with a token from an OpenID identity provider.
+
+use std::io::{Read, Write};
+
+use super::cluster::Cluster;
+
+/// A fake OpenID identity provider. It serves discovery, has one signing key, and issues tokens.
+struct Provider {
+    issuer: String,
+    key: ring::signature::EcdsaKeyPair,
+}
+
+impl Provider {
+    fn start() -> Provider {
+        use base64::Engine;
+        use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+        use ring::signature::KeyPair;
+        let algorithm = &ring::signature::ECDSA_P256_SHA256_FIXED_SIGNING;
+        let random = ring::rand::SystemRandom::new();
+        let pkcs8 =
+            ring::signature::EcdsaKeyPair::generate_pkcs8(algorithm, &random).expect("a key");
+        let key = ring::signature::EcdsaKeyPair::from_pkcs8(algorithm, pkcs8.as_ref(), &random)
+            .expect("the key");
+        let part = |range: std::ops::Range<usize>| {
+            URL_SAFE_NO_PAD.encode(&key.public_key().as_ref()[range])
+        };
+        let listener = std::net::TcpListener::bind("127.0.0.1:0").expect("a port");
+        let issuer = format!("http://{}", listener.local_addr().expect("its address"));
+        let discovery = format!(r#"{{"issuer": "{issuer}", "jwks_uri": "{issuer}/keys"}}"#);
+        let keys = format!(
+            r#"{{"keys": [{{"kty": "EC", "crv": "P-256", "kid": "k", "x": "{}", "y": "{}"}}]}}"#,
+            part(1..33),
+            part(33..65)
+        );
+        std::thread::spawn(move || {
+            for mut stream in listener.incoming().flatten() {
+                let mut buffer = [0; 4_096];
+                let n = stream.read(&mut buffer).unwrap_or(0);
+                let body = if buffer[..n].starts_with(b"GET /keys ") { &keys } else { &discovery };
+                let _ = stream.write_all(
+                    format!(
+                        "HTTP/1.1 200 OK\r\ncontent-length: {}\r\nconnection: close\r\n\r\n{body}",
+                        body.len()
+                    )
+                    .as_bytes(),
+                );
+            }
+        });
+        Provider { issuer, key }
+    }
+
+    fn token(&self, group: &str) -> String {
+        use base64::Engine;
+        use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+        let end = std::time::SystemTime::now()
+            .duration_since(std::time::UNIX_EPOCH)
+            .expect("a time")
+            .as_secs()
+            + 600;
+        let claims = format!(
+            "{{\"iss\": \"{}\", \"aud\": \"probity\", \"sub\": \"anna\", \"exp\": {end}, \
+             \"groups\": [\"{group}\"]}}",
+            self.issuer
+        );
+        let message = format!(
+            "{}.{}",
+            URL_SAFE_NO_PAD.encode(r#"{"alg": "ES256", "kid": "k"}"#),
+            URL_SAFE_NO_PAD.encode(claims)
+        );
+        let signature =
+            self.key.sign(&ring::rand::SystemRandom::new(), message.as_bytes()).expect("signed");
+        format!("{message}.{}", URL_SAFE_NO_PAD.encode(signature))
+    }
+}
+
+#[test]
+fn users_of_an_identity_provider_can_read() {
+    if std::process::Command::new("curl").arg("--version").output().is_err() {
+        println!("SKIPPED: curl is not installed");
+        return;
+    }
+    let (provider, stranger) = (Provider::start(), Provider::start());
+    let openid = format!(
+        "openid: {{issuer: \"{}\", audience: probity, roles: {{sre: [admin], shop: \
+         [\"operator:shop\"]}}}}\n",
+        provider.issuer
+    );
+    let cluster = Cluster::start_with(&openid);
+    let status = |token: &str, path: &str| {
+        cluster.http(path, &["-H", &format!("authorization: Bearer {token}")]).0
+    };
+    assert_eq!(status(&provider.token("sre"), "/api/v1/status"), 200);
+    assert_eq!(status(&provider.token("sre"), "/metrics"), 200);
+    assert_eq!(
+        status(&provider.token("sre"), "/api/v1/tokens"),
+        403,
+        "a token for reading works with any role"
+    );
+    assert_eq!(status(&provider.token("shop"), "/api/v1/probes?namespace=shop"), 200);
+    assert_eq!(status(&provider.token("shop"), "/api/v1/probes?namespace=search"), 403);
+    assert_eq!(status(&provider.token("cleaning"), "/api/v1/status"), 403);
+    assert_eq!(status(&stranger.token("sre"), "/api/v1/status"), 401);
+}

@@ -1,0 +1,169 @@
+//! Tests annotations, which announce changes, with real processes. CI posts an annotation with
+//! `curl`, and the next alert mentions it.
+
+use std::path::Path;
+use std::process::Command;
+
+use serde_json::{Value, json};
+
+use crate::common::collector::Collector;
+use crate::common::group::Group;
+use crate::common::{Client, Pager, Server, answers_text, free_ports, quick_slo, wait_for};
+
+/// Posts an annotation by curl. Returns the status and the body of the answer.
+fn post(url: &str, options: &[&str], body: &Value) -> (String, String) {
+    let output = Command::new("curl")
+        .args(["--silent", "--show-error", "--write-out", "\n%{http_code}"])
+        .args(options)
+        .args(["-H", "Content-Type: application/json", "-d", &body.to_string(), url])
+        .output()
+        .expect("curl runs");
+    let text = String::from_utf8_lossy(&output.stdout).into_owned();
+    let (body, status) = text.rsplit_once('\n').expect("a status");
+    (status.to_owned(), format!("{body}{}", String::from_utf8_lossy(&output.stderr)))
+}
+
+fn path(dir: &Path, file: &str) -> String {
+    dir.join(file).display().to_string()
+}
+
+#[test]
+fn ci_announces_changes_with_a_token_or_a_certificate_and_can_do_nothing_else() {
+    if Command::new("curl").arg("--version").output().is_err() {
+        println!("SKIPPED: curl is not installed");
+        return;
+    }
+    let dir = tempfile::tempdir().expect("a directory");
+    let group = Group::start_secure(dir.path(), 3, 3, &["--client", "ci=annotator:shop"]);
+    let tls = group.tls.clone().expect("TLS files");
+    let created = group.client.run(&["ca", "token", "--annotate", "deployer=annotator:shop"]);
+    assert_eq!(created.code, 0, "{created:?}");
+    let bearer = format!("Authorization: Bearer {}", created.out.trim());
+    let reader = group.client.run(&["ca", "token", "--read", "grafana"]);
+    let reading = format!("Authorization: Bearer {}", reader.out.trim());
+    let ca = path(&tls, "me/ca.crt");
+    let (certificate, key) = (path(&tls, "ci/tls.crt"), path(&tls, "ci/tls.key"));
+    let url = |i: usize| format!("https://127.0.0.1:{}/api/v1/annotations", group.ports[3 + i]);
+    let deploy = json!({"text": "checkout v2 was deployed", "for": "service/checkout"});
+    let with_token = ["--cacert", &ca, "-H", &bearer];
+
+    // Each member accepts the annotation: followers forward it to the leader.
+    for i in 0..3 {
+        let (status, body) = post(&url(i), &with_token, &deploy);
+        assert_eq!(status, "201", "{body}");
+        assert!(body.contains("\"namespace\":\"shop\""), "{body}");
+    }
+    let with_certificate = ["--cacert", &ca, "--cert", &certificate, "--key", &key];
+    let (status, body) = post(&url(0), &with_certificate, &deploy);
+    assert_eq!(status, "201", "{body}");
+    let ci = Client { tls_dir: Some(tls.join("ci")), ..group.client.clone() };
+    let said = ci.run(&["annotate", "search v7", "--rollback", "undo"]);
+    assert!(said.code == 0 && said.out.contains("namespace shop"), "{said:?}");
+
+    let refusals = [
+        (&with_token[..], json!({"text": "x", "namespace": "search"}), "403", "annotator"),
+        (&with_token[..], json!({"text": " "}), "400", "text is missing"),
+        (&with_token[..], json!({"text": "x", "fro": "y"}), "400", "unknown field `fro`"),
+        (&with_token[..], json!({"text": "x", "for": "web"}), "400", "expected Service/NAME"),
+        (&with_token[..], json!({"text": "x", "url": "wiki"}), "400", "invalid URL"),
+        (&["--cacert", &ca, "-H", &reading][..], deploy.clone(), "403", "annotator"),
+        (&["--cacert", &ca][..], deploy.clone(), "401", "--annotate"),
+    ];
+    for (options, body, status, why) in refusals {
+        let answer = post(&url(0), options, &body);
+        assert!(answer.0 == status && answer.1.contains(why), "{body}: {answer:?}");
+    }
+    let (status, body) = post(&url(0), &[&with_token[..], &["-X", "GET"]].concat(), &json!({}));
+    assert_eq!(status, "403", "the token must not read: {body}");
+
+    let all = group.client.json(&["get", "annotations", "-n", "shop"]).expect("annotations");
+    let authors: Vec<&str> = all["items"]
+        .as_array()
+        .expect("a list")
+        .iter()
+        .rev()
+        .filter_map(|item| item["status"]["actor"].as_str())
+        .collect();
+    assert_eq!(authors, ["deployer", "deployer", "deployer", "ci", "ci"]);
+    let audit = group.client.run(&["audit", "-n", "shop", "--for", "Service/checkout"]).out;
+    assert_eq!(audit.matches("annotate").count(), 4, "{audit}");
+}
+
+/// Starts a coordinator whose notifications have links, and a prober that exports traces.
+fn start_with_links(dir: &Path, environment: &[(String, String)]) -> (Group, Server) {
+    let mut group = Group::start(dir, 1, 1);
+    group.server(0).stop();
+    let mut config = std::fs::read_to_string(group.config(0)).expect("there");
+    config.push_str(&format!(
+        "externalUrl: http://127.0.0.1:{}/\ntraceUrl: \
+         'https://jaeger.example.com/trace/{{traceId}}'\n",
+        group.ports[1]
+    ));
+    std::fs::write(group.config(0), config).expect("written");
+    group.run(0);
+    group.client.wait_json("a leader", &["status"], |s| s["leader"].is_object());
+    let prober = format!(
+        "name: e1\ncoordinators: [\"{}\"]\ndataDir: {}\nallowLoopback: true\nselfCheck: {{route: \
+         false, resolver: false}}\n",
+        group.address(0),
+        dir.join("e1").display()
+    );
+    let config = path(dir, "e1.yaml");
+    std::fs::write(&config, prober).expect("a file");
+    let log = dir.join("e1.log");
+    let args = ["prober", "--insecure", "--config", &config];
+    (group, Server::start_with(&args, environment, &log))
+}
+
+#[test]
+fn alert_links_to_a_page_that_says_the_same_and_names_the_change() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let collector = Collector::start();
+    let (group, _prober) = start_with_links(dir.path(), &collector.environment());
+    let (hook, alertmanager) = (Pager::start(), Pager::start());
+    let port = free_ports(1)[0];
+    let policy = "annotations: {runbook_url: 'https://wiki.example.com/door'}, rules:";
+    let outage = [
+        format!(
+            "apiVersion: probity/v1\nkind: Receiver\nmetadata: {{name: hook}}\nspec: {{webhook: \
+             {{url: 'http://{}/'}}}}\n---\napiVersion: probity/v1\nkind: Receiver\nmetadata: \
+             {{name: am}}\nspec: {{alertmanager: {{urls: ['http://{}']}}}}\n---\napiVersion: \
+             probity/v1\nkind: Route\nmetadata: {{name: all}}\nspec: {{receivers: [hook, \
+             am]}}\n---\napiVersion: probity/v1\nkind: Probe\nmetadata: {{name: door}}\nspec: \
+             {{interval: 500ms, timeout: 400ms, target: \"127.0.0.1:{port}\", tcp: {{}}}}\n---\n",
+            hook.address, alertmanager.address
+        ),
+        quick_slo("default", "door", "door").replace("rules:", policy),
+    ];
+    let url = format!("http://127.0.0.1:{}/api/v1/annotations", group.ports[1]);
+    let deploy = json!({
+        "text": "door v2 <b>was</b> deployed", "for": "probe/door", "rollback": "undo-door",
+    });
+    let (status, body) = post(&url, &[], &deploy);
+    assert_eq!(status, "201", "{body}");
+
+    group.client.apply(dir.path(), &outage.concat());
+    let first = |pager: &Pager| wait_for("a notification", || pager.pages().first().cloned());
+    let (event, alert) = (first(&hook)["data"].clone(), first(&alertmanager)[0].clone());
+
+    let link = event["url"].as_str().expect("a link");
+    assert_eq!(alert["generatorURL"], link);
+    let trace = event["traceUrl"].as_str().expect("a trace");
+    assert!(trace.starts_with("https://jaeger.example.com/trace/"), "{trace}");
+    let annotations = &alert["annotations"];
+    assert_eq!(annotations["runbook_url"], "https://wiki.example.com/door");
+    let said = annotations["description"].as_str().expect("a description");
+    assert!(said.contains("Changed: door v2 <b>was</b> deployed (local, "), "{said}");
+    let next = annotations["next_step"].as_str().expect("a next step");
+    assert!(next.starts_with("if the change is the cause, go back: `undo-door`\n"), "{next}");
+
+    let page = link.split_once(&format!(":{}", group.ports[1])).expect("our page").1;
+    let html = answers_text(group.ports[1], page).expect("an answer");
+    let summary = annotations["summary"].as_str().expect("a summary");
+    // The page writes numbers beside their units, and reasons without underscores.
+    let plain = |text: &str| text.replace(['\u{a0}', '_'], " ");
+    let title = plain(&format!("<title>{summary} – Probity</title>"));
+    assert!(html.starts_with("HTTP/1.1 200") && plain(&html).contains(&title), "{html}");
+    assert!(html.contains("door v2 &lt;b&gt;was&lt;/b&gt; deployed"), "{html}");
+    assert!(html.contains("hook accepted it at "), "{html}");
+}

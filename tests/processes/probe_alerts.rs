@@ -1,0 +1,144 @@
+//! Tests the alerts of probes with real processes. First the certificate of the probed server is
+//! about to expire, and then the server fails.
+
+use std::io::Read;
+use std::net::{SocketAddr, TcpListener};
+use std::path::Path;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex};
+
+use rcgen::{CertificateParams, KeyPair, date_time_ymd};
+use rustls::ServerConfig;
+use rustls::pki_types::{PrivateKeyDer, PrivatePkcs8KeyDer};
+use serde_json::Value;
+
+use crate::common::group::Group;
+use crate::common::{Pager, Server, wait_for};
+
+/// A TLS server that can fail, and whose certificate can be renewed.
+#[derive(Clone)]
+struct Shop {
+    address: SocketAddr,
+    config: Arc<Mutex<Arc<ServerConfig>>>,
+    fails: Arc<AtomicBool>,
+}
+
+impl Shop {
+    fn start(expires_in_days: i64) -> Shop {
+        let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
+        let shop = Shop {
+            address: listener.local_addr().expect("its address"),
+            config: Arc::new(Mutex::new(certified(expires_in_days))),
+            fails: Arc::default(),
+        };
+        let served = shop.clone();
+        std::thread::spawn(move || {
+            for mut stream in listener.incoming().flatten() {
+                if served.fails.load(Ordering::Relaxed) {
+                    continue;
+                }
+                let config = served.config.lock().expect("not poisoned").clone();
+                std::thread::spawn(move || {
+                    let mut tls = rustls::ServerConnection::new(config).expect("a server");
+                    // The prober closes the connection.
+                    let _ = rustls::Stream::new(&mut tls, &mut stream).read(&mut [0]);
+                });
+            }
+        });
+        shop
+    }
+
+    fn renew(&self, expires_in_days: i64) {
+        *self.config.lock().expect("not poisoned") = certified(expires_in_days);
+    }
+}
+
+/// The TLS configuration of a server with a new certificate.
+fn certified(expires_in_days: i64) -> Arc<ServerConfig> {
+    let _ = rustls::crypto::ring::default_provider().install_default();
+    let mut params = CertificateParams::new(vec!["shop.test".to_owned()]).expect("a name");
+    params.not_before = date_time_ymd(2020, 1, 1);
+    let today = std::time::SystemTime::now();
+    let days = today.duration_since(std::time::UNIX_EPOCH).expect("after 1970").as_secs() / 86_400;
+    let first = date_time_ymd(1970, 1, 1);
+    params.not_after =
+        first + std::time::Duration::from_secs((days + expires_in_days as u64) * 86_400);
+    let key = KeyPair::generate().expect("a key");
+    let certificate = params.self_signed(&key).expect("a certificate").der().clone();
+    let key = PrivateKeyDer::from(PrivatePkcs8KeyDer::from(key.serialize_der()));
+    let config = ServerConfig::builder().with_no_client_auth();
+    Arc::new(config.with_single_cert(vec![certificate], key).expect("a configuration"))
+}
+
+fn start_prober(dir: &Path, group: &Group) -> Server {
+    let config = format!(
+        "name: e1\ncoordinators: [\"{}\"]\ndataDir: {}\nallowLoopback: true\nselfCheck: {{route: \
+         false, resolver: false}}\n",
+        group.address(0),
+        dir.join("e1").display()
+    );
+    let file = dir.join("e1.yaml");
+    std::fs::write(&file, config).expect("a file");
+    let file = file.to_str().expect("a path");
+    Server::start(&["prober", "--insecure", "--config", file], &dir.join("e1.log"))
+}
+
+/// Waits until the receiver has a notification with this alert name and status. Returns the
+/// notification's data.
+fn notified(pager: &Pager, alert_name: &str, status: &str) -> Value {
+    wait_for(&format!("{alert_name} {status}"), || {
+        pager
+            .pages()
+            .into_iter()
+            .map(|page| page["data"].clone())
+            .find(|data| data["labels"]["alertname"] == alert_name && data["status"] == status)
+    })
+}
+
+#[test]
+fn probe_alone_notifies_about_an_outage_and_an_old_certificate() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let (shop, pager) = (Shop::start(10), Pager::start());
+    let group = Group::start(dir.path(), 1, 1);
+    let _prober = start_prober(dir.path(), &group);
+    let client = &group.client;
+    let probe = |alerts: &str| {
+        format!(
+            "apiVersion: probity/v1\nkind: Probe\nmetadata: {{name: shop}}\nspec: {{interval: 1s, \
+             target: \"{}\", tcp: {{tls: {{skipVerify: true}}}}{alerts}}}\n",
+            shop.address
+        )
+    };
+    let file = dir.path().join("probe.yaml");
+    std::fs::write(&file, probe("")).expect("a file");
+    let said = client.run(&["apply", "-f", file.to_str().expect("a path")]);
+    assert!(said.out.contains("nobody will be notified when shop is down"), "{said:?}");
+
+    let alerts = ", alerts: [{downFor: 3s, severity: critical}, {certificateExpiresWithin: 14d}]";
+    let receiver = format!(
+        "---\napiVersion: probity/v1\nkind: Receiver\nmetadata: {{name: team}}\nspec: {{webhook: \
+         {{url: \"http://{}/\"}}}}\n---\napiVersion: probity/v1\nkind: Route\nmetadata: {{name: \
+         all}}\nspec: {{receivers: [team]}}\n",
+        pager.address
+    );
+    client.apply(dir.path(), &(probe(alerts) + &receiver));
+
+    let expiring = notified(&pager, "ProbityCertificateExpires", "firing");
+    let summary = expiring["annotations"]["summary"].as_str().expect("a summary");
+    assert!(summary.starts_with("the certificate of shop expires in 9 d"), "{summary}");
+    shop.renew(90);
+    notified(&pager, "ProbityCertificateExpires", "resolved");
+
+    shop.fails.store(true, Ordering::Relaxed);
+    let down = notified(&pager, "ProbityProbeDown", "firing");
+    assert_eq!(down["labels"]["severity"], "critical", "{down}");
+    assert_eq!(down["labels"]["probe"], "shop", "{down}");
+    let listed = client.run(&["alert", "list"]);
+    assert!(listed.out.contains("probe:shop/down"), "{listed:?}");
+    for name in ["shop/down", "probe:shop/down"] {
+        let explained = client.run(&["alert", "explain", name]);
+        assert!(explained.out.starts_with("alert shop/down notifies team"), "{explained:?}");
+    }
+    shop.fails.store(false, Ordering::Relaxed);
+    notified(&pager, "ProbityProbeDown", "resolved");
+}

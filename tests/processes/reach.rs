@@ -1,0 +1,190 @@
+//! Probity must warn the operator when an alert cannot notify anybody, for example because the
+//! alert has no route. The warning must appear both before the alert fires and while it is firing.
+//! These tests check that with real processes.
+
+use std::io::{BufRead, BufReader, Read, Write};
+use std::net::{SocketAddr, TcpListener, TcpStream};
+use std::path::Path;
+
+use crate::common::{Client, CommandOutput, Pager, Server, free_ports, quick_slo, wait_for};
+
+/// Starts a web server that answers each request with 404. Returns its address.
+fn wrong_address() -> SocketAddr {
+    fn refuse(mut stream: TcpStream) -> std::io::Result<()> {
+        let mut reader = BufReader::new(stream.try_clone()?);
+        let (mut line, mut length) = (String::new(), 0);
+        while reader.read_line(&mut line)? > 2 {
+            let header = line.to_ascii_lowercase();
+            if let Some(n) = header.strip_prefix("content-length:") {
+                length = n.trim().parse().unwrap_or(0);
+            }
+            line.clear();
+        }
+        reader.read_exact(&mut vec![0; length])?;
+        stream
+            .write_all(b"HTTP/1.1 404 Not Found\r\ncontent-length: 0\r\nconnection: close\r\n\r\n")
+    }
+    let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
+    let address = listener.local_addr().expect("its address");
+    std::thread::spawn(move || {
+        for stream in listener.incoming().flatten() {
+            let _ = refuse(stream);
+        }
+    });
+    address
+}
+
+/// A coordinator, a prober, and a client of both.
+struct Cluster {
+    _servers: [Server; 2],
+    client: Client,
+}
+
+fn start(dir: &Path, ports: &[u16]) -> Cluster {
+    let grpc = format!("127.0.0.1:{}", ports[0]);
+    let server = |kind: &str, config: String| {
+        let file = dir.join(format!("{kind}.yaml"));
+        std::fs::write(&file, config).expect("a file");
+        let file = file.to_str().expect("a path");
+        Server::start(&[kind, "--insecure", "--config", file], &dir.join(format!("{kind}.log")))
+    };
+    let data = |name: &str| dir.join(name).display().to_string();
+    let coordinator = format!(
+        "cluster: test\nname: c1\ndataDir: {}\nlisten: {{http: \"127.0.0.1:{}\", grpc: \
+         \"{grpc}\"}}\nadvertise: \"{grpc}\"\nallowLoopback: true\n",
+        data("c1"),
+        ports[1],
+    );
+    let prober = format!(
+        "name: e1\ncoordinators: [\"{grpc}\"]\ndataDir: {}\nallowLoopback: true\n",
+        data("e1")
+    );
+    let coordinator = server("coordinator", coordinator);
+    let client = Client { server: grpc.clone(), tls_dir: None };
+    wait_for("the cluster to form", || (client.run(&["cluster", "init"]).code == 0).then_some(()));
+    Cluster { _servers: [coordinator, server("prober", prober)], client }
+}
+
+fn apply(client: &Client, dir: &Path, text: &str) -> CommandOutput {
+    let file = dir.join("applied.yaml");
+    std::fs::write(&file, text).expect("a file");
+    client.run(&["apply", "-f", file.to_str().expect("a path")])
+}
+
+fn receiver(address: SocketAddr) -> String {
+    format!(
+        "apiVersion: probity/v1\nkind: Receiver\nmetadata: {{name: team}}\nspec: {{webhook: \
+         {{url: \"http://{address}/\"}}}}\n"
+    )
+}
+
+const ROUTE: &str = "---\napiVersion: probity/v1\nkind: Route\nmetadata: {name: all}\nspec: \
+                     {receivers: [team]}\n";
+
+#[test]
+fn alert_that_reaches_nobody_is_named_until_a_receiver_accepts_it() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let ports = free_ports(3);
+    let cluster = start(dir.path(), &ports);
+    let client = &cluster.client;
+    let explain = || client.run(&["alert", "explain", "door/page"]);
+    let probe = format!(
+        "apiVersion: probity/v1\nkind: Probe\nmetadata: {{name: door}}\nspec: {{interval: 500ms, \
+         timeout: 400ms, target: \"127.0.0.1:{}\", tcp: {{}}}}\n---\n",
+        ports[2]
+    );
+
+    // Without a route, three commands warn that the alerts cannot notify anybody.
+    let applied = apply(client, dir.path(), &(probe + &quick_slo("default", "door", "door")));
+    let silent = "alerts page, no-data of SLO door cannot notify anybody: namespace default has no \
+                  Route";
+    assert!(applied.code == 0 && applied.out.contains(silent), "{applied:?}");
+    for command in [["status"].as_slice(), &["slo", "explain", "door"]] {
+        let said = client.run(command);
+        assert!(said.out.contains(silent), "{said:?}");
+    }
+    let explained = explain();
+    assert!(explained.code == 1 && explained.out.contains("routes: none"), "{explained:?}");
+
+    // The receiver answers 404. This is known as soon as an alert fires.
+    let applied = apply(client, dir.path(), &(receiver(wrong_address()) + ROUTE));
+    assert!(applied.code == 0 && !applied.out.contains("cannot notify"), "{applied:?}");
+    let refused = wait_for("the refusal", || Some(explain()).filter(|said| said.code == 1));
+    assert!(refused.out.contains("not accepted") && refused.out.contains("404"), "{refused:?}");
+    let status = client.run(&["status"]);
+    let reason = "receiver team did not accept the last notification";
+    assert!(status.out.contains(reason), "{status:?}");
+
+    let pager = Pager::start();
+    client.apply(dir.path(), &receiver(pager.address));
+    let accepted = wait_for("the notification", || Some(explain()).filter(|said| said.code == 0));
+    assert!(accepted.out.starts_with("alert door/page notifies team"), "{accepted:?}");
+    assert!(accepted.out.contains("200"), "{accepted:?}");
+    assert!(!client.run(&["status"]).out.contains("cannot notify anybody"));
+
+    let deleted = client.run(&["delete", "route", "all"]);
+    assert!(deleted.code == 0 && deleted.out.contains(silent), "{deleted:?}");
+}
+
+/// Sets up a probe, a route and receivers with deliberate mistakes that would prevent
+/// notifications. Checks that Probity reports these mistakes before any probe fails.
+#[test]
+fn broken_links_are_named_before_the_outage() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let ports = free_ports(3);
+    let cluster = start(dir.path(), &ports);
+    let client = &cluster.client;
+    let pager = Pager::start();
+    let webhook = |name: &str, url: String| {
+        format!(
+            "apiVersion: probity/v1\nkind: Receiver\nmetadata: {{name: {name}}}\nspec: {{webhook: \
+             {{url: \"{url}\"}}}}\n---\n"
+        )
+    };
+    let route = |name: &str, to: &str, wanted: &str| {
+        format!(
+            "apiVersion: probity/v1\nkind: Route\nmetadata: {{name: {name}}}\nspec: {{match: \
+             {{{wanted}}}, receivers: [{to}]}}\n---\n"
+        )
+    };
+    let closed = ports[2];
+    let applied = apply(
+        client,
+        dir.path(),
+        &[
+            webhook("good", format!("http://{}/", pager.address)),
+            webhook("off", format!("http://127.0.0.1:{closed}/")),
+            webhook("plain", format!("https://{}/", pager.address)),
+            webhook("lost", format!("http://{}/", wrong_address())),
+            route("all", "good, off, plain, lost", ""),
+            route("typo", "good", "service: serch"),
+            format!(
+                "apiVersion: probity/v1\nkind: Probe\nmetadata: {{name: blind}}\nspec: {{interval: \
+                 500ms, timeout: 400ms, target: \"http://{}/\", http: {{auth: {{bearer: \
+                 {{secretRef: absent}}}}}}, alerts: [{{downFor: 5m}}]}}\n",
+                pager.address
+            ),
+        ]
+        .concat(),
+    );
+    assert!(applied.out.contains("receiver lost was never notified"), "{applied:?}");
+    let tested = client.run(&["receiver", "test", "lost"]);
+    assert_eq!(tested.code, 1, "{tested:?}");
+    let silence = ["alert", "silence", "--match", "slo=door", "--for", "1h"];
+    assert_eq!(client.run(&silence).code, 0);
+
+    for problem in [
+        format!("receiver default/off cannot be notified: cannot connect to 127.0.0.1:{closed}"),
+        "receiver default/plain cannot be notified: the TLS handshake with 127.0.0.1".to_owned(),
+        "receiver default/lost did not accept its last test".to_owned(),
+        "route typo matches no alert: no alert of namespace default has `service: serch`"
+            .to_owned(),
+        "of probe blind cannot notify anybody: each run of the probe is missed (secret_missing)"
+            .to_owned(),
+        "muted     alerts of slo=door in default, by silence s-1".to_owned(),
+    ] {
+        wait_for(&problem, || client.run(&["status"]).out.contains(&problem).then_some(()));
+    }
+    let explained = client.run(&["alert", "explain", "blind/down"]);
+    assert!(explained.code == 1 && explained.out.contains("secret_missing"), "{explained:?}");
+}

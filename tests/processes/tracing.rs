@@ -1,0 +1,198 @@
+//! Traces of Probity's own work across real processes: a change, a discovery, a notification and a
+//! fault.
+
+use std::net::{SocketAddr, TcpListener};
+use std::path::Path;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+
+use crate::common::collector::Collector;
+use crate::common::group::Group;
+use crate::common::{Client, Server, free_ports, quick_slo};
+
+#[test]
+fn change_is_one_trace_from_the_command_to_the_apply() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let collector = Collector::start();
+    let group = Group::start_in(dir.path(), 3, collector.environment());
+    group.wait_for_members(&["c1", "c2", "c3"]);
+    let leader = group.leader();
+    let follower = (0..3).find(|i| *i != leader).expect("a follower");
+    let file = dir.path().join("receiver.yaml");
+    let text = "apiVersion: probity/v1\nkind: Receiver\nmetadata: {name: team}\nspec: {webhook: \
+        {url: \"http://127.0.0.1:9/\"}}\n";
+    std::fs::write(&file, text).expect("a file");
+    let client = Client { server: group.address(follower), tls_dir: None };
+
+    let mut apply = client.command(&["apply", "-f", file.to_str().expect("a path")]);
+    let applied = apply.envs(collector.environment()).output().expect("it runs");
+
+    assert!(applied.status.success(), "{applied:?}");
+    let leader = format!("c{}", leader + 1);
+    let request =
+        format!("command:probity/c{}:Operator/Apply/{leader}:Operator/Apply", follower + 1);
+    let parts =
+        ["parse", "review", "review/judge", "review/commit", "review/commit/apply", "answer"];
+    let path = |parts: &str| {
+        let parts = parts.split('/').map(|part| format!("/{leader}:{part}"));
+        format!("{request}{}", parts.collect::<String>())
+    };
+    collector.wait_for_paths("probity", &parts.map(path));
+}
+
+/// Starts the demo shop (`probity shop`) and a prober. The prober has a fault proxy in front of the
+/// shop. Returns both processes, and the port of the proxy.
+fn start_prober(dir: &Path, group: &Group, environment: &[(String, String)]) -> (Vec<Server>, u16) {
+    let ports = free_ports(4);
+    let address = |i: usize| format!("127.0.0.1:{}", ports[i]);
+    let shop = Server::start(
+        &["shop", "--http", &address(0), "--tcp", &address(1), "--dns", &address(2)],
+        &dir.join("shop.log"),
+    );
+    let config = dir.join("p1.yaml");
+    let text = format!(
+        "name: p1\ncoordinators: [\"{}\"]\ndataDir: {}\nfaults: {{allow: [proxy.reset]}}\n\
+         proxies: [{{name: shop, listen: \"{}\", upstream: \"{}\"}}]\nallowLoopback: true\n\
+         selfCheck: {{route: false, resolver: false}}\n",
+        group.address(0),
+        dir.join("p1").display(),
+        address(3),
+        address(0),
+    );
+    std::fs::write(&config, text).expect("a file");
+    let config = config.display().to_string();
+    let arguments = ["prober", "--insecure", "--config", &config];
+    let prober = Server::start_with(&arguments, environment, &dir.join("p1.log"));
+    (vec![shop, prober], ports[3])
+}
+
+#[test]
+fn discovery_is_a_trace() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let collector = Collector::start();
+    let group = Group::start_in(dir.path(), 1, collector.environment());
+    let targets = format!("{{httpSD: {{url: \"http://{}/targets\"}}}}", collector.address);
+
+    group.client.apply(
+        dir.path(),
+        &format!(
+            "apiVersion: probity/v1\nkind: Probe\nmetadata: {{name: tills}}\n\
+             spec: {{targets: {targets}, tcp: {{address: $(target.address)}}}}\n"
+        ),
+    );
+
+    // The answer has no targets, and the error is committed.
+    let parts = ["query the source", "commit"].map(|part| format!("c1:discovery/c1:{part}"));
+    collector.wait_for_paths("discovery", &parts);
+}
+
+#[test]
+fn fault_and_its_notification_are_traces() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let collector = Collector::start();
+    let group = Group::start_in(dir.path(), 1, collector.environment());
+    let (_servers, proxy) = start_prober(dir.path(), &group, &collector.environment());
+    let resources = format!(
+        "apiVersion: probity/v1\nkind: Probe\nmetadata: {{name: shop}}\n\
+         spec: {{interval: 500ms, timeout: 400ms, target: \"http://127.0.0.1:{proxy}\", \
+         http: {{}}}}\n---\n\
+         apiVersion: probity/v1\nkind: Scenario\nmetadata: {{name: outage}}\nspec:\n  \
+         maxDuration: 2m\n  \
+         targets: {{proxy: {{max: 1}}}}\n  steadyState: [{{probe: shop, verdict: up}}]\n  \
+         steps: [{{name: cut, fault: proxy.reset, target: proxy, with: {{proxy: shop}}, for: 15s, \
+         undo: automatic}}]\n  \
+         expect: [{{probe: shop, verdict: down, within: 14s}}]\n---\n\
+         apiVersion: probity/v1\nkind: Receiver\nmetadata: {{name: pager}}\n\
+         spec: {{webhook: {{url: \"http://{}/pager\"}}}}\n---\n\
+         apiVersion: probity/v1\nkind: Route\nmetadata: {{name: pages}}\n\
+         spec: {{match: {{severity: page}}, receivers: [pager]}}\n---\n{}",
+        collector.address,
+        quick_slo("default", "shop", "shop"),
+    );
+    group.client.apply(dir.path(), &resources);
+    group.client.wait_json("the steady state", &["get", "probe", "shop"], |probe| {
+        probe["status"]["verdict"] == "up"
+    });
+
+    let said = group.client.run(&["gameday", "run", "outage", "--yes", "--detach"]);
+
+    assert_eq!(said.code, 0, "{said:?}");
+    collector.wait_for_paths("notification", &["c1:notification/c1:attempt".to_owned()]);
+    let errors: Vec<String> = collector
+        .spans()
+        .into_iter()
+        .filter(|(_, span)| span.name == "attempt")
+        .map(|(_, span)| span.status.unwrap_or_default().message)
+        .collect();
+    assert_eq!(errors[..2], ["the receiver answered 503 Service Unavailable", ""], "{errors:?}");
+    let order = "c1:gameday outage-1/c1:order a fault/p1:start a fault/p1:engine";
+    collector.wait_for_paths("gameday outage-1", &[order.to_owned()]);
+}
+
+/// Starts a server that only answers the TLS handshake of an OTLP exporter. Returns its address,
+/// and the number of clients that trusted its certificate.
+fn start_tls_server(certificate: &Path) -> (SocketAddr, Arc<AtomicUsize>) {
+    let own = rcgen::generate_simple_self_signed(["127.0.0.1".to_owned()]).expect("a certificate");
+    std::fs::write(certificate, own.cert.pem()).expect("a file");
+    let key = rustls::pki_types::PrivateKeyDer::try_from(own.signing_key.serialize_der());
+    let provider = Arc::new(rustls::crypto::ring::default_provider());
+    let mut config = rustls::ServerConfig::builder_with_provider(provider)
+        .with_safe_default_protocol_versions()
+        .expect("versions")
+        .with_no_client_auth()
+        .with_single_cert(vec![own.cert.der().clone()], key.expect("a key"))
+        .expect("a valid certificate");
+    config.alpn_protocols = vec![b"h2".to_vec()];
+    let config = Arc::new(config);
+    let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
+    let address = listener.local_addr().expect("its address");
+    let trusted = Arc::new(AtomicUsize::new(0));
+    let count = trusted.clone();
+    std::thread::spawn(move || {
+        for mut stream in listener.incoming().flatten() {
+            let mut tls = rustls::ServerConnection::new(config.clone()).expect("a connection");
+            while tls.is_handshaking() && tls.complete_io(&mut stream).is_ok() {}
+            if !tls.is_handshaking() {
+                count.fetch_add(1, Ordering::SeqCst);
+            }
+        }
+    });
+    (address, trusted)
+}
+
+#[test]
+fn environment_decides_who_gets_the_traces() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let group = Group::start_in(dir.path(), 1, Vec::new());
+    let certificate = dir.path().join("ca.pem");
+    let (address, trusted) = start_tls_server(&certificate);
+    let file = dir.path().join("receiver.yaml");
+    let certificate = certificate.to_str().expect("a path");
+    let cases: [(&[(&str, &str)], bool); 5] = [
+        (&[("OTEL_EXPORTER_OTLP_CERTIFICATE", certificate)], true),
+        // The authorities of the host.
+        (&[("SSL_CERT_FILE", certificate)], true),
+        (&[], false),
+        (&[("OTEL_EXPORTER_OTLP_CERTIFICATE", certificate), ("OTEL_SDK_DISABLED", "true")], false),
+        (
+            &[("OTEL_EXPORTER_OTLP_CERTIFICATE", certificate), ("OTEL_TRACES_EXPORTER", "none")],
+            false,
+        ),
+    ];
+    for (i, (environment, is_trusted)) in cases.into_iter().enumerate() {
+        let text = format!(
+            "apiVersion: probity/v1\nkind: Receiver\nmetadata: {{name: r{i}}}\nspec: {{webhook: \
+             {{url: \"http://127.0.0.1:9/\"}}}}\n"
+        );
+        std::fs::write(&file, text).expect("a file");
+        let before = trusted.load(Ordering::SeqCst);
+
+        let mut apply = group.client.command(&["apply", "-f", file.to_str().expect("a path")]);
+        apply.env("OTEL_EXPORTER_OTLP_ENDPOINT", format!("https://{address}"));
+        let applied = apply.envs(environment.iter().copied()).output().expect("it runs");
+
+        assert!(applied.status.success(), "{applied:?}");
+        let found = trusted.load(Ordering::SeqCst) > before;
+        assert_eq!(found, is_trusted, "{environment:?} {applied:?}");
+    }
+}

@@ -1,0 +1,7 @@
+//! Checks the repository itself: its style, its documents, and the files that tests generate.
+
+mod configuration;
+mod dashboards;
+mod dependencies;
+mod documents;
+mod tidy;

@@ -1,0 +1,215 @@
+//! Checks the style of the sources: width of lines, length of functions and files, phrases that
+//! make a sentence hard to read, and dependency cycles between files.
+//!
+//! tests/repository/tidy/allowed.txt lists how many times each file may break a rule. The numbers
+//! may only shrink.
+//! `PROBITY_WRITE=1 cargo test --test repository tidy` lowers them after an improvement.
+
+mod imports;
+mod natural_circles;
+
+use std::collections::BTreeMap;
+use std::path::Path;
+
+use natural_circles::NATURAL_CIRCLES;
+
+const COLUMNS_MAX: usize = 100;
+const FUNCTION_LINES_MAX: usize = 70;
+const FILE_LINES_MAX: usize = 500;
+/// Phrases that CONTRIBUTING.md advises against. Each is written in two parts, so that the check
+/// does not find it in this file.
+const PHRASES: [&str; 2] = [concat!("is ", "no "), concat!("who", "ever")];
+/// Files under this path may have dependency cycles. The simulator and the benchmarks have some.
+const MAY_HAVE_CIRCLES: &str = "tests/";
+const ALLOWED: &str = "tests/repository/tidy/allowed.txt";
+
+/// For each rule and file: the lines at which the file breaks the rule.
+type Findings = BTreeMap<(&'static str, String), Vec<usize>>;
+
+fn root() -> &'static Path {
+    Path::new(env!("CARGO_MANIFEST_DIR"))
+}
+
+/// All Rust and protobuf sources, relative to the root of the repository.
+fn sources() -> Vec<String> {
+    let (mut found, mut folders) = (Vec::new(), vec![String::new()]);
+    while let Some(folder) = folders.pop() {
+        for entry in std::fs::read_dir(root().join(&folder)).expect("a folder") {
+            let entry = entry.expect("an entry");
+            let name = entry.file_name().to_string_lossy().into_owned();
+            if entry.file_type().expect("its type").is_dir() {
+                if name != "target" && !name.starts_with('.') {
+                    folders.push(format!("{folder}{name}/"));
+                }
+            } else if name.ends_with(".rs") || name.ends_with(".proto") {
+                found.push(format!("{folder}{name}"));
+            }
+        }
+    }
+    found
+}
+
+/// The first lines of the functions that are too long. This relies on rustfmt, which indents the
+/// closing brace of a function like its first line.
+fn long_functions(lines: &[&str]) -> Vec<usize> {
+    let mut found = Vec::new();
+    for (at, line) in lines.iter().enumerate() {
+        let code = line.trim_start();
+        let indent = &line[..line.len() - code.len()];
+        let is_function = code.split_once("fn ").is_some_and(|(before, _)| {
+            before.chars().all(|c| c.is_alphanumeric() || "(): ".contains(c))
+        });
+        if !is_function || code.ends_with('}') || code.ends_with(';') {
+            continue;
+        }
+        let end = format!("{indent}}}");
+        let length = lines[at..].iter().position(|line| *line == end).map_or(0, |n| n + 1);
+        if length > FUNCTION_LINES_MAX {
+            found.push(at + 1);
+        }
+    }
+    found
+}
+
+/// Whether the line contains one of the discouraged `PHRASES`. Two common wordings do not count:
+/// "there is no" and "no longer".
+fn has_phrase(line: &str) -> bool {
+    let line = line.to_lowercase().replace("there is no ", "").replace("is no longer", "");
+    PHRASES.iter().any(|phrase| line.contains(phrase))
+}
+
+/// Returns the dependencies that are allowed to form a cycle, as pairs of (file, file that it
+/// uses).
+fn natural_circles() -> Vec<(&'static str, &'static str)> {
+    let uses = |circle: &'static natural_circles::NaturalCircle| {
+        circle.uses.iter().map(|used| (circle.file, *used))
+    };
+    NATURAL_CIRCLES.iter().flat_map(uses).collect()
+}
+
+/// The texts of all sources, by path.
+fn texts() -> BTreeMap<String, String> {
+    let read = |path: &String| std::fs::read_to_string(root().join(path)).expect("a source");
+    sources().into_iter().map(|path| (path.clone(), read(&path))).collect()
+}
+
+fn findings() -> Findings {
+    let mut found = Findings::new();
+    let sources = texts();
+    let in_circles = imports::circles(&sources, &natural_circles()).files.into_iter();
+    let watched = in_circles.filter(|(path, _)| !path.starts_with(MAY_HAVE_CIRCLES));
+    found.extend(watched.map(|(path, line)| (("import-circle", path), vec![line])));
+    for (path, text) in sources {
+        let lines: Vec<&str> = text.lines().collect();
+        let numbers = |breaks: &dyn Fn(&str) -> bool| -> Vec<usize> {
+            (1..).zip(&lines).filter(|(_, line)| breaks(line)).map(|(n, _)| n).collect()
+        };
+        let too_long = if lines.len() > FILE_LINES_MAX { vec![lines.len()] } else { Vec::new() };
+        for (rule, at) in [
+            ("line-width", numbers(&|line| line.chars().count() > COLUMNS_MAX)),
+            ("phrase", numbers(&has_phrase)),
+            ("function-length", long_functions(&lines)),
+            ("file-length", too_long),
+        ] {
+            if !at.is_empty() {
+                found.insert((rule, path.clone()), at);
+            }
+        }
+    }
+    found
+}
+
+/// Parses the list of tolerated style violations. Each line has the form `<rule> <file> <count>`.
+/// The count says how many times the file may break the rule.
+fn allowed(text: &str) -> BTreeMap<(String, String), usize> {
+    let entry = |line: &str| {
+        let mut words = line.split(' ').map(str::to_owned);
+        let (rule, path) = (words.next()?, words.next()?);
+        Some(((rule, path), words.next()?.parse().ok()?))
+    };
+    text.lines().map(|line| entry(line).unwrap_or_else(|| panic!("{ALLOWED}: {line:?}"))).collect()
+}
+
+#[test]
+fn sources_follow_the_style() {
+    let list = std::fs::read_to_string(root().join(ALLOWED)).expect("the allow-list");
+    let allowed = allowed(&list);
+    let findings = findings();
+
+    let mut worse = Vec::new();
+    for ((rule, path), lines) in &findings {
+        let limit = allowed.get(&((*rule).to_owned(), path.clone())).copied().unwrap_or(0);
+        if lines.len() > limit {
+            worse.push(format!("{path}: {rule} at lines {lines:?}, {limit} allowed"));
+        }
+    }
+    assert!(
+        worse.is_empty(),
+        "lines have {COLUMNS_MAX} columns at most, functions {FUNCTION_LINES_MAX} lines, files \
+         {FILE_LINES_MAX} lines, no phrase of {PHRASES:?}, no circles of files:\n{}",
+        worse.join("\n")
+    );
+
+    let now: String =
+        findings.iter().map(|((rule, path), at)| format!("{rule} {path} {}\n", at.len())).collect();
+    if std::env::var_os("PROBITY_WRITE").is_some() {
+        std::fs::write(root().join(ALLOWED), now).expect("written");
+    } else {
+        assert!(
+            now == list,
+            "the style has improved: lower the numbers in {ALLOWED} with \
+             `PROBITY_WRITE=1 cargo test --test repository tidy`"
+        );
+    }
+}
+
+#[test]
+fn natural_circles_still_exist() {
+    let needless = imports::circles(&texts(), &natural_circles()).needlessly_allowed;
+    assert!(
+        needless.is_empty(),
+        "remove these entries from tests/repository/tidy/natural_circles.rs, they close no circle \
+         any more: {needless:#?}"
+    );
+}
+
+/// Cargo does not compile a file that no `mod` declares, so the tests in it would never run.
+#[test]
+fn every_file_of_tests_is_part_of_a_program() {
+    let texts = texts();
+    let is_declared = |path: &str| {
+        let module = path.strip_suffix("/mod.rs").or(path.strip_suffix(".rs")).expect("a source");
+        let (folder, name) = module.rsplit_once('/').expect("a folder");
+        let parents = ["/main.rs", "/mod.rs", ".rs"].map(|ending| format!("{folder}{ending}"));
+        let mut parents = parents.iter().filter_map(|parent| texts.get(parent));
+        // In a crate without `tests/main.rs`, Cargo makes a program of each file in `tests/`.
+        let is_program = name == "main"
+            || folder.ends_with("/tests") && !texts.contains_key(&format!("{folder}/main.rs"));
+        is_program || parents.any(|text| text.contains(&format!("mod {name};")))
+    };
+    let has_tests = |path: &str, text: &str| {
+        let in_tests = path.split('/').any(|folder| folder == "tests") && !path.contains("/src/");
+        in_tests && (text.contains("#[test]") || text.contains("#[tokio::test"))
+    };
+
+    let lost: Vec<&String> = texts
+        .iter()
+        .filter(|(path, text)| has_tests(path, text) && !is_declared(path))
+        .map(|(path, _)| path)
+        .collect();
+
+    assert!(
+        lost.is_empty(),
+        "declare these files with `mod` in the main.rs of a test program: {lost:#?}"
+    );
+}
+
+#[test]
+fn long_functions_are_found() {
+    let body = "    line();\n".repeat(FUNCTION_LINES_MAX - 2);
+    let fits = format!("pub(crate) async fn fits() {{\n{body}}}\n");
+    let long = format!("fn long(\n    a: u8,\n) {{\n{body}}}\n");
+    let text = fits + &long;
+    let lines: Vec<&str> = text.lines().collect();
+    assert_eq!(long_functions(&lines), [FUNCTION_LINES_MAX + 1]);
+}
