@@ -133,7 +133,7 @@ mod tests {
             std::os::unix::fs::chown(files.path(name), Some(65_533), None)
         };
         if give_away("tls.key").is_err() {
-            return print_err!("SKIPPED: only root can give a file to another user");
+            return probity_test_support::skip("only root can give a file to another user");
         }
 
         assert!(lock(&files).is_err());

@@ -132,11 +132,9 @@ mod tests {
 
     use super::*;
 
-    #[tokio::test]
-    async fn names_and_addresses_of_this_host_are_refused() {
-        let _ = rustls::crypto::ring::default_provider().install_default();
+    #[test]
+    fn addresses_of_this_host_and_of_metadata_services_are_refused() {
         let policy = Policy(AddressPolicy::Remote);
-        let client = policy.client(3).build().expect("a client");
         for url in [
             "http://127.0.0.1:1/",
             "http://[::1]:1/",
@@ -147,7 +145,15 @@ mod tests {
             let checked = policy.check_url(&url.parse().expect("a URL"));
             assert!(checked.is_err_and(|m| m.contains("is not allowed")), "{url}");
         }
-        let error = client.get("http://localhost:1/").send().await.expect_err("refused");
+    }
+
+    #[tokio::test]
+    async fn names_of_this_host_are_refused() {
+        let _ = rustls::crypto::ring::default_provider().install_default();
+        let client = Policy(AddressPolicy::Remote).client(3).build().expect("a client");
+        let port = answer_once(String::new()).await.port();
+        let error =
+            client.get(format!("http://localhost:{port}/")).send().await.expect_err("refused");
         assert!(cause(&error).contains("(allowLoopback: true"), "{}", cause(&error));
     }
 

@@ -4,10 +4,11 @@
 
 use std::net::{SocketAddr, TcpStream};
 use std::path::Path;
-use std::process::{Child, Command, Stdio};
+use std::process::{Child, Command};
 use std::time::Duration;
 
 use probity_proto::v1::Reason;
+use probity_test_support::skip_without;
 
 use crate::common::*;
 
@@ -88,8 +89,7 @@ fn write_zones(dir: &Path, config: &Path) {
 impl Knot {
     /// Starts the server, or returns `None` if Knot DNS is not installed.
     fn start() -> Option<Knot> {
-        if Command::new("knotd").arg("--version").stdout(Stdio::null()).status().is_err() {
-            println!("SKIPPED: knotd is not installed (Debian's package knot)");
+        if skip_without("knotd") {
             return None;
         }
         let address = std::net::TcpListener::bind("127.0.0.1:0")

@@ -28,6 +28,10 @@ pub use ports::free_ports;
 /// measures speed.
 pub const PATIENCE: Duration = Duration::from_secs(60);
 
+/// A line for the configuration of a prober. Without it, the prober contacts the gateway and the
+/// name servers of this host. In some clouds, the name server is the metadata service.
+pub const NO_SELF_CHECK: &str = "selfCheck: {route: false, resolver: false}\n";
+
 /// Returns the `probity` command without the settings of the caller's environment.
 pub fn probity(args: &[&str]) -> Command {
     let mut command = Command::new(env!("CARGO_BIN_EXE_probity"));

@@ -4,6 +4,8 @@
 use std::net::{IpAddr, Ipv4Addr};
 use std::process::{Command, Stdio};
 
+use probity_test_support::skip;
+
 /// A MAC address that no host has. To cut a link, its packets are sent to this address.
 const NOWHERE: &str = "02:00:00:00:be:ef";
 
@@ -43,10 +45,7 @@ impl Net {
             && ip(&["link", "set", &net.bridge, "up"])
             && (0..hosts).all(|h| net.add(h));
         if !made {
-            eprintln!(
-                "SKIPPED in part: links cannot be cut, because network namespaces need root and \
-                 iproute2"
-            );
+            skip("links cannot be cut, because network namespaces need root and iproute2");
             net.remove();
             net.names = vec![None; hosts];
         }

@@ -3,6 +3,8 @@
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+use probity_test_support::skip;
+
 /// A mounted file system. Dropping it unmounts it.
 #[derive(Debug)]
 pub struct SmallDisk(PathBuf);
@@ -17,10 +19,7 @@ impl SmallDisk {
                 .status()
                 .is_ok_and(|s| s.success());
         if !mounted {
-            eprintln!(
-                "SKIPPED: cannot mount a small file system here (this needs root, and a kernel \
-                 that allows it)"
-            );
+            skip("mounting a small file system needs root, and a kernel that allows it");
         }
         mounted.then(|| SmallDisk(at.to_owned()))
     }

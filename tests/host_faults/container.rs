@@ -6,6 +6,7 @@ use std::process::{Child, Command};
 use std::time::Duration;
 
 use nix::sys::signal::Signal;
+use probity_test_support::skip;
 
 use crate::common::run;
 use crate::host::{RunningFault, connect, echo_server, in_network_of, on_own_host, wait_until};
@@ -60,7 +61,7 @@ impl Drop for Container {
 fn only_the_network_of_the_container_is_disturbed() {
     on_own_host(|| {
         let Some(container) = Container::start() else {
-            return println!("SKIPPED: no cgroup can be changed here");
+            return skip("no cgroup can be changed here");
         };
         let comm = format!("/proc/{}/comm", container.process.id());
         assert!(wait_until(|| std::fs::read_to_string(&comm).is_ok_and(|name| name == "sleep\n")));

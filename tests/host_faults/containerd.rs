@@ -4,6 +4,8 @@ use std::net::SocketAddr;
 use std::path::Path;
 use std::process::Command;
 
+use probity_test_support::skip;
+
 use crate::common::{Server, wait_for};
 use crate::host::{sh, wait_until};
 
@@ -44,7 +46,7 @@ impl Containerd {
         let missing =
             sh("for p in containerd runc busybox curl; do command -v $p >&2 || echo; done");
         if !missing.is_empty() || !Path::new("/usr/lib/cni/bridge").exists() {
-            println!("SKIPPED: needs containerd, containernetworking-plugins and busybox-static");
+            skip("needs containerd, containernetworking-plugins and busybox-static");
             return None;
         }
         let directory = tempfile::tempdir().expect("a directory");

@@ -137,10 +137,7 @@ fn rules_of_others_are_untouched() {
         let records = tempfile::tempdir().expect("a directory");
         let foreign = "table inet shop { chain input { type filter hook input priority 0; }; }";
         let added = std::process::Command::new("nft").arg(foreign).status();
-        if !added.is_ok_and(|status| status.success()) {
-            println!("SKIPPED: this test needs nft");
-            return;
-        }
+        assert!(added.expect("nft runs").success(), "{foreign}");
         let before = packet_filter();
         let fault =
             RunningFault::start(records.path(), "network.loss --percent 5 --to 127.0.0.9 --for 1m");

@@ -8,9 +8,10 @@ use std::process::{Child, ChildStdout, Command, Stdio};
 use std::sync::RwLock;
 use std::time::{Duration, Instant};
 
-use nix::sched::{CloneFlags, setns, unshare};
+use nix::sched::{CloneFlags, setns};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
+use probity_test_support::{in_own_network, skip_without};
 
 use crate::common::{PATIENCE, probity};
 
@@ -25,27 +26,23 @@ pub(crate) fn on_own_host(test: impl FnOnce() + Send + 'static) {
     on_new_host(test);
 }
 
-fn on_new_host(test: impl FnOnce() + Send + 'static) {
-    let thread = std::thread::spawn(|| {
-        if let Err(error) = unshare(CloneFlags::CLONE_NEWNET) {
-            println!("SKIPPED: cannot create a network namespace: {error} (this test needs root)");
-            return;
+fn on_new_host(test: impl FnOnce() + Send) {
+    // Without `nft`, no test could see that a fault has left rules behind.
+    in_own_network(|| {
+        if !skip_without("nft") {
+            test();
         }
-        let up = Command::new("ip").args(["link", "set", "lo", "up"]).status();
-        assert!(up.expect("iproute2 is installed").success());
-        test();
     });
-    if let Err(panic) = thread.join() {
-        std::panic::resume_unwind(panic);
-    }
 }
 
 /// Runs the cases at the same time, each on a host of its own.
 pub(crate) fn on_own_hosts<T: Send + 'static>(cases: impl IntoIterator<Item = T>, test: fn(T)) {
     let _alone = PROCESSORS.write();
+    let name = std::thread::current().name().unwrap_or("a test").to_owned();
     std::thread::scope(|scope| {
         for case in cases {
-            scope.spawn(move || on_new_host(move || test(case)));
+            let thread = std::thread::Builder::new().name(name.clone());
+            thread.spawn_scoped(scope, move || on_new_host(move || test(case))).expect("a thread");
         }
     });
 }
@@ -67,10 +64,9 @@ pub(crate) fn in_network_of<T: Send>(process: u32, work: impl FnOnce() -> T + Se
     std::thread::scope(|scope| scope.spawn(enter_and_work).join().expect("no panic"))
 }
 
-/// The rules of the packet filter, as `nft list ruleset` prints them. Empty if `nft` is missing.
+/// The rules of the packet filter, as `nft list ruleset` prints them.
 pub(crate) fn packet_filter() -> String {
-    let output = Command::new("nft").args(["list", "ruleset"]).output();
-    output.map(|o| String::from_utf8_lossy(&o.stdout).into_owned()).unwrap_or_default()
+    sh("nft list ruleset")
 }
 
 /// A server that sends back what it gets.

@@ -10,7 +10,7 @@ use std::time::Duration;
 use nix::sys::signal::Signal::SIGINT;
 
 use crate::common::{Server, probity};
-use crate::host::{RunningFault, connect, echo_server, on_own_host, packet_filter, wait_until};
+use crate::host::{RunningFault, connect, echo_server, on_own_host, packet_filter, sh, wait_until};
 
 const SHORT: Duration = Duration::from_millis(300);
 
@@ -115,17 +115,20 @@ fn script_is_protected_by_its_own_name() {
 #[test]
 fn only_named_users_may_ask() {
     on_own_host(|| {
-        let program = probity(&[]).get_program().to_owned();
-        let can_run = Command::new(program).arg("version").uid(NOBODY).output();
-        if !can_run.is_ok_and(|output| output.status.success()) {
-            return println!("SKIPPED: other users cannot run this build of probity");
-        }
+        // Other users may not be allowed to enter the folder of the build.
+        let public = tempfile::tempdir().expect("a directory");
+        std::fs::set_permissions(public.path(), PermissionsExt::from_mode(0o755)).expect("shared");
+        let program = public.path().join("probity");
+        // Another process copies the file. A child of this process could inherit the open file,
+        // and Linux does not run a program that is open for writing.
+        sh(&format!("install -m 755 '{}' '{}'", env!("CARGO_BIN_EXE_probity"), program.display()));
         for (users, expected) in [("[nobody]", Some(1)), ("[]", Some(2))] {
             let rules = format!("allow: ['network.*']\nusers: {users}");
             let injector = RunningInjector::start(&rules);
             std::fs::set_permissions(injector.directory.path(), PermissionsExt::from_mode(0o755))
                 .expect("others may enter");
-            let mut command = probity(&["fault", "run", "network.partition", "--to", "127.0.0.9"]);
+            let mut command = Command::new(&program);
+            command.env_clear().args(["fault", "run", "network.partition", "--to", "127.0.0.9"]);
             command.args(["--for", "1s", "--injector"]).arg(injector.socket()).uid(NOBODY);
             let output = command.output().expect("probity runs");
             let error = String::from_utf8_lossy(&output.stderr);

@@ -17,6 +17,7 @@ use nix::sys::signal::Signal::{self, SIGINT, SIGKILL, SIGSTOP};
 use nix::sys::signal::kill;
 use probity_proto::v1::UndoClass;
 use probity_scenario::host::{KINDS, Kind};
+use probity_test_support::skip;
 
 use crate::authority::Authority;
 use crate::common::{Server, probity};
@@ -218,7 +219,7 @@ fn host_is_restored_after_signals_in_every_order_during_a_game_day() {
 #[test]
 fn host_is_restored_after_a_signal_between_any_two_steps() {
     if !cfg!(debug_assertions) {
-        return println!("SKIPPED: only debug builds have crash points");
+        return skip("only debug builds have crash points");
     }
     let points = POINTS_OF_START.into_iter().chain(POINTS_OF_END);
     let cases = points.flat_map(|point| [SIGKILL, SIGSTOP].map(|signal| Case::At(point, signal)));

@@ -5,6 +5,8 @@ use std::net::UdpSocket;
 use std::process::Command;
 use std::time::Duration;
 
+use probity_test_support::skip;
+
 use crate::common::{PATIENCE, Server, run};
 use crate::effects::undo;
 use crate::host::{RunningFault, connect, echo_server, on_own_host, sh, wait_until};
@@ -69,7 +71,7 @@ fn only_the_packets_of_one_cgroup_are_disturbed() {
         let mount = sh("awk '$3 == \"cgroup2\" { print $2; exit }' /proc/mounts");
         let cgroup = format!("{}/shop-{}", mount.trim(), std::process::id());
         if mount.is_empty() || std::fs::create_dir(&cgroup).is_err() {
-            return println!("SKIPPED: no cgroup of version 2 can be created here");
+            return skip("no cgroup of version 2 can be created here");
         }
         let (records, victim) = (tempfile::tempdir().expect("a directory"), Victim::new());
         let (process, server) = (victim.process.id(), echo_server("127.0.0.1:0"));

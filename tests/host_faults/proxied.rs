@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use nix::sys::signal::Signal;
+use probity_test_support::skip_without;
 
 use crate::authority::Authority;
 use crate::host::{RunningFault, connect, echo_server, on_own_host, packet_filter};
@@ -149,6 +150,9 @@ fn tls_servers_have_a_bad_certificate_or_do_not_answer() {
 
 #[test]
 fn wrong_name_has_an_effect_only_on_a_client_that_checks_it() {
+    if skip_without("curl") {
+        return;
+    }
     on_own_host(|| {
         let (records, authority) = (tempfile::tempdir().expect("a directory"), Authority::new());
         let file = authority.path();
@@ -158,9 +162,7 @@ fn wrong_name_has_an_effect_only_on_a_client_that_checks_it() {
             let fault = RunningFault::start(records.path(), &run);
             let mut curl = std::process::Command::new("curl");
             curl.args([check, "--noproxy", "*", "--cacert", &file, "https://127.0.0.1"]);
-            if curl.output().is_err() {
-                return println!("SKIPPED: curl is not installed");
-            }
+            curl.output().expect("curl runs");
             undo(fault, effect);
         }
     });

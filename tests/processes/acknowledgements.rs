@@ -7,6 +7,7 @@ use std::path::Path;
 use std::process::Command;
 use std::sync::{Arc, Mutex};
 
+use probity_test_support::skip_without;
 use ring::hmac;
 use serde_json::{Value, json};
 
@@ -190,8 +191,7 @@ fn outage(pagerduty: SocketAddr, tickets: SocketAddr, door: u16) -> String {
 
 #[test]
 fn people_acknowledge_a_page_here_or_in_pagerduty_while_its_ticket_waits() {
-    if Command::new("curl").arg("--version").output().is_err() {
-        println!("SKIPPED: curl is not installed");
+    if skip_without("curl") {
         return;
     }
     let dir = tempfile::tempdir().expect("a directory");

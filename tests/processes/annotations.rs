@@ -4,6 +4,7 @@
 use std::path::Path;
 use std::process::Command;
 
+use probity_test_support::skip_without;
 use serde_json::{Value, json};
 
 use crate::common::collector::Collector;
@@ -29,8 +30,7 @@ fn path(dir: &Path, file: &str) -> String {
 
 #[test]
 fn ci_announces_changes_with_a_token_or_a_certificate_and_can_do_nothing_else() {
-    if Command::new("curl").arg("--version").output().is_err() {
-        println!("SKIPPED: curl is not installed");
+    if skip_without("curl") {
         return;
     }
     let dir = tempfile::tempdir().expect("a directory");

@@ -7,7 +7,7 @@ use std::time::Duration;
 use nix::sys::signal::Signal;
 
 use crate::common::group::Group;
-use crate::common::{Server, answers_text, assert_account, free_ports, wait_for};
+use crate::common::{NO_SELF_CHECK, Server, answers_text, assert_account, free_ports, wait_for};
 
 const CHECKS: usize = 100;
 /// How many seconds the test keeps the coordinator slow. Probers report a steadily good check every
@@ -35,7 +35,8 @@ fn metric(port: u16, name: &str, labels: &[&str]) -> Option<u64> {
 /// Starts prober number `i`, which serves its metrics at this port.
 fn start_prober(dir: &Path, group: &Group, i: usize, port: u16) -> Server {
     let config = format!(
-        "name: p{i}\ncoordinators: [\"{}\"]\ndataDir: {}\nlisten: {{http: \
+        "{NO_SELF_CHECK}\
+         name: p{i}\ncoordinators: [\"{}\"]\ndataDir: {}\nlisten: {{http: \
          \"127.0.0.1:{}\"}}\nlabels: {{zone: z{i}}}\nallowLoopback: true\n",
         group.address(0),
         dir.join(format!("p{i}")).display(),

@@ -7,7 +7,8 @@ use std::path::{Path, PathBuf};
 use serde_json::Value;
 
 use crate::common::{
-    Client, Pager, Server, answers, assert_account, free_ports, probity, quick_slo, wait_for,
+    Client, NO_SELF_CHECK, Pager, Server, answers, assert_account, free_ports, probity, quick_slo,
+    wait_for,
 };
 
 struct Cluster {
@@ -51,7 +52,8 @@ fn create_certificates(dir: &Path) -> PathBuf {
 fn start_prober(dir: &Path, name: &str, servers: &[String], proxies: &str) -> Server {
     let tls = dir.join("tls");
     let config = format!(
-        "name: {name}\ncoordinators: [{}]\nlabels: {{zone: {name}}}\ndataDir: {}\ntls: \
+        "{NO_SELF_CHECK}\
+         name: {name}\ncoordinators: [{}]\nlabels: {{zone: {name}}}\ndataDir: {}\ntls: \
          {{dir: {}}}\nfaults: {{allow: [proxy.reset]}}\nproxies: {proxies}\nallowLoopback: \
          true\n",
         servers.iter().map(|s| format!("\"{s}\"")).collect::<Vec<_>>().join(", "),

@@ -17,7 +17,8 @@ use crate::common;
 use crate::common::crowd::{Crowd, IdleConnection, Target, connect, hold, outsider};
 use crate::common::group::Group;
 use crate::common::{
-    Pager, Server, answers_text, assert_account, probity, quick_slo, wait_for, with_open_files,
+    NO_SELF_CHECK, Pager, Server, answers_text, assert_account, probity, quick_slo, wait_for,
+    with_open_files,
 };
 
 /// The open-file limit for the Probity processes under test. It is low on purpose: the test opens
@@ -68,7 +69,8 @@ spec: {{match: {{severity: page}}, receivers: [pager]}}
 fn start_prober(group: &Group, port: u16) -> Server {
     let tls = group.tls.as_ref().expect("a secure group");
     let config = format!(
-        "name: e1\ncoordinators: [{}]\ndataDir: {}\nlisten: {{http: \"{}\"}}\ntls: {{dir: \
+        "{NO_SELF_CHECK}\
+         name: e1\ncoordinators: [{}]\ndataDir: {}\nlisten: {{http: \"{}\"}}\ntls: {{dir: \
          {}}}\nallowLoopback: true\n",
         (0..3).map(|i| format!("\"{}\"", group.address(i))).collect::<Vec<_>>().join(", "),
         text(&group.dir.join("e1")),

@@ -196,22 +196,6 @@ impl System {
         self.client.apply(self.dir.path(), &text);
     }
 
-    /// Applies a probe that discovers its targets from Kubernetes. A build without the feature
-    /// `kubernetes` must report that the feature is missing. A build with the feature accepts the
-    /// probe, but finds no Kubernetes cluster.
-    fn check_kubernetes(&self) {
-        let kubernetes = self.dir.path().join("kubernetes.yaml");
-        std::fs::write(&kubernetes, probe("k8s", "kubernetes: {role: service}")).expect("a file");
-        let applied = self.client.run(&["apply", "-f", kubernetes.to_str().expect("a path")]);
-        assert!(
-            cfg!(feature = "kubernetes") && applied.code == 0
-                || applied.out.contains("cargo feature kubernetes")
-                || applied.err.contains("cargo feature kubernetes"),
-            "{applied:?}"
-        );
-        self.client.run(&["delete", "probe", "k8s"]);
-    }
-
     /// Checks that the three probes discover their initial targets: one probe over HTTP, one from
     /// files, and one from DNS.
     fn check_first_targets(&self) {
@@ -361,11 +345,29 @@ impl System {
 #[test]
 fn targets_survive_failures_and_return() {
     let system = System::start();
-    system.check_kubernetes();
     system.check_first_targets();
     system.check_failing_source();
     system.check_held_set();
     let before = system.accept_held_set();
     system.check_returned_targets(before);
     system.check_files();
+}
+
+/// `coordinator/src/leader/discovery/kubernetes.rs` tests the discovery of a build with the
+/// feature.
+#[cfg(not(feature = "kubernetes"))]
+#[test]
+fn build_without_kubernetes_refuses_to_discover_there() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let group = crate::common::group::Group::start(dir.path(), 1, 1);
+    let file = dir.path().join("kubernetes.yaml");
+    std::fs::write(&file, probe("k8s", "kubernetes: {role: service}")).expect("a file");
+
+    let applied = group.client.run(&["apply", "-f", file.to_str().expect("a path")]);
+
+    assert_eq!(applied.code, 1, "{applied:?}");
+    assert!(applied.err.contains("kubernetes.yaml:6:"), "{applied:?}");
+    assert!(applied.err.contains("cargo feature kubernetes"), "{applied:?}");
+    let stored = group.client.json(&["get", "probes"]).expect("a list");
+    assert_eq!(stored["items"], serde_json::json!([]), "{stored}");
 }

@@ -5,6 +5,8 @@
 
 use std::process::{Child, Command, Stdio};
 
+use probity_test_support::{skip, skip_without};
+
 use crate::common::group::Group;
 use crate::common::{Server, wait_for};
 
@@ -31,10 +33,11 @@ impl SyncFault {
             "-p",
             &pid,
         ];
-        let Ok(child) = Command::new("strace").args(args).stderr(Stdio::null()).spawn() else {
-            eprintln!("SKIPPED: strace is not installed (Debian: apt-get install strace)");
+        if skip_without("strace") {
             return None;
-        };
+        }
+        let child =
+            Command::new("strace").args(args).stderr(Stdio::null()).spawn().expect("strace starts");
         let mut fault = SyncFault(child);
         let traced = wait_for("strace to attach, or to give up", || {
             let status = std::fs::read_to_string(format!("/proc/{pid}/status")).unwrap_or_default();
@@ -48,10 +51,7 @@ impl SyncFault {
                 !nix::unistd::geteuid().is_root(),
                 "root must be able to trace its own processes"
             );
-            eprintln!(
-                "SKIPPED: strace may not trace other processes here (run as root, or see \
-                 /proc/sys/kernel/yama/ptrace_scope)"
-            );
+            skip("strace needs root, or another value in /proc/sys/kernel/yama/ptrace_scope");
         }
         traced.then_some(fault)
     }

@@ -8,7 +8,7 @@ use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::path::Path;
 use std::sync::{Arc, Mutex};
 
-use crate::common::{Client, Server, free_ports, quick_slo, wait_for};
+use crate::common::{Client, NO_SELF_CHECK, Server, free_ports, quick_slo, wait_for};
 
 /// Counts the calls of each path. It never answers `/hangs`.
 #[derive(Debug, Clone)]
@@ -132,7 +132,8 @@ fn start(dir: &Path, at: SocketAddr, grpc: &str, http: u16) -> (Server, Server) 
     let client = Client { server: grpc.to_owned(), tls_dir: None };
     wait_for("the cluster to form", || (client.run(&["cluster", "init"]).code == 0).then_some(()));
     let prober = format!(
-        "name: e1\ncoordinators: [\"{grpc}\"]\ndataDir: {}\nallowLoopback: true\n",
+        "{NO_SELF_CHECK}\
+         name: e1\ncoordinators: [\"{grpc}\"]\ndataDir: {}\nallowLoopback: true\n",
         dir.join("e1").display()
     );
     let prober = Server::start(

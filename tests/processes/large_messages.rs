@@ -6,7 +6,7 @@ use probity_rpc::client::channel;
 use probity_rpc::v1::fleet_client::FleetClient;
 
 use crate::common::group::Group;
-use crate::common::{Server, wait_for};
+use crate::common::{NO_SELF_CHECK, Server, wait_for};
 
 /// Opens a prober's stream with a hello, and returns the coordinator's first message.
 fn say_hello(
@@ -41,7 +41,8 @@ fn prober_logs_why_its_large_hello_is_refused() {
 
     // A real prober logs the reason.
     let config = format!(
-        "name: e2\ncoordinators: [\"{}\"]\ndataDir: {}\nlabels: {{note: {}}}\nallowLoopback: \
+        "{NO_SELF_CHECK}\
+         name: e2\ncoordinators: [\"{}\"]\ndataDir: {}\nlabels: {{note: {}}}\nallowLoopback: \
          true\n",
         group.address(0),
         dir.path().join("e2").display(),

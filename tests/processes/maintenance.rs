@@ -8,12 +8,15 @@ use std::time::{Duration, SystemTime};
 use serde_json::Value;
 
 use crate::common::group::Group;
-use crate::common::{Pager, Server, assert_account, free_ports, quick_slo, wait_for};
+use crate::common::{
+    NO_SELF_CHECK, Pager, Server, assert_account, free_ports, quick_slo, wait_for,
+};
 
 fn start_prober(group: &Group, dir: &Path) -> Server {
     let config = dir.join("e1.yaml");
     let text = format!(
-        "name: e1\ncoordinators: [\"{}\"]\ndataDir: {}\nallowLoopback: true\n",
+        "{NO_SELF_CHECK}\
+         name: e1\ncoordinators: [\"{}\"]\ndataDir: {}\nallowLoopback: true\n",
         group.client.server,
         dir.join("e1").display()
     );

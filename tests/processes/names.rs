@@ -17,7 +17,7 @@ use tonic::transport::Channel;
 use tonic::{Code, Response, Status};
 
 use crate::common::group::Group;
-use crate::common::{CommandOutput, Server, run};
+use crate::common::{CommandOutput, NO_SELF_CHECK, Server, run};
 
 /// A probe without a namespace.
 const PROBE: &str = "apiVersion: probity/v1\nkind: Probe\nmetadata: {name: c}\nspec: {target: \
@@ -189,7 +189,8 @@ fn texts_that_a_cluster_shows_cannot_control_the_terminal() {
     let group = Group::start(dir.path(), 1, 1);
     let config = dir.path().join("e1.yaml");
     let text = format!(
-        "name: e1\ncoordinators: [\"{}\"]\ndataDir: {}\nlabels: {{zone: \
+        "{NO_SELF_CHECK}\
+         name: e1\ncoordinators: [\"{}\"]\ndataDir: {}\nlabels: {{zone: \
          \"\\e[31mz\\u202e\"}}\nallowLoopback: true\n",
         group.address(0),
         dir.path().join("e1").display()

@@ -4,6 +4,8 @@
 use std::path::Path;
 use std::process::Command;
 
+use probity_test_support::skip_without;
+
 use crate::common::group::Group;
 use crate::common::{Pager, Server, free_ports, wait_for};
 
@@ -73,8 +75,7 @@ impl Outage {
 
 #[test]
 fn people_read_the_pages_and_acknowledge_what_they_may() {
-    if Command::new("curl").arg("--version").output().is_err() {
-        println!("SKIPPED: curl is not installed");
+    if skip_without("curl") {
         return;
     }
     let dir = tempfile::tempdir().expect("a directory");

@@ -3,7 +3,7 @@
 
 use std::path::Path;
 
-use crate::common::{Server, free_ports, wait_for};
+use crate::common::{NO_SELF_CHECK, Server, free_ports, wait_for};
 
 /// The exit code that docs/how-to/operations.md promises.
 const PANIC_EXIT_CODE: i32 = 70;
@@ -62,7 +62,8 @@ fn panic_in_any_task_ends_the_server() {
         dir,
         "e1.yaml",
         &format!(
-            "name: e1\ncoordinators: [\"127.0.0.1:{}\"]\ndataDir: {}\n",
+            "{NO_SELF_CHECK}\
+             name: e1\ncoordinators: [\"127.0.0.1:{}\"]\ndataDir: {}\n",
             ports[1],
             dir.join("e1").display()
         ),

@@ -4,7 +4,9 @@
 use std::path::Path;
 use std::process::Command;
 
-use crate::common::{Server, answers_text, free_ports, run, wait_for};
+use probity_test_support::in_own_network;
+
+use crate::common::{NO_SELF_CHECK, Server, answers_text, free_ports, run, wait_for};
 
 const TOKEN: &str = "0123456789abcdef0123456789abcdef";
 
@@ -48,7 +50,8 @@ impl Prober {
         std::fs::create_dir(&secrets).expect("a directory");
         std::fs::write(secrets.join("scrape"), format!("{TOKEN}\n")).expect("a file");
         let config = format!(
-            "name: e1\ncoordinators: [\"127.0.0.1:9\"]\ndataDir: {}\nlisten: {{http: \
+            "{NO_SELF_CHECK}\
+             name: e1\ncoordinators: [\"127.0.0.1:9\"]\ndataDir: {}\nlisten: {{http: \
              \"127.0.0.1:{port}\"}}\nhttpNames: [edge.example.com]\nhttpToken: {{secretRef: \
              scrape}}\nsecretsDir: {}\ntls: {{dir: {}}}\n{more}",
             text(&dir.path().join("data")),
@@ -114,24 +117,42 @@ fn prober_port_needs_tls_and_a_credential() {
     assert!(!prober.server.log().contains(TOKEN), "{}", prober.server.log());
 }
 
-#[test]
-fn blackbox_port_probes_only_allowed_addresses_for_known_clients() {
+/// Starts a prober with the endpoints of blackbox_exporter. Keep the file while the prober runs.
+fn start_with_blackbox() -> (Prober, tempfile::NamedTempFile) {
     let modules = tempfile::NamedTempFile::new().expect("a file");
     std::fs::write(modules.path(), "modules: {tcp: {prober: tcp}}\n").expect("written");
-    let blackbox = format!("blackbox: {{config: {}}}\n", text(modules.path()));
-    let prober = Prober::start_with(&blackbox);
-    let own = format!("127.0.0.1:{}", prober.port);
-    let path = |target: &str| format!("/probe?module=tcp&target={target}");
-    let (status, said) = prober.get(&path(&own), &[]);
+    (Prober::start_with(&format!("blackbox: {{config: {}}}\n", text(modules.path()))), modules)
+}
+
+/// Asserts that the address policy stops a probe of `target`.
+fn assert_not_allowed(prober: &Prober, target: &str) {
+    let path = format!("/probe?module=tcp&debug=true&target={target}");
+    let (status, said) =
+        prober.get(&path, &["-g", "-H", &format!("Authorization: Bearer {TOKEN}")]);
+    assert!(status == 200 && said.contains("\nprobe_success 0"), "{target}: {said}");
+    assert!(said.contains("is not allowed"), "{target}: {said}");
+}
+
+#[test]
+fn blackbox_port_probes_only_allowed_addresses_for_known_clients() {
+    let (prober, _modules) = start_with_blackbox();
+    let port = prober.port;
+    let (status, said) = prober.get(&format!("/probe?module=tcp&target=127.0.0.1:{port}"), &[]);
     assert!(status == 401 && !said.contains("probe_success"), "without a credential: {said}");
 
-    let token = format!("Authorization: Bearer {TOKEN}");
-    for target in [own.as_str(), "[::1]:22", "[::ffff:127.0.0.1]:22", "169.254.169.254:80"] {
-        let (status, said) = prober.get(&path(target), &["-g", "-H", &token]);
-        assert!(status == 200 && said.contains("\nprobe_success 0"), "{target}: {said}");
+    for host in ["127.0.0.1", "[::1]", "[::ffff:127.0.0.1]"] {
+        assert_not_allowed(&prober, &format!("{host}:{port}"));
     }
     let (status, said) = prober.get("/-/reload", &["-X", "POST"]);
     assert_eq!(status, 401, "{said}");
+}
+
+#[test]
+fn blackbox_port_does_not_probe_link_local_addresses() {
+    in_own_network(|| {
+        let (prober, _modules) = start_with_blackbox();
+        assert_not_allowed(&prober, "169.254.77.7:80");
+    });
 }
 
 #[test]

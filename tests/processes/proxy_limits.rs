@@ -4,6 +4,7 @@ use std::io::{self, ErrorKind, Read, Write};
 use std::net::{SocketAddr, TcpListener, TcpStream};
 
 use nix::sys::resource::{Resource, getrlimit, setrlimit};
+use probity_test_support::skip;
 use tempfile::TempDir;
 
 use crate::common::{Server, free_ports, probity, wait_for, with_open_files};
@@ -82,7 +83,7 @@ fn client_waits_while_the_proxy_has_its_most_connections() {
     let needed = 2 * CONNECTIONS_MAX as u32 + 500;
     let (_, hard) = getrlimit(Resource::RLIMIT_NOFILE).expect("a limit");
     if hard < needed.into() {
-        println!("SKIPPED: the test needs {needed} open files, and the limit is {hard}");
+        skip(&format!("the test needs {needed} open files, and the limit is {hard}"));
         return;
     }
     setrlimit(Resource::RLIMIT_NOFILE, hard, hard).expect("raised");

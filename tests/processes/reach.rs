@@ -6,7 +6,9 @@ use std::io::{BufRead, BufReader, Read, Write};
 use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::path::Path;
 
-use crate::common::{Client, CommandOutput, Pager, Server, free_ports, quick_slo, wait_for};
+use crate::common::{
+    Client, CommandOutput, NO_SELF_CHECK, Pager, Server, free_ports, quick_slo, wait_for,
+};
 
 /// Starts a web server that answers each request with 404. Returns its address.
 fn wrong_address() -> SocketAddr {
@@ -56,7 +58,8 @@ fn start(dir: &Path, ports: &[u16]) -> Cluster {
         ports[1],
     );
     let prober = format!(
-        "name: e1\ncoordinators: [\"{grpc}\"]\ndataDir: {}\nallowLoopback: true\n",
+        "{NO_SELF_CHECK}\
+         name: e1\ncoordinators: [\"{grpc}\"]\ndataDir: {}\nallowLoopback: true\n",
         data("e1")
     );
     let coordinator = server("coordinator", coordinator);

@@ -8,6 +8,7 @@ use std::process::{Command, Stdio};
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use probity_test_support::skip_without;
 
 use crate::common::group::Group;
 use crate::common::smtp::{Mail, mail_server};
@@ -347,15 +348,15 @@ fn run_documented_example(secret: &str, request: &Accepted, body: &str) -> Optio
     let headers = serde_json::to_string(&request.headers).expect("JSON");
     let call = format!("is_from_probity({secret:?}, {headers}, sys.stdin.buffer.read())");
     let program = format!("{example}\nimport sys\nprint({call})");
-    let python = Command::new("python3")
+    if skip_without("python3") {
+        return None;
+    }
+    let mut python = Command::new("python3")
         .args(["-c", &program])
         .stdin(Stdio::piped())
         .stdout(Stdio::piped())
-        .spawn();
-    let Ok(mut python) = python else {
-        println!("SKIPPED: python3 is not installed");
-        return None;
-    };
+        .spawn()
+        .expect("Python starts");
     python.stdin.take().expect("piped").write_all(body.as_bytes()).expect("written");
     let output = python.wait_with_output().expect("it ends");
     Some(String::from_utf8_lossy(&output.stdout).trim().to_owned())

@@ -6,7 +6,7 @@ use std::path::Path;
 use probity_rpc::tls::{Certified, TlsFiles};
 
 use crate::common::group::Group;
-use crate::common::{Server, assert_account, run, wait_for};
+use crate::common::{NO_SELF_CHECK, Server, assert_account, run, wait_for};
 
 /// The lifetime of the certificates. A renewal needs a leader, and the test kills the leader just
 /// when renewals are due. At that time at least a third of the lifetime is left. That is enough to
@@ -50,7 +50,8 @@ fn start_with_short_certificates(dir: &Path, group: &Group) -> Server {
     enrol(group, &["--prober", "e1"], &tls.join("e1"));
     let servers: Vec<String> = (0..3).map(|i| format!("\"{}\"", group.address(i))).collect();
     let config = format!(
-        "name: e1\ncoordinators: [{}]\ndataDir: {}\ntls: {{dir: {}}}\nallowLoopback: true\n",
+        "{NO_SELF_CHECK}\
+         name: e1\ncoordinators: [{}]\ndataDir: {}\ntls: {{dir: {}}}\nallowLoopback: true\n",
         servers.join(", "),
         text(&dir.join("e1")),
         text(&tls.join("e1"))

@@ -4,4 +4,5 @@ mod configuration;
 mod dashboards;
 mod dependencies;
 mod documents;
+mod skips;
 mod tidy;

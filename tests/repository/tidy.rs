@@ -21,6 +21,20 @@ const FILE_LINES_MAX: usize = 500;
 const PHRASES: [&str; 2] = [concat!("is ", "no "), concat!("who", "ever")];
 /// Files under this path may have dependency cycles. The simulator and the benchmarks have some.
 const MAY_HAVE_CIRCLES: &str = "tests/";
+/// How the addresses and names of the best-known cloud metadata services begin.
+const METADATA_SERVICES: [&str; 8] = [
+    "169.254.169.",
+    "169.254.170.",
+    "100.100.100.200",
+    "168.63.129.16",
+    "192.0.0.192",
+    "fd00:ec2:",
+    "fd20:ce:",
+    "metadata.google",
+];
+/// In these files, the tests that name such an address open no socket.
+const MAY_NAME_METADATA_SERVICES: [&str; 2] =
+    ["coordinator/src/egress.rs", "proto/rpc/src/address.rs"];
 const ALLOWED: &str = "tests/repository/tidy/allowed.txt";
 
 /// For each rule and file: the lines at which the file breaks the rule.
@@ -202,6 +216,22 @@ fn every_file_of_tests_is_part_of_a_program() {
         lost.is_empty(),
         "declare these files with `mod` in the main.rs of a test program: {lost:#?}"
     );
+}
+
+/// If the address policy broke, a test with sockets would reach the metadata service of a CI
+/// runner.
+#[test]
+fn only_tests_without_sockets_name_metadata_services() {
+    let texts = texts();
+    let names_one = |text: &str| METADATA_SERVICES.iter().any(|address| text.contains(address));
+
+    let found: Vec<&String> = texts
+        .iter()
+        .filter(|(path, text)| *path != file!() && names_one(text))
+        .map(|(path, _)| path)
+        .collect();
+
+    assert_eq!(found, MAY_NAME_METADATA_SERVICES, "use loopback, or `in_own_network`");
 }
 
 #[test]

@@ -127,6 +127,8 @@ impl Filled {
 
 #[cfg(test)]
 mod tests {
+    use probity_test_support::skip;
+
     use super::*;
 
     #[test]
@@ -162,7 +164,7 @@ mod tests {
         assert!(available_bytes(&space).expect("a number") > 0);
         let filled = match fill(&space, 1 << 20) {
             Ok(filled) => filled,
-            Err(error) => return println!("SKIPPED: no files without a name here: {error}"),
+            Err(error) => return skip(&format!("no files without a name here: {error}")),
         };
 
         assert!(filled.bytes() >= 1 << 20, "{} bytes", filled.bytes());

@@ -3,11 +3,11 @@
 mod fleet;
 
 use std::collections::BTreeMap;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use fleet::{Fleet, fleet};
 use probity_core::invariants::Patrol;
-use probity_core::{State, account, verdict};
+use probity_core::{State, account};
 use probity_proto::v1::command::Op;
 use probity_proto::v1::*;
 use probity_resources::{SourceFile, parse};
@@ -399,56 +399,4 @@ fn longest_looks() {
         println!("{:>8.2} ms  {count:>6} looks  {name}", most.as_secs_f64() * 1e3);
     }
     assert!(rows[0].1.1 <= QUERY_TIME_MAX, "{} takes longer than {QUERY_TIME_MAX:?}", rows[0].0);
-}
-
-/// Prints measurements and checks nothing: `cargo test --release -p probity-coordinator scale --
-/// --ignored --nocapture`.
-#[test]
-#[ignore = "prints how long the state is held by readings of 100,000 checks"]
-fn scale() {
-    let still = FixedState::of(fleet(1_000, 100_000, 1_000).state);
-    let row = |what: &str, work: &dyn Fn() -> usize| {
-        still.looks.lock().expect("not poisoned").clear();
-        let bytes = work();
-        let looks = still.looks.lock().expect("not poisoned").clone();
-        let (sum, most) =
-            looks.iter().fold((Duration::ZERO, Duration::ZERO), |(sum, most), (_, took)| {
-                (sum + *took, most.max(*took))
-            });
-        println!(
-            "{what:<44} {:>6} looks, {:>8.1} ms in all, longest {:>7.1} ms, {bytes} bytes",
-            looks.len(),
-            sum.as_secs_f64() * 1e3,
-            most.as_secs_f64() * 1e3
-        );
-    };
-    let read =
-        |path: &str| still.read(path, &everybody()).map_or(0, |value| value.to_string().len());
-    row("get probes (checks=false)", &|| read("/api/v1/probes?checks=false"));
-    row("get probes -o json, one page", &|| read("/api/v1/probes"));
-    row("get probes -o json, all pages", &|| {
-        pages(&still, "/api/v1/probes").iter().map(|page| page.to_string().len()).sum()
-    });
-    row("status", &|| read("/api/v1/status"));
-    row("metrics: the account and the verdicts", &|| {
-        FixedState::done(total(&still, still.state.now()));
-        FixedState::done(verdicts(&still)).len()
-    });
-    row("get probers", &|| read("/api/v1/probers"));
-    row("describe one probe", &|| read("/api/v1/probes/default/probe-007"));
-    // For comparison: the same work in one piece.
-    let stroke = |what: &str, work: &dyn Fn() -> usize| {
-        let began = Instant::now();
-        let n = work();
-        println!("{what:<44} at a stroke {:>8.1} ms ({n})", began.elapsed().as_secs_f64() * 1e3);
-    };
-    stroke("every check as JSON", &|| {
-        still.state.checks.iter().map(|c| checks::check(&still.state, c)).collect::<Vec<_>>().len()
-    });
-    stroke("the account of all", &|| {
-        account::total(&still.state, still.state.now()).planned as usize
-    });
-    stroke("findings of all", &|| {
-        still.state.checks.iter().map(|c| verdict::findings(&still.state, &c.check).len()).sum()
-    });
 }

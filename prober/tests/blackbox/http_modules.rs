@@ -93,7 +93,7 @@ async fn start_guarded_server() -> SocketAddr {
                         && request.contains("audience=shop")
                         && (request.contains("authorization: basic")
                             || request.contains("client_secret=hush"))
-                } else if request.starts_with("get http://192.0.2.1/") {
+                } else if request.starts_with("get http://127.0.0.9:9/") {
                     // The username is `p`. The password is `%68ush` in the URL, which decodes to
                     // `hush`.
                     request.contains("proxy-authorization: basic cdpodxno")
@@ -150,8 +150,8 @@ async fn headers_oauth_tokens_and_proxies_are_supported() {
         ("wrong", &target, false),
         ("gone", &target, true),
         ("must", &target, false),
-        ("proxy", "http://192.0.2.1/", true),
-        ("stranger", "http://192.0.2.1/", false),
+        ("proxy", "http://127.0.0.9:9/", true),
+        ("stranger", "http://127.0.0.9:9/", false),
     ] {
         let metrics = served.probe(module, target).await;
         assert!(

@@ -5,27 +5,16 @@ use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
-use nix::sched::{CloneFlags, unshare};
+use probity_test_support::in_own_network;
 use socket2::{Domain, Protocol, Socket, Type};
 
 /// Runs a test on one thread in a new network namespace. Without the permission for that, the test
 /// is skipped and prints a message.
 pub(crate) fn in_namespace<F: Future<Output = ()>>(test: impl FnOnce() -> F + Send + 'static) {
-    let thread = std::thread::spawn(|| {
-        if let Err(e) = unshare(CloneFlags::CLONE_NEWNET) {
-            println!("SKIPPED: cannot create a network namespace: {e} (this test needs root)");
-            return;
-        }
-        sh("ip link set lo up");
-        tokio::runtime::Builder::new_current_thread()
-            .enable_all()
-            .build()
-            .expect("a runtime")
-            .block_on(test());
+    in_own_network(|| {
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
+        runtime.expect("a runtime").block_on(test());
     });
-    if let Err(panic) = thread.join() {
-        std::panic::resume_unwind(panic);
-    }
 }
 
 /// Runs a shell command in the caller's namespace.

@@ -5,6 +5,7 @@ mod options;
 mod paths;
 mod replies;
 
+use probity_test_support::skip;
 use socket2::{Domain, Protocol, Socket, Type};
 
 use crate::common::fact;
@@ -14,7 +15,7 @@ pub(crate) fn may_ping(raw: bool) -> bool {
     let open = |ty| Socket::new(Domain::IPV4, ty, Some(Protocol::ICMPV4)).is_ok();
     let may = open(Type::RAW) || !raw && open(Type::DGRAM);
     if !may {
-        println!("SKIPPED: no permission for {} sockets", if raw { "raw" } else { "ICMP" });
+        skip(&format!("no permission for {} sockets", if raw { "raw" } else { "ICMP" }));
     }
     may
 }

@@ -380,7 +380,7 @@ async fn address_policy_applies_to_resolved_addresses() {
         format!("target: {address}\ntcp: {{}}"),
         format!("target: localhost:{}\ntcp: {{}}", address.port()),
         format!("target: shop.test:{}\ntcp: {{}}\nhosts: {{shop.test: 127.0.0.1}}", address.port()),
-        "target: 10.0.0.1:1\ntcp: {}\nresolver: {servers: ['127.0.0.1']}".to_owned(),
+        format!("target: shop.test:1\ntcp: {{}}\nresolver: {{servers: ['{address}']}}"),
     ] {
         let result = probe_in(&context, &spec).await;
         assert_eq!(result.reason, Reason::AddressForbidden, "{spec}: {result:?}");

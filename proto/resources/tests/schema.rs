@@ -17,9 +17,14 @@ const WITH_VARIANTS: [&str; 1] = ["spec.expect.[]"];
 /// Keys that the parser recognises only to report that they are unsupported or in the wrong place.
 const UNSUPPORTED: [&str; 2] = ["indicatorRef", "maxDuration"];
 
-/// The keys that the parser knows at a path. `None` if it accepts any key there.
-fn parser_keys(kind: &Value, path: &[&str]) -> Option<BTreeSet<String>> {
-    let mut document = json!({UNKNOWN: 1});
+/// Parses a resource that has `key` in the object at `path`. If the parser does not know the key,
+/// returns the hint of its error.
+fn hint_if_unknown(kind: &Value, path: &[&str], key: &str) -> Option<String> {
+    let mut document = json!({key: 1});
+    // These keys are valid only beside a source of targets.
+    if path == ["spec", "targets"] && ["key", "labels", "max"].contains(&key) {
+        document["fileSD"] = json!({"files": ["a.json"]});
+    }
     for key in path.iter().rev() {
         document = if *key == ITEM { json!([document]) } else { json!({*key: document}) };
     }
@@ -30,8 +35,14 @@ fn parser_keys(kind: &Value, path: &[&str]) -> Option<BTreeSet<String>> {
     }
     let file = SourceFile { name: "x.json".to_owned(), text: document.to_string() };
     let problems = parse(&[file], "default").problems;
-    let unknown = problems.iter().find(|p| p.message.contains(UNKNOWN))?;
-    let keys = unknown.hint.strip_prefix("known here: ").expect("a list of keys");
+    let is_about_key = |text: &str| text.contains("unknown") && text.contains(&format!("{key:?}"));
+    problems.into_iter().find(|p| is_about_key(&p.message)).map(|p| p.hint)
+}
+
+/// The keys that the parser names as valid at a path. `None` if it accepts any key there.
+fn parser_keys(kind: &Value, path: &[&str]) -> Option<BTreeSet<String>> {
+    let hint = hint_if_unknown(kind, path, UNKNOWN)?;
+    let keys = hint.strip_prefix("known here: ").expect("a list of keys");
     Some(keys.split(", ").map(str::to_owned).collect())
 }
 
@@ -48,14 +59,16 @@ fn compare(kind: &Value, schema: &Value, path: &mut Vec<String>, wrong: &mut Vec
     match parser_keys(kind, &keys) {
         None if WITH_VARIANTS.contains(&path.join(".").as_str()) => {}
         None => wrong.push(format!("{shown}: the parser did not report an unknown key")),
-        Some(known) => wrong.extend(
-            known
-                .iter()
-                .filter(|key| {
-                    !properties.contains_key(*key) && !UNSUPPORTED.contains(&key.as_str())
-                })
-                .map(|key| format!("{shown} lacks {key:?}")),
-        ),
+        Some(known) => {
+            let lacks = |key: &&String| {
+                !properties.contains_key(*key) && !UNSUPPORTED.contains(&key.as_str())
+            };
+            wrong.extend(known.iter().filter(lacks).map(|key| format!("{shown} lacks {key:?}")));
+            // The parser also accepts keys that it does not name, such as `status`.
+            let others =
+                properties.keys().filter(|key| hint_if_unknown(kind, &keys, key).is_some());
+            wrong.extend(others.map(|key| format!("{shown} has {key:?}, but the parser does not")));
+        }
     }
     let mut count = 1;
     for (key, field) in properties {

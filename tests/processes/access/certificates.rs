@@ -1,5 +1,7 @@
 //! Certificates that are renewed or replaced while the cluster runs.
 
+use probity_test_support::skip_without;
+
 use super::cluster::{Cluster, error_line, serial, text};
 use crate::common::{Client, run, wait_for};
 
@@ -76,8 +78,7 @@ fn server_certificate(cluster: &Cluster) -> String {
 
 #[test]
 fn changed_tls_files_are_read_again() {
-    if std::process::Command::new("openssl").arg("version").output().is_err() {
-        println!("SKIPPED: openssl is not installed");
+    if skip_without("openssl") {
         return;
     }
     let cluster = Cluster::start();

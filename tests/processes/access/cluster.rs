@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-use crate::common::{Client, CommandOutput, Server, free_ports, run, wait_for};
+use crate::common::{Client, CommandOutput, NO_SELF_CHECK, Server, free_ports, run, wait_for};
 
 pub(crate) fn text(path: &Path) -> String {
     path.display().to_string()
@@ -102,7 +102,8 @@ impl Cluster {
 
     pub(crate) fn prober(&self, name: &str, extra: &[&str]) -> Server {
         let config = format!(
-            "name: {name}\ncoordinators: [\"{}\"]\ndataDir: {}\ntls: {{dir: {}}}\nallowLoopback: \
+            "{NO_SELF_CHECK}\
+             name: {name}\ncoordinators: [\"{}\"]\ndataDir: {}\ntls: {{dir: {}}}\nallowLoopback: \
              true\n",
             self.grpc,
             text(&self.path(name)),

@@ -121,7 +121,7 @@ fn clients_without_access_get_one_clear_line() {
     assert_eq!(said.code, 3, "the HTTP port does not speak gRPC: {said:?}");
     let said = Client { server: cluster.grpc.clone(), tls_dir: None }.run(&["status"]);
     assert_ne!(said.code, 0, "{said:?}");
-    let said = Client { server: "c1.example.com:7601".to_owned(), tls_dir: None }.run(&["status"]);
+    let said = Client { server: "c1.invalid:7601".to_owned(), tls_dir: None }.run(&["status"]);
     assert!(error_line(&said).contains("plain text is allowed on loopback only"), "{said:?}");
     // A client without a certificate.
     let said = cluster.client_without_certificate().run(&["status"]);

@@ -2,6 +2,8 @@
 
 use std::io::{Read, Write};
 
+use probity_test_support::skip_without;
+
 use super::cluster::Cluster;
 
 /// A fake OpenID identity provider. It serves discovery, has one signing key, and issues tokens.
@@ -75,8 +77,7 @@ impl Provider {
 
 #[test]
 fn users_of_an_identity_provider_can_read() {
-    if std::process::Command::new("curl").arg("--version").output().is_err() {
-        println!("SKIPPED: curl is not installed");
+    if skip_without("curl") {
         return;
     }
     let (provider, stranger) = (Provider::start(), Provider::start());

@@ -3,6 +3,8 @@
 use std::io::Read;
 use std::os::unix::fs::PermissionsExt;
 
+use probity_test_support::skip_without;
+
 use super::cluster::{Cluster, error_line, text};
 use crate::common::{self, Client, CommandOutput, wait_for};
 
@@ -18,8 +20,7 @@ fn id_of(token: &str) -> &str {
 
 #[test]
 fn http_port_answers_known_clients_only() {
-    if std::process::Command::new("curl").arg("--version").output().is_err() {
-        println!("SKIPPED: curl is not installed");
+    if skip_without("curl") {
         return;
     }
     let cluster = Cluster::start();
@@ -69,8 +70,7 @@ fn http_port_answers_known_clients_only() {
 
 #[test]
 fn http_port_only_reads_and_refuses_foreign_hosts() {
-    if std::process::Command::new("curl").arg("--version").output().is_err() {
-        println!("SKIPPED: curl is not installed");
+    if skip_without("curl") {
         return;
     }
     let cluster = Cluster::start();

@@ -1,5 +1,7 @@
 //! Tests that roles limit what users may do, and that their changes appear in the audit log.
 
+use probity_test_support::skip_without;
+
 use super::cluster::{Cluster, error_line, text};
 use crate::common::{Client, CommandOutput};
 
@@ -132,8 +134,7 @@ fn by_openssl(cluster: &Cluster, dir: &str, subject: &str, extensions: &str) -> 
 
 #[test]
 fn organisational_unit_must_match_a_role_exactly() {
-    if std::process::Command::new("openssl").arg("version").output().is_err() {
-        println!("SKIPPED: openssl is not installed");
+    if skip_without("openssl") {
         return;
     }
     let cluster = Cluster::start();

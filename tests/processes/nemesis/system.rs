@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use crate::common::net::Net;
 use crate::common::small::SmallDisk;
-use crate::common::{Client, Server, free_ports, probity, wait_for};
+use crate::common::{Client, NO_SELF_CHECK, Server, free_ports, probity, wait_for};
 
 pub(crate) const COORDINATORS: usize = 3;
 pub(crate) const PROBERS: usize = 2;
@@ -71,7 +71,8 @@ impl System {
                     members.join(", ")
                 ),
                 None => {
-                    format!("coordinators: [{}]\nlabels: {{zone: {name}}}\n", quoted.join(", "))
+                    let list = quoted.join(", ");
+                    format!("coordinators: [{list}]\nlabels: {{zone: {name}}}\n{NO_SELF_CHECK}")
                 }
             };
             let text = format!(

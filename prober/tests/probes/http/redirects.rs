@@ -4,6 +4,7 @@ use probity_prober::policy::AddressPolicy;
 use probity_proto::v1::Reason;
 
 use super::{assert_reasons, empty_answer, ok_with, start_echo_server, start_server};
+use crate::common::netns::in_namespace;
 use crate::common::*;
 
 #[tokio::test]
@@ -92,33 +93,38 @@ async fn cookies_of_a_redirect_are_sent_back() {
     assert_reasons(&[(get("/visit"), Reason::Good), (get("/loop"), Reason::RedirectLoop)]).await;
 }
 
-#[tokio::test]
-async fn address_policy_applies_to_every_redirect() {
-    // The policy of a cluster's prober, except that it allows loopback, where the test's servers
-    // are.
-    let context = context_with(AddressPolicy::LoopbackToo, None);
-    let a =
-        start_server(|_| empty_answer("302 Found", "location: http://169.254.169.254/latest\r\n"))
-            .await;
-    let result =
-        probe_in(&context, &format!("http: {{url: 'http://{a}/', followRedirects: 2}}")).await;
-    assert_reason(&result, Reason::AddressForbidden);
-    assert!(result.message.starts_with("169.254.169.254 "), "{}", result.message);
-    let context = context_with(AddressPolicy::Remote, None);
-    for literal in
-        ["http://169.254.169.254/", "http://[::1]/", "http://localhost/", "http://127.0.0.1:1/"]
-    {
-        let result = probe_in(
-            &context,
-            &format!(
-                "http: {{url: '{literal}', proxy: {{url: \
-            'http://10.255.255.1:1'}}}}\ntimeout: 100ms"
-            ),
-        )
-        .await;
-        assert!(
-            matches!(result.reason, Reason::AddressForbidden),
-            "the policy must apply with a proxy too, {literal}: {result:?}"
-        );
-    }
+/// A link-local address at which no cloud has a service. The tests use it only in a network
+/// namespace without routes, so that even a broken policy reaches nothing.
+const LINK_LOCAL: &str = "169.254.77.7";
+
+#[test]
+fn address_policy_applies_to_every_redirect() {
+    in_namespace(|| async {
+        // The policy of a cluster's prober, except that it allows loopback, where the test's server
+        // is.
+        let context = context_with(AddressPolicy::LoopbackToo, None);
+        let location = || format!("location: http://{LINK_LOCAL}/\r\n");
+        let server = start_server(move |_| empty_answer("302 Found", &location())).await;
+        let spec = format!("http: {{url: 'http://{server}/', followRedirects: 2}}");
+
+        let result = probe_in(&context, &spec).await;
+
+        assert_reason(&result, Reason::AddressForbidden);
+        assert!(result.message.starts_with(&format!("{LINK_LOCAL} ")), "{}", result.message);
+    });
+}
+
+#[test]
+fn address_policy_applies_behind_a_proxy() {
+    in_namespace(|| async {
+        let context = context_with(AddressPolicy::Remote, None);
+        for host in [LINK_LOCAL, "[::1]", "localhost", "127.0.0.1:1"] {
+            let proxy = "proxy: {url: 'http://10.255.255.1:1'}";
+            let spec = format!("http: {{url: 'http://{host}/', {proxy}}}");
+
+            let result = probe_in(&context, &spec).await;
+
+            assert_eq!(result.reason, Reason::AddressForbidden, "{host}: {result:?}");
+        }
+    });
 }
