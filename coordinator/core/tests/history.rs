@@ -205,7 +205,7 @@ fn report_all(world: &mut World, random: &mut u64, files: &mut Files) {
 }
 
 /// Simulates one day with 200 checks (or `PROBITY_CHECKS`), and scales the result to 10,000 checks.
-/// `--nocapture` shows the numbers of docs/how-to/history.md.
+/// `--nocapture` shows the numbers of docs/reference/benchmarks.md.
 #[test]
 fn ten_thousand_checks_fit_into_the_limits() {
     let checks: u64 = std::env::var("PROBITY_CHECKS").map_or(200, |n| n.parse().expect("a number"));

@@ -9,18 +9,15 @@ use probity_resources::{SourceFile, explain, parse};
 use crate::args::{Cli, Command};
 
 /// Pages in docs/ whose commands and YAML the tests parse.
-const PROBE_PAGES: [&str; 11] = [
+const PROBE_PAGES: [&str; 8] = [
     "how-to/probes.md",
     "how-to/probes-dns.md",
-    "how-to/probes-grpc.md",
     "how-to/probes-http.md",
     "how-to/probes-ping.md",
+    "how-to/probes-protocols.md",
     "how-to/probes-targets.md",
-    "how-to/probes-tcp.md",
     "how-to/probes-tls.md",
-    "how-to/probes-udp.md",
-    "how-to/probes-websocket.md",
-    "design/verdicts.md",
+    "design/probers.md",
 ];
 
 fn help() -> String {
@@ -112,6 +109,7 @@ fn yaml_in_docs_is_valid() {
             // Most examples only show a part of a spec.
             let head = "apiVersion: probity/v1\nkind: Probe\nmetadata: {name: example}\n";
             let whole = match block {
+                b if b.starts_with("# prober.yaml") => continue,
                 b if b.starts_with("apiVersion") => b.to_owned(),
                 b if b.starts_with("spec:") => format!("{head}{b}"),
                 b => format!("{head}spec:\n{b}"),
