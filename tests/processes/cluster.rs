@@ -1,5 +1,5 @@
-//! Runs the cluster from the README: three coordinators and two probers under mutual TLS. The
-//! leader is killed during a game day.
+//! Runs the cluster of docs/start/cluster.md: three coordinators and two probers under mutual TLS.
+//! The leader is killed during a game day.
 
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};

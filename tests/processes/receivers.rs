@@ -148,7 +148,7 @@ fn receiver_test_shows_the_answer_of_the_receiver() {
 
 /// When a receiver answers with an error, Probity must show only the beginning of that answer. An
 /// operator can point a receiver at any host that the coordinators reach
-/// (docs/reference/security.md). Showing the whole answer would let the operator read internal web
+/// (docs/design/threat-model.md). Showing the whole answer would let the operator read internal web
 /// pages.
 #[test]
 fn only_the_beginning_of_an_error_page_is_repeated() {

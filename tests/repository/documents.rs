@@ -1,5 +1,5 @@
 //! Checks the documentation where a program can do so. ARCHITECTURE.md, CONTRIBUTING.md and
-//! docs/reference/security.md may only mention files, functions and tests that exist. Links must
+//! docs/design/threat-model.md may only mention files, functions and tests that exist. Links must
 //! lead to an existing section.
 
 use std::collections::BTreeSet;
@@ -148,16 +148,16 @@ fn assert_files_and_items_exist(page: &str) {
 #[test]
 fn tests_of_the_threat_model_exist() {
     let paths = paths();
-    let references = references(&read("docs/reference/security.md"), &paths);
+    let references = references(&read("docs/design/threat-model.md"), &paths);
     let tests = references.iter().filter(|r| r.item.is_some()).count();
-    assert!(tests > 20, "docs/reference/security.md names only {tests} tests");
+    assert!(tests > 20, "docs/design/threat-model.md names only {tests} tests");
 
     let exists = |reference: &&Reference| match &reference.item {
         Some(test) => paths.contains(&reference.path) && has_test(&read(&reference.path), test),
         None => !reference.candidates(&paths).is_empty(),
     };
     let wrong: Vec<_> = references.iter().filter(|r| !exists(r)).collect();
-    assert!(wrong.is_empty(), "docs/reference/security.md names what does not exist: {wrong:#?}");
+    assert!(wrong.is_empty(), "docs/design/threat-model.md names what does not exist: {wrong:#?}");
 }
 
 /// The anchors of a page's headings, as GitHub makes them.
