@@ -127,7 +127,7 @@ pub(crate) struct CaSignArgs {
     /// Name of the coordinator
     #[arg(long)]
     pub(crate) name: String,
-    /// Certificate request that `probity ca enrol` wrote (issuer.csr)
+    /// The coordinator's certificate request (issuer.csr), or the issuer.crt to renew
     #[arg(long, value_name = "FILE")]
     pub(crate) csr: PathBuf,
     /// File for the signed certificate

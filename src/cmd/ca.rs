@@ -394,7 +394,7 @@ pub(super) fn sign(args: CaSignArgs) -> Outcome {
     };
     let root = Authority::load(&read(&args.dir.join("ca.crt"))?, &read(&args.dir.join("ca.key"))?)
         .map_err(|e| cannot("cannot use the authority", &e))?;
-    let csr = Checked::read(&read(&args.csr)?)
+    let csr = Checked::read_for_issuer(&read(&args.csr)?)
         .map_err(|e| cannot(&args.csr.display().to_string(), &e))?;
     let issued = root
         .intermediate(csr, &args.name, &args.domain, days(args.days))

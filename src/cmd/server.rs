@@ -7,6 +7,7 @@ use probity_coordinator::CoordinatorConfig;
 use probity_otel::Otel;
 use probity_prober::ProberConfig;
 use probity_rpc::access::Role;
+use probity_rpc::pki::PROBER_HOST;
 use probity_rpc::redact::{LogWriter, note_for_log};
 use probity_rpc::tls::{Certified, TlsFiles, format_time};
 use probity_server::{descriptors, panics};
@@ -97,7 +98,7 @@ pub(super) async fn coordinator(args: ServerArgs) -> Outcome {
     let stop = stop_on_signal();
     let members = config.initial_members.values().filter(|a| **a != config.advertise).cloned();
     let addresses = std::iter::once(config.advertise.clone()).chain(members).collect();
-    keep_renewed(addresses, config.tls.as_ref(), &stop);
+    keep_renewed(addresses, config.tls.as_ref(), false, &stop);
     let running =
         probity_coordinator::start(config, stop).await.map_err(|e| Fail::of(exit::NO, &e))?;
     tracing::info!(
@@ -123,7 +124,12 @@ fn complete_renewal(tls: Option<&TlsFiles>) -> Result<(), Fail> {
 
 /// Renews the certificate of a server for as long as the server runs. If the certificate comes from
 /// another authority, the cluster cannot renew it, and the log says so once.
-fn keep_renewed(addresses: Vec<String>, tls: Option<&TlsFiles>, stop: &CancellationToken) {
+fn keep_renewed(
+    addresses: Vec<String>,
+    tls: Option<&TlsFiles>,
+    at_once: bool,
+    stop: &CancellationToken,
+) {
     let Some(files) = tls.cloned() else { return };
     let stop = stop.clone();
     let last = std::sync::Mutex::new(String::new());
@@ -148,9 +154,16 @@ fn keep_renewed(addresses: Vec<String>, tls: Option<&TlsFiles>, stop: &Cancellat
     tokio::spawn(async move {
         tokio::select! {
             () = stop.cancelled() => {}
-            () = probity_rpc::enrol::keep_renewed(addresses, files, log_result) => {}
+            () = probity_rpc::enrol::keep_renewed(addresses, files, at_once, log_result) => {}
         }
     });
+}
+
+/// Whether the prober serves HTTPS with a certificate that Probity issued without a host name, as
+/// release 4742b6e did.
+fn lacks_prober_host(config: &ProberConfig) -> bool {
+    let Some(files) = config.tls.as_ref().filter(|_| config.http.is_some()) else { return false };
+    files.is_issued_by_probity() && files.own().is_ok_and(|own| own.hosts.is_empty())
 }
 
 pub(super) async fn prober(args: ProberArgs) -> Outcome {
@@ -191,7 +204,15 @@ pub(super) async fn prober(args: ProberArgs) -> Outcome {
     }
     tracing::info!(prober = name, "prober started");
     let stop = stop_on_signal();
-    keep_renewed(config.coordinators.clone(), config.tls.as_ref(), &stop);
+    let at_once = lacks_prober_host(&config);
+    if at_once {
+        tracing::warn!(
+            "clients of the HTTP port cannot verify this prober, because its certificate lacks the \
+             name {PROBER_HOST}; renewing it now (if this warning returns at the next start, renew \
+             the coordinators' issuer.crt with `probity ca sign`)"
+        );
+    }
+    keep_renewed(config.coordinators.clone(), config.tls.as_ref(), at_once, &stop);
     probity_prober::run(config, stop).await.map_err(|e| Fail::of(exit::NO, &e))?;
     tracing::info!(prober = name, "prober stopped");
     Ok(ExitCode::SUCCESS)

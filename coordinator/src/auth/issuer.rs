@@ -18,8 +18,10 @@ const ISSUER_ENDS_SOON: Duration = Duration::from_secs(7 * 86_400);
 pub(crate) fn cannot_issue(files: Option<&TlsFiles>, name: &str) -> String {
     let Some(files) = files else { return String::new() };
     let dir = files.dir.display();
+    let has_request = files.path("issuer.csr").exists();
+    let request = if has_request { "issuer.csr" } else { "issuer.crt" };
     let sign = format!(
-        "`probity ca sign --name {name} --csr {dir}/issuer.csr --out {dir}/issuer.crt`, on the \
+        "`probity ca sign --name {name} --csr {dir}/{request} --out {dir}/issuer.crt`, on the \
          host with the root key"
     );
     let read = |file: &str| std::fs::read_to_string(files.path(file));
@@ -31,7 +33,7 @@ pub(crate) fn cannot_issue(files: Option<&TlsFiles>, name: &str) -> String {
                  belongs to issuer.crt: {e}"
             );
         }
-        (Err(_), Err(_)) if !files.path("issuer.csr").exists() => return String::new(),
+        (Err(_), Err(_)) if !has_request => return String::new(),
         (Err(_), _) => {
             return format!(
                 "cannot issue certificates while it leads: its request is not signed ({sign})"

@@ -77,7 +77,7 @@ pub struct Grant {
 /// The prefix that marks a role in a certificate, as in `probity:admin`. A certificate lists its
 /// roles as URIs or in organisational unit (OU) fields. Without the prefix, an unrelated OU such as
 /// `Database admin` could be mistaken for a role.
-const CERTIFICATE_PREFIX: &str = "probity:";
+pub(crate) const CERTIFICATE_PREFIX: &str = "probity:";
 
 impl Grant {
     /// A grant for all namespaces.

@@ -311,18 +311,23 @@ pub fn renewal_is_due(own: &Certified, now_s: i64) -> bool {
 }
 
 /// Renews the certificate in `files` each time [`renewal_is_due`] is true, and never returns.
-/// `report` receives each result, for the log.
+/// With `at_once`, the first renewal does not wait for its time. `report` receives each result, for
+/// the log.
 pub async fn keep_renewed(
     addresses: Vec<String>,
     files: TlsFiles,
+    mut at_once: bool,
     report: impl Fn(Result<&Certified, &str>) + Send,
 ) {
     loop {
         let now_s = jiff::Timestamp::now().as_second();
         match files.own() {
-            Ok(own) if renewal_is_due(&own, now_s) => {
+            Ok(own) if at_once || renewal_is_due(&own, now_s) => {
                 match renew(&addresses, &files).await {
-                    Ok(own) => report(Ok(&own)),
+                    Ok(own) => {
+                        at_once = false;
+                        report(Ok(&own));
+                    }
                     Err(e) => {
                         report(Err(&describe(&e)));
                         // Retries become more frequent towards the expiry. Even if no coordinator

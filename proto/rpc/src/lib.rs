@@ -4,11 +4,13 @@
 pub mod access;
 pub mod address;
 mod attempts;
+mod certified;
 pub mod client;
 pub mod codec;
 pub mod config;
 mod connect;
 pub mod enrol;
+mod issued_by_probity;
 pub mod pki;
 pub mod redact;
 pub mod refusal;

@@ -17,13 +17,16 @@ use std::time::{Duration, SystemTime};
 use rcgen::{
     BasicConstraints, Certificate, CertificateParams, CertificateSigningRequestParams, CidrSubnet,
     DnType, ExtendedKeyUsagePurpose, GeneralSubtree, IsCa, Issuer, KeyPair, KeyUsagePurpose,
-    NameConstraints, SanType, SerialNumber,
+    NameConstraints, PublicKeyData, SanType, SerialNumber, SubjectPublicKeyInfo,
 };
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject;
+use x509_parser::certificate::X509Certificate;
+use x509_parser::extensions::GeneralName;
 
 use crate::access::{Grant, Role};
-use crate::tls::{LIFETIME_PREFIX, hex};
+use crate::certified::{LIFETIME_PREFIX, hex};
+use crate::issued_by_probity::{ISSUER_NAME_PREFIX, ROOT_NAME_PREFIX};
 
 /// The default lifetime of certificates.
 pub const LIFETIME: Duration = Duration::from_secs(30 * 86_400);
@@ -117,8 +120,9 @@ pub struct Issued {
     pub not_after_s: i64,
 }
 
-/// A signing request whose signature was checked.
-pub struct Checked(CertificateSigningRequestParams);
+/// A public key to certify. It comes from a signing request whose signature was checked, or from an
+/// issuing certificate that is renewed.
+pub struct Checked(SubjectPublicKeyInfo);
 
 impl std::fmt::Debug for Checked {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
@@ -132,13 +136,24 @@ impl Checked {
         if csr_pem.len() > REQUEST_BYTES_MAX {
             return Err(PkiError::RequestTooLong);
         }
-        CertificateSigningRequestParams::from_pem(csr_pem).map(Checked).map_err(PkiError::Request)
+        let request =
+            CertificateSigningRequestParams::from_pem(csr_pem).map_err(PkiError::Request)?;
+        let key = request.public_key.subject_public_key_info();
+        SubjectPublicKeyInfo::from_der(&key).map(Checked).map_err(PkiError::Request)
+    }
+
+    /// Reads the key for an issuing certificate, from a request or from the issuing certificate
+    /// that the new one replaces. `ca init` of release 4742b6e kept no request.
+    pub fn read_for_issuer(pem: &str) -> Result<Checked, PkiError> {
+        let Ok(der) = CertificateDer::from_pem_slice(pem.as_bytes()) else {
+            return Checked::read(pem);
+        };
+        Ok(Checked(SubjectPublicKeyInfo::from_der(parse_authority(&der)?.public_key().raw)?))
     }
 
     /// Returns the SHA-256 hash of the public key in this certificate signing request.
     pub fn key_hash(&self) -> Vec<u8> {
-        use rcgen::PublicKeyData;
-        ring::digest::digest(&ring::digest::SHA256, self.0.public_key.der_bytes()).as_ref().to_vec()
+        ring::digest::digest(&ring::digest::SHA256, self.0.der_bytes()).as_ref().to_vec()
     }
 }
 
@@ -164,6 +179,30 @@ pub struct Authority {
     certificate_pem: String,
     root: bool,
     not_after_s: i64,
+    /// Whether the name constraints allow [`PROBER_HOST`]. Release 4742b6e did not add that name
+    /// to `--domain`. Peers reject a whole certificate if one of its names is not allowed.
+    permits_prober_host: bool,
+}
+
+fn parse_authority(der: &[u8]) -> Result<X509Certificate<'_>, PkiError> {
+    let (_, parsed) =
+        x509_parser::parse_x509_certificate(der).map_err(|e| PkiError::Issuer(e.to_string()))?;
+    if !parsed.is_ca() {
+        return Err(PkiError::Issuer("it is not a certificate of an authority".to_owned()));
+    }
+    Ok(parsed)
+}
+
+fn permits_prober_host(authority: &X509Certificate<'_>) -> bool {
+    let constraints = authority.name_constraints().ok().flatten();
+    let subtrees = constraints.iter().flat_map(|c| c.value.permitted_subtrees.iter().flatten());
+    let domains: Vec<&str> = subtrees
+        .filter_map(|subtree| match subtree.base {
+            GeneralName::DNSName(domain) => Some(domain),
+            _ => None,
+        })
+        .collect();
+    domains.is_empty() || domains.contains(&PROBER_HOST)
 }
 
 impl Authority {
@@ -173,7 +212,7 @@ impl Authority {
         let mut params = CertificateParams::default();
         params.distinguished_name.push(
             DnType::CommonName,
-            format!("probity authority {}", hex(&rand::random::<[u8; 4]>())),
+            format!("{ROOT_NAME_PREFIX}{}", hex(&rand::random::<[u8; 4]>())),
         );
         params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
         params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
@@ -185,15 +224,17 @@ impl Authority {
     pub fn load(certificate_pem: &str, key_pem: &str) -> Result<Authority, PkiError> {
         let der = CertificateDer::from_pem_slice(certificate_pem.as_bytes())
             .map_err(|_| PkiError::Issuer("it contains no PEM certificate".to_owned()))?;
-        let (_, parsed) = x509_parser::parse_x509_certificate(&der)
-            .map_err(|e| PkiError::Issuer(e.to_string()))?;
-        if !parsed.is_ca() {
-            return Err(PkiError::Issuer("it is not a certificate of an authority".to_owned()));
-        }
+        let parsed = parse_authority(&der)?;
         let root = parsed.subject() == parsed.issuer();
         let not_after_s = parsed.validity().not_after.timestamp();
         let issuer = Issuer::from_ca_cert_pem(certificate_pem, KeyPair::from_pem(key_pem)?)?;
-        Ok(Authority { issuer, certificate_pem: certificate_pem.to_owned(), root, not_after_s })
+        Ok(Authority {
+            issuer,
+            certificate_pem: certificate_pem.to_owned(),
+            root,
+            not_after_s,
+            permits_prober_host: permits_prober_host(&parsed),
+        })
     }
 
     /// When the authority expires, in seconds since the epoch. The certificates that it issues
@@ -212,8 +253,11 @@ impl Authority {
     ) -> Result<Issued, PkiError> {
         let is_prober = subject.grants.contains(&Grant::everywhere(Role::Prober));
         let mut hosts = subject.hosts.clone();
-        if is_prober && !hosts.iter().any(|host| host == PROBER_HOST) {
-            hosts.push(PROBER_HOST.to_owned());
+        if is_prober {
+            hosts.retain(|host| host != PROBER_HOST);
+            if self.permits_prober_host {
+                hosts.push(PROBER_HOST.to_owned());
+            }
         }
         let mut params = CertificateParams::new(hosts)?;
         let not_after_s = validity(
@@ -224,6 +268,11 @@ impl Authority {
             self.not_after_s,
         );
         params.distinguished_name.push(DnType::CommonName, subject.name.as_str());
+        if let Some(server) = subject.grants.iter().find(|grant| grant.role.is_part()) {
+            // A server of release 4742b6e starts only if this unit names its role. Such a prober
+            // can enrol and renew at a newer cluster.
+            params.distinguished_name.push(DnType::OrganizationalUnitName, server.role.as_str());
+        }
         let mut values: Vec<String> = subject.grants.iter().map(Grant::in_certificate).collect();
         let lifetime_s = subject.lifetime.min(LIFETIME_MAX).as_secs();
         if (params.not_after - params.not_before).whole_seconds().unsigned_abs() != lifetime_s {
@@ -264,7 +313,7 @@ impl Authority {
         lifetime: Duration,
     ) -> Result<Issued, PkiError> {
         let mut params = CertificateParams::default();
-        params.distinguished_name.push(DnType::CommonName, format!("probity issuer {name}"));
+        params.distinguished_name.push(DnType::CommonName, format!("{ISSUER_NAME_PREFIX}{name}"));
         params.use_authority_key_identifier_extension = true;
         params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
         params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
@@ -302,8 +351,7 @@ impl Authority {
             return Err(PkiError::IssuerExpired(crate::tls::format_time(self.not_after_s)));
         }
         params.serial_number = Some(SerialNumber::from_slice(&serial_bytes(serial)));
-        let request = CertificateSigningRequestParams { params, public_key: request.0.public_key };
-        Ok(request.signed_by(&self.issuer)?)
+        Ok(params.signed_by(&request.0, &self.issuer)?)
     }
 }
 
