@@ -13,6 +13,7 @@ use prost::Message;
 
 use crate::config::CoordinatorConfig;
 use crate::node::disk::DataFiles;
+use crate::node::format::{self, FormatError, STATE_FILE};
 
 const MAGIC: &[u8] = b"probity backup 1\n";
 /// The size limit for one part of a backup file. A file with a larger part is rejected as damaged.
@@ -54,6 +55,9 @@ pub enum FileError {
         .0.display()
     )]
     Exists(PathBuf),
+    /// The format of the new store cannot be written.
+    #[error(transparent)]
+    Format(#[from] FormatError),
     /// The new store cannot be created.
     #[error("cannot create the store in {}", path.display())]
     Store {
@@ -211,13 +215,14 @@ pub fn restore(path: &Path, config: &CoordinatorConfig) -> Result<Restored, File
     let cluster_id = format!("{:016x}", rand::random::<u64>());
     // The store gets its final name only when it is complete. An interrupted restore therefore
     // leaves no store that a coordinator would start with.
-    let (partial, store) = (dir.join("coordinator.redb.partial"), dir.join("coordinator.redb"));
+    let (partial, store) = (dir.join("coordinator.redb.partial"), dir.join(STATE_FILE));
     let files = DataFiles::new(&partial)
         .open()
         .map_err(|source| FileError::Store { path: dir.clone(), source })?;
     let header = checked
         .restore(files, &cluster_id, member, rand::random())
         .map_err(|source| FileError::Content { path: path.to_owned(), source })?;
+    format::mark(dir)?;
     std::fs::rename(&partial, &store).map_err(io)?;
     File::open(dir).and_then(|d| d.sync_all()).map_err(io)?;
     Ok(Restored { cluster_id, header })

@@ -43,6 +43,7 @@ use crate::node::commit_trace::ApplyTimes;
 use crate::node::disk::{DataFiles, SyncTimes, create_store};
 use crate::node::driver::{Channels, ReplicaThread};
 use crate::node::fleet_memory::FleetMemory;
+use crate::node::format::{self, FormatError, STATE_FILE};
 use crate::node::history_files::HistoryFiles;
 use crate::node::{Leadership, MESSAGES, Node, REQUESTS, Shared};
 use crate::operator::OperatorService;
@@ -96,6 +97,12 @@ pub enum StartError {
          empty data directory and run `probity cluster replace`; with one member: restore a backup)"
     )]
     Replica(#[from] OpenError),
+    /// A newer release has written the store.
+    #[error("a newer release of Probity wrote this store; keep the data, and start that release")]
+    Newer(#[source] OpenError),
+    /// The data directory cannot be brought to the format of this build.
+    #[error(transparent)]
+    Format(#[from] FormatError),
     /// The address is in use, or it does not belong to this host.
     #[error("cannot listen on {address}")]
     Listen {
@@ -167,7 +174,8 @@ pub(crate) fn new_member_id() -> u64 {
 fn open(config: &CoordinatorConfig) -> Result<(Replica, SyncTimes), StartError> {
     let dir = &config.data_dir;
     private_dir::create(dir).map_err(|source| StartError::DataDir { dir: dir.clone(), source })?;
-    let path = dir.join("coordinator.redb");
+    format::prepare(dir)?;
+    let path = dir.join(STATE_FILE);
     // redb can panic on a damaged file, both when it opens the file and when it reads it. The error
     // must still say what to do.
     panics::expected(|| open_file(dir, &path)).unwrap_or(Err(StartError::NoStore(path)))
@@ -184,6 +192,7 @@ fn open_file(dir: &Path, path: &Path) -> Result<(Replica, SyncTimes), StartError
         Config { new_id: new_member_id(), command_version: command_version(), ..Config::default() };
     match Replica::open_on(replica_config, files, Box::new(medium), rand::random()) {
         Err(error) if error.is_disk_full() => Err(StartError::DiskFull(dir.to_owned())),
+        Err(error) if error.is_newer() => Err(StartError::Newer(error)),
         opened => Ok((opened?, times)),
     }
 }
@@ -218,6 +227,7 @@ async fn start_parts(
     let operator = member.serve(&config, listeners, common).await?;
     if config.auto_init {
         form_cluster_once(&operator).await?;
+        upkeep::wait_for_own_upgrade(&member.node, command_version()).await;
     }
     let Member { node, driver, tasks, stop, .. } = member;
     Ok(Running { node, http_addr, grpc_addr, driver, tasks, otel: config.otel, stop })

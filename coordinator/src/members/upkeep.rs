@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use probity_core::State;
 use probity_proto::v1::command::Op;
 use probity_proto::v1::*;
 use probity_rpc::client::channel;
@@ -15,7 +16,7 @@ use tokio_util::sync::CancellationToken;
 use super::CALL_TIMEOUT;
 use super::find::identify;
 use super::group::Group;
-use crate::node::{Node, ProposeError};
+use crate::node::{Live, Node, ProposeError};
 
 /// How often the leader checks its members.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
@@ -82,6 +83,21 @@ pub(crate) async fn look_after(node: Node, tls: Option<TlsFiles>, stop: Cancella
             }
         }
     }
+}
+
+/// Waits until a cluster of one has raised its command version to that of this build. Until then,
+/// it would refuse game days and new fields with "finish the upgrade first".
+pub(crate) async fn wait_for_own_upgrade(node: &Node, version: u32) {
+    let is_behind = move |state: &State, _: &Live<'_>| {
+        state.members.len() == 1 && state.meta().version < version
+    };
+    let raised = async {
+        while node.query(is_behind).await.unwrap_or(false) {
+            tokio::time::sleep(Duration::from_millis(50)).await;
+        }
+    };
+    // The cluster works at the old version too, so the start goes on without the new one.
+    let _ = tokio::time::timeout(10 * CHECK_INTERVAL, raised).await;
 }
 
 async fn query_silent_members(node: &Node, group: &Group, tls: Option<&TlsFiles>) {

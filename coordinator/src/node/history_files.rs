@@ -13,6 +13,9 @@ use probity_core::history::hash_segment;
 use probity_replica::SegmentFiles;
 use probity_server::private_dir;
 
+/// The folder of the history files in a data directory.
+pub(crate) const HISTORY_DIR: &str = "history";
+
 /// The history files of one coordinator.
 #[derive(Debug, Clone)]
 pub(crate) struct HistoryFiles {
@@ -21,7 +24,7 @@ pub(crate) struct HistoryFiles {
 
 impl HistoryFiles {
     pub(crate) fn new(data_dir: &Path) -> HistoryFiles {
-        HistoryFiles { dir: data_dir.join("history") }
+        HistoryFiles { dir: data_dir.join(HISTORY_DIR) }
     }
 
     fn path(&self, hash: u64) -> PathBuf {

@@ -13,6 +13,7 @@ pub(crate) mod commit_trace;
 pub(crate) mod disk;
 pub(crate) mod driver;
 pub(crate) mod fleet_memory;
+pub(crate) mod format;
 pub(crate) mod halt_latch;
 pub(crate) mod history_files;
 mod outcome;

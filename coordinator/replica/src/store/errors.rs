@@ -1,5 +1,7 @@
 //! Why a store cannot be opened, or a group cannot be formed.
 
+use probity_core::LoadError;
+
 /// Why a store cannot be opened. Its data stays as it is.
 #[derive(Debug, thiserror::Error)]
 pub enum OpenError {
@@ -11,13 +13,13 @@ pub enum OpenError {
     Compaction(#[source] Box<crate::Fatal>),
     /// The checksum of a value is wrong.
     #[error(
-        "the store is damaged: {0} has a wrong checksum; delete the data directory, then `probity \
-         cluster replace` this member"
+        "the store is damaged: {0} has a wrong checksum; move the data directory away, then \
+         `probity cluster replace` this member"
     )]
     Checksum(String),
     /// A value cannot be decoded.
     #[error(
-        "the store is damaged: {0} cannot be decoded; delete the data directory, then `probity \
+        "the store is damaged: {0} cannot be decoded; move the data directory away, then `probity \
          cluster replace` this member"
     )]
     Decode(String),
@@ -25,7 +27,7 @@ pub enum OpenError {
     /// have changed.
     #[error(
         "the store is damaged: the rows as of index {index} have state hash {found:016x}, but \
-         {written:016x} was written; delete the data directory, then `probity cluster replace` \
+         {written:016x} was written; move the data directory away, then `probity cluster replace` \
          this member"
     )]
     StateHash {
@@ -38,11 +40,11 @@ pub enum OpenError {
     },
     /// A record in the saved state cannot be loaded.
     #[error(transparent)]
-    State(#[from] probity_core::LoadError),
+    State(#[from] LoadError),
     /// Parts of the store are missing or contradict each other.
     #[error(
-        "the store is damaged: {0}; delete the data directory, then `probity cluster replace` this \
-         member"
+        "the store is damaged: {0}; move the data directory away, then `probity cluster replace` \
+         this member"
     )]
     Inconsistent(String),
     /// raft does not accept the stored log or configuration.
@@ -73,6 +75,11 @@ pub enum OpenError {
 }
 
 impl OpenError {
+    /// Whether a newer release wrote the store. This error does not mean that the store is damaged.
+    pub fn is_newer(&self) -> bool {
+        matches!(self, OpenError::Version { .. } | OpenError::State(LoadError::UnknownTable(_)))
+    }
+
     /// Whether the store could not be opened because the disk is full. Opening a store can write to
     /// the disk. This error does not mean that the store is damaged.
     pub fn is_disk_full(&self) -> bool {
