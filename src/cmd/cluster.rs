@@ -246,14 +246,15 @@ async fn status(api: &mut Api, format: Format) -> Outcome {
         m["status"]["reachable"] == true
             && m["status"]["lagEntries"].as_u64() < Some(LAGGING_ENTRIES_MIN)
             && m["status"]["role"] != "unknown"
+            && m["status"]["stateProblem"].is_null()
     };
     Ok(if list(&members, "items").all(well) { ExitCode::SUCCESS } else { ExitCode::from(exit::NO) })
 }
 
 /// A note on the state of a member, for example that it is leaving. Empty for an ordinary member.
 fn note(member: &Value) -> String {
-    if let Some(condition) = member["condition"].as_str() {
-        return condition.to_owned();
+    if let Some(problem) = member["condition"].as_str().or(member["stateProblem"].as_str()) {
+        return problem.to_owned();
     }
     if member["leaving"] == true {
         return "leaves".to_owned();
@@ -261,7 +262,13 @@ fn note(member: &Value) -> String {
     if let Some(id) = member["replaces"].as_str() {
         return format!("will replace {id}");
     }
-    member["cannotIssue"].as_str().unwrap_or_default().to_owned()
+    let upgrade = match member["upgrade"].as_str() {
+        Some("done") => Some("upgraded"),
+        Some(_) => Some("not upgraded yet"),
+        None => None,
+    };
+    let notes: Vec<&str> = upgrade.into_iter().chain(member["cannotIssue"].as_str()).collect();
+    notes.join("; ")
 }
 
 /// The number of log entries that a member lacks. Only the leader knows it, and only for members

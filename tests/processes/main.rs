@@ -34,5 +34,6 @@ mod reads;
 mod receivers;
 mod renewal;
 mod secrets;
+mod state_differences;
 mod tracing;
 mod watches;

@@ -132,7 +132,7 @@ fn core() -> Core {
         version: 1,
         ..InitCluster::default()
     }));
-    core.apply(Op::LeaderStarted(LeaderStarted { member: 1, term: 1 }));
+    core.apply(Op::LeaderStarted(LeaderStarted { member: 1, term: 1, command_version: 0 }));
     core
 }
 

@@ -12,18 +12,14 @@ use crate::state::{CurrentCommand, State};
 use crate::{
     access, account, alerting, annotations, audit, bounds, desired, discovery, events, fleet,
     gameday, history, maintenance, members, probe_alerts, prober_health, rebalance, requests,
-    resources, rows, slo,
+    resources, restore, rows, slo, state_differences, upgrade,
 };
-
-/// The newest command version that this build understands. A cluster can use a version only if
-/// every member understands it.
-pub const COMMAND_VERSION: u32 = 1;
 
 /// Applies the command at `index` of the log. It never fails: a refusal is a result, too.
 pub fn apply(state: &mut State, index: u64, command: &Command) -> CommandResult {
     // A command with a newer version than the cluster's is refused without changing the state.
     // Members that understand that version return the same refusal, so all replicas stay equal.
-    if let Some(refused) = refuse_newer_version(state, command) {
+    if let Some(refused) = upgrade::refuse_newer_version(state, command) {
         return CommandResult { result: Some(command_result::Result::Refused(refused)) };
     }
     // A command with an invalid name or a field that is too large changes nothing either. Its
@@ -57,17 +53,6 @@ pub fn apply(state: &mut State, index: u64, command: &Command) -> CommandResult 
     result
 }
 
-fn refuse_newer_version(state: &State, command: &Command) -> Option<Refused> {
-    let (needs, runs) = (command.version, state.meta().version);
-    let initialized = !state.meta().cluster_id.is_empty();
-    (initialized && needs > runs).then(|| {
-        refused(
-            RefusalCode::Version,
-            format!("needs command version {needs}, the cluster runs {runs}"),
-        )
-    })
-}
-
 fn run(state: &mut State, index: u64, command: &Command) -> Result<Applied, Refused> {
     let Some(op) = &command.op else {
         return Err(refused(
@@ -95,7 +80,8 @@ fn run(state: &mut State, index: u64, command: &Command) -> Result<Applied, Refu
         Op::SetHalt(op) => halt(state, command, &op.reason),
         Op::LiftHalt(_) => lift_halt(state, command),
         Op::EffectsDone(op) => alerting::outbox::on_effects_done(state, &op.done),
-        Op::SetClusterVersion(op) => set_version(state, command, op.version)?,
+        Op::SetClusterVersion(op) => upgrade::set_version(state, command, op.version)?,
+        Op::StatesCompared(op) => state_differences::record(state, op),
         Op::PutMember(op) => members::put(state, command, op)?,
         Op::AddMember(op) => members::add(state, command, op)?,
         Op::PromoteMember(op) => members::promote(state, command, op.id)?,
@@ -152,6 +138,7 @@ fn follow_up(state: &mut State, before: i64) {
     prober_health::compare_suspects(state, &turned);
     slo::evaluate(state);
     probe_alerts::evaluate(state);
+    state_differences::resolve_due(state);
     alerting::holds::update(state);
     gameday::advance(state);
     history::advance(state);
@@ -189,35 +176,13 @@ fn init(state: &mut State, command: &Command, op: &InitCluster) -> Result<(), Re
     Ok(())
 }
 
-fn set_version(state: &mut State, command: &Command, version: u32) -> Result<(), Refused> {
-    let runs = state.meta().version;
-    if version < runs {
-        return Err(refused(
-            RefusalCode::Version,
-            format!("the cluster runs command version {runs}; it cannot go back to {version}"),
-        ));
-    }
-    if let Some(old) = state.members.iter().find(|m| m.max_command_version < version) {
-        return Err(refused(
-            RefusalCode::Version,
-            format!("{} understands command version {} only", old.name, old.max_command_version),
-        ));
-    }
-    state.meta_mut().version = version;
-    audit::record(
-        state,
-        command,
-        "set version",
-        "Cluster/cluster",
-        &runs.to_string(),
-        &version.to_string(),
-    );
-    Ok(())
-}
-
 /// Records a new leader. The log index of this command becomes the fence. Probers reject orders
 /// that have an older fence.
 fn leader_started(state: &mut State, index: u64, op: &LeaderStarted) {
+    if op.command_version > state.meta().version {
+        gameday::mark_cut_by_upgrade(state);
+    }
+    restore::give_up_lost_runs(state);
     let meta = state.meta_mut();
     meta.fence = index;
     meta.leader_id = op.member;

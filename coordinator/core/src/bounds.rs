@@ -14,6 +14,8 @@
 //! finds nothing. The limits for resource documents are in the parser (probity-resources). Report
 //! rows have further limits in `rows.rs`.
 
+mod texts;
+
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 
@@ -25,6 +27,7 @@ use prost::Message;
 
 use crate::refusal::refused;
 pub(crate) use crate::shortening::shortened;
+use texts::{has_text, texts};
 
 /// Limit for cluster names, and for names that a command looks up. DNS names have the same limit.
 pub const NAME_BYTES_MAX: usize = 253;
@@ -212,6 +215,11 @@ impl FieldChecks {
         op.members.iter().for_each(|member| self.member(member));
     }
 
+    fn states_compared(&mut self, op: &StatesCompared) {
+        let members = op.differing.len() + op.equal.len();
+        self.at_most("the comparison", members, MEMBERS_MAX, "members");
+    }
+
     fn apply_resources(&mut self, op: &ApplyResources) {
         op.put.iter().for_each(|resource| self.new_resource(resource));
         for key in &op.delete {
@@ -303,6 +311,7 @@ impl FieldChecks {
             | Op::PromoteMember(_)
             | Op::RemoveMember(_) => {}
             Op::InitCluster(op) => self.init_cluster(op),
+            Op::StatesCompared(op) => self.states_compared(op),
             Op::ApplyResources(op) => self.apply_resources(op),
             Op::FleetChange(op) => self.fleet_change(op),
             Op::AcceptRows(op) => op.rows.iter().for_each(|row| {
@@ -383,95 +392,6 @@ pub fn check_hello(hello: &ProberHello) -> Result<(), Refused> {
     let mut checks = FieldChecks::default();
     checks.hello(hello);
     checks.done()
-}
-
-fn member_texts(member: &mut MemberRecord) -> impl Iterator<Item = &mut String> {
-    let errors = member.unusable_receivers.iter_mut().map(|unusable| &mut unusable.error);
-    std::iter::once(&mut member.cannot_issue).chain(errors)
-}
-
-/// Returns the free-text fields of a command, such as reasons and errors. These fields may be cut.
-fn texts(op: &mut Op) -> Vec<&mut String> {
-    match op {
-        Op::SetHalt(op) => vec![&mut op.reason],
-        Op::AbortGameDay(op) => vec![&mut op.reason],
-        Op::Revoke(op) => vec![&mut op.reason],
-        Op::AddSilence(op) => vec![&mut op.reason],
-        Op::Acknowledge(op) => vec![&mut op.reason],
-        Op::FleetChange(op) => op.sickness.iter_mut().map(|s| &mut s.reason).collect(),
-        Op::FaultReports(op) => {
-            op.reports.iter_mut().filter_map(|r| Some(&mut r.report.as_mut()?.detail)).collect()
-        }
-        Op::EffectsDone(op) => op.done.iter_mut().map(|done| &mut done.error).collect(),
-        Op::TestReceiver(op) => op.answer.iter_mut().map(|answer| &mut answer.error).collect(),
-        Op::PutMember(PutMember { member }) | Op::AddMember(AddMember { member }) => {
-            member.iter_mut().flat_map(member_texts).collect()
-        }
-        Op::InitCluster(op) => op.members.iter_mut().flat_map(member_texts).collect(),
-        Op::RecordIssue(op) => vec![&mut op.before, &mut op.after],
-        Op::DiscoverTargets(op) => vec![&mut op.error, &mut op.note],
-        Op::LeaderStarted(_)
-        | Op::Tick(_)
-        | Op::ApplyResources(_)
-        | Op::AcceptRows(_)
-        | Op::StartGameDay(_)
-        | Op::LiftHalt(_)
-        | Op::SetClusterVersion(_)
-        | Op::PromoteMember(_)
-        | Op::RemoveMember(_)
-        | Op::RemoveProber(_)
-        | Op::CreateToken(_)
-        | Op::UseToken(_)
-        | Op::AcceptTargets(_)
-        | Op::PlanMaintenance(_)
-        | Op::EndMaintenance(_)
-        | Op::PublishNews(_)
-        | Op::RetryNotifications(_)
-        | Op::EndSilence(_)
-        | Op::ReceiverEvent(_)
-        | Op::Annotate(_) => Vec::new(),
-    }
-}
-
-/// Whether `op` has text fields that may be cut, such as a reason or an error message. [`texts`]
-/// returns those fields. Rows, ticks and hellos have none, and they make up most of the log.
-fn has_text(op: &Op) -> bool {
-    match op {
-        Op::FleetChange(op) => !op.sickness.is_empty(),
-        Op::TestReceiver(op) => op.answer.is_some(),
-        Op::SetHalt(_)
-        | Op::AbortGameDay(_)
-        | Op::Revoke(_)
-        | Op::FaultReports(_)
-        | Op::EffectsDone(_)
-        | Op::PutMember(_)
-        | Op::AddMember(_)
-        | Op::RecordIssue(_)
-        | Op::InitCluster(_)
-        | Op::DiscoverTargets(_)
-        | Op::AddSilence(_)
-        | Op::Acknowledge(_) => true,
-        Op::LeaderStarted(_)
-        | Op::Tick(_)
-        | Op::ApplyResources(_)
-        | Op::AcceptRows(_)
-        | Op::StartGameDay(_)
-        | Op::LiftHalt(_)
-        | Op::SetClusterVersion(_)
-        | Op::PromoteMember(_)
-        | Op::RemoveMember(_)
-        | Op::RemoveProber(_)
-        | Op::CreateToken(_)
-        | Op::UseToken(_)
-        | Op::AcceptTargets(_)
-        | Op::PlanMaintenance(_)
-        | Op::EndMaintenance(_)
-        | Op::PublishNews(_)
-        | Op::RetryNotifications(_)
-        | Op::EndSilence(_)
-        | Op::ReceiverEvent(_)
-        | Op::Annotate(_) => false,
-    }
 }
 
 /// Makes a command fit the size limits of the log. Cuts reasons, error messages and similar texts

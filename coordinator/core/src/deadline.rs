@@ -3,7 +3,9 @@
 //! The leader proposes a tick at that time, and not earlier.
 
 use crate::state::State;
-use crate::{account, alerting, fleet, gameday, maintenance, probe_alerts, rebalance, slo};
+use crate::{
+    account, alerting, fleet, gameday, maintenance, probe_alerts, rebalance, slo, state_differences,
+};
 
 /// Returns the next time at which timed work is due, or `None` if nothing is scheduled. At that
 /// time the leader must propose a tick: an empty command that advances the state's clock.
@@ -16,6 +18,7 @@ pub fn next_deadline(state: &State) -> Option<i64> {
         probe_alerts::next_deadline(state),
         gameday::next_deadline(state),
         maintenance::next_deadline(state),
+        state_differences::next_deadline(state),
         alerting::holds::next_deadline(state),
     ]
     .into_iter()

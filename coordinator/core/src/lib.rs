@@ -50,13 +50,16 @@ pub mod rows;
 mod shortening;
 pub mod slo;
 mod state;
+pub mod state_differences;
 mod table;
+pub mod upgrade;
 pub mod verdict;
 pub mod votes;
 mod workload;
 
-pub use apply::{COMMAND_VERSION, apply};
+pub use apply::apply;
 pub use deadline::next_deadline;
 pub use state::{LoadError, Revisions, State, resource_key};
 pub use table::{Change, Key, Record, Table, number_key, pair_key, pair_prefix, path_key};
+pub use upgrade::COMMAND_VERSION;
 pub use workload::is_long;

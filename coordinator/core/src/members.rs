@@ -8,7 +8,7 @@ use probity_proto::v1::*;
 use crate::refusal::refused;
 use crate::state::State;
 use crate::table::number_key;
-use crate::{audit, events};
+use crate::{audit, events, state_differences};
 
 /// How many ids of removed members are kept, so that a removed member cannot join again with old
 /// data.
@@ -120,6 +120,7 @@ pub(crate) fn remove(state: &mut State, command: &Command, id: u64) -> Result<()
 
 fn retire(state: &mut State, command: &Command, id: u64) {
     let Some(gone) = state.members.remove(&number_key(id)) else { return };
+    state_differences::end(state, id);
     let retired = &mut state.meta_mut().retired_members;
     retired.push(id);
     if retired.len() > RETIRED_KEPT {

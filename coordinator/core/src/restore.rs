@@ -16,7 +16,7 @@ use probity_proto::v1::*;
 
 use crate::refusal::refused;
 use crate::state::State;
-use crate::{audit, events, gameday};
+use crate::{assign, audit, closing, events, gameday, rows, state_differences, upgrade};
 
 /// How far the log index of a restored cluster jumps ahead of the backup. Fences and revisions jump
 /// with it. The jump must be larger than the old cluster's progress after the backup, so that no
@@ -54,8 +54,9 @@ pub fn into_new_cluster(
             ),
         ));
     }
-    for key in state.members.keys() {
-        state.members.remove(&key);
+    for id in state.members.iter().map(|m| m.id).collect::<Vec<_>>() {
+        state.members.remove(&crate::number_key(id));
+        state_differences::end(state, id);
     }
     let now = state.now();
     let reason = format!("restored from a backup of cluster {old} at index {index}");
@@ -68,8 +69,13 @@ pub fn into_new_cluster(
     meta.desired_revision += INDEX_JUMP;
     meta.resource_revision += INDEX_JUMP;
     meta.halt = Some(Halt { reason: reason.clone(), actor: "restore".to_owned(), at_us: now });
+    let version = member.max_command_version;
     state.members.put(member);
     gameday::on_halt(state);
+    // The new cluster has no older member to wait for.
+    if version > state.meta().version {
+        upgrade::migrate(state, version);
+    }
     let unknown: Vec<ProberFaultReport> = state
         .faults
         .iter()
@@ -91,4 +97,18 @@ pub fn into_new_cluster(
     audit::record(state, &command, "restore", "Cluster/cluster", &old, cluster_id);
     events::record(state, "cluster", "", "Cluster/cluster", reason);
     Ok(())
+}
+
+/// Counts the runs between a backup and the start of its new cluster as missed, with the reason
+/// `prober_lost`. Call this before a new leader is recorded: it acts only for a cluster's first
+/// one.
+pub(crate) fn give_up_lost_runs(state: &mut State) {
+    if state.meta().leader_id != 0 || !state.has_version_2() {
+        return;
+    }
+    let now = state.now();
+    for a in state.assignments.iter().map(assign::outline).collect::<Vec<_>>() {
+        rows::count_missed(state, &a, a.next_n..assign::end_n(&a, now), Reason::ProberLost);
+        closing::fold_if_done(state, a.id);
+    }
 }

@@ -190,13 +190,14 @@ state! {
     assignments: AssignmentRecord = 7, key |r| number_key(r.id);
     /// The ledger of each SLO: its counts of outcomes, in time buckets.
     ledgers: LedgerRecord = 8, key |r| path_key([&r.namespace, &r.slo]);
-    /// The alerts. There are three kinds:
+    /// The alerts. There are four kinds:
     ///
     /// - Alerts from rules. A rule has one record for each SLO or check that it watches.
     /// - Alerts about a sick or silent prober.
     /// - Alerts about a discovery that lost many targets and needs an operator's approval.
+    /// - Alerts about a member whose state differs.
     ///
-    /// A record of the last two kinds exists only while the problem lasts.
+    /// A record of the last three kinds exists only while the problem lasts.
     alerts: AlertRecord = 9, key |r| path_key([&r.namespace, &r.slo, &r.rule]);
     /// Firings of alerts. Only the newest are kept.
     episodes: EpisodeRecord = 10, key |r| Key::from(&r.id);
@@ -284,6 +285,12 @@ impl State {
     /// Log time in microseconds since the Unix epoch; never goes back.
     pub fn now(&self) -> i64 {
         self.meta().time_us
+    }
+
+    /// Whether the rules of command version 2 apply. Each rule that decides differently from the
+    /// release 46b040b8 must ask this first.
+    pub fn has_version_2(&self) -> bool {
+        self.meta().version >= 2
     }
 
     fn index_loaded(&mut self, table: u32, key: &str) {

@@ -25,7 +25,7 @@ fn actions(result: &command_result::Result) -> Vec<(String, u64)> {
 
 #[test]
 fn command_of_a_newer_version_changes_nothing() {
-    let mut world = World::new();
+    let mut world = World::at_version(1);
     world.state.take_changes();
     let hash = world.state.hash();
     world.time_us += 5 * S;
@@ -249,7 +249,7 @@ fn halt_ends_all_faults_and_blocks_new_ones() {
 
 #[test]
 fn member_names_are_unique_and_removed_ids_stay_retired() {
-    let mut world = World::new();
+    let mut world = World::at_version(1);
     let member = |id, name: &str| MemberRecord {
         id,
         name: name.to_owned(),

@@ -111,7 +111,11 @@ fn only_probers_with_changes_are_woken() {
     let before = world.state.meta().desired_revision;
     world.join("p1", "b");
     assert_eq!(world.state.meta().desired_revision, before);
-    world.apply(command::Op::LeaderStarted(LeaderStarted { member: 2, term: 2 }));
+    world.apply(command::Op::LeaderStarted(LeaderStarted {
+        member: 2,
+        term: 2,
+        command_version: 0,
+    }));
     assert_eq!(touched_since(&world.state, before), Touched::Everybody);
     let set = desired_since(&world.state, "p1", before, 0);
     assert_eq!(

@@ -211,7 +211,11 @@ fn resolve_is_sent_if_a_former_leader_may_have_sent_the_alert() {
         alerting.world.pass(S);
         alerting.world.report("default/web", "p0", Reason::ConnectRefused);
     }
-    alerting.world.apply(Op::LeaderStarted(LeaderStarted { member: 2, term: 2 }));
+    alerting.world.apply(Op::LeaderStarted(LeaderStarted {
+        member: 2,
+        term: 2,
+        command_version: 0,
+    }));
     alerting.silence("shop/page", 1_000);
 
     alerting.run(5, Reason::ConnectRefused);

@@ -23,4 +23,5 @@ mod replicated;
 mod rows;
 mod sickness;
 mod undelivered;
+mod upgrade;
 mod with_session;

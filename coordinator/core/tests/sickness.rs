@@ -177,7 +177,7 @@ fn sick_prober_raises_its_own_alert() {
     assert_eq!(notifications(&world), [("ops".to_owned(), false)]);
     // The alert belongs to no SLO. Neither a changed SLO nor a new leader ends it.
     world.put(vec![slo("other", "db", 0)]);
-    world.apply(Op::LeaderStarted(LeaderStarted { member: 2, term: 2 }));
+    world.apply(Op::LeaderStarted(LeaderStarted { member: 2, term: 2, command_version: 0 }));
     assert_eq!(notifications(&world), [("ops".to_owned(), false)]);
     world.sick("p0", false);
     assert_eq!(notifications(&world), [("ops".to_owned(), true)]);

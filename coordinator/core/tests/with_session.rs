@@ -370,7 +370,11 @@ impl Net {
                 self.hosts[prober].sent_revision = self.world.state.meta().desired_revision.max(1)
             }
             Step::NewLeader => {
-                self.world.apply(Op::LeaderStarted(LeaderStarted { member: 1, term: 2 }));
+                self.world.apply(Op::LeaderStarted(LeaderStarted {
+                    member: 1,
+                    term: 2,
+                    command_version: 0,
+                }));
                 (0..PROBERS.len()).for_each(|p| self.cut(p));
             }
             Step::Leave { prober } => self.world.leave(&[PROBERS[prober]]),

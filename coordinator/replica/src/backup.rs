@@ -64,7 +64,7 @@ impl Replica {
             cluster_name: meta.cluster_name.clone(),
             index: store.flushed,
             term: store.log.term_of(store.flushed).unwrap_or(0),
-            state_hash: self.state.hash(),
+            state_hash: store.state_hash(),
             version: meta.version,
             time_us: meta.time_us,
         };

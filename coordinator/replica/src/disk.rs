@@ -94,6 +94,7 @@ impl Replica {
         status.role = Role::Follower;
         status.leader = None;
         status.progress.clear();
+        status.comparisons.clear();
         status.successor = None;
         status.disk_full = true;
         self.full = Some(Full { ticks: 0, status });

@@ -11,20 +11,22 @@
 //!
 //! While another thread applies a long command, that thread owns the state, and proposals wait.
 
+mod interface;
+
 use std::collections::BTreeMap;
 
-use probity_core::{State, next_deadline};
+use probity_core::next_deadline;
 use probity_proto::v1::command::Op;
 use probity_proto::v1::*;
 
 use crate::Fatal;
-use crate::apply_job::AppliedJob;
 use crate::clock::ClusterClock;
 use crate::clock_check::HostTime;
-use crate::interface::{Handover, Input, Reply, Role};
+use crate::interface::{Input, Reply, Role};
 use crate::node::Replica;
 use crate::proposal_batcher::ProposalBatcher;
 use crate::propose::Draft;
+pub use interface::{Actions, DriverEvent, Leadership, Notice, Proposal};
 
 /// The maximum number of events to pass to one call of `Driver::step`. Events pile up during a slow
 /// disk write, and this limit keeps the next step short.
@@ -33,117 +35,6 @@ pub const EVENTS_MAX: usize = 512;
 /// confirmation takes longer than this, the driver reports that the clocks disagree.
 const CLOCKS_PATIENCE_US: u64 = 5_000_000;
 
-/// An event for a member. `C` is the type of a caller, which gets the reply to its request.
-#[derive(Debug)]
-#[allow(clippy::large_enum_variant, reason = "most events are messages, and a box costs time")]
-pub enum DriverEvent<C> {
-    /// One tick interval has passed.
-    Tick,
-    /// The 99th percentile of the commit times of this member's disk. See [`Input::Persistence`].
-    Persistence {
-        /// 99% of the recent disk commits took at most this many microseconds.
-        p99_us: u64,
-    },
-    /// A message from another member.
-    Peer(PeerMessage),
-    /// The member with this id cannot be reached now.
-    Unreachable(u64),
-    /// Another thread has finished applying a slow command, and returns the state with the result.
-    /// See [`Replica::apply_beside`].
-    Applied(Box<AppliedJob>),
-    /// Proposes a change.
-    Propose(Proposal, C),
-    /// Asks for a reply as soon as this member's state contains every change committed so far. The
-    /// caller can then read without seeing stale data. Raft may drop this request silently, so the
-    /// caller must retry if no reply comes.
-    Read(C),
-    /// Changes the members. See [`Input::Configure`].
-    Configure(Box<Command>, C),
-    /// Hands leadership to the voter with this id.
-    Transfer(u64, C),
-}
-
-type FromState = dyn FnOnce(&State) -> Option<Draft> + Send;
-
-/// A change that a caller proposes.
-pub enum Proposal {
-    /// A command that is already built and does not depend on the leader's state.
-    Command(Draft),
-    /// A closure that builds the command from the current state. It runs only on the leader. If it
-    /// returns `None`, the driver proposes nothing and discards the request without sending a
-    /// reply.
-    FromState(Box<FromState>),
-}
-
-impl std::fmt::Debug for Proposal {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        match self {
-            Proposal::Command(draft) => f.debug_tuple("Command").field(draft).finish(),
-            Proposal::FromState(_) => f.write_str("FromState"),
-        }
-    }
-}
-
-/// The current leader, as far as this member knows.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Leadership {
-    /// Whether this member may act as the leader. Winning the election is not enough: the member
-    /// must also commit and apply a `LeaderStarted` command, which announces the new leader.
-    pub leading: bool,
-    /// The term.
-    pub term: u64,
-    /// The leader's id.
-    pub leader: Option<u64>,
-}
-
-/// Something that happened in a step, for logs and statistics.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Notice {
-    /// This member was elected, and its clock agrees with a quorum's. It starts to lead.
-    StartsToLead {
-        /// The wall-clock time on which the quorum agrees.
-        wall_us: i64,
-    },
-    /// This member was elected some time ago, but its wall clock does not agree with a quorum's. So
-    /// it cannot propose anything.
-    ClocksDisagree,
-    /// This leader has started to hand its leadership over.
-    HandsOver(Handover),
-    /// The disk is full. The member takes no part in the group until there is space.
-    DiskFull,
-    /// The disk has space again.
-    DiskHasSpace,
-    /// An invalid message of another member was dropped.
-    InvalidMessage {
-        /// The id of its sender.
-        from: u64,
-        /// Why it is invalid.
-        why: String,
-    },
-}
-
-/// The work that `Driver::step` leaves to the calling code, such as sending messages. That code
-/// must handle the fields from top to bottom.
-#[derive(Debug)]
-pub struct Actions<C> {
-    /// Noteworthy events to log and count, such as a full disk.
-    pub notices: Vec<Notice>,
-    /// The cluster's clock, if this step has adjusted it. It replaces the clock from earlier steps.
-    pub clock: Option<ClusterClock>,
-    /// True if the replicated state may have changed, for example because a command was applied.
-    /// Any published view of the state must then be refreshed.
-    pub applied: bool,
-    /// Messages to other members. The host may send them at once, because all data that they
-    /// acknowledge or depend on is already on disk.
-    pub messages: Vec<PeerMessage>,
-    /// The replies to send. Each reply is paired with the caller that made the request.
-    pub replies: Vec<(C, Reply)>,
-    /// The new leadership, if it has changed.
-    pub leadership: Option<Leadership>,
-    /// Whether another step is needed at once, even without new events.
-    pub more: bool,
-}
-
 /// The recipient of a reply from the replica: a caller, or the driver itself for its own proposals.
 #[derive(Debug)]
 enum Waiter<C> {
@@ -151,6 +42,7 @@ enum Waiter<C> {
     Read(C),
     LeaderStarted,
     Tick,
+    Comparison,
 }
 
 /// This member's phase on the way from follower to active leader.
@@ -241,7 +133,7 @@ impl<C> Driver<C> {
     pub fn forget_callers(&mut self, still_waits: impl Fn(&C) -> bool) {
         self.waiting.retain(|_, waiter| match waiter {
             Waiter::Change(caller) | Waiter::Read(caller) => still_waits(caller),
-            Waiter::LeaderStarted | Waiter::Tick => true,
+            Waiter::LeaderStarted | Waiter::Tick | Waiter::Comparison => true,
         });
     }
 
@@ -259,6 +151,7 @@ impl<C> Driver<C> {
         let mut batch = self.collect(now, events);
         self.start_leading(&mut batch);
         self.propose_tick(&mut batch);
+        self.propose_comparison(&mut batch);
         self.propose_for_callers(&mut batch, has_time);
         let Batch { inputs, notices, replies, .. } = batch;
         let outputs = self.replica.step(inputs)?;
@@ -277,6 +170,7 @@ impl<C> Driver<C> {
             // member must not try again at once.
             more: outputs.more || self.may_start(),
         };
+        actions.notices.extend(outputs.repaired.map(Notice::Repaired));
         actions.notices.extend(outputs.handovers.into_iter().map(Notice::HandsOver));
         actions.notices.extend(
             outputs
@@ -351,7 +245,10 @@ impl<C> Driver<C> {
 
     fn propose(&mut self, draft: &Draft, waiter: Waiter<C>, batch: &mut Batch<C>) {
         let time_us = self.clock.now_us(batch.now.mono_us);
-        let command = draft.stamped(self.replica.command_version(), time_us);
+        let newest = self.replica.command_version();
+        let is_upgrading = (1..newest).contains(&self.replica.state().meta().version);
+        let refused = if is_upgrading { draft.during_upgrade_to(newest) } else { None };
+        let command = refused.as_ref().unwrap_or(draft).stamped(newest, time_us);
         batch.inputs.push(Input::Propose { tag: self.tag(waiter), command });
     }
 
@@ -382,7 +279,11 @@ impl<C> Driver<C> {
             self.clock.lead_from(self.replica.state().now(), wall_us, now.mono_us);
             batch.notices.push(Notice::StartsToLead { wall_us });
             self.phase = Phase::Starting;
-            let started = LeaderStarted { member: self.replica.identity().id, term: self.term };
+            let started = LeaderStarted {
+                member: self.replica.identity().id,
+                term: self.term,
+                command_version: self.replica.command_version(),
+            };
             self.propose_own(Op::LeaderStarted(started), Waiter::LeaderStarted, batch);
         } else if !reported && now.mono_us.saturating_sub(since_us) > CLOCKS_PATIENCE_US {
             batch.notices.push(Notice::ClocksDisagree);
@@ -410,6 +311,19 @@ impl<C> Driver<C> {
             self.propose_own(Op::Tick(Tick {}), Waiter::Tick, batch);
         } else {
             self.phase = Phase::Leading(TickCommand::Idle);
+        }
+    }
+
+    /// Proposes what is new about the members' state hashes, if this member leads.
+    fn propose_comparison(&mut self, batch: &mut Batch<C>) {
+        let leads = matches!(self.phase, Phase::Leading(_));
+        if !leads || !batch.ticked || self.replica.is_applying() {
+            return;
+        }
+        if let Some(news) = self.replica.comparison_news()
+            && !self.waiting.values().any(|waiter| matches!(waiter, Waiter::Comparison))
+        {
+            self.propose_own(Op::StatesCompared(news), Waiter::Comparison, batch);
         }
     }
 
@@ -494,7 +408,7 @@ impl<C> Driver<C> {
                 let tick = if unfinished { TickCommand::Due } else { TickCommand::Idle };
                 self.phase = Phase::Leading(tick);
             }
-            None => {}
+            Some(Waiter::Comparison) | None => {}
         }
     }
 }

@@ -100,6 +100,7 @@ impl Replica {
     fn solves(&self, reason: HandoverReason, id: u64) -> bool {
         match reason {
             HandoverReason::Operator | HandoverReason::Removed | HandoverReason::FullDisk => true,
+            HandoverReason::StateDiffers => self.has_right_state(id),
             HandoverReason::SlowDisk => self.has_much_faster_disk(id),
             HandoverReason::Clock => self.quorum_agrees_with_clock_of(id),
         }

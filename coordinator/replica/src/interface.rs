@@ -24,6 +24,9 @@ pub struct Config {
     /// The number of ticks between two writes of the state to disk. The write comes earlier if the
     /// number of newly applied entries reaches `flush_entries`.
     pub flush_ticks: u64,
+    /// From command version 2 on, all members write their state at the first entry of each period
+    /// of this much log time, and compare the hashes. `flush_ticks` then counts double.
+    pub compare_every_us: i64,
     /// A step stops applying committed entries once it has applied this many bytes. The limit keeps
     /// a long backlog from delaying ticks.
     pub apply_bytes: u64,
@@ -70,6 +73,7 @@ impl Default for Config {
             heartbeat_ticks: 2,
             flush_entries: 16_384,
             flush_ticks: 100,
+            compare_every_us: 5_000_000,
             apply_bytes: 64 << 10,
             apply_rows_max: 200,
             apply_in_place_bytes_max: 256 << 10,
@@ -209,6 +213,8 @@ pub enum HandoverReason {
     Clock,
     /// Its disk is full.
     FullDisk,
+    /// Its state differs from the majority's.
+    StateDiffers,
 }
 
 impl std::fmt::Display for HandoverReason {
@@ -219,6 +225,7 @@ impl std::fmt::Display for HandoverReason {
             HandoverReason::SlowDisk => "the disk of this member is slow",
             HandoverReason::Clock => "the wall clock of this member is wrong",
             HandoverReason::FullDisk => "the disk of this member is full",
+            HandoverReason::StateDiffers => "the state of this member differs from the majority's",
         })
     }
 }
@@ -230,6 +237,38 @@ pub struct Handover {
     pub to: u64,
     /// Why this member gives up its leadership.
     pub reason: HandoverReason,
+}
+
+/// The result of comparing a member's state hash with the others' at the log index `index`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[allow(missing_docs, reason = "the only field is explained above")]
+pub enum Comparison {
+    /// The member has the hash of the majority. Right after an upgrade: the hash of the leader.
+    Equal { index: u64 },
+    /// The majority has another hash. Right after an upgrade: the leader has another hash.
+    Differs { index: u64 },
+    /// The hashes differ, and no majority of the voters has the same one.
+    NoMajority { index: u64 },
+}
+
+impl Comparison {
+    /// The log index of the compared states.
+    pub fn index(self) -> u64 {
+        match self {
+            Comparison::Equal { index }
+            | Comparison::Differs { index }
+            | Comparison::NoMajority { index } => index,
+        }
+    }
+}
+
+/// This member has replaced its state with that of another member.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Repaired {
+    /// The id of the other member.
+    pub from: u64,
+    /// The log index of the new state.
+    pub index: u64,
 }
 
 /// The results of one call of `Replica::step`, which the driver must act on. The driver may send
@@ -251,6 +290,8 @@ pub struct Outputs {
     pub more: bool,
     /// Transfers of leadership that have begun.
     pub handovers: Vec<Handover>,
+    /// Set if this member has replaced its state, because it differed.
+    pub repaired: Option<Repaired>,
     /// Invalid messages that were dropped, as (sender, reason). The driver logs them.
     pub rejected_messages: Vec<(u64, String)>,
 }
@@ -287,6 +328,9 @@ pub struct Status {
     /// All members have the same hash at the same index. To compare members, use this field:
     /// `State::hash` may already include later changes.
     pub state_hash: u64,
+    /// The newest comparison of each member's state hash. A member is absent if it has not been
+    /// compared lately, as at command version 1.
+    pub comparisons: BTreeMap<u64, Comparison>,
     /// The index of the last entry in its log.
     pub last: u64,
     /// The ids of the voters. During a membership change, these are the voters after the change.

@@ -1,7 +1,9 @@
 //! One member: it takes inputs, persists and applies entries, and returns outputs.
 
 mod apply;
+mod compare;
 mod history;
+mod repair;
 mod status;
 mod write_state;
 
@@ -18,9 +20,11 @@ use crate::apply_job::Beside;
 use crate::clock_check::{ClockQuorum, HostTime};
 use crate::disk::{Full, Medium, is_full};
 use crate::interface::{Config, Input, Outputs, Reply};
+use crate::repair_progress::Repair;
 use crate::segments::Segments;
 use crate::slow_disk::Disks;
 use crate::snapshot::SnapshotDownload;
+use crate::state_hashes::Comparer;
 use crate::store::{OpenError, Store, StoreFiles};
 use crate::validate_message::{Claim, TermLimiter};
 
@@ -52,6 +56,8 @@ struct Round {
     whole: bool,
     /// Whether the written state also becomes a snapshot for followers.
     snapshot: bool,
+    /// Whether the members compare the hash of the written state.
+    compared: bool,
 }
 
 /// One member of a Raft group. It can also be a new member that has not joined a group yet.
@@ -84,6 +90,14 @@ pub struct Replica {
     /// Whether a caller has asked this member to write its state to disk soon, without waiting for
     /// the next periodic write.
     write_due: bool,
+    /// Whether the next write must hold the whole state, and begin soon.
+    whole_due: bool,
+    /// The command version and the period of `Config::compare_every_us` of the last applied entry.
+    epoch: (u32, i64),
+    pub(crate) comparer: Comparer,
+    pub(crate) repair: Option<Repair>,
+    /// Grows with each attempt to repair the state, so that each one asks another member.
+    pub(crate) repair_attempts: usize,
     pub(crate) ticks: u64,
     pub(crate) staging: Option<SnapshotDownload>,
     /// A complete snapshot that raft is about to accept.
@@ -163,6 +177,11 @@ impl Replica {
             round: None,
             snapshot_due: false,
             write_due: false,
+            whole_due: false,
+            epoch: (0, 0),
+            comparer: Comparer::default(),
+            repair: None,
+            repair_attempts: 0,
             ticks: 0,
             staging: None,
             staged: None,
@@ -236,6 +255,7 @@ impl Replica {
             raft.campaign()?;
         }
         self.raft = Some(raft);
+        self.on_state_loaded();
         Ok(())
     }
 
@@ -374,6 +394,8 @@ impl Replica {
                 }
                 self.end_after_removal()?;
                 self.manage_members(out);
+                self.compare_states(out);
+                self.tick_repair(out)?;
                 self.tick_segments(out);
                 self.compact_in_turn()?;
             }

@@ -1,5 +1,5 @@
 //! Receives messages from other members: checks them, and passes them to raft, to the snapshot
-//! transfer or to the comparison of clocks.
+//! transfer, or to the comparisons of clocks and states.
 
 use probity_proto::v1::peer_message::Message as Peer;
 use probity_proto::v1::*;
@@ -61,7 +61,13 @@ impl Replica {
                 };
                 out.messages.push(reply);
             }
+            Some(Peer::Chunk(chunk)) if self.staging.is_none() => {
+                self.on_state_chunk(message.from, chunk, out);
+            }
             Some(Peer::Chunk(chunk)) => self.on_snapshot_chunk(message.from, chunk, out),
+            Some(Peer::StateHashes(hashes)) => self.on_state_hashes(message.from, hashes),
+            Some(Peer::StateRequest(request)) => self.on_state_request(message.from, request, out),
+            Some(Peer::StateOffer(manifest)) => self.on_state_offer(message, manifest),
             Some(Peer::SegmentPull(pull)) => self.on_segment_pull(message.from, pull, out),
             Some(Peer::SegmentData(segment)) => self.on_segment_data(segment),
             Some(Peer::Raft(_)) | None => {}

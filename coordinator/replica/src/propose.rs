@@ -6,6 +6,7 @@
 //! does not limit the bytes in a batch.
 
 use bytes::Bytes;
+use probity_core::upgrade::waits_for_upgrade;
 use probity_proto::bugs::{self, Bug};
 use probity_proto::v1::*;
 use prost::Message as _;
@@ -55,6 +56,12 @@ impl Draft {
     /// version, which are not counted here.
     pub fn bytes(&self) -> usize {
         self.body.len() + self.more.len()
+    }
+
+    /// Returns the draft with the command version `version`, if the command has to wait until all
+    /// members understand that version.
+    pub(crate) fn during_upgrade_to(&self, version: u32) -> Option<Draft> {
+        waits_for_upgrade(&self.body).then(|| Draft { version, ..self.clone() })
     }
 
     /// Returns the complete encoded command for [`Input::Propose`](crate::Input::Propose), with the

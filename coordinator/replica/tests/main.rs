@@ -10,4 +10,5 @@ mod hostile;
 mod leader;
 mod long_apply;
 mod members;
+mod states;
 mod stored;

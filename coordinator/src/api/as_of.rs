@@ -5,7 +5,7 @@ use probity_core::State;
 use serde_json::{Value, json};
 
 use super::json::{rfc3339, seconds_u};
-use super::status;
+use super::members;
 use crate::node::Live;
 
 /// The moment that an answer describes.
@@ -29,6 +29,6 @@ fn to_json(state: &State, live: &Live<'_>) -> Value {
         "index": live.status.applied,
         "time": rfc3339(state.now()),
         "ageSeconds": seconds_u(live.age_us),
-        "member": status::member_name(state, live.status.identity.id),
+        "member": members::member_name(state, live.status.identity.id),
     })
 }

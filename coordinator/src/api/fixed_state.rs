@@ -35,6 +35,7 @@ pub(super) fn follower() -> Status {
         applied: 1,
         hashed: 1,
         state_hash: 1,
+        comparisons: Default::default(),
         last: 1,
         voters: Vec::new(),
         voters_outgoing: Vec::new(),

@@ -12,7 +12,7 @@ use super::game_day_plan;
 use super::handled;
 use super::json::{compact, milli, rfc3339, seconds, seconds_u, text, time};
 use super::kind::Kind;
-use super::{maintenance, status};
+use super::{maintenance, members};
 use crate::node::Live;
 
 /// The data that one item needs from the state. The replica's thread copies it, and another thread
@@ -58,7 +58,7 @@ pub(super) fn find_item(
     match (kind, path) {
         (Kind::Members, [name]) => {
             let found = state.members.iter().find(|m| &m.name == name);
-            found.map(|m| Picked::Made(member(live, m)))
+            found.map(|m| Picked::Made(member(state, live, m)))
         }
         // The key of a target can contain slashes.
         (Kind::Alerts, [namespace, source @ .., rule]) => {
@@ -93,8 +93,8 @@ fn item(kind: &str, namespace: &str, name: &str, status: Value) -> Value {
     }))
 }
 
-pub(super) fn member(live: &Live<'_>, m: &MemberRecord) -> Value {
-    item("Member", "", &m.name, status::member(live, m))
+pub(super) fn member(state: &State, live: &Live<'_>, m: &MemberRecord) -> Value {
+    item("Member", "", &m.name, members::member(state, live, m))
 }
 
 /// Copies a resource out of the state and computes its status, so that another thread can build the

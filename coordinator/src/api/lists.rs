@@ -112,7 +112,7 @@ impl List {
                 })
             }
             Kind::Members => self.rows(state.members.after(&self.after), turn, |m| {
-                Some(Picked::Made(items::member(live, m)))
+                Some(Picked::Made(items::member(state, live, m)))
             }),
             Kind::Alerts => self.rows(state.alerts.after(&self.after), turn, |a| {
                 (a.state() != AlertState::Inactive && sees(&a.namespace))

@@ -22,6 +22,7 @@ mod lanes;
 mod listing;
 mod lists;
 mod maintenance;
+mod members;
 mod overview;
 mod overview_json;
 mod page;

@@ -9,20 +9,15 @@ use probity_core::alerting::reach::{self, Answers};
 use probity_core::alerting::undelivered::{is_listed, is_undelivered};
 use probity_core::{Key, State, gameday, number_key};
 use probity_proto::v1::*;
-use probity_replica::Role;
 use serde_json::{Value, json};
 
 use super::handled::AlertCounts;
 use super::json::{account as account_json, compact, rfc3339, text};
+use super::members::{member, member_name, of_members};
 use super::problems::{FirstLines, Found};
 use super::scope::Scope;
 use super::survey::Survey;
-use crate::node::{DISK_FULL, Live};
-
-/// The name of a member, or its id if the name is not known.
-pub(super) fn member_name(state: &State, id: u64) -> String {
-    state.members.get(&number_key(id)).map_or_else(|| format!("{id:x}"), |m| m.name.clone())
-}
+use crate::node::Live;
 
 /// The first part of the cluster status, which is quick to read. It includes the cluster's members,
 /// the running game days, and any halt (an emergency stop of all faults).
@@ -263,7 +258,7 @@ pub(super) fn head(state: &State, live: &Live<'_>, scope: &Scope) -> Head {
         // The hash is computed when the state is written to the disk, so it is behind the applied
         // index.
         "stateHashIndex": live.status.hashed,
-        "members": state.members.iter().map(|m| member(live, m)).collect::<Vec<_>>(),
+        "members": state.members.iter().map(|m| member(state, live, m)).collect::<Vec<_>>(),
         "gameDays": {"running": running},
         "halt": halt,
         "muted": muted,
@@ -358,65 +353,6 @@ pub(super) fn to_json(head: Head, overview: Overview, seen: Seen, survey: Survey
     found.0.extend(halt);
     value["degraded"] = found.0.into();
     compact(value)
-}
-
-pub(super) fn member(live: &Live<'_>, m: &MemberRecord) -> Value {
-    let status = live.status;
-    let progress = status.progress.get(&m.id);
-    let role = match status.leader {
-        Some(id) if id == m.id => "leader",
-        _ if status.learners.contains(&m.id) => "learner",
-        Some(_) if status.voters.contains(&m.id) => "follower",
-        _ => "unknown",
-    };
-    json!({
-        "id": format!("{:x}", m.id), "name": m.name, "address": m.address,
-        "httpAddress": m.http_address, "version": m.software_version,
-        "role": role,
-        "matchIndex": progress.map(|p| p.matched),
-        "votes": status.voters.contains(&m.id) || status.voters_outgoing.contains(&m.id),
-        "leaving": status.voters_outgoing.contains(&m.id) && !status.voters.contains(&m.id),
-        "replaces": (m.replaces != 0).then(|| format!("{:x}", m.replaces)),
-        "commandVersion": m.max_command_version,
-        "condition": condition(live, m.id),
-        "cannotIssue": (!m.cannot_issue.is_empty()).then_some(&m.cannot_issue),
-        "lagEntries": progress.map(|p| status.last.saturating_sub(p.matched)),
-        "reachable": progress.map(|p| p.recent),
-    })
-}
-
-/// Returns the known condition that keeps a cluster member from taking part in Raft, such as a full
-/// disk.
-fn condition<'l>(live: &'l Live<'_>, id: u64) -> Option<&'l str> {
-    if id == live.status.identity.id && live.status.disk_full {
-        return Some(DISK_FULL);
-    }
-    live.conditions.get(&id).map(String::as_str)
-}
-
-fn of_members(state: &State, live: &Live<'_>) -> Found {
-    let mut found = Found::default();
-    if live.status.disk_full {
-        found.add(format!("member {}: {DISK_FULL}", member_name(state, live.status.identity.id)));
-    } else if live.status.leader.is_none() {
-        found.add("no leader: there is no quorum".to_owned());
-    }
-    if live.status.role == Role::Leader {
-        for (id, progress) in &live.status.progress {
-            if !progress.recent {
-                let why = live
-                    .conditions
-                    .get(id)
-                    .map_or("does not answer".to_owned(), |text| format!("is silent: {text}"));
-                found.add(format!("member {} {why}", member_name(state, *id)));
-            }
-        }
-    }
-    let mute = state.members.iter().filter(|m| !m.cannot_issue.is_empty());
-    found.some(mute, "members cannot issue certificates", |m| {
-        format!("member {} {}", m.name, m.cannot_issue)
-    });
-    found
 }
 
 #[cfg(test)]

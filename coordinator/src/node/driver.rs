@@ -361,6 +361,11 @@ impl ReplicaThread {
                 reason = %handover.reason,
                 "handing over leadership"
             ),
+            Notice::Repaired(repaired) => tracing::warn!(
+                from = self.address_of.get(&repaired.from),
+                index = repaired.index,
+                "replaced the state of this member with that of another, because they differed"
+            ),
             Notice::DiskFull => tracing::error!(
                 "the disk is full: this member cannot work in the cluster until space is freed"
             ),

@@ -154,7 +154,9 @@ async fn about_probe(reader: &Reader, episode: &EpisodeRecord) -> Result<Inciden
             slo.status.probe.clone()
         }
         AlertSource::Probe { probe, .. } => probe.to_owned(),
-        AlertSource::Prober(_) | AlertSource::Targets(_) => return Ok(view),
+        AlertSource::Prober(_) | AlertSource::Member(_) | AlertSource::Targets(_) => {
+            return Ok(view);
+        }
     };
     view.probe = reader.probe(namespace, &probe).await.ok();
     view.around = reader.surroundings(namespace, &probe).await?;

@@ -157,7 +157,7 @@ pub(crate) struct Member {
 }
 
 impl Member {
-    pub(crate) fn new(m: usize, spare: bool, clock: HostClock, sync_us: u64) -> Member {
+    pub(crate) fn new(m: usize, clock: HostClock, plan: &Plan) -> Member {
         Member {
             id: member_id(m, 0),
             disk: Disk::default(),
@@ -167,11 +167,11 @@ impl Member {
             paused_until: 0,
             held: VecDeque::new(),
             restart_us: None,
-            sync_us,
+            sync_us: plan.sync_us,
             step_us: STEP_US,
             accepts: true,
-            gone: spare,
-            build: 1,
+            gone: m >= plan.members,
+            build: plan.first_build(),
             disks: 0,
             damaged: false,
             clock_set_at: 0,
@@ -218,6 +218,7 @@ fn config(plan: &Plan, id: u64, build: u32) -> Config {
         new_id: id,
         flush_entries: plan.flush_entries,
         flush_ticks: plan.flush_ticks,
+        compare_every_us: 2_000_000,
         piece_bytes: plan.piece_bytes,
         apply_bytes: plan.apply_bytes,
         changes_bytes_min: plan.changes_bytes_min,

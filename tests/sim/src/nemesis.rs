@@ -178,10 +178,7 @@ impl World {
                 let turn = self.nemesis.rng.below(1 << 20);
                 self.upgrade(turn);
             }
-            Fault::ProberWiped => {
-                let p = self.some_prober();
-                self.wipe_prober(p);
-            }
+            Fault::ProberWiped => self.wipe_some_prober(),
             // Operators do this: see `client`.
             Fault::ProberRemoved => {}
             Fault::Inventory => {
@@ -189,6 +186,7 @@ impl World {
                 self.counts.add(what);
                 self.for_a_while(Undo::Inventory);
             }
+            Fault::StateDamage => self.damage_some_state(),
             Fault::Busy => self.slow_processor(),
             Fault::NoDescriptors => self.use_up_descriptors(),
             Fault::Outage => {
@@ -197,6 +195,16 @@ impl World {
                 self.for_a_while(Undo::Targets);
             }
         }
+    }
+
+    fn damage_some_state(&mut self) {
+        let m = self.some_member();
+        self.damage_state(m);
+    }
+
+    fn wipe_some_prober(&mut self) {
+        let p = self.some_prober();
+        self.wipe_prober(p);
     }
 
     fn crash_some_prober(&mut self) {

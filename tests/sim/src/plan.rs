@@ -60,6 +60,8 @@ pub(crate) enum Fault {
     Busy,
     /// A member has no free descriptors, so it accepts no connections.
     NoDescriptors,
+    /// The state of one member changes outside the log, as by a bug or by faulty memory.
+    StateDamage,
 }
 
 const ALL: &[Fault] = &[
@@ -182,12 +184,18 @@ impl Plan {
             apply_bytes: rng.skewed(100, 512 << 10),
         };
         plan.faults.extend(LIMITS.iter().filter(|_| rng.percent(40)));
+        plan.faults.extend(rng.percent(40).then_some(Fault::StateDamage));
         plan
     }
 
     /// Returns the number of hosts for coordinators.
     pub(crate) fn hosts(&self) -> usize {
         self.members + self.spares
+    }
+
+    /// The command version that the members understand at first.
+    pub(crate) fn first_build(&self) -> u32 {
+        if self.has(Fault::Upgrade) { 1 } else { probity_core::COMMAND_VERSION }
     }
 
     pub(crate) fn has(&self, fault: Fault) -> bool {

@@ -24,9 +24,7 @@ impl World {
     pub(crate) fn set_up(&mut self) {
         for m in 0..self.plan.hosts() {
             let clock = self.clock();
-            let sync_us = self.plan.sync_us;
-            let spare = m >= self.plan.members;
-            self.members.push(Member::new(m, spare, clock, sync_us));
+            self.members.push(Member::new(m, clock, &self.plan));
             self.checks.add_member();
             self.start_member(m);
         }
@@ -55,7 +53,7 @@ impl World {
         let init = InitCluster {
             cluster_id: "sim".to_owned(),
             cluster_name: "sim".to_owned(),
-            version: 1,
+            version: self.plan.first_build(),
             members,
         };
         let mut first = base();

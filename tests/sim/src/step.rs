@@ -237,7 +237,9 @@ impl World {
                 HandoverReason::SlowDisk => "leadership handed over for a slow disk",
                 HandoverReason::Clock => "leadership handed over for a wall clock",
                 HandoverReason::FullDisk => "leadership handed over for a full disk",
+                HandoverReason::StateDiffers => "leadership handed over for a state that differs",
             },
+            Notice::Repaired(_) => "state repaired",
             Notice::DiskFull => "disk full",
             Notice::DiskHasSpace => {
                 // After a full disk, the member continues from what was written, as after a

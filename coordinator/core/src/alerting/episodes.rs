@@ -119,7 +119,7 @@ pub(crate) fn resolve(state: &mut State, id: &str) {
             AlertSource::Slo(_) | AlertSource::Probe { .. } => {
                 format!("resolved after {lasted}: {was}")
             }
-            AlertSource::Prober(name) | AlertSource::Targets(name) => {
+            AlertSource::Prober(name) | AlertSource::Member(name) | AlertSource::Targets(name) => {
                 let rule = &episode.rule;
                 format!("{rule} of {name} is over after {lasted}; when it fired: {was}")
             }

@@ -1,17 +1,19 @@
-//! The source of an alert: what the alert is about. This can be an SLO, a prober, one target of a
-//! probe, or a probe's set of discovered targets. Alerts and episodes store the source as text, in
-//! their field `slo`.
+//! The source of an alert: what the alert is about. This can be an SLO, a prober, a member, one
+//! target of a probe, or a probe's set of discovered targets. Alerts and episodes store the source
+//! as text, in their field `slo`.
 
 use std::fmt;
 
 use crate::table::{Key, path_key};
 
 const PROBER: &str = "prober";
+const MEMBER: &str = "member";
 const TARGETS: &str = "targets";
 const PROBE: &str = "probe";
 
 /// What an alert is about. The text form of an SLO source is just the SLO's name. The other sources
-/// have a prefix: `prober:NAME`, `targets:PROBE`, `probe:NAME` or `probe:NAME/TARGET`.
+/// have a prefix: `prober:NAME`, `member:NAME`, `targets:PROBE`, `probe:NAME` or
+/// `probe:NAME/TARGET`.
 ///
 /// Alerts and episodes store this text in their field `slo`, even if the source is not an SLO.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -20,6 +22,8 @@ pub enum AlertSource<'a> {
     Slo(&'a str),
     /// The prober with this name.
     Prober(&'a str),
+    /// The coordinator with this name.
+    Member(&'a str),
     /// The discovered targets of the probe with this name.
     Targets(&'a str),
     /// A target of a probe, with its key. The key is empty for a probe with one unnamed target.
@@ -37,6 +41,7 @@ impl<'a> AlertSource<'a> {
     pub fn parse(text: &'a str) -> Self {
         match text.split_once(':') {
             Some((PROBER, name)) => AlertSource::Prober(name),
+            Some((MEMBER, name)) => AlertSource::Member(name),
             Some((TARGETS, probe)) => AlertSource::Targets(probe),
             Some((PROBE, name)) => {
                 let (probe, target) = name.split_once('/').unwrap_or((name, ""));
@@ -52,6 +57,7 @@ impl<'a> AlertSource<'a> {
         match self {
             AlertSource::Slo(name) => format!("SLO/{name}"),
             AlertSource::Prober(name) => format!("Prober/{name}"),
+            AlertSource::Member(name) => format!("Member/{name}"),
             AlertSource::Targets(probe) | AlertSource::Probe { probe, .. } => {
                 format!("Probe/{probe}")
             }
@@ -63,6 +69,7 @@ impl<'a> AlertSource<'a> {
         match self {
             AlertSource::Slo(name) => ("slo", name),
             AlertSource::Prober(name) => ("prober", name),
+            AlertSource::Member(name) => ("member", name),
             AlertSource::Targets(probe) | AlertSource::Probe { probe, .. } => ("probe", probe),
         }
     }
@@ -72,9 +79,10 @@ impl<'a> AlertSource<'a> {
     pub fn alert_name(self, rule: &str) -> Key {
         match self {
             AlertSource::Probe { probe, .. } => path_key([probe, rule]),
-            AlertSource::Slo(_) | AlertSource::Prober(_) | AlertSource::Targets(_) => {
-                path_key([&self.to_string(), rule])
-            }
+            AlertSource::Slo(_)
+            | AlertSource::Prober(_)
+            | AlertSource::Member(_)
+            | AlertSource::Targets(_) => path_key([&self.to_string(), rule]),
         }
     }
 }
@@ -84,6 +92,7 @@ impl fmt::Display for AlertSource<'_> {
         match self {
             AlertSource::Slo(name) => f.write_str(name),
             AlertSource::Prober(name) => write!(f, "{PROBER}:{name}"),
+            AlertSource::Member(name) => write!(f, "{MEMBER}:{name}"),
             AlertSource::Targets(probe) => write!(f, "{TARGETS}:{probe}"),
             AlertSource::Probe { probe, target: "" } => write!(f, "{PROBE}:{probe}"),
             AlertSource::Probe { probe, target } => write!(f, "{PROBE}:{probe}/{target}"),
@@ -100,6 +109,7 @@ mod tests {
         for (source, text) in [
             (AlertSource::Slo("web"), "web"),
             (AlertSource::Prober("p1"), "prober:p1"),
+            (AlertSource::Member("c1"), "member:c1"),
             (AlertSource::Targets("tills"), "targets:tills"),
             (AlertSource::Probe { probe: "web", target: "" }, "probe:web"),
             (AlertSource::Probe { probe: "web", target: "http://a/b" }, "probe:web/http://a/b"),

@@ -1,17 +1,20 @@
 //! Tickets: built-in alerts that report a problem in Probity itself, such as a sick prober. They
-//! have the severity `ticket`, and belong to no SLO.
+//! belong to no SLO. All have the severity `ticket`, except the page about a member's state.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
-use probity_proto::severity;
+use probity_proto::v1::resource::Spec;
 use probity_proto::v1::*;
+use probity_proto::{key, severity};
 
-use super::{AlertSource, AlertText, episodes};
+use super::{AlertSource, AlertText, episodes, outbox};
 use crate::state::State;
 use crate::table::path_key;
 
 /// The namespace of alerts about probers. The probers themselves belong to no namespace.
 const PROBER_NAMESPACE: &str = "default";
+/// An alert about the whole cluster fires in at most this many namespaces.
+const PAGED_NAMESPACES_MAX: usize = 10;
 
 /// A problem in Probity itself that raises a built-in alert, called a ticket. Each problem has at
 /// most one firing alert at a time.
@@ -23,6 +26,8 @@ pub(crate) enum Ticket<'a> {
     ProberSilent { prober: &'a str },
     /// A new set of discovered targets is held back until a person accepts it.
     TargetsHeld { namespace: &'a str, probe: &'a str },
+    /// The state of a member differed from that of the others.
+    StateDiffers { namespace: &'a str, member: &'a str },
 }
 
 /// Identifies one of Probity's built-in alerts by its namespace, source, rule and alert name.
@@ -54,6 +59,21 @@ impl<'a> Ticket<'a> {
                 rule: "held",
                 alert_name: "ProbityTargetsHeld",
             },
+            Ticket::StateDiffers { namespace, member } => Identity {
+                namespace,
+                source: AlertSource::Member(member),
+                rule: "state-difference",
+                alert_name: "ProbityStateDiffers",
+            },
+        }
+    }
+
+    fn severity(self) -> &'static str {
+        match self {
+            Ticket::ProberSick { .. }
+            | Ticket::ProberSilent { .. }
+            | Ticket::TargetsHeld { .. } => severity::TICKET,
+            Ticket::StateDiffers { .. } => severity::PAGE,
         }
     }
 }
@@ -65,6 +85,27 @@ pub(super) fn example_about_probers() -> (&'static str, BTreeMap<String, String>
     let Identity { namespace, rule, alert_name, .. } =
         Ticket::ProberSilent { prober: "" }.identity();
     (namespace, labels([("alertname", alert_name), ("rule", rule)]))
+}
+
+/// Returns the namespaces in which an alert about the whole cluster fires. That is `default`,
+/// unless only routes of other namespaces match the alert: then it fires there, so that a person is
+/// paged.
+pub(crate) fn namespaces_to_page(state: &State, ticket: Ticket<'_>) -> Vec<String> {
+    let Identity { source, rule, alert_name, .. } = ticket.identity();
+    let mut routed = BTreeSet::new();
+    for resource in state.resources.prefix(&key::prefix(&["Route"])) {
+        let mut labels = labels([("alertname", alert_name), source.label(), ("rule", rule)]);
+        episodes::add_labels(&mut labels, &resource.namespace, ticket.severity());
+        if let Some(Spec::Route(route)) = &resource.spec
+            && outbox::matches(route, &labels)
+        {
+            routed.insert(resource.namespace.as_str());
+        }
+    }
+    if routed.is_empty() || routed.contains(PROBER_NAMESPACE) {
+        return vec![PROBER_NAMESPACE.to_owned()];
+    }
+    routed.into_iter().take(PAGED_NAMESPACES_MAX).map(str::to_owned).collect()
 }
 
 fn labels<const N: usize>(pairs: [(&str, &str); N]) -> BTreeMap<String, String> {
@@ -83,7 +124,7 @@ pub(crate) fn open(state: &mut State, ticket: Ticket<'_>, message: &str) {
         namespace: namespace.to_owned(),
         slo,
         rule: rule.to_owned(),
-        severity_text: severity::TICKET.to_owned(),
+        severity_text: ticket.severity().to_owned(),
         state: AlertState::Firing as i32,
         since_us: state.now(),
         ..AlertRecord::default()

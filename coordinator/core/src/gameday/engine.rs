@@ -21,6 +21,9 @@ use crate::{desired, events, lanes};
 /// alert too soon.
 const SETTLE_US: i64 = 2 * 1_000_000;
 
+/// The reason in the report of a game day that two releases have worked on.
+const CUT_BY_UPGRADE: &str = "an upgrade of Probity interrupted it: run it again";
+
 /// Starts a game day from the plan in `op`, and returns the game day's name.
 pub(crate) fn start(state: &mut State, op: &StartGameDay, actor: &str) -> Result<String, Refused> {
     let Some(mut plan) = op.plan.clone() else {
@@ -158,12 +161,34 @@ pub(crate) fn abort(state: &mut State, op: &AbortGameDay) -> Result<(), Refused>
 /// Aborts every running game day. Called on a halt, which is an emergency stop of all faults in the
 /// cluster.
 pub(crate) fn on_halt(state: &mut State) {
+    abort_all(state, "halted");
+}
+
+fn abort_all(state: &mut State, reason: &str) {
     for key in super::running(state) {
         if let Some(mut day) = state.game_days.get(&key).cloned() {
-            undo::abort(state, &mut day, Event::Aborted, "halted");
+            undo::abort(state, &mut day, Event::Aborted, reason);
             state.game_days.put(day);
         }
     }
+}
+
+/// Makes the result of every running game day inconclusive, because a newer release now leads.
+/// Releases measure differently, and an older one may not have stored what a result needs.
+///
+/// The game days go on, because members of the older release do not see this mark.
+pub(crate) fn mark_cut_by_upgrade(state: &mut State) {
+    for key in super::running(state) {
+        if let Some(day) = state.game_days.get_mut(&key) {
+            day.cut_by_upgrade = true;
+        }
+    }
+}
+
+/// Ends every running game day as inconclusive, because the rules change.
+pub(crate) fn abort_for_upgrade(state: &mut State) {
+    mark_cut_by_upgrade(state);
+    abort_all(state, CUT_BY_UPGRADE);
 }
 
 /// Updates each running game day with the events of the current command, such as bad runs and
@@ -258,8 +283,23 @@ fn finish_undo(state: &mut State, day: &mut GameDayRecord, plan: &GameDayPlan) {
     day.deadline_us = report::settle_by(day, plan).max(state.now() + SETTLE_US);
 }
 
+/// The reason for the result of a game day that an upgrade has cut. `other` is what else went
+/// wrong, such as an undo that was not verified.
+fn cut_by_upgrade(other: &str) -> String {
+    match other {
+        "" | CUT_BY_UPGRADE => CUT_BY_UPGRADE.to_owned(),
+        other => format!("{CUT_BY_UPGRADE}; {other}"),
+    }
+}
+
 /// Ends the game day and writes its report.
 fn end(state: &mut State, day: &mut GameDayRecord, result: GameDayResult, reason: String) {
+    let (result, reason) = match (day.cut_by_upgrade, result) {
+        (false, _) => (result, reason),
+        // The reason lists the expectations that were missed, which proves nothing now.
+        (true, GameDayResult::Failed) => (GameDayResult::Inconclusive, cut_by_upgrade("")),
+        (true, _) => (GameDayResult::Inconclusive, cut_by_upgrade(&reason)),
+    };
     day.phase = GameDayPhase::Ended as i32;
     day.result = result as i32;
     day.result_reason = reason.clone();

@@ -21,7 +21,9 @@ mod timeline;
 mod undo;
 mod watched;
 
-pub(crate) use engine::{abort, advance, next_deadline, on_halt, start};
+pub(crate) use engine::{
+    abort, abort_for_upgrade, advance, mark_cut_by_upgrade, next_deadline, on_halt, start,
+};
 pub(crate) use faults::on_reports;
 pub use report::tested_ppm;
 pub(crate) use watched::{concerns, trace_of_check};

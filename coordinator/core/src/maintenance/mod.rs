@@ -164,8 +164,8 @@ pub fn hold<'a>(state: &'a State, episode: &EpisodeRecord) -> Option<&'a Mainten
         AlertSource::Targets(probe) | AlertSource::Probe { probe, .. } => {
             find(state, "Probe", namespace, probe)?
         }
-        // Probers belong to no namespace, so no maintenance selects them.
-        AlertSource::Prober(_) => return None,
+        // Probers and members belong to no namespace, so no maintenance selects them.
+        AlertSource::Prober(_) | AlertSource::Member(_) => return None,
     };
     let probe = probe_of_slo(state, object);
     let holds = holds.filter(|(_, spec)| selects_slo(spec, object, probe));

@@ -50,6 +50,12 @@ impl Burn {
     pub(crate) fn known(&self) -> u64 {
         self.planned.saturating_sub(self.missed).max(self.bad + self.good)
     }
+
+    /// Returns the burn rate of the reported runs alone, in thousandths. It is higher than
+    /// `burn_milli` while reports are outstanding.
+    pub(crate) fn reported_milli(&self, slo: &SloSpec) -> u64 {
+        rate_milli(self.bad, self.bad + self.good, slo)
+    }
 }
 
 /// Estimates how many slots the SLO's probe has in a period of length `window_us`. The result is
@@ -94,12 +100,15 @@ pub(crate) fn over(
     let planned = sum.planned + slots_milli(state, record, slo, before) / 1_000;
     let mut burn =
         Burn { planned, bad: sum.bad, missed: sum.missed, good: sum.good, burn_milli: 0 };
-    let budget_ppm = u128::from(budget::allowed_ppm(slo.target_ppm).max(1));
-    if burn.known() > 0 {
-        let rate = u128::from(sum.bad) * 1_000_000_000 / (u128::from(burn.known()) * budget_ppm);
-        burn.burn_milli = u64::try_from(rate).unwrap_or(u64::MAX);
-    }
+    burn.burn_milli = rate_milli(sum.bad, burn.known(), slo);
     burn
+}
+
+/// Returns the burn rate, in thousandths, if `bad` of `all` runs are bad.
+fn rate_milli(bad: u64, all: u64, slo: &SloSpec) -> u64 {
+    let allowed_ppm = u128::from(all) * u128::from(budget::allowed_ppm(slo.target_ppm).max(1));
+    let rate = (u128::from(bad) * 1_000_000_000).checked_div(allowed_ppm).unwrap_or(0);
+    u64::try_from(rate).unwrap_or(u64::MAX)
 }
 
 /// Returns the counts over the objective's whole window, as of the last `ledger::materialize`. They

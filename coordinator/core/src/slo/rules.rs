@@ -191,8 +191,12 @@ fn evaluate_burn_rate(state: &mut State, slo: &SloRules, rule: &BurnRateRule, da
     let is_known = !alert.episode.is_empty();
     // After a pause, the short window is empty until the first run.
     let data_missing = data_missing || short.good + short.bad == 0;
+    // Runs that are not reported yet count as good, so that they cannot fire an alert. They must
+    // not end one either, for example when the first reports arrive after a restore.
+    let still_fails =
+        state.has_version_2() && short.reported_milli(&slo.spec) >= rule.burn_rate_milli;
     let next = match alert.state() {
-        AlertState::Firing if short_over || data_missing => AlertState::Firing,
+        AlertState::Firing if short_over || still_fails || data_missing => AlertState::Firing,
         AlertState::CoolingDown if is_known && data_missing => AlertState::CoolingDown,
         _ if !long_over => AlertState::Inactive,
         AlertState::Firing => AlertState::CoolingDown,

@@ -31,6 +31,11 @@ pub struct World {
 
 impl World {
     pub fn new() -> World {
+        World::at_version(probity_core::COMMAND_VERSION)
+    }
+
+    /// A cluster that runs the rules of this command version.
+    pub fn at_version(version: u32) -> World {
         let mut world = World {
             state: State::new(),
             index: 0,
@@ -42,11 +47,11 @@ impl World {
         let init = InitCluster {
             cluster_id: "c1".to_owned(),
             cluster_name: "test".to_owned(),
-            version: 1,
+            version,
             members: vec![],
         };
         world.apply(Op::InitCluster(init));
-        world.apply(Op::LeaderStarted(LeaderStarted { member: 1, term: 1 }));
+        world.apply(Op::LeaderStarted(LeaderStarted { member: 1, term: 1, command_version: 0 }));
         world
     }
 

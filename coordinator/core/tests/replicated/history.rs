@@ -347,9 +347,11 @@ fn apply_step(world: &mut World, witness: &mut Witness, step: &Step) {
         Step::Fault { state } => report_faults(world, *state),
         Step::Halt => drop(world.apply(Op::SetHalt(SetHalt { reason: "stop".to_owned() }))),
         Step::Lift => drop(world.apply(Op::LiftHalt(LiftHalt {}))),
-        Step::Leader => {
-            drop(world.apply(Op::LeaderStarted(LeaderStarted { member: 1, term: world.index })))
-        }
+        Step::Leader => drop(world.apply(Op::LeaderStarted(LeaderStarted {
+            member: 1,
+            term: world.index,
+            command_version: 0,
+        }))),
         Step::Retry { back } => {
             let id = format!(
                 "request-{}",

@@ -12,7 +12,6 @@ use raft::eraftpb;
 use super::{Early, Replica};
 use crate::apply_job::{AppliedJob, ApplyJob};
 use crate::interface::{Outputs, Reply};
-use crate::segments::Segments;
 use crate::{Fatal, convert};
 
 impl Replica {
@@ -62,10 +61,11 @@ impl Replica {
                 self.waiting.clear();
                 self.beside.forget();
                 self.round = None;
-                self.segments.iter_mut().for_each(Segments::compare_soon);
                 self.applied = manifest.index;
+                self.on_state_loaded();
                 out.applied = true;
             }
+            let Some(raft) = &mut self.raft else { return Ok(()) };
             let hs = ready.hs().cloned();
             raft.mut_store().append(ready.take_entries(), hs.as_ref())?;
             self.collect_reads(ready.take_read_states());
@@ -142,6 +142,7 @@ impl Replica {
         }
         self.store_segments();
         self.applied = entry.index;
+        self.save_if_period_begins();
         out.applied = true;
         Ok(())
     }
@@ -250,6 +251,7 @@ impl Replica {
             out.replies.push((tag, Reply::Applied { index: job.index, result }));
         }
         self.applied = job.index;
+        self.save_if_period_begins();
         out.applied = true;
         Ok(())
     }

@@ -16,7 +16,7 @@ impl Replica {
 
     /// Takes the new history segments out of the state, and stores them as files. Applying a
     /// command can create a segment, so this runs after each command.
-    pub(super) fn store_segments(&mut self) {
+    pub(crate) fn store_segments(&mut self) {
         let sealed = probity_core::history::take_sealed(&mut self.state);
         if let Some(segments) = &mut self.segments {
             sealed.into_iter().for_each(|segment| segments.store(segment));
@@ -46,7 +46,7 @@ impl Replica {
         }
     }
 
-    fn send_to(&self, to: u64, message: Peer, out: &mut Outputs) {
+    pub(crate) fn send_to(&self, to: u64, message: Peer, out: &mut Outputs) {
         let own = self.identity();
         let (cluster_id, from) = (own.cluster_id.clone(), own.id);
         out.messages.push(PeerMessage { cluster_id, from, to, message: Some(message) });

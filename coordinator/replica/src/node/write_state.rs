@@ -8,6 +8,7 @@ use raft::RawNode;
 
 use super::{Replica, Round};
 use crate::interface::Config;
+use crate::segments::Segments;
 use crate::snapshot::SnapshotSource;
 use crate::store::{RoundEnd, Store};
 use crate::{Fatal, state_chunks};
@@ -47,8 +48,11 @@ impl Replica {
         self.snapshot_due |= store.snapshot_wanted.replace(false)
             && !self.round.as_ref().is_some_and(|r| r.snapshot);
         let behind = self.applied - store.flushed;
+        // A save that the timer begins could keep this member from a save that all members begin.
+        let patience = self.config.flush_ticks * if self.state.has_version_2() { 2 } else { 1 };
         let due = behind >= self.config.flush_entries
-            || behind > 0 && (self.write_due || self.ticks_since_flush >= self.config.flush_ticks);
+            || self.whole_due
+            || behind > 0 && (self.write_due || self.ticks_since_flush >= patience);
         if self.round.is_none() && (due || self.snapshot_due) {
             self.begin_round();
         }
@@ -61,17 +65,60 @@ impl Replica {
         }
     }
 
+    /// Begins a save if the entry that was just applied is the first of its period. All members do
+    /// so at the same entries, and so get hashes that they can compare.
+    pub(super) fn save_if_period_begins(&mut self) {
+        let now = self.current_epoch();
+        let before = std::mem::replace(&mut self.epoch, now);
+        if before == now || !self.state.has_version_2() {
+            return;
+        }
+        // The hash of an unchanged record comes from its bytes on disk. Another release may have
+        // encoded the same record differently, so each record is encoded again after an upgrade.
+        self.whole_due |= before.0 != now.0;
+        if self.round.is_none() {
+            self.begin_round();
+        }
+    }
+
+    fn current_epoch(&self) -> (u32, i64) {
+        (self.state.meta().version, self.state.now() / self.config.compare_every_us)
+    }
+
+    /// Forgets what this member knew about its previous state.
+    pub(crate) fn on_state_replaced(&mut self) {
+        self.epoch = self.current_epoch();
+        self.comparer.forget_own();
+        self.repair = None;
+        self.segments.iter_mut().for_each(Segments::compare_soon);
+    }
+
+    /// Does the same as `on_state_replaced`, for a state that is on this member's disk.
+    pub(super) fn on_state_loaded(&mut self) {
+        self.on_state_replaced();
+        if let Some(store) = raft_store(&mut self.raft).filter(|_| self.state.has_version_2()) {
+            self.comparer.add_own(store.flushed, store.state_hash());
+        }
+    }
+
+    /// Makes the next save a full copy, and begins it with the next tick.
+    pub(crate) fn write_whole_soon(&mut self) {
+        self.whole_due = true;
+    }
+
     fn begin_round(&mut self) {
         let Some(store) = raft_store(&mut self.raft) else { return };
         let round = Round {
             index: self.applied,
             term: store.log.term_of(self.applied).unwrap_or(0),
             conf_state: store.conf_state.clone(),
-            whole: store.pieces.outgrown(self.config.changes_bytes_min),
+            whole: std::mem::take(&mut self.whole_due)
+                || store.pieces.outgrown(self.config.changes_bytes_min),
+            compared: self.state.has_version_2(),
             snapshot: std::mem::take(&mut self.snapshot_due),
         };
         self.state.freeze(round.whole);
-        (self.ticks_since_flush, self.write_due) = (0, false);
+        self.write_due = false;
         self.round = Some(round);
     }
 
@@ -96,6 +143,10 @@ impl Replica {
                 .unwrap_or(0),
         };
         store.write_piece(piece, Some(&end))?;
+        self.ticks_since_flush = 0;
+        if round.compared {
+            self.comparer.add_own(end.index, end.state_hash);
+        }
         if store.source.as_ref().is_some_and(|s| s.manifest.index < end.keep_from.saturating_sub(1))
         {
             store.source = None;
@@ -140,7 +191,7 @@ impl Replica {
         self.round = None;
     }
 
-    fn finish_round(&mut self) -> Result<(), Fatal> {
+    pub(crate) fn finish_round(&mut self) -> Result<(), Fatal> {
         while self.round.is_some() && self.raft.is_some() {
             self.write_piece()?;
         }

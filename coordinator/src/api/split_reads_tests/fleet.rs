@@ -89,7 +89,7 @@ pub(super) fn fleet(probers: usize, checks: usize, targets: usize) -> Fleet {
         version: 1,
         ..InitCluster::default()
     }));
-    fleet.apply(Op::LeaderStarted(LeaderStarted { member: 1, term: 1 }));
+    fleet.apply(Op::LeaderStarted(LeaderStarted { member: 1, term: 1, command_version: 0 }));
     for n in 0..probers {
         let hello = ProberHello {
             name: format!("p{n:04}"),

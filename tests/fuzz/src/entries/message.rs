@@ -105,7 +105,7 @@ fn watched() -> (State, u64) {
         version: 1,
         members: Vec::new(),
     }));
-    applied(Op::LeaderStarted(LeaderStarted { member: 1, term: 1 }));
+    applied(Op::LeaderStarted(LeaderStarted { member: 1, term: 1, command_version: 0 }));
     for name in ["p0", "p1"] {
         let hello = ProberHello {
             name: name.to_owned(),

@@ -4,6 +4,7 @@
 //! This module observes the cluster from outside. It watches what the simulated hosts send and do,
 //! and it compares the states of the members.
 
+mod damage;
 mod discovery;
 pub(crate) mod history;
 mod progress;
@@ -65,6 +66,7 @@ pub(crate) struct Checks {
     pub(crate) discovered: discovery::Discovered,
     pub(crate) history: History,
     progress: progress::Wait,
+    damage: damage::Damage,
 }
 
 /// Returns the raft election vote that a message casts, as (voter, term, candidate). A request for
@@ -89,13 +91,16 @@ fn found(state: &State) -> DiscoveryRecord {
         .unwrap_or_default()
 }
 
-/// A checksum of the complete state.
+/// A checksum of the complete state, without the damage that the simulation may have done to it.
 fn checksum(state: &State) -> u32 {
-    state.rows().fold(0, |crc, (table, key, value)| {
-        let crc = crc32c::crc32c_append(crc, &table.to_le_bytes());
-        let crc = crc32c::crc32c_append(crc, key.as_bytes());
-        crc32c::crc32c_append(crc, &value)
-    })
+    state.rows().filter(|(table, key, _)| !damage::is_damage(*table, key)).fold(
+        0,
+        |crc, (table, key, value)| {
+            let crc = crc32c::crc32c_append(crc, &table.to_le_bytes());
+            let crc = crc32c::crc32c_append(crc, key.as_bytes());
+            crc32c::crc32c_append(crc, &value)
+        },
+    )
 }
 
 /// A log entry that a member applied.

@@ -6,7 +6,7 @@ use probity_core::State;
 use probity_proto::v1::OutboxRecord;
 
 use super::rows::{Excuses, ledger_differs, unexplained_misses};
-use super::{Checks, checksum};
+use super::{Checks, checksum, damage};
 use crate::plan::Fault;
 use crate::world::{Event, Phase, World};
 
@@ -97,7 +97,7 @@ impl World {
         if let Some(day) = probity_core::gameday::running(state).first() {
             return Some(format!("game day {day} is still running"));
         }
-        if let Some(detail) = self.not_found(state) {
+        if let Some(detail) = self.not_found(state).or_else(|| self.unmet_about_states(state)) {
             return Some(detail);
         }
         let is_waiting = |r: &&OutboxRecord| !r.suppressed && r.delivered_revision != r.revision;
@@ -173,12 +173,16 @@ impl World {
                 ));
             }
         }
+        let has_paged = damage::has_paged(state);
         let invariants =
             probity_core::invariants::check(state).into_iter().map(|v| (v.rule, Some(v.detail)));
         let all: Vec<(&'static str, Option<String>)> =
             found.into_iter().chain([("R3", differ)]).chain(invariants).collect();
         self.counts.add_n("linearizability of a key undecided", unlinearizable.1);
-        if let Some((rule, Some(detail))) = all.into_iter().find(|(_, detail)| detail.is_some()) {
+        let pages = ("R3", self.wrong_page_about_states(has_paged));
+        if let Some((rule, Some(detail))) =
+            all.into_iter().chain([pages]).find(|(_, detail)| detail.is_some())
+        {
             self.violate(rule, detail);
         }
     }

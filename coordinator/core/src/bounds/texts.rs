@@ -1,0 +1,96 @@
+//! Finds the free texts in a command, such as reasons and errors. A text that is too long is cut,
+//! while any other oversized field makes the command invalid.
+
+use probity_proto::v1::command::Op;
+use probity_proto::v1::*;
+
+fn member_texts(member: &mut MemberRecord) -> impl Iterator<Item = &mut String> {
+    let errors = member.unusable_receivers.iter_mut().map(|unusable| &mut unusable.error);
+    std::iter::once(&mut member.cannot_issue).chain(errors)
+}
+
+/// Returns the free-text fields of a command, such as reasons and errors. These fields may be cut.
+pub(super) fn texts(op: &mut Op) -> Vec<&mut String> {
+    match op {
+        Op::SetHalt(op) => vec![&mut op.reason],
+        Op::AbortGameDay(op) => vec![&mut op.reason],
+        Op::Revoke(op) => vec![&mut op.reason],
+        Op::AddSilence(op) => vec![&mut op.reason],
+        Op::Acknowledge(op) => vec![&mut op.reason],
+        Op::FleetChange(op) => op.sickness.iter_mut().map(|s| &mut s.reason).collect(),
+        Op::FaultReports(op) => {
+            op.reports.iter_mut().filter_map(|r| Some(&mut r.report.as_mut()?.detail)).collect()
+        }
+        Op::EffectsDone(op) => op.done.iter_mut().map(|done| &mut done.error).collect(),
+        Op::TestReceiver(op) => op.answer.iter_mut().map(|answer| &mut answer.error).collect(),
+        Op::PutMember(PutMember { member }) | Op::AddMember(AddMember { member }) => {
+            member.iter_mut().flat_map(member_texts).collect()
+        }
+        Op::InitCluster(op) => op.members.iter_mut().flat_map(member_texts).collect(),
+        Op::RecordIssue(op) => vec![&mut op.before, &mut op.after],
+        Op::DiscoverTargets(op) => vec![&mut op.error, &mut op.note],
+        Op::LeaderStarted(_)
+        | Op::Tick(_)
+        | Op::ApplyResources(_)
+        | Op::AcceptRows(_)
+        | Op::StartGameDay(_)
+        | Op::LiftHalt(_)
+        | Op::SetClusterVersion(_)
+        | Op::StatesCompared(_)
+        | Op::PromoteMember(_)
+        | Op::RemoveMember(_)
+        | Op::RemoveProber(_)
+        | Op::CreateToken(_)
+        | Op::UseToken(_)
+        | Op::AcceptTargets(_)
+        | Op::PlanMaintenance(_)
+        | Op::EndMaintenance(_)
+        | Op::PublishNews(_)
+        | Op::RetryNotifications(_)
+        | Op::EndSilence(_)
+        | Op::ReceiverEvent(_)
+        | Op::Annotate(_) => Vec::new(),
+    }
+}
+
+/// Whether `op` has text fields that may be cut, such as a reason or an error message. [`texts`]
+/// returns those fields. Rows, ticks and hellos have none, and they make up most of the log.
+pub(super) fn has_text(op: &Op) -> bool {
+    match op {
+        Op::FleetChange(op) => !op.sickness.is_empty(),
+        Op::TestReceiver(op) => op.answer.is_some(),
+        Op::SetHalt(_)
+        | Op::AbortGameDay(_)
+        | Op::Revoke(_)
+        | Op::FaultReports(_)
+        | Op::EffectsDone(_)
+        | Op::PutMember(_)
+        | Op::AddMember(_)
+        | Op::RecordIssue(_)
+        | Op::InitCluster(_)
+        | Op::DiscoverTargets(_)
+        | Op::AddSilence(_)
+        | Op::Acknowledge(_) => true,
+        Op::LeaderStarted(_)
+        | Op::Tick(_)
+        | Op::ApplyResources(_)
+        | Op::AcceptRows(_)
+        | Op::StartGameDay(_)
+        | Op::LiftHalt(_)
+        | Op::SetClusterVersion(_)
+        | Op::StatesCompared(_)
+        | Op::PromoteMember(_)
+        | Op::RemoveMember(_)
+        | Op::RemoveProber(_)
+        | Op::CreateToken(_)
+        | Op::UseToken(_)
+        | Op::AcceptTargets(_)
+        | Op::PlanMaintenance(_)
+        | Op::EndMaintenance(_)
+        | Op::PublishNews(_)
+        | Op::RetryNotifications(_)
+        | Op::EndSilence(_)
+        | Op::ReceiverEvent(_)
+        | Op::Annotate(_) => false,
+    }
+}

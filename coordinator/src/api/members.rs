@@ -1,0 +1,152 @@
+//! The members of the cluster in the read API: their roles, their lag, and their problems.
+
+use probity_core::state_differences::{self, is_unaligned};
+use probity_core::{State, number_key};
+use probity_proto::v1::MemberRecord;
+use probity_replica::{Comparison, Role};
+use serde_json::{Value, json};
+
+use super::problems::Found;
+use crate::node::{DISK_FULL, Live};
+
+/// How the state of a member compares with that of the others.
+#[derive(Debug, Clone, Copy)]
+enum Standing {
+    /// No hashes were compared lately, for example because the member does not answer.
+    Unknown,
+    Equal,
+    /// The command version was raised, and the state has not been found equal since.
+    Aligning,
+    Differs {
+        index: u64,
+        has_majority: bool,
+    },
+}
+
+impl Standing {
+    /// A recorded difference lasts until the leader commits its end.
+    fn of(state: &State, live: &Live<'_>, id: u64) -> Standing {
+        if is_unaligned(state, id) {
+            return Standing::Aligning;
+        }
+        match (state_differences::of_member(state, id), live.status.comparisons.get(&id).copied()) {
+            (Some(d), _) => Standing::Differs { index: d.index, has_majority: d.has_majority },
+            (None, Some(Comparison::Differs { index })) => {
+                Standing::Differs { index, has_majority: true }
+            }
+            (None, Some(Comparison::NoMajority { index })) => {
+                Standing::Differs { index, has_majority: false }
+            }
+            (None, Some(Comparison::Equal { .. })) => Standing::Equal,
+            (None, None) => Standing::Unknown,
+        }
+    }
+
+    fn word(self) -> &'static str {
+        match self {
+            Standing::Unknown => "unknown",
+            Standing::Equal => "equal",
+            Standing::Aligning => "aligning",
+            Standing::Differs { .. } => "differs",
+        }
+    }
+
+    fn problem(self) -> Option<String> {
+        match self {
+            Standing::Unknown | Standing::Equal => None,
+            Standing::Aligning => Some(
+                "its state has not been found equal to the others' since the upgrade".to_owned(),
+            ),
+            Standing::Differs { index, has_majority: true } => Some(format!(
+                "its state differed from the majority's at log index {index}, and has not been \
+                 found equal since"
+            )),
+            Standing::Differs { index, has_majority: false } => Some(format!(
+                "its state differed from another member's at log index {index}, and no majority \
+                 had the same state"
+            )),
+        }
+    }
+}
+
+/// Says whether a member has been upgraded, while some member understands a newer command version
+/// than the cluster runs.
+fn upgrade_of(state: &State, member: &MemberRecord) -> Option<&'static str> {
+    let newest = state.members.iter().map(|m| m.max_command_version).max()?;
+    let word = if member.max_command_version == newest { "done" } else { "due" };
+    (newest > state.meta().version).then_some(word)
+}
+
+/// The name of a member, or its id if the name is not known.
+pub(super) fn member_name(state: &State, id: u64) -> String {
+    state.members.get(&number_key(id)).map_or_else(|| format!("{id:x}"), |m| m.name.clone())
+}
+
+pub(super) fn member(state: &State, live: &Live<'_>, m: &MemberRecord) -> Value {
+    let status = live.status;
+    let progress = status.progress.get(&m.id);
+    let role = match status.leader {
+        Some(id) if id == m.id => "leader",
+        _ if status.learners.contains(&m.id) => "learner",
+        Some(_) if status.voters.contains(&m.id) => "follower",
+        _ => "unknown",
+    };
+    let standing = Standing::of(state, live, m.id);
+    json!({
+        "id": format!("{:x}", m.id), "name": m.name, "address": m.address,
+        "httpAddress": m.http_address, "version": m.software_version,
+        "role": role,
+        "matchIndex": progress.map(|p| p.matched),
+        "votes": status.voters.contains(&m.id) || status.voters_outgoing.contains(&m.id),
+        "leaving": status.voters_outgoing.contains(&m.id) && !status.voters.contains(&m.id),
+        "replaces": (m.replaces != 0).then(|| format!("{:x}", m.replaces)),
+        "commandVersion": m.max_command_version,
+        "upgrade": upgrade_of(state, m),
+        "state": standing.word(),
+        "stateProblem": standing.problem(),
+        "stateComparedIndex": status.comparisons.get(&m.id).map(|c| c.index()),
+        "condition": condition(live, m.id),
+        "cannotIssue": (!m.cannot_issue.is_empty()).then_some(&m.cannot_issue),
+        "lagEntries": progress.map(|p| status.last.saturating_sub(p.matched)),
+        "reachable": progress.map(|p| p.recent),
+    })
+}
+
+/// Returns the known condition that keeps a cluster member from taking part in Raft, such as a full
+/// disk.
+fn condition<'l>(live: &'l Live<'_>, id: u64) -> Option<&'l str> {
+    if id == live.status.identity.id && live.status.disk_full {
+        return Some(DISK_FULL);
+    }
+    live.conditions.get(&id).map(String::as_str)
+}
+
+pub(super) fn of_members(state: &State, live: &Live<'_>) -> Found {
+    let mut found = Found::default();
+    if live.status.disk_full {
+        found.add(format!("member {}: {DISK_FULL}", member_name(state, live.status.identity.id)));
+    } else if live.status.leader.is_none() {
+        found.add("no leader: there is no quorum".to_owned());
+    }
+    if live.status.role == Role::Leader {
+        for (id, progress) in &live.status.progress {
+            if !progress.recent {
+                let why = live
+                    .conditions
+                    .get(id)
+                    .map_or("does not answer".to_owned(), |text| format!("is silent: {text}"));
+                found.add(format!("member {} {why}", member_name(state, *id)));
+            }
+        }
+    }
+    for m in state.members.iter() {
+        if let Some(problem) = Standing::of(state, live, m.id).problem() {
+            found.add(format!("member {}: {problem}", m.name));
+        }
+    }
+    let mute = state.members.iter().filter(|m| !m.cannot_issue.is_empty());
+    found.some(mute, "members cannot issue certificates", |m| {
+        format!("member {} {}", m.name, m.cannot_issue)
+    });
+    found
+}
