@@ -19,6 +19,7 @@ mod maintenance;
 mod names;
 mod probe_alerts;
 mod reach;
+mod recorded_logs;
 mod replicated;
 mod rows;
 mod sickness;

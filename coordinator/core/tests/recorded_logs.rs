@@ -1,0 +1,131 @@
+//! Replays logs with the decisions that a release made for them. While members of two releases run,
+//! this build must decide exactly as the earlier one. Texts and added fields may differ, so
+//! `decisions` leaves them out.
+//!
+//! A file in `fixtures/logs/` is compressed text. `> INDEX HEX` is an entry with its encoded
+//! command. The lines after it are the result (`=`), and the decisions that came (`+`) and went
+//! (`-`).
+//!
+//! To record a release, add a file that has only entries, and run this test with `PROBITY_RECORD=1`
+//! in a checkout of that release. A file that has decisions is never written again: if it fails,
+//! make the changed rule wait for the next command version.
+
+use std::collections::BTreeSet;
+use std::io::{Read, Write};
+use std::path::Path;
+
+use flate2::Compression;
+use flate2::read::GzDecoder;
+use flate2::write::GzEncoder;
+use probity_core::{State, account, apply, next_deadline};
+use probity_proto::v1::*;
+use prost::Message;
+
+/// Returns one line for each record of `$table`, with the listed fields.
+macro_rules! lines {
+    ($state:ident . $table:ident, |$r:ident| $($field:expr),*) => {
+        $state.$table.iter().map(|$r| {
+            let fields = [$(format!("{:?}", $field)),*];
+            format!("{} {}", stringify!($table), fields.join(" "))
+        }).collect::<Vec<String>>()
+    };
+}
+
+fn decisions(s: &State) -> BTreeSet<String> {
+    let meta = s.meta();
+    let runs = account::total(s, s.now());
+    let cluster = vec![
+        format!("cluster {} {} {}", meta.version, meta.fence, meta.halt.is_some()),
+        format!("runs {} {} {:?} {}", runs.good, runs.bad, runs.missed, runs.extra),
+        format!("deadline {:?}", next_deadline(s)),
+    ];
+    let all = [
+        cluster,
+        lines!(s.members, |m| m.id, m.replaces),
+        lines!(s.resources, |r| r.kind, r.namespace, r.name, r.generation),
+        lines!(s.probers, |p| p.name, p.alive, p.sick, p.eligible_at_us, p.last_sequence),
+        lines!(s.checks, |c| c.check, c.verdict),
+        lines!(s.assignments, |a| a.id, a.check, a.prober, a.from_us, a.until_us),
+        lines!(s.discoveries, |d| d.namespace, d.probe, d.targets.len(), d.held.len()),
+        lines!(s.alerts, |a| a.namespace, a.slo, a.rule, a.state, a.since_us, a.episode),
+        lines!(s.episodes, |e| e.id, e.labels, e.fired_at_us, e.resolved_at_us),
+        lines!(s.episodes, |e| e.id, e.cooling_since_us, e.acknowledgement.is_some()),
+        lines!(s.outbox, |o| o.episode, o.receiver, o.revision, o.resolved, o.notice, o.suppressed),
+        lines!(s.outbox, |o| o.episode, o.receiver, o.delivered_revision, o.next_attempt_at_us),
+        lines!(s.silences, |x| x.namespace, x.id, x.until_us),
+        lines!(s.maintenance_windows, |w| w.maintenance, w.start_us, w.end_us, w.phase),
+        lines!(s.game_days, |d| d.started_at_us, d.phase, d.step, d.result),
+        lines!(s.faults, |f| f.id, f.prober, f.wanted, f.state, f.not_after_us),
+        lines!(s.tokens, |t| t.id, t.used_at_us, t.revoked_at_us),
+        lines!(s.revocations, |r| r.subject),
+    ];
+    all.into_iter().flatten().collect()
+}
+
+fn result_line(result: CommandResult) -> String {
+    match result.result.expect("apply always answers") {
+        command_result::Result::Refused(refused) => format!("= refused {}\n", refused.code),
+        command_result::Result::Applied(applied) => {
+            let changes: Vec<_> =
+                applied.changes.iter().map(|c| (&c.action, c.generation)).collect();
+            format!("= applied {} {:?} {changes:?}\n", applied.index, applied.name)
+        }
+    }
+}
+
+/// Applies the entry in the first line of `record`. Returns the command, and the record that this
+/// build would write.
+fn replay(state: &mut State, known: &mut BTreeSet<String>, record: &str) -> (Command, String) {
+    let entry = record.lines().next().expect("an entry");
+    let (index, hex) = entry.split_once(' ').expect("an index and a command");
+    let byte = |at| u8::from_str_radix(&hex[at..at + 2], 16).expect("hexadecimal digits");
+    let bytes: Vec<u8> = (0..hex.len()).step_by(2).map(byte).collect();
+    let command = Command::decode(&bytes[..]).expect("a command");
+    let result = apply(state, index.parse().expect("an index"), &command);
+    let now = decisions(state);
+    let gone = known.difference(&now).map(|line| format!("- {line}\n"));
+    let new = now.difference(known).map(|line| format!("+ {line}\n"));
+    let changes: String = gone.chain(new).collect();
+    *known = now;
+    (command, format!("{entry}\n{}{changes}", result_line(result)))
+}
+
+/// Replays one file, which may hold several logs. A new log begins where the index goes back.
+/// Returns the number of entries.
+fn replay_file(path: &Path) -> usize {
+    let mut text = "\n".to_owned();
+    let file = std::fs::File::open(path).expect("a fixture");
+    GzDecoder::new(file).read_to_string(&mut text).expect("compressed text");
+    let is_recording = std::env::var_os("PROBITY_RECORD").is_some() && !text.contains("\n=");
+    let (mut state, mut known, mut last_index) = (State::new(), BTreeSet::new(), 0);
+    let mut written = Vec::new();
+    for record in text.split("\n> ").skip(1) {
+        let index: u64 = record.split(' ').next().and_then(|i| i.parse().ok()).expect("an index");
+        if index <= std::mem::replace(&mut last_index, index) {
+            (state, known) = (State::new(), BTreeSet::new());
+        }
+        let (command, ours) = replay(&mut state, &mut known, record);
+        assert!(
+            is_recording || ours.trim_end() == record.trim_end(),
+            "{}: this build decides differently on {command:?}\nrecorded: {record}\nnow: {ours}",
+            path.display()
+        );
+        written.push(format!("> {ours}"));
+    }
+    if is_recording {
+        let mut file =
+            GzEncoder::new(std::fs::File::create(path).expect("a file"), Compression::best());
+        file.write_all(written.concat().as_bytes())
+            .and_then(|()| file.try_finish())
+            .expect("written");
+    }
+    written.len()
+}
+
+#[test]
+fn logs_of_released_builds_give_the_same_decisions() {
+    let dir = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/fixtures/logs");
+    let files = std::fs::read_dir(dir).expect("the fixtures").map(|e| e.expect("a file").path());
+    let entries: usize = files.map(|path| replay_file(&path)).sum();
+    assert!(entries > 1_000, "only {entries} entries were replayed");
+}
