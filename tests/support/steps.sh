@@ -1,0 +1,75 @@
+# shellcheck shell=bash
+# Runs the steps of tests/run and .ci/run, and ends with their times and with what was skipped.
+# A failed step does not end the run, so that one run shows all failures.
+
+# If one script calls another, they share their records, and the outer script prints them.
+if [ -z "${PROBITY_STEPS-}" ]; then
+    PROBITY_STEPS=$(mktemp -d)
+    export PROBITY_STEPS PROBITY_SKIPPED=$PROBITY_STEPS/skipped
+    : >"$PROBITY_STEPS/steps"
+    trap finish EXIT
+fi
+lanes=()
+lane_logs=()
+
+# step NAME COMMAND...: runs the command, and records its time and its result.
+step() {
+    local began=$SECONDS status result=ok
+    printf '\n== %s\n' "$1"
+    # `COMMAND || ...` would switch off `set -e` inside a function.
+    set +e
+    (
+        set -e
+        "${@:2}"
+    )
+    status=$?
+    set -e
+    [ "$status" = 0 ] || result=FAILED
+    printf '%5d s  %-6s  %s\n' $((SECONDS - began)) "$result" "$1" | tee -a "$PROBITY_STEPS/steps"
+}
+
+has_ended() { cut -c 18- "$PROBITY_STEPS/steps" | grep -xF -- "$1" >/dev/null; }
+# has_failed NAME: whether this step has failed. The empty name stands for any step.
+has_failed() { grep -qF " s  FAILED  $1" "$PROBITY_STEPS/steps"; }
+
+# start_lane COMMAND...: runs the command beside the next steps. join_lanes prints its output.
+start_lane() {
+    local log
+    log=$(mktemp -p "$PROBITY_STEPS")
+    (
+        # Without this, a background job ignores Ctrl-C.
+        trap - INT QUIT
+        "$@"
+    ) >"$log" 2>&1 &
+    lanes+=($!)
+    lane_logs+=("$log")
+}
+
+# Waits for all lanes.
+join_lanes() {
+    local i status=0
+    for i in "${!lanes[@]}"; do
+        wait "${lanes[i]}" || status=$?
+        cat "${lane_logs[i]}"
+    done
+    lanes=()
+    lane_logs=()
+    return "$status"
+}
+
+finish() {
+    local status=$?
+    printf '\n== Summary (some steps run side by side)\n'
+    cat "$PROBITY_STEPS/steps"
+    printf '%5d s  in all\n\n' "$SECONDS"
+    if [ -s "$PROBITY_SKIPPED" ]; then
+        sort -u "$PROBITY_SKIPPED"
+    else
+        echo "No test reported a skip."
+    fi
+    if has_failed ""; then
+        status=1
+    fi
+    rm -rf "$PROBITY_STEPS"
+    exit "$status"
+}
