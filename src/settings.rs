@@ -17,6 +17,8 @@ use crate::args::Global;
 /// The default address of a coordinator.
 const SERVER: &str = "127.0.0.1:7601";
 const NAMESPACE: &str = "default";
+/// The newest format of `contexts.yaml` that this build reads.
+const FORMAT: u32 = 1;
 
 /// The settings of a command.
 #[derive(Debug, Clone)]
@@ -43,10 +45,20 @@ pub(crate) struct Context {
     pub(crate) token: Option<String>,
 }
 
+/// The part of `contexts.yaml` that every build can read.
+#[derive(Deserialize)]
+struct Header {
+    format: Option<u32>,
+}
+
 /// The content of the user's `contexts.yaml`.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub(crate) struct Contexts {
+    /// A file without a number has format 1. This build does not add the number, because releases
+    /// that know only format 1 refuse the key.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    format: Option<u32>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) current: Option<String>,
     #[serde(default)]
@@ -77,6 +89,15 @@ impl Contexts {
             Err(e) if e.kind() == std::io::ErrorKind::NotFound => return Ok(Contexts::default()),
             Err(e) => return Err(Fail::misuse(format!("cannot read {}: {e}", path.display()))),
         };
+        if let Ok(Header { format: Some(format) }) = probity_rpc::yaml::parse(&text)
+            && format > FORMAT
+        {
+            return Err(Fail::misuse(format!(
+                "{} has format {format}, but this build reads formats up to {FORMAT}: use a newer \
+                 build, or set XDG_CONFIG_HOME to another directory for this one",
+                path.display()
+            )));
+        }
         probity_rpc::yaml::parse(&text).map_err(|e| Fail::misuse(format!("{}:{e}", path.display())))
     }
 
@@ -178,7 +199,7 @@ mod tests {
             ("test".to_owned(), context("test:7601", None)),
         ]
         .into();
-        Contexts { current: Some("prod".to_owned()), contexts }
+        Contexts { format: None, current: Some("prod".to_owned()), contexts }
     }
 
     #[test]
@@ -225,6 +246,17 @@ mod tests {
             "{}",
             unknown.message
         );
+    }
+
+    #[test]
+    fn contexts_of_a_newer_format_are_refused_as_such() {
+        let dir = tempfile::tempdir().expect("a directory");
+        let path = dir.path().join("contexts.yaml");
+        std::fs::write(&path, "later: [a]\nformat: 2\n").expect("a file");
+        let said = Contexts::read(&path).expect_err("a newer format").message;
+        assert!(said.contains("has format 2, but this build reads formats up to 1"), "{said}");
+        std::fs::write(&path, "format: 1\n").expect("a file");
+        assert!(Contexts::read(&path).is_ok());
     }
 
     #[test]

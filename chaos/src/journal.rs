@@ -1,5 +1,7 @@
 //! The write-ahead journal of faults (rule R6). The engine writes each fault to the disk before it
 //! touches anything, so a restarted prober knows which faults its predecessor left behind.
+//!
+//! The journal is in the prober's data directory, whose format number also covers the journal.
 
 use std::collections::BTreeMap;
 use std::fs::{File, OpenOptions};

@@ -21,6 +21,32 @@ pub enum Error {
     /// Another process uses the data directory.
     #[error("the data directory {} is in use by another process", .0.display())]
     InUse(PathBuf),
+    /// A newer build wrote the data directory.
+    #[error(
+        "the data directory {} has format {found}, but this build reads formats up to {known}: \
+         start a newer build; the data is unchanged",
+        dir.display()
+    )]
+    NewerFormat {
+        /// The data directory.
+        dir: PathBuf,
+        /// Its format.
+        found: u32,
+        /// The newest format that this build reads.
+        known: u32,
+    },
+    /// The file with the format of the data directory does not contain a number.
+    #[error(
+        "{} does not contain a number: write the format of the data directory into it, which is \
+         {known} if this build used the directory last",
+        path.display()
+    )]
+    InvalidFormat {
+        /// The path of the file.
+        path: PathBuf,
+        /// The format that this build writes.
+        known: u32,
+    },
     /// The store cannot be opened, and the reason is not damage.
     #[error("cannot open {}", path.display())]
     Open {

@@ -13,6 +13,7 @@ use probity_server::{panics, private_dir};
 use probity_session::{Config, OldCopy, Session, StoreError};
 use redb::{Database, DatabaseError, StorageError};
 
+use crate::data_format::{self, check_data_format};
 use crate::error::Error;
 
 /// The name of the file in the data directory.
@@ -25,6 +26,7 @@ const DAMAGED: &str = "prober.redb.damaged";
 /// Starts a new session if the store has none.
 pub(crate) fn open(dir: &Path, config: &Config, now_us: i64) -> Result<Session, Error> {
     private_dir::create(dir).map_err(|source| Error::DataDir { dir: dir.to_owned(), source })?;
+    check_data_format(dir)?;
     let open = || -> Result<Session, Error> {
         let after_damage = dir.join(DAMAGED).exists();
         // redb checks every page, but may still panic on a corrupt file. So a panic counts as
@@ -41,13 +43,15 @@ pub(crate) fn open(dir: &Path, config: &Config, now_us: i64) -> Result<Session, 
             Err(StoreError::Damaged("redb could not read its pages".to_owned()).into())
         })
     };
-    match open() {
+    let session = match open() {
         Err(error) if is_damage(&error) => {
             set_aside(dir, &crate::kinds::error_with_causes(&error))?;
             open()
         }
         opened => opened,
-    }
+    }?;
+    data_format::record(dir)?;
+    Ok(session)
 }
 
 /// Replaces the store's file with an empty one, after damage was found while it was in use.
@@ -83,6 +87,8 @@ fn is_damage(error: &Error) -> bool {
         }
         Error::DataDir { .. }
         | Error::InUse(_)
+        | Error::NewerFormat { .. }
+        | Error::InvalidFormat { .. }
         | Error::Engine(_)
         | Error::Listen { .. }
         | Error::Tls(_)
@@ -290,6 +296,37 @@ mod tests {
         assert_eq!(order_fault(&mut session, "g").0, 1, "a new fault starts");
         drop(session);
         assert_eq!(order_fault(&mut reopen(), "h").0, 1, "only the first desired set is doubted");
+    }
+
+    #[test]
+    fn store_without_a_format_number_opens_and_gets_one() {
+        let dir = tempfile::tempdir().expect("a directory");
+        std::fs::write(dir.path().join(NAME), filled()).expect("written");
+
+        let session = open(dir.path(), &config("new"), 0).expect("opens");
+
+        assert_eq!(session.spool_id(), "old");
+        assert_eq!(std::fs::read_to_string(dir.path().join("format")).expect("a file"), "1\n");
+    }
+
+    #[test]
+    fn store_of_an_unknown_format_is_refused_and_left_alone() {
+        let newer = "has format 2, but this build reads formats up to 1: start a newer build";
+        for (format, expected) in [("2\n", newer), ("two", "format does not contain a number")] {
+            let dir = tempfile::tempdir().expect("a directory");
+            let files = [("format", format), (NAME, "what a later redb writes")];
+            for (name, text) in files {
+                std::fs::write(dir.path().join(name), text).expect("written");
+            }
+
+            let said = open(dir.path(), &config("new"), 0).expect_err(format).to_string();
+
+            assert!(said.contains(expected), "{said}");
+            assert!(!said.contains("delete") && !said.contains("damaged"), "{said}");
+            for (name, text) in files {
+                assert_eq!(std::fs::read_to_string(dir.path().join(name)).expect(name), text);
+            }
+        }
     }
 
     #[test]

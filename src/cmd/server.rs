@@ -171,6 +171,7 @@ pub(super) async fn prober(args: ProberArgs) -> Outcome {
     let args = args.server;
     let mut config = ProberConfig::load(&args.config, args.insecure).map_err(Fail::misuse)?;
     if args.check {
+        probity_prober::check_data_format(&config.data_dir).map_err(|e| Fail::of(exit::NO, &e))?;
         print_out!(
             "{}: prober {:?}, coordinators {}: ok",
             args.config.display(),

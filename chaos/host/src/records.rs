@@ -29,6 +29,9 @@ use crate::wait::wait_until;
 /// The usual directory of the records.
 pub const RECORDS: &str = "/var/lib/probity/faults";
 
+/// The format of the records that this build writes. Raise it when an earlier build would undo a
+/// fault only in part.
+const FORMAT: u32 = 1;
 /// How long a process gets to undo its fault after SIGTERM. Then it is killed.
 const UNDO_TIMEOUT: Duration = Duration::from_secs(3);
 /// The age after which a draft file is removed. A record is first written as a draft and then
@@ -44,9 +47,23 @@ pub(crate) enum Owner {
     Injector,
 }
 
+/// The part of a record that every build can read.
+#[derive(Deserialize)]
+struct Header {
+    #[serde(default = "first_format")]
+    format: u32,
+}
+
+/// The format of a record that has no number.
+fn first_format() -> u32 {
+    1
+}
+
 /// What is known about a fault on this host.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Record {
+    #[serde(default = "first_format")]
+    format: u32,
     /// The id of the fault.
     pub id: String,
     /// The kind of fault, such as `network.loss`.
@@ -111,6 +128,7 @@ impl Record {
             _ => None,
         };
         Ok(Record {
+            format: FORMAT,
             id: plan.id.clone(),
             kind: plan.kind.clone(),
             text: plan.text(),
@@ -165,18 +183,29 @@ impl Record {
             if path.extension().is_some_and(|extension| extension == "json") {
                 // Another process can remove its record at any time.
                 let Ok(bytes) = fs::read(&path) else { continue };
-                let record = serde_json::from_slice(&bytes).map_err(|error| {
-                    let path = path.display();
-                    let hint = "check the host for leftovers of the fault, then delete it";
-                    io::Error::other(format!("{path} is damaged: {error}; {hint}"))
-                });
-                records.push(record);
+                records.push(Record::parse(&path, &bytes));
             }
         }
         records.sort_by_key(|read: &io::Result<Record>| {
             read.as_ref().map_or(u64::MAX, |record| record.ends_at_ms)
         });
         Ok(records)
+    }
+
+    fn parse(path: &Path, bytes: &[u8]) -> io::Result<Record> {
+        let path = path.display();
+        let damaged = |error| {
+            let hint = "check the host for leftovers of the fault, then delete it";
+            io::Error::other(format!("{path} is damaged: {error}; {hint}"))
+        };
+        let Header { format } = serde_json::from_slice(bytes).map_err(damaged)?;
+        if format > FORMAT {
+            return Err(io::Error::other(format!(
+                "{path} has format {format}, but this build reads formats up to {FORMAT}: end the \
+                 fault with a newer build"
+            )));
+        }
+        serde_json::from_slice(bytes).map_err(damaged)
     }
 
     /// Undoes the leftovers of faults whose owner has died, and removes their records. Returns the
@@ -362,6 +391,26 @@ mod tests {
         fs::write(path(directory.path(), "a1"), "{").expect("it is written");
         Record::sweep(directory.path()).expect_err("the damage is reported");
         assert!(!path(directory.path(), &old.id).exists());
+    }
+
+    #[test]
+    fn record_without_a_format_number_is_read() {
+        let record = record();
+        let text = serde_json::to_string(&record).expect("JSON");
+        let earlier = text.replace(r#""format":1,"#, "");
+        assert_ne!(earlier, text);
+        assert_eq!(Record::parse(Path::new("a1"), earlier.as_bytes()).expect("a record"), record);
+    }
+
+    #[test]
+    fn record_of_a_newer_format_is_reported_and_kept() {
+        let directory = tempfile::tempdir().expect("a directory");
+        fs::write(path(directory.path(), "a1"), r#"{"format": 2}"#).expect("it is written");
+
+        let said = Record::sweep(directory.path()).expect_err("unknown is not undone").to_string();
+
+        assert!(said.contains("a1.json has format 2") && !said.contains("delete"), "{said}");
+        assert!(path(directory.path(), "a1").exists());
     }
 
     #[test]
