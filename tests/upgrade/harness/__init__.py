@@ -1,0 +1,1 @@
+"""Runs releases of Probity as real processes, for `run` and `make-fixture`."""

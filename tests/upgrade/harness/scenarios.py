@@ -1,0 +1,187 @@
+"""The ways from an old build to a new one, and back."""
+
+import time
+from collections.abc import Callable
+from functools import partial
+from signal import SIGKILL, SIGTERM, Signals
+
+from .cluster import MEMBERS, PROBERS
+from .trial import Trial
+from .waiting import eventually, require, require_equal
+
+# Longer than the long window of the policy `quick`, so the window holds no run of the backup.
+OUTAGE_SECONDS = 70
+
+
+def rolling(trial: Trial) -> None:
+    """Upgrades one member at a time, and the probers last."""
+    cluster, workload = trial.cluster, trial.workload
+    trial.prepare("under-old", "under-new")
+    cluster.lead("c1")
+
+    trial.step("upgrade c2; the old leader c1 pages")
+    trial.restart(SIGTERM, trial.new, "c2")
+    workload.break_targets("under-old")
+    trial.check()
+
+    trial.step("the new c2 leads and pages; the old c3 catches up from its log")
+    cluster.stop(SIGTERM, "c3")
+    cluster.lead("c2")
+    workload.break_targets("under-new")
+    trial.writer.wait_for_changes()
+    cluster.start(trial.old, "c3")
+    cluster.wait_until_healthy()
+    trial.check()
+    require_unfinished_upgrade(trial)
+
+    trial.step("upgrade c3, and return it to the old build")
+    trial.restart(SIGTERM, trial.new, "c3")
+    trial.writer.wait_for_changes()
+    cluster.stop(SIGTERM, "c3")
+    (cluster.data("c3") / "format").unlink()
+    cluster.start(trial.old, "c3")
+    cluster.wait_until_healthy()
+    trial.check()
+
+    trial.step("the old c3 loses its data, and catches up from a snapshot of the new leader")
+    cluster.lead("c2")
+    cluster.stop(SIGTERM, "c3")
+    cluster.data("c3").rename(cluster.data("c3-lost"))
+    cluster.configure_member("c3", joins=True)
+    cluster.start(trial.old, "c3")
+    eventually(
+        "the empty c3", lambda: cluster.must("cluster", "replace", "c3", cluster.address("c3"))
+    )
+    cluster.wait_until_healthy()
+    trial.check()
+
+    trial.step("the old c3 leads, and resolves the alert that the new c2 fired")
+    cluster.lead("c3")
+    workload.repair_targets("under-new")
+    trial.check()
+
+    trial.step("kill -9 c1; the new build replays its log")
+    trial.restart(SIGKILL, trial.new, "c1")
+    cluster.lead("c1")
+    trial.check()
+    require_unfinished_upgrade(trial)
+
+    trial.step("upgrade c3, the last member; the old probers run a game day")
+    trial.restart(SIGTERM, trial.new, "c3")
+    trial.wait_for_new_version()
+    workload.repair_targets("under-old")
+    workload.pass_game_day()
+    trial.check()
+
+    trial.step("upgrade the probers; the old build still opens their directories")
+    for prober, how in zip(PROBERS, (SIGTERM, SIGKILL), strict=True):
+        for program in (trial.new, trial.old, trial.new):
+            trial.restart(how, program, prober)
+            trial.wait_for_runs()
+        damaged = list(cluster.data(prober).glob("*.damaged"))
+        require_equal(f"stores that {prober} set aside", damaged, [])
+    trial.finish()
+
+
+def require_unfinished_upgrade(trial: Trial) -> None:
+    """Checks a cluster with a new leader and an old member."""
+    require_equal("command version with an old member", trial.version(), trial.old_version)
+    if trial.newest_version() == trial.old_version:
+        return
+    done = trial.cluster.run("gameday", "run", "short-outage", "--yes", "--detach")
+    said = done.stdout + done.stderr
+    is_refused = done.returncode != 0 and "finish the upgrade first" in said
+    require(is_refused, f"a game day during the upgrade exits with {done.returncode}: {said}")
+
+
+def full_stop(how: Signals, trial: Trial) -> None:
+    """Stops all servers, and starts the new build. A kill also cuts a game day."""
+    trial.prepare("afterwards")
+    cut = trial.workload.start_long_outage() if how == SIGKILL else None
+    trial.step(f"stop all servers with {how.name}, and start the new build")
+    trial.restart(how, trial.new, *MEMBERS, *PROBERS)
+    trial.check()
+    if cut:
+        status = trial.workload.wait_for_result(cut)
+        require_equal("result of the game day that was cut", status["result"], "inconclusive")
+        states = [fault["state"] for fault in status["faults"]]
+        require_equal("states of its faults", states, ["undone"])
+    trial.workload.break_targets("afterwards")
+    trial.finish()
+
+
+def way_back(trial: Trial) -> None:
+    """Returns the whole cluster to the copies that the migration kept, and upgrades it again."""
+    cluster, everything = trial.cluster, (*MEMBERS, *PROBERS)
+    # A release from before alerts on probes resolves its burn alerts after any long stop.
+    trial.prepare("afterwards", keep_firing=trial.workload.has_probe_alerts)
+    trial.step("upgrade all servers")
+    trial.writer.stop()
+    kept = list(trial.writer.acknowledged)
+    trial.restart(SIGTERM, trial.new, *everything)
+    trial.wait_for_new_version()
+    trial.writer.start()
+    trial.check()
+
+    trial.step("start the old build on the copies, and the probers with empty directories")
+    trial.writer.stop()
+    cluster.stop(SIGTERM, *everything)
+    for member in MEMBERS:
+        # Without a new format there is no copy, and the old build must open the directory itself.
+        for copy in list(cluster.data(member).glob("before-format-*")):
+            upgraded = cluster.data(member).rename(cluster.data(f"{member}-upgraded"))
+            (upgraded / copy.name).rename(cluster.data(member))
+    for prober in PROBERS:
+        cluster.data(prober).rename(cluster.data(f"{prober}-upgraded"))
+    # The copies lack the changes that followed the upgrade.
+    trial.writer.acknowledged = kept
+    cluster.start(trial.old, *everything)
+    cluster.wait_until_healthy()
+    trial.writer.start()
+    require_equal("command version after the way back", trial.version(), trial.old_version)
+    trial.check()
+    trial.workload.break_targets("afterwards")
+    trial.workload.pass_game_day()
+
+    trial.step("upgrade all servers again")
+    trial.restart(SIGTERM, trial.new, *everything)
+    trial.finish()
+
+
+def restore(stopped: tuple[str, ...], trial: Trial) -> None:
+    """Restores a backup of the old build with the new build, while the targets stay down."""
+    cluster = trial.cluster
+    trial.prepare()
+    trial.step(f"take a backup, and lose {', '.join(stopped)}")
+    trial.writer.stop()
+    cluster.must("cluster", "backup", "old.backup")
+    cluster.stop(SIGKILL, *stopped)
+    for member in MEMBERS:
+        cluster.data(member).rename(cluster.data(f"{member}-lost"))
+        cluster.configure_member(member, joins=True)
+    time.sleep(OUTAGE_SECONDS)
+
+    trial.step("restore the backup with the new build")
+    cluster.client = trial.new
+    cluster.must("cluster", "restore", "old.backup", "--config", "c1.yaml")
+    cluster.start(trial.new, *stopped)
+    for member in MEMBERS[1:]:
+        join = partial(cluster.must, "cluster", "join", cluster.address(member))
+        eventually(f"{member} to join", join)
+    cluster.wait_until_healthy()
+    cluster.must("halt", "lift")
+    trial.writer.start()
+    trial.check()
+    if running := [prober for prober in PROBERS if prober not in stopped]:
+        trial.restart(SIGTERM, trial.new, *running)
+    trial.finish()
+
+
+SCENARIOS: dict[str, Callable[[Trial], None]] = {
+    "rolling": rolling,
+    "full-stop": partial(full_stop, SIGTERM),
+    "kill": partial(full_stop, SIGKILL),
+    "way-back": way_back,
+    "restore": partial(restore, (*MEMBERS, *PROBERS)),
+    "restore-members": partial(restore, MEMBERS),
+}

@@ -1,0 +1,67 @@
+"""The world around a cluster: the target of its probes, and the receiver of its alerts."""
+
+import json
+import threading
+from collections import Counter
+from dataclasses import dataclass
+from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+
+
+@dataclass(frozen=True)
+class Notification:
+    """One event that the webhook got. `source` is the name of the SLO or probe."""
+
+    source: str
+    status: str
+    episode: str
+
+
+class Services(ThreadingHTTPServer):
+    """Answers GET /NAME with 200, or with 503 while NAME is in `down`. Records every POST."""
+
+    request_queue_size = 128
+
+    def __init__(self, host: str, port: int) -> None:
+        super().__init__((host, port), Handler)
+        self.down: set[str] = set()
+        self.requests: Counter[str] = Counter()
+        self.notifications: list[Notification] = []
+        threading.Thread(target=self.serve_forever, daemon=True).start()
+
+    def handle_error(self, request: object, client_address: object) -> None:
+        """Ignores broken connections: processes are killed, and faults reset connections."""
+
+    def close(self) -> None:
+        self.shutdown()
+        self.server_close()
+
+
+class Handler(BaseHTTPRequestHandler):
+    server: Services
+
+    def do_GET(self) -> None:
+        name = self.path.strip("/")
+        self.server.requests[name] += 1
+        # Two probers take turns, so each of them sees good and bad runs.
+        fails_now = name == "flaky" and self.server.requests[name] % 4 < 2
+        self.answer(503 if fails_now or name in self.server.down else 200)
+
+    def do_POST(self) -> None:
+        body = self.rfile.read(int(self.headers["content-length"]))
+        try:
+            data = json.loads(body)["data"]
+            labels = data["labels"]
+            source = labels.get("slo") or labels.get("probe") or labels["alertname"]
+            notification = Notification(source, data["status"], data["episode"])
+        except (ValueError, KeyError):
+            notification = Notification(repr(body), "unreadable", "")
+        self.server.notifications.append(notification)
+        self.answer(200)
+
+    def answer(self, status: int) -> None:
+        self.send_response(status)
+        self.send_header("content-length", "0")
+        self.end_headers()
+
+    def log_message(self, format: str, *args: object) -> None:
+        """Logs nothing."""

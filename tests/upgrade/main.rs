@@ -1,0 +1,53 @@
+//! Opens the files that each release wrote, and compares today's answers with those of the release.
+//!
+//! README.md in this folder describes the fixtures. `run` upgrades whole clusters.
+
+#[path = "../common/mod.rs"]
+mod common;
+
+mod access;
+mod answers;
+mod fixture;
+mod going_on;
+
+/// Defines the tests of one release.
+macro_rules! release {
+    ($module:ident, $commit:literal) => {
+        mod $module {
+            use super::*;
+
+            #[test]
+            fn stopped_member_answers_as_before() {
+                answers::compare($commit, "member-stopped");
+            }
+
+            #[test]
+            fn killed_member_answers_as_before() {
+                answers::compare($commit, "member-killed");
+            }
+
+            #[test]
+            fn stopped_servers_go_on() {
+                going_on::after_stop($commit);
+            }
+
+            #[test]
+            fn killed_servers_go_on() {
+                going_on::after_kill($commit);
+            }
+
+            #[test]
+            fn backup_restores() {
+                going_on::after_restore($commit);
+            }
+
+            #[test]
+            fn certificates_tokens_and_contexts_keep_their_rights() {
+                access::check($commit);
+            }
+        }
+    };
+}
+
+release!(release_4742b6e, "4742b6e");
+release!(release_46b040b8, "46b040b8");
