@@ -16,6 +16,7 @@ use std::io::Read;
 use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Output, Stdio};
+use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use nix::sys::signal::{Signal, kill};
@@ -31,6 +32,13 @@ pub const PATIENCE: Duration = Duration::from_secs(60);
 /// A line for the configuration of a prober. Without it, the prober contacts the gateway and the
 /// name servers of this host. In some clouds, the name server is the metadata service.
 pub const NO_SELF_CHECK: &str = "selfCheck: {route: false, resolver: false}\n";
+
+/// Waits until no other test that keeps the processors busy is running. Such a test holds the
+/// result until it ends. Tests that mostly wait run beside it.
+pub fn take_processors() -> MutexGuard<'static, ()> {
+    static PROCESSORS: Mutex<()> = Mutex::new(());
+    PROCESSORS.lock().unwrap_or_else(PoisonError::into_inner)
+}
 
 /// Returns the `probity` command without the settings of the caller's environment.
 pub fn probity(args: &[&str]) -> Command {

@@ -94,6 +94,7 @@ fn check_account(group: &Group, ports: &[u16]) {
 
 #[test]
 fn slow_coordinator_loses_no_reports() {
+    let _processors = crate::common::take_processors();
     let dir = tempfile::tempdir().expect("a directory");
     let mut group = Group::start(dir.path(), 1, 1);
     let ports = free_ports(2);

@@ -106,6 +106,7 @@ fn file_with_one_mistake_changes_nothing() {
 
 #[test]
 fn oversized_files_do_not_harm_a_coordinator() {
+    let _processors = crate::common::take_processors();
     let dir = tempfile::tempdir().expect("a directory");
     let ports = free_ports(2);
     let config = config(dir.path(), ports[0], ports[1]);

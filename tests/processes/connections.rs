@@ -85,6 +85,7 @@ fn start_prober(group: &Group, port: u16) -> Server {
 
 #[test]
 fn idle_outsiders_block_nothing() {
+    let _processors = crate::common::take_processors();
     allow_own_connections();
     let dir = tempfile::tempdir().expect("a directory");
     let mut group = Group::start_secure(dir.path(), 3, 3, &["--prober", "e1"]);

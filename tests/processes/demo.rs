@@ -136,6 +136,7 @@ fn demo_runs_a_game_day_and_remembers_it() {
 /// shop or its fault proxy stopped too early, the last runs would fail to reach the shop.
 #[test]
 fn stopping_the_demo_fails_no_run() {
+    let _processors = crate::common::take_processors();
     let dir = tempfile::tempdir().expect("a directory");
     let (mut server, client) = up(dir.path());
     let probe = client.json(&["get", "probe", "shop-http"]).expect("the probe");

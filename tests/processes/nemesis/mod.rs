@@ -211,6 +211,7 @@ fn check_logs(system: &mut System) {
 
 #[test]
 fn nothing_is_lost_under_disturbances_of_every_kind() {
+    let _processors = crate::common::take_processors();
     let seconds = setting("PROBITY_NEMESIS_SECONDS").unwrap_or(30);
     let seed =
         setting("PROBITY_NEMESIS_SEED").unwrap_or_else(|| rand::rng().random_range(0..1_000_000));
