@@ -15,7 +15,7 @@ use axum::http::{StatusCode, header};
 use axum::middleware::{self, Next};
 use axum::response::Response;
 use axum::routing::get;
-use probity_rpc::access::{Caller, READ};
+use probity_rpc::access::{Caller, Credential, READ};
 use probity_rpc::enrol::secret_hash;
 use probity_rpc::pki::PROBER_HOST;
 use probity_rpc::tls::{Certified, TlsError, format_time};
@@ -158,7 +158,7 @@ fn by_certificate(certified: &Arc<Certified>, now_s: i64) -> Result<Owner, Refus
     let caller = Caller {
         name: certified.name.clone(),
         grants: certified.grants.clone(),
-        credential: String::new(),
+        credential: Credential::certificate(&certified.serial),
         origin: String::new(),
     };
     if !caller.may_everywhere(READ) {

@@ -108,7 +108,7 @@ mod tests {
         Scope::of(&Caller {
             name: "me".to_owned(),
             grants,
-            credential: String::new(),
+            credential: probity_rpc::access::Credential::Absent,
             origin: String::new(),
         })
     }

@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use probity_core::{State, access};
 use probity_proto::v1::{RevocationRecord, TokenRecord, TokenUse};
-use probity_rpc::access::{Caller, Grant, READ, Role};
+use probity_rpc::access::{Caller, Credential, Grant, READ, Role};
 use probity_rpc::enrol::secret_hash;
 use probity_rpc::tls::{Certified, format_time};
 use probity_server::connections::Connections;
@@ -132,7 +132,7 @@ impl AccessList {
         Ok(Caller {
             name: record.name.clone(),
             grants: bearer_grants(record.grants.iter().filter_map(|g| Grant::parse(g).ok())),
-            credential: format!("token {id}"),
+            credential: Credential::Token { id: id.to_owned() },
             origin,
         })
     }

@@ -20,7 +20,7 @@ use std::sync::Arc;
 use probity_proto::names::Name;
 use probity_proto::v1::Command;
 use probity_proto::v1::command::Op;
-use probity_rpc::access::{Caller, Role, Rule, Scope, rule_of};
+use probity_rpc::access::{Caller, Credential, Role, Rule, Scope, rule_of};
 use probity_rpc::enrol::{ANNOTATE_PREFIX, READ_PREFIX};
 use probity_server::connections::{Connections, Owner};
 use probity_server::listen::Link;
@@ -53,10 +53,13 @@ const PAGE_METHODS: [&str; 5] = [
 /// The coordinator applies this limit to every request, with one exception. If browser login is
 /// configured, the user keeps all roles for button actions on the web pages.
 pub(crate) fn outside_pages(caller: Caller) -> Caller {
-    if !caller.credential.starts_with("openid ") {
-        return caller;
+    match caller.credential {
+        Credential::OpenId { .. } => Caller { grants: bearer_grants(caller.grants), ..caller },
+        Credential::Absent
+        | Credential::Local
+        | Credential::Certificate { .. }
+        | Credential::Token { .. } => caller,
     }
-    Caller { grants: bearer_grants(caller.grants), ..caller }
 }
 
 /// Identifies callers and checks their rights.
@@ -122,7 +125,7 @@ impl Authorizer {
                 return Err(why);
             }
             link.on_admitted(|| Owner::Certified(certified.clone()));
-            let credential = format!("certificate {}", certified.serial);
+            let credential = Credential::certificate(&certified.serial);
             return Ok(Some(Caller {
                 name: certified.name.clone(),
                 grants: certified.grants.clone(),
@@ -197,9 +200,9 @@ impl Authorizer {
             self.sender(link, header, rule).await?;
         let mut admitted = self.admit_sender(rule, &sender, authorization.as_deref()).await?;
         admitted.forwarded = true;
-        if sender.certified.is_some() {
+        if let Credential::Certificate { forwarded_by, .. } = &mut admitted.caller.credential {
             // Name the member that vouches for this sender.
-            admitted.caller.credential.push_str(&format!(" by way of {by}"));
+            *forwarded_by = Some(by);
         }
         Ok((admitted, sender))
     }
@@ -217,7 +220,7 @@ impl Authorizer {
                 let caller = Caller {
                     name: String::new(),
                     grants: Vec::new(),
-                    credential: String::new(),
+                    credential: Credential::Absent,
                     origin: link.address.to_string(),
                 };
                 return Ok(Admitted { caller, rule, forwarded: false });
@@ -251,7 +254,7 @@ impl Admitted {
             request_id: request_id.to_owned(),
             actor: caller.name.clone(),
             origin: caller.origin.clone(),
-            credential: caller.credential.clone(),
+            credential: caller.credential.to_string(),
             op: Some(op),
             ..Command::default()
         }
@@ -276,7 +279,7 @@ impl Admitted {
     /// Whether the caller has this name, according to its certificate. In plain text on loopback,
     /// every name is accepted.
     pub(crate) fn is(&self, name: &str) -> bool {
-        self.caller.credential == "local" || self.caller.name == name
+        self.caller.credential == Credential::Local || self.caller.name == name
     }
 
     /// Checks that the caller may use the method in `namespace`. Also checks that `namespace` is a

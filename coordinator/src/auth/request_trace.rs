@@ -6,6 +6,7 @@
 
 use http::{HeaderMap, HeaderValue};
 use probity_otel::work::{TRACEPARENT, WORK, fail, header_of, join};
+use probity_rpc::access::Credential;
 use tracing::{Span, info_span};
 
 use super::Admitted;
@@ -15,7 +16,7 @@ use super::Admitted;
 /// read are not traced.
 pub(super) fn begin(admitted: &Admitted, headers: &mut HeaderMap) -> Span {
     let rule = admitted.rule;
-    if admitted.caller.credential.is_empty() {
+    if admitted.caller.credential == Credential::Absent {
         headers.remove(TRACEPARENT);
         return Span::none();
     }
@@ -76,10 +77,10 @@ mod tests {
 
     #[test]
     fn senders_without_a_credential_are_not_traced() {
-        let begun = |credential: &str| {
+        let begun = |credential: Credential| {
             let mut admitted = Admitted::local();
             admitted.rule = rule_of("/probity.v1.Access/Enrol").expect("a method");
-            admitted.caller.credential = credential.to_owned();
+            admitted.caller.credential = credential;
             let header = HeaderValue::from_static("00-1-2-01");
             let mut headers =
                 HeaderMap::from_iter([(TRACEPARENT.parse().expect("a name"), header)]);
@@ -87,7 +88,11 @@ mod tests {
                 tracing::subscriber::with_default(Exporter, || begin(&admitted, &mut headers));
             (span.is_none(), headers.contains_key(TRACEPARENT))
         };
-        assert_eq!(begun("certificate 7"), (false, true));
-        assert_eq!(begun(""), (true, false), "no span, and no header for the leader");
+        assert_eq!(begun(Credential::certificate("7")), (false, true));
+        assert_eq!(
+            begun(Credential::Absent),
+            (true, false),
+            "no span, and no header for the leader"
+        );
     }
 }

@@ -3,6 +3,7 @@
 
 use std::sync::Arc;
 
+use probity_rpc::access::Credential;
 use probity_server::listen::Link;
 use probity_server::{grpc, web};
 use tonic::Code;
@@ -41,7 +42,7 @@ impl grpc::Handler for AuthorizedServices {
             {
                 Ok((admitted, link)) => {
                     let work = request_trace::begin(&admitted, request.headers_mut());
-                    let is_known = !admitted.caller.credential.is_empty();
+                    let is_known = admitted.caller.credential != Credential::Absent;
                     let caller = if is_known { admitted.caller.name.as_str() } else { "" };
                     let mut request =
                         request_message::limited(request, admitted.rule.method, caller);

@@ -16,7 +16,7 @@ use probity_core::access;
 use probity_proto::names;
 use probity_proto::v1::command::Op;
 use probity_proto::v1::*;
-use probity_rpc::access::{Grant, READ, Role};
+use probity_rpc::access::{Credential, Grant, READ, Role};
 use probity_rpc::client::describe;
 use probity_rpc::enrol::secret_hash;
 use probity_rpc::pki::{Authority, Checked, LIFETIME, LIFETIME_MAX, Subject, new_serial};
@@ -276,7 +276,7 @@ impl Access for AccessService {
         let authority = self.authority()?;
         let command = Command {
             origin: admitted.caller.origin,
-            credential: format!("token {id}"),
+            credential: Credential::Token { id: id.to_owned() }.to_string(),
             op: Some(Op::UseToken(op)),
             ..Command::default()
         };

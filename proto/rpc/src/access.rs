@@ -125,6 +125,56 @@ impl fmt::Display for Grant {
     }
 }
 
+/// How a caller proved its identity. Its text, such as `token t-1a2b3c4d`, is for the audit.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Credential {
+    /// The caller showed nothing. Only enrolment accepts such a caller.
+    Absent,
+    /// The caller uses plain text on loopback.
+    Local,
+    /// A client certificate.
+    Certificate {
+        /// The serial number, hexadecimal.
+        serial: String,
+        /// The member that saw the certificate, if that member forwarded the request.
+        forwarded_by: Option<String>,
+    },
+    /// A token of this cluster.
+    Token {
+        /// The token's id, which is not secret.
+        id: String,
+    },
+    /// A token of an OpenID Connect provider.
+    OpenId {
+        /// The provider's URL.
+        issuer: String,
+    },
+}
+
+impl Credential {
+    /// A certificate that the caller showed to this server.
+    pub fn certificate(serial: &str) -> Credential {
+        Credential::Certificate { serial: serial.to_owned(), forwarded_by: None }
+    }
+}
+
+impl fmt::Display for Credential {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Credential::Absent => Ok(()),
+            Credential::Local => f.write_str("local"),
+            Credential::Certificate { serial, forwarded_by: None } => {
+                write!(f, "certificate {serial}")
+            }
+            Credential::Certificate { serial, forwarded_by: Some(member) } => {
+                write!(f, "certificate {serial} by way of {member}")
+            }
+            Credential::Token { id } => write!(f, "token {id}"),
+            Credential::OpenId { issuer } => write!(f, "openid {issuer}"),
+        }
+    }
+}
+
 /// The sender of a request, after its certificate or token was checked.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Caller {
@@ -132,9 +182,8 @@ pub struct Caller {
     pub name: String,
     /// What the caller is allowed to do.
     pub grants: Vec<Grant>,
-    /// The credential, for the audit: `certificate SERIAL`, `token ID` or `openid ISSUER`. `local`
-    /// for plain text on loopback.
-    pub credential: String,
+    /// How the caller proved its identity.
+    pub credential: Credential,
     /// The address of the caller.
     pub origin: String,
 }
@@ -146,7 +195,7 @@ impl Caller {
         Caller {
             name: "local".to_owned(),
             grants: ROLES.into_iter().map(Grant::everywhere).collect(),
-            credential: "local".to_owned(),
+            credential: Credential::Local,
             origin,
         }
     }
@@ -222,8 +271,9 @@ impl Caller {
             }
             _ => String::new(),
         };
+        let has_certificate = matches!(self.credential, Credential::Certificate { .. });
         let hint = match rule.roles.first() {
-            Some(role) if self.grants.is_empty() && self.credential.starts_with("certificate") => {
+            Some(role) if self.grants.is_empty() && has_certificate => {
                 let namespace = namespace.and_then(|n| Name::parse(n).ok());
                 let unit = Grant { role: *role, namespace }.in_certificate();
                 format!(" (a certificate gives a role by an organisational unit such as {unit:?})")

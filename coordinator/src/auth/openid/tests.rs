@@ -145,7 +145,7 @@ async fn groups_of_a_user_decide_what_it_may_read() {
 
     let anna = check(&provider.token(header(), claims(&provider))).await;
     assert_eq!(anna.described(), "anna@example.com (viewer:payments, operator:payments)");
-    assert_eq!(anna.credential, format!("openid {}", provider.issuer));
+    assert_eq!(anna.credential.to_string(), format!("openid {}", provider.issuer));
     let cleaner = check(&token_with(&provider, "groups", json!(["cleaning"]))).await;
     assert_eq!(cleaner.grants, [], "a group without a role");
     for groups in ["sre payments", "sre,payments", "Database sre"] {

@@ -2,7 +2,7 @@
 
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
-use probity_rpc::access::{Caller, Grant};
+use probity_rpc::access::{Caller, Credential, Grant};
 use ring::signature::{
     ECDSA_P256_SHA256_FIXED, RSA_PKCS1_2048_8192_SHA256, RsaPublicKeyComponents, UnparsedPublicKey,
 };
@@ -152,7 +152,7 @@ pub(super) fn check_claims(
     Ok(Caller {
         name: name.chars().take(253).collect(),
         grants,
-        credential: format!("openid {}", config.issuer),
+        credential: Credential::OpenId { issuer: config.issuer.clone() },
         origin,
     })
 }

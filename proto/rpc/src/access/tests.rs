@@ -2,7 +2,7 @@ use super::*;
 
 fn caller(grants: &[&str]) -> Caller {
     let grants = grants.iter().map(|g| Grant::parse(g).expect("a grant")).collect();
-    Caller { name: "me".to_owned(), grants, credential: String::new(), origin: String::new() }
+    Caller { name: "me".to_owned(), grants, credential: Credential::Absent, origin: String::new() }
 }
 
 /// Returns the names of all gRPC methods in `api.proto`, such as `Operator/Apply`. A test uses the
@@ -110,7 +110,7 @@ fn refusal_names_the_missing_role() {
 
 #[test]
 fn refusal_says_how_a_certificate_gets_a_role() {
-    let nobody = Caller { credential: "certificate 5f".to_owned(), ..caller(&[]) };
+    let nobody = Caller { credential: Credential::certificate("5f"), ..caller(&[]) };
     let apply = rule_of("/probity.v1.Operator/Apply").expect("a row");
     for (said, unit) in [
         (nobody.admitted(apply), "\"probity:operator\""),
