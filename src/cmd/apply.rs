@@ -108,9 +108,14 @@ pub(super) async fn apply(api: &mut Api, args: ApplyArgs, format: Format) -> Out
         prune_selector: args.selector.as_deref().map(selector).transpose()?.unwrap_or_default(),
         diff: false,
     };
+    if args.prune {
+        // The coordinator refuses this too, but those of earlier releases delete the resources.
+        let parsed = probity_resources::parse(&parser_files(&request.files), &api.namespace);
+        parsed.check_prune().map_err(Fail::misuse)?;
+    }
     let reply = send(api, &request).await?;
-    if reply.changes.is_empty() && reply.problems.is_empty() && !args.prune {
-        return Err(Fail::misuse("the files contain no resources"));
+    if reply.changes.is_empty() && reply.problems.is_empty() {
+        print_err!("warning: the files contain no resources");
     }
     report(&reply, format, args.dry_run)
 }

@@ -93,7 +93,7 @@ fn printed_resource_can_be_applied_and_files_can_be_deleted() {
     let applied = client.run(&["apply", "-f", copy.to_str().expect("a path")]);
     assert_eq!(applied.out.matches(" unchanged").count(), 2, "a list can be applied: {applied:?}");
     std::fs::write(&copy, "").expect("a file");
-    assert_eq!(client.run(&["apply", "-f", copy.to_str().expect("a path")]).code, 2);
+    assert_eq!(client.run(&["apply", "-f", copy.to_str().expect("a path")]).code, 0);
 
     let missing = client.run(&["delete", "probe", "web", "nosuch", "neither"]);
     for name in ["nosuch", "neither"] {

@@ -10,6 +10,8 @@ use probity_proto::v1::*;
 use probity_resources::{ParsedResource, Problem};
 use probity_rpc::v1::{AppliedChange, ProblemMessage};
 
+use crate::api;
+
 pub(super) fn key_of(r: &Resource) -> ResourceKey {
     ResourceKey { kind: r.kind.clone(), namespace: r.namespace.clone(), name: r.name.clone() }
 }
@@ -51,10 +53,34 @@ pub(super) fn problem_message(p: &Problem) -> ProblemMessage {
     }
 }
 
-/// Previews the effect of applying the resource `new`. Returns the change, and the resource's old
-/// document. The old document is empty if the resource does not exist yet, and `None` if nothing
-/// would change.
-pub(super) fn would_change(state: &State, new: &Resource) -> (AppliedChange, Option<String>) {
+/// The stored version of a resource that a change would replace.
+#[derive(Debug, Default)]
+pub(super) struct Replaced {
+    /// The document. It is empty if the resource does not exist yet.
+    pub(super) document: String,
+    /// Whether a maintenance gets another window. It can do so with the same document, because a
+    /// window without a start begins when it is applied.
+    window_moves: bool,
+}
+
+impl Replaced {
+    /// Adds the diff to `change`. An earlier release may have stored the same document in another
+    /// form, and with another encoding of its spec. That counts as unchanged, although the next
+    /// apply stores it again. This parses whole documents, so do not call it on a thread that
+    /// others wait for.
+    pub(super) fn add_diff(self, change: &mut AppliedChange, new: &Resource) {
+        let old = probity_resources::current_form(self.document);
+        if !self.window_moves && old == new.document_json {
+            change.action = "unchanged".to_owned();
+        } else {
+            change.diff = api::diff(&key_of(new), &old, &new.document_json);
+        }
+    }
+}
+
+/// Previews the effect of applying the resource `new`. Returns the change, and the stored resource
+/// unless nothing would change.
+pub(super) fn would_change(state: &State, new: &Resource) -> (AppliedChange, Option<Replaced>) {
     let old = state.resources.get(&new.key());
     let (action, generation) = match old {
         None => ("created", 1),
@@ -73,8 +99,11 @@ pub(super) fn would_change(state: &State, new: &Resource) -> (AppliedChange, Opt
         generation,
         diff: String::new(),
     };
-    let document = || old.map_or(String::new(), |old| old.document_json.clone());
-    (change, (action != "unchanged").then(document))
+    let replaced = |old: &Resource| Replaced {
+        document: old.document_json.clone(),
+        window_moves: matches!(new.spec, Some(Spec::Maintenance(_))) && old.spec != new.spec,
+    };
+    (change, (action != "unchanged").then(|| old.map(replaced).unwrap_or_default()))
 }
 
 /// The note that `apply` prints for an SLO: how long a full outage takes to fire an alert.

@@ -115,6 +115,9 @@ fn parse_request(mut asked: ApplyRequest, admitted: &Admitted) -> Result<Box<Rev
         namespaces.insert(&asked.default_namespace);
     }
     namespaces.into_iter().try_for_each(|namespace| admitted.in_namespace(namespace))?;
+    if asked.prune {
+        parsed.check_prune().map_err(Status::invalid_argument)?;
+    }
     Review::of_apply(parsed, asked, admitted).map_err(Status::from)
 }
 

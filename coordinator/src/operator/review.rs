@@ -25,7 +25,8 @@ use probity_rpc::v1::*;
 use prost::Message;
 
 use super::change_report::{
-    key_of, maintenance_note, placed, problem_message, slo_note, to_applied_change, would_change,
+    Replaced, key_of, maintenance_note, placed, problem_message, slo_note, to_applied_change,
+    would_change,
 };
 use crate::api::{self, TimeSlice};
 use crate::auth::Admitted;
@@ -96,7 +97,7 @@ pub(crate) struct Review {
     changes: Vec<AppliedChange>,
     /// For each entry in `changes`, the resource's document before the change. It is stored only in
     /// a dry run, and only if the caller asked for a diff.
-    old: Vec<Option<String>>,
+    old: Vec<Option<Replaced>>,
     notes: BTreeMap<usize, String>,
     /// For each maintenance in the change, a text that describes its current or next window. The
     /// key is the index of the maintenance in `change.puts`.
@@ -322,7 +323,7 @@ impl Review {
             if self.dry_run {
                 let (change, old) = would_change(state, new);
                 let old = old.filter(|_| self.diff);
-                turn.copied(old.as_ref().map_or(0, String::len));
+                turn.copied(old.as_ref().map_or(0, |old| old.document.len()));
                 self.changes.push(change);
                 self.old.push(old);
             }
@@ -408,8 +409,8 @@ impl Review {
             changes.clear();
         }
         for ((change, new), old) in changes.iter_mut().zip(self.change.puts.iter()).zip(self.old) {
-            if let (Some(old), Some(key)) = (old, &change.key) {
-                change.diff = api::diff(key, &old, &new.document_json);
+            if let Some(old) = old {
+                old.add_diff(change, new);
             }
         }
         if problems.is_empty() {

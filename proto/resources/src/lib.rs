@@ -37,6 +37,7 @@ pub use probe::{
     record_type_number, regex, resolver_server, status_range, target_check,
 };
 pub use problem::Problem;
+pub use stored_document::current_form;
 
 use probity_proto::v1::{Resource, resource::Spec};
 use probity_proto::{key, names};
@@ -101,6 +102,17 @@ pub struct Parsed {
     pub resources: Vec<ParsedResource>,
     /// All problems.
     pub problems: Vec<Problem>,
+}
+
+impl Parsed {
+    /// Refuses to prune by files that contain nothing, such as the output of a broken template.
+    pub fn check_prune(&self) -> Result<(), &'static str> {
+        if self.resources.is_empty() && self.problems.is_empty() {
+            return Err("the files contain no resources, so --prune would delete all that match \
+                the selector; nothing was changed (`probity delete` deletes resources)");
+        }
+        Ok(())
+    }
 }
 
 /// Parses the YAML documents in `files`, and converts each document to a `Resource`.

@@ -18,6 +18,14 @@ const UNDO: &[(&str, UndoClass)] = &[
     ("supervised", UndoClass::Supervised),
     ("permanent", UndoClass::Permanent),
 ];
+/// The words of release 4742b6e. Each accepts the same faults as the class that it stands for.
+const EARLIER_UNDO: &[(&str, UndoClass)] = &[
+    ("kernel-lease", UndoClass::Automatic),
+    ("descriptor-lifetime", UndoClass::Automatic),
+    ("guardian", UndoClass::Supervised),
+    ("journal-only", UndoClass::Supervised),
+    ("irreversible", UndoClass::Permanent),
+];
 
 pub(super) fn read(mut f: Fields<'_>, mistakes: &mut Mistakes) -> ScenarioSpec {
     let parameters = f.get("parameters").and_then(|at| at.fields(mistakes)).map(|_| ()).is_some();
@@ -193,10 +201,21 @@ fn step(at: &At<'_>, mistakes: &mut Mistakes) -> Option<ScenarioStep> {
             .required("for", mistakes)
             .and_then(|at| at.parsed(mistakes, time))
             .unwrap_or_default(),
-        undo: f.choice("undo", UNDO, mistakes).unwrap_or(UndoClass::Supervised) as i32,
+        undo: f
+            .get("undo")
+            .and_then(|at| at.parsed(mistakes, undo_class))
+            .unwrap_or(UndoClass::Supervised) as i32,
     };
     f.finish(mistakes);
     Some(step)
+}
+
+fn undo_class(text: &str) -> Result<UndoClass, String> {
+    let found = UNDO.iter().chain(EARLIER_UNDO).find(|(word, _)| *word == text);
+    found.map(|(_, class)| *class).ok_or_else(|| {
+        let words: Vec<&str> = UNDO.iter().map(|(word, _)| *word).collect();
+        format!("{text:?} is unknown (expected {})", words.join(", "))
+    })
 }
 
 /// Reads the parameters of a fault.

@@ -19,6 +19,22 @@ pub(super) fn json(tree: &Node) -> String {
     serde_json::to_string(&Document(tree)).unwrap_or_default()
 }
 
+/// Converts a stored document to the form that is stored today. Release 4742b6e also stored the
+/// namespace and empty labels. Returns other documents unchanged.
+pub fn current_form(stored: String) -> String {
+    let mut document: serde_json::Value = serde_json::from_str(&stored).unwrap_or_default();
+    let Some(metadata) = document.get_mut("metadata").and_then(|m| m.as_object_mut()) else {
+        return stored;
+    };
+    let keys = metadata.len();
+    metadata.retain(|key, value| match key.as_str() {
+        "namespace" => false,
+        "labels" => !value.as_object().is_some_and(serde_json::Map::is_empty),
+        _ => true,
+    });
+    if metadata.len() == keys { stored } else { document.to_string() }
+}
+
 struct Document<'t>(&'t Node);
 
 impl Serialize for Document<'_> {
