@@ -69,8 +69,8 @@ async fn read(api: &mut Api, words: &str) -> Result<Vec<Line>, Fail> {
         total: parse(&wall["total"])?,
         down: parse(&wall["down"])?,
         troubled_more: parse(&wall["troubledMore"])?,
-        alerts: parse(&api.page("/api/v1/alerts").await?)?,
-        slos: parse(&api.page("/api/v1/slos").await?)?,
+        alerts: parse(&api.page("/api/v1/alerts?limit=1000").await?)?,
+        slos: parse(&api.page("/api/v1/slos?limit=1000").await?)?,
         changes: parse(&api.page("/api/v1/annotations?limit=5").await?)?,
         ..Overview::default()
     };
@@ -78,7 +78,8 @@ async fn read(api: &mut Api, words: &str) -> Result<Vec<Line>, Fail> {
     for probe in list(&wall, "troubled") {
         let (namespace, name) = (cell(probe, "namespace"), cell(probe, "name"));
         let checks = probe["checks"].as_u64() <= Some(TARGETS_IN_DETAIL);
-        match api.page(&format!("/api/v1/probes/{namespace}/{name}?checks={checks}")).await {
+        let path = format!("/api/v1/probes/{namespace}/{name}?checks={checks}&limit=1");
+        match api.page(&path).await {
             Ok(probe) => view.troubled.push(parse(&probe)?),
             Err(fail) if fail.code == exit::UNREACHABLE => return Err(fail),
             // The probe was deleted meanwhile.

@@ -65,7 +65,7 @@ async fn apply(client: &mut Operator, name: &str, text: String) {
 
 /// Reads all pages of a list. Returns the number of items, and the size of the largest page.
 async fn read(client: &mut Operator, path: &str) -> (usize, usize) {
-    let (mut next, mut items, mut largest) = (path.to_owned(), 0, 0);
+    let (mut next, mut items, mut largest) = (format!("{path}?limit=1000"), 0, 0);
     loop {
         let request = ReadRequest { path: next, stale: false };
         let page = client.read(async |mut c| c.read(request.clone()).await).await;
@@ -74,7 +74,7 @@ async fn read(client: &mut Operator, path: &str) -> (usize, usize) {
         let page: serde_json::Value = serde_json::from_str(&json).expect("JSON");
         items += page["items"].as_array().map_or(0, Vec::len);
         let Some(from) = page["continue"].as_str() else { return (items, largest) };
-        next = format!("{path}?continue={from}");
+        next = format!("{path}?limit=1000&continue={from}");
     }
 }
 

@@ -6,11 +6,10 @@
 
 use std::sync::Arc;
 
-use serde_json::Value;
-
 use super::as_of::AsOf;
 use super::error::ViewError;
 use super::incremental::StateReader;
+use super::page::{Content, PageSize};
 use super::read_slots::{ReadSlots, Slot, WAITING_PER_CALLER_MAX};
 use super::request::{ReadRequest, parse_request};
 use super::scope::Scope;
@@ -47,8 +46,12 @@ pub(crate) struct Answer {
 }
 
 impl Answer {
-    fn of(value: &Value, as_of: AsOf) -> Answer {
-        Answer { body: value.to_string(), as_of }
+    fn of(content: Content, as_of: AsOf) -> Answer {
+        let body = match content {
+            Content::Page(page) => page.finish(),
+            Content::Object(value) => value.to_string(),
+        };
+        Answer { body, as_of }
     }
 
     /// The whole JSON object, with `asOf`.
@@ -67,16 +70,18 @@ pub(crate) async fn status_with(
     survey: Survey,
 ) -> Result<Answer, ProposeError> {
     let (value, as_of) = totals::status(node, scope, std::future::ready(Ok(survey))).await?;
-    Ok(Answer::of(&value, as_of))
+    Ok(Answer::of(Content::Object(value), as_of))
 }
 
-/// Answers a path such as `/api/v1/probes?namespace=shop`, limited to what `scope` may see.
+/// Answers a path such as `/api/v1/probes?namespace=shop`, limited to what `scope` may see. A list
+/// ends at `whole`, unless the request asks for smaller pages.
 pub(crate) async fn answer(
     node: &impl StateReader,
     path: &str,
     scope: &Scope,
+    whole: PageSize,
 ) -> Result<Result<Answer, ViewError>, ProposeError> {
-    let asked = match parse_request(path, scope) {
+    let asked = match parse_request(path, scope, whole) {
         Ok(asked) => asked,
         Err(e) => return Ok(Err(e)),
     };
@@ -88,20 +93,25 @@ pub(crate) async fn answer(
             Err(refused) => return Ok(Err(refused)),
         },
     };
+    let object = |(value, as_of)| (Content::Object(value), as_of);
     let read = match asked {
-        ReadRequest::Status => Ok(totals::status(node, scope, totals::survey(node, scope)).await?),
+        ReadRequest::Status => {
+            Ok(object(totals::status(node, scope, totals::survey(node, scope)).await?))
+        }
         ReadRequest::Probes(query) => listing::probes(node, Arc::new(query), None).await?,
         ReadRequest::Probe(query, namespace, name) => {
             listing::probes(node, Arc::new(query), Some((namespace, name))).await?
         }
-        ReadRequest::History(of, period) => history::answer(node, of, period).await?,
-        ReadRequest::Overview(words) => Ok(overview_json::answer(node, scope, words).await?),
+        ReadRequest::History(of, period) => history::answer(node, of, period).await?.map(object),
+        ReadRequest::Overview(words) => {
+            Ok(object(overview_json::answer(node, scope, words).await?))
+        }
         ReadRequest::Probers(query) => listing::probers(node, query).await?,
         ReadRequest::List(kind, query) => lists::list(node, kind, query).await?,
         ReadRequest::One(kind, path) => lists::read_one(node, kind, path).await?,
     };
     match read {
-        Ok((value, as_of)) => node.run_blocking(move || Ok(Answer::of(&value, as_of))).await,
+        Ok((content, as_of)) => node.run_blocking(move || Ok(Answer::of(content, as_of))).await,
         Err(e) => Ok(Err(e)),
     }
 }

@@ -9,6 +9,7 @@ use serde_json::Value;
 use super::answer::answer;
 use super::error::ViewError;
 use super::incremental::StateReader;
+use super::page::PageSize;
 use super::scope::Scope;
 use crate::node::query_times::{QueryTimes, thread_time};
 use crate::node::{Live, ProposeError};
@@ -96,7 +97,7 @@ impl FixedState {
     /// Returns the JSON response of the read API for `path`. The call is synchronous, so tests do
     /// not need an async runtime.
     pub(crate) fn read(&self, path: &str, scope: &Scope) -> Result<Value, ViewError> {
-        let answer = FixedState::done(answer(self, path, scope))?;
+        let answer = FixedState::done(answer(self, path, scope, PageSize::GRPC))?;
         Ok(serde_json::from_str(&answer.json()).unwrap_or_else(|e| unreachable!("{e}")))
     }
 

@@ -18,23 +18,23 @@ use super::error::{ViewError, bad_request, not_found};
 use super::incremental::{IncrementalRead, StateReader, TimeSlice, run};
 use super::items;
 use super::json::compact;
-use super::page::{Page, length};
+use super::page::{Content, Page, length};
 use super::request::Query;
 use crate::node::{Live, ProposeError};
 
 pub(super) async fn probers(
     node: &impl StateReader,
     query: Query,
-) -> Result<Result<(Value, AsOf), ViewError>, ProposeError> {
-    let (after, page) = (query.from.clone().unwrap_or_default(), Page::new(query.limit));
+) -> Result<Result<(Content, AsOf), ViewError>, ProposeError> {
+    let (after, page) = (query.from.clone().unwrap_or_default(), Page::new(query.size));
     let name = query.name.clone();
     let (counted, ready, as_of) = (None, VecDeque::new(), None);
     let Probers { mut page, as_of, .. } =
         run(node, Probers { query, after, counted, ready, page, as_of }).await?;
     let as_of = as_of.unwrap_or_default();
-    let Some(name) = name else { return Ok(Ok((page.finish(), as_of))) };
-    let found = page.items.pop().ok_or_else(|| not_found(format!("no prober {name:?}")));
-    Ok(found.map(|prober| (prober, as_of)))
+    let Some(name) = name else { return Ok(Ok((Content::Page(page), as_of))) };
+    let found = page.pop().ok_or_else(|| not_found(format!("no prober {name:?}")));
+    Ok(found.map(|prober| (Content::Object(prober), as_of)))
 }
 
 /// Builds one page of the list of probers, and counts each prober's assignments. A prober may have
@@ -100,12 +100,12 @@ pub(super) async fn probes(
     node: &impl StateReader,
     query: Arc<Query>,
     one: Option<(String, String)>,
-) -> Result<Result<(Value, AsOf), ViewError>, ProposeError> {
+) -> Result<Result<(Content, AsOf), ViewError>, ProposeError> {
     let only = one.as_ref().map(|(namespace, name)| resource_key("Probe", namespace, name));
     let mut pass = Probes {
         only,
         with_checks: query.checks,
-        page: Page::new(query.limit),
+        page: Page::new(query.size),
         query: query.clone(),
         after: Key::from("Probe/"),
         inside: None,
@@ -126,8 +126,8 @@ pub(super) async fn probes(
     }
     let Probes { mut page, moment, .. } = run(node, pass).await?;
     let as_of = moment.unwrap_or_default().0;
-    let Some((namespace, name)) = one else { return Ok(Ok((page.finish(), as_of))) };
-    let Some(mut probe) = page.items.pop() else {
+    let Some((namespace, name)) = one else { return Ok(Ok((Content::Page(page), as_of))) };
+    let Some(mut probe) = page.pop() else {
         return Ok(Err(not_found(format!("no probe {name:?} in namespace {namespace:?}"))));
     };
     if let Some(next) = page.next {
@@ -142,7 +142,7 @@ pub(super) async fn probes(
         }
     };
     probe["status"] = compact(node.read_state("api::listing::alerts", look).await?);
-    Ok(Ok((probe, as_of)))
+    Ok(Ok((Content::Object(probe), as_of)))
 }
 
 fn has_alerts(probe: &Resource) -> bool {
@@ -266,8 +266,7 @@ impl IncrementalRead for Probes {
     fn digest(&mut self) -> bool {
         for done in std::mem::take(&mut self.ready) {
             let place = done.resource.key().to_string();
-            let (item, bytes) = done.item(self.with_checks);
-            self.page.add_measured(place, item, bytes);
+            self.page.push(place, &done.item(self.with_checks));
         }
         if let Some(current) = &mut self.current {
             current.measure();
@@ -322,24 +321,22 @@ impl Current {
         self.measured = self.checks.len();
     }
 
-    /// Returns the probe as a JSON list item, and the item's size in bytes. The item lists the
-    /// collected checks only if `with_checks` is set.
+    /// Returns the probe as a JSON list item. The item lists the collected checks only if
+    /// `with_checks` is set.
     ///
     /// A probe with many checks can span several pages of the list. Only the first page has the
     /// probe's summary. Later pages have just its name and more checks.
-    fn item(mut self, with_checks: bool) -> (Value, usize) {
-        self.measure();
-        let Current { resource, probe, goes_on, checks, bytes, .. } = self;
+    fn item(self, with_checks: bool) -> Value {
+        let Current { resource, probe, goes_on, checks, .. } = self;
         let mut item = if goes_on {
             let metadata = json!({"namespace": resource.namespace, "name": resource.name});
             json!({"apiVersion": "probity/v1", "kind": "Probe", "metadata": metadata})
         } else {
             items::resource(&resource, probe.status())
         };
-        let bytes = bytes + length(&item);
         if with_checks {
             item["status"]["checks"] = compact(checks.into());
         }
-        (item, bytes)
+        item
     }
 }

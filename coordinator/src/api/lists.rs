@@ -12,14 +12,13 @@ use probity_core::alerting::undelivered::is_listed;
 use probity_core::annotations::is_note;
 use probity_core::{Key, Record, State, number_key};
 use probity_proto::v1::*;
-use serde_json::Value;
 
 use super::as_of::AsOf;
 use super::error::{ViewError, bad_request, not_found};
 use super::incremental::{IncrementalRead, StateReader, TimeSlice, run};
 use super::items::{self, Picked};
 use super::kind::Kind;
-use super::page::Page;
+use super::page::{Content, Page};
 use super::request::Query;
 use crate::node::{Live, ProposeError};
 
@@ -48,7 +47,7 @@ pub(super) async fn list(
     node: &impl StateReader,
     kind: Kind,
     query: Query,
-) -> Result<Result<(Value, AsOf), ViewError>, ProposeError> {
+) -> Result<Result<(Content, AsOf), ViewError>, ProposeError> {
     let from = query.from.clone().unwrap_or_default();
     if kind.is_newest_first() && !from.is_empty() && newest_place(&from).is_none() {
         return Ok(Err(bad_request(format!(
@@ -60,11 +59,11 @@ pub(super) async fn list(
     if let (Kind::Events | Kind::Audit, Some(sequence)) = (kind, query.after) {
         after = after.max(number_key(sequence));
     }
-    let page = Page::new(query.limit);
+    let page = Page::new(query.size);
     let (query, newest, picked) = (Arc::new(query), None, Vec::new());
     let list = List { kind, query, after, newest, picked, page, as_of: None };
     let List { page, as_of, .. } = run(node, list).await?;
-    Ok(Ok((page.finish(), as_of.unwrap_or_default())))
+    Ok(Ok((Content::Page(page), as_of.unwrap_or_default())))
 }
 
 /// Parses a position in a newest-first list, such as `1780000000000000 shop/outage-1`. The first
@@ -195,7 +194,7 @@ impl List {
     /// Whether enough rows have been picked to fill the page, plus one more. The extra row shows
     /// that another page follows.
     fn has_enough(&self) -> bool {
-        self.page.items.len() + self.picked.len() > self.page.limit
+        self.page.overflows_with(self.picked.len())
     }
 
     /// Goes through the records in `rows` in key order, and collects those that `pick` accepts.
@@ -242,7 +241,7 @@ impl List {
             if let Some(picked) = pick(&key) {
                 self.picked.push((format!("{order} {key}"), picked));
             }
-            let enough = self.page.items.len() + self.picked.len() > self.page.limit;
+            let enough = self.page.overflows_with(self.picked.len());
             if enough || !turn.has_time() {
                 return false;
             }
@@ -256,7 +255,7 @@ pub(super) async fn read_one(
     node: &impl StateReader,
     kind: Kind,
     path: Vec<String>,
-) -> Result<Result<(Value, AsOf), ViewError>, ProposeError> {
+) -> Result<Result<(Content, AsOf), ViewError>, ProposeError> {
     let wanted = path.clone();
     let look = move |state: &State, live: &Live<'_>| {
         (items::find_item(state, live, kind, &wanted), AsOf::now(state, live))
@@ -270,5 +269,5 @@ pub(super) async fn read_one(
         };
         return Ok(Err(not_found(format!("no {} {name:?}{place}", kind.singular()))));
     };
-    Ok(Ok((node.run_blocking(move || picked.json()).await?, as_of)))
+    Ok(Ok((node.run_blocking(move || Content::Object(picked.json())).await?, as_of)))
 }

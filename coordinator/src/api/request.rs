@@ -9,7 +9,7 @@ use probity_proto::units::parse_duration;
 use super::error::{ViewError, bad_request, not_found};
 use super::history::{HistoryOf, Period};
 use super::kind::Kind;
-use super::page::PAGE_ITEMS;
+use super::page::PageSize;
 use super::scope::Scope;
 
 /// Limit for a path with its parameters.
@@ -28,8 +28,10 @@ pub(super) struct Query {
     /// Narrows the list of probers to the one with this name. Only `/api/v1/probers/NAME` sets this
     /// field, and other lists ignore it.
     pub(super) name: Option<String>,
-    /// Maximum number of items on a page.
-    pub(super) limit: usize,
+    /// Where a page of the list ends.
+    pub(super) size: PageSize,
+    /// Whether the client reads probes page by page (`paged=true`), without naming a `limit`.
+    paged: bool,
     /// Where the page begins: the `continue` value of the previous page.
     pub(super) from: Option<String>,
 }
@@ -68,7 +70,12 @@ pub(super) enum ReadRequest {
 }
 
 /// Parses a path such as `/api/v1/probes?namespace=shop`, and checks that `scope` may read it.
-pub(super) fn parse_request(path: &str, scope: &Scope) -> Result<ReadRequest, ViewError> {
+/// A list ends at `whole`, unless the request asks for smaller pages.
+pub(super) fn parse_request(
+    path: &str,
+    scope: &Scope,
+    whole: PageSize,
+) -> Result<ReadRequest, ViewError> {
     if path.len() > PATH_BYTES_MAX {
         let (length, max) = (path.len(), PATH_BYTES_MAX);
         return Err(bad_request(format!("the path has {length} bytes (at most {max})")));
@@ -81,7 +88,7 @@ pub(super) fn parse_request(path: &str, scope: &Scope) -> Result<ReadRequest, Vi
         let words = query.split('&').find_map(|pair| pair.strip_prefix("q="));
         return Ok(ReadRequest::Overview(decode(words.unwrap_or_default())));
     }
-    let mut query = parse_query(query, scope)?;
+    let mut query = parse_query(query, scope, whole)?;
     if let Some(namespace) = &query.namespace {
         scope.must_see(namespace)?;
     }
@@ -99,6 +106,9 @@ pub(super) fn parse_request(path: &str, scope: &Scope) -> Result<ReadRequest, Vi
     }
     if let [namespace, _, ..] = name {
         scope.must_see(namespace)?;
+    }
+    if query.paged && matches!(kind, Kind::Probes) {
+        query.size.bytes = PageSize::SMALL.bytes;
     }
     Ok(match (kind, name) {
         (Kind::Probes, []) => ReadRequest::Probes(query),
@@ -162,7 +172,7 @@ pub(crate) fn may_differ(path: &str, before: &Revisions, now: &Revisions) -> boo
     }
 }
 
-fn parse_query(query: &str, scope: &Scope) -> Result<Query, ViewError> {
+fn parse_query(query: &str, scope: &Scope, whole: PageSize) -> Result<Query, ViewError> {
     let mut parsed = Query {
         scope: scope.clone(),
         namespace: None,
@@ -171,7 +181,8 @@ fn parse_query(query: &str, scope: &Scope) -> Result<Query, ViewError> {
         after: None,
         checks: true,
         name: None,
-        limit: PAGE_ITEMS,
+        size: whole,
+        paged: false,
         from: None,
     };
     for pair in query.split('&').filter(|p| !p.is_empty()) {
@@ -183,10 +194,11 @@ fn parse_query(query: &str, scope: &Scope) -> Result<Query, ViewError> {
             "after" => parsed.after = Some(number("after", &value, 0..=u64::MAX)?),
             "checks" => parsed.checks = value != "false",
             "limit" => {
-                let limit = number("limit", &value, 1..=PAGE_ITEMS as u64)?;
-                parsed.limit = usize::try_from(limit).unwrap_or(PAGE_ITEMS);
+                let limit = number("limit", &value, 1..=PageSize::SMALL.items as u64)?;
+                parsed.size = PageSize { items: limit as usize, ..PageSize::SMALL };
             }
-            "continue" => parsed.from = Some(value),
+            "paged" => parsed.paged = value != "false",
+            "continue" | "from" => parsed.from = Some(value),
             "selector" => {
                 for label in value.split(',').filter(|l| !l.is_empty()) {
                     let Some((k, v)) = label.split_once('=') else {

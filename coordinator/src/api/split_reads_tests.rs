@@ -1,6 +1,7 @@
 //! Tests that a read in pieces gives the same answer as a read in one piece.
 
 mod fleet;
+mod whole_lists;
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -16,7 +17,7 @@ use probity_rpc::v1::ApplyRequest;
 
 use super::fixed_state::{follower, with_live};
 use super::incremental::{IncrementalRead, StateReader, TimeSlice};
-use super::page::{PAGE_BYTES, PAGE_ITEMS};
+use super::page::PageSize;
 use super::totals::Total;
 use super::{FixedState, Scope, checks, total, verdicts};
 use crate::auth::Admitted;
@@ -124,13 +125,13 @@ fn what_moves_meanwhile_is_counted_once() {
 }
 
 /// Reads all pages of the list at `path`. Asserts that each page is smaller than twice
-/// `PAGE_BYTES`. That margin is needed because a page's last item may take it over `PAGE_BYTES`.
+/// `PageSize::SMALL`. That margin is needed because a page's last item may take it over that size.
 fn pages(still: &FixedState, path: &str) -> Vec<serde_json::Value> {
     let (mut next, mut pages) = (path.to_owned(), Vec::new());
     loop {
         let page = still.read(&next, &everybody()).expect("a page");
         let bytes = page.to_string().len();
-        assert!(bytes < 2 * PAGE_BYTES, "{next}: {bytes} bytes");
+        assert!(bytes < 2 * PageSize::SMALL.bytes, "{next}: {bytes} bytes");
         let from = page["continue"].as_str().map(|from| from.replace('\n', "%0A"));
         pages.push(page);
         let Some(from) = from else { return pages };
@@ -146,7 +147,7 @@ fn names(pages: &[serde_json::Value]) -> Vec<String> {
 #[test]
 fn pages_of_probes_have_each_check_once() {
     let still = FixedState::of(fleet(3, 3_000, 1_500).state);
-    for path in ["/api/v1/probes", "/api/v1/probes?limit=1"] {
+    for path in ["/api/v1/probes?paged=true", "/api/v1/probes?limit=1"] {
         let pages = pages(&still, path);
         assert!(pages.len() >= 2, "{path}: {}", pages.len());
         let (mut seen, mut summaries) = (Vec::new(), Vec::new());
@@ -161,7 +162,7 @@ fn pages_of_probes_have_each_check_once() {
         assert_eq!(seen, all, "{path}: each check once, in order");
         assert_eq!(summaries, [Some(1_500), Some(1_500)], "{path}: each probe is summed up once");
     }
-    let one = pages(&still, "/api/v1/probes/default/probe-001");
+    let one = pages(&still, "/api/v1/probes/default/probe-001?paged=true");
     let checks = one.iter().map(|page| page["status"]["checks"].as_array().map_or(0, Vec::len));
     assert_eq!(checks.sum::<usize>(), 1_500);
 }
@@ -301,7 +302,7 @@ fn audit_of_large_changes_is_read_in_short_looks() {
     (102..1_100).for_each(|sequence| drop(fleet.state.audit.put(old(sequence))));
     // The guard in `FixedState` fails the test if a read takes long.
     let still = FixedState::of(fleet.state);
-    let pages = pages(&still, "/api/v1/audit");
+    let pages = pages(&still, "/api/v1/audit?limit=1000");
     assert_eq!(names(&pages).len(), 2_000);
     assert!(pages.len() > 50, "58 MB of old records come in {} pages", pages.len());
     let newest = &pages[pages.len() - 1]["items"].as_array().and_then(|i| i.last().cloned());
@@ -314,8 +315,8 @@ fn audit_of_large_changes_is_read_in_short_looks() {
 fn long_lists_are_read_in_short_looks() {
     let still = FixedState::of(some_of_each(10_000));
     for kind in ["receivers", "alerts", "events", "probers", "episodes"] {
-        let pages = pages(&still, &format!("/api/v1/{kind}"));
-        assert!(pages.len() >= 10_000 / PAGE_ITEMS, "{kind}: {}", pages.len());
+        let pages = pages(&still, &format!("/api/v1/{kind}?limit=1000"));
+        assert!(pages.len() >= 10, "{kind}: {}", pages.len());
         assert_eq!(names(&pages).len(), 10_000, "{kind}");
     }
     let status = still.read("/api/v1/status", &everybody()).expect("a status");

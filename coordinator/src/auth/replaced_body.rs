@@ -2,10 +2,13 @@
 //! encodes again for each client. With this module, a handler can return bytes that are encoded
 //! once and shared by all clients.
 
+use std::pin::Pin;
 use std::sync::{Arc, Mutex, PoisonError};
+use std::task::{Context, Poll};
 
 use axum::body::Bytes;
-use hyper::body::Body as HttpBody;
+use http::HeaderMap;
+use hyper::body::{Body as HttpBody, Frame};
 use tonic::body::Body;
 use tonic::{Response, Status};
 
@@ -25,6 +28,27 @@ where
     let mut response = Response::new(placeholder);
     response.extensions_mut().insert(OwnBody(Arc::new(Mutex::new(Some(Body::new(body))))));
     response
+}
+
+/// Makes a successful gRPC response that sends one encoded message, without copying it.
+pub(crate) fn of_message<T: Default>(message: Bytes) -> Response<T> {
+    let mut trailers = HeaderMap::new();
+    trailers.insert(Status::GRPC_STATUS, http::HeaderValue::from_static("0"));
+    response(T::default(), Frames([Frame::data(message), Frame::trailers(trailers)].into_iter()))
+}
+
+struct Frames(std::array::IntoIter<Frame<Bytes>, 2>);
+
+impl HttpBody for Frames {
+    type Data = Bytes;
+    type Error = Status;
+
+    fn poll_frame(
+        self: Pin<&mut Self>,
+        _: &mut Context<'_>,
+    ) -> Poll<Option<Result<Frame<Bytes>, Status>>> {
+        Poll::Ready(self.get_mut().0.next().map(Ok))
+    }
 }
 
 /// Swaps in the ready-made body that the function [`response`] attached to a gRPC response. Changes

@@ -48,7 +48,7 @@ impl Operator for OperatorService {
     }
 
     async fn read(&self, request: Request<ReadRequest>) -> Result<Response<ReadReply>, Status> {
-        self.read_path(request).await.map(Response::new)
+        self.read_path(request).await
     }
 
     async fn watch(&self, request: Request<ReadRequest>) -> Result<Response<WatchStream>, Status> {

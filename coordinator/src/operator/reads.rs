@@ -8,7 +8,7 @@ use tonic::{Request, Response, Status};
 
 use super::service::OperatorService;
 use super::watch_body::WatchBody;
-use super::watches::read_reply;
+use super::watches::{grpc_message, read_reply};
 use crate::api::{self, Scope, ViewError};
 use crate::auth::{Admitted, LastingAccess, replaced_body};
 
@@ -20,7 +20,7 @@ impl OperatorService {
     pub(super) async fn read_path(
         &self,
         request: Request<ReadRequest>,
-    ) -> Result<ReadReply, Status> {
+    ) -> Result<Response<ReadReply>, Status> {
         let admitted = Admitted::of(&request)?;
         let asked = request.into_inner();
         if !asked.stale {
@@ -30,11 +30,12 @@ impl OperatorService {
             self.node.read_index().await.map_err(Status::from)?;
         }
         let scope = Scope::of(&admitted.caller);
-        let answer = api::answer(&self.node, &asked.path, &scope)
+        let answer = api::answer(&self.node, &asked.path, &scope, api::PageSize::GRPC)
             .await
             .map_err(Status::from)?
             .map_err(ViewError::status)?;
-        Ok(read_reply(&answer))
+        let message = api::count_until_sent(grpc_message(&read_reply(&answer)), &scope);
+        Ok(replaced_body::of_message(message.map_err(ViewError::status)?))
     }
 
     /// Opens a watch on a path of the read API. The stream sends the current data at that path, and

@@ -186,7 +186,7 @@ impl Watches {
         loop {
             changed.borrow_and_update();
             let (began, revisions) = (Instant::now(), node.revisions());
-            let answer = match api::answer(node, &key.0, scope).await {
+            let answer = match api::answer(node, &key.0, scope, api::PageSize::WATCH).await {
                 Ok(Ok(answer)) => answer,
                 Ok(Err(e)) => return drop(latest.send_replace(Some(Err(e.status())))),
                 Err(e) => return drop(latest.send_replace(Some(Err(e.into())))),

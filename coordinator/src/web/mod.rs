@@ -144,10 +144,11 @@ async fn api(
             "no quorum now (add ?stale=true to read this member's last known state)".to_owned(),
         );
     }
-    match api::answer(&shared.node, &path, &scope).await {
-        Ok(Ok(answer)) => {
-            ([(header::CONTENT_TYPE, "application/json")], answer.json()).into_response()
-        }
+    match api::answer(&shared.node, &path, &scope, api::PageSize::HTTP).await {
+        Ok(Ok(answer)) => match api::count_until_sent(answer.json().into(), &scope) {
+            Ok(body) => ([(header::CONTENT_TYPE, "application/json")], body).into_response(),
+            Err(refused) => refusal(refused),
+        },
         Ok(Err(refused)) => refusal(refused),
         Err(e) => error(StatusCode::SERVICE_UNAVAILABLE, "no_quorum", e.to_string()),
     }

@@ -121,9 +121,8 @@ impl Reader {
         path: &str,
     ) -> Pin<Box<dyn Future<Output = Result<String, Problem>> + Send + '_>> {
         let path = format!("/api/v1/{path}");
-        Box::pin(
-            async move { Ok(api::answer(&self.shared.node, &path, &self.scope).await??.json()) },
-        )
+        let (node, size) = (&self.shared.node, api::PageSize::SMALL);
+        Box::pin(async move { Ok(api::answer(node, &path, &self.scope, size).await??.json()) })
     }
 
     /// Reads all objects of a kind.
