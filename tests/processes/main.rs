@@ -14,6 +14,7 @@ mod demo;
 mod discovery;
 mod failing_disk;
 mod fault_ends;
+mod first_release;
 mod forming;
 mod forward;
 mod full_disk;

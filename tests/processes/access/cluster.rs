@@ -32,11 +32,8 @@ impl Cluster {
     /// Starts a cluster, with the lines in `more` added to its configuration.
     pub(crate) fn start_with(more: &str) -> Cluster {
         let dir = tempfile::tempdir().expect("a directory");
-        let ports = free_ports(2);
-        let grpc = format!("127.0.0.1:{}", ports[1]);
-        let tls = dir.path().join("tls");
         ca_init(
-            &tls,
+            &dir.path().join("tls"),
             &[
                 "--coordinator",
                 "c1=127.0.0.1",
@@ -50,6 +47,14 @@ impl Cluster {
                 "otto=viewer:shop",
             ],
         );
+        Cluster::start_in(dir, more)
+    }
+
+    /// Starts a cluster with the certificates in the folder `tls` of `dir`.
+    pub(crate) fn start_in(dir: tempfile::TempDir, more: &str) -> Cluster {
+        let ports = free_ports(2);
+        let grpc = format!("127.0.0.1:{}", ports[1]);
+        let tls = dir.path().join("tls");
         let config = format!(
             "cluster: test\nname: c1\ndataDir: {}\nlisten: {{http: \"127.0.0.1:{}\", grpc: \
              \"{grpc}\"}}\ntls: {{dir: {}}}\nhttpNames: [status.example.com]\nallowLoopback: \
