@@ -13,6 +13,9 @@ use std::time::{Duration, SystemTime};
 use probity_scenario::Process;
 use serde::{Deserialize, Serialize};
 
+/// The name of the journal in its directory.
+pub const JOURNAL_FILE: &str = "faults.journal";
+
 /// One line of the journal.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) struct Entry {
@@ -58,7 +61,7 @@ impl Journal {
             .read(true)
             .append(true)
             .mode(0o600)
-            .open(dir.join("faults.journal"))?;
+            .open(dir.join(JOURNAL_FILE))?;
         let ago = file.metadata()?.modified()?.elapsed().unwrap_or_default();
         let mut bytes = Vec::new();
         file.read_to_end(&mut bytes)?;

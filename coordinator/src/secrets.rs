@@ -11,6 +11,8 @@ use std::path::PathBuf;
 use probity_rpc::redact::note_for_log;
 use probity_rpc::secrets::{self, allowed};
 
+use crate::config::CoordinatorConfig;
+
 /// The secrets of a host.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Secrets {
@@ -26,6 +28,22 @@ pub(crate) struct Secrets {
 impl Secrets {
     pub(crate) fn new(dir: Option<PathBuf>, own: BTreeSet<String>, need_allow: bool) -> Secrets {
         Secrets { dir, own, need_allow }
+    }
+
+    pub(crate) fn of(config: &CoordinatorConfig) -> Secrets {
+        let of_heartbeats = config.heartbeats.iter().map(|h| h.url_secret_ref.as_str());
+        let of_login = config.openid.as_ref().and_then(|openid| openid.client_secret());
+        let own = of_heartbeats.chain(of_login).map(str::to_owned).collect();
+        Secrets::new(config.secrets_dir.clone(), own, config.secrets_need_allow)
+    }
+
+    /// Reads each secret that the configuration names, and returns the errors.
+    pub(crate) async fn check_own(&self) -> Vec<String> {
+        let mut errors = Vec::new();
+        for name in &self.own {
+            errors.extend(self.read(name).await.err());
+        }
+        errors
     }
 
     /// Reads a secret for a resource in `namespace`. Fails if the resource may not use the secret,

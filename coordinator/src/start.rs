@@ -2,7 +2,7 @@
 //! first request is served.
 
 use std::net::SocketAddr;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,7 +11,7 @@ use probity_core::COMMAND_VERSION;
 use probity_proto::v1::*;
 use probity_replica::{Config, Fatal, Medium, OpenError, Replica};
 use probity_rpc::access::Role;
-use probity_rpc::tls::TlsError;
+use probity_rpc::tls::{TlsError, TlsFiles};
 use probity_server::connections::Connections;
 use probity_server::descriptors::{self, ConnectionLimits};
 use probity_server::listen::{self, ServerTls};
@@ -43,85 +43,14 @@ use crate::node::commit_trace::ApplyTimes;
 use crate::node::disk::{DataFiles, SyncTimes, create_store};
 use crate::node::driver::{Channels, ReplicaThread};
 use crate::node::fleet_memory::FleetMemory;
-use crate::node::format::{self, FormatError, STATE_FILE};
+use crate::node::format::{self, STATE_FILE};
 use crate::node::history_files::HistoryFiles;
 use crate::node::{Leadership, MESSAGES, Node, REQUESTS, Shared};
 use crate::operator::OperatorService;
 use crate::parsing::Parsing;
 use crate::secrets::Secrets;
 use crate::web::public;
-
-/// Why a coordinator cannot start.
-#[derive(Debug, thiserror::Error)]
-pub enum StartError {
-    /// The data directory cannot be created or read.
-    #[error("cannot use the data directory {}", dir.display())]
-    DataDir {
-        /// The configured `dataDir`.
-        dir: PathBuf,
-        /// The system's error.
-        #[source]
-        source: std::io::Error,
-    },
-    /// Another process uses the data directory.
-    #[error("the data directory {} is in use by another process", .0.display())]
-    InUse(PathBuf),
-    /// The disk is too full for the writes that the coordinator makes when it starts.
-    #[error("the disk of {} is full; free some space, and start again", .0.display())]
-    DiskFull(PathBuf),
-    /// The file cannot be opened as a store.
-    #[error(
-        "cannot open {}; it is left as it is (with several members: start this one with an empty \
-         data directory and run `probity cluster replace`; with one member: restore a backup)",
-        path.display()
-    )]
-    Open {
-        /// The file.
-        path: PathBuf,
-        /// The store's error.
-        #[source]
-        source: redb::DatabaseError,
-    },
-    /// The database library, redb, panicked while opening the file. This means that the file is
-    /// damaged or is not a Probity store.
-    #[error(
-        "{} is not a store of probity, or it is damaged; it is left as it is (with several \
-         members: start this one with an empty data directory and run `probity cluster replace`; \
-         with one member: restore a backup)",
-        .0.display()
-    )]
-    NoStore(PathBuf),
-    /// The contents of the store are inconsistent.
-    #[error(
-        "cannot use the store; it is left as it is (with several members: start this one with an \
-         empty data directory and run `probity cluster replace`; with one member: restore a backup)"
-    )]
-    Replica(#[from] OpenError),
-    /// A newer release has written the store.
-    #[error("a newer release of Probity wrote this store; keep the data, and start that release")]
-    Newer(#[source] OpenError),
-    /// The data directory cannot be brought to the format of this build.
-    #[error(transparent)]
-    Format(#[from] FormatError),
-    /// The address is in use, or it does not belong to this host.
-    #[error("cannot listen on {address}")]
-    Listen {
-        /// The configured address.
-        address: SocketAddr,
-        /// The system's error.
-        #[source]
-        source: std::io::Error,
-    },
-    /// The TLS files are not usable.
-    #[error(transparent)]
-    Tls(#[from] TlsError),
-    /// The HTTP client for notifications cannot be created.
-    #[error("cannot make the HTTP client")]
-    Client(#[from] reqwest::Error),
-    /// The cluster could not be formed at the start (`auto_init`).
-    #[error("cannot form the cluster: {0}")]
-    Form(String),
-}
+pub use error::StartError;
 
 /// A running coordinator.
 #[derive(Debug)]
@@ -188,13 +117,18 @@ fn open_file(dir: &Path, path: &Path) -> Result<(Replica, SyncTimes), StartError
         source => StartError::Open { path: path.to_owned(), source },
     })?;
     let times = medium.times.clone();
-    let replica_config =
-        Config { new_id: new_member_id(), command_version: command_version(), ..Config::default() };
-    match Replica::open_on(replica_config, files, Box::new(medium), rand::random()) {
+    match Replica::open_on(replica_config(), files, Box::new(medium), rand::random()) {
         Err(error) if error.is_disk_full() => Err(StartError::DiskFull(dir.to_owned())),
-        Err(error) if error.is_newer() => Err(StartError::Newer(error)),
-        opened => Ok((opened?, times)),
+        opened => Ok((opened.map_err(refusal_of_store)?, times)),
     }
+}
+
+fn refusal_of_store(error: OpenError) -> StartError {
+    if error.is_newer() { StartError::Newer(error) } else { StartError::Replica(error) }
+}
+
+fn replica_config() -> Config {
+    Config { new_id: new_member_id(), command_version: command_version(), ..Config::default() }
 }
 
 /// Starts a coordinator. It runs until `stop` is cancelled.
@@ -250,16 +184,24 @@ impl Listeners {
         let (grpc, grpc_addr) = bind(config.grpc).await?;
         let (mut http_tls, mut grpc_tls) = (None, None);
         if let Some(files) = &config.tls {
-            files.own_as(Role::Coordinator, &config.name)?;
-            let cannot = cannot_issue(Some(files), &config.name);
-            if !cannot.is_empty() {
-                tracing::warn!("this coordinator {cannot}");
+            [http_tls, grpc_tls] = load_tls(files, &config.name)?.map(Some);
+            if let Some(warning) = issuer_warning(config) {
+                tracing::warn!("{warning}");
             }
-            http_tls = Some(ServerTls::load(files.clone(), &["http/1.1"])?);
-            grpc_tls = Some(ServerTls::load(files.clone(), &["h2"])?);
         }
         Ok(Listeners { http, grpc, http_addr, grpc_addr, http_tls, grpc_tls })
     }
+}
+
+/// Loads the TLS settings of the HTTP listener and of the gRPC listener.
+fn load_tls(files: &TlsFiles, name: &str) -> Result<[ServerTls; 2], TlsError> {
+    files.own_as(Role::Coordinator, name)?;
+    Ok([ServerTls::load(files.clone(), &["http/1.1"])?, ServerTls::load(files.clone(), &["h2"])?])
+}
+
+fn issuer_warning(config: &CoordinatorConfig) -> Option<String> {
+    let cannot = cannot_issue(config.tls.as_ref(), &config.name);
+    (!cannot.is_empty()).then(|| format!("this coordinator {cannot}"))
 }
 
 /// Binds an address. Returns the actual address too, because port 0 means any free port.
@@ -283,13 +225,7 @@ struct Common {
 impl Common {
     fn new(config: &CoordinatorConfig) -> Common {
         let policy = Policy(config.address_policy);
-        let of_heartbeats = config.heartbeats.iter().map(|h| h.url_secret_ref.as_str());
-        let of_login = config.openid.as_ref().and_then(|openid| openid.client_secret());
-        let secrets = Secrets::new(
-            config.secrets_dir.clone(),
-            of_heartbeats.chain(of_login).map(str::to_owned).collect(),
-            config.secrets_need_allow,
-        );
+        let secrets = Secrets::of(config);
         let endpoints = Endpoints::new(secrets.clone(), policy);
         let notifier = Notifier::new(endpoints.clone(), config.links.clone(), config.otel.clone());
         Common { policy, secrets, parsing: Parsing::default(), endpoints, notifier }
@@ -481,8 +417,10 @@ async fn form_cluster_once(operator: &OperatorService) -> Result<(), StartError>
     }
 }
 
+pub(crate) mod check;
 #[cfg(test)]
 mod damaged;
+mod error;
 #[cfg(test)]
 mod forming;
 mod grpc;

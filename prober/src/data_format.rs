@@ -17,7 +17,7 @@ const NAME: &str = "format";
 
 /// Returns an error unless this build can read the data directory `dir`. Changes nothing, and
 /// accepts a directory that does not exist.
-pub fn check_data_format(dir: &Path) -> Result<(), Error> {
+pub(crate) fn check_data_format(dir: &Path) -> Result<(), Error> {
     match read(dir)? {
         Some(found) if found > FORMAT => {
             Err(Error::NewerFormat { dir: dir.to_owned(), found, known: FORMAT })

@@ -6,12 +6,14 @@
 
 use std::fs::OpenOptions;
 use std::io;
+use std::ops::Bound;
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 
-use probity_server::{panics, private_dir};
+use probity_server::{panics, preflight, private_dir};
 use probity_session::{Config, OldCopy, Session, StoreError};
-use redb::{Database, DatabaseError, StorageError};
+use redb::backends::FileBackend;
+use redb::{Database, DatabaseError, StorageBackend, StorageError};
 
 use crate::data_format::{self, check_data_format};
 use crate::error::Error;
@@ -52,6 +54,21 @@ pub(crate) fn open(dir: &Path, config: &Config, now_us: i64) -> Result<Session, 
     }?;
     data_format::record(dir)?;
     Ok(session)
+}
+
+/// Checks that a prober could open the store in `dir`, and returns whether a prober has it open.
+/// The content does not matter, because a prober replaces a damaged store.
+pub(crate) fn check(dir: &Path) -> Result<bool, Error> {
+    preflight::check_directory(dir)
+        .map_err(|source| Error::DataDir { dir: dir.to_owned(), source })?;
+    check_data_format(dir)?;
+    let path = dir.join(NAME);
+    let is_locked = || -> Result<bool, DatabaseError> {
+        let Some(file) = preflight::open_existing(&path)? else { return Ok(false) };
+        let found = FileBackend::new(file)?.query_lock_range(Bound::Unbounded, Bound::Unbounded);
+        Ok(found.map_err(io::Error::other)?)
+    };
+    is_locked().map_err(|source| Error::Open { path: path.clone(), source })
 }
 
 /// Replaces the store's file with an empty one, after damage was found while it was in use.

@@ -9,8 +9,9 @@ pub(crate) struct ServerArgs {
     /// Configuration file
     #[arg(long, value_name = "FILE")]
     pub(crate) config: PathBuf,
-    /// Only check the configuration, and exit. With `cluster restore`, this flag checks the backup
-    /// too
+    /// Only check that the server could start: its configuration, certificate, data directory and
+    /// addresses. Changes nothing, and works while the server runs. With `cluster restore`, this
+    /// flag checks the configuration and the backup
     #[arg(long)]
     pub(crate) check: bool,
     /// Use plain text instead of mutual TLS; allowed only if every address is on loopback

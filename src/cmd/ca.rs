@@ -349,14 +349,18 @@ pub(super) fn read_token(path: &Path) -> Result<String, Fail> {
     }
 }
 
+pub(super) fn read_join_token(path: &Path) -> Result<JoinToken, Fail> {
+    JoinToken::parse(&read_token(path)?)
+        .map_err(|m| Fail::misuse(format!("{}: {m}", path.display())))
+}
+
 /// Enrols a host: requests its certificate from `servers`, and writes the files.
 pub(super) async fn enrol_with(
     servers: &[String],
     token_file: &Path,
     files: &TlsFiles,
 ) -> Result<String, Fail> {
-    let token = JoinToken::parse(&read_token(token_file)?)
-        .map_err(|m| Fail::misuse(format!("{}: {m}", token_file.display())))?;
+    let token = read_join_token(token_file)?;
     let reply = enrol(servers, &token, files).await.map_err(|e| {
         let code = if matches!(e, enrol::EnrolError::Unreachable(_)) {
             exit::UNREACHABLE

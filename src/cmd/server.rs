@@ -1,21 +1,24 @@
 //! The commands `coordinator` and `prober`, and the signals, logs and traces that all servers
 //! share.
 
+use std::path::Path;
 use std::process::ExitCode;
 
 use probity_coordinator::CoordinatorConfig;
 use probity_otel::Otel;
 use probity_prober::ProberConfig;
 use probity_rpc::access::Role;
+use probity_rpc::enrol::has_unfinished_renewal;
 use probity_rpc::pki::PROBER_HOST;
 use probity_rpc::redact::{LogWriter, note_for_log};
 use probity_rpc::tls::{Certified, TlsFiles, format_time};
+use probity_server::preflight::{self, Report};
 use probity_server::{descriptors, panics};
 use tokio_util::sync::CancellationToken;
 use tracing_subscriber::fmt::writer::BoxMakeWriter;
 
 use crate::args::{ProberArgs, ServerArgs};
-use crate::output::print_out;
+use crate::output::{print_err, print_out};
 use crate::{Fail, Outcome, exit};
 
 /// Waits for Ctrl-C or SIGTERM.
@@ -80,18 +83,18 @@ pub(crate) fn otel(service: &str, instance: &str) -> Result<Otel, Fail> {
 
 pub(super) async fn coordinator(args: ServerArgs) -> Outcome {
     let mut config = CoordinatorConfig::load(&args.config, args.insecure).map_err(Fail::misuse)?;
-    if args.check {
-        print_out!(
-            "{}: coordinator {:?} of cluster {:?}, http {}, grpc {}: ok",
-            args.config.display(),
-            config.name,
-            config.cluster,
-            config.http,
-            config.grpc
-        );
-        return Ok(ExitCode::SUCCESS);
-    }
     config.otel = otel("probity-coordinator", &config.name)?;
+    if args.check {
+        // This also keeps the expected panics of a damaged store from being printed.
+        panics::end_the_process();
+        check_renewal(config.tls.as_ref())?;
+        let report =
+            probity_coordinator::check(&config).await.map_err(|e| Fail::of(exit::NO, &e))?;
+        let CoordinatorConfig { name, cluster, http, grpc, .. } = &config;
+        let server =
+            format!("coordinator {name:?} of cluster {cluster:?}, http {http}, grpc {grpc}");
+        return print_report(&args.config, &server, &report);
+    }
     begin("info", &config.otel);
     let name = config.name.clone();
     complete_renewal(config.tls.as_ref())?;
@@ -110,6 +113,29 @@ pub(super) async fn coordinator(args: ServerArgs) -> Outcome {
     running.wait().await.map_err(|e| Fail::of(exit::NO, &e))?;
     tracing::info!(member = name, "coordinator stopped");
     Ok(ExitCode::SUCCESS)
+}
+
+/// Prints the result of a `--check` that found no reason to refuse the start.
+fn print_report(file: &Path, server: &str, report: &Report) -> Outcome {
+    report.warnings.iter().for_each(|warning| print_err!("warning: {warning}"));
+    if report.is_running {
+        print_err!(
+            "note: a running server uses the data directory, so the store's content and whether \
+             the ports are free were not checked"
+        );
+    }
+    print_out!("{}: {server}: ok", file.display());
+    Ok(ExitCode::SUCCESS)
+}
+
+/// Checks that [`complete_renewal`] could do its work.
+fn check_renewal(tls: Option<&TlsFiles>) -> Result<(), Fail> {
+    tls.filter(|files| has_unfinished_renewal(files)).map_or(Ok(()), check_writable)
+}
+
+fn check_writable(files: &TlsFiles) -> Result<(), Fail> {
+    preflight::check_directory(&files.dir)
+        .map_err(|e| Fail::no(format!("cannot write {}: {e}", files.dir.display())))
 }
 
 /// Completes a certificate renewal that was interrupted by a crash.
@@ -166,21 +192,45 @@ fn lacks_prober_host(config: &ProberConfig) -> bool {
     files.is_issued_by_probity() && files.own().is_ok_and(|own| own.hosts.is_empty())
 }
 
+/// Checks that the files identify this prober, and that it can use them for its connections.
+fn check_prober_certificate(files: &TlsFiles, config: &ProberConfig) -> Result<(), Fail> {
+    let unusable = |e| Fail::of(exit::MISUSE, &e);
+    files.own_as(Role::Prober, &config.name).map_err(unusable)?;
+    files.client().map(drop).map_err(unusable)
+}
+
+/// `prober --check`. A join token is only read, because using it would spend it.
+fn check_prober(config: &ProberConfig, token_file: Option<&Path>) -> Result<Report, Fail> {
+    check_renewal(config.tls.as_ref())?;
+    if let Some(files) = config.tls.as_ref().map(TlsFiles::after_renewal) {
+        match token_file {
+            Some(token_file) if !files.has_own() => {
+                super::ca::read_join_token(token_file)?;
+                check_writable(&files)?;
+            }
+            Some(_) | None => check_prober_certificate(&files, config)?,
+        }
+    }
+    probity_prober::check(config).map_err(|e| Fail::of(exit::NO, &e))
+}
+
 pub(super) async fn prober(args: ProberArgs) -> Outcome {
     let token_file = args.token_file;
     let args = args.server;
     let mut config = ProberConfig::load(&args.config, args.insecure).map_err(Fail::misuse)?;
-    if args.check {
-        probity_prober::check_data_format(&config.data_dir).map_err(|e| Fail::of(exit::NO, &e))?;
-        print_out!(
-            "{}: prober {:?}, coordinators {}: ok",
-            args.config.display(),
-            config.name,
-            config.coordinators.join(", ")
-        );
-        return Ok(ExitCode::SUCCESS);
-    }
     config.otel = otel("probity-prober", &config.name)?;
+    if config.tls.is_none() && token_file.is_some() {
+        return Err(Fail::misuse(format!(
+            "{}: tls is not set, but the certificate for the token needs a directory",
+            args.config.display()
+        )));
+    }
+    if args.check {
+        let report = check_prober(&config, token_file.as_deref())?;
+        let server =
+            format!("prober {:?}, coordinators {}", config.name, config.coordinators.join(", "));
+        return print_report(&args.config, &server, &report);
+    }
     begin("info", &config.otel);
     let name = config.name.clone();
     complete_renewal(config.tls.as_ref())?;
@@ -196,12 +246,7 @@ pub(super) async fn prober(args: ProberArgs) -> Outcome {
             }
             None => {}
         }
-        files.own_as(Role::Prober, &name).map_err(|e| Fail::of(exit::MISUSE, &e))?;
-    } else if token_file.is_some() {
-        return Err(Fail::misuse(format!(
-            "{}: tls is not set, but the certificate for the token needs a directory",
-            args.config.display()
-        )));
+        check_prober_certificate(files, &config)?;
     }
     tracing::info!(prober = name, "prober started");
     let stop = stop_on_signal();

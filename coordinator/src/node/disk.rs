@@ -22,7 +22,7 @@ const WINDOW: Duration = Duration::from_secs(10);
 const SAMPLES_MAX: usize = 4_096;
 /// Size of redb's page cache. A small cache is enough: the state is in memory anyway, so redb reads
 /// pages mainly during writes. redb's default is 1 GiB.
-const CACHE_BYTES: usize = 8 << 20;
+pub(crate) const CACHE_BYTES: usize = 8 << 20;
 /// Minimum number of syncs for computing the percentile.
 const SAMPLES_MIN: usize = 5;
 

@@ -21,6 +21,7 @@ pub(crate) mod peer_runtime;
 pub(crate) mod peers;
 mod propose_error;
 pub(crate) mod query_times;
+pub(crate) mod trial_file;
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::{Arc, Mutex, PoisonError};

@@ -235,6 +235,11 @@ fn replace_file(files: &TlsFiles, name: &str) -> Result<(), EnrolError> {
     done.map_err(|source| EnrolError::Write { path: to.display().to_string(), source })
 }
 
+/// Whether [`complete_renewal`] has files to rename or delete.
+pub fn has_unfinished_renewal(files: &TlsFiles) -> bool {
+    files.path("tls.crt.new").exists()
+}
+
 /// Completes a certificate renewal that a crash interrupted. Returns whether a renewal was
 /// completed.
 ///
@@ -242,12 +247,13 @@ fn replace_file(files: &TlsFiles, name: &str) -> Result<(), EnrolError> {
 /// crash can leave one or both renames undone. So the process that renews the TLS files must call
 /// this function before it uses them.
 pub fn complete_renewal(files: &TlsFiles) -> Result<bool, EnrolError> {
-    if !files.path("tls.crt.new").exists() {
+    if !has_unfinished_renewal(files) {
         return Ok(false);
     }
-    if files.fit("tls.crt.new", "tls.key.new") {
+    let renewed = files.after_renewal();
+    if renewed.key != files.key {
         replace_file(files, "tls.key")?;
-    } else if !files.fit("tls.crt.new", "tls.key") {
+    } else if renewed.certificate == files.certificate {
         // The certificate fits neither key, so it is useless.
         let path = files.path("tls.crt.new");
         std::fs::remove_file(&path)

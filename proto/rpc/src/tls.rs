@@ -30,6 +30,10 @@ use crate::issued_by_probity;
 pub struct TlsFiles {
     /// The directory that contains the three files.
     pub dir: PathBuf,
+    /// The names of our own certificate and key. They differ from `tls.crt` and `tls.key` only in
+    /// the result of [`TlsFiles::after_renewal`].
+    pub(crate) certificate: &'static str,
+    pub(crate) key: &'static str,
 }
 
 /// The error for a file that is missing, not PEM, or not usable.
@@ -94,7 +98,14 @@ pub fn format_time(at_s: i64) -> String {
 impl TlsFiles {
     /// The files in `dir`.
     pub fn new(dir: impl Into<PathBuf>) -> Self {
-        TlsFiles { dir: dir.into() }
+        TlsFiles { dir: dir.into(), certificate: "tls.crt", key: "tls.key" }
+    }
+
+    /// The files that will be in use once an interrupted renewal is completed. Changes nothing.
+    pub fn after_renewal(&self) -> TlsFiles {
+        let renewed = |key| TlsFiles { dir: self.dir.clone(), certificate: "tls.crt.new", key };
+        let found = ["tls.key.new", "tls.key"].map(renewed).into_iter().find(TlsFiles::fit);
+        found.unwrap_or_else(|| self.clone())
     }
 
     /// The path of one of the files.
@@ -116,15 +127,15 @@ impl TlsFiles {
     }
 
     fn key(&self) -> Result<PrivateKeyDer<'static>, TlsError> {
-        PrivateKeyDer::from_pem_slice(&self.read("tls.key")?)
-            .map_err(|_| TlsError::NotPem { path: self.path("tls.key"), what: "private key" })
+        PrivateKeyDer::from_pem_slice(&self.read(self.key)?)
+            .map_err(|_| TlsError::NotPem { path: self.path(self.key), what: "private key" })
     }
 
-    /// Whether a private key matches a certificate. Both arguments are names of files in the
-    /// directory.
-    pub(crate) fn fit(&self, certificate: &str, key: &str) -> bool {
-        let key = self.read(key).ok().and_then(|pem| PrivateKeyDer::from_pem_slice(&pem).ok());
-        let (Ok(chain), Some(key)) = (self.certificates(certificate), key) else { return false };
+    /// Whether our private key matches our certificate.
+    fn fit(&self) -> bool {
+        let (Ok(chain), Ok(key)) = (self.certificates(self.certificate), self.key()) else {
+            return false;
+        };
         rustls::sign::CertifiedKey::from_der(chain, key, &rustls::crypto::ring::default_provider())
             .is_ok_and(|pair| pair.keys_match().is_ok())
     }
@@ -143,8 +154,8 @@ impl TlsFiles {
 
     /// Our own identity, from our certificate. Fails unless the certificate is valid now.
     pub fn own(&self) -> Result<Certified, TlsError> {
-        let path = self.path("tls.crt");
-        let chain = self.certificates("tls.crt")?;
+        let path = self.path(self.certificate);
+        let chain = self.certificates(self.certificate)?;
         let own = Certified::of_chain(&chain)
             .map_err(|message| TlsError::Unfit { path: path.clone(), message })?;
         let now = now_s();
@@ -184,14 +195,14 @@ impl TlsFiles {
                 own.described(),
                 role.as_str()
             );
-            return Err(TlsError::Unfit { path: self.path("tls.crt"), message });
+            return Err(TlsError::Unfit { path: self.path(self.certificate), message });
         }
         Ok(own)
     }
 
     /// Whether Probity issued our own certificate, and not another authority.
     pub fn is_issued_by_probity(&self) -> bool {
-        self.certificates("tls.crt").is_ok_and(|chain| {
+        self.certificates(self.certificate).is_ok_and(|chain| {
             x509_parser::parse_x509_certificate(&chain[0])
                 .is_ok_and(|(_, own)| issued_by_probity::recognize(&own))
         })
@@ -199,7 +210,7 @@ impl TlsFiles {
 
     /// Whether there is a certificate of our own. Users with a token do not need one.
     pub fn has_own(&self) -> bool {
-        self.path("tls.crt").exists()
+        self.path(self.certificate).exists()
     }
 
     /// Builds the TLS configuration for a server. The handshake does not require a client
@@ -211,7 +222,7 @@ impl TlsFiles {
             .allow_unauthenticated()
             .build()
             .map_err(|e| TlsError::Unfit { path: self.path("ca.crt"), message: e.to_string() })?;
-        let mut chain = self.certificates("tls.crt")?;
+        let mut chain = self.certificates(self.certificate)?;
         // The root is sent too, because a host that enrols only knows its fingerprint.
         for root in self.certificates("ca.crt")? {
             if !chain.contains(&root) {
@@ -222,7 +233,7 @@ impl TlsFiles {
             .with_client_cert_verifier(verifier)
             .with_single_cert(chain, self.key()?)
             .map_err(|e| TlsError::Unfit {
-                path: self.path("tls.key"),
+                path: self.path(self.key),
                 message: format!("does not match tls.crt: {e}"),
             })?;
         config.alpn_protocols = protocols.iter().map(|p| p.as_bytes().to_vec()).collect();
@@ -239,12 +250,12 @@ impl TlsFiles {
         let builder = ClientConfig::builder().with_root_certificates(self.roots()?);
         let mut config = if self.has_own() {
             self.own()?;
-            builder.with_client_auth_cert(self.certificates("tls.crt")?, self.key()?).map_err(
-                |e| TlsError::Unfit {
-                    path: self.path("tls.key"),
+            builder
+                .with_client_auth_cert(self.certificates(self.certificate)?, self.key()?)
+                .map_err(|e| TlsError::Unfit {
+                    path: self.path(self.key),
                     message: format!("does not match tls.crt: {e}"),
-                },
-            )?
+                })?
         } else {
             builder.with_no_client_auth()
         };

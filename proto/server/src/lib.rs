@@ -12,5 +12,6 @@ pub mod grpc;
 mod handshakes;
 pub mod listen;
 pub mod panics;
+pub mod preflight;
 pub mod private_dir;
 pub mod web;

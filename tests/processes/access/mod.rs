@@ -2,6 +2,7 @@
 //! revocations. Clients without access get a clear error.
 
 mod certificates;
+mod check;
 mod cluster;
 mod enrolment;
 mod exposure;

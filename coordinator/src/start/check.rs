@@ -1,0 +1,75 @@
+//! `probity coordinator --check`: takes each step of the start that can fail, and changes nothing.
+//!
+//! The store is opened by the same code as at the start, but all writes stay in memory. So a
+//! recovery after a crash, or a conversion from an earlier format, is tried and then discarded.
+
+use std::path::Path;
+
+use probity_replica::{LOG_FILE_NAMES, LogFile, Replica, StoreFiles};
+use probity_server::panics;
+use probity_server::preflight::{self, Addresses, Report};
+use redb::DatabaseError;
+
+use super::{StartError, issuer_warning, load_tls, refusal_of_store, replica_config};
+use crate::auth::openid::OpenId;
+use crate::config::CoordinatorConfig;
+use crate::node::disk::CACHE_BYTES;
+use crate::node::format::{self, STATE_FILE};
+use crate::node::trial_file::TrialFile;
+use crate::secrets::Secrets;
+
+/// Returns the error with which the coordinator would refuse to start.
+pub async fn check(config: &CoordinatorConfig) -> Result<Report, StartError> {
+    let _ = rustls::crypto::ring::default_provider().install_default();
+    if let Some(files) = &config.tls {
+        load_tls(&files.after_renewal(), &config.name)?;
+    }
+    let is_running = check_data_directory(&config.data_dir)?;
+    let mut addresses = Addresses::new(is_running);
+    let public = config.status_page.as_ref().map(|page| page.listen);
+    for address in [config.http, config.grpc].into_iter().chain(public) {
+        addresses.check_tcp(address).map_err(|source| StartError::Listen { address, source })?;
+    }
+    config.openid.clone().map(OpenId::new).transpose()?;
+    let mut warnings = Secrets::of(config).check_own().await;
+    warnings.extend(issuer_warning(config));
+    Ok(Report { is_running, warnings })
+}
+
+/// Checks the data directory and the store in it. Returns whether a coordinator has the store open.
+fn check_data_directory(dir: &Path) -> Result<bool, StartError> {
+    preflight::check_directory(dir)
+        .map_err(|source| StartError::DataDir { dir: dir.to_owned(), source })?;
+    // The format number is readable even while a coordinator runs.
+    format::check(dir)?;
+    let path = dir.join(STATE_FILE);
+    let is_open = || {
+        let is_locked = TrialFile::open(&path).and_then(|file| file.is_locked());
+        is_locked.map_err(|source| StartError::Open { path: path.clone(), source })
+    };
+    if is_open()? {
+        return Ok(true);
+    }
+    let tried = panics::expected(|| try_store(&path));
+    match tried.unwrap_or_else(|| Err(StartError::NoStore(path.clone()))) {
+        Ok(()) => Ok(false),
+        // A coordinator has started meanwhile, and has changed the files during the read.
+        Err(_) if is_open()? => Ok(true),
+        Err(error) => Err(error),
+    }
+}
+
+fn try_store(path: &Path) -> Result<(), StartError> {
+    let files =
+        open_files(path).map_err(|source| StartError::Open { path: path.to_owned(), source })?;
+    Replica::open(replica_config(), files, rand::random()).map_err(refusal_of_store)?;
+    Ok(())
+}
+
+fn open_files(path: &Path) -> Result<StoreFiles, DatabaseError> {
+    let mut builder = redb::Builder::new();
+    let state = builder.set_cache_size(CACHE_BYTES).create_with_backend(TrialFile::open(path)?)?;
+    let [first, second] = LOG_FILE_NAMES.map(|name| TrialFile::open(&path.with_file_name(name)));
+    let log: [LogFile; 2] = [Box::new(first?), Box::new(second?)];
+    Ok(StoreFiles { state, log })
+}
