@@ -31,6 +31,11 @@ fn start_runtime(command: &args::Command) -> std::io::Result<tokio::runtime::Run
     builder.enable_all().build()
 }
 
+/// The tree of all subcommands and flags.
+pub fn command_line() -> clap::Command {
+    <args::Cli as clap::CommandFactory>::command()
+}
+
 /// Runs the command given on the command line, and returns its exit code.
 pub fn run() -> ExitCode {
     let cli = args::Cli::parse();

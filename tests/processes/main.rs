@@ -36,5 +36,6 @@ mod receivers;
 mod renewal;
 mod secrets;
 mod state_differences;
+mod surface;
 mod tracing;
 mod watches;
