@@ -19,7 +19,7 @@ use super::fixed_state::{follower, with_live};
 use super::incremental::{IncrementalRead, StateReader, TimeSlice};
 use super::page::PageSize;
 use super::totals::Total;
-use super::{FixedState, Scope, checks, total, verdicts};
+use super::{FixedState, Scope, total, verdicts};
 use crate::auth::Admitted;
 use crate::node::driver::PATROL_ROWS;
 use crate::node::query_times::{QUERY_TIME_MAX, short};
