@@ -38,6 +38,7 @@ pub(crate) struct Context {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) server: Vec<String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(deserialize_with = "probity_rpc::config::resolved")]
     pub(crate) tls_dir: Option<PathBuf>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) namespace: Option<String>,
@@ -84,7 +85,7 @@ impl Contexts {
     }
 
     fn read(path: &Path) -> Result<Contexts, Fail> {
-        let text = match std::fs::read_to_string(path) {
+        let text = match probity_rpc::yaml::read(path) {
             Ok(text) => text,
             Err(e) if e.kind() == std::io::ErrorKind::NotFound => return Ok(Contexts::default()),
             Err(e) => return Err(Fail::misuse(format!("cannot read {}: {e}", path.display()))),

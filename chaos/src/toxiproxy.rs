@@ -20,7 +20,8 @@ use axum::extract::{Extension, Request, State};
 use axum::http::{HeaderMap, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 pub(crate) use managed_proxy::{ManagedProxy, Settings};
-use messages::ApiError;
+use messages::{ApiError, ProxyInput};
+use probity_input::tree::Remaining;
 use probity_server::connections::{Connections, Owner};
 use probity_server::listen::{Link, incoming};
 use probity_server::web;
@@ -90,10 +91,20 @@ impl Proxies {
         Proxies(Registry::new(Settings { seed, age_max }))
     }
 
-    /// Creates the proxies of a configuration file, a JSON list as in `POST /populate`. Returns
-    /// their number.
-    pub async fn populate(&mut self, json: &[u8]) -> Result<usize, String> {
-        match self.0.populate(json).await {
+    /// Creates the proxies of a configuration file, a list as in `POST /populate`, in JSON or YAML.
+    /// Returns their number, and logs a warning for each key that has no effect.
+    pub async fn populate(&mut self, text: &str) -> Result<usize, String> {
+        // JSON allows a key twice, such as "comment", but YAML does not.
+        let inputs: Option<Vec<ProxyInput>> =
+            probity_input::deserialize(text, Remaining::default())
+                .or_else(|broken| serde_json::from_str(text).map_err(|_| broken.to_string()))?;
+        let inputs = inputs.ok_or("the file is empty: expected a list of proxies")?;
+        for input in &inputs {
+            for problem in input.ignored_keys() {
+                tracing::warn!(proxy = input.name, problem, "unknown key in the list of proxies");
+            }
+        }
+        match self.0.populate(inputs).await {
             Ok(Answer::Json(_, value)) => match value["error"].as_str() {
                 Some(error) => Err(error.to_owned()),
                 None => Ok(value["proxies"].as_array().map_or(0, Vec::len)),

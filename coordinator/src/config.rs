@@ -13,7 +13,7 @@ use probity_proto::docs::FieldRow;
 use probity_proto::names::{self, Name};
 use probity_rpc::address::AddressPolicy;
 use probity_rpc::config::{
-    HostPort, ListenAddress, OneOrMany, SecretRef, Time, TlsDir, TraceUrl, WebUrl, file_docs,
+    HostPort, ListenAddress, SecretRef, Time, TlsDir, TraceUrl, WebUrl, file_docs,
 };
 use probity_rpc::config_object;
 use probity_rpc::tls::{TlsFiles, is_loopback};
@@ -167,7 +167,7 @@ config_object! {
         targets_dir: Option<PathBuf>,
         /// Calls a URL regularly while alerts can be delivered (a dead man's switch).
         /// One object, or a list of objects.
-        heartbeat: OneOrMany<Heartbeat> = "[]",
+        heartbeat: Vec<Heartbeat> = "[]",
         /// Further host names that HTTP requests may use, for example the name of a proxy. IP
         /// addresses, `localhost` and the hosts in `advertise` and `externalUrl` are always
         /// accepted.
@@ -248,12 +248,12 @@ impl CoordinatorConfig {
     // is not optimised.
     #[inline]
     pub fn load(path: &Path, insecure: bool) -> Result<CoordinatorConfig, String> {
-        let text = std::fs::read_to_string(path)
+        let text = probity_rpc::yaml::read(path)
             .map_err(|e| format!("cannot read {}: {e}", path.display()))?;
         let file: File =
             probity_rpc::yaml::parse(&text).map_err(|e| format!("{}:{e}", path.display()))?;
         let mut problems = Vec::new();
-        let heartbeats = file.heartbeat.0.into_iter().map(|h| h.checked(&mut problems)).collect();
+        let heartbeats = file.heartbeat.into_iter().map(|h| h.checked(&mut problems)).collect();
         let openid = file.openid.map(|o| o.checked(&mut problems));
         let advertise = file.advertise.map_or_else(|| file.listen.grpc.0.to_string(), |a| a.0);
         let config = CoordinatorConfig {

@@ -263,7 +263,7 @@ impl ProberConfig {
     /// set.
     #[inline]
     pub fn load(path: &Path, insecure: bool) -> Result<ProberConfig, String> {
-        let text = std::fs::read_to_string(path)
+        let text = probity_rpc::yaml::read(path)
             .map_err(|e| format!("cannot read {}: {e}", path.display()))?;
         let config = ProberConfig::parse(&text).map_err(|e| format!("{}:{e}", path.display()))?;
         let problems = config.problems(insecure);

@@ -5,6 +5,8 @@ use std::path::PathBuf;
 
 /// Minimum length of the token. A shorter one could be guessed.
 const TOKEN_CHARS_MIN: usize = 16;
+/// Limit for the size of the file. No HTTP header can be this long.
+const FILE_BYTES_MAX: u64 = 1 << 20;
 
 /// The token that scrapers send. It is a secret of this host, and is read again for each request,
 /// so that it can be replaced.
@@ -18,8 +20,8 @@ impl ScrapeToken {
 
     /// Reads the token. The error never contains it.
     pub(crate) fn read(&self) -> Result<String, String> {
-        let text = std::fs::read_to_string(&self.0)
-            .map_err(|e| format!("cannot read {}: {}", self.0.display(), e.kind()))?;
+        let text = probity_input::text::read_file(&self.0, FILE_BYTES_MAX)
+            .map_err(|e| format!("cannot read {}: {}", self.0.display(), e))?;
         let token = text.trim().to_owned();
         if token.len() < TOKEN_CHARS_MIN {
             return Err(format!(

@@ -6,10 +6,11 @@
 //! secret to the user's own server.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::io::ErrorKind;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use probity_rpc::secrets::{self, allowed};
+use probity_rpc::secrets::{self, ReadError, allowed};
 
 use crate::cache::Cache;
 
@@ -17,6 +18,17 @@ use crate::cache::Cache;
 /// configuration. The cache has room for at least this many secrets, and never holds more than
 /// twice as many.
 const LENT_MAX: usize = 1_024;
+
+/// What a probe does with a secret.
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum Purpose {
+    /// The secret alone authenticates the request, so it must not be empty.
+    Token,
+    /// A password, a certificate or a key.
+    Text,
+    /// A request body. It keeps a byte order mark.
+    Body,
+}
 
 /// The secrets of a host.
 #[derive(Clone)]
@@ -78,6 +90,7 @@ impl Secrets {
         name: &str,
         namespace: &str,
         host: &str,
+        purpose: Purpose,
     ) -> Result<String, String> {
         if self.own.contains(name) {
             return Err(format!(
@@ -96,9 +109,17 @@ impl Secrets {
                 format!("cannot find secret {name:?}: this host has no secretsDir")
             })?;
         allowed(dir, self.need_allow, name, namespace, Some(host)).await?;
-        match secrets::read(dir, name).await {
-            Ok(text) => Ok(text.trim_end_matches(['\r', '\n']).to_owned()),
-            Err(e) => Err(format!("cannot read secret {name:?}: {e}")),
+        let text = match purpose {
+            Purpose::Token | Purpose::Text => secrets::read(dir, name).await,
+            Purpose::Body => secrets::read_bytes(dir, name).await.and_then(|bytes| {
+                String::from_utf8(bytes).map_err(|_| ReadError::Io(ErrorKind::InvalidData))
+            }),
+        };
+        let text = text.map_err(|e| format!("cannot read secret {name:?}: {e}"))?;
+        let secret = text.trim_end_matches(['\r', '\n']).to_owned();
+        match purpose {
+            Purpose::Token => secrets::not_empty(name, secret),
+            Purpose::Text | Purpose::Body => Ok(secret),
         }
     }
 }
@@ -106,6 +127,28 @@ impl Secrets {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[tokio::test]
+    async fn token_cannot_be_empty_and_only_a_body_keeps_a_byte_order_mark() {
+        let dir = tempfile::tempdir().expect("a directory");
+        std::fs::write(dir.path().join("marked"), "\u{feff}k1\r\n").expect("a file");
+        std::fs::write(dir.path().join("empty"), "\n").expect("a file");
+        let secrets = Secrets::new(Some(dir.path().to_owned()), false, BTreeMap::new());
+
+        for (name, purpose, expected) in [
+            ("marked", Purpose::Token, Ok("k1")),
+            ("marked", Purpose::Body, Ok("\u{feff}k1")),
+            ("empty", Purpose::Text, Ok("")),
+            (
+                "empty",
+                Purpose::Token,
+                Err("secret \"empty\" is empty: put its value into the file"),
+            ),
+        ] {
+            let read = secrets.read_for(name, "shop", "a.test", purpose).await;
+            assert_eq!(read.as_deref().map_err(String::as_str), expected, "{purpose:?}");
+        }
+    }
 
     #[tokio::test]
     async fn link_to_a_file_outside_the_directory_is_not_a_secret() {
@@ -116,7 +159,8 @@ mod tests {
         std::fs::write(dir.join("token"), "s3cret\n").expect("a file");
         std::os::unix::fs::symlink("../tls.key", dir.join("stolen")).expect("a link");
         let secrets = Secrets::new(Some(dir), false, BTreeMap::new());
-        let read = async |name: &str| secrets.read_for(name, "shop", "evil.example").await;
+        let read =
+            async |name: &str| secrets.read_for(name, "shop", "evil.example", Purpose::Token).await;
         assert_eq!(read("token").await, Ok("s3cret".to_owned()));
         let error = read("stolen").await.expect_err("a link to a private key");
         assert!(error.contains("a symbolic link to a file outside secretsDir"), "{error}");

@@ -1,6 +1,6 @@
 //! Arguments of `probity blackbox` and `probity import blackbox`.
 
-use std::net::{Ipv6Addr, SocketAddr};
+use std::net::SocketAddr;
 use std::path::PathBuf;
 
 use clap::{Args, ValueEnum};
@@ -49,13 +49,7 @@ pub(crate) enum Level {
 /// Parses a listen address as Go does. An address without a host, such as `:9115`, means all IPv4
 /// and IPv6 addresses of this host.
 pub(super) fn listen_address(text: &str) -> Result<SocketAddr, String> {
-    if let Some(port) = text.strip_prefix(':') {
-        let port = port
-            .parse()
-            .map_err(|_| format!("{text:?} has no port (expected for example :9115)"))?;
-        return Ok(SocketAddr::new(Ipv6Addr::UNSPECIFIED.into(), port));
-    }
-    text.parse().map_err(|_| {
+    probity_rpc::config::listen_address(text).ok_or_else(|| {
         format!("invalid listen address {text:?}: expected for example :9115 or 127.0.0.1:9115")
     })
 }

@@ -26,7 +26,7 @@ pub(crate) struct ProxyArgs {
         value_name = "ADDR"
     )]
     pub(crate) listen: SocketAddr,
-    /// JSON file with the proxies to start with, as in POST /populate
+    /// JSON or YAML file with the proxies to start with, as in POST /populate
     #[arg(long, value_name = "FILE")]
     pub(crate) config: Option<PathBuf>,
     /// Repeat the random decisions of an earlier run [default: a new seed, which the log shows]

@@ -2,8 +2,7 @@
 //! `explain`, which documents their fields.
 
 use std::collections::BTreeMap;
-use std::io::Read;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::process::ExitCode;
 
 use probity_coordinator::{config as coordinator, maintenance};
@@ -13,80 +12,12 @@ use probity_proto::v1::{Resource, ResourceKey};
 use probity_rpc::v1::{ApplyReply, ApplyRequest, DeleteRequest, RemoveProberRequest, SourceFile};
 use serde_json::json;
 
+use super::files::read_files;
 use super::kinds::Kind;
 use crate::api::{Api, request_id};
 use crate::args::{ApplyArgs, DeleteArgs, ExplainArgs, FilesArgs, Format};
 use crate::output::{Line, paint, print_err, print_json, print_lines, print_out, print_text};
 use crate::{Fail, Outcome, exit};
-
-/// Limit for the bytes of one file.
-const FILE_BYTES_MAX: u64 = 4 * 1024 * 1024;
-
-/// Reads the files at the given paths. A directory stands for all YAML and JSON files below it. The
-/// path `-` stands for standard input.
-pub(super) fn read_files(paths: &[PathBuf]) -> Result<Vec<SourceFile>, Fail> {
-    let mut files = Vec::new();
-    for path in paths {
-        if path.as_os_str() == "-" {
-            files.push(read_standard_input()?);
-        } else if path.is_dir() {
-            let mut found = Vec::new();
-            collect(path, &mut found)?;
-            found.sort();
-            if found.is_empty() {
-                return Err(Fail::misuse(format!(
-                    "{} has no *.yaml, *.yml or *.json file",
-                    path.display()
-                )));
-            }
-            for file in found {
-                files.push(read_file(&file)?);
-            }
-        } else {
-            files.push(read_file(path)?);
-        }
-    }
-    Ok(files)
-}
-
-fn collect(dir: &Path, found: &mut Vec<PathBuf>) -> Result<(), Fail> {
-    let unreadable =
-        |e: std::io::Error| Fail::misuse(format!("cannot read {}: {e}", dir.display()));
-    for entry in std::fs::read_dir(dir).map_err(unreadable)? {
-        let path = entry.map_err(unreadable)?.path();
-        if path.is_dir() {
-            collect(&path, found)?;
-        } else if path.extension().is_some_and(|e| e == "yaml" || e == "yml" || e == "json") {
-            found.push(path);
-        }
-    }
-    Ok(())
-}
-
-fn read_standard_input() -> Result<SourceFile, Fail> {
-    let unreadable = |why: String| Fail::misuse(format!("cannot read standard input: {why}"));
-    let mut bytes = Vec::new();
-    let read = std::io::stdin().take(FILE_BYTES_MAX + 1).read_to_end(&mut bytes);
-    if read.map_err(|e| unreadable(e.to_string()))? as u64 > FILE_BYTES_MAX {
-        return Err(unreadable(format!("expected at most {FILE_BYTES_MAX} bytes")));
-    }
-    let text = String::from_utf8(bytes).map_err(|e| unreadable(e.to_string()))?;
-    Ok(SourceFile { name: "<stdin>".to_owned(), text })
-}
-
-fn read_file(path: &Path) -> Result<SourceFile, Fail> {
-    let unreadable =
-        |e: std::io::Error| Fail::misuse(format!("cannot read {}: {e}", path.display()));
-    let size = std::fs::metadata(path).map_err(unreadable)?.len();
-    if size > FILE_BYTES_MAX {
-        return Err(Fail::misuse(format!(
-            "{} has {size} bytes: expected at most {FILE_BYTES_MAX}",
-            path.display()
-        )));
-    }
-    let text = std::fs::read_to_string(path).map_err(unreadable)?;
-    Ok(SourceFile { name: path.display().to_string(), text })
-}
 
 /// Parses a label selector: `key=value,key2=value2`.
 pub(super) fn selector(text: &str) -> Result<BTreeMap<String, String>, Fail> {
@@ -173,7 +104,7 @@ struct Shape {
     /// The problems within single resources. References between resources are not checked.
     problems: Vec<probity_resources::Problem>,
     /// One line of text per maintenance in the files. Each line describes the current or next
-    /// maintenance window, or says that the window has ended.
+    /// maintenance window, or says that the window has ended. Warnings follow.
     notes: Vec<String>,
 }
 
@@ -188,7 +119,8 @@ fn check_files(files: &[SourceFile], namespace: &str) -> Shape {
         }
         _ => None,
     };
-    let notes = parsed.resources.iter().filter_map(note).collect();
+    let warnings = parsed.warnings.iter().map(|warning| format!("warning: {warning}"));
+    let notes = parsed.resources.iter().filter_map(note).chain(warnings).collect();
     let mut problems = parsed.problems;
     for resource in &parsed.resources {
         if let Some(Spec::Scenario(spec)) = &resource.resource.spec {

@@ -1,7 +1,6 @@
 //! The command `ca`: creates a certificate authority whose root key stays with the operator, admits
 //! hosts and people, and revokes their access.
 
-use std::io::Read;
 use std::path::Path;
 use std::process::ExitCode;
 use std::time::Duration;
@@ -333,16 +332,11 @@ pub(super) fn read_token(path: &Path) -> Result<String, Fail> {
     let cannot = |e: std::io::Error| {
         Fail::misuse(format!("cannot read the token from {}: {e}", path.display()))
     };
-    let mut text = String::new();
-    if path.as_os_str() == "-" {
-        std::io::stdin().take(TOKEN_BYTES_MAX).read_to_string(&mut text).map_err(cannot)?;
-    } else {
-        std::fs::File::open(path)
-            .map_err(cannot)?
-            .take(TOKEN_BYTES_MAX)
-            .read_to_string(&mut text)
-            .map_err(cannot)?;
-    }
+    let read = match path.as_os_str() == "-" {
+        true => probity_input::text::read(std::io::stdin(), TOKEN_BYTES_MAX),
+        false => probity_input::text::read_file(path, TOKEN_BYTES_MAX),
+    };
+    let text = read.map_err(cannot)?;
     match text.trim() {
         "" => Err(Fail::misuse(format!("{} holds no token", path.display()))),
         token => Ok(token.to_owned()),

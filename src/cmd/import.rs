@@ -4,6 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::process::ExitCode;
 
+use probity_input::text;
 use probity_prober::blackbox::load;
 use probity_proto::units;
 use probity_resources::blackbox::{
@@ -46,6 +47,8 @@ pub(super) fn blackbox(args: BlackboxImportArgs) -> Outcome {
     Ok(ExitCode::SUCCESS)
 }
 
+/// Limit for the size of a `ca_file`, which is copied into the probe.
+const CA_BYTES_MAX: u64 = 4 << 20;
 /// Headers whose values are secret.
 const SECRET_HEADERS: [&str; 4] = ["authorization", "proxy-authorization", "cookie", "x-api-key"];
 
@@ -81,15 +84,26 @@ impl Import {
         let mut spec = Map::new();
         spec.insert("interval".to_owned(), units::format_duration(interval_us).into());
         let own_us = if module.timeout_us == 0 { 10_000_000 } else { module.timeout_us };
+        if module.timeout_us > interval_us {
+            let [own, cut] = [own_us, interval_us].map(units::format_duration);
+            self.note(format!("timeout {own} became {cut}, the interval: use --interval {own}"));
+        }
         spec.insert("timeout".to_owned(), units::format_duration(own_us.min(interval_us)).into());
         let (key, options, ip, source) = match &module.prober {
             Prober::Http(http) => ("http", self.http(http), http.ip, ""),
             Prober::Tcp(tcp) => ("tcp", self.tcp(tcp), tcp.ip, tcp.source_address.as_str()),
             Prober::Dns(dns) => ("dns", self.dns(dns), dns.ip, dns.source_address.as_str()),
             Prober::Icmp(icmp) => {
+                let payload_bytes = icmp.payload_bytes.clamp(16, 9_000);
+                if ![0, payload_bytes].contains(&icmp.payload_bytes) {
+                    self.note(format!(
+                        "payload_size {} became {payload_bytes}",
+                        icmp.payload_bytes
+                    ));
+                }
                 let options = json!({
                     "ttl": icmp.ttl,
-                    "payloadSize": icmp.payload_bytes.clamp(16, 9_000),
+                    "payloadSize": payload_bytes,
                     "dontFragment": icmp.dont_fragment,
                 });
                 ("icmp", options, icmp.ip, icmp.source_address.as_str())
@@ -158,7 +172,7 @@ impl Import {
         }
         match &tls.ca {
             Some(Secret::Given(pem)) => drop(found.insert("ca".to_owned(), pem.as_str().into())),
-            Some(Secret::File(path)) => match std::fs::read_to_string(path) {
+            Some(Secret::File(path)) => match text::read_file(path.as_ref(), CA_BYTES_MAX) {
                 Ok(pem) => drop(found.insert("ca".to_owned(), pem.into())),
                 Err(e) => self.note(format!(
                     "not converted: tls_config.ca_file {path:?} cannot be read: {}",
@@ -471,6 +485,7 @@ mod tests {
                 parsed.resources.iter().map(|r| r.resource.name.as_str()).collect();
             assert_eq!(names, ["http-2xx", "dns", "http-2xx-2", "icmp", "pop3s", "z"]);
         }
+        assert!(notes.iter().any(|n| n.starts_with("timeout 2m became 30s")), "{notes:?}");
         assert!(notes.iter().any(|n| n == "not converted: fail_if_ssl"), "{notes:?}");
         assert!(
             documents

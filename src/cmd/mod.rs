@@ -13,6 +13,7 @@ mod context;
 mod demo;
 mod describe;
 mod fault;
+mod files;
 mod gameday;
 mod get;
 mod halt;

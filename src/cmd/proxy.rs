@@ -12,6 +12,9 @@ use super::server;
 use crate::args::ProxyArgs;
 use crate::{Fail, Outcome, exit};
 
+/// Limit for the file of `--config`. A list of 1,000 proxies has about 100 KB.
+const FILE_BYTES_MAX: u64 = 16 << 20;
+
 pub(super) async fn run(args: ProxyArgs) -> Outcome {
     let otel = server::otel("probity-proxy", "proxy")?;
     server::begin("info", &otel);
@@ -19,8 +22,9 @@ pub(super) async fn run(args: ProxyArgs) -> Outcome {
     let mut proxies = Proxies::new(seed, Duration::from_micros(args.max_age));
     if let Some(file) = &args.config {
         let fail = |e: String| Fail::new(exit::MISUSE, format!("{}: {e}", file.display()));
-        let json = std::fs::read(file).map_err(|e| fail(e.to_string()))?;
-        proxies.populate(&json).await.map_err(fail)?;
+        let text = probity_input::text::read_file(file, FILE_BYTES_MAX)
+            .map_err(|e| fail(e.to_string()))?;
+        proxies.populate(&text).await.map_err(fail)?;
     }
     let listener = TcpListener::bind(args.listen)
         .await

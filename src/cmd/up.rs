@@ -48,7 +48,7 @@ pub(super) async fn run(args: UpArgs) -> Outcome {
     server::begin("warn", &otel);
     let _ = rustls::crypto::ring::default_provider().install_default();
     // The files are read first, so that nothing starts if a file has a mistake.
-    let files = apply::read_files(&args.file)?;
+    let files = super::files::read_files(&args.file)?;
     apply::check_shape(&files)?;
     print_out!(
         "Probity {}, single node, loopback, no TLS: not for production",

@@ -34,6 +34,7 @@ mod reach;
 mod reads;
 mod receivers;
 mod renewal;
+mod round_trip;
 mod secrets;
 mod state_differences;
 mod surface;

@@ -116,6 +116,36 @@ fn absent_keys_have_the_defaults_of_the_code() {
 }
 
 #[test]
+fn other_spellings_give_the_same_configuration() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let plain = "coordinators: ['127.0.0.1:7601']\ndataDir: data\nname: p1\nallowLoopback: true\n\
+        labels: {rack: '007', note: ''}\n";
+    let other = "\u{feff}---\r\n# first\r\n---\r\ncoordinators: 127.0.0.1:7601\r\n\
+        <<: {dataDir: data, name: p0}\r\nname: p1\r\nallowLoopback: Yes\r\n\
+        labels: {rack: 007, note: }\r\n---\r\n# last\r\n";
+    let load = |bytes: Vec<u8>| {
+        let path = dir.path().join("prober.yaml");
+        std::fs::write(&path, bytes).expect("written");
+        format!("{:?}", ProberConfig::load(&path, true).expect("valid"))
+    };
+
+    assert_eq!(load(other.into()), load(plain.into()));
+    assert_eq!(load(other.encode_utf16().flat_map(u16::to_le_bytes).collect()), load(plain.into()));
+}
+
+#[test]
+fn tilde_is_the_home_directory_and_a_port_alone_is_all_addresses() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let text = "coordinators: ['c1:7601']\ndataDir: ~/probity\ntls: {dir: tls}\n\
+        proxies: [{name: a, listen: ':5353', upstream: 'a:53'}]\n";
+
+    let config = ProberConfig::load(&file(&dir, text), false).expect("valid");
+
+    assert_eq!(config.data_dir, std::env::home_dir().expect("a home").join("probity"));
+    assert!(config.proxies[0].listen.socket.ip().is_unspecified(), "{:?}", config.proxies);
+}
+
+#[test]
 fn errors_name_place_key_and_expected_value() {
     let prober = "coordinators: ['127.0.0.1:7601']\ndataDir: data\n";
     let coordinator = "cluster: a\nname: c1\ndataDir: data\n";
@@ -124,7 +154,7 @@ fn errors_name_place_key_and_expected_value() {
         (format!("{prober}spool: {{maxAge: 5x}}"), "3:17: spool.maxAge: invalid duration \"5x\""),
         (
             format!("{prober}spool: {{maxAg: 5s}}"),
-            "3:9: spool.maxAg: unknown field `maxAg`, expected one of maxBytes, maxAge",
+            "3:9: spool.maxAg: unknown field `maxAg`, expected `maxBytes` or `maxAge`",
         ),
         (
             format!("{prober}bodies: {{maxBytes: much}}"),
@@ -135,8 +165,8 @@ fn errors_name_place_key_and_expected_value() {
             "4:11: selfCheck.reach[0]: invalid address \"gateway\": expected HOST:PORT",
         ),
         (format!("{prober}allowLoopback: perhaps"), "3:16: allowLoopback: invalid boolean"),
-        (format!("{prober}spool: 5"), "3:8: spool: expected mapping start"),
-        (format!("{prober}listen: {{http: }}"), "3:14: listen.http: null is not allowed here"),
+        (format!("{prober}spool: 5"), "3:8: spool: is a single value, expected a mapping"),
+        (format!("{prober}listen: {{http: }}"), "3:14: listen.http: has no value, expected text"),
         ("dataDir: data".to_owned(), "1:1: missing field `coordinators`"),
         (
             format!("{coordinator}listen: {{http: here, grpc: '127.0.0.1:2'}}"),
@@ -144,7 +174,7 @@ fn errors_name_place_key_and_expected_value() {
         ),
         (
             format!("{coordinator}{listen}heartbeat: 60s"),
-            "5:1: heartbeat: invalid type: string \"60s\", expected an object or a list of objects",
+            "5:12: heartbeat: is a single value, expected a mapping",
         ),
         (
             format!("{coordinator}{listen}heartbeat: [{{url: {{secretRef: a}}, every: often}}]"),
@@ -175,8 +205,8 @@ fn fault_proxies_need_valid_addresses() {
     let prober = "coordinators: ['127.0.0.1:7601']\ndataDir: data\n";
     check_errors(&[
         (
-            format!("{prober}proxies: [{{name: a, listen: ':53', upstream: 'a:53'}}]"),
-            "proxies[0].listen: invalid address \":53\": expected IP:PORT, for example 127.0.0.1:",
+            format!("{prober}proxies: [{{name: a, listen: '53', upstream: 'a:53'}}]"),
+            "proxies[0].listen: invalid address \"53\": expected IP:PORT, for example 127.0.0.1:",
         ),
         (
             format!("{prober}toxiproxy: {{listen: '0.0.0.0:8474'}}"),

@@ -58,7 +58,7 @@ impl InjectorConfig {
     // caller's crate, which is not optimised.
     #[inline]
     pub fn load(path: &Path) -> Result<InjectorConfig, String> {
-        let text = std::fs::read_to_string(path)
+        let text = probity_rpc::yaml::read(path)
             .map_err(|e| format!("cannot read {}: {e}", path.display()))?;
         let config: InjectorConfig =
             probity_rpc::yaml::parse(&text).map_err(|e| format!("{}:{e}", path.display()))?;

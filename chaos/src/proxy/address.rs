@@ -49,7 +49,7 @@ impl FromStr for ProxyAddress {
 
     fn from_str(text: &str) -> Result<ProxyAddress, String> {
         let (protocol, address) = Protocol::split(text);
-        let socket = address.parse().map_err(|_| {
+        let socket = probity_rpc::config::listen_address(address).ok_or_else(|| {
             format!(
                 "invalid address {text:?}: expected IP:PORT, for example 127.0.0.1:8080, or \
                  udp://127.0.0.1:53 for UDP"

@@ -85,6 +85,10 @@ pub(super) fn kind(name: &str) -> Option<&'static ToxicKind> {
 }
 
 impl ToxicKind {
+    pub(super) fn attribute_names(&self) -> impl Iterator<Item = &'static str> {
+        self.attributes.iter().map(|(name, _)| *name)
+    }
+
     /// Copies the given values into `attributes`, and returns the resulting effect. As in
     /// Toxiproxy, attributes that belong to other types of toxic are ignored.
     pub(super) fn set(
@@ -94,7 +98,8 @@ impl ToxicKind {
     ) -> Result<Effect, String> {
         for (name, default) in self.attributes {
             let old = attributes.entry(name).or_insert_with(|| (*default).into());
-            match given.get(*name) {
+            let in_any_case = || given.iter().find(|(key, _)| key.eq_ignore_ascii_case(name));
+            match given.get(*name).or_else(|| in_any_case().map(|(_, value)| value)) {
                 None | Some(Value::Null) => {}
                 Some(Value::Number(number)) => *old = number.clone(),
                 Some(other) => return Err(format!("invalid {name} {other}: expected a number")),

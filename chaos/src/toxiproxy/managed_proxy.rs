@@ -3,7 +3,7 @@
 
 use std::hash::{Hash, Hasher};
 use std::io;
-use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
+use std::net::SocketAddr;
 use std::time::Duration;
 
 use axum::http::StatusCode;
@@ -77,11 +77,8 @@ async fn listen_address(text: &str) -> io::Result<ProxyAddress> {
 }
 
 async fn socket_address(text: &str) -> io::Result<SocketAddr> {
-    if let Some(port) = text.strip_prefix(':').and_then(|port| port.parse().ok()) {
-        let has_ipv6 = std::net::UdpSocket::bind((Ipv6Addr::UNSPECIFIED, 0)).is_ok();
-        let all =
-            if has_ipv6 { Ipv6Addr::UNSPECIFIED.into() } else { Ipv4Addr::UNSPECIFIED.into() };
-        return Ok(SocketAddr::new(all, port));
+    if let Some(address) = probity_rpc::config::listen_address(text) {
+        return Ok(address);
     }
     let found = tokio::time::timeout(LOOKUP_TIMEOUT, tokio::net::lookup_host(text)).await??;
     let found: Vec<SocketAddr> = found.collect();

@@ -1,6 +1,9 @@
 //! The JSON that clients of Toxiproxy send and expect.
 
+use std::collections::BTreeMap;
+
 use axum::http::StatusCode;
+use serde::de::IgnoredAny;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
 
@@ -37,18 +40,47 @@ pub(super) fn read<'b, T: Deserialize<'b>>(body: &'b [u8]) -> Result<T, ApiError
     serde_json::from_slice(body).map_err(ApiError::bad_body)
 }
 
-/// A new proxy, or a change of one. In a change, missing fields keep their values.
+/// A new proxy, or a change of one. In a change, missing fields keep their values. Toxiproxy
+/// ignores the case of keys, so `Enabled` and `ENABLED` are read too.
 #[derive(Debug, Default, Deserialize)]
 #[serde(default)]
 pub(super) struct ProxyInput {
+    #[serde(alias = "Name", alias = "NAME")]
     pub(super) name: Option<String>,
+    #[serde(alias = "Listen", alias = "LISTEN")]
     pub(super) listen: Option<String>,
+    #[serde(alias = "Upstream", alias = "UPSTREAM")]
     pub(super) upstream: Option<String>,
+    #[serde(alias = "Enabled", alias = "ENABLED")]
     pub(super) enabled: Option<bool>,
     /// The toxics to create together with a new proxy. (Toxiproxy itself needs a separate request
     /// for each toxic.) An update ignores this field, because clients send back the whole proxy,
     /// including its existing toxics.
+    #[serde(alias = "Toxics", alias = "TOXICS")]
     pub(super) toxics: Option<Vec<ToxicInput>>,
+    #[serde(flatten)]
+    unknown: BTreeMap<String, IgnoredAny>,
+}
+
+impl ProxyInput {
+    /// Describes the keys that have no effect. Toxiproxy ignores them, so they are not errors.
+    pub(super) fn ignored_keys(&self) -> Vec<String> {
+        let mut found = ignored(self.unknown.keys(), "name, listen, upstream, enabled, toxics");
+        for toxic in self.toxics.iter().flatten() {
+            found.extend(ignored(toxic.unknown.keys(), "name, type, stream, toxicity, attributes"));
+            let Some(kind) = toxic.r#type.as_deref().and_then(kind) else { continue };
+            let known: Vec<&str> = kind.attribute_names().collect();
+            let given = toxic.attributes.iter().flat_map(Map::keys);
+            let unknown = given.filter(|key| !known.iter().any(|k| k.eq_ignore_ascii_case(key)));
+            let known = format!("the attributes of {}: {}", kind.name, known.join(", "));
+            found.extend(ignored(unknown, &known));
+        }
+        found
+    }
+}
+
+fn ignored<'k>(keys: impl Iterator<Item = &'k String>, known: &str) -> Vec<String> {
+    keys.map(|key| format!("{key:?} is ignored (expected {known})")).collect()
 }
 
 /// A proxy in a response.
@@ -65,11 +97,18 @@ pub(super) struct ProxyOutput<'p> {
 #[derive(Debug, Default, Deserialize)]
 #[serde(default)]
 pub(super) struct ToxicInput {
+    #[serde(alias = "Name", alias = "NAME")]
     name: Option<String>,
+    #[serde(alias = "Type", alias = "TYPE")]
     r#type: Option<String>,
+    #[serde(alias = "Stream", alias = "STREAM")]
     stream: Option<String>,
+    #[serde(alias = "Toxicity", alias = "TOXICITY")]
     pub(super) toxicity: Option<f64>,
+    #[serde(alias = "Attributes", alias = "ATTRIBUTES")]
     pub(super) attributes: Option<Map<String, Value>>,
+    #[serde(flatten)]
+    unknown: BTreeMap<String, IgnoredAny>,
 }
 
 /// A toxic in a response.

@@ -120,7 +120,7 @@ impl Registry {
                 ok(all.collect::<BTreeMap<_, _>>())
             }
             ("POST", ["proxies"]) => self.create(body).await,
-            ("POST", ["populate"]) => self.populate(body).await,
+            ("POST", ["populate"]) => self.populate(read(body)?).await,
             ("POST", ["reset"]) => {
                 let mut done = Ok(Answer::Empty);
                 for proxy in self.proxies.values_mut() {
@@ -199,8 +199,7 @@ impl Registry {
 
     /// Creates all proxies of a JSON list. A proxy that already exists with the same addresses is
     /// left unchanged.
-    pub(super) async fn populate(&mut self, body: &[u8]) -> Answered {
-        let inputs: Vec<ProxyInput> = read(body)?;
+    pub(super) async fn populate(&mut self, inputs: Vec<ProxyInput>) -> Answered {
         let places = (1..).map(|place| format!(" at proxy {place}"));
         let checked = inputs.into_iter().zip(places).map(|(i, place)| NewProxy::check(i, &place));
         let checked = checked.collect::<Result<Vec<_>, _>>()?;

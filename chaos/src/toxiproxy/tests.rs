@@ -232,3 +232,34 @@ fn browsers_are_refused() {
         assert_eq!(refuse_browsers(&headers).is_err(), is_refused, "{name}: {value}");
     }
 }
+
+#[tokio::test]
+async fn file_is_read_as_toxiproxy_reads_it_or_as_yaml() {
+    let json = r#"[{"Name": "db", "UPSTREAM": "127.0.0.1:9", "Enabled": false, "note": 1, "note": 2,
+        "Toxics": [{"Type": "latency", "Attributes": {"Latency": 70}}]}]"#;
+    let yaml = "name: db\nupstream: 127.0.0.1:9\nenabled: no\n\
+        toxics: {type: latency, attributes: {latency: 70}}";
+    for text in [json, yaml] {
+        let mut proxies = Proxies::new(1, Duration::from_secs(600));
+
+        assert_eq!(proxies.populate(text).await, Ok(1), "{text}");
+
+        let (_, proxy) = Api(proxies.0).call("GET", "proxies/db", "").await;
+        assert_eq!(proxy["enabled"], false, "{text}");
+        assert_eq!(proxy["toxics"][0]["attributes"]["latency"], 70, "{text}");
+    }
+}
+
+#[test]
+fn keys_without_an_effect_are_named() {
+    let text = r#"{"enable": false, "toxics": [{"type": "timeout", "attributes": {"after": 5}}]}"#;
+    let input: ProxyInput = serde_json::from_str(text).expect("a proxy");
+
+    assert_eq!(
+        input.ignored_keys(),
+        [
+            r#""enable" is ignored (expected name, listen, upstream, enabled, toxics)"#,
+            r#""after" is ignored (expected the attributes of timeout: timeout)"#
+        ]
+    );
+}

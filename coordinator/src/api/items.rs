@@ -127,9 +127,9 @@ pub(super) fn without_spec(r: &Resource) -> Resource {
 
 /// A resource as it was applied, with its status.
 pub(super) fn resource(r: &Resource, status: Value) -> Value {
-    let document: Value = serde_json::from_str(&r.document_json).unwrap_or_default();
+    let mut document: Value = serde_json::from_str(&r.document_json).unwrap_or_default();
     let api = if r.kind == "SLO" { "openslo/v1" } else { "probity/v1" };
-    compact(json!({
+    let mut item = compact(json!({
         "apiVersion": api,
         "kind": r.kind,
         "metadata": {
@@ -137,11 +137,19 @@ pub(super) fn resource(r: &Resource, status: Value) -> Value {
             "generation": r.generation,
             "createdAt": rfc3339(r.created_at_us), "updatedAt": rfc3339(r.updated_at_us),
             "createdBy": text(&r.created_by),
-            "annotations": document["metadata"]["annotations"],
         },
-        "spec": document["spec"],
         "status": status,
-    }))
+    }));
+    // The author's parts keep their nulls: `json: {note: null}` is not `json: {}`.
+    if let Some(spec) = document.get_mut("spec") {
+        item["spec"] = spec.take();
+    }
+    for key in ["annotations", "displayName"] {
+        if let Some(value) = document["metadata"].get(key) {
+            item["metadata"][key] = value.clone();
+        }
+    }
+    item
 }
 
 fn alert_word(state: AlertState) -> &'static str {

@@ -79,6 +79,11 @@ impl Reader<'_> {
         Ok(secret)
     }
 
+    /// Like `secret`, for a token, a key or a URL, which must not be empty.
+    async fn token(&self, name: &str, url: Option<&str>) -> Result<String, String> {
+        probity_rpc::secrets::not_empty(name, self.secret(name, url).await?)
+    }
+
     /// Like `secret`, but returns an empty string if `name` is empty.
     async fn optional(&self, name: &str, url: &str) -> Result<String, String> {
         if name.is_empty() { Ok(String::new()) } else { self.secret(name, Some(url)).await }
@@ -88,7 +93,7 @@ impl Reader<'_> {
         match auth {
             None => Ok(Credential::None),
             Some(Auth::BearerSecretRef(name)) => {
-                self.secret(name, Some(url)).await.map(Credential::Bearer)
+                self.token(name, Some(url)).await.map(Credential::Bearer)
             }
             Some(Auth::Basic(basic)) => {
                 let password = self.secret(&basic.password_secret_ref, Some(url)).await?;
@@ -126,7 +131,7 @@ impl Reader<'_> {
         name: &str,
         credential: fn(String) -> Credential,
     ) -> Result<Endpoint, String> {
-        let credential = credential(self.secret(name, Some(url)).await?);
+        let credential = credential(self.token(name, Some(url)).await?);
         let (url, keys, tls) = (url.to_owned(), SigningKeys::default(), TlsTexts::default());
         Ok(Endpoint::Http(HttpEndpoint { url, credential, keys, tls }))
     }
@@ -134,12 +139,15 @@ impl Reader<'_> {
     async fn webhook(&self, r: &WebhookReceiver) -> Result<Endpoint, String> {
         let url = match r.url_secret_ref.as_str() {
             "" => r.url.clone(),
-            name => self.secret(name, None).await?,
+            name => self.token(name, None).await?,
         };
         let token = (!r.token_secret_ref.is_empty())
             .then(|| Auth::BearerSecretRef(r.token_secret_ref.clone()));
         let auth = r.auth.as_ref().and_then(|auth| auth.auth.as_ref()).or(token.as_ref());
-        let keys = SigningKeys::parse_optional(&self.optional(&r.hmac_secret_ref, &url).await?)?;
+        let keys = match r.hmac_secret_ref.as_str() {
+            "" => SigningKeys::default(),
+            name => SigningKeys::parse(&self.token(name, Some(&url)).await?)?,
+        };
         let mut endpoint = self.endpoint(url, auth, r.tls.as_ref()).await?;
         if let Endpoint::Http(http) = &mut endpoint {
             http.keys = keys;
@@ -232,7 +240,7 @@ impl Endpoints {
             }
             Receiver::Slack(SlackReceiver { url_secret_ref })
             | Receiver::Teams(TeamsReceiver { url_secret_ref }) => {
-                let url = reader.secret(url_secret_ref, None).await?;
+                let url = reader.token(url_secret_ref, None).await?;
                 found.push(reader.endpoint(url, None, None).await?);
             }
             Receiver::Email(r) => found.push(reader.mail_server(r).await?),

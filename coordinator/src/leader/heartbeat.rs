@@ -130,7 +130,8 @@ async fn send_heartbeat(
         .await
         .map_err(|e| e.to_string())??;
     check_receivers(&covered, config, &stuck, endpoints).await?;
-    let url = secrets.read(&config.url_secret_ref).await?;
+    let name = &config.url_secret_ref;
+    let url = probity_rpc::secrets::not_empty(name, secrets.read(name).await?)?;
     let sent = client.post(url.trim()).send().await.and_then(reqwest::Response::error_for_status);
     sent.map(|_| ()).map_err(|e| format!("the call failed: {}", cause(&e.without_url())))
 }

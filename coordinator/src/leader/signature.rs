@@ -34,11 +34,6 @@ impl SigningKeys {
         }
     }
 
-    /// Like `parse`, but returns no keys for an empty string.
-    pub(super) fn parse_optional(secret: &str) -> Result<SigningKeys, String> {
-        if secret.is_empty() { Ok(SigningKeys::default()) } else { SigningKeys::parse(secret) }
-    }
-
     /// Returns the headers for a request that is sent at `time`, in seconds since 1970. Without
     /// keys, there are none.
     pub(super) fn headers(&self, id: &str, time: u64, body: &str) -> Vec<(&'static str, String)> {

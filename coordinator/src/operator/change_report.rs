@@ -69,7 +69,7 @@ impl Replaced {
     /// apply stores it again. This parses whole documents, so do not call it on a thread that
     /// others wait for.
     pub(super) fn add_diff(self, change: &mut AppliedChange, new: &Resource) {
-        let old = probity_resources::current_form(self.document);
+        let old = probity_resources::current_form(self.document, &new.document_json);
         if !self.window_moves && old == new.document_json {
             change.action = "unchanged".to_owned();
         } else {

@@ -76,6 +76,7 @@ pub(crate) struct Review {
     sources: Vec<ParsedResource>,
     /// Problems that were found by checking only the files, not the state.
     file_problems: Vec<Problem>,
+    file_warnings: Vec<Problem>,
     change: Change<'static>,
     /// The command to propose. So far it contains only the resources to create or update. The
     /// resources to delete are added when the review ends.
@@ -143,6 +144,7 @@ impl Review {
             prune: None,
             sources: Vec::new(),
             file_problems: Vec::new(),
+            file_warnings: Vec::new(),
             placements: puts.iter().enumerate().flat_map(placements).collect(),
             deletes: deletes.len(),
             change: Change::new(puts, deletes),
@@ -193,6 +195,7 @@ impl Review {
             diff: asked.diff,
             prune,
             file_problems,
+            file_warnings: parsed.warnings,
             windows,
             sources: parsed.resources,
             ..Review::new(admitted, &asked.request_id, false, puts, Vec::new())?
@@ -396,7 +399,8 @@ impl Review {
     /// Builds the reply. This can take long, so do not call it on a thread that others wait for.
     pub(crate) fn reply(self) -> ApplyReply {
         let notes = self.notes.into_values().chain(self.silent).chain(self.unnotified.note());
-        let notes = notes.collect();
+        let warnings = self.file_warnings.iter().map(|warning| format!("warning: {warning}"));
+        let notes = notes.chain(warnings).collect();
         if self.applied {
             return ApplyReply { changes: self.changes, problems: Vec::new(), notes };
         }

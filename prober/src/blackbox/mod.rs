@@ -60,14 +60,8 @@ impl Options {
 
 /// Reads a configuration file. The error has one line per problem.
 pub fn load(path: &std::path::Path) -> Result<Config, String> {
-    let unreadable = |e: &dyn std::fmt::Display| format!("cannot read {}: {e}", path.display());
-    let size = std::fs::metadata(path).map_err(|e| unreadable(&e))?.len();
-    if size > CONFIG_BYTES_MAX {
-        return Err(unreadable(&format!(
-            "it has {size} bytes, but at most {CONFIG_BYTES_MAX} are allowed"
-        )));
-    }
-    let text = std::fs::read_to_string(path).map_err(|e| unreadable(&e))?;
+    let text = probity_input::text::read_file(path, CONFIG_BYTES_MAX)
+        .map_err(|e| format!("cannot read {}: {e}", path.display()))?;
     parse(&SourceFile { name: path.display().to_string(), text }).map_err(|problems| {
         let lines: Vec<String> = problems.iter().map(Problem::to_string).collect();
         lines.join("\n")

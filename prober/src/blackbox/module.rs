@@ -100,6 +100,18 @@ fn family(ip: Ip) -> AddressFamily {
 
 /// Reads a secret. The error names its file, never its content.
 async fn read_secret(secret: &Secret) -> Result<String, String> {
+    read_value(secret, |bytes| probity_input::text::decode(bytes).ok()).await
+}
+
+/// Reads a request body. It keeps a byte order mark.
+async fn read_body(body: &Secret) -> Result<String, String> {
+    read_value(body, |bytes| String::from_utf8(bytes).ok()).await
+}
+
+async fn read_value(
+    secret: &Secret,
+    decode: fn(Vec<u8>) -> Option<String>,
+) -> Result<String, String> {
     let path = match secret {
         Secret::Given(value) => return Ok(value.clone()),
         Secret::File(path) => path,
@@ -111,7 +123,8 @@ async fn read_secret(secret: &Secret) -> Result<String, String> {
             "it has {size} bytes, but at most {FILE_BYTES_MAX} are allowed"
         )));
     }
-    tokio::fs::read_to_string(path).await.map_err(|e| unreadable(&e.kind()))
+    let bytes = tokio::fs::read(path).await.map_err(|e| unreadable(&e.kind()))?;
+    decode(bytes).ok_or_else(|| unreadable(&"it is not valid UTF-8"))
 }
 
 /// Gives a secret of the module a temporary name, by which a run can read it. Returns an empty name
@@ -165,7 +178,7 @@ async fn http(
     let max_body_bytes =
         if module.body_size_limit == 0 { BODY_BYTES_MAX } else { module.body_size_limit };
     let body = match &module.body {
-        Some(body) => read_secret(body).await?,
+        Some(body) => read_body(body).await?,
         None => String::new(),
     };
     Ok(HttpCheck {

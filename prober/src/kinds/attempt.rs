@@ -14,6 +14,7 @@ use super::icmp::Hop;
 use super::phases::Phases;
 use super::result::RunResult;
 use super::work::OwnWork;
+use crate::secret::Purpose;
 
 /// Headers whose values are credentials.
 const SECRET_HEADERS: [&str; 5] =
@@ -56,7 +57,17 @@ impl Attempt<'_> {
 
     /// Reads a secret of this host. `to` is the host that the secret will be sent to.
     pub(crate) async fn secret(&self, name: &str, to: &str) -> Result<String, Failure> {
-        let secret = self.context.secrets.read_for(name, self.namespace, to).await;
+        self.secret_as(Purpose::Text, name, to).await
+    }
+
+    /// Like [`Attempt::secret`], for a token or a request body.
+    pub(crate) async fn secret_as(
+        &self,
+        purpose: Purpose,
+        name: &str,
+        to: &str,
+    ) -> Result<String, Failure> {
+        let secret = self.context.secrets.read_for(name, self.namespace, to, purpose).await;
         let secret = secret.map_err(|m| Failure::new(Reason::SecretMissing, m))?;
         self.hidden.add(&secret);
         Ok(secret)

@@ -12,6 +12,7 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::time::Instant;
 
 use super::{Attempt, Failure, check_header_count, net};
+use crate::secret::Purpose;
 
 /// Maximum size of the response body of a gRPC health check. The body normally holds only a status,
 /// which takes a few bytes.
@@ -82,7 +83,7 @@ impl Attempt<'_> {
         headers: &mut HeaderMap,
     ) -> Result<(), Failure> {
         for header in wanted {
-            let secret = self.secret(&header.secret_ref, to).await?;
+            let secret = self.secret_as(Purpose::Token, &header.secret_ref, to).await?;
             let wrong = |what| {
                 Failure::new(
                     Reason::SecretMissing,

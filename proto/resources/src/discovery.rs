@@ -193,15 +193,12 @@ mod tests {
         for (wrong, message) in [
             ("{}", "expected one list of {targets: [...], labels: {...}}"),
             ("[1]", "group 1: expected {targets: [...], labels: {...}}"),
-            (
-                r#"[{"targets": "a:1"}]"#,
-                "group 1: key \"targets\" is unknown or has the wrong type \
-                 (expected a list for targets and a mapping for labels)",
-            ),
+            (r#"{"error": "try later"}"#, "expected one list of {targets: [...], labels: {...}}"),
+            (r#"[{"targets": ""}]"#, "group 1: targets is empty, expected a list"),
+            (r#"[{"labels": ["a"]}]"#, "group 1: labels is a list, expected a mapping"),
             (
                 r#"[{"target": ["a:1"]}]"#,
-                "group 1: key \"target\" is unknown or has the wrong type \
-                 (expected a list for targets and a mapping for labels)",
+                "group 1: unknown key \"target\" (expected targets and labels)",
             ),
             (r#"[{"targets": [["a"]]}]"#, "group 1: a target is not text (expected host:port)"),
             (

@@ -6,7 +6,7 @@
 
 use std::collections::BTreeMap;
 
-use super::plain::{Plain, parse_plain};
+use probity_input::{Node, Value, tree};
 
 /// Limit for the targets of one probe.
 pub const TARGETS_MAX: usize = 10_000;
@@ -114,56 +114,65 @@ pub fn parse_groups(text: &str) -> Result<Vec<Found>, String> {
 
 /// Parses target groups, and adds their targets to an inventory.
 pub fn read_groups(text: &str, inventory: &mut Inventory) -> Result<(), String> {
-    let documents = parse_plain(text)?;
+    let documents = tree::parse(text, &mut tree::Remaining::default())
+        .map_err(|broken| format!("invalid YAML or JSON: {broken}"))?;
+    let is_groups = |document: &Node| {
+        matches!(&*document.value, Value::Sequence(_)) || document.get("targets").is_some()
+    };
     let groups = match documents.as_slice() {
         [] => return Ok(()),
-        [Plain::Sequence(groups)] => groups,
+        [document] if is_groups(document) => document.items()?,
         _ => return Err("expected one list of {targets: [...], labels: {...}}".to_owned()),
     };
-    for (i, group) in groups.iter().enumerate() {
-        let wrong = |what: &str| format!("group {}: {what}", i + 1);
-        let Plain::Mapping(fields) = group else {
-            return Err(wrong("expected {targets: [...], labels: {...}}"));
-        };
-        let (mut labels, mut addresses): (Found, Vec<&String>) = Default::default();
-        for (key, value) in fields {
-            match (key.as_str(), value) {
-                ("labels", Plain::Mapping(entries)) => {
-                    for (name, value) in entries {
-                        let Plain::Scalar(value) = value else {
-                            return Err(wrong(&format!("label {name:?} is not text")));
-                        };
-                        if !is_label_name(name) {
-                            return Err(wrong(&format!("invalid label name {name:?}")));
-                        }
-                        labels.insert(name.clone(), value.clone());
-                    }
-                }
-                ("targets", Plain::Sequence(items)) => {
-                    for item in items {
-                        let Plain::Scalar(address) = item else {
-                            return Err(wrong("a target is not text (expected host:port)"));
-                        };
-                        addresses.push(address);
-                    }
-                }
-                ("labels" | "targets", Plain::Null) => {}
-                // Older versions of Prometheus write this key. It has no use here.
-                ("source", _) => {}
-                (other, _) => {
-                    return Err(wrong(&format!(
-                        "key {other:?} is unknown or has the wrong type (expected a list for \
-                         targets and a mapping for labels)"
-                    )));
-                }
-            }
-        }
-        if labels.len() > LABELS_MAX {
-            return Err(wrong(&format!("{} labels, the limit is {LABELS_MAX}", labels.len())));
-        }
+    for (i, node) in groups.iter().enumerate() {
+        let (labels, addresses) = group(node).map_err(|what| format!("group {}: {what}", i + 1))?;
         for address in addresses {
-            inventory.add(&labels, [(ADDRESS.to_owned(), address.clone())])?;
+            inventory.add(&labels, [(ADDRESS.to_owned(), address.to_owned())])?;
         }
     }
     Ok(())
+}
+
+/// Returns the labels and the addresses of a group.
+fn group(node: &Node) -> Result<(Found, Vec<&str>), String> {
+    let Value::Mapping(fields) = &*node.value else {
+        return Err("expected {targets: [...], labels: {...}}".to_owned());
+    };
+    let (mut labels, mut addresses) = (Found::new(), Vec::new());
+    for (key, _, value) in fields {
+        match key.as_str() {
+            "labels" | "targets" if value.is_null() => {}
+            "labels" => labels = group_labels(value)?,
+            "targets" => {
+                for item in value.items().map_err(|message| format!("targets {message}"))? {
+                    let address = item.text().filter(|_| !item.is_null());
+                    addresses.push(address.ok_or("a target is not text (expected host:port)")?);
+                }
+            }
+            // Older versions of Prometheus write this key. It has no use here.
+            "source" => {}
+            other => return Err(format!("unknown key {other:?} (expected targets and labels)")),
+        }
+    }
+    Ok((labels, addresses))
+}
+
+fn group_labels(node: &Node) -> Result<Found, String> {
+    let Value::Mapping(entries) = &*node.value else {
+        return Err(format!("labels is {}, expected a mapping", node.what()));
+    };
+    if entries.len() > LABELS_MAX {
+        return Err(format!("{} labels, the limit is {LABELS_MAX}", entries.len()));
+    }
+    let mut labels = Found::new();
+    for (name, _, value) in entries {
+        // As in Prometheus, a label without a value is the empty text.
+        let text = if value.is_null() { Some("") } else { value.text() };
+        let text = text.ok_or_else(|| format!("label {name:?} is not text"))?;
+        if !is_label_name(name) {
+            return Err(format!("invalid label name {name:?}"));
+        }
+        labels.insert(name.clone(), text.to_owned());
+    }
+    Ok(labels)
 }

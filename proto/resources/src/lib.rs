@@ -12,12 +12,12 @@ mod alerting;
 pub mod blackbox;
 pub mod discovery;
 mod docs;
+mod entry_order;
 mod inventory;
 pub mod json;
 mod maintenance;
 mod mistakes;
 mod patterns;
-mod plain;
 mod probe;
 mod problem;
 mod read;
@@ -26,12 +26,10 @@ mod scenario;
 mod slo;
 mod stored_document;
 pub mod template;
-mod tree;
 
 use std::collections::BTreeMap;
 
 pub use docs::{FieldDoc, explain, explain_in, json_schema};
-pub use plain::{Plain, parse_plain};
 pub use probe::{
     FAMILIES, STARTTLS, coding, interface, json_path, pin, proxy_url, rcode_name, record_type_name,
     record_type_number, regex, resolver_server, status_range, target_check,
@@ -39,13 +37,13 @@ pub use probe::{
 pub use problem::Problem;
 pub use stored_document::current_form;
 
+use probity_input::{Node, Value, tree};
 use probity_proto::v1::{Resource, resource::Spec};
 use probity_proto::{key, names};
 
 use mistakes::Mistakes;
 use read::{At, Fields, name};
 use stored_document::{SERVER_KEYS, SERVER_METADATA};
-use tree::Node;
 
 /// The API version of Probity's own kinds.
 pub const API_VERSION: &str = "probity/v1";
@@ -102,6 +100,8 @@ pub struct Parsed {
     pub resources: Vec<ParsedResource>,
     /// All problems.
     pub problems: Vec<Problem>,
+    /// Spellings that are accepted, but may not mean what their author expects.
+    pub warnings: Vec<Problem>,
 }
 
 impl Parsed {
@@ -122,12 +122,37 @@ pub fn parse(files: &[SourceFile], default_namespace: &str) -> Parsed {
         reader.mistakes.begin(&file.name);
         match tree::parse(&file.text, &mut reader.room) {
             Ok(documents) => {
-                documents.into_iter().for_each(|d| reader.document(file, d, default_namespace));
+                documents.iter().for_each(|d| reader.document_or_list(file, d, default_namespace));
             }
             Err(broken) => reader.mistakes.broken(broken),
         }
     }
-    Parsed { resources: reader.resources, problems: reader.mistakes.into_problems() }
+    let warnings = std::mem::take(&mut reader.mistakes.warnings);
+    Parsed { resources: reader.resources, problems: reader.mistakes.into_problems(), warnings }
+}
+
+/// Whether a text has a document with the API version of a resource, valid or not.
+pub fn has_resources(text: &str) -> bool {
+    let is_resource = |document: &Node| {
+        let version = document.get("apiVersion").and_then(Node::text);
+        matches!(version, Some(API_VERSION | OPENSLO_VERSION))
+    };
+    match tree::parse(text, &mut tree::Remaining::default()) {
+        Ok(documents) => documents.iter().any(is_resource),
+        Err(_) => text.contains(API_VERSION) || text.contains(OPENSLO_VERSION),
+    }
+}
+
+/// Returns the items of a document that is a list of resources: a YAML list, Kubernetes' `List`,
+/// or the output of `probity get -o json`.
+fn listed(document: &Node) -> Option<&[Node]> {
+    let kind = document.get("kind").and_then(Node::text);
+    let is_list = kind.is_none_or(|kind| kind.ends_with("List"));
+    let items = document.get("items").filter(|_| is_list);
+    match &*items.unwrap_or(document).value {
+        Value::Sequence(items) => Some(items),
+        Value::Scalar(..) | Value::Mapping(_) => items.filter(|i| i.is_null()).map(|_| &[][..]),
+    }
 }
 
 /// Reads all documents that are applied together. These documents share one set of limits.
@@ -142,6 +167,15 @@ struct Reader<'f> {
 }
 
 impl<'f> Reader<'f> {
+    fn document_or_list(&mut self, file: &'f SourceFile, tree: &Node, default_namespace: &str) {
+        let Some(items) = listed(tree) else {
+            return self.document(file, tree.clone(), default_namespace);
+        };
+        for item in items.iter().filter(|item| !item.is_null()) {
+            self.document_or_list(file, item, default_namespace);
+        }
+    }
+
     fn document(&mut self, file: &'f SourceFile, tree: Node, default_namespace: &str) {
         let mistakes = &mut self.mistakes;
         mistakes.begin(&file.name);
@@ -203,13 +237,14 @@ fn read(tree: &Node, default_namespace: &str, mistakes: &mut Mistakes) -> Option
     let spec = top.required("spec", mistakes).and_then(|at| at.fields(mistakes));
     top.ignore(SERVER_KEYS);
     top.finish(mistakes);
-    let spec = spec.and_then(|fields| self::spec(&kind, fields, mistakes));
+    let mut spec = spec.and_then(|fields| self::spec(&kind, fields, mistakes));
+    spec.iter_mut().for_each(entry_order::sort_entries);
     Some(Resource {
         kind,
         namespace,
         name,
         labels,
-        document_json: stored_document::json(tree),
+        document_json: stored_document::json(tree, &mistakes.readings),
         spec,
         ..Resource::default()
     })

@@ -4,11 +4,12 @@
 //! A text of a few megabytes can contain a hundred thousand mistakes. The first ones are kept; the
 //! others are only counted.
 
+use probity_input::{Broken, Place};
 use probity_proto::lower::ChecksSize;
 
 use super::patterns::Patterns;
 use super::problem::Problem;
-use super::tree;
+use super::stored_document::Readings;
 
 /// Limit for the number of problems in one error report. Files that are applied together share one
 /// report.
@@ -25,6 +26,12 @@ pub(super) struct Mistakes {
     /// The total size of the checks built so far, in bytes when encoded as protobuf. The total
     /// covers all documents, because they share one size limit.
     pub(super) checks: ChecksSize,
+    /// How the values of the current document were read.
+    pub(super) readings: Readings,
+    /// Whether `null` is the empty text where text is expected, as it is for blackbox_exporter.
+    pub(super) null_is_empty: bool,
+    /// Spellings that are accepted, but may not mean what their author expects.
+    pub(super) warnings: Vec<Problem>,
     /// The file of the current document.
     file: String,
     in_document: usize,
@@ -37,6 +44,7 @@ impl Mistakes {
     pub(super) fn begin(&mut self, file: &str) {
         file.clone_into(&mut self.file);
         self.in_document = 0;
+        self.readings.clear();
     }
 
     /// Whether the current document has no mistakes so far.
@@ -60,7 +68,7 @@ impl Mistakes {
     pub(super) fn add(
         &mut self,
         path: &str,
-        (line, column): (u32, u32),
+        place: Place,
         message: impl Into<String>,
         hint: impl Into<String>,
     ) {
@@ -68,18 +76,23 @@ impl Mistakes {
             return self.count();
         }
         self.in_document += 1;
-        self.found.push(Problem {
-            file: self.file.clone(),
-            line,
-            column,
-            path: cut(path.to_owned()),
-            message: cut(message.into()),
-            hint: cut(hint.into()),
-        });
+        self.found.push(self.problem(path, place, message.into(), hint.into()));
+    }
+
+    /// Adds a warning. Only the first warnings are kept.
+    pub(super) fn warn(&mut self, path: &str, place: Place, message: &str, hint: &str) {
+        if self.warnings.len() < PROBLEMS_MAX {
+            self.warnings.push(self.problem(path, place, message.to_owned(), hint.to_owned()));
+        }
+    }
+
+    fn problem(&self, path: &str, (line, column): Place, message: String, hint: String) -> Problem {
+        let (file, path) = (self.file.clone(), cut(path.to_owned()));
+        Problem { file, line, column, path, message: cut(message), hint: cut(hint) }
     }
 
     /// Adds the error for a text that is not valid YAML.
-    pub(super) fn broken(&mut self, broken: tree::Broken) {
+    pub(super) fn broken(&mut self, broken: Broken) {
         self.add("", (broken.line, broken.column), format!("invalid YAML: {}", broken.message), "");
     }
 

@@ -3,12 +3,13 @@
 
 use std::collections::BTreeMap;
 
+use probity_input::{Node, Value, scalar};
 use probity_proto::names::{LABELS_MAX, Name};
 use probity_proto::units;
 use smallvec::SmallVec;
 
 use super::mistakes::Mistakes;
-use super::tree::{Node, Value};
+use super::stored_document::{Reading, respelled_number};
 
 /// Limit for the number of entries in a YAML mapping such as labels, headers or parameters. A
 /// coordinator copies a probe's entries into each of the probe's checks. This happens on the thread
@@ -55,10 +56,6 @@ impl<'t> At<'t> {
         (self.node.line, self.node.column)
     }
 
-    pub(super) fn is_sequence(&self) -> bool {
-        matches!(&*self.node.value, Value::Sequence(_))
-    }
-
     pub(super) fn is_mapping(&self) -> bool {
         matches!(&*self.node.value, Value::Mapping(_))
     }
@@ -66,10 +63,7 @@ impl<'t> At<'t> {
     /// The text of a scalar, or `None` for a list or mapping. It reports no mistake, so use it for
     /// fields that also accept lists or mappings.
     pub(super) fn scalar(&self) -> Option<&'t str> {
-        match &*self.node.value {
-            Value::Scalar(text, _) => Some(text),
-            Value::Sequence(_) | Value::Mapping(_) => None,
-        }
+        self.node.text()
     }
 
     pub(super) fn text(&self, mistakes: &mut Mistakes) -> Option<String> {
@@ -82,7 +76,24 @@ impl<'t> At<'t> {
             let message = format!("is {}, expected text", self.node.what());
             mistakes.add(&self.path, self.place(), message, "");
         }
+        // `Origin: null` is a real header, so in a resource the word is not an empty text.
+        if self.node.unquoted() == Some("null") {
+            if mistakes.null_is_empty {
+                return Some("");
+            }
+            let hint = r#"write "null" for this text, or "" for an empty one"#;
+            mistakes.warn(&self.path, self.place(), r#"null is read as the text "null""#, hint);
+        }
+        if self.node.is_null() {
+            mistakes.readings.insert(self.path.clone(), Reading::Text);
+        }
         text
+    }
+
+    /// Reads any value, as JSON.
+    pub(super) fn json(&self, mistakes: &mut Mistakes) -> serde_json::Value {
+        mistakes.readings.insert(self.path.clone(), Reading::Json);
+        self.node.json()
     }
 
     pub(super) fn fields(&self, mistakes: &mut Mistakes) -> Option<Fields<'t>> {
@@ -127,31 +138,33 @@ impl<'t> At<'t> {
     }
 
     pub(super) fn items(&self, mistakes: &mut Mistakes) -> Vec<At<'t>> {
-        match &*self.node.value {
-            Value::Sequence(items) => items
-                .iter()
-                .enumerate()
-                .map(|(i, node)| At { path: format!("{}[{i}]", self.path), node })
-                .collect(),
-            _ => {
+        let nodes = self.node.items().unwrap_or_else(|message| {
+            mistakes.add(&self.path, self.place(), message, "");
+            &[]
+        });
+        let is_list = matches!(&*self.node.value, Value::Sequence(_));
+        let mut items = Vec::with_capacity(nodes.len());
+        for (i, node) in nodes.iter().enumerate() {
+            let path = if is_list { format!("{}[{i}]", self.path) } else { self.path.clone() };
+            if node.is_blank() {
                 mistakes.add(
-                    &self.path,
-                    self.place(),
-                    format!("is {}, expected a list", self.node.what()),
-                    "",
+                    &path,
+                    node.place(),
+                    "is empty",
+                    "give the item a value, or remove it",
                 );
-                Vec::new()
+            } else {
+                items.push(At { path, node });
             }
         }
+        items
     }
 
     /// Reads a boolean.
     pub(super) fn flag(&self, mistakes: &mut Mistakes) -> Option<bool> {
-        self.parsed(mistakes, |text| match text {
-            "true" => Ok(true),
-            "false" => Ok(false),
-            _ => Err(format!("invalid boolean {text:?}: expected true or false")),
-        })
+        let flag = self.parsed(mistakes, scalar::boolean)?;
+        mistakes.readings.insert(self.path.clone(), Reading::Boolean(flag));
+        Some(flag)
     }
 
     /// Reads a regular expression in the regex crate's syntax.
@@ -167,27 +180,22 @@ impl<'t> At<'t> {
         mistakes: &mut Mistakes,
         translate: impl Fn(&str) -> Result<String, String>,
     ) -> Option<String> {
-        let checked = |text: &str| -> Result<String, String> {
-            let pattern = translate(text)?;
-            mistakes.patterns.check(&pattern, text)?;
-            Ok(pattern)
-        };
-        match self.scalar().map(checked) {
-            Some(Ok(pattern)) => Some(pattern),
-            Some(Err(message)) => {
-                mistakes.add(&self.path, self.place(), message, "");
-                None
-            }
-            None => self.text(mistakes),
-        }
+        let text = self.required_scalar(mistakes)?;
+        let checked = translate(text)
+            .and_then(|pattern| mistakes.patterns.check(&pattern, text).map(|()| pattern));
+        checked.map_err(|message| mistakes.add(&self.path, self.place(), message, "")).ok()
     }
 
-    pub(super) fn parsed<T>(
+    pub(super) fn parsed<T: PartialEq>(
         &self,
         mistakes: &mut Mistakes,
         parse: impl Fn(&str) -> Result<T, String>,
     ) -> Option<T> {
         let parsed = parse(self.required_scalar(mistakes)?);
+        // `0.990` is stored as the number 0.99 only where both mean the same.
+        if respelled_number(self.node).is_some_and(|number| parse(&number) == parsed) {
+            mistakes.readings.insert(self.path.clone(), Reading::Json);
+        }
         parsed.map_err(|message| mistakes.add(&self.path, self.place(), message, "")).ok()
     }
 }
@@ -212,6 +220,17 @@ impl<'t> Fields<'t> {
         self.known.push(key);
         let (.., node) = self.entries.iter().find(|(k, ..)| k == key)?;
         (!node.is_null()).then(|| At { path: self.path_of(key), node })
+    }
+
+    /// Like [`Fields::get`], for a key that switches something on even if its mapping is empty.
+    /// Warns if the key has no value, because it then counts as absent.
+    pub(super) fn switch(&mut self, key: &'static str, mistakes: &mut Mistakes) -> Option<At<'t>> {
+        let place = self.entries.iter().find(|(k, _, node)| k == key && node.is_null());
+        if let Some((_, place, _)) = place {
+            let hint = format!("write {key}: {{}} to use it, or remove the key");
+            mistakes.warn(&self.path_of(key), *place, "has no value, and is ignored", &hint);
+        }
+        self.get(key)
     }
 
     pub(super) fn has(&self, key: &str) -> bool {
@@ -251,8 +270,8 @@ impl<'t> Fields<'t> {
     ) -> Option<u64> {
         let at = self.get(key)?;
         let (low, high) = (*range.start(), *range.end());
-        at.parsed(mistakes, |text| match text.parse::<u64>() {
-            Ok(n) if range.contains(&n) => Ok(n),
+        at.parsed(mistakes, |text| match scalar::whole_number(text) {
+            Some(n) if range.contains(&n) => Ok(n),
             _ => Err(format!(
                 "{text:?} is out of range (expected a whole number from {low} to {high})"
             )),
@@ -265,7 +284,7 @@ impl<'t> Fields<'t> {
 
     /// Reads a field that must be one of the words in `words`. Returns the value that is paired
     /// with that word.
-    pub(super) fn choice<T: Copy>(
+    pub(super) fn choice<T: Copy + PartialEq>(
         &mut self,
         key: &'static str,
         words: &[(&str, T)],

@@ -111,8 +111,7 @@ fn window(at: &At<'_>, spec: &mut SloSpec, mistakes: &mut Mistakes) {
     };
     let Some(mut f) = item.fields(mistakes) else { return };
     f.not_yet(&["calendar"], mistakes);
-    let rolling = f.flag("isRolling", mistakes).unwrap_or(false);
-    if !rolling {
+    if f.get("isRolling").map_or(Some(false), |at| at.flag(mistakes)) == Some(false) {
         mistakes.add(
             &format!("{}.isRolling", item.path),
             f.place(),

@@ -3,9 +3,10 @@
 
 use std::fmt::Write;
 
+use probity_input::tree;
 use probity_proto::v1::*;
 use probity_resources::discovery::{parse_groups, targets_of};
-use probity_resources::{SourceFile, blackbox, parse, parse_plain};
+use probity_resources::{SourceFile, blackbox, parse};
 
 fn file(text: String) -> SourceFile {
     SourceFile { name: "a.yaml".to_owned(), text }
@@ -73,7 +74,7 @@ fn aliases_nest_no_deeper_than_what_is_written() {
         writeln!(text, "a{i}: &a{i} [*a{}]", i - 1).expect("into memory");
     }
 
-    let message = parse_plain(&text).expect_err("refused");
+    let message = parse_groups(&text).expect_err("refused");
 
     assert!(
         message.ends_with("nested too deeply: expected at most 64 levels, with aliases expanded")
@@ -99,8 +100,9 @@ fn an_alias_stands_for_its_target_at_its_own_place() {
 fn a_mapping_may_have_many_keys_and_none_twice() {
     let keys = |n: usize| (0..n).map(|i| format!("k{i}: 0\n")).collect::<String>();
 
-    let fine = parse_plain(&keys(90_000)).map(|documents| documents.len());
-    let twice = parse_plain(&format!("{}k7: 1\nk8: 1\n", keys(90_000)));
+    let fine = tree::parse(&keys(90_000), &mut tree::Remaining::default())
+        .map(|documents| documents.len());
+    let twice = parse_groups(&format!("{}k7: 1\nk8: 1\n", keys(90_000)));
 
     assert_eq!(fine, Ok(1));
     assert_eq!(twice, Err("invalid YAML or JSON: 90001:1: key \"k7\" is given twice".to_owned()));

@@ -6,3 +6,4 @@ mod maintenance_mistakes;
 mod probe_mistakes;
 mod receiver_mistakes;
 mod schema;
+mod spellings;

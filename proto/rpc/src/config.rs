@@ -6,16 +6,13 @@
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
-use std::fmt;
-use std::marker::PhantomData;
-use std::net::SocketAddr;
-use std::path::PathBuf;
+use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use probity_proto::docs::{FieldRow, REQUIRED};
 use probity_proto::units;
-use serde::de::value::{MapAccessDeserializer, SeqAccessDeserializer};
-use serde::de::{DeserializeOwned, Error, MapAccess, SeqAccess, Visitor};
+use serde::de::{DeserializeOwned, Error};
 use serde::{Deserialize, Deserializer};
 
 /// A type that can be read as a value from a configuration file. The trait describes the type for
@@ -32,6 +29,26 @@ pub trait ConfigValue: DeserializeOwned {
     /// key is relative to that object.
     fn keys() -> Vec<FieldRow> {
         Vec::new()
+    }
+
+    /// Completes a value as it was written, for example a path that begins with `~`.
+    fn resolve(self) -> Result<Self, String> {
+        Ok(self)
+    }
+}
+
+/// Reads a value of a configuration file, and completes it with [`ConfigValue::resolve`].
+pub fn resolved<'de, D: Deserializer<'de>, T: ConfigValue>(file: D) -> Result<T, D::Error> {
+    T::deserialize(file)?.resolve().map_err(D::Error::custom)
+}
+
+/// A value that was read with [`resolved`]. A missing key is an error, unless `T` is an `Option`.
+#[derive(Debug)]
+pub struct Resolved<T>(pub T);
+
+impl<'de, T: ConfigValue> Deserialize<'de> for Resolved<T> {
+    fn deserialize<D: Deserializer<'de>>(file: D) -> Result<Self, D::Error> {
+        resolved(file).map(Resolved)
     }
 }
 
@@ -70,11 +87,13 @@ macro_rules! config_object {
                 #[derive(::serde::Deserialize)]
                 #[serde(rename_all = "camelCase", deny_unknown_fields, expecting = "an object")]
                 struct WrittenKeys {
-                    $($key: $crate::config_object!(@parsed $type $(, $default)?),)+
+                    $($key: $crate::config::Resolved<
+                        $crate::config_object!(@parsed $type $(, $default)?)
+                    >,)+
                 }
                 let file = WrittenKeys::deserialize(file)?;
                 Ok($name {$(
-                    $key: $crate::config_object!(@value file.$key $(, $default)?),
+                    $key: $crate::config_object!(@value file.$key.0 $(, $default)?),
                 )+})
             }
         }
@@ -142,15 +161,44 @@ plain_types! {
     bool: "boolean",
     usize: "number",
     String: "string",
-    PathBuf: "path",
     BTreeMap<String, String>: "object",
     BTreeMap<String, HostPort>: "object",
     BTreeMap<String, Vec<String>>: "object",
 }
 
+impl ConfigValue for PathBuf {
+    const TYPE: &'static str = "path";
+
+    fn resolve(self) -> Result<PathBuf, String> {
+        let home = std::env::home_dir().filter(|home| home.is_absolute());
+        expand_home(self, home.as_deref(), Path::exists)
+    }
+}
+
+/// Replaces a leading `~` by the home directory, and refuses what else only a shell would expand.
+/// A path that `exists` as it is written stays, because it may hold data.
+fn expand_home(
+    path: PathBuf,
+    home: Option<&Path>,
+    exists: fn(&Path) -> bool,
+) -> Result<PathBuf, String> {
+    if !path.to_string_lossy().starts_with(['~', '$']) || exists(&path) {
+        return Ok(path);
+    }
+    match (path.strip_prefix("~"), home) {
+        (Ok(rest), Some(home)) => Ok(home.join(rest)),
+        (Ok(_), None) => Err(format!("cannot expand {path:?}: HOME is not set")),
+        (Err(_), _) => Err(format!("cannot expand {path:?}: write the whole path, or use ~/")),
+    }
+}
+
 impl<T: ConfigValue> ConfigValue for Option<T> {
     const TYPE: &'static str = T::TYPE;
     const WITHOUT_DEFAULT: &'static str = "";
+
+    fn resolve(self) -> Result<Self, String> {
+        self.map(T::resolve).transpose()
+    }
 
     fn keys() -> Vec<FieldRow> {
         T::keys()
@@ -159,42 +207,6 @@ impl<T: ConfigValue> ConfigValue for Option<T> {
 
 impl<T: ConfigValue> ConfigValue for Vec<T> {
     const TYPE: &'static str = "array";
-
-    fn keys() -> Vec<FieldRow> {
-        T::keys()
-    }
-}
-
-/// One object, or a list of objects.
-#[derive(Debug, Clone)]
-pub struct OneOrMany<T>(pub Vec<T>);
-
-impl<'de, T: ConfigValue> Deserialize<'de> for OneOrMany<T> {
-    fn deserialize<D: Deserializer<'de>>(file: D) -> Result<Self, D::Error> {
-        struct Objects<T>(PhantomData<T>);
-
-        impl<'de, T: ConfigValue> Visitor<'de> for Objects<T> {
-            type Value = OneOrMany<T>;
-
-            fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-                f.write_str("an object or a list of objects")
-            }
-
-            fn visit_map<A: MapAccess<'de>>(self, map: A) -> Result<Self::Value, A::Error> {
-                T::deserialize(MapAccessDeserializer::new(map)).map(|one| OneOrMany(vec![one]))
-            }
-
-            fn visit_seq<A: SeqAccess<'de>>(self, list: A) -> Result<Self::Value, A::Error> {
-                Vec::deserialize(SeqAccessDeserializer::new(list)).map(OneOrMany)
-            }
-        }
-
-        file.deserialize_any(Objects(PhantomData))
-    }
-}
-
-impl<T: ConfigValue> ConfigValue for OneOrMany<T> {
-    const TYPE: &'static str = "object or array";
 
     fn keys() -> Vec<FieldRow> {
         T::keys()
@@ -230,7 +242,7 @@ text_types! {
     /// An IP address with a port, to listen on.
     ListenAddress(SocketAddr): "ip:port", |text| {
         let expected = "expected IP:PORT, for example 127.0.0.1:7600 or [::1]:7600";
-        text.parse().map_err(|_| format!("invalid address {text:?}: {expected}"))
+        listen_address(text).ok_or_else(|| format!("invalid address {text:?}: {expected}"))
     };
     /// The URL of a web server, without a slash at its end.
     WebUrl(String): "url", |text| {
@@ -260,6 +272,15 @@ text_types! {
             _ => Err(format!("invalid address {text:?}: {expected}")),
         }
     };
+}
+
+/// Parses `IP:PORT` as Go does: `:PORT` without a host means all addresses of this host.
+pub fn listen_address(text: &str) -> Option<SocketAddr> {
+    let Some(port) = text.strip_prefix(':') else { return text.parse().ok() };
+    let port = port.parse().ok()?;
+    let has_ipv6 = UdpSocket::bind((Ipv6Addr::UNSPECIFIED, 0)).is_ok();
+    let all = if has_ipv6 { Ipv6Addr::UNSPECIFIED.into() } else { Ipv4Addr::UNSPECIFIED.into() };
+    Some(SocketAddr::new(all, port))
 }
 
 /// Checks that a text is the URL of a web page, and that it has no password in it. The error is for
@@ -292,5 +313,24 @@ config_object! {
         /// Directory with `ca.crt`, `tls.crt` and `tls.key`.
         /// Changed files are read again without a restart.
         pub dir: PathBuf,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn tilde_is_the_home_directory_unless_the_path_exists_as_written() {
+        let exists = |path: &Path| path == Path::new("~/old");
+        let expand = |path: &str| expand_home(path.into(), Some(Path::new("/home/a")), exists);
+
+        for (path, expected) in [("~/new", "/home/a/new"), ("~/old", "~/old"), ("a/~", "a/~")] {
+            assert_eq!(expand(path), Ok(expected.into()), "{path}");
+        }
+        for path in ["$HOME/new", "${DATA}", "~anna/new"] {
+            assert!(expand(path).is_err_and(|m| m.contains(path)), "{path}");
+        }
+        assert!(expand_home("~/new".into(), None, exists).is_err_and(|m| m.contains("HOME")));
     }
 }

@@ -12,6 +12,7 @@ use std::io::{self, ErrorKind, Read};
 use std::os::fd::AsRawFd;
 use std::path::Path;
 
+use probity_input::text::{self, NotText};
 use serde::Deserialize;
 
 /// The file name extension in `NAME.allow`. That file says which namespaces may use the secret
@@ -28,6 +29,9 @@ pub enum ReadError {
     /// The file is a symbolic link that leads out of `secretsDir`.
     #[error("it is a symbolic link to a file outside secretsDir; put the file itself there")]
     Outside,
+    /// The file is not text.
+    #[error(transparent)]
+    NotText(#[from] NotText),
 }
 
 fn problem(kind: ErrorKind) -> String {
@@ -47,13 +51,27 @@ impl From<io::Error> for ReadError {
 /// Kubernetes uses them to mount secrets. But a link that leads outside the directory is refused.
 /// Otherwise a user who can write to the directory could make a probe send any file that this
 /// process can read.
-pub async fn read(dir: &Path, file: &str) -> Result<String, ReadError> {
+pub async fn read_bytes(dir: &Path, file: &str) -> Result<Vec<u8>, ReadError> {
     let (dir, file) = (dir.to_owned(), file.to_owned());
     let read = tokio::task::spawn_blocking(move || read_now(&dir, &file));
     read.await.unwrap_or(Err(ReadError::Io(ErrorKind::Interrupted)))
 }
 
-fn read_now(dir: &Path, file: &str) -> Result<String, ReadError> {
+/// Like [`read_bytes`], for text. A byte order mark is not a part of the text.
+pub async fn read(dir: &Path, file: &str) -> Result<String, ReadError> {
+    Ok(text::decode(read_bytes(dir, file).await?)?)
+}
+
+/// Refuses an empty secret where a token, a key or a URL is needed. A password may be empty: some
+/// APIs take their key as the user name.
+pub fn not_empty(name: &str, secret: String) -> Result<String, String> {
+    if secret.trim().is_empty() {
+        return Err(format!("secret {name:?} is empty: put its value into the file"));
+    }
+    Ok(secret)
+}
+
+fn read_now(dir: &Path, file: &str) -> Result<Vec<u8>, ReadError> {
     let path = dir.join(file);
     let mut opened = File::open(&path)?;
     // The kernel knows which file was opened. Resolving the path again would race with a change of
@@ -63,9 +81,9 @@ fn read_now(dir: &Path, file: &str) -> Result<String, ReadError> {
     if !resolved.starts_with(dir.canonicalize()?) {
         return Err(ReadError::Outside);
     }
-    let mut text = String::new();
-    opened.read_to_string(&mut text)?;
-    Ok(text)
+    let mut bytes = Vec::new();
+    opened.read_to_end(&mut bytes)?;
+    Ok(bytes)
 }
 
 #[derive(Debug, Default, Deserialize)]
@@ -182,6 +200,16 @@ mod tests {
                 assert_eq!(read(&dir, file).await, Err(ReadError::Outside), "{file}");
             }
             assert_eq!(read(&dir, "dangling").await, Err(ReadError::Io(ErrorKind::NotFound)));
+        }
+    }
+
+    #[tokio::test]
+    async fn encoding_is_not_a_part_of_the_secret() {
+        let dir = tempfile::tempdir().expect("a directory");
+        for bytes in [&b"\xef\xbb\xbfk1"[..], b"\xff\xfek\x001\x00"] {
+            std::fs::write(dir.path().join("token"), bytes).expect("a file");
+
+            assert_eq!(read(dir.path(), "token").await, Ok("k1".to_owned()), "{bytes:?}");
         }
     }
 

@@ -4,8 +4,11 @@
 //! This module limits the size of a file and the number of its YAML aliases, so that a bad file
 //! cannot use up the host's memory. Normal files stay far below both limits.
 
+use std::path::Path;
+
+use probity_input::text;
+use probity_input::tree::Remaining;
 use serde::de::DeserializeOwned;
-use serde_saphyr::{MessageFormatter, UserMessageFormatter};
 
 /// Limit for the bytes of one file.
 const FILE_BYTES_MAX: usize = 1 << 20;
@@ -19,23 +22,13 @@ pub fn parse<T: DeserializeOwned>(text: &str) -> Result<T, String> {
         let length = text.len();
         return Err(format!("1:1: the file has {length} bytes, expected at most {FILE_BYTES_MAX}"));
     }
-    let options = serde_saphyr::options! {
-        budget: serde_saphyr::budget! { max_aliases: ALIASES_MAX },
-    };
-    let mut key = None;
-    let parsed = serde_saphyr::with_deserializer_from_str_with_options(text, options, |yaml| {
-        serde_path_to_error::deserialize(yaml).map_err(|error| {
-            // The path of the whole document is ".".
-            key = Some(error.path().to_string()).filter(|path| path != ".");
-            error.into_inner()
-        })
-    });
-    parsed.map_err(|e| {
-        let (line, column) = e.location().map_or((1, 1), |l| (l.line(), l.column()));
-        let key = key.map(|key| format!("{key}: ")).unwrap_or_default();
-        let message = UserMessageFormatter.format_message(&e);
-        format!("{line}:{column}: {key}{message}")
-    })
+    probity_input::deserialize(text, Remaining::with_aliases_max(ALIASES_MAX))
+        .map_err(|broken| broken.to_string())
+}
+
+/// Reads the text of a file, for [`parse`].
+pub fn read(path: &Path) -> std::io::Result<String> {
+    text::read_file(path, FILE_BYTES_MAX as u64)
 }
 
 #[cfg(test)]

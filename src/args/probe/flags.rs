@@ -145,7 +145,14 @@ fn starttls(text: &str) -> Result<String, String> {
     }
 }
 
-/// Reads a file that a flag names, such as a certificate or a request body.
+/// Reads a certificate or a key that a flag names.
+fn read_pem(path: &PathBuf) -> Result<String, String> {
+    const PEM_BYTES_MAX: u64 = 16 << 20;
+    probity_input::text::read_file(path, PEM_BYTES_MAX)
+        .map_err(|e| format!("cannot read {}: {e}", path.display()))
+}
+
+/// Reads a request body that a flag names. It is sent as it is.
 fn read_file(path: &PathBuf) -> Result<String, String> {
     std::fs::read_to_string(path).map_err(|e| format!("cannot read {}: {e}", path.display()))
 }
@@ -159,7 +166,7 @@ impl TlsArgs {
     ) -> Result<(TlsOptions, bool, String), String> {
         let mut secret = |path: &Option<PathBuf>, name: &str| -> Result<String, String> {
             let Some(path) = path else { return Ok(String::new()) };
-            secrets.insert(name.to_owned(), read_file(path)?);
+            secrets.insert(name.to_owned(), read_pem(path)?);
             Ok(name.to_owned())
         };
         let options = TlsOptions {
@@ -167,7 +174,7 @@ impl TlsArgs {
             skip_verify: self.insecure,
             client_certificate_secret_ref: secret(&self.cert, "--cert")?,
             client_key_secret_ref: secret(&self.key, "--key")?,
-            ca_pem: self.cacert.as_ref().map(read_file).transpose()?.unwrap_or_default(),
+            ca_pem: self.cacert.as_ref().map(read_pem).transpose()?.unwrap_or_default(),
             min_version: self.tls_min.clone().unwrap_or_default(),
             max_version: self.tls_max.clone().unwrap_or_default(),
             min_days: self.min_days,

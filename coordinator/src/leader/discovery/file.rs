@@ -25,23 +25,20 @@ pub(super) async fn query(sources: &Sources, file: &FileDiscovery) -> Result<Inv
         let path = dir.join(&name);
         let unreadable = |e: std::io::Error| format!("{name} cannot be read: {}", e.kind());
         let handle = tokio::fs::File::open(&path).await.map_err(unreadable)?;
-        let mut text = String::new();
-        handle
-            .take(BODY_BYTES_MAX as u64 + 1)
-            .read_to_string(&mut text)
-            .await
-            .map_err(unreadable)?;
-        if text.len() > BODY_BYTES_MAX {
+        let mut bytes = Vec::new();
+        handle.take(BODY_BYTES_MAX as u64 + 1).read_to_end(&mut bytes).await.map_err(unreadable)?;
+        if bytes.len() > BODY_BYTES_MAX {
             return Err(format!("{name} has more than {} MiB", BODY_BYTES_MAX >> 20));
         }
-        found = sources.parse(move || add_file(found, &name, &text)).await?;
+        found = sources.parse(move || add_file(found, &name, bytes)).await?;
     }
     Ok(found)
 }
 
-fn add_file(mut found: Inventory, name: &str, text: &str) -> Result<Inventory, String> {
+fn add_file(mut found: Inventory, name: &str, bytes: Vec<u8>) -> Result<Inventory, String> {
+    let text = probity_input::text::decode(bytes).map_err(|e| format!("{name}: {e}"))?;
     let first = found.len();
-    read_groups(text, &mut found)
+    read_groups(&text, &mut found)
         .and_then(|()| found.label_from(first, "__meta_filepath", name))
         .map_err(|e| format!("{name}: {e}"))?;
     Ok(found)

@@ -22,7 +22,7 @@ pub(super) async fn query(
         .header("accept", "application/json")
         .header("x-prometheus-refresh-interval-seconds", refresh.as_secs());
     if !http.bearer_secret_ref.is_empty() {
-        request = request.bearer_auth(sources.secret(&http.bearer_secret_ref, &http.url).await?);
+        request = request.bearer_auth(sources.token(&http.bearer_secret_ref, &http.url).await?);
     } else if !http.password_secret_ref.is_empty() {
         request = request.basic_auth(
             &http.username,
@@ -76,7 +76,7 @@ pub(super) async fn body(sources: &Sources, request: RequestBuilder) -> Result<S
         }
         body.extend_from_slice(&chunk);
     }
-    String::from_utf8(body).map_err(|_| "the answer is not UTF-8".to_owned())
+    probity_input::text::decode(body).map_err(|_| "the answer is not UTF-8".to_owned())
 }
 
 #[cfg(test)]

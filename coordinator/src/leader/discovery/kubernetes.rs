@@ -100,7 +100,7 @@ async fn account(
     if !kubernetes.api_server.is_empty() {
         let token = match kubernetes.token_secret_ref.as_str() {
             "" => String::new(),
-            name => sources.secret(name, &kubernetes.api_server).await?,
+            name => sources.token(name, &kubernetes.api_server).await?,
         };
         return Ok((kubernetes.api_server.clone(), token, kubernetes.ca_pem.clone()));
     }

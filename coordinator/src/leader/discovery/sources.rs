@@ -65,4 +65,9 @@ impl Sources {
         self.hidden.add(&secret);
         Ok(secret)
     }
+
+    /// Like [`Sources::secret`], for a token, which must not be empty.
+    pub(super) async fn token(&self, name: &str, url: &str) -> Result<String, String> {
+        probity_rpc::secrets::not_empty(name, self.secret(name, url).await?)
+    }
 }

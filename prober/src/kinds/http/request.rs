@@ -15,6 +15,7 @@ use super::super::{Attempt, Failure, check_header_count};
 use super::cookies::Cookies;
 use super::oauth;
 use super::step::{Shared, Step};
+use crate::secret::Purpose;
 
 /// Characters that application/x-www-form-urlencoded does not encode (WHATWG URL, section 5.1).
 const FORM: &AsciiSet = &NON_ALPHANUMERIC.remove(b'*').remove(b'-').remove(b'.').remove(b'_');
@@ -200,7 +201,7 @@ async fn body(
     captures: &Captures,
 ) -> Result<(Bytes, Option<&'static str>), Failure> {
     Ok(if !step.body_secret_ref.is_empty() {
-        (Bytes::from(attempt.secret(step.body_secret_ref, to).await?), None)
+        (Bytes::from(attempt.secret_as(Purpose::Body, step.body_secret_ref, to).await?), None)
     } else if !step.json_body.is_empty() {
         (Bytes::from(captures.json(step.json_body).into_owned()), Some("application/json"))
     } else if !step.form.is_empty() {
@@ -242,7 +243,7 @@ async fn authorization(
     let Some(auth) = step.auth.and_then(|a| a.auth.as_ref()) else { return Ok(None) };
     match auth {
         http_auth::Auth::BearerSecretRef(name) => {
-            secret_value(format!("Bearer {}", attempt.secret(name, to).await?))
+            secret_value(format!("Bearer {}", attempt.secret_as(Purpose::Token, name, to).await?))
         }
         http_auth::Auth::Basic(b) => {
             basic(&b.username, &attempt.secret(&b.password_secret_ref, to).await?)

@@ -13,11 +13,12 @@ mod values;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use probity_input::{Node, tree};
 use serde_json::Value;
 
 use super::mistakes::Mistakes;
 use super::read::{At, Fields};
-use super::{Problem, SourceFile, tree};
+use super::{Problem, SourceFile};
 
 pub use http::{Authorization, HeaderMatch, Http, OAuth2};
 pub use net::{Dns, Grpc, Icmp, QueryResponse, Section, Tcp};
@@ -87,6 +88,7 @@ impl Prober {
 /// Parses a file. The error contains all problems.
 pub fn parse(file: &SourceFile) -> Result<Config, Vec<Problem>> {
     let mut mistakes = Mistakes::default();
+    mistakes.null_is_empty = true;
     mistakes.begin(&file.name);
     let config = match tree::parse(&file.text, &mut tree::Remaining::default()) {
         Ok(documents) => config(&documents, &mut mistakes),
@@ -98,7 +100,7 @@ pub fn parse(file: &SourceFile) -> Result<Config, Vec<Problem>> {
     if mistakes.is_empty() { Ok(config) } else { Err(mistakes.into_problems()) }
 }
 
-fn config(documents: &[tree::Node], mistakes: &mut Mistakes) -> Config {
+fn config(documents: &[Node], mistakes: &mut Mistakes) -> Config {
     let mut config = Config::default();
     if let [_, second, ..] = documents {
         let place = (second.line, second.column);

@@ -319,7 +319,7 @@ fn metadata(f: &mut Fields<'_>, mistakes: &mut Mistakes) -> Vec<(String, String)
     let children = f.children("metadata");
     let mut pairs = Vec::new();
     for (name, at) in children {
-        let values = if at.is_sequence() { at.items(mistakes) } else { vec![at] };
+        let values = if at.scalar().is_some() { vec![at] } else { at.items(mistakes) };
         pairs.extend(values.iter().filter_map(|at| Some((name.clone(), at.text(mistakes)?))));
     }
     pairs

@@ -1,5 +1,6 @@
 //! Reads assertions on responses: regular expressions, bodies and headers.
 
+use probity_input::{Node, scalar};
 use probity_proto::v1::*;
 use serde_json_path::JsonPath;
 
@@ -117,7 +118,13 @@ fn json_assertion(
     let mut found = Vec::new();
     for (key, comparison) in COMPARISONS {
         let Some(at) = f.get(key) else { continue };
-        let json = at.node.json();
+        let json = match (comparison, at.scalar()) {
+            (JsonComparison::Matches, Some(pattern)) => pattern.into(),
+            (JsonComparison::Exists, Some(text)) if scalar::boolean(text).is_ok() => {
+                at.flag(mistakes).into()
+            }
+            _ => at.json(mistakes),
+        };
         let (fine, wanted) = match comparison {
             JsonComparison::Below
             | JsonComparison::AtMost
@@ -143,6 +150,12 @@ fn json_assertion(
         };
         found.push((comparison, json.to_string()));
     }
+    // A key with null counts as absent, so `equals: null` compares only if no other key does.
+    if found.is_empty() {
+        let is_null = |key| f.node().get(key).and_then(Node::unquoted) == Some("null");
+        let nulls = COMPARISONS[..2].iter().filter(|(key, _)| is_null(key));
+        found.extend(nulls.map(|(_, comparison)| (*comparison, "null".to_owned())));
+    }
     let words: Vec<&str> = COMPARISONS.iter().map(|(word, _)| *word).collect();
     let (comparison, equals_json) = one(found, at, "comparison", &words.join(", "), mistakes)?;
     Some(JsonPathAssertion { path: path?, equals_json, comparison: comparison as i32 })
@@ -155,7 +168,7 @@ fn is_regex(json: &serde_json::Value, mistakes: &mut Mistakes) -> bool {
 /// Checks the form of a JSON Schema. References to other documents are rejected, because the prober
 /// does not fetch them.
 fn json_schema(at: &At<'_>, mistakes: &mut Mistakes) -> Option<String> {
-    let schema = at.node.json();
+    let schema = at.json(mistakes);
     if !schema.is_object() && !schema.is_boolean() {
         mistakes.add(
             &at.path,

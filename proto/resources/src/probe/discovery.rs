@@ -253,7 +253,7 @@ fn list(
     let at = if needed { f.required(key, mistakes) } else { f.get(key) };
     let Some(at) = at else { return Vec::new() };
     let items = at.items(mistakes);
-    if at.is_sequence() && (items.is_empty() && needed || items.len() > LIST_MAX) {
+    if at.node.items().is_ok() && (items.is_empty() && needed || items.len() > LIST_MAX) {
         mistakes.add(
             &at.path,
             at.place(),

@@ -41,8 +41,10 @@ pub(super) fn dns(f: &mut Fields<'_>, mistakes: &mut Mistakes) -> DnsCheck {
     ];
     let transport = f.choice("transport", &transports, mistakes).unwrap_or_default();
     let (edns_bytes, dnssec_ok) = edns(f, mistakes);
-    let validate =
-        f.get("dnssec").and_then(|at| at.fields(mistakes)).and_then(|d| dnssec(d, mistakes));
+    let validate = f
+        .switch("dnssec", mistakes)
+        .and_then(|at| at.fields(mistakes))
+        .and_then(|d| dnssec(d, mistakes));
     DnsCheck {
         server,
         name,

@@ -1,5 +1,6 @@
 //! Fields that several kinds of probe have.
 
+use probity_input::{Node, Value, scalar};
 use probity_proto::{lower, units};
 
 use super::super::mistakes::Mistakes;
@@ -77,5 +78,28 @@ pub(super) fn undefined_captures(
             };
             mistakes.add(&at.path, at.place(), format!("$({reference}) refers to nothing"), hint);
         }
+    }
+}
+
+/// Reads a request body that is sent as JSON.
+pub(super) fn json_body(at: &At<'_>, mistakes: &mut Mistakes) -> String {
+    let json = at.json(mistakes);
+    if json.is_null() {
+        mistakes.add(&at.path, at.place(), "has no value", "write the body, or remove the key");
+    }
+    if let Some(number) = inexact_number(at.node) {
+        let text = number.text().unwrap_or_default();
+        let message = format!("{text} has too many digits to be sent exactly");
+        let hint = "put it in quotes to send text, or write the JSON text in body";
+        mistakes.add(&at.path, number.place(), message, hint);
+    }
+    json.to_string()
+}
+
+fn inexact_number(node: &Node) -> Option<&Node> {
+    match &*node.value {
+        Value::Scalar(..) => node.unquoted().is_some_and(scalar::loses_digits).then_some(node),
+        Value::Sequence(items) => items.iter().find_map(inexact_number),
+        Value::Mapping(entries) => entries.iter().find_map(|(.., value)| inexact_number(value)),
     }
 }

@@ -6,7 +6,7 @@ use probity_proto::v1::*;
 use super::super::mistakes::Mistakes;
 use super::super::read::{At, Fields};
 use super::assertion::{body_assertion, header_assertion, json_path};
-use super::fields::{secret_field, secret_ref, target_or, undefined_captures};
+use super::fields::{json_body, secret_field, secret_ref, target_or, undefined_captures};
 use super::tls;
 
 /// Limit for the number of requests in one HTTP probe. It also limits how many values a probe can
@@ -258,7 +258,7 @@ fn captures(f: &mut Fields<'_>, at: &At<'_>, mistakes: &mut Mistakes) -> Vec<Cap
 /// Reads one request and the expectations for its response.
 fn request(f: &mut Fields<'_>, mistakes: &mut Mistakes) -> HttpStep {
     let default = default_http();
-    let json = f.get("json").map(|at| at.node.json().to_string());
+    let json = f.get("json").map(|at| json_body(&at, mistakes));
     let form =
         f.map("form", mistakes).into_iter().map(|(name, value)| Header { name, value }).collect();
     let body_secret_ref = secret_field(f, "bodyFile", mistakes);

@@ -1,5 +1,6 @@
 //! Reads `icmp:` of a probe.
 
+use probity_input::scalar;
 use probity_proto::units;
 use probity_proto::v1::*;
 
@@ -11,7 +12,7 @@ use super::fields::target_or;
 const COUNT_MAX: u64 = 1_000;
 
 pub(super) fn icmp(f: &mut Fields<'_>, mistakes: &mut Mistakes) -> IcmpCheck {
-    let trace = f.get("trace").and_then(|at| trace(&at, mistakes));
+    let trace = f.switch("trace", mistakes).and_then(|at| trace(&at, mistakes));
     let rtt = f.get("maxRtt").and_then(|at| at.fields(mistakes)).map(|mut rtt| {
         let mut limit = |key| rtt.duration(key, mistakes).unwrap_or(0);
         let limits = (limit("min"), limit("mean"), limit("p95"), limit("max"));
@@ -47,8 +48,9 @@ fn trace(at: &At<'_>, mistakes: &mut Mistakes) -> Option<TraceOptions> {
     let mut options =
         TraceOptions { max_hops: 30, queries: 3, wait_us: 1_000_000, ..TraceOptions::default() };
     match at.scalar() {
-        Some("true") => return Some(options),
-        Some("false") => return None,
+        Some(text) if scalar::boolean(text).is_ok() => {
+            return at.flag(mistakes)?.then_some(options);
+        }
         Some(other) => {
             mistakes.add(
                 &at.path,

@@ -17,6 +17,7 @@ mod tls;
 mod udp;
 mod websocket;
 
+use probity_input::{Node, Value};
 use probity_proto::v1::check_kind::Kind;
 use probity_proto::v1::*;
 use probity_proto::{lower, units};
@@ -50,6 +51,7 @@ const PHASES: &[(&str, &str)] = &[
     ("transfer", "transfer"),
     ("rtt", "rtt"),
 ];
+const KINDS: [&str; 8] = ["http", "tcp", "dns", "icmp", "tls", "udp", "grpc", "websocket"];
 const SECOND: u64 = 1_000_000;
 const INTERVAL_MIN_US: u64 = 100_000;
 const INTERVAL_MAX_US: u64 = 24 * 3_600 * SECOND;
@@ -312,11 +314,21 @@ fn verdict(fields: &mut Fields<'_>, placement: &Placement, mistakes: &mut Mistak
 }
 
 fn kind(fields: &mut Fields<'_>, target: Option<&str>, mistakes: &mut Mistakes) -> Option<Kind> {
-    let given: Vec<(&'static str, At<'_>)> =
-        ["http", "tcp", "dns", "icmp", "tls", "udp", "grpc", "websocket"]
-            .into_iter()
-            .filter_map(|kind| Some((kind, fields.get(kind)?)))
-            .collect();
+    let url = target.filter(|t| t.starts_with("http://") || t.starts_with("https://"));
+    let no_options = Node::new(Value::Mapping(Vec::new()), fields.place());
+    let mut given: Vec<(&'static str, At<'_>)> = Vec::new();
+    // `tcp:` without a value selects the kind, unless another key or the target's URL does.
+    let is_selected = url.is_some() || KINDS.iter().any(|kind| fields.has(kind));
+    for kind in KINDS {
+        let at = if is_selected && kind != "http" {
+            fields.switch(kind, mistakes)
+        } else {
+            fields.get(kind)
+        };
+        let is_bare = !is_selected && fields.node().get(kind).is_some();
+        let bare = || is_bare.then(|| At { path: fields.path_of(kind), node: &no_options });
+        given.extend(at.or_else(bare).map(|at| (kind, at)));
+    }
     if let [_, (_, second), ..] = given.as_slice() {
         mistakes.add(
             &second.path,
@@ -328,8 +340,7 @@ fn kind(fields: &mut Fields<'_>, target: Option<&str>, mistakes: &mut Mistakes) 
     }
     let Some((kind, at)) = given.into_iter().next() else {
         // The kind is optional for `target: https://...`.
-        if let Some(url) = target.filter(|t| t.starts_with("http://") || t.starts_with("https://"))
-        {
+        if let Some(url) = url {
             return Some(Kind::Http(HttpCheck { url: url.to_owned(), ..http::default_http() }));
         }
         mistakes.add(

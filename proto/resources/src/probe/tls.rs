@@ -19,7 +19,7 @@ pub const STARTTLS: &[&str] = &["smtp", "imap", "pop3", "ftp", "ldap", "postgres
 
 /// Reads the TLS options under `tls:` of a probe kind such as `http`.
 pub(super) fn tls(f: &mut Fields<'_>, mistakes: &mut Mistakes) -> Option<TlsOptions> {
-    let mut tls = f.get("tls").and_then(|at| at.fields(mistakes))?;
+    let mut tls = f.switch("tls", mistakes).and_then(|at| at.fields(mistakes))?;
     let options = options(&mut tls, mistakes);
     tls.finish(mistakes);
     Some(options)

@@ -62,8 +62,8 @@ fn resolvers_and_fixed_addresses() {
 #[test]
 fn inverted_probes() {
     check(
-        "target: a:1\ntcp: {}\ninvert: yes",
-        &[r#"3:9: spec.invert: invalid boolean "yes": expected true or false"#],
+        "target: a:1\ntcp: {}\ninvert: maybe",
+        &[r#"3:9: spec.invert: invalid boolean "maybe": expected true or false"#],
     );
     check("target: http://a.test:1/\nhttp: {followRedirects: 0}\ninvert: true", &[]);
     for (target, kind, what) in [
