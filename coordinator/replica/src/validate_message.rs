@@ -72,9 +72,10 @@ pub(crate) fn check(raft: &Raft<impl Storage>, m: &Message) -> Result<(), String
             ))
         }
         // This member asks for votes only after its log is on the disk, and raft relies on that
-        // order.
+        // order. A follower ignores votes: they are late answers to an election that it has lost.
         MessageType::MsgRequestVoteResponse | MessageType::MsgRequestPreVoteResponse
-            if log.persisted != last && raft.state != StateRole::Leader =>
+            if log.persisted != last
+                && matches!(raft.state, StateRole::Candidate | StateRole::PreCandidate) =>
         {
             Err("a vote that this member has not asked for yet".to_owned())
         }
@@ -371,6 +372,22 @@ mod tests {
         }
         let many: Vec<u64> = (1..=MEMBERS_MAX as u64 + 1).collect();
         assert!(conf_problem(&conf(&many, none, none, none)).is_some());
+    }
+
+    #[test]
+    fn late_vote_is_valid_for_a_follower_that_has_just_received_entries() {
+        let storage = raft::storage::MemStorage::new_with_conf_state((vec![1, 2, 3], vec![]));
+        let config = raft::Config { id: 1, ..raft::Config::default() };
+        let logger = slog::Logger::root(slog::Discard, slog::o!());
+        let mut raft = Raft::new(&config, storage, &logger).expect("a new member");
+        raft.become_follower(2, 3);
+        raft.raft_log.append(&[raft::eraftpb::Entry { index: 1, term: 2, ..Default::default() }]);
+        let msg_type = MessageType::MsgRequestVoteResponse;
+        let vote = Message { msg_type, term: 2, from: 2, to: 1, ..Message::default() };
+
+        assert_eq!(check(&raft, &vote), Ok(()));
+        raft.become_candidate();
+        assert!(check(&raft, &vote).is_err(), "a candidate's log is on the disk before it asks");
     }
 
     #[test]
