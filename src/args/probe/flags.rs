@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use clap::Args;
 use probity_proto::units;
@@ -146,14 +146,14 @@ fn starttls(text: &str) -> Result<String, String> {
 }
 
 /// Reads a certificate or a key that a flag names.
-fn read_pem(path: &PathBuf) -> Result<String, String> {
+fn read_pem(path: &Path) -> Result<String, String> {
     const PEM_BYTES_MAX: u64 = 16 << 20;
     probity_input::text::read_file(path, PEM_BYTES_MAX)
         .map_err(|e| format!("cannot read {}: {e}", path.display()))
 }
 
 /// Reads a request body that a flag names. It is sent as it is.
-fn read_file(path: &PathBuf) -> Result<String, String> {
+fn read_file(path: &Path) -> Result<String, String> {
     std::fs::read_to_string(path).map_err(|e| format!("cannot read {}: {e}", path.display()))
 }
 
@@ -174,7 +174,7 @@ impl TlsArgs {
             skip_verify: self.insecure,
             client_certificate_secret_ref: secret(&self.cert, "--cert")?,
             client_key_secret_ref: secret(&self.key, "--key")?,
-            ca_pem: self.cacert.as_ref().map(read_pem).transpose()?.unwrap_or_default(),
+            ca_pem: self.cacert.as_deref().map(read_pem).transpose()?.unwrap_or_default(),
             min_version: self.tls_min.clone().unwrap_or_default(),
             max_version: self.tls_max.clone().unwrap_or_default(),
             min_days: self.min_days,
@@ -324,7 +324,7 @@ impl HttpArgs {
     ) -> Result<HttpCheck, String> {
         let content =
             |text: &Option<String>| match text.as_deref().map(|t| (t, t.strip_prefix('@'))) {
-                Some((_, Some(path))) => read_file(&PathBuf::from(path)),
+                Some((_, Some(path))) => read_file(Path::new(path)),
                 Some((text, None)) => Ok(text.to_owned()),
                 None => Ok(String::new()),
             };
