@@ -103,8 +103,8 @@ pub(crate) fn new_member_id() -> u64 {
 fn open(config: &CoordinatorConfig) -> Result<(Replica, SyncTimes), StartError> {
     let dir = &config.data_dir;
     private_dir::create(dir).map_err(|source| StartError::DataDir { dir: dir.clone(), source })?;
-    format::prepare(dir)?;
     let path = dir.join(STATE_FILE);
+    format::prepare(dir, || check::is_upgraded(&path))?;
     // redb can panic on a damaged file, both when it opens the file and when it reads it. The error
     // must still say what to do.
     panics::expected(|| open_file(dir, &path)).unwrap_or(Err(StartError::NoStore(path)))

@@ -112,12 +112,19 @@ fn size(file: &Path) -> u64 {
 
 /// Marks a data directory with this build's format. If it has the store of an earlier release,
 /// first keeps a copy that this release can open. Call this before the store is opened.
-pub(crate) fn prepare(dir: &Path) -> Result<(), FormatError> {
+///
+/// `is_upgraded` tells whether the stored state is already too new for the earlier release,
+/// although the directory lacks the number. A copy would be useless then, and must not replace a
+/// good one.
+pub(crate) fn prepare(dir: &Path, is_upgraded: impl FnOnce() -> bool) -> Result<(), FormatError> {
     let Some(from) = check(dir)? else { return mark(dir) };
     if from == STORE_FORMAT {
         return Ok(());
     }
     let _lock = lock(dir)?;
+    if is_upgraded() {
+        return mark(dir);
+    }
     let copy = dir.join(format!("before-format-{STORE_FORMAT}"));
     let bytes = store_files().map(|name| size(&dir.join(name))).sum();
     tracing::info!(from, to = STORE_FORMAT, bytes, "migrating the store: copying it first");
@@ -244,9 +251,9 @@ mod tests {
         for (format, files) in [(1, &FORMAT_2[..1]), (2, &FORMAT_2[..])] {
             let dir = earlier_store(files);
             assert_eq!(check(dir.path()).expect("readable"), Some(format));
-            prepare(dir.path()).expect("migrated");
+            prepare(dir.path(), || false).expect("migrated");
             fs::write(dir.path().join(STATE_FILE), "changed by this release").expect("written");
-            prepare(dir.path()).expect("nothing to do");
+            prepare(dir.path(), || false).expect("nothing to do");
             assert_copied(dir.path(), files);
         }
     }
@@ -261,7 +268,7 @@ mod tests {
         ];
         for left in remains {
             let dir = earlier_store(&[&FORMAT_2[..], &[left]].concat());
-            prepare(dir.path()).expect(left);
+            prepare(dir.path(), || false).expect(left);
             assert_copied(dir.path(), &FORMAT_2);
         }
     }
@@ -269,7 +276,7 @@ mod tests {
     #[test]
     fn new_directory_gets_the_format_and_no_copy() {
         let dir = earlier_store(&[]);
-        prepare(dir.path()).expect("marked");
+        prepare(dir.path(), || false).expect("marked");
         let names: Vec<_> =
             fs::read_dir(&dir).expect("listed").flatten().map(|e| e.file_name()).collect();
         assert_eq!(names, [FORMAT_FILE]);
@@ -279,7 +286,7 @@ mod tests {
     fn store_of_a_running_coordinator_is_not_copied() {
         let dir = earlier_store(&[]);
         let _open = redb::Database::create(dir.path().join(STATE_FILE)).expect("created");
-        assert!(matches!(prepare(dir.path()), Err(FormatError::InUse(_))));
+        assert!(matches!(prepare(dir.path(), || false), Err(FormatError::InUse(_))));
         assert_eq!(check(dir.path()).expect("readable"), Some(1));
     }
 
@@ -287,7 +294,7 @@ mod tests {
     fn newer_format_is_refused_without_advice_to_delete() {
         let dir = earlier_store(&FORMAT_2);
         fs::write(dir.path().join(FORMAT_FILE), "4\n").expect("written");
-        let said = prepare(dir.path()).expect_err("too new").to_string();
+        let said = prepare(dir.path(), || false).expect_err("too new").to_string();
         assert!(said.contains("has store format 4") && said.contains("Keep the data"), "{said}");
         assert_eq!(fs::read_to_string(dir.path().join(FORMAT_FILE)).expect("read"), "4\n");
     }

@@ -5,7 +5,7 @@
 
 use std::path::Path;
 
-use probity_replica::{LOG_FILE_NAMES, LogFile, Replica, StoreFiles};
+use probity_replica::{Config, LOG_FILE_NAMES, LogFile, Replica, StoreFiles};
 use probity_server::panics;
 use probity_server::preflight::{self, Addresses, Report};
 use redb::DatabaseError;
@@ -64,6 +64,14 @@ fn try_store(path: &Path) -> Result<(), StartError> {
         open_files(path).map_err(|source| StartError::Open { path: path.to_owned(), source })?;
     Replica::open(replica_config(), files, rand::random()).map_err(refusal_of_store)?;
     Ok(())
+}
+
+/// Whether the store has a command version that the releases without a format number refuse.
+pub(super) fn is_upgraded(path: &Path) -> bool {
+    let earlier = Config { command_version: 1, ..replica_config() };
+    let is_refused =
+        |files| Replica::open(earlier, files, rand::random()).is_err_and(|e| e.is_newer());
+    panics::expected(|| open_files(path).is_ok_and(is_refused)).unwrap_or(false)
 }
 
 fn open_files(path: &Path) -> Result<StoreFiles, DatabaseError> {

@@ -70,3 +70,19 @@ async fn store_without_one_of_its_files_is_refused_and_works_again_with_the_file
         assert!(open(&config).is_ok(), "the start without {name} changed the other files");
     }
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn upgraded_store_without_its_format_number_does_not_replace_the_copy() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let config = config(dir.path());
+    store_with_changes(&config).await;
+    let copy = config.data_dir.join("before-format-3");
+    std::fs::create_dir(&copy).expect("created");
+    std::fs::write(copy.join(STATE_FILE), "the earlier store").expect("written");
+    std::fs::remove_file(config.data_dir.join("format")).expect("removed");
+
+    assert!(open(&config).is_ok());
+
+    assert_eq!(std::fs::read(copy.join(STATE_FILE)).expect("read"), b"the earlier store");
+    assert_eq!(format::check(&config.data_dir).expect("readable"), Some(format::STORE_FORMAT));
+}
