@@ -404,3 +404,29 @@ fn alert_counts_as_paged_only_if_a_receiver_accepted_it() {
         assert!(!paged.ok && paged.note.starts_with(&note), "{paged:?}");
     }
 }
+
+#[test]
+fn aborted_game_day_says_never_only_of_an_event_whose_time_had_passed() {
+    for (held_us, lines) in [(5 * S, &[][..]), (20 * S, &["detected after injection: never"])] {
+        let mut world = world_with_active_fault();
+        let mut day = world.state.game_days.get("default/outage-1").expect("there").clone();
+        let verdict = VerdictExpectation {
+            probe: "web".to_owned(),
+            verdict: Verdict::Down as i32,
+            within_us: 10 * S as u64,
+            recovers_within_us: 10 * S as u64,
+        };
+        let expect = Expectation { expect: Some(Expect::Verdict(verdict)) };
+        day.plan.as_mut().expect("a plan").expect.push(expect);
+        day.progress.push(ExpectationProgress::default());
+        world.state.game_days.put(day);
+        world.pass(held_us);
+        world.apply(Op::SetHalt(SetHalt::default()));
+        report_state(&mut world, FaultState::Undone, "", 0);
+
+        let measured = &world.state.game_days.get("default/outage-1").expect("there").measured;
+        let said: Vec<String> =
+            measured.iter().map(|m| format!("{}: {}", m.what, m.text)).collect();
+        assert_eq!(said, lines, "aborted after {held_us} us");
+    }
+}

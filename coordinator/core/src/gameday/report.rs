@@ -247,11 +247,11 @@ fn measure_verdict(
     let mut lines = Vec::new();
     if e.within_us > 0 {
         let detected = after_injection("detected after injection", e.within_us, day, progress);
-        lines.push((Line::Detected, detected));
+        lines.extend(detected.map(|detected| (Line::Detected, detected)));
     }
     if e.recovers_within_us > 0 {
         let recovered = after_undo("recovered after undo", e.recovers_within_us, day, progress);
-        lines.push((Line::Recovered, recovered));
+        lines.extend(recovered.map(|recovered| (Line::Recovered, recovered)));
     }
     lines
 }
@@ -271,11 +271,11 @@ fn measure_alert(
             0 => why_not_paged(state, day, plan, &e.alert),
             _ => predicted_time(state, plan, &e.alert),
         };
-        lines.push((Line::Paged, Measured { note, ..paged }));
+        lines.extend(paged.map(|paged| (Line::Paged, Measured { note, ..paged })));
     }
     if e.resolves_within_us > 0 {
         let resolved = after_undo("resolved after undo", e.resolves_within_us, day, progress);
-        lines.push((Line::Resolved, resolved));
+        lines.extend(resolved.map(|resolved| (Line::Resolved, resolved)));
     }
     lines
 }
@@ -288,10 +288,10 @@ fn after_injection(
     within_us: u64,
     day: &GameDayRecord,
     progress: &ExpectationProgress,
-) -> Measured {
+) -> Option<Measured> {
     let from = Moment { at_us: day.injected_at_us, clock_error_us: day.injected_error_us };
     let to = Moment { at_us: progress.fired_at_us, clock_error_us: progress.fired_error_us };
-    between(what, within_us, from, to)
+    between(what, within_us, day, from, to)
 }
 
 /// Measures the time from the end of the last fault to the recovery.
@@ -300,20 +300,31 @@ fn after_undo(
     within_us: u64,
     day: &GameDayRecord,
     progress: &ExpectationProgress,
-) -> Measured {
+) -> Option<Measured> {
     let from = Moment { at_us: day.undone_at_us, clock_error_us: day.undone_error_us };
     let to =
         Moment { at_us: progress.recovered_at_us, clock_error_us: progress.recovered_error_us };
-    between(what, within_us, from, to)
+    between(what, within_us, day, from, to)
 }
 
 /// Measures the time between two events, and compares it with the limit `within_us` (0 means no
 /// limit). The caller passes a timestamp of 0 for an event that never happened. The report then
-/// shows "never".
-fn between(what: &str, within_us: u64, from: Moment, to: Moment) -> Measured {
+/// shows "never". Returns `None` if the game day was aborted while the event still had time.
+fn between(
+    what: &str,
+    within_us: u64,
+    day: &GameDayRecord,
+    from: Moment,
+    to: Moment,
+) -> Option<Measured> {
     let happened = from.at_us != 0 && to.at_us != 0;
+    let had_time =
+        from.at_us == 0 || day.ended_at_us < from.at_us.saturating_add_unsigned(within_us);
+    if day.abort_asked && !happened && had_time {
+        return None;
+    }
     let measured_us = if happened { (to.at_us - from.at_us).max(0) } else { 0 };
-    Measured {
+    Some(Measured {
         what: what.to_owned(),
         within_us,
         measured_us,
@@ -321,7 +332,7 @@ fn between(what: &str, within_us: u64, from: Moment, to: Moment) -> Measured {
         ok: happened && (within_us == 0 || measured_us as u64 <= within_us),
         text: if happened { String::new() } else { "never".to_owned() },
         ..Measured::default()
-    }
+    })
 }
 
 fn stays(
