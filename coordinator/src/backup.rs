@@ -220,7 +220,13 @@ pub fn restore(path: &Path, config: &CoordinatorConfig) -> Result<Restored, File
         .open()
         .map_err(|source| FileError::Store { path: dir.clone(), source })?;
     let header = checked
-        .restore(files, &cluster_id, member, rand::random())
+        .restore(
+            files,
+            &cluster_id,
+            member,
+            jiff::Timestamp::now().as_microsecond(),
+            rand::random(),
+        )
         .map_err(|source| FileError::Content { path: path.to_owned(), source })?;
     format::mark(dir)?;
     std::fs::rename(&partial, &store).map_err(io)?;

@@ -27,12 +27,13 @@ pub const INDEX_JUMP: u64 = 1_000_000_000;
 const EPISODE_JUMP: u64 = 1_000_000;
 
 /// Turns the state of a backup, taken at log index `index`, into the first state of cluster
-/// `cluster_id`. Its only member is `member`.
+/// `cluster_id`. Its only member is `member`. `restored_at_us` is the present time.
 pub fn into_new_cluster(
     state: &mut State,
     index: u64,
     cluster_id: &str,
     member: MemberRecord,
+    restored_at_us: i64,
 ) -> Result<(), Refused> {
     let old = state.meta().cluster_id.clone();
     if old.is_empty() {
@@ -59,6 +60,7 @@ pub fn into_new_cluster(
         state_differences::end(state, id);
     }
     let now = state.now();
+    let at_us = restored_at_us.max(now);
     let reason = format!("restored from a backup of cluster {old} at index {index}");
     let meta = state.meta_mut();
     meta.cluster_id = cluster_id.to_owned();
@@ -68,7 +70,7 @@ pub fn into_new_cluster(
     meta.next_assignment += INDEX_JUMP;
     meta.desired_revision += INDEX_JUMP;
     meta.resource_revision += INDEX_JUMP;
-    meta.halt = Some(Halt { reason: reason.clone(), actor: "restore".to_owned(), at_us: now });
+    meta.halt = Some(Halt { reason: reason.clone(), actor: "restore".to_owned(), at_us });
     let version = member.max_command_version;
     state.members.put(member);
     gameday::on_halt(state);
@@ -94,8 +96,12 @@ pub fn into_new_cluster(
         .collect();
     gameday::on_reports(state, &unknown);
     let command = Command { actor: "restore".to_owned(), ..Command::default() };
+    // These two records get the present time. The state's clock goes back afterwards, because only
+    // a command may advance it: the timers that have expired since the backup must run then.
+    state.meta_mut().time_us = at_us;
     audit::record(state, &command, "restore", "Cluster/cluster", &old, cluster_id);
     events::record(state, "cluster", "", "Cluster/cluster", reason);
+    state.meta_mut().time_us = now;
     Ok(())
 }
 

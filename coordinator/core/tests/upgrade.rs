@@ -194,9 +194,12 @@ fn run(world: &mut World, seconds: i64, reason: Reason) {
 fn restore_keeps_an_alert_firing_while_the_target_stays_down() {
     for version in 1..=COMMAND_VERSION {
         let mut world = paged_for_an_outage(version);
-        into_new_cluster(&mut world.state, world.index, "new", member(9, COMMAND_VERSION))
-            .expect("restored");
         world.time_us += HOUR;
+        let (member, now) = (member(9, COMMAND_VERSION), world.time_us);
+        into_new_cluster(&mut world.state, world.index, "new", member, now).expect("restored");
+        let halt = world.state.meta().halt.as_ref().map(|halt| halt.at_us);
+        let audit = world.state.audit.iter().last().map(|record| record.at_us);
+        assert_eq!((halt, audit), (Some(now), Some(now)), "the restore has its own time");
         world.apply(Op::LeaderStarted(LeaderStarted {
             member: 9,
             term: 2,

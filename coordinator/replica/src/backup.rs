@@ -197,12 +197,13 @@ impl Checked {
         files: StoreFiles,
         cluster_id: &str,
         member: MemberRecord,
+        restored_at_us: i64,
         random: u64,
     ) -> Result<BackupHeader, BackupError> {
         let header = self.whole()?.0.clone();
         let id = member.id;
         let mut state = self.loader.state();
-        into_new_cluster(&mut state, header.index, cluster_id, member)
+        into_new_cluster(&mut state, header.index, cluster_id, member, restored_at_us)
             .map_err(|refused| BackupError::Refused(refused.message))?;
         let pieces = state_chunks::of_whole(&mut state);
         let position = (header.index + INDEX_JUMP, header.term + 1);

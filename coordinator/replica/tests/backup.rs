@@ -135,7 +135,7 @@ fn a_backup_becomes_another_cluster_that_begins_halted() {
     let checked = check(parts(backup)).expect("whole");
     let disk = Disk::default();
     let open = |disk: &Disk| disk.files().expect("a store");
-    let header = checked.restore(open(&disk), "another", record(77, "n1"), 1).expect("restored");
+    let header = checked.restore(open(&disk), "another", record(77, "n1"), 0, 1).expect("restored");
     assert_eq!(header.index, at);
 
     let mut fresh = Net::empty(Config::default());
@@ -164,7 +164,7 @@ fn a_backup_becomes_another_cluster_that_begins_halted() {
             .expect("whole");
     assert!(
         again
-            .restore(open(&disk.copy()), "third", record(77, "n1"), 1)
+            .restore(open(&disk.copy()), "third", record(77, "n1"), 0, 1)
             .expect_err("not empty")
             .to_string()
             .contains("not empty")
