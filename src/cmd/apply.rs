@@ -141,7 +141,8 @@ pub(super) fn accepted(reply: &ApplyReply) -> Result<(), Fail> {
     }
     for p in &reply.problems {
         let hint = if p.hint.is_empty() { String::new() } else { format!(" ({})", p.hint) };
-        print_err!("{}:{}:{}: {}: {}{hint}", p.file, p.line, p.column, p.path, p.message);
+        let path = if p.path.is_empty() { String::new() } else { format!("{}: ", p.path) };
+        print_err!("{}:{}:{}: {path}{}{hint}", p.file, p.line, p.column, p.message);
     }
     let count = problem_count(reply.problems.len());
     Err(Fail::no(format!("{count}; nothing was changed")))
