@@ -219,6 +219,11 @@ impl System {
             let config = self.prober_config(zone, http, proxies)?;
             let stop = if has_proxy { &self.stops.proxy } else { &self.stops.probers };
             self.probers.spawn(probity_prober::run(config, stop.clone()));
+            if has_proxy {
+                // After a restart, the other probers run their stored checks at once, and would
+                // fail them at a closed proxy. A prober opens its HTTP port after its proxies.
+                self.run_until_stopped(wait_for_port(http)).await?;
+            }
         }
         let mut api = Api::new(&Settings {
             server: vec![self.grpc.to_string()],
@@ -387,6 +392,15 @@ async fn wait_for_probers(api: &mut Api) {
         }
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
+}
+
+/// Waits until `address` accepts connections. Stops waiting after a time limit.
+async fn wait_for_port(address: SocketAddr) -> Result<(), Fail> {
+    let deadline = Instant::now() + VERDICTS_TIMEOUT;
+    while Instant::now() < deadline && tokio::net::TcpStream::connect(address).await.is_err() {
+        tokio::time::sleep(Duration::from_millis(5)).await;
+    }
+    Ok(())
 }
 
 /// Waits until every check has a verdict, or a reason for having none. Stops waiting after a time

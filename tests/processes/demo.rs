@@ -2,6 +2,7 @@
 //! all data.
 
 use std::path::Path;
+use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use nix::sys::signal::Signal;
 
@@ -26,6 +27,13 @@ spec:
     - {alert: shop-availability/page-1m, firesWithin: 14s, resolvesWithin: 30s}
     - {probe: shop-tcp, verdict: up}
 "#;
+
+/// Waits until no other demo runs. The shop takes the first free ports, so beside another demo it
+/// could come back on other ports after a restart.
+fn take_shop_ports() -> MutexGuard<'static, ()> {
+    static SHOP_PORTS: Mutex<()> = Mutex::new(());
+    SHOP_PORTS.lock().unwrap_or_else(PoisonError::into_inner)
+}
 
 /// Starts the demo on free ports, because other tests may use the default ones.
 fn up(dir: &Path) -> (Server, Client) {
@@ -73,6 +81,7 @@ fn up(dir: &Path) -> (Server, Client) {
 
 #[test]
 fn demo_runs_a_game_day_and_remembers_it() {
+    let _ports = take_shop_ports();
     let dir = tempfile::tempdir().expect("a directory");
     let (mut server, client) = up(dir.path());
     let status = client
@@ -136,6 +145,7 @@ fn demo_runs_a_game_day_and_remembers_it() {
 /// shop or its fault proxy stopped too early, the last runs would fail to reach the shop.
 #[test]
 fn stopping_the_demo_fails_no_run() {
+    let _ports = take_shop_ports();
     let _processors = crate::common::take_processors();
     let dir = tempfile::tempdir().expect("a directory");
     let (mut server, client) = up(dir.path());
@@ -169,6 +179,7 @@ fn stopping_the_demo_fails_no_run() {
 
 #[test]
 fn abort_interrupt_and_halt_undo_faults_at_once() {
+    let _ports = take_shop_ports();
     let dir = tempfile::tempdir().expect("a directory");
     let (mut server, client) = up(dir.path());
     client.apply(
