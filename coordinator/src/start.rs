@@ -45,7 +45,7 @@ use crate::node::driver::{Channels, ReplicaThread};
 use crate::node::fleet_memory::FleetMemory;
 use crate::node::format::{self, STATE_FILE};
 use crate::node::history_files::HistoryFiles;
-use crate::node::{Leadership, MESSAGES, Node, REQUESTS, Shared};
+use crate::node::{Leadership, MESSAGES, Node, REQUESTS, Shared, trial_file};
 use crate::operator::OperatorService;
 use crate::parsing::Parsing;
 use crate::secrets::Secrets;
@@ -104,7 +104,7 @@ fn open(config: &CoordinatorConfig) -> Result<(Replica, SyncTimes), StartError> 
     let dir = &config.data_dir;
     private_dir::create(dir).map_err(|source| StartError::DataDir { dir: dir.clone(), source })?;
     let path = dir.join(STATE_FILE);
-    format::prepare(dir, || check::is_upgraded(&path))?;
+    format::prepare(dir, || trial_file::is_upgraded(&path))?;
     // redb can panic on a damaged file, both when it opens the file and when it reads it. The error
     // must still say what to do.
     panics::expected(|| open_file(dir, &path)).unwrap_or(Err(StartError::NoStore(path)))

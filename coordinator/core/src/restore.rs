@@ -78,6 +78,20 @@ pub fn into_new_cluster(
     if version > state.meta().version {
         upgrade::migrate(state, version);
     }
+    end_open_faults(state, &reason);
+    let command = Command { actor: "restore".to_owned(), ..Command::default() };
+    // These two records get the present time. The state's clock goes back afterwards, because only
+    // a command may advance it: the timers that have expired since the backup must run then.
+    state.meta_mut().time_us = at_us;
+    audit::record(state, &command, "restore", "Cluster/cluster", &old, cluster_id);
+    events::record(state, "cluster", "", "Cluster/cluster", reason);
+    state.meta_mut().time_us = now;
+    Ok(())
+}
+
+/// Records the open faults as ended, but not as undone.
+fn end_open_faults(state: &mut State, reason: &str) {
+    let now = state.now();
     let unknown: Vec<ProberFaultReport> = state
         .faults
         .iter()
@@ -95,14 +109,6 @@ pub fn into_new_cluster(
         })
         .collect();
     gameday::on_reports(state, &unknown);
-    let command = Command { actor: "restore".to_owned(), ..Command::default() };
-    // These two records get the present time. The state's clock goes back afterwards, because only
-    // a command may advance it: the timers that have expired since the backup must run then.
-    state.meta_mut().time_us = at_us;
-    audit::record(state, &command, "restore", "Cluster/cluster", &old, cluster_id);
-    events::record(state, "cluster", "", "Cluster/cluster", reason);
-    state.meta_mut().time_us = now;
-    Ok(())
 }
 
 /// Counts the runs between a backup and the start of its new cluster as missed, with the reason

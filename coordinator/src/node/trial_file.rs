@@ -7,9 +7,12 @@ use std::ops::{Bound, Range};
 use std::path::Path;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-use probity_server::preflight;
+use probity_replica::{Config, LOG_FILE_NAMES, LogFile, Replica, StoreFiles};
+use probity_server::{panics, preflight};
 use redb::backends::FileBackend;
 use redb::{DatabaseError, StorageBackend};
+
+use super::disk::CACHE_BYTES;
 
 /// The unit in which changed parts of the file are kept.
 const BLOCK_BYTES: u64 = 4_096;
@@ -40,6 +43,23 @@ fn parts(offset: u64, length: usize) -> impl Iterator<Item = (u64, Range<usize>,
         let relative = |base: u64| (from - base) as usize..(to - base) as usize;
         (block, relative(block), relative(offset))
     })
+}
+
+/// Whether the store has a command version that the releases without a format number refuse.
+pub(crate) fn is_upgraded(path: &Path) -> bool {
+    let earlier = Config { command_version: 1, ..Config::default() };
+    let is_refused =
+        |files| Replica::open(earlier, files, rand::random()).is_err_and(|e| e.is_newer());
+    panics::expected(|| open_files(path).is_ok_and(is_refused)).unwrap_or(false)
+}
+
+/// Opens the store whose database is at `path`, without changing its files.
+pub(crate) fn open_files(path: &Path) -> Result<StoreFiles, DatabaseError> {
+    let mut builder = redb::Builder::new();
+    let state = builder.set_cache_size(CACHE_BYTES).create_with_backend(TrialFile::open(path)?)?;
+    let [first, second] = LOG_FILE_NAMES.map(|name| TrialFile::open(&path.with_file_name(name)));
+    let log: [LogFile; 2] = [Box::new(first?), Box::new(second?)];
+    Ok(StoreFiles { state, log })
 }
 
 impl TrialFile {

@@ -5,17 +5,15 @@
 
 use std::path::Path;
 
-use probity_replica::{Config, LOG_FILE_NAMES, LogFile, Replica, StoreFiles};
+use probity_replica::Replica;
 use probity_server::panics;
 use probity_server::preflight::{self, Addresses, Report};
-use redb::DatabaseError;
 
 use super::{StartError, issuer_warning, load_tls, refusal_of_store, replica_config};
 use crate::auth::openid::OpenId;
 use crate::config::CoordinatorConfig;
-use crate::node::disk::CACHE_BYTES;
 use crate::node::format::{self, STATE_FILE};
-use crate::node::trial_file::TrialFile;
+use crate::node::trial_file::{TrialFile, open_files};
 use crate::secrets::Secrets;
 
 /// Returns the error with which the coordinator would refuse to start.
@@ -64,20 +62,4 @@ fn try_store(path: &Path) -> Result<(), StartError> {
         open_files(path).map_err(|source| StartError::Open { path: path.to_owned(), source })?;
     Replica::open(replica_config(), files, rand::random()).map_err(refusal_of_store)?;
     Ok(())
-}
-
-/// Whether the store has a command version that the releases without a format number refuse.
-pub(super) fn is_upgraded(path: &Path) -> bool {
-    let earlier = Config { command_version: 1, ..replica_config() };
-    let is_refused =
-        |files| Replica::open(earlier, files, rand::random()).is_err_and(|e| e.is_newer());
-    panics::expected(|| open_files(path).is_ok_and(is_refused)).unwrap_or(false)
-}
-
-fn open_files(path: &Path) -> Result<StoreFiles, DatabaseError> {
-    let mut builder = redb::Builder::new();
-    let state = builder.set_cache_size(CACHE_BYTES).create_with_backend(TrialFile::open(path)?)?;
-    let [first, second] = LOG_FILE_NAMES.map(|name| TrialFile::open(&path.with_file_name(name)));
-    let log: [LogFile; 2] = [Box::new(first?), Box::new(second?)];
-    Ok(StoreFiles { state, log })
 }
