@@ -13,14 +13,7 @@ use crate::common::*;
 fn firing() -> World {
     let mut world = World::new();
     world.join("p0", "a");
-    let rule = BurnRateRule {
-        name: "page".to_owned(),
-        severity_text: "page".to_owned(),
-        burn_rate_milli: 14_400,
-        long_us: 60 * S as u64,
-        short_us: 5 * S as u64,
-        ..BurnRateRule::default()
-    };
+    let rule = paging_rule("page", 5 * S);
     let policy = BurnRatePolicySpec { rules: vec![rule], ..BurnRatePolicySpec::default() };
     let mut slo = slo("shop", "web", 0);
     if let Some(Spec::Slo(spec)) = &mut slo.spec {

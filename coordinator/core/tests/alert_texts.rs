@@ -11,14 +11,7 @@ fn world(annotations: &[(&str, &str)]) -> World {
     for (prober, zone) in [("p0", "eu"), ("p1", "eu"), ("p2", "us")] {
         world.join(prober, zone);
     }
-    let rule = BurnRateRule {
-        name: "fast".to_owned(),
-        severity_text: "page".to_owned(),
-        burn_rate_milli: 14_400,
-        long_us: 60 * S as u64,
-        short_us: 5 * S as u64,
-        ..BurnRateRule::default()
-    };
+    let rule = paging_rule("fast", 5 * S);
     let annotations =
         annotations.iter().map(|(name, text)| ((*name).to_owned(), (*text).to_owned())).collect();
     let policy =

@@ -24,14 +24,7 @@ fn webhook(url: &str) -> Resource {
 fn world(receiver: Resource) -> World {
     let mut world = World::new();
     world.join("p0", "eu");
-    let rule = BurnRateRule {
-        name: "fast".to_owned(),
-        severity_text: "page".to_owned(),
-        burn_rate_milli: 14_400,
-        long_us: 60 * S as u64,
-        short_us: 5 * S as u64,
-        ..BurnRateRule::default()
-    };
+    let rule = paging_rule("fast", 5 * S);
     let policy = BurnRatePolicySpec { rules: vec![rule], ..BurnRatePolicySpec::default() };
     let mut slo = slo("web-slo", "web", 0);
     if let Some(Spec::Slo(spec)) = &mut slo.spec {

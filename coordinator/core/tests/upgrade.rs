@@ -163,14 +163,7 @@ fn difference_pages_through_another_namespace_if_default_has_no_route_for_it() {
 fn paged_for_an_outage(version: u32) -> World {
     let mut world = World::at_version(version);
     world.join("p0", "a");
-    let rule = BurnRateRule {
-        name: "page".to_owned(),
-        severity_text: "page".to_owned(),
-        burn_rate_milli: 14_400,
-        long_us: 60 * S as u64,
-        short_us: 20 * S as u64,
-        ..BurnRateRule::default()
-    };
+    let rule = paging_rule("page", 20 * S);
     let policy = BurnRatePolicySpec { rules: vec![rule], ..BurnRatePolicySpec::default() };
     let mut slo = slo("shop", "web", 0);
     if let Some(Spec::Slo(spec)) = &mut slo.spec {

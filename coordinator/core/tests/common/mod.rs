@@ -264,6 +264,18 @@ pub fn probe_with(
     resource("Probe", name, Spec::Probe(spec))
 }
 
+/// A rule that pages at a burn rate of 14.4, with a long window of one minute.
+pub fn paging_rule(name: &str, short_us: i64) -> BurnRateRule {
+    BurnRateRule {
+        name: name.to_owned(),
+        severity_text: "page".to_owned(),
+        burn_rate_milli: 14_400,
+        long_us: 60 * S as u64,
+        short_us: short_us as u64,
+        ..BurnRateRule::default()
+    }
+}
+
 pub fn slo(name: &str, probe: &str, max_duration_us: u64) -> Resource {
     let spec = SloSpec {
         service: "shop".to_owned(),
