@@ -31,7 +31,7 @@ use crate::error::Error;
 use crate::faults::FaultOrders;
 use crate::health::Health;
 use crate::http::Site;
-use crate::kinds::{ContextConfig, ProbeContext};
+use crate::run::{ContextConfig, ProbeContext};
 use crate::runs::Runs;
 use crate::selfcheck::{self, SelfCheckResult};
 use crate::store_file;

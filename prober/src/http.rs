@@ -29,7 +29,7 @@ use tokio_util::sync::CancellationToken;
 use crate::blackbox::{Exporter, probe_router};
 use crate::config::ProberConfig;
 use crate::health::Health;
-use crate::kinds::ProbeContext;
+use crate::run::ProbeContext;
 use crate::scrape_token::ScrapeToken;
 
 /// Which clients may use the prober's HTTP server.

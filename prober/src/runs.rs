@@ -16,7 +16,8 @@ use tokio_util::task::task_tracker::TaskTrackerToken;
 
 use crate::cache::Cache;
 use crate::health::Health;
-use crate::kinds::{self, ProbeContext, RunInfo, RunResult};
+use crate::kinds;
+use crate::run::{ProbeContext, RunInfo, RunResult};
 use crate::run_threads::{Lanes, Scheduled};
 
 /// Maximum number of concurrent runs. Further slots count as missed(overloaded). They are not

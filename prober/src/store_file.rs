@@ -47,7 +47,7 @@ pub(crate) fn open(dir: &Path, config: &Config, now_us: i64) -> Result<Session, 
     };
     let session = match open() {
         Err(error) if is_damage(&error) => {
-            set_aside(dir, &crate::kinds::error_with_causes(&error))?;
+            set_aside(dir, &crate::run::failure::error_with_causes(&error))?;
             open()
         }
         opened => opened,
@@ -73,7 +73,7 @@ pub(crate) fn check(dir: &Path) -> Result<bool, Error> {
 
 /// Replaces the store's file with an empty one, after damage was found while it was in use.
 pub(crate) fn replace(dir: &Path, damage: &StoreError) -> Result<Database, Error> {
-    set_aside(dir, &crate::kinds::error_with_causes(damage))?;
+    set_aside(dir, &crate::run::failure::error_with_causes(damage))?;
     open_file(dir)
 }
 

@@ -11,7 +11,8 @@ use probity_proto::reason::Class;
 use probity_proto::v1::check_kind::Kind;
 use probity_proto::v1::{CheckKind, CheckSpec, Reason};
 
-use crate::kinds::{GRPC_CODES, ProbeContext, RunInfo, RunResult};
+use crate::kinds::GRPC_CODES;
+use crate::run::{ProbeContext, RunInfo, RunResult};
 
 /// The method that gRPC probes call.
 const GRPC_METHOD: &str = "grpc.health.v1.Health/Check";

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use serde_json::Value;
 
-use crate::kinds::RunResult;
+use crate::run::RunResult;
 
 /// A finished probe. Its report is only rendered on request.
 #[derive(Debug)]

@@ -8,7 +8,8 @@ use probity_resources::blackbox::Prober;
 
 use super::module::ProbeRequest;
 use super::verdict::{Verdict, fact};
-use crate::kinds::{LABELS_FACT, RunResult};
+use crate::kinds::LABELS_FACT;
+use crate::run::RunResult;
 
 /// One Prometheus metric: its name, its help text and its samples. A sample consists of formatted
 /// labels and a value.

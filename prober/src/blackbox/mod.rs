@@ -23,7 +23,8 @@ use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::Semaphore;
 use tokio_util::sync::CancellationToken;
 
-use crate::kinds::{self, ProbeContext, RunInfo, RunResult};
+use crate::kinds;
+use crate::run::{ProbeContext, RunInfo, RunResult};
 use history::{History, Record};
 use module::ProbeRequest;
 

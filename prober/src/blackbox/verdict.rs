@@ -8,7 +8,7 @@ use probity_proto::reason::Class;
 use probity_proto::v1::Reason;
 use probity_resources::blackbox::{Http, Prober};
 
-use crate::kinds::RunResult;
+use crate::run::RunResult;
 
 /// The result that blackbox_exporter would report.
 #[derive(Debug, Clone, PartialEq, Eq)]

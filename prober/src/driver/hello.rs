@@ -4,7 +4,7 @@
 use probity_proto::v1::*;
 
 use super::Driver;
-use crate::kinds::NO_HTTP3;
+use crate::run::failure::NO_HTTP3;
 
 impl Driver {
     pub(super) fn hello(&mut self) -> ProberHello {

@@ -19,12 +19,12 @@ pub fn icmp(bytes: &[u8]) {
 
 /// Fuzzes the parser of server certificates.
 pub fn certificate(bytes: &[u8]) {
-    kinds::certificate::fuzz_certificate(bytes);
+    crate::tls::certificate::fuzz_certificate(bytes);
 }
 
 /// Fuzzes the parser of stapled OCSP responses.
 pub fn ocsp(bytes: &[u8]) {
-    kinds::ocsp::fuzz(bytes, CERTIFICATE);
+    crate::tls::ocsp::fuzz(bytes, CERTIFICATE);
 }
 
 /// Fuzzes the decoding of HTTP bodies. The first byte selects the content coding.

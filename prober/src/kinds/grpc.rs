@@ -11,7 +11,9 @@ use probity_proto::v1::{GrpcCheck, Reason, SecretHeader};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::time::Instant;
 
-use super::{Attempt, Failure, check_header_count, net};
+use crate::net;
+use crate::run::failure::check_header_count;
+use crate::run::{Attempt, Failure};
 use crate::secret::Purpose;
 
 /// Maximum size of the response body of a gRPC health check. The body normally holds only a status,

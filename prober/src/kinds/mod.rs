@@ -1,39 +1,15 @@
 //! Runs probes. [`run`] handles what all kinds have in common: time-outs, retries, address
 //! families, inversion, phase limits and secrets in results. Each kind has its own file.
 
-mod assert;
-mod attempt;
-mod body_budget;
-mod capture;
-mod certificate;
-mod chain;
-mod context;
 mod dns;
-mod failure;
 #[cfg(feature = "fuzz")]
 pub mod fuzz;
 mod grpc;
-mod host_drops;
-mod http;
+pub(crate) mod http;
 pub(crate) mod icmp;
-mod large_body;
-mod line_dialogue;
-mod net;
-mod ocsp;
-mod outcome_rules;
-mod patterns;
-mod phases;
-mod proxy;
-#[cfg(feature = "http3")]
-mod quic;
-mod result;
-mod stalls;
-mod starttls;
 mod tcp;
-mod tls;
 mod udp;
 mod websocket;
-mod work;
 
 use std::time::Duration;
 
@@ -47,19 +23,15 @@ use probity_rpc::redact::Redactor;
 pub use probity_session::Phase;
 use tokio::time::Instant;
 
-use attempt::Attempt;
-pub use body_budget::BODIES_BYTES_MAX;
-pub use context::{ContextConfig, ProbeContext};
-use failure::{Failure, check_header_count};
-pub(crate) use failure::{NO_HTTP3, error_with_causes, io_reason};
+pub use crate::run::body_budget::BODIES_BYTES_MAX;
+use crate::run::phases::Phases;
+use crate::run::stalls::Stalls;
+use crate::run::work::OwnWork;
+use crate::run::{Attempt, Failure, outcome_rules};
+pub use crate::run::{ContextConfig, ProbeContext, RunInfo, RunResult};
 pub(crate) use grpc::CODES as GRPC_CODES;
 pub use icmp::Hop;
-pub(crate) use line_dialogue::LABELS_FACT;
-use phases::Phases;
-pub use result::{RunInfo, RunResult};
-use stalls::Stalls;
-pub(crate) use tls::add_pem;
-use work::OwnWork;
+pub(crate) use tcp::line_dialogue::LABELS_FACT;
 
 /// Like [`run`], for other crates. Boxing the future keeps those crates from compiling the code of
 /// all probe kinds again.

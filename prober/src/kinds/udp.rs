@@ -7,7 +7,8 @@ use probity_proto::v1::{Reason, UdpCheck};
 use std::net::SocketAddr;
 use tokio::time::timeout_at;
 
-use super::{Attempt, Failure, net};
+use crate::net;
+use crate::run::{Attempt, Failure};
 
 /// Maximum size of a datagram.
 const DATAGRAM_BYTES_MAX: usize = 65_535;

@@ -12,9 +12,11 @@ use tokio_tungstenite::tungstenite::protocol::WebSocketConfig;
 use tokio_tungstenite::tungstenite::{Error, Message};
 use tokio_tungstenite::{WebSocketStream, client_async_with_config};
 
-use super::body_budget::Metered;
 use super::http::ascii_url;
-use super::{Attempt, Failure, check_header_count, net};
+use crate::net;
+use crate::run::body_budget::Metered;
+use crate::run::failure::check_header_count;
+use crate::run::{Attempt, Failure};
 
 /// The payload of the prober's pings. The prober recognises the matching pong by this payload.
 const PING: &[u8] = b"probity";

@@ -37,7 +37,7 @@ pub struct Entry {
     /// The name of its fuzz target.
     pub name: &'static str,
     /// Describes the parser for people: its input, and where its code is. An example is
-    /// "certificates of servers: prober/src/kinds/certificate.rs".
+    /// "certificates of servers: prober/src/tls/certificate.rs".
     pub covers: &'static str,
     /// Parses any bytes.
     pub run: fn(&[u8]),
@@ -95,10 +95,10 @@ entries! {
         probity_prober::fuzz::dns, entries::dns_seeds;
     icmp_packet: "ICMP and ICMPv6 messages, and the packets that they quote: \
         prober/src/kinds/icmp/packet.rs", probity_prober::fuzz::icmp, entries::icmp_seeds;
-    certificate: "certificates of servers: prober/src/kinds/certificate.rs",
+    certificate: "certificates of servers: prober/src/tls/certificate.rs",
         probity_prober::fuzz::certificate, entries::certificate_seeds;
     ocsp: "stapled OCSP responses, and LDAP's reply to StartTLS (the same DER reader): \
-        prober/src/kinds/certificate.rs", probity_prober::fuzz::ocsp, entries::ocsp_seeds;
+        prober/src/tls/certificate.rs", probity_prober::fuzz::ocsp, entries::ocsp_seeds;
     content_coding: "bodies in gzip, deflate, br and zstd: prober/src/kinds/http/body.rs",
         probity_prober::fuzz::content_coding, entries::coding_seeds, per_mille = 300;
     redirect: "redirects: the next URL, and the headers that are sent to it: \

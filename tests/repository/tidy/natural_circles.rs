@@ -46,7 +46,7 @@ pub(crate) const NATURAL_CIRCLES: &[NaturalCircle] = &[
         why: "fields of the session are defined beside the methods that use them",
     },
     NaturalCircle {
-        file: "prober/src/kinds/context.rs",
+        file: "prober/src/run/context.rs",
         uses: &["prober/src/kinds/http/pool.rs"],
         why: "runs share a pool of HTTP connections, which attempts use",
     },

@@ -17,14 +17,15 @@ use probity_proto::v1::{
 };
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite};
 
-use super::super::tls::ExtraTls;
-use super::super::work::WorkClock;
-use super::super::{Attempt, Failure, net};
 use super::anchored::proven_keys;
 use super::answer::{Answer, ReceivedMessage, read};
 use super::transport::{
     ALPN_HTTPS, Server, exchange_udp, https, name_of, receive_framed, send_framed,
 };
+use crate::net;
+use crate::run::work::WorkClock;
+use crate::run::{Attempt, Failure};
+use crate::tls::ExtraTls;
 
 /// Receive buffer for UDP answers, which contain large signatures and keys.
 const DATAGRAM_BYTES: usize = 4_096;

@@ -6,9 +6,9 @@ use hickory_proto::rr::{Record, RecordType};
 use probity_proto::v1::{DnsExpect, DnsSectionExpect, Reason, RecordPatterns};
 use probity_resources::rcode_name;
 
-use super::super::Failure;
-use super::super::patterns::Patterns;
 use super::answer::{Answer, alias_loop, text};
+use crate::run::Failure;
+use crate::run::patterns::Patterns;
 
 /// The response code as dig prints it, including its EDNS extension.
 pub(super) fn rcode(message: &Message) -> String {

@@ -15,7 +15,8 @@ use hickory_proto::rr::{DNSClass, RData, RecordType};
 use probity_proto::v1::{DnsCheck, DnsExpect, DnsTransport, NetOptions, Reason, ResolverTransport};
 use probity_resources::record_type_number;
 
-use super::{Attempt, Failure, net};
+use crate::net;
+use crate::run::{Attempt, Failure};
 use transport::{Server, name_of, unsupported};
 
 pub(crate) async fn run(attempt: &mut Attempt<'_>, check: &DnsCheck) -> Result<(), Failure> {

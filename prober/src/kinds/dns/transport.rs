@@ -19,9 +19,10 @@ use tokio::net::{TcpStream, UdpSocket};
 use tokio::time::timeout_at;
 use tokio_rustls::client::TlsStream;
 
-use super::super::work::WorkClock;
-use super::super::{Attempt, Failure, net};
 use super::answer::{Answer, ReceivedMessage, read, text};
+use crate::net;
+use crate::run::work::WorkClock;
+use crate::run::{Attempt, Failure};
 
 /// ALPN protocols for HTTPS, the preferred one first (RFC 8484, section 5.2).
 pub(super) const ALPN_HTTPS: &[&[u8]] = &[b"h2", b"http/1.1"];

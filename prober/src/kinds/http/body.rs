@@ -11,12 +11,12 @@ use http_body_util::BodyExt;
 use hyper::body::Incoming;
 use probity_proto::v1::{HttpCheck, Reason};
 
-use super::super::body_budget::{FREE_BYTES, Reservation};
-use super::super::{Attempt, Failure};
 use super::error::failure;
 #[cfg(feature = "http3")]
 use super::http3;
 use super::step::content_length;
+use crate::run::body_budget::{FREE_BYTES, Reservation};
+use crate::run::{Attempt, Failure};
 
 /// How many content codings may be applied to one body. More are a sign of a decompression bomb.
 const CODINGS_MAX: usize = 3;

@@ -11,18 +11,20 @@ use prost::Message;
 use tokio::time::Instant;
 use tokio_util::task::AbortOnDropHandle;
 
-use super::super::net::TcpConnection;
-#[cfg(feature = "http3")]
-use super::super::quic::QuicConnection;
-use super::super::work::WorkClock;
-use super::super::{Attempt, Failure, assert, proxy};
+use super::assert;
 use super::body;
 use super::error::{Error, HEAD_BYTES_MAX, failure};
 #[cfg(feature = "http3")]
 use super::http3;
 use super::pool::{PooledConnection, Sender};
+#[cfg(feature = "http3")]
+use super::quic::QuicConnection;
 use super::request::{Draft, basic};
 use super::step::{Answer, Shared, Step};
+use crate::net::TcpConnection;
+use crate::net::proxy;
+use crate::run::work::WorkClock;
+use crate::run::{Attempt, Failure};
 
 /// A new connection, before its first request.
 enum NewConnection {
@@ -315,7 +317,7 @@ async fn open_connection(
         #[cfg(feature = "http3")]
         return open_quic(attempt, shared, endpoint).await;
         #[cfg(not(feature = "http3"))]
-        return Err(Failure::new(Reason::Unsupported, super::super::failure::NO_HTTP3));
+        return Err(Failure::new(Reason::Unsupported, crate::run::failure::NO_HTTP3));
     }
     let stream = match &shared.check.proxy {
         Some(proxy) => {

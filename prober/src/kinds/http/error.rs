@@ -2,8 +2,8 @@
 
 use probity_proto::v1::Reason;
 
-use super::super::Failure;
-use super::super::failure::io_reason;
+use crate::run::Failure;
+use crate::run::failure::io_reason;
 
 /// Maximum size of a response's head.
 pub(in super::super) const HEAD_BYTES_MAX: usize = 64 * 1024;

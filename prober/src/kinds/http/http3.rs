@@ -13,11 +13,11 @@ use http_body_util::{BodyExt, Full};
 use probity_proto::v1::Reason;
 use tokio_util::task::AbortOnDropHandle;
 
-use super::super::quic::{self, ProbeSocket, QuicConnection};
-use super::super::work::WorkClock;
-use super::super::{Attempt, Failure};
 use super::error::{Error, HEAD_BYTES_MAX};
+use super::quic::{self, ProbeSocket, QuicConnection};
 use super::step::content_length;
+use crate::run::work::WorkClock;
+use crate::run::{Attempt, Failure};
 
 /// How many extra bytes a target may send with each response, to cover QUIC acknowledgements and
 /// control frames. These bytes are added to the connection's limit on received data.

@@ -1,6 +1,7 @@
 //! HTTP probes: one request, or several in order. They use hyper with a connector of their own, so
 //! that each phase can be measured.
 
+pub(crate) mod assert;
 mod body;
 mod connect;
 mod cookies;
@@ -9,6 +10,8 @@ mod error;
 mod http3;
 mod oauth;
 mod pool;
+#[cfg(feature = "http3")]
+mod quic;
 mod request;
 mod step;
 mod tokens;
@@ -18,15 +21,15 @@ use http::{HeaderValue, Method, Uri, header};
 use probity_proto::v1::{Capture, HttpCheck, HttpExpect, Reason, TlsOptions};
 use serde_json::Value;
 
-use super::body_budget::FREE_BYTES;
-use super::capture::Captures;
-use super::patterns::{Patterns, to_utf8};
-use super::{Attempt, Failure, assert};
+use crate::run::body_budget::FREE_BYTES;
+use crate::run::capture::Captures;
+use crate::run::patterns::{Patterns, to_utf8};
+use crate::run::{Attempt, Failure};
 pub(super) use error::{HEAD_BYTES_MAX, failure};
-pub(super) use pool::Pool;
+pub(crate) use pool::Pool;
 use request::Draft;
 use step::{Answer, Shared, Step};
-pub(super) use tokens::Tokens;
+pub(crate) use tokens::Tokens;
 
 /// The largest body that is checked on the run's own thread. Larger ones use another thread.
 const INLINE_BODY_BYTES_MAX: usize = FREE_BYTES as usize;

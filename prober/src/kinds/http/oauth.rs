@@ -17,12 +17,12 @@ use probity_proto::v1::{
 use serde::Deserialize;
 use tokio::time::Instant;
 
-use super::super::capture::Captures;
-use super::super::{Attempt, Failure};
 use super::connect;
 use super::request::Draft;
 use super::step::{Shared, Step};
 use super::tokens::{Token, cache_key};
+use crate::run::capture::Captures;
+use crate::run::{Attempt, Failure};
 
 /// Maximum size of a token response. A real one has a few hundred bytes.
 const ANSWER_BYTES_MAX: u64 = 64 * 1024;

@@ -12,12 +12,12 @@ use hyper::client::conn::{http1, http2};
 use tokio::time::Instant;
 use tokio_util::task::AbortOnDropHandle;
 
-use super::super::Attempt;
-use super::super::work::WorkClock;
 use super::body::Received;
 use super::error::{Error, failure};
 #[cfg(feature = "http3")]
 use super::http3;
+use crate::run::Attempt;
+use crate::run::work::WorkClock;
 
 /// Maximum number of pooled connections of all probes together. They use at most an eighth of the
 /// files that this process may have open.

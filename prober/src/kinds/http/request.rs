@@ -10,11 +10,12 @@ use http_body_util::Full;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use probity_proto::v1::{Header, Reason, http_auth};
 
-use super::super::capture::Captures;
-use super::super::{Attempt, Failure, check_header_count};
 use super::cookies::Cookies;
 use super::oauth;
 use super::step::{Shared, Step};
+use crate::run::capture::Captures;
+use crate::run::failure::check_header_count;
+use crate::run::{Attempt, Failure};
 use crate::secret::Purpose;
 
 /// Characters that application/x-www-form-urlencoded does not encode (WHATWG URL, section 5.1).

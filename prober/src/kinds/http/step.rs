@@ -5,7 +5,7 @@ use http::header::CONTENT_LENGTH;
 use http::{HeaderMap, StatusCode, Version};
 use probity_proto::v1::{Capture, Header, HttpAuth, HttpCheck, HttpExpect, HttpStep, TlsOptions};
 
-use super::super::body_budget::Reservation;
+use crate::run::body_budget::Reservation;
 
 /// One request of a probe: either its only request, or one of its `steps`.
 #[derive(Clone, Copy, Default)]

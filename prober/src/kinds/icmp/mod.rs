@@ -17,12 +17,12 @@ use std::time::Duration;
 use probity_proto::v1::{IcmpCheck, NetOptions, Reason, TraceOptions};
 use tokio::time::{Instant, sleep_until, timeout_at};
 
-use super::{Attempt, Failure, ProbeContext};
+use crate::run::{Attempt, Failure, ProbeContext};
 use engine::Session;
 pub(crate) use engines::Sockets;
 pub use hop::Hop;
 pub(crate) use socket::PERMISSION_HINT;
-pub(super) use socket::queue;
+pub(crate) use socket::queue;
 use socket::{PacketOptions, send_failure};
 use stats::Stats;
 

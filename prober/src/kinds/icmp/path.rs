@@ -14,11 +14,12 @@ use futures_util::stream::FuturesUnordered;
 use probity_proto::v1::{NetOptions, Reason, TraceOptions, TraceProtocol};
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
-use super::super::{Failure, net};
 use super::engine::{Engine, EventKind};
 use super::hop::{Hop, HopReply};
 use super::socket::{PERMISSION_HINT, PacketOptions, send_failure};
 use super::transport;
+use crate::net;
+use crate::run::Failure;
 
 /// How many hops are probed at once. If none of them answers, the trace ends.
 const HOPS_AT_ONCE: u32 = 5;

@@ -16,8 +16,8 @@ use nix::{getsockopt_impl, libc, setsockopt_impl, sockopt_impl};
 use probity_proto::v1::Reason;
 use socket2::{Domain, Protocol, SockFilter, Socket, Type};
 
-use super::super::Failure;
-use super::super::failure::io_reason;
+use crate::run::Failure;
+use crate::run::failure::io_reason;
 
 /// A hint for the user, with the command that allows unprivileged processes to ping.
 pub(crate) const PERMISSION_HINT: &str =

@@ -6,9 +6,9 @@ use std::time::Duration;
 
 use probity_proto::v1::{IcmpCheck, Reason};
 
-use super::super::Failure;
 use super::engine::{Event, EventKind, Stamps};
 use super::packet::IcmpError;
+use crate::run::Failure;
 
 /// The results of all packets of one run.
 #[derive(Debug, Default)]

@@ -16,7 +16,7 @@ use tokio::net::{TcpSocket, UdpSocket};
 
 use super::hop::HopReply;
 use super::packet::{self, IcmpError};
-use crate::kinds::net::bind;
+use crate::net::bind;
 
 /// The size of the buffer for the control messages of `recvmsg`. The buffer must hold one ICMP
 /// error and the address of the host that sent the error.

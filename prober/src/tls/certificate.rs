@@ -14,7 +14,7 @@ const NAMES_SHOWN: usize = 8;
 
 /// Finds the certificate that issued `of` among those that the server sent. Both the name and the
 /// signature must match, because anybody can create a certificate with the same name.
-pub(super) fn issuer_of<'c, 'd>(
+pub(crate) fn issuer_of<'c, 'd>(
     of: &X509Certificate<'_>,
     sent: &'c [X509Certificate<'d>],
 ) -> Option<&'c X509Certificate<'d>> {
@@ -26,7 +26,7 @@ pub(super) fn issuer_of<'c, 'd>(
 
 /// Facts of a chain as the server sent it. The first certificate is the server's own.
 #[derive(Debug, Default)]
-pub(super) struct Chain {
+pub(crate) struct Chain {
     subject: String,
     issuer: String,
     names: String,
@@ -36,12 +36,12 @@ pub(super) struct Chain {
     not_before_s: i64,
     subjects: Vec<String>,
     /// The earliest expiry in the chain.
-    pub(super) not_after_us: i64,
+    pub(crate) not_after_us: i64,
     /// The base64 SHA-256 hash of each certificate's public key (SPKI).
     ///
     /// Only the server's own certificate and its chain of issuers count. Unrelated certificates
     /// prove nothing, because a server can send a copy of any certificate.
-    pub(super) pins: Vec<String>,
+    pub(crate) pins: Vec<String>,
     /// Names and values for the certificate labels of blackbox_exporter, such as the serial number
     /// in hexadecimal. The values are formatted as blackbox_exporter formats them.
     blackbox_facts: Vec<(&'static str, String)>,
@@ -49,7 +49,7 @@ pub(super) struct Chain {
 
 impl Chain {
     /// Reads a chain. Certificates that cannot be parsed are skipped.
-    pub(super) fn read(chain: &[CertificateDer<'_>]) -> Chain {
+    pub(crate) fn read(chain: &[CertificateDer<'_>]) -> Chain {
         let mut found = Chain { not_after_us: i64::MAX, ..Chain::default() };
         for (i, der) in chain.iter().enumerate() {
             let Ok((_, certificate)) = x509_parser::parse_x509_certificate(der) else { continue };
@@ -104,7 +104,7 @@ impl Chain {
 
     /// Describes the certificate chain as a list of names and values, such as the issuer and the
     /// days until expiry. The list becomes part of the run's result.
-    pub(super) fn facts(&self, now_us: i64) -> Vec<(&'static str, String)> {
+    pub(crate) fn facts(&self, now_us: i64) -> Vec<(&'static str, String)> {
         let mut facts = vec![
             ("tls.server.subject", self.subject.clone()),
             ("tls.server.issuer", self.issuer.clone()),
@@ -141,16 +141,16 @@ fn alternative_name(name: &GeneralName<'_>) -> Option<String> {
 
 /// DER-encoded bytes, read element by element.
 #[derive(Clone, Copy)]
-pub(super) struct Der<'b>(pub(super) &'b [u8]);
+pub(crate) struct Der<'b>(pub(crate) &'b [u8]);
 
 impl<'b> Der<'b> {
-    pub(super) fn tag(self) -> Option<u8> {
+    pub(crate) fn tag(self) -> Option<u8> {
         self.0.first().copied()
     }
 
     /// Returns the content of the next element and the bytes that follow it. Returns `None` if the
     /// element does not have this `tag`, or is malformed.
-    pub(super) fn next(self, tag: u8) -> Option<(&'b [u8], Der<'b>)> {
+    pub(crate) fn next(self, tag: u8) -> Option<(&'b [u8], Der<'b>)> {
         let [found, first, rest @ ..] = self.0 else { return None };
         if *found != tag {
             return None;
@@ -168,7 +168,7 @@ impl<'b> Der<'b> {
         Some((content, Der(rest)))
     }
 
-    pub(super) fn inside(self, tag: u8) -> Option<Der<'b>> {
+    pub(crate) fn inside(self, tag: u8) -> Option<Der<'b>> {
         self.next(tag).map(|(content, _)| Der(content))
     }
 }

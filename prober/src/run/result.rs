@@ -8,7 +8,7 @@ use probity_proto::v1::Reason;
 use probity_rpc::redact::Redactor;
 use probity_session::Phase;
 
-use super::icmp::Hop;
+use crate::kinds::icmp::Hop;
 
 /// Background information about a run, such as the name of its check. The prober uses it to label
 /// traces and metrics, and to decide which secrets the run may read. Any field may keep its default

@@ -1,14 +1,18 @@
 //! TCP probes: connect, then optionally STARTTLS, TLS and a dialogue. Also contains `tls` probes
 //! (the "certificate watch"), which connect in the same way but have no dialogue.
 
+pub(super) mod line_dialogue;
+
 use probity_proto::v1::{Reason, TcpCheck, TcpStep, TlsCheck, TlsOptions, tcp_step::Step};
 use serde_json::Value;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
-use super::capture::Captures;
-use super::net::TcpConnection;
-use super::{Attempt, Failure, line_dialogue, net, starttls};
+use crate::net;
+use crate::net::TcpConnection;
+use crate::run::capture::Captures;
+use crate::run::{Attempt, Failure};
+use crate::tls::starttls;
 
 /// An `expect` step fails once it has read this many bytes from the server without finding its
 /// pattern.

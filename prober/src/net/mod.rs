@@ -1,6 +1,10 @@
 //! Resolves and connects to targets. Addresses are checked against the policy after resolution.
 //! Connections use Happy Eyeballs (RFC 8305) and the source address or interface of the probe.
 
+pub(crate) mod host_drops;
+pub(crate) mod proxy;
+pub(crate) mod resolve;
+
 use std::io;
 use std::net::{IpAddr, SocketAddr};
 use std::pin::Pin;
@@ -14,9 +18,9 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::{TcpSocket, TcpStream, UdpSocket};
 use tokio_rustls::client::TlsStream;
 
-pub(crate) use super::failure::{error_with_causes, io_reason};
-use super::{Attempt, Failure, ProbeContext};
-use crate::resolve::Wanted;
+use crate::net::resolve::Wanted;
+pub(crate) use crate::run::failure::{error_with_causes, io_reason};
+use crate::run::{Attempt, Failure, ProbeContext};
 
 /// How long an address is tried before the next one is tried in parallel (RFC 8305, section 5).
 const ATTEMPT_DELAY: Duration = Duration::from_millis(250);
@@ -202,7 +206,7 @@ impl UdpExchange {
         context: &ProbeContext,
         received: u32,
     ) -> Option<Failure> {
-        let queue = super::icmp::queue(&self.socket);
+        let queue = crate::kinds::icmp::queue(&self.socket);
         if received > queue.packets_max {
             return None;
         }

@@ -10,10 +10,10 @@ use tokio::time::Instant;
 
 use super::context::ProbeContext;
 use super::failure::Failure;
-use super::icmp::Hop;
 use super::phases::Phases;
 use super::result::RunResult;
 use super::work::OwnWork;
+use crate::kinds::icmp::Hop;
 use crate::secret::Purpose;
 
 /// Headers whose values are credentials.
@@ -21,7 +21,7 @@ const SECRET_HEADERS: [&str; 5] =
     ["authorization", "proxy-authorization", "cookie", "x-api-key", "x-auth-token"];
 
 /// The duration of an attempt, and its phases.
-pub(super) type Timed = (Duration, Vec<Phase>);
+pub(crate) type Timed = (Duration, Vec<Phase>);
 
 /// The state of one attempt: its options, and what it has found so far.
 #[derive(Debug)]
@@ -45,7 +45,7 @@ pub(crate) struct Attempt<'c> {
     pub(crate) hidden: Redactor,
     /// The ids of the run's span, and whether the run is sampled for tracing. The trace of a
     /// sampled run is exported even if the run is good.
-    pub(super) span: (SpanIds, bool),
+    pub(crate) span: (SpanIds, bool),
 }
 
 impl Attempt<'_> {
@@ -84,7 +84,7 @@ impl Attempt<'_> {
     }
 
     /// The result of this attempt, with its secrets hidden. Every result of a run is made here.
-    pub(super) fn result(
+    pub(crate) fn result(
         mut self,
         outcome: Result<(), Failure>,
         (duration, phases): Timed,

@@ -67,7 +67,7 @@ impl Attempt<'_> {
     /// Returns an `Overloaded` failure if the run waited too long for its turn to process large
     /// bodies. Too long means more than `TIMEOUT_MARGIN` in total. The caller reports this failure
     /// instead of a timeout, because the wait took time away from the target.
-    pub(super) fn overloaded_by_waiting(&self) -> Option<Failure> {
+    pub(crate) fn overloaded_by_waiting(&self) -> Option<Failure> {
         let waited = self.phases.excluded_waits();
         let message = || {
             format!(
@@ -81,11 +81,12 @@ impl Attempt<'_> {
 
 #[cfg(test)]
 mod tests {
-    use super::super::body_budget::FREE_BYTES;
-    use super::super::phases::Phases;
-    use super::super::{ContextConfig, ProbeContext, RunInfo, run};
     use super::*;
+    use crate::kinds::run;
     use crate::policy::AddressPolicy;
+    use crate::run::body_budget::FREE_BYTES;
+    use crate::run::phases::Phases;
+    use crate::run::{ContextConfig, ProbeContext, RunInfo};
     use flate2::Compression;
     use flate2::write::GzEncoder;
     use probity_otel::SpanIds;

@@ -105,7 +105,7 @@ fn named(
     };
     if servers.iter().any(secure) {
         let mut roots = roots.clone();
-        crate::kinds::add_pem(&mut roots, ca_pem).map_err(|e| format!("resolver.ca: {e}"))?;
+        crate::tls::add_pem(&mut roots, ca_pem).map_err(|e| format!("resolver.ca: {e}"))?;
         let tls = rustls::ClientConfig::builder_with_provider(Arc::new(
             rustls::crypto::ring::default_provider(),
         ))
@@ -212,7 +212,7 @@ fn reason(error: &NetError) -> Reason {
             code_reason(*found).unwrap_or(Reason::DnsError)
         }
         // This host has no free descriptor, port or buffer. The DNS server did not fail.
-        NetError::Io(e) => match crate::kinds::io_reason(e, Reason::DnsError) {
+        NetError::Io(e) => match crate::run::failure::io_reason(e, Reason::DnsError) {
             reason if reason.class() == Class::Missed => reason,
             _ => Reason::DnsError,
         },

@@ -8,8 +8,9 @@ use probity_proto::v1::{LineStep, Reason, TlsOptions};
 use regex::bytes::{Captures, Regex};
 use tokio::io::{AsyncBufReadExt, AsyncRead, AsyncReadExt, AsyncWriteExt, BufReader};
 
-use super::net::TcpConnection;
-use super::{Attempt, Failure, net};
+use crate::net;
+use crate::net::TcpConnection;
+use crate::run::{Attempt, Failure};
 
 /// The longest line. A server that sends more does not speak a line-based protocol.
 const LINE_BYTES_MAX: usize = 64 * 1_024;

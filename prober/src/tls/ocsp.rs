@@ -30,7 +30,7 @@ const SHA256: &[u8] = &[0x60, 0x86, 0x48, 0x01, 0x65, 0x03, 0x04, 0x02, 0x01];
 /// What an OCSP response says about the server's certificate. The variant `Status::None` means that
 /// the server sent no OCSP response in the TLS handshake.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Status {
+pub(crate) enum Status {
     None,
     Good,
     Revoked,
@@ -38,7 +38,7 @@ pub(super) enum Status {
 }
 
 impl Status {
-    pub(super) fn label(self) -> &'static str {
+    pub(crate) fn label(self) -> &'static str {
         match self {
             Status::None => "none",
             Status::Good => "good",
@@ -50,15 +50,15 @@ impl Status {
 
 /// The result of checking a stapled response.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Stapled {
-    pub(super) status: Status,
+pub(crate) struct Stapled {
+    pub(crate) status: Status,
     /// Why the response is invalid, or `None` if it is valid.
-    pub(super) invalid_reason: Option<String>,
+    pub(crate) invalid_reason: Option<String>,
 }
 
 /// Checks the response that was stapled to a chain. The first certificate of the chain is the
 /// server's own.
-pub(super) fn check_staple(response: &[u8], chain: &[CertificateDer<'_>], now_s: i64) -> Stapled {
+pub(crate) fn check_staple(response: &[u8], chain: &[CertificateDer<'_>], now_s: i64) -> Stapled {
     if response.is_empty() {
         return Stapled { status: Status::None, invalid_reason: None };
     }

@@ -78,7 +78,7 @@ impl TimeSpent {
 /// Measures how long the prober is stalled during one attempt to test a target. The prober is
 /// stalled when it cannot execute the attempt, for example because all processors are busy.
 #[derive(Debug)]
-pub(super) struct Stalls {
+pub(crate) struct Stalls {
     start: Instant,
     lost: Duration,
     work: OwnWork,
@@ -88,12 +88,12 @@ pub(super) struct Stalls {
 impl Stalls {
     /// Starts to watch for stalls of the prober during one attempt to test a target. `work` counts
     /// the processor time that the attempt uses.
-    pub(super) fn begin(work: OwnWork) -> Stalls {
+    pub(crate) fn begin(work: OwnWork) -> Stalls {
         Stalls { start: Instant::now(), lost: Duration::ZERO, work, timed_out: false }
     }
 
     /// Runs `future` until the deadline. Returns `None` if the deadline came first.
-    pub(super) async fn watch<T>(
+    pub(crate) async fn watch<T>(
         &mut self,
         deadline: Instant,
         future: impl Future<Output = T>,
@@ -125,7 +125,7 @@ impl Stalls {
 
     /// Changes a failure's reason to `Overloaded` if the prober probably caused the failure, by
     /// being stalled (unable to run) for too long. Returns any other outcome unchanged.
-    pub(super) fn excuse_failure(&self, outcome: Result<(), Failure>) -> Result<(), Failure> {
+    pub(crate) fn excuse_failure(&self, outcome: Result<(), Failure>) -> Result<(), Failure> {
         outcome.map_err(|failure| {
             let spent = TimeSpent {
                 elapsed: self.start.elapsed(),

@@ -22,7 +22,7 @@ use super::Failure;
 /// The first 64 KiB of each run's response body do not count against the shared memory budget. So
 /// small bodies still fit when a few large bodies have used up the budget. Memory stays bounded,
 /// because the number of concurrent runs is limited.
-pub(super) const FREE_BYTES: u64 = 64 << 10;
+pub(crate) const FREE_BYTES: u64 = 64 << 10;
 /// The default memory limit for the response bodies of all runs together (`bodies.maxBytes`). It
 /// amounts to 64 KiB for each run when the maximum of 4,096 runs is in progress.
 pub const BODIES_BYTES_MAX: u64 = 4_096 * FREE_BYTES;
@@ -36,7 +36,7 @@ pub(crate) struct BodyBudget {
     /// Limits how many large bodies are processed at once. The semaphore has one permit per
     /// processor. More permits would not be faster, and would cost more memory for decompression
     /// and parsing.
-    pub(super) permits: Arc<Semaphore>,
+    pub(crate) permits: Arc<Semaphore>,
 }
 
 impl BodyBudget {

@@ -38,7 +38,7 @@ fn thread_time() -> Duration {
 }
 
 /// Returns the processor time that this thread has used since the previous call.
-pub(super) fn read_thread_time() -> Duration {
+pub(crate) fn read_thread_time() -> Duration {
     let now = thread_time();
     now.saturating_sub(LAST_READ.replace(now))
 }
@@ -53,7 +53,7 @@ impl WorkClock {
     }
 
     /// Wraps a future, so that the processor time of its polls is added to this clock.
-    pub(super) fn measure<F: Future + Unpin>(&self, future: F) -> Measured<F> {
+    pub(crate) fn measure<F: Future + Unpin>(&self, future: F) -> Measured<F> {
         Measured { future, clock: self.clone() }
     }
 
@@ -80,7 +80,7 @@ impl WorkClock {
 /// Wraps a future, and measures the processor time of each poll. The `clock` field adds up these
 /// times.
 #[derive(Debug)]
-pub(super) struct Measured<F> {
+pub(crate) struct Measured<F> {
     future: F,
     clock: WorkClock,
 }
@@ -128,7 +128,7 @@ impl OwnWork {
 
     /// Returns the processor time that this attempt has used so far. If the attempt reuses a
     /// connection, the connection's processor time counts too, from the moment of the reuse.
-    pub(super) fn total(&self) -> Duration {
+    pub(crate) fn total(&self) -> Duration {
         let reused = self.reused.lock().unwrap_or_else(PoisonError::into_inner);
         let of_reused = reused.iter().map(|(clock, before)| clock.total().saturating_sub(*before));
         self.clock.total() + of_reused.sum::<Duration>()

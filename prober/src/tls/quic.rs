@@ -6,10 +6,10 @@ use std::sync::Arc;
 use probity_proto::v1::TlsOptions;
 use rustls::ClientConfig;
 
-use super::super::{Attempt, Failure};
 pub(crate) use super::config::ServerIdentity;
 use super::config::{RecordingVerifier, TlsConfig};
 use super::{check_certificate, tls_failure};
+use crate::run::{Attempt, Failure};
 
 /// The TLS settings for the connections to one server.
 #[derive(Debug)]

@@ -9,7 +9,8 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
 use super::certificate::Der;
-use super::{Attempt, Failure, net};
+use crate::net;
+use crate::run::{Attempt, Failure};
 
 /// Size limit of one reply.
 const REPLY_BYTES_MAX: usize = 16 * 1024;
@@ -20,7 +21,7 @@ const LDAP_START_TLS: &[u8] = b"\x30\x1d\x02\x01\x01\x77\x18\x80\x161.3.6.1.4.1.
 const POSTGRES_SSL_REQUEST: &[u8] = &[0, 0, 0, 8, 0x04, 0xd2, 0x16, 0x2f];
 
 /// Asks the server for TLS. The caller starts the handshake afterwards.
-pub(super) async fn negotiate(
+pub(crate) async fn negotiate(
     attempt: &mut Attempt<'_>,
     stream: &mut TcpStream,
     protocol: &str,

@@ -21,7 +21,7 @@ use super::Failure;
 ///
 /// `datagrams` is true for a UDP probe, where a response time-out means unreachable. `answered` is
 /// true if a DNS server sent any answer, even an error. That server was then reached.
-pub(super) fn apply_invert(
+pub(crate) fn apply_invert(
     invert: bool,
     peer: &str,
     datagrams: bool,
@@ -70,7 +70,7 @@ pub(super) fn apply_invert(
 
 /// Checks the limits on phases. Phases with the same name are added up, because a phase can occur
 /// several times, for example after a redirect.
-pub(super) fn check_phase_limits(
+pub(crate) fn check_phase_limits(
     limits: &[PhaseLimit],
     duration: Duration,
     phases: &[Phase],

@@ -17,7 +17,8 @@ use probity_proto::v1::{HttpProxy, Reason};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
-use super::{Attempt, Failure, net};
+use crate::net;
+use crate::run::{Attempt, Failure};
 
 /// Size limit of the proxy's answer to CONNECT.
 const HEAD_BYTES_MAX: usize = 16 * 1024;
@@ -26,7 +27,7 @@ const HEAD_BYTES_MAX: usize = 16 * 1024;
 ///
 /// With an HTTP proxy, `tunnel` can be false. The returned connection then ends at the proxy. The
 /// caller must put the target's whole URL into each request, so that the proxy can forward it.
-pub(super) async fn connect(
+pub(crate) async fn connect(
     attempt: &mut Attempt<'_>,
     proxy: &HttpProxy,
     host: &str,
@@ -68,7 +69,7 @@ pub(super) async fn connect(
 }
 
 /// The proxy's host name. The proxy's password may be sent to this host.
-pub(super) fn host(proxy: &HttpProxy) -> &str {
+pub(crate) fn host(proxy: &HttpProxy) -> &str {
     let address = proxy.url.split_once("://").map_or(proxy.url.as_str(), |(_, address)| address);
     net::host_port(address).map_or("", |(host, _)| host)
 }

@@ -14,8 +14,9 @@ use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
 use rustls::{ClientConfig, DigitallySignedStruct, RootCertStore, SignatureScheme};
 
-use super::super::{Failure, certificate};
+use super::certificate;
 use crate::cache::Cache;
+use crate::run::Failure;
 
 /// Limits the cache of TLS configurations. The cache holds up to this many recently used
 /// configurations, plus as many older ones. A configuration takes a few kilobytes.

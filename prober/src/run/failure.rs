@@ -12,8 +12,8 @@ pub(crate) const NO_HTTP3: &str = "this build has no HTTP/3: build it with --fea
 /// The reason why an attempt failed.
 #[derive(Debug)]
 pub(crate) struct Failure {
-    pub(super) reason: Reason,
-    pub(super) message: String,
+    pub(crate) reason: Reason,
+    pub(crate) message: String,
 }
 
 impl Failure {
@@ -59,7 +59,7 @@ pub(crate) fn io_reason(error: &io::Error, otherwise: Reason) -> Reason {
 /// Checks the number of headers that a probe sets. The coordinators enforce the same limit when a
 /// probe is applied, but an older stored probe may exceed it. `HeaderMap` panics above about 24,000
 /// names.
-pub(super) fn check_header_count(count: usize) -> Result<(), Failure> {
+pub(crate) fn check_header_count(count: usize) -> Result<(), Failure> {
     if count <= LABELS_MAX {
         return Ok(());
     }

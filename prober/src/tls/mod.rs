@@ -1,9 +1,13 @@
 //! TLS connections with rustls. The facts of a server's certificates are reported even if the
 //! certificates are not trusted.
 
+pub(crate) mod certificate;
+mod chain;
 mod config;
+pub(crate) mod ocsp;
 #[cfg(feature = "http3")]
-pub(super) mod quic;
+pub(crate) mod quic;
+pub(crate) mod starttls;
 
 use std::future::poll_fn;
 use std::pin::Pin;
@@ -18,7 +22,8 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
 
-use super::{Attempt, Failure, certificate, net, ocsp};
+use crate::net;
+use crate::run::{Attempt, Failure};
 use config::{LAST_SEEN, Seen, TlsConfig};
 pub(crate) use config::{Tls, add_pem};
 
@@ -253,7 +258,7 @@ fn check_certificate(
 }
 
 /// Converts the error of a handshake into a failure with a specific reason.
-pub(super) fn tls_failure(error: &std::io::Error) -> Failure {
+pub(crate) fn tls_failure(error: &std::io::Error) -> Failure {
     let reason = match error.get_ref().and_then(|e| e.downcast_ref::<rustls::Error>()) {
         Some(rustls::Error::InvalidCertificate(
             CertificateError::Expired | CertificateError::ExpiredContext { .. },

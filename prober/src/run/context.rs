@@ -7,26 +7,27 @@ use std::sync::{Arc, Mutex, PoisonError};
 use probity_otel::Otel;
 
 use super::body_budget::{BODIES_BYTES_MAX, BodyBudget};
-use super::host_drops::HostDrops;
 use super::patterns::Patterns;
-use super::{http, icmp, tls};
+use crate::kinds::{http, icmp};
+use crate::net::host_drops::HostDrops;
+use crate::net::resolve::Resolvers;
 use crate::policy::AddressPolicy;
-use crate::resolve::Resolvers;
 use crate::secret::Secrets;
+use crate::tls;
 
 /// Resources that all runs of a prober share, such as resolvers, caches and sockets.
 #[derive(Debug)]
 pub struct ProbeContext {
-    pub(super) policy: AddressPolicy,
-    pub(super) resolvers: Resolvers,
-    pub(super) secrets: Secrets,
-    pub(super) tls: tls::Tls,
-    pub(super) patterns: Arc<Patterns>,
-    pub(super) pool: http::Pool,
-    pub(super) tokens: http::Tokens,
-    pub(super) icmp: icmp::Sockets,
-    pub(super) drops: HostDrops,
-    pub(super) bad_checks: BadChecks,
+    pub(crate) policy: AddressPolicy,
+    pub(crate) resolvers: Resolvers,
+    pub(crate) secrets: Secrets,
+    pub(crate) tls: tls::Tls,
+    pub(crate) patterns: Arc<Patterns>,
+    pub(crate) pool: http::Pool,
+    pub(crate) tokens: http::Tokens,
+    pub(crate) icmp: icmp::Sockets,
+    pub(crate) drops: HostDrops,
+    pub(crate) bad_checks: BadChecks,
     pub(crate) bodies: Arc<BodyBudget>,
     pub(crate) otel: Otel,
     /// A hint that tells the user how to allow pings. Empty if this process may already ping.
@@ -96,7 +97,7 @@ impl ProbeContext {
 
 /// The checks whose last run was bad.
 #[derive(Debug, Default)]
-pub(super) struct BadChecks(Mutex<BTreeSet<String>>);
+pub(crate) struct BadChecks(Mutex<BTreeSet<String>>);
 
 impl BadChecks {
     /// Maximum number of bad checks to remember. The prober remembers them so that it runs a
@@ -108,7 +109,7 @@ impl BadChecks {
     ///
     /// For a manual run, `check` is empty. Such a run has no previous run to compare with, so this
     /// function simply returns `bad`.
-    pub(super) fn turned(&self, check: &str, bad: bool) -> bool {
+    pub(crate) fn turned(&self, check: &str, bad: bool) -> bool {
         let mut known = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         match (bad, check.is_empty()) {
             (true, true) => true,

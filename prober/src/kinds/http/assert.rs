@@ -9,8 +9,8 @@ use probity_proto::v1::{
 };
 use serde_json::Value;
 
-use super::Failure;
-use super::patterns::{Patterns, is_match, to_utf8};
+use crate::run::Failure;
+use crate::run::patterns::{Patterns, is_match, to_utf8};
 
 /// Maximum number of characters of a value in a message. Responses can contain private data.
 const SHOWN_CHARS_MAX: usize = 80;

@@ -1,0 +1,20 @@
+//! The parts of a run that all kinds of probe use: the attempt, its phases and failures, and the
+//! context that runs share. `kinds` builds the runs from them.
+
+mod attempt;
+pub(crate) mod body_budget;
+pub(crate) mod capture;
+mod context;
+pub(crate) mod failure;
+mod large_body;
+pub(crate) mod outcome_rules;
+pub(crate) mod patterns;
+pub(crate) mod phases;
+mod result;
+pub(crate) mod stalls;
+pub(crate) mod work;
+
+pub(crate) use attempt::Attempt;
+pub use context::{ContextConfig, ProbeContext};
+pub(crate) use failure::Failure;
+pub use result::{RunInfo, RunResult};
