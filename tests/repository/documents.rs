@@ -85,7 +85,7 @@ impl Reference {
     }
 
     /// The files that this reference can mean. ARCHITECTURE.md leaves out folders: `core/apply.rs`
-    /// is `coordinator/core/src/apply.rs`.
+    /// is `coordinator/core/src/apply/mod.rs`.
     fn candidates<'p>(&self, paths: &'p BTreeSet<String>) -> Vec<&'p String> {
         let wanted: Vec<&str> = self.path.trim_end_matches('/').split('/').collect();
         let matches = |path: &&String| {

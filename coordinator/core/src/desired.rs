@@ -7,35 +7,18 @@
 //! The list of recent changes is not replicated. Each member builds its own while it applies
 //! commands (`desired_log.rs`).
 
-use std::collections::BTreeSet;
-
 use probity_proto::v1::*;
 use prost::Message;
 
-pub(crate) use crate::desired_log::mark_all_changed;
-pub use crate::desired_log::{CHANGES_KEPT, Touched, is_news, knows_changes, touched_since};
-use crate::desired_log::{changed, changes};
+use crate::checks::assign;
 use crate::state::State;
-use crate::{assign, checks, gameday, number_key};
+use crate::state::desired_changes::changes;
+pub use crate::state::desired_changes::{Touched, is_news, knows_changes, touched_since};
+pub use crate::state::desired_log::CHANGES_KEPT;
+use crate::{gameday, number_key};
 
 /// The share of good runs that are traced, in parts per million.
 pub const TRACE_PPM: u32 = 10_000;
-
-/// Records that a game day began or ended, by marking the assignments of `probes` as changed. The
-/// probers then get these assignments again, and start or stop linking runs to the game day's
-/// trace.
-pub(crate) fn traces_changed(state: &mut State, namespace: &str, probes: &BTreeSet<String>) {
-    let pairs: Vec<(String, u64)> = probes
-        .iter()
-        .flat_map(|probe| checks::of_probe(state, namespace, probe))
-        .flat_map(|check| {
-            assign::of_check(state, &check).map(|a| (a.prober.clone(), a.id)).collect::<Vec<_>>()
-        })
-        .collect();
-    for (prober, id) in pairs {
-        changed(state, &prober, id);
-    }
-}
 
 /// Builds the message that brings a prober's desired set up to date. `revision` is the version of
 /// the set that the prober has now. The message contains only the later changes if they are known,

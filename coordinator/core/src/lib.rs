@@ -5,61 +5,39 @@
 //! R3). It uses no clock, no randomness, no I/O, no floats, no hash-map order, and no YAML or JSON
 //! parsing. At the same log index and command version, all coordinators therefore have the same
 //! state hash.
+//!
+//! The modules are levels, and each uses only those after it: `apply`, `desired`, `resources`,
+//! `cluster`, `fleet`, `gameday`, `alerting`, `slo`, `history`, `maintenance`, `checks`, `state`.
+//! The others are helpers that do not know the state.
 
-pub mod access;
-pub mod account;
-pub mod admission;
 pub mod alerting;
-pub mod annotations;
 mod apply;
-pub mod assign;
-pub mod audit;
 pub mod bounds;
-pub mod capacity;
-mod check_sync;
 pub mod checks;
-mod closing;
-pub mod deadline;
+mod cluster;
 pub mod desired;
-mod desired_log;
-mod difference;
-pub mod discovery;
-pub mod events;
-mod facts;
 pub mod fleet;
 pub mod gameday;
 pub mod history;
-mod index;
-pub mod invariants;
-pub mod lanes;
 pub mod maintenance;
-pub mod members;
-pub mod news;
-pub mod placement;
-mod presence;
-pub mod probe_alerts;
-mod prober_health;
 mod ranking;
-mod rebalance;
 mod refusal;
-pub mod requests;
-mod resource_change;
 mod resources;
-pub mod restore;
-pub mod rows;
 mod shortening;
 pub mod slo;
 mod state;
-pub mod state_differences;
 mod table;
-pub mod upgrade;
-pub mod verdict;
-pub mod votes;
-mod workload;
 
-pub use apply::apply;
-pub use deadline::next_deadline;
-pub use state::{LoadError, Revisions, State, resource_key};
+pub use alerting::{annotations, news, probe_alerts};
+pub use apply::deadline::next_deadline;
+pub use apply::workload::is_long;
+pub use apply::{apply, deadline, invariants, restore};
+pub use checks::{account, assign, verdict, votes};
+pub use cluster::upgrade::COMMAND_VERSION;
+pub use cluster::{access, members, state_differences, upgrade};
+pub use fleet::{placement, rows};
+pub use gameday::lanes;
+pub use resources::windows::{Unplanned, unplanned};
+pub use resources::{admission, capacity, discovery};
+pub use state::{LoadError, Revisions, State, audit, events, requests, resource_key};
 pub use table::{Change, Key, Record, Table, number_key, pair_key, pair_prefix, path_key};
-pub use upgrade::COMMAND_VERSION;
-pub use workload::is_long;

@@ -2,7 +2,7 @@
 //! probers of a check over zones. It uses only integers, so that every replica computes the same
 //! result. A prober that joins or leaves moves only its own share of the checks.
 //!
-//! [`crate::placement`] applies the ranking to the present fleet.
+//! [`crate::fleet::placement`] applies the ranking to the present fleet.
 
 use std::collections::BTreeMap;
 use std::hash::Hasher;

@@ -5,7 +5,8 @@
 use probity_core::admission::Change;
 use probity_core::alerting::outbox;
 use probity_core::bounds::{self, PLANNED_MAX};
-use probity_core::maintenance::{self, Selected, unplanned};
+use probity_core::maintenance::{self, Selected};
+use probity_core::unplanned;
 use probity_core::{account, slo};
 use probity_proto::v1::command::Op;
 use probity_proto::v1::resource::Spec;

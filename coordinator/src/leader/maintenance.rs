@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 use probity_core::bounds::PLANNED_MAX;
-use probity_core::maintenance::{Unplanned, unplanned};
+use probity_core::{Unplanned, unplanned};
 use probity_proto::v1::command::Op;
 use probity_proto::v1::{MaintenancePlan, PlanMaintenance};
 use tokio::time::Instant;

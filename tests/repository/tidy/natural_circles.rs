@@ -13,25 +13,6 @@ pub(crate) struct NaturalCircle {
 
 pub(crate) const NATURAL_CIRCLES: &[NaturalCircle] = &[
     NaturalCircle {
-        file: "coordinator/core/src/state.rs",
-        uses: &[
-            "coordinator/core/src/desired_log.rs",
-            "coordinator/core/src/facts.rs",
-            "coordinator/core/src/index.rs",
-        ],
-        why: "the state holds what these files derive from it, beside the functions that do so",
-    },
-    NaturalCircle {
-        file: "coordinator/core/src/slo/mod.rs",
-        uses: &["coordinator/core/src/slo/ledger.rs", "coordinator/core/src/slo/rules.rs"],
-        why: "it calls them when an SLO changes or is due, and they find SLOs with its functions",
-    },
-    NaturalCircle {
-        file: "coordinator/core/src/slo/rules.rs",
-        uses: &["coordinator/core/src/slo/description.rs"],
-        why: "an alert stores its description, and the description contains the rules",
-    },
-    NaturalCircle {
         file: "coordinator/replica/src/node.rs",
         uses: &[
             "coordinator/replica/src/clock_check.rs",

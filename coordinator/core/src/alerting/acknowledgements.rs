@@ -10,9 +10,8 @@ use probity_proto::v1::*;
 
 use super::{AlertSource, named, outbox};
 use crate::refusal::refused;
-use crate::state::State;
+use crate::state::{State, audit, events};
 use crate::table::pair_key;
-use crate::{audit, events};
 
 /// How far a receiver's clock may be ahead of the cluster's clock.
 ///

@@ -10,10 +10,11 @@ use probity_proto::text::printable;
 use probity_proto::times::duration;
 use probity_proto::v1::*;
 
-use crate::annotations::is_note;
+use super::annotations::is_note;
+use super::watched;
+use crate::maintenance;
 use crate::state::{State, resource_key};
 use crate::table::path_key;
-use crate::{gameday, maintenance};
 
 const MINUTE_US: i64 = 60 * 1_000_000;
 /// An alert mentions an earlier change, such as a deploy, if it happened at most this long before
@@ -173,7 +174,7 @@ fn game_days(state: &State, subject: Subject<'_>, beginning: Beginning) -> Vec<S
         } else {
             continue;
         };
-        let is_related = gameday::concerns(state, plan, subject.probe);
+        let is_related = watched::concerns(state, plan, subject.probe);
         found.push((is_related, day.started_at_us, line));
     }
     found.sort_by_key(|(is_related, started, _)| Reverse((*is_related, *started)));

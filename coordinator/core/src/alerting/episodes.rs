@@ -10,8 +10,8 @@ use probity_proto::v1::*;
 
 use super::text::AlertText;
 use super::{AlertSource, outbox};
-use crate::facts::{self, Fact};
 use crate::state::State;
+use crate::state::facts::Fact;
 use crate::table::path_key;
 
 /// The annotation that says what to do. It is removed when the alert resolves.
@@ -63,7 +63,7 @@ pub(crate) fn open(
     state.current.recheck_holds(&[&episode.namespace, &episode.slo]);
     let (namespace, source) = (alert.namespace.clone(), AlertSource::parse(&alert.slo));
     let alert = source.alert_name(&alert.rule);
-    facts::record(state, Fact::AlertFired { namespace, alert });
+    state.record_fact(Fact::AlertFired { namespace, alert });
     trim(state);
     id
 }
@@ -84,7 +84,7 @@ pub(crate) fn cool_down(state: &mut State, id: &str) {
     episode.cooling_since_us = now;
     let alert = AlertSource::parse(&episode.slo).alert_name(&episode.rule);
     let namespace = episode.namespace.clone();
-    facts::record(state, Fact::AlertResolved { namespace, alert });
+    state.record_fact(Fact::AlertResolved { namespace, alert });
 }
 
 /// Marks an episode as firing again, after its problem briefly seemed to be over. Receivers were
@@ -96,7 +96,7 @@ pub(crate) fn fire_again(state: &mut State, id: &str) {
     let (namespace, source) = (episode.namespace.clone(), episode.slo.clone());
     let alert = AlertSource::parse(&source).alert_name(&episode.rule);
     state.current.recheck_holds(&[&namespace, &source]);
-    facts::record(state, Fact::AlertFired { namespace, alert });
+    state.record_fact(Fact::AlertFired { namespace, alert });
 }
 
 /// Ends an episode, and notifies its receivers.

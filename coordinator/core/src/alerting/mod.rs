@@ -2,32 +2,35 @@
 //!
 //! An episode records one firing. The outbox notifies the receivers, unless a hold delays the
 //! notification. `text.rs` writes the texts. Tickets are alerts about Probity's own parts, such as
-//! a sick prober. The alert rules of SLOs are in [`crate::slo`], which calls this module to open
-//! and resolve episodes.
+//! a sick prober. The rules are in `slo_alerts/` and `probe_alerts/`.
 
 pub(crate) mod acknowledgements;
+pub mod annotations;
 pub(crate) mod context;
 pub(crate) mod episodes;
 pub mod holds;
 mod named;
+pub mod news;
 pub mod outbox;
+pub mod probe_alerts;
 pub mod reach;
 pub mod silences;
-mod source;
+pub(crate) mod slo_alerts;
 pub(crate) mod text;
 pub(crate) mod tickets;
 pub mod undelivered;
 mod unnotified;
+pub(crate) mod watched;
 
 use probity_proto::v1::{
     Command, ReceiverTestRecord, RefusalCode, Refused, ResourceKey, TestReceiver,
 };
 
 use crate::refusal::refused;
+pub use crate::state::alert_source::AlertSource;
 use crate::state::{State, resource_key};
 use crate::table::path_key;
 pub(crate) use named::named;
-pub use source::AlertSource;
 pub(crate) use text::AlertText;
 pub use unnotified::{ADD_ALERT, Unnotified, is_unnotified};
 
@@ -52,7 +55,7 @@ pub(crate) fn record_test(
         return Ok(());
     }
     let subject = format!("Receiver/{}", op.name);
-    crate::audit::record_in(state, command, &op.namespace, "test", &subject, "", "");
+    crate::state::audit::record_in(state, command, &op.namespace, "test", &subject, "", "");
     Ok(())
 }
 

@@ -15,7 +15,7 @@ use probity_proto::v1::resource::Spec;
 use probity_proto::v1::*;
 
 use super::{AlertSource, undelivered};
-use crate::facts::{self, Fact};
+use crate::state::facts::Fact;
 use crate::state::{State, resource_key};
 use crate::table::{pair_key, pair_prefix};
 
@@ -282,7 +282,7 @@ fn on_state_known(state: &mut State, row: &OutboxRecord) {
         resolved: row.resolved,
         at_us: row.attempted_at_us,
     };
-    facts::record(state, fact);
+    state.record_fact(fact);
     if is_acknowledged {
         send_notice(state, &pair_key(&row.episode, &row.receiver), Notice::Acknowledged);
     }

@@ -13,11 +13,12 @@ use probity_proto::v1::resource::Spec;
 use probity_proto::v1::*;
 use probity_proto::{key, severity};
 
-use super::{episodes, outbox, tickets};
-use crate::admission::{After, Change};
+use super::{episodes, outbox, probe_alerts, slo_alerts, tickets};
+use crate::checks::{self, assign};
+use crate::slo;
+use crate::state::resource_change::{After, Change};
 use crate::state::{State, resource_key};
 use crate::table::{Key, pair_key, path_key};
-use crate::{assign, checks, probe_alerts, slo};
 
 /// The result of the newest attempt to notify a receiver.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -238,7 +239,7 @@ fn of_slo(
     let rules =
         rules.chain(no_data.iter().map(|rule| (slo::policy::NO_DATA, rule.severity_text())));
     let reach = |(rule, severity): (&str, &str)| {
-        let mut labels = slo::labels_of(&policy, &spec.service, &resource.name, rule);
+        let mut labels = slo_alerts::labels_of(&policy, &spec.service, &resource.name, rule);
         episodes::add_labels(&mut labels, namespace, severity);
         of_alert(after, namespace, rule, labels, answers)
     };

@@ -10,12 +10,11 @@ use probity_proto::key;
 use probity_proto::times::duration;
 use probity_proto::v1::*;
 
-use super::{AlertSource, outbox};
+use super::{AlertSource, outbox, probe_alerts};
 use crate::refusal::refused;
 use crate::slo::{self, policy};
-use crate::state::State;
+use crate::state::{State, audit, events};
 use crate::table::path_key;
-use crate::{audit, events, probe_alerts};
 
 /// Maximum number of silences in one namespace.
 pub const NAMESPACE_SILENCES_MAX: usize = 100;

@@ -11,8 +11,7 @@ use probity_proto::v1::receiver_spec::Receiver;
 use probity_proto::v1::resource::Spec;
 use probity_proto::v1::*;
 
-use crate::events;
-use crate::state::{State, resource_key};
+use crate::state::{State, events, resource_key};
 use crate::table::{Key, Record};
 
 /// Whether a notification is undelivered. It becomes undelivered when an attempt to send it fails,

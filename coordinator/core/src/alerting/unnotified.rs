@@ -6,9 +6,9 @@ use std::collections::BTreeSet;
 use probity_proto::v1::resource::Spec;
 use probity_proto::v1::*;
 
-use crate::admission::Change;
 use crate::slo;
 use crate::state::State;
+use crate::state::resource_change::Change;
 
 /// The fix for a probe whose outages notify nobody.
 pub const ADD_ALERT: &str = "add `alerts: [{downFor: 5m}]` to the probe";

@@ -2,8 +2,8 @@
 
 use probity_proto::v1::*;
 
+use crate::checks::verdict::verdict_label;
 use crate::state::State;
-use crate::verdict::verdict_label;
 use crate::{alerting, slo};
 
 /// Returns the worst verdict among a probe's checks, or unknown if it has none.

@@ -7,12 +7,12 @@ use probity_proto::v1::*;
 
 use super::observe::observe;
 use super::timeline::{Event, note};
-use super::{KEPT, RUNNING_MAX, conditions, faults, key, report, steps, undo, watched};
-use crate::facts::Moment;
+use super::{KEPT, RUNNING_MAX, conditions, faults, key, lanes, report, steps, traces, undo};
+use crate::alerting::watched;
 use crate::refusal::refused;
-use crate::state::State;
+use crate::state::facts::Moment;
+use crate::state::{State, events};
 use crate::table::path_key;
-use crate::{desired, events, lanes};
 
 /// The minimum time between undoing a game day's faults and the deadline for its expectations.
 ///
@@ -58,7 +58,7 @@ pub(crate) fn start(state: &mut State, op: &StartGameDay, actor: &str) -> Result
     }
     state.index.add_game_day(&day);
     state.game_days.put(day);
-    desired::traces_changed(state, &plan.namespace, &watched::probes(state, &plan));
+    traces::traces_changed(state, &plan.namespace, &watched::probes(state, &plan));
     lanes::open(state, &plan, watched::probes(state, &plan).into_iter());
     trim(state);
     Ok(name)
@@ -307,7 +307,7 @@ fn end(state: &mut State, day: &mut GameDayRecord, result: GameDayResult, reason
     state.index.add_game_day(day);
     report::close(state, day);
     let Some(plan) = &day.plan else { return };
-    desired::traces_changed(state, &plan.namespace, &watched::probes(state, plan));
+    traces::traces_changed(state, &plan.namespace, &watched::probes(state, plan));
     let word = match result {
         GameDayResult::Passed => "passed",
         GameDayResult::Failed => "failed",

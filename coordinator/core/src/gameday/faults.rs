@@ -5,9 +5,8 @@ use probity_proto::v1::*;
 
 use super::timeline::{Event, note};
 use super::{LEASE_US, key};
-use crate::facts::Moment;
-use crate::state::State;
-use crate::{desired, events};
+use crate::state::facts::Moment;
+use crate::state::{State, desired_changes, events};
 
 /// A prober must confirm a fault within this time after the order.
 pub(super) const CONFIRM_US: i64 = 15 * 1_000_000;
@@ -55,7 +54,7 @@ pub(super) fn request(
             ..FaultRecord::default()
         });
     }
-    desired::mark_all_changed(state);
+    desired_changes::mark_all_changed(state);
 }
 
 /// Marks faults as unwanted, so that their probers undo them.
@@ -65,7 +64,7 @@ pub(super) fn withdraw<'f>(state: &mut State, faults: impl IntoIterator<Item = &
             fault.wanted = false;
         }
     }
-    desired::mark_all_changed(state);
+    desired_changes::mark_all_changed(state);
 }
 
 /// Ends the overdue faults whose end was never reported. Their leases have expired by now, but no
@@ -87,7 +86,7 @@ pub(super) fn end_unreported(state: &mut State, faults: &[FaultRecord]) {
                  undo was not verified"
                     .to_owned();
         }
-        desired::mark_all_changed(state);
+        desired_changes::mark_all_changed(state);
     }
 }
 
@@ -123,7 +122,7 @@ pub(crate) fn on_reports(state: &mut State, reports: &[ProberFaultReport]) {
             && let Some((event, detail)) = update(&mut fault, report)
         {
             if fault.ended_at_us != 0 {
-                desired::mark_all_changed(state);
+                desired_changes::mark_all_changed(state);
             }
             state.faults.put(fault.clone());
             tell_game_day(state, &fault, event, report.at_us, detail);

@@ -16,10 +16,10 @@ use probity_proto::check::CheckName;
 use probity_proto::reason::Class;
 use probity_proto::v1::*;
 
-use crate::assign::{self, SlotSpan};
-use crate::facts::LateSlots;
+use crate::checks::assign::{self, SlotSpan};
 use crate::slo::{self, ledger};
 use crate::state::State;
+use crate::state::facts::LateSlots;
 
 /// The two ways in which a game day's outcome counts can be corrected.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

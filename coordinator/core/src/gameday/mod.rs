@@ -13,20 +13,21 @@
 mod conditions;
 mod engine;
 mod faults;
+pub mod lanes;
 mod late;
 mod observe;
 mod report;
 mod steps;
 mod timeline;
+mod traces;
 mod undo;
-mod watched;
 
 pub(crate) use engine::{
     abort, abort_for_upgrade, advance, mark_cut_by_upgrade, next_deadline, on_halt, start,
 };
 pub(crate) use faults::on_reports;
 pub use report::tested_ppm;
-pub(crate) use watched::{concerns, trace_of_check};
+pub(crate) use traces::{trace_of_check, traceparent};
 
 use probity_proto::v1::*;
 
@@ -52,15 +53,4 @@ pub(crate) fn key(day: &GameDayRecord) -> String {
 /// Returns the keys of the running game days.
 pub fn running(state: &State) -> Vec<String> {
     state.game_days.iter().filter(|d| d.phase() != GameDayPhase::Ended).map(key).collect()
-}
-
-/// Returns a `traceparent` header (W3C Trace Context) that names the first span of a game day's
-/// trace. The span id is the first half of the trace id. Returns an empty string if the game day
-/// has no trace.
-pub(crate) fn traceparent(state: &State, game_day: &str) -> String {
-    let trace_id = state.game_days.get(game_day).map_or("", |day| &day.trace_id);
-    match trace_id.get(..16) {
-        Some(span_id) => format!("00-{trace_id}-{span_id}-01"),
-        None => String::new(),
-    }
 }

@@ -11,9 +11,10 @@ use probity_proto::v1::expectation::Expect;
 use probity_proto::v1::*;
 
 use super::timeline::{self, Event, note};
-use super::{late, running, watched};
-use crate::facts::{Fact, Moment};
+use super::{late, running};
+use crate::alerting::watched;
 use crate::state::State;
+use crate::state::facts::{Fact, Moment};
 
 /// Updates all running game days with what happened in the current command, such as bad runs and
 /// alerts.

@@ -5,13 +5,14 @@ use probity_proto::v1::expectation::Expect;
 use probity_proto::v1::*;
 
 use super::conditions::{percent, verdict_of_probe};
+use super::faults;
 use super::timeline::{self, Event};
-use super::{faults, watched};
-use crate::alerting::reach;
-use crate::facts::Moment;
+use crate::alerting::{probe_alerts, reach, watched};
+use crate::checks::account;
+use crate::checks::verdict::verdict_label;
+use crate::slo;
 use crate::state::State;
-use crate::verdict::verdict_label;
-use crate::{account, probe_alerts, slo};
+use crate::state::facts::Moment;
 
 const SECOND_US: u64 = 1_000_000;
 /// A fault may end this much earlier than planned and still count as complete. The prober's clock

@@ -2,7 +2,7 @@
 
 use probity_proto::v1::*;
 
-use crate::facts::Moment;
+use crate::state::facts::Moment;
 
 /// The kind of an entry in the timeline.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -4,8 +4,8 @@ use probity_proto::v1::*;
 
 use super::timeline::{Event, note};
 use super::{faults, key};
-use crate::facts::Moment;
 use crate::state::State;
+use crate::state::facts::Moment;
 
 /// Withdraws all faults of a game day, and moves it to the phase in which it waits for them to end.
 pub(super) fn begin(state: &mut State, day: &mut GameDayRecord) {

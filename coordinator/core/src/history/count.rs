@@ -14,9 +14,10 @@ use super::cell::Counts;
 use super::open::{Zone, read_zones, write_zones};
 use super::tally::Tally;
 use super::tier::Tier;
-use crate::assign::{self, SlotSpan};
+use crate::checks;
+use crate::checks::assign::{self, SlotSpan};
+use crate::maintenance;
 use crate::state::{State, resource_key};
-use crate::{checks, maintenance};
 
 /// Maximum number of zones of a check. Runs from further zones count under the empty zone name.
 const ZONES_MAX: usize = 16;

@@ -14,9 +14,9 @@ use probity_proto::v1::*;
 use prost::Message;
 
 use super::{budget, find, ledger};
+use crate::checks::{self, assign};
 use crate::state::State;
 use crate::table::path_key;
-use crate::{assign, checks};
 
 /// Maximum number of votes to examine when looking for a bad run with a trace id. Each vote stores
 /// the details of its recent runs. A probe can have thousands of votes, and perhaps none of them

@@ -13,7 +13,7 @@
 //! maintenance raises the burn rate.
 //!
 //! A ledger counts all checks of its probe, even the checks of removed targets. The probe's own
-//! totals ([`crate::account`]) include those checks too, so the two always agree.
+//! totals ([`crate::checks::account`]) include those checks too, so the two always agree.
 
 use std::ops::Range;
 
@@ -22,13 +22,13 @@ use probity_proto::slots::Schedule;
 use probity_proto::v1::*;
 
 use super::{of_probe, policy};
-use crate::assign::SlotSpan;
+use crate::checks;
+use crate::checks::assign::{self, SlotSpan};
+use crate::maintenance;
 use crate::state::State;
+pub(crate) use crate::state::index::{NEVER, due_at};
 use crate::table::{Key, path_key};
-use crate::{assign, checks, maintenance};
 
-/// The value of `judge_at_us` if no evaluation is due.
-pub(crate) const NEVER: i64 = i64::MAX;
 /// The shortest time between two evaluations of an SLO. An evaluation reads all checks of the SLO,
 /// which may be thousands.
 const EVALUATION_PAUSE_US: i64 = 100_000;
@@ -316,16 +316,6 @@ pub(crate) fn sum(series: &BucketSeries, from: u64, to: u64) -> Bucket {
         total.missed += bucket.missed;
     }
     total
-}
-
-/// Returns the time of the SLO's next evaluation. If the SLO was deleted, returns the time at which
-/// to remove its ledger.
-pub(crate) fn due_at(ledger: &LedgerRecord) -> i64 {
-    if ledger.deleted_at_us == 0 {
-        ledger.judge_at_us
-    } else {
-        ledger.deleted_at_us.saturating_add(i64::try_from(ledger.window_us).unwrap_or(NEVER))
-    }
 }
 
 /// Applies `change` to a ledger. The change may reschedule the next evaluation of the SLO's alert

@@ -1,0 +1,68 @@
+//! Annotations: announcements of changes, such as a deploy, by people or their programs. A
+//! notification mentions the changes that were made shortly before the failure
+//! ([`crate::alerting`]).
+
+use std::collections::BTreeMap;
+
+use probity_proto::v1::*;
+
+use crate::number_key;
+use crate::state::{State, audit, events};
+
+/// Maximum number of annotations. When there are more, the namespace with the most annotations
+/// loses its oldest one. So a busy namespace cannot push out the annotations of a quiet one.
+pub const ANNOTATIONS_KEPT: usize = 2_000;
+
+/// The kinds of objects that an annotation can be about.
+pub const SUBJECT_KINDS: [&str; 4] = ["Probe", "SLO", "Service", "Incident"];
+
+/// Whether an annotation with this subject is a note in the timeline of an incident. A note is not
+/// a change, so no failure is blamed on it.
+pub fn is_note(subject: &str) -> bool {
+    subject.starts_with("Incident/")
+}
+
+/// Adds an annotation. Returns its number.
+pub(crate) fn add(state: &mut State, command: &Command, op: &Annotate) -> u64 {
+    let at_us = state.now();
+    let meta = state.meta_mut();
+    let sequence = meta.next_annotation;
+    meta.next_annotation += 1;
+    let annotation = AnnotationRecord {
+        sequence,
+        at_us,
+        namespace: op.namespace.clone(),
+        subject: op.subject.clone(),
+        text: op.text.clone(),
+        url: op.url.clone(),
+        rollback: op.rollback.clone(),
+        author: op.author.clone(),
+        actor: command.actor.clone(),
+    };
+    let subject = if op.subject.is_empty() {
+        format!("Namespace/{}", op.namespace)
+    } else {
+        op.subject.clone()
+    };
+    audit::record_in(state, command, &op.namespace, "annotate", &subject, "", &op.text);
+    let message = format!("{} ({})", op.text, command.actor);
+    events::record(state, "annotation", &op.namespace, &subject, message);
+    state.annotations.put(annotation);
+    if state.annotations.len() > ANNOTATIONS_KEPT {
+        remove_oldest_of_largest(state);
+    }
+    sequence
+}
+
+fn remove_oldest_of_largest(state: &mut State) {
+    let mut namespaces: BTreeMap<&str, (usize, u64)> = BTreeMap::new();
+    for annotation in state.annotations.iter() {
+        let first = (0, annotation.sequence);
+        namespaces.entry(&annotation.namespace).or_insert(first).0 += 1;
+    }
+    // If several namespaces have the highest count, the oldest annotation among them is removed.
+    let largest = namespaces.values().max_by_key(|(count, first)| (*count, u64::MAX - *first));
+    if let Some((_, oldest)) = largest.copied() {
+        state.annotations.remove(&number_key(oldest));
+    }
+}

@@ -1,0 +1,97 @@
+//! News: what people tell their users about an incident, on the public status page.
+//!
+//! The status page shows only the news of the probes that its configuration lists. A news item is
+//! kept longer than its incident, so each item stores the name of its probe itself.
+
+use probity_proto::key;
+use probity_proto::v1::*;
+
+use super::AlertSource;
+use crate::refusal::refused;
+use crate::slo;
+use crate::state::{State, audit};
+use crate::table::Record;
+
+/// Maximum number of news items in the cluster. At the limit, a new item replaces the oldest item
+/// of its namespace. If that namespace has no items, the oldest item of the cluster is removed.
+pub const NEWS_KEPT: usize = 1_000;
+/// Maximum number of news items in one namespace. A news item is an update about an incident,
+/// written for the public status page.
+pub const NAMESPACE_NEWS_KEPT: usize = 200;
+
+/// Returns the incident updates that people in a namespace wrote for the public status page, oldest
+/// first.
+pub fn of_namespace<'a>(state: &'a State, namespace: &str) -> Vec<&'a NewsRecord> {
+    state.news.prefix(&key::prefix(&[namespace])).collect()
+}
+
+/// The name of the probe that an incident is about.
+pub fn probe_of<'a>(state: &'a State, episode: &'a EpisodeRecord) -> Option<&'a str> {
+    match AlertSource::parse(&episode.slo) {
+        AlertSource::Slo(name) => Some(&slo::find(state, &episode.namespace, name)?.1.probe),
+        AlertSource::Probe { probe, .. } => Some(probe),
+        AlertSource::Prober(_) | AlertSource::Member(_) | AlertSource::Targets(_) => None,
+    }
+}
+
+/// Adds, corrects or withdraws an incident update on the public status page.
+pub(crate) fn publish(
+    state: &mut State,
+    command: &Command,
+    op: &PublishNews,
+) -> Result<(), Refused> {
+    let old = if op.number == 0 { begin(state, op)? } else { find(state, op)? };
+    let words = |headline: &str, text: &str| format!("{headline} {text}").trim().to_owned();
+    let (before, subject) = (words(&old.headline, &old.text), format!("Incident/{}", op.incident));
+    if op.headline.is_empty() {
+        audit::record_in(state, command, &op.namespace, "withdraw", &subject, &before, "");
+        state.news.remove(&old.key());
+        return Ok(());
+    }
+    let after = words(&op.headline, &op.text);
+    audit::record_in(state, command, &op.namespace, "publish", &subject, &before, &after);
+    state.news.put(NewsRecord { headline: op.headline.clone(), text: op.text.clone(), ..old });
+    Ok(())
+}
+
+fn find(state: &State, op: &PublishNews) -> Result<NewsRecord, Refused> {
+    let mut all = of_namespace(state, &op.namespace).into_iter();
+    let found = all.find(|news| news.number == op.number && news.incident == op.incident);
+    found.cloned().ok_or_else(|| {
+        let message = format!("incident {} has no news {}", op.incident, op.number);
+        refused(RefusalCode::NotFound, message)
+    })
+}
+
+/// Returns the record for a new incident update on the status page. The caller fills in the
+/// headline and the text. If the namespace or the cluster already has its maximum number of
+/// updates, removes an old update to make room.
+fn begin(state: &mut State, op: &PublishNews) -> Result<NewsRecord, Refused> {
+    if op.headline.is_empty() {
+        let message = "the headline is missing: say what users notice".to_owned();
+        return Err(refused(RefusalCode::Invalid, message));
+    }
+    let prefix = key::prefix(&[&op.namespace]);
+    let episode = state.episodes.prefix(&prefix).find(|episode| episode.number == op.incident);
+    let Some(probe) = episode.and_then(|episode| probe_of(state, episode)) else {
+        let message =
+            format!("namespace {} has no incident {} of a probe", op.namespace, op.incident);
+        return Err(refused(RefusalCode::NotFound, message));
+    };
+    let own = of_namespace(state, &op.namespace);
+    let record = NewsRecord {
+        namespace: op.namespace.clone(),
+        number: own.last().map_or(1, |newest| newest.number + 1),
+        incident: op.incident,
+        probe: probe.to_owned(),
+        at_us: state.now(),
+        ..NewsRecord::default()
+    };
+    if own.len() >= NAMESPACE_NEWS_KEPT || state.news.len() >= NEWS_KEPT {
+        let oldest = own.first().copied().or_else(|| state.news.iter().min_by_key(|n| n.at_us));
+        if let Some(key) = oldest.map(Record::key) {
+            state.news.remove(&key);
+        }
+    }
+    Ok(record)
+}

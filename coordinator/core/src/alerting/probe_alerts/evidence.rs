@@ -1,0 +1,178 @@
+//! Evaluates the conditions of a check's alerts against its data. This file changes no state.
+
+use probity_proto::check::CheckName;
+use probity_proto::v1::resource::Spec;
+use probity_proto::v1::*;
+
+use crate::checks::{assign, verdict};
+use crate::pair_key;
+use crate::slo::ledger::{self, NEVER};
+use crate::state::{State, resource_key};
+
+/// The number of buckets that the window of a `slowerThan` rule is divided into.
+pub(super) const BUCKETS: u64 = 12;
+
+/// Minimum number of slow runs for a `slowerThan` alert, so that one slow run never fires it.
+const SLOW_RUNS_MIN: u64 = 2;
+
+/// A check whose alerts are evaluated.
+pub(super) struct Subject<'a> {
+    pub(super) check: &'a str,
+    pub(super) name: CheckName<'a>,
+    /// The probe and the target that the alerts are about, such as `probe:web/host1`. This is the
+    /// text form of an `AlertSource`.
+    pub(super) source: String,
+}
+
+/// The result of evaluating the condition of a rule.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Evidence {
+    /// The condition holds. If it continues to hold, the alert fires at `fires_at_us`.
+    Holds { since_us: i64, fires_at_us: i64 },
+    /// The condition does not hold. Without new data, it cannot start to hold before `until_us`.
+    Absent { until_us: i64 },
+    /// Data is missing, so the alert stays as it is.
+    Unknown,
+}
+
+/// The alert rules of a check's probe.
+pub(super) fn rules_of<'a>(state: &'a State, check: &str) -> &'a [ProbeAlert] {
+    let probe = CheckName::parse(check)
+        .and_then(|name| state.resources.get(&resource_key("Probe", name.namespace, name.probe)));
+    match probe.and_then(|resource| resource.spec.as_ref()) {
+        Some(Spec::Probe(spec)) => &spec.alerts,
+        _ => &[],
+    }
+}
+
+/// Evaluates a `downFor` alert rule, which fires once the check has been down for `for_us`. If the
+/// caller already knows when the failure began, it passes that time as `since`.
+pub(super) fn down(state: &State, check: &str, for_us: u64, since: Option<i64>) -> Evidence {
+    match state.checks.get(check).map(|c| c.verdict()) {
+        Some(Verdict::Down) => {
+            let since_us = since.unwrap_or_else(|| failing_since_us(state, check));
+            let for_us = i64::try_from(for_us).unwrap_or(NEVER);
+            Evidence::Holds { since_us, fires_at_us: since_us.saturating_add(for_us) }
+        }
+        Some(Verdict::Up) => Evidence::Absent { until_us: NEVER },
+        Some(Verdict::Unknown) | None => Evidence::Unknown,
+    }
+}
+
+/// Returns when a check began to fail: the time by which a quorum of probers had each seen their
+/// first bad run. Call this only for a check that is down.
+///
+/// A prober votes "down" only after several consecutive bad runs. So the failure begins before the
+/// verdict changes. With a long probe interval, the gap can be hours.
+fn failing_since_us(state: &State, check: &str) -> i64 {
+    let mut first_failures: Vec<i64> = probers_down(state, check)
+        .map(|(a, voter)| {
+            let first = (voter.last_n + 1).saturating_sub(u64::from(voter.bad_streak));
+            assign::schedule(a).due(first.max(a.first_n))
+        })
+        .collect();
+    first_failures.sort_unstable();
+    let quorum = verdict::rule(state, check).quorum as usize;
+    let failed = first_failures.get(quorum - 1).or(first_failures.last()).copied();
+    failed.unwrap_or(state.now()).min(state.now())
+}
+
+/// The probers that say that a check is down.
+pub(super) fn probers_down<'a>(
+    state: &'a State,
+    check: &'a str,
+) -> impl Iterator<Item = (&'a AssignmentRecord, &'a VoterRecord)> {
+    assign::of_check(state, check)
+        .filter(|a| a.until_us == 0)
+        .filter(|a| verdict::effective_vote(state, check, &a.prober) == Verdict::Down)
+        .filter_map(|a| Some((a, state.voters.get(&pair_key(check, &a.prober))?)))
+}
+
+/// Evaluates `certificateExpiresWithin`. If the probers see different certificates, the one that
+/// expires first counts.
+pub(super) fn certificate(state: &State, check: &str, within_us: u64) -> Evidence {
+    let Some(expires_us) = certificate_expires_us(state, check) else { return Evidence::Unknown };
+    let since_us = expires_us.saturating_sub(i64::try_from(within_us).unwrap_or(NEVER));
+    if since_us <= state.now() {
+        Evidence::Holds { since_us, fires_at_us: since_us }
+    } else {
+        Evidence::Absent { until_us: since_us }
+    }
+}
+
+pub(super) fn certificate_expires_us(state: &State, check: &str) -> Option<i64> {
+    let record = state.check_alerts.get(check)?;
+    let open = assign::of_check(state, check).filter(|a| a.until_us == 0);
+    let seen = open.filter_map(|a| record.certificates.get(&a.prober)).min()?;
+    Some(seen.saturating_mul(1_000_000))
+}
+
+/// The number of good runs in the window of a `slowerThan` rule, and how many of them were slow.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) struct Counted {
+    pub(super) slow: u64,
+    pub(super) all: u64,
+}
+
+pub(super) fn count_slow(state: &State, check: &str, slow: &SlowerThan) -> Counted {
+    let runs = state.check_alerts.get(check).and_then(|record| runs_of(record, slow));
+    let Some(series) = runs.and_then(|runs| runs.series.as_ref()) else {
+        return Counted { slow: 0, all: 0 };
+    };
+    let newest = state.now().max(0) as u64 / series.width_us.max(1);
+    let sum = ledger::sum(series, (newest + 1).saturating_sub(BUCKETS), newest);
+    Counted { slow: sum.bad, all: sum.good + sum.bad }
+}
+
+/// Returns when the target became slow. In the rule's window, finds the oldest bucket that has more
+/// slow runs than the rule allows, and returns the start of that bucket.
+pub(super) fn slow_since_us(state: &State, check: &str, slow: &SlowerThan) -> Option<i64> {
+    let series = runs_of(state.check_alerts.get(check)?, slow)?.series.as_ref()?;
+    let newest = state.now().max(0) as u64 / series.width_us.max(1);
+    let allowed_milli = 100_000u64.saturating_sub(u64::from(slow.percentile_milli));
+    let first = ((newest + 1).saturating_sub(BUCKETS)..=newest).find(|bucket| {
+        let sum = ledger::sum(series, *bucket, *bucket);
+        sum.bad.saturating_mul(100_000) > (sum.good + sum.bad).saturating_mul(allowed_milli)
+    })?;
+    Some((first * series.width_us) as i64)
+}
+
+/// Evaluates a `slowerThan` rule. The rule allows a share of recent runs to be slow, for example 5
+/// %. If fewer than half of the expected runs are available, the alert neither fires nor resolves.
+///
+/// Each report changes the share of slow runs a little, which could make the alert flap. So a
+/// firing alert resolves only when the share drops to 3/4 of what the rule allows.
+pub(super) fn slower(state: &State, check: &str, slow: &SlowerThan, fires: bool) -> Evidence {
+    let counted = count_slow(state, check, slow);
+    let open = assign::of_check(state, check).filter(|a| a.until_us == 0);
+    let expected: u64 = open.map(|a| slow.window_us / a.interval_us.max(1)).sum();
+    if counted.all == 0 || counted.all * 2 < expected {
+        return Evidence::Unknown;
+    }
+    let allowed_milli = 100_000u64.saturating_sub(u64::from(slow.percentile_milli));
+    let allowed_milli = if fires { allowed_milli * 3 / 4 } else { allowed_milli };
+    let too_many = counted.slow.saturating_mul(100_000) > counted.all.saturating_mul(allowed_milli);
+    if too_many && (fires || counted.slow >= SLOW_RUNS_MIN) {
+        let now = state.now();
+        Evidence::Holds { since_us: now, fires_at_us: now }
+    } else {
+        Evidence::Absent { until_us: NEVER }
+    }
+}
+
+pub(super) fn bucket_width_us(slow: &SlowerThan) -> u64 {
+    (slow.window_us / BUCKETS).max(1)
+}
+
+/// Finds the stored counts for a `slowerThan` rule: how many good runs were slow, and how many were
+/// not.
+pub(super) fn runs_of<'a>(
+    record: &'a CheckAlertsRecord,
+    slow: &SlowerThan,
+) -> Option<&'a SlowRuns> {
+    let width_us = bucket_width_us(slow);
+    record.slow_runs.iter().find(|runs| {
+        runs.limit_us == slow.limit_us
+            && runs.series.as_ref().is_some_and(|series| series.width_us == width_us)
+    })
+}

@@ -1,0 +1,170 @@
+//! Decides when the alerts of a probe fire and resolve.
+//!
+//! An alert exists while it is pending (the target is down, but not for long enough) or firing. It
+//! resolves when new data shows that its reason is gone, never because data is missing (rule R10).
+
+use std::collections::BTreeMap;
+
+use probity_proto::check::CheckName;
+use probity_proto::key;
+use probity_proto::v1::probe_alert::Condition;
+use probity_proto::v1::resource::Spec;
+use probity_proto::v1::*;
+
+use super::description;
+use super::evidence::{self, Evidence, Subject, rules_of};
+use crate::Record;
+use crate::alerting::{AlertSource, episodes};
+use crate::slo::ledger::NEVER;
+use crate::state::{State, events, resource_key};
+use crate::table::{Key, path_key};
+
+/// Returns a text that names the check's probe and target as the source of an alert. An alert
+/// record keeps its source in the field `slo`, even if the source is not an SLO.
+fn source_of(name: &CheckName<'_>) -> String {
+    AlertSource::Probe { probe: name.probe, target: name.target }.to_string()
+}
+
+/// Evaluates all alert rules of a check. Returns when the next evaluation is due if no new data
+/// arrives.
+pub(super) fn evaluate_check(state: &mut State, check: &str) -> i64 {
+    let Some(name) = CheckName::parse(check) else { return NEVER };
+    let subject = Subject { check, source: source_of(&name), name };
+    let rules = rules_of(state, check).to_vec();
+    rules.iter().map(|rule| evaluate_rule(state, &subject, rule)).min().unwrap_or(NEVER)
+}
+
+fn evaluate_rule(state: &mut State, subject: &Subject<'_>, rule: &ProbeAlert) -> i64 {
+    let now = state.now();
+    let key = path_key([subject.name.namespace, &subject.source, &rule.name]);
+    let known = state.alerts.get(&key).cloned();
+    let was = known.as_ref().map_or(AlertState::Inactive, |alert| alert.state());
+    let Some(condition) = &rule.condition else { return NEVER };
+    let evidence = match condition {
+        Condition::DownForUs(for_us) => {
+            let since = known.as_ref().map(|alert| alert.failing_since_us);
+            evidence::down(state, subject.check, *for_us, since)
+        }
+        Condition::CertificateExpiresWithinUs(within_us) => {
+            evidence::certificate(state, subject.check, *within_us)
+        }
+        Condition::SlowerThan(slow) => {
+            evidence::slower(state, subject.check, slow, was == AlertState::Firing)
+        }
+    };
+    let (next, since_us, again_at) = match evidence {
+        Evidence::Unknown => return NEVER,
+        Evidence::Absent { until_us } => (AlertState::Inactive, 0, until_us),
+        Evidence::Holds { since_us, fires_at_us }
+            if was == AlertState::Firing || fires_at_us <= now =>
+        {
+            (AlertState::Firing, since_us, NEVER)
+        }
+        Evidence::Holds { since_us, fires_at_us } => (AlertState::Pending, since_us, fires_at_us),
+    };
+    if next != was {
+        let alert = AlertRecord {
+            namespace: subject.name.namespace.to_owned(),
+            slo: subject.source.clone(),
+            rule: rule.name.clone(),
+            severity_text: rule.severity.clone(),
+            state: next as i32,
+            since_us: now,
+            failing_since_us: since_us,
+            ..AlertRecord::default()
+        };
+        match next {
+            // Only alerts of SLOs cool down.
+            AlertState::Inactive | AlertState::CoolingDown => end(state, &key),
+            AlertState::Pending => {
+                state.alerts.put(alert);
+            }
+            AlertState::Firing => fire(state, subject, condition, alert),
+        }
+    }
+    again_at
+}
+
+/// Whether a check has an alert that is pending or firing.
+pub(super) fn has_alert(state: &State, check: &str) -> bool {
+    let prefix = CheckName::parse(check)
+        .map(|name| key::prefix(&[name.namespace, &source_of(&name)]))
+        .unwrap_or_default();
+    state.alerts.prefix(&prefix).next().is_some()
+}
+
+fn fire(state: &mut State, subject: &Subject<'_>, condition: &Condition, mut alert: AlertRecord) {
+    let text =
+        description::describe(state, subject, &alert.rule, condition, alert.failing_since_us);
+    let name = &subject.name;
+    let message = format!("{} fires: {}", alert.rule, text.summary);
+    let labels = labels_of(name.probe, name.target, &alert.rule, condition);
+    alert.episode = episodes::open(state, &alert, labels, BTreeMap::new(), text);
+    events::record(state, "alert", name.namespace, &format!("Probe/{}", name.probe), message);
+    state.alerts.put(alert);
+}
+
+/// Removes an alert, and resolves it if it fires.
+fn end(state: &mut State, key: &Key) {
+    let Some(alert) = state.alerts.remove(key) else { return };
+    if alert.episode.is_empty() {
+        return;
+    }
+    episodes::resolve(state, &alert.episode);
+    if let AlertSource::Probe { probe, .. } = AlertSource::parse(&alert.slo) {
+        let (subject, message) = (format!("Probe/{probe}"), format!("{} resolved", alert.rule));
+        events::record(state, "alert", &alert.namespace, &subject, message);
+    }
+}
+
+/// Ends a check's alerts if their rule is not in `rules`.
+pub(super) fn drop_orphans(state: &mut State, check: &str, rules: &[ProbeAlert]) {
+    let Some(name) = CheckName::parse(check) else { return };
+    let prefix = key::prefix(&[name.namespace, &source_of(&name)]);
+    let is_orphan = |alert: &&AlertRecord| !rules.iter().any(|rule| rule.name == alert.rule);
+    let orphans: Vec<Key> =
+        state.alerts.prefix(&prefix).filter(is_orphan).map(Record::key).collect();
+    orphans.iter().for_each(|key| end(state, key));
+}
+
+/// Returns the labels that are specific to a probe's alert. Common labels, such as the namespace,
+/// are added later.
+///
+/// Do not add or rename labels. Receivers identify an alert by its labels, so they would see a
+/// different alert.
+pub(crate) fn labels_of(
+    probe: &str,
+    target: &str,
+    rule: &str,
+    condition: &Condition,
+) -> BTreeMap<String, String> {
+    let alert_name = match condition {
+        Condition::DownForUs(_) => "ProbityProbeDown",
+        Condition::CertificateExpiresWithinUs(_) => "ProbityCertificateExpires",
+        Condition::SlowerThan(_) => "ProbityProbeSlow",
+    };
+    let mut labels = vec![("alertname", alert_name), ("probe", probe), ("rule", rule)];
+    // A probe with one unnamed target has no label for it.
+    if !target.is_empty() {
+        labels.push(("target", target));
+    }
+    labels.into_iter().map(|(key, value)| (key.to_owned(), value.to_owned())).collect()
+}
+
+/// Predicts the time from the start of a full outage until a probe's alert fires. Returns `None` if
+/// the alert does not exist, or does not depend on outages.
+pub fn predicted_us(state: &State, namespace: &str, probe: &str, rule: &str) -> Option<u64> {
+    let resource = state.resources.get(&resource_key("Probe", namespace, probe))?;
+    let Some(Spec::Probe(spec)) = &resource.spec else { return None };
+    let rule = spec.alerts.iter().find(|alert| alert.name == rule)?;
+    match rule.condition.as_ref()? {
+        Condition::DownForUs(for_us) => {
+            let down_after = spec.verdict.map_or(1, |verdict| verdict.down_after.max(1));
+            // The first failure comes after half an interval on average. The verdict needs
+            // `down_after` failures in a row.
+            let verdict_us = u64::from(down_after - 1) * spec.interval_us;
+            Some(spec.interval_us / 2 + verdict_us.max(*for_us))
+        }
+        Condition::CertificateExpiresWithinUs(_) | Condition::SlowerThan(_) => None,
+    }
+}

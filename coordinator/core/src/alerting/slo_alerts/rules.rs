@@ -1,0 +1,337 @@
+//! Evaluates the alert rules of SLOs.
+//!
+//! A rule measures the burn rate over a long and a short time window, such as 1 hour and 5 minutes.
+//! It compares both rates with its limit. The alert is pending while only the long window exceeds
+//! the limit. It fires when both windows do, if there are enough bad runs from enough probers. When
+//! the short window drops below the limit again, the alert is cooling down. It becomes inactive
+//! when the long window drops below the limit too. An alert never resolves because data is missing.
+//!
+//! A firing alert opens an episode ([`crate::alerting`]), and the receivers are notified. The
+//! episode stays open when the cool-down begins, so intermittent failures cause only one
+//! notification. The episode ends once the cool-down has lasted as long as the short window, or
+//! earlier if the alert becomes inactive. The receivers then learn that the alert is resolved. If
+//! the alert fires again later, it opens a new episode.
+//!
+//! An SLO is evaluated after new outcomes, or when its next evaluation is due. So the cost depends
+//! on the new outcomes, not on the number of SLOs.
+
+use std::collections::BTreeMap;
+
+use probity_proto::key;
+use probity_proto::v1::*;
+
+use super::description::{SloRules, describe};
+use crate::alerting::{AlertText, episodes};
+use crate::checks::{self, assign};
+use crate::slo::{burn, find, ledger, policy};
+use crate::state::{State, events};
+use crate::table::{Key, path_key};
+use crate::{Record, maintenance};
+
+/// Extra time that a prober gets to report a run. After a slot, the no-data rule first waits for
+/// the probe's time-out and two probe intervals. Then it waits for this extra time. A run that is
+/// still not reported counts as missing.
+const OVERDUE_US: i64 = 30 * 1_000_000;
+
+/// The time between two evaluations of an SLO that has no sign of trouble (see `is_quiet`). These
+/// evaluations notice when probers stop reporting. All such SLOs are evaluated at the same moments,
+/// so one command in the Raft log serves them all.
+const QUIET_US: i64 = 10 * 1_000_000;
+
+/// Evaluates the rules of the SLO with this ledger key, and schedules the next evaluation.
+pub(crate) fn evaluate_slo(state: &mut State, key: &str) {
+    let now = state.now();
+    let Some(slo) = rules_of(state, key) else {
+        // The SLO is gone, or has no policy for alerts.
+        ledger::update(state, key, |l| {
+            (l.judge_at_us, l.judged_at_us, l.restless) = (ledger::NEVER, now, false)
+        });
+        return;
+    };
+    // A paused probe reports nothing, as planned. This neither raises an alert nor ends one.
+    let paused = maintenance::pause_of(state, &slo.namespace, &slo.spec.probe).is_some();
+    let missing_ppm = if paused { 0 } else { missing_ppm(state, &slo) };
+    if !is_quiet(state, &slo, missing_ppm) {
+        ledger::materialize(state, key, &slo.namespace, &slo.spec.probe);
+        evaluate_no_data(state, &slo, missing_ppm);
+        let no_data = slo.policy.no_data.as_ref();
+        let data_missing =
+            paused || no_data.is_some_and(|r| r.missing_ppm > 0 && missing_ppm > r.missing_ppm);
+        for rule in &slo.policy.rules {
+            evaluate_burn_rate(state, &slo, rule, data_missing);
+        }
+    }
+    let restless = !is_quiet(state, &slo, missing_ppm);
+    let again = if restless {
+        let width = slo.policy.rules.iter().map(policy::bucket_width_us).min();
+        // Five times a second is enough, even for a very short window.
+        next_multiple(now, width.unwrap_or(60_000_000) as i64).max(now + 200_000)
+    } else {
+        next_multiple(now, QUIET_US)
+    };
+    ledger::update(state, key, |l| {
+        (l.judge_at_us, l.judged_at_us, l.restless) = (again, now, restless)
+    });
+}
+
+fn next_multiple(now: i64, width: i64) -> i64 {
+    (now / width + 1) * width
+}
+
+fn rules_of(state: &State, key: &str) -> Option<SloRules> {
+    let ledger = state.ledgers.get(key)?;
+    let (resource, spec) = find(state, &ledger.namespace, &ledger.slo)?;
+    let policy = policy::of(state, &resource.namespace, spec)?;
+    Some(SloRules {
+        namespace: resource.namespace.clone(),
+        name: resource.name.clone(),
+        service: spec.service.clone(),
+        spec: spec.clone(),
+        policy,
+    })
+}
+
+/// Whether the SLO shows no sign of trouble. This requires all of the following:
+///
+/// - No alert is active.
+/// - No alert rule has a bad run in the period that it measures.
+/// - `missing_ppm`, the current share of missing data, is zero.
+fn is_quiet(state: &State, slo: &SloRules, missing_ppm: u32) -> bool {
+    let prefix = key::prefix(&[&slo.namespace, &slo.name]);
+    let alive = state.alerts.prefix(&prefix).any(|a| {
+        a.state() != AlertState::Inactive || a.missing_since_us != 0 || a.long_burn_milli != 0
+    });
+    !alive && missing_ppm == 0 && !bad_in_windows(state, slo)
+}
+
+fn bad_in_windows(state: &State, slo: &SloRules) -> bool {
+    let Some(record) = state.ledgers.get(&path_key([&slo.namespace, &slo.name])) else {
+        return false;
+    };
+    let now = state.now().max(0) as u64;
+    slo.policy.rules.iter().any(|rule| {
+        let width = policy::bucket_width_us(rule);
+        let oldest = (now / width + 1).saturating_sub(rule.long_us.div_ceil(width));
+        let series = record.series.iter().find(|s| s.width_us == width);
+        series.is_some_and(|s| {
+            s.buckets.iter().rev().take_while(|b| b.index >= oldest).any(|b| b.bad > 0)
+        })
+    })
+}
+
+/// Returns the share of the probe's current assignments that deliver no data, in parts per million.
+/// An assignment delivers no data if its latest outcome is missed, or if its next report is too
+/// late (see `OVERDUE_US`).
+fn missing_ppm(state: &State, slo: &SloRules) -> u32 {
+    let now = state.now();
+    let (mut pairs, mut missing) = (0u64, 0u64);
+    for check in checks::of_probe(state, &slo.namespace, &slo.spec.probe) {
+        for a in assign::of_check(state, &check).filter(|a| a.until_us == 0) {
+            pairs += 1;
+            let timeout = a.timeout_us as i64;
+            let overdue =
+                assign::schedule(a).due(a.next_n) + timeout + 2 * a.interval_us as i64 + OVERDUE_US
+                    < now;
+            let voter = state.voters.get(&crate::pair_key(&check, &a.prober));
+            missing += u64::from(overdue || voter.is_some_and(|v| v.missed_streak > 0));
+        }
+    }
+    (missing * 1_000_000).checked_div(pairs).map_or(1_000_000, |ppm| ppm as u32)
+}
+
+/// Evaluates the no-data rule. The rule fires if the share of missing data (`missing_ppm`) stays
+/// above the rule's limit for the duration `for_us`.
+fn evaluate_no_data(state: &mut State, slo: &SloRules, missing_ppm: u32) {
+    let Some(rule) = slo.policy.no_data.as_ref().filter(|r| r.missing_ppm > 0) else { return };
+    let now = state.now();
+    let mut alert = alert_of(state, slo, policy::NO_DATA, rule.severity_text());
+    let missing = missing_ppm > rule.missing_ppm;
+    alert.missing_since_us = match (missing, alert.missing_since_us) {
+        (false, _) => 0,
+        (true, 0) => now,
+        (true, since) => since,
+    };
+    let over = missing && now - alert.missing_since_us >= rule.for_us as i64;
+    let next = match (over, missing) {
+        (true, _) => AlertState::Firing,
+        (false, true) => AlertState::Pending,
+        (false, false) => AlertState::Inactive,
+    };
+    let text = |_: &State| {
+        let share = missing_ppm / 10_000;
+        let summary = format!("{share}% of the probers report nothing for {}", slo.spec.probe);
+        AlertText { summary, ..AlertText::default() }
+    };
+    set_state(state, slo, alert, next, text);
+}
+
+fn evaluate_burn_rate(state: &mut State, slo: &SloRules, rule: &BurnRateRule, data_missing: bool) {
+    let now = state.now();
+    let Some(record) = state.ledgers.get(&path_key([&slo.namespace, &slo.name])) else {
+        return;
+    };
+    let width = policy::bucket_width_us(rule);
+    let long = burn::over(state, record, &slo.spec, width, rule.long_us);
+    let short = burn::over(state, record, &slo.spec, width, rule.short_us);
+    let mut alert = alert_of(state, slo, &rule.name, rule.severity_text());
+    alert.long_burn_milli = long.burn_milli;
+    alert.short_burn_milli = short.burn_milli;
+    let (long_over, short_over) =
+        (long.burn_milli >= rule.burn_rate_milli, short.burn_milli >= rule.burn_rate_milli);
+    // With an open episode, the receivers have not got a resolve, so for them the alert still
+    // fires.
+    let is_known = !alert.episode.is_empty();
+    // After a pause, the short window is empty until the first run.
+    let data_missing = data_missing || short.good + short.bad == 0;
+    // Runs that are not reported yet count as good, so that they cannot fire an alert. They must
+    // not end one either, for example when the first reports arrive after a restore.
+    let still_fails =
+        state.has_version_2() && short.reported_milli(&slo.spec) >= rule.burn_rate_milli;
+    let next = match alert.state() {
+        AlertState::Firing if short_over || still_fails || data_missing => AlertState::Firing,
+        AlertState::CoolingDown if is_known && data_missing => AlertState::CoolingDown,
+        _ if !long_over => AlertState::Inactive,
+        AlertState::Firing => AlertState::CoolingDown,
+        AlertState::CoolingDown if is_known && short_over => AlertState::Firing,
+        before @ (AlertState::Inactive | AlertState::Pending | AlertState::CoolingDown) => {
+            let since = now - rule.long_us as i64;
+            if short_over && enough_evidence(state, slo, &long, since) {
+                AlertState::Firing
+            } else if before == AlertState::CoolingDown {
+                AlertState::CoolingDown
+            } else {
+                AlertState::Pending
+            }
+        }
+    };
+    let has_cooled = alert.state() == AlertState::CoolingDown
+        && next == AlertState::CoolingDown
+        && !data_missing
+        && now - alert.since_us >= rule.short_us as i64;
+    if is_known && has_cooled {
+        end_episode(state, slo, &mut alert);
+    }
+    set_state(state, slo, alert, next, |state| describe(state, slo, rule, &short));
+}
+
+/// Whether an alert has enough evidence to fire: enough bad runs in total, and enough probers that
+/// saw a bad run. If fewer probers are assigned than the policy asks for, all assigned probers must
+/// have seen a bad run.
+fn enough_evidence(state: &State, slo: &SloRules, long: &burn::Burn, since: i64) -> bool {
+    let evidence = slo.policy.evidence.unwrap_or_default();
+    let found = burn::witnesses(state, &slo.namespace, &slo.spec.probe, since);
+    let wanted = (evidence.probers as usize).min(found.assigned.len());
+    long.bad >= u64::from(evidence.bad_runs) && found.bad.len() >= wanted
+}
+
+fn alert_of(state: &State, slo: &SloRules, rule: &str, severity: &str) -> AlertRecord {
+    let known = state.alerts.get(&path_key([&slo.namespace, &slo.name, rule])).cloned();
+    let mut alert = known.unwrap_or_else(|| AlertRecord {
+        namespace: slo.namespace.clone(),
+        slo: slo.name.clone(),
+        rule: rule.to_owned(),
+        since_us: state.now(),
+        ..AlertRecord::default()
+    });
+    alert.severity_text = severity.to_owned();
+    alert
+}
+
+/// Stores an alert in its next state, and opens or ends its episode. `text` describes an alert that
+/// starts to fire.
+fn set_state(
+    state: &mut State,
+    slo: &SloRules,
+    mut alert: AlertRecord,
+    next: AlertState,
+    text: impl FnOnce(&State) -> AlertText,
+) {
+    if alert.state() != next {
+        alert.state = next as i32;
+        alert.since_us = state.now();
+        let is_known = !alert.episode.is_empty();
+        match next {
+            AlertState::Firing if is_known => {
+                episodes::fire_again(state, &alert.episode);
+                record_event(state, slo, format!("{} fires again", alert.rule));
+            }
+            AlertState::Firing => {
+                let text = text(state);
+                let message = format!("{} fires: {}", alert.rule, text.summary);
+                alert.episode = open_episode(state, slo, &alert, text);
+                record_event(state, slo, message);
+            }
+            AlertState::CoolingDown => {
+                episodes::cool_down(state, &alert.episode);
+                record_event(state, slo, format!("{} is cooling down", alert.rule));
+            }
+            AlertState::Inactive | AlertState::Pending if is_known => {
+                end_episode(state, slo, &mut alert);
+            }
+            AlertState::Inactive | AlertState::Pending => {}
+        }
+    }
+    let key = path_key([&alert.namespace, &alert.slo, &alert.rule]);
+    if state.alerts.get(&key) != Some(&alert) {
+        state.alerts.put(alert);
+    }
+}
+
+/// Ends the alert's episode. The receivers are then told that the alert is resolved.
+fn end_episode(state: &mut State, slo: &SloRules, alert: &mut AlertRecord) {
+    episodes::resolve(state, &std::mem::take(&mut alert.episode));
+    record_event(state, slo, format!("{} resolved", alert.rule));
+}
+
+fn record_event(state: &mut State, slo: &SloRules, message: String) {
+    events::record(state, "alert", &slo.namespace, &format!("SLO/{}", slo.name), message);
+}
+
+/// Returns the labels that are specific to an SLO's alert. Common labels, such as the namespace,
+/// are added later.
+///
+/// Do not add or rename labels. Receivers identify an alert by its labels, so they would see a
+/// different alert.
+pub(crate) fn labels_of(
+    policy: &BurnRatePolicySpec,
+    service: &str,
+    slo: &str,
+    rule: &str,
+) -> BTreeMap<String, String> {
+    let mut labels = policy.labels.clone();
+    let alert_name =
+        if rule == policy::NO_DATA { "ProbityNoData" } else { "ProbityErrorBudgetBurn" };
+    let own = [("alertname", alert_name), ("service", service), ("slo", slo), ("rule", rule)];
+    labels.extend(own.map(|(k, v)| (k.to_owned(), v.to_owned())));
+    labels
+}
+
+fn open_episode(state: &mut State, slo: &SloRules, alert: &AlertRecord, text: AlertText) -> String {
+    let labels = labels_of(&slo.policy, &slo.service, &alert.slo, &alert.rule);
+    episodes::open(state, alert, labels, slo.policy.annotations.clone(), text)
+}
+
+/// Resolves and removes an SLO's alerts if their rules no longer exist. If the SLO itself was
+/// deleted, this affects all of its alerts.
+pub(crate) fn drop_orphans(state: &mut State, namespace: &str, name: &str) {
+    let policy =
+        find(state, namespace, name).and_then(|(_, spec)| policy::of(state, namespace, spec));
+    let is_wanted = |rule: &str| {
+        policy
+            .as_ref()
+            .is_some_and(|p| rule == policy::NO_DATA || p.rules.iter().any(|r| r.name == rule))
+    };
+    let orphans: Vec<Key> = state
+        .alerts
+        .prefix(&key::prefix(&[namespace, name]))
+        .filter(|alert| !is_wanted(&alert.rule))
+        .map(Record::key)
+        .collect();
+    for key in orphans {
+        if let Some(alert) = state.alerts.remove(&key)
+            && !alert.episode.is_empty()
+        {
+            episodes::resolve(state, &alert.episode);
+        }
+    }
+}

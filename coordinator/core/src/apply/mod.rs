@@ -1,0 +1,269 @@
+//! Applies one committed command to the replicated state. This is the only way to change that
+//! state.
+//!
+//! [`apply`] checks the command, advances the state's clock, and calls the module that handles this
+//! kind of command. Then `follow_up` does any work that has become due, such as evaluating alerts.
+
+pub mod deadline;
+pub mod invariants;
+pub mod restore;
+pub(crate) mod workload;
+
+use probity_proto::v1::command::Op;
+use probity_proto::v1::*;
+
+use crate::alerting::{self, annotations, probe_alerts, slo_alerts};
+use crate::cluster::{access, members, state_differences, upgrade};
+use crate::fleet::{self, lost_slots, prober_health, rebalance, rows};
+use crate::refusal::refused;
+use crate::resources::{self, discovery, windows};
+use crate::state::{CurrentCommand, State, audit, desired_changes, events, requests};
+use crate::{bounds, gameday, history};
+
+/// Applies the command at `index` of the log. It never fails: a refusal is a result, too.
+pub fn apply(state: &mut State, index: u64, command: &Command) -> CommandResult {
+    // A command with a newer version than the cluster's is refused without changing the state.
+    // Members that understand that version return the same refusal, so all replicas stay equal.
+    if let Some(refused) = upgrade::refuse_newer_version(state, command) {
+        return CommandResult { result: Some(command_result::Result::Refused(refused)) };
+    }
+    // A command with an invalid name or a field that is too large changes nothing either. Its
+    // request id is not remembered, because the id may be the field that is too large.
+    let fitted = match bounds::fit_borrowed(command) {
+        Ok(fitted) => fitted,
+        Err(refused) => {
+            return CommandResult { result: Some(command_result::Result::Refused(refused)) };
+        }
+    };
+    let command = &*fitted;
+    let before = state.now();
+    let pass_goes_on = matches!(command.op, Some(Op::Tick(_)));
+    state.current = CurrentCommand { pass_goes_on, ..CurrentCommand::default() };
+    if command.time_us > before {
+        state.meta_mut().time_us = command.time_us;
+    }
+    // Maintenance windows begin and end first, because the command's rows may fall into them.
+    windows::advance(state);
+    if let Some(answered) = requests::find(state, &command.actor, &command.request_id) {
+        follow_up(state, before);
+        return answered;
+    }
+    let result = match run(state, index, command) {
+        Ok(applied) => command_result::Result::Applied(applied),
+        Err(refused) => command_result::Result::Refused(refused),
+    };
+    let result = CommandResult { result: Some(result) };
+    requests::remember(state, command, &result);
+    follow_up(state, before);
+    result
+}
+
+fn run(state: &mut State, index: u64, command: &Command) -> Result<Applied, Refused> {
+    let Some(op) = &command.op else {
+        return Err(refused(
+            RefusalCode::Version,
+            "this build does not know the command: upgrade Probity",
+        ));
+    };
+    let mut applied = Applied { index, ..Applied::default() };
+    let initialized = !state.meta().cluster_id.is_empty();
+    let always =
+        matches!(op, Op::InitCluster(_) | Op::LeaderStarted(_) | Op::PutMember(_) | Op::Tick(_));
+    if !initialized && !always {
+        return Err(refused(RefusalCode::NotInitialized, "the cluster is not initialised"));
+    }
+    match op {
+        Op::InitCluster(op) => init(state, command, op)?,
+        Op::LeaderStarted(op) => leader_started(state, index, op),
+        Op::Tick(_) => {}
+        Op::ApplyResources(op) => applied.changes = resources::apply(state, command, op)?,
+        Op::FleetChange(op) => fleet::change(state, op),
+        Op::AcceptRows(op) => rows::accept(state, &op.rows),
+        Op::StartGameDay(op) => applied.name = start_game_day(state, command, op)?,
+        Op::AbortGameDay(op) => abort_game_day(state, command, op)?,
+        Op::FaultReports(op) => gameday::on_reports(state, &clamp_times(state, &op.reports)),
+        Op::SetHalt(op) => halt(state, command, &op.reason),
+        Op::LiftHalt(_) => lift_halt(state, command),
+        Op::EffectsDone(op) => alerting::outbox::on_effects_done(state, &op.done),
+        Op::SetClusterVersion(op) => upgrade::set_version(state, command, op.version)?,
+        Op::StatesCompared(op) => state_differences::record(state, op),
+        Op::PutMember(op) => members::put(state, command, op)?,
+        Op::AddMember(op) => members::add(state, command, op)?,
+        Op::PromoteMember(op) => members::promote(state, command, op.id)?,
+        Op::RemoveMember(op) => members::remove(state, command, op.id)?,
+        Op::RemoveProber(op) => {
+            fleet::remove(state, &op.name)?;
+            audit::record(state, command, "remove", &format!("Prober/{}", op.name), "", "");
+        }
+        Op::CreateToken(op) => applied.token = Some(Box::new(access::create(state, command, op)?)),
+        Op::UseToken(op) => {
+            let token = access::use_token(state, command, op)?;
+            (applied.owed_since_us, applied.name_revoked_us) =
+                (token.used_at_us, access::name_revoked_us(state, &token.name));
+            applied.token = Some(Box::new(token));
+        }
+        Op::Revoke(op) => applied.name = access::revoke(state, command, op)?.to_owned(),
+        Op::DiscoverTargets(op) => discovery::apply_discovery(state, op)?,
+        Op::AcceptTargets(op) => discovery::accept(state, command, op)?,
+        Op::TestReceiver(op) => alerting::record_test(state, command, op)?,
+        Op::PlanMaintenance(op) => windows::plan_all(state, &op.plans),
+        Op::EndMaintenance(op) => windows::end_now(state, command, op)?,
+        Op::RetryNotifications(op) => {
+            alerting::undelivered::retry(state, &op.namespace, &op.receiver);
+        }
+        Op::AddSilence(op) => applied.name = alerting::silences::add(state, command, op)?,
+        Op::EndSilence(op) => alerting::silences::end(state, command, op)?,
+        Op::Acknowledge(op) => alerting::acknowledgements::change(state, command, op)?,
+        Op::ReceiverEvent(op) => alerting::acknowledgements::on_event(state, command, op)?,
+        Op::Annotate(op) => applied.name = annotations::add(state, command, op).to_string(),
+        Op::PublishNews(op) => crate::alerting::news::publish(state, command, op)?,
+        Op::RecordIssue(op) => {
+            access::record_issue(state, command, op)?;
+            (applied.owed_since_us, applied.name_revoked_us) =
+                (state.now(), access::name_revoked_us(state, &op.name));
+        }
+    }
+    Ok(applied)
+}
+
+fn abort_game_day(state: &mut State, command: &Command, op: &AbortGameDay) -> Result<(), Refused> {
+    gameday::abort(state, op)?;
+    let target = format!("GameDay/{}", op.name);
+    audit::record_in(state, command, &op.namespace, "abort", &target, "", &op.reason);
+    Ok(())
+}
+
+/// Runs the rules that react to the elapsed time and to the command's changes. `before` is the
+/// state's time before the command.
+fn follow_up(state: &mut State, before: i64) {
+    fleet::apply_due_changes(state, before);
+    rebalance::continue_rebalance(state);
+    lost_slots::apply_deadlines(state);
+    let turned = std::mem::take(&mut state.current.turned);
+    prober_health::compare_suspects(state, &turned);
+    slo_alerts::evaluate(state);
+    probe_alerts::evaluate(state);
+    state_differences::resolve_due(state);
+    alerting::holds::update(state);
+    gameday::advance(state);
+    history::advance(state);
+    requests::prune(state);
+}
+
+fn init(state: &mut State, command: &Command, op: &InitCluster) -> Result<(), Refused> {
+    if !state.meta().cluster_id.is_empty() {
+        return Err(refused(
+            RefusalCode::AlreadyExists,
+            format!("already initialised as cluster {}", state.meta().cluster_id),
+        ));
+    }
+    if op.cluster_id.is_empty() {
+        return Err(refused(RefusalCode::Invalid, "a cluster needs an id"));
+    }
+    let now = state.now();
+    let meta = state.meta_mut();
+    meta.cluster_id = op.cluster_id.clone();
+    meta.cluster_name = op.cluster_name.clone();
+    meta.version = op.version;
+    meta.initialized_at_us = now;
+    for member in &op.members {
+        state.members.put(member.clone());
+    }
+    let members: Vec<&str> = op.members.iter().map(|m| m.name.as_str()).collect();
+    audit::record(state, command, "init", "Cluster/cluster", "", &members.join(", "));
+    events::record(
+        state,
+        "cluster",
+        "",
+        "Cluster/cluster",
+        format!("cluster {} formed", op.cluster_id),
+    );
+    Ok(())
+}
+
+/// Records a new leader. The log index of this command becomes the fence. Probers reject orders
+/// that have an older fence.
+fn leader_started(state: &mut State, index: u64, op: &LeaderStarted) {
+    if op.command_version > state.meta().version {
+        gameday::mark_cut_by_upgrade(state);
+    }
+    restore::give_up_lost_runs(state);
+    let meta = state.meta_mut();
+    meta.fence = index;
+    meta.leader_id = op.member;
+    desired_changes::mark_all_changed(state);
+    let name = state
+        .members
+        .get(&crate::number_key(op.member))
+        .map_or_else(|| format!("{:x}", op.member), |m| m.name.clone());
+    events::record(
+        state,
+        "leader",
+        "",
+        &format!("Member/{name}"),
+        format!("became leader in term {}", op.term),
+    );
+}
+
+fn halt(state: &mut State, command: &Command, reason: &str) {
+    let now = state.now();
+    let before = state.meta().halt.as_ref().map(|h| h.reason.clone()).unwrap_or_default();
+    state.meta_mut().halt =
+        Some(Halt { reason: reason.to_owned(), actor: command.actor.clone(), at_us: now });
+    desired_changes::mark_all_changed(state);
+    audit::record(state, command, "halt", "Halt/cluster", &before, reason);
+    events::record(
+        state,
+        "halt",
+        "",
+        "Halt/cluster",
+        format!("{} halted every fault: {reason}", command.actor),
+    );
+    gameday::on_halt(state);
+}
+
+fn lift_halt(state: &mut State, command: &Command) {
+    if let Some(halt) = state.meta_mut().halt.take() {
+        desired_changes::mark_all_changed(state);
+        audit::record(state, command, "lift halt", "Halt/cluster", &halt.reason, "");
+        events::record(state, "halt", "", "Halt/cluster", format!("lifted by {}", command.actor));
+    }
+}
+
+fn start_game_day(
+    state: &mut State,
+    command: &Command,
+    op: &StartGameDay,
+) -> Result<String, Refused> {
+    if let Some(halt) = &state.meta().halt {
+        return Err(refused(
+            RefusalCode::Halted,
+            format!("halted by {}: {} (`probity halt lift` ends it)", halt.actor, halt.reason),
+        ));
+    }
+    let name = gameday::start(state, op, &command.actor)?;
+    let (namespace, scenario) = op
+        .plan
+        .as_ref()
+        .map_or_else(Default::default, |p| (p.namespace.clone(), p.scenario.clone()));
+    audit::record_in(
+        state,
+        command,
+        &namespace,
+        "start",
+        &format!("GameDay/{name}"),
+        "",
+        &format!("Scenario/{scenario}"),
+    );
+    Ok(name)
+}
+
+/// Clamps the times in fault reports to a range in which arithmetic cannot overflow.
+fn clamp_times(state: &State, reports: &[ProberFaultReport]) -> Vec<ProberFaultReport> {
+    let mut reports = reports.to_vec();
+    for report in reports.iter_mut().filter_map(|r| r.report.as_mut()) {
+        report.at_us = report.at_us.clamp(0, state.now().saturating_add(rows::AHEAD_US));
+        report.clock_error_us = report.clock_error_us.min(rows::LONGEST_US);
+    }
+    reports
+}

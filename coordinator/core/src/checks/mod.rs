@@ -1,0 +1,137 @@
+//! Checks: the pairs of a probe and one of its targets.
+//!
+//! This module finds the checks that exist, and computes those that a probe should have.
+//! `check_sync.rs` then creates, changes and removes checks to match.
+
+pub mod account;
+pub mod assign;
+pub mod verdict;
+pub mod votes;
+
+use probity_proto::check::CheckName;
+use probity_proto::v1::probe_alert::Condition;
+use probity_proto::v1::resource::Spec;
+use probity_proto::v1::*;
+use probity_proto::{key, lower};
+
+use crate::ranking;
+use crate::state::{State, resource_key, slos};
+use crate::table::path_key;
+
+/// Returns the names of a probe's checks.
+pub fn of_probe(state: &State, namespace: &str, probe: &str) -> Vec<String> {
+    records_of_probe(state, namespace, probe).map(|c| c.check.clone()).collect()
+}
+
+/// Returns a probe's checks.
+pub fn records_of_probe<'a>(
+    state: &'a State,
+    namespace: &str,
+    probe: &str,
+) -> impl Iterator<Item = &'a CheckRecord> + use<'a> {
+    let single = state.checks.get(&path_key([namespace, probe]));
+    // Only a probe without a list of targets has a check named like the probe. It has no other
+    // checks, so the slow prefix search is skipped.
+    let listed = match single {
+        Some(_) => None,
+        None => Some(state.checks.prefix(&key::prefix(&[namespace, probe]))),
+    };
+    single.into_iter().chain(listed.into_iter().flatten())
+}
+
+/// Returns the namespace and the probe of a check. This also works if the check's target was
+/// removed, because probers may still report earlier slots of that check.
+pub(crate) fn probe_of<'s>(state: &'s State, check: &str) -> Option<(&'s str, &'s str)> {
+    let present = state.checks.get(check).map(|c| (&*c.namespace, &*c.probe));
+    present.or_else(|| state.retired_checks.get(check).map(|r| (&*r.namespace, &*r.probe)))
+}
+
+/// Returns the checks that a probe should have.
+pub(crate) fn wanted(state: &State, namespace: &str, probe: &str) -> Vec<CheckRecord> {
+    let Some(resource) = state.resources.get(&resource_key("Probe", namespace, probe)) else {
+        return Vec::new();
+    };
+    let Some(Spec::Probe(spec)) = &resource.spec else { return Vec::new() };
+    of_targets(state, namespace, probe, targets(state, resource, spec))
+}
+
+/// Returns the present targets of a probe, each of which has a check. They come from the probe's
+/// spec or from its discovery.
+pub(crate) fn targets<'a>(state: &'a State, probe: &Resource, spec: &'a ProbeSpec) -> &'a [Target] {
+    match state.discoveries.get(&path_key([&probe.namespace, &probe.name])) {
+        Some(discovered) if spec.discovery.is_some() => &discovered.targets,
+        _ => &spec.targets,
+    }
+}
+
+/// Returns the checks that these targets of a probe should have.
+pub(crate) fn of_targets(
+    state: &State,
+    namespace: &str,
+    probe: &str,
+    targets: &[Target],
+) -> Vec<CheckRecord> {
+    let Some(resource) = state.resources.get(&resource_key("Probe", namespace, probe)) else {
+        return Vec::new();
+    };
+    let Some(Spec::Probe(spec)) = &resource.spec else { return Vec::new() };
+    let thresholds_us = thresholds(state, namespace, probe, spec);
+    targets
+        .iter()
+        .filter_map(|target| {
+            // These conversions succeeded before, when the command was proposed.
+            let check_spec = lower::check_spec(spec, target).ok()?;
+            let placement = placement_of(spec, &check_spec, target).ok()?;
+            let check = CheckName { namespace, probe, target: &target.key }.to_string();
+            Some(CheckRecord {
+                check,
+                namespace: namespace.to_owned(),
+                probe: probe.to_owned(),
+                target_key: target.key.clone(),
+                generation: 1,
+                spec: Some(check_spec),
+                interval_us: spec.interval_us.max(1),
+                thresholds_us: thresholds_us.clone(),
+                placement: Some(placement),
+                rule: spec.verdict,
+                labels: target.labels.clone(),
+                ..CheckRecord::default()
+            })
+        })
+        .collect()
+}
+
+/// Returns the rules that choose the probers for a target's check.
+pub fn placement_of(
+    probe: &ProbeSpec,
+    check: &CheckSpec,
+    target: &Target,
+) -> Result<Placement, String> {
+    let placement = lower::placement(&probe.placement.clone().unwrap_or_default(), target)?;
+    Ok(Placement { needs: ranking::needs(check), ..placement })
+}
+
+/// Returns the latency thresholds that a probe's alerts and SLOs use, in microseconds. A run is too
+/// slow if it takes longer than a threshold. The list is sorted in ascending order, without
+/// duplicates.
+fn thresholds(state: &State, namespace: &str, probe: &str, spec: &ProbeSpec) -> Vec<u64> {
+    let of_slos = slos::of_probe(state, namespace, probe).map(|(_, slo)| slo.max_duration_us);
+    let of_alerts = spec.alerts.iter().map(|alert| match &alert.condition {
+        Some(Condition::SlowerThan(slow)) => slow.limit_us,
+        Some(Condition::DownForUs(_) | Condition::CertificateExpiresWithinUs(_)) | None => 0,
+    });
+    let mut thresholds: Vec<u64> = of_slos.chain(of_alerts).filter(|limit| *limit > 0).collect();
+    thresholds.sort_unstable();
+    thresholds.dedup();
+    thresholds
+}
+
+/// Returns the checks of a probe's removed targets.
+pub(crate) fn retired_of<'a>(
+    state: &'a State,
+    namespace: &str,
+    probe: &str,
+) -> impl Iterator<Item = &'a RetiredCheckRecord> + use<'a> {
+    let single = state.retired_checks.get(&path_key([namespace, probe]));
+    single.into_iter().chain(state.retired_checks.prefix(&key::prefix(&[namespace, probe])))
+}

@@ -1,0 +1,177 @@
+//! Verdicts: whether a check is up, down or unknown. A quorum of the assigned probers decides, by
+//! their votes ([`crate::checks::votes`]).
+
+use std::collections::BTreeSet;
+
+use probity_proto::v1::*;
+
+use super::assign;
+use crate::pair_key;
+use crate::state::facts::{Fact, Moment};
+use crate::state::{State, events};
+
+/// The verdict rule of a check, with defaults filled in.
+pub fn rule(state: &State, check: &str) -> VerdictRule {
+    let rule = state.checks.get(check).and_then(|c| c.rule).unwrap_or_default();
+    VerdictRule {
+        quorum: rule.quorum.max(1),
+        down_after: rule.down_after.max(1),
+        recover_after: rule.recover_after.max(1),
+    }
+}
+
+/// Combines the votes of the assigned probers into a verdict. If fewer probers are assigned than
+/// `quorum`, the quorum is lowered to their number. A prober that abstains still counts as
+/// assigned.
+pub fn from_votes(quorum: u32, voices: &[Verdict]) -> Verdict {
+    let quorum = (quorum as usize).clamp(1, voices.len().max(1));
+    let count = |verdict: Verdict| voices.iter().filter(|v| **v == verdict).count();
+    let (up, down) = (count(Verdict::Up), count(Verdict::Down));
+    if down >= quorum {
+        Verdict::Down
+    } else if up + down >= quorum {
+        Verdict::Up
+    } else {
+        Verdict::Unknown
+    }
+}
+
+/// Updates the verdict of a check after a change that was observed at `seen_at_us`.
+pub(crate) fn update(state: &mut State, check: &str, seen_at_us: i64, clock_error_us: u64) {
+    let Some(record) = state.checks.get(check) else { return };
+    let quorum = rule(state, check).quorum;
+    let voices: Vec<Verdict> = assign::of_check(state, check)
+        .filter(|a| a.until_us == 0)
+        .map(|a| effective_vote(state, check, &a.prober))
+        .collect();
+    let (old, new) = (record.verdict(), from_votes(quorum, &voices));
+    if old == new {
+        return;
+    }
+    let down = voices.iter().filter(|v| **v == Verdict::Down).count();
+    let (namespace, probe) = (record.namespace.clone(), record.probe.clone());
+    let now = state.now();
+    if let Some(record) = state.checks.get_mut(check) {
+        record.verdict = new as i32;
+        record.verdict_since_us = now;
+        record.verdict_seen_at_us = seen_at_us;
+        record.verdict_clock_error_us = clock_error_us;
+    }
+    let message = format!(
+        "{check}: {} -> {} ({down} of {} probers say down)",
+        verdict_label(old),
+        verdict_label(new),
+        voices.len()
+    );
+    events::record(state, "verdict", &namespace, &format!("Probe/{probe}"), message);
+    let fact = Fact::VerdictChanged {
+        check: check.to_owned(),
+        verdict: new,
+        seen: Moment { at_us: seen_at_us, clock_error_us },
+        down,
+        probers: voices.len(),
+    };
+    state.record_fact(fact);
+}
+
+/// A verdict as a word for people.
+pub(crate) fn verdict_label(verdict: Verdict) -> &'static str {
+    match verdict {
+        Verdict::Up => "up",
+        Verdict::Down => "down",
+        Verdict::Unknown => "unknown",
+    }
+}
+
+/// A problem with a check. The kinds are separate because different people fix them: the owner of
+/// the target, of the network, or of the prober.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Finding {
+    /// A quorum of trusted probers reports the target as down.
+    TargetDown {
+        /// The probers that report the target as down.
+        probers: Vec<String>,
+    },
+    /// The target is up, but some probers cannot reach it.
+    PathBroken {
+        /// Zones in which no prober reaches the target.
+        zones: Vec<String>,
+        /// The probers that cannot reach the target.
+        probers: Vec<String>,
+    },
+    /// A prober does not count, because its own network is broken.
+    ProberSick {
+        /// Name of the prober.
+        prober: String,
+        /// Why the prober counts as sick.
+        reason: String,
+    },
+}
+
+/// All problems with a check.
+pub fn findings(state: &State, check: &str) -> Vec<Finding> {
+    let Some(record) = state.checks.get(check) else { return Vec::new() };
+    let spread_by = record
+        .placement
+        .as_ref()
+        .map(|p| p.spread_by.as_str())
+        .filter(|s| !s.is_empty())
+        .unwrap_or("zone");
+    let mut found = Vec::new();
+    let (mut down, mut up_zones, mut down_zones) = (Vec::new(), BTreeSet::new(), BTreeSet::new());
+    let assigned: BTreeSet<&String> =
+        assign::of_check(state, check).filter(|a| a.until_us == 0).map(|a| &a.prober).collect();
+    for prober in assigned.into_iter().filter_map(|name| state.probers.get(name)) {
+        let zone = prober.labels.get(spread_by).cloned().unwrap_or_default();
+        match effective_vote(state, check, &prober.name) {
+            Verdict::Up => drop(up_zones.insert(zone)),
+            Verdict::Down => {
+                down.push(prober.name.clone());
+                down_zones.insert(zone);
+            }
+            Verdict::Unknown if prober.sick => found.push(Finding::ProberSick {
+                prober: prober.name.clone(),
+                reason: prober.sick_reason.clone(),
+            }),
+            Verdict::Unknown => {}
+        }
+    }
+    if record.verdict() == Verdict::Down {
+        found.insert(0, Finding::TargetDown { probers: down });
+    } else if !down.is_empty() && !up_zones.is_empty() {
+        let zones = down_zones.difference(&up_zones).filter(|z| !z.is_empty()).cloned().collect();
+        found.insert(0, Finding::PathBroken { zones, probers: down });
+    }
+    found
+}
+
+/// The vote of an assigned prober. An absent or sick prober abstains.
+pub(crate) fn effective_vote(state: &State, check: &str, prober: &str) -> Verdict {
+    let trusted = state.probers.get(prober).is_some_and(|p| p.alive && !p.sick);
+    let voter = state.voters.get(&pair_key(check, prober)).filter(|_| trusted);
+    voter.map_or(Verdict::Unknown, |v| v.voice())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use Verdict::{Down, Unknown, Up};
+
+    #[test]
+    fn verdict_needs_a_quorum_of_votes() {
+        let cases: &[(u32, &[Verdict], Verdict)] = &[
+            (2, &[Up, Up, Up], Up),
+            (2, &[Up, Up, Down], Up),
+            (2, &[Up, Down, Down], Down),
+            (2, &[Unknown, Unknown, Up], Unknown),
+            (2, &[Unknown, Up, Down], Up),
+            (2, &[Up], Up),
+            (2, &[Down], Down),
+            (1, &[Up, Down], Down),
+            (2, &[], Unknown),
+        ];
+        for (quorum, voices, expected) in cases {
+            assert_eq!(from_votes(*quorum, voices), *expected, "{quorum} of {voices:?}");
+        }
+    }
+}

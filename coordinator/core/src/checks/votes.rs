@@ -1,0 +1,223 @@
+//! Tracks each prober's vote on a check. Also keeps the prober's newest runs of that check, for
+//! operators to read.
+//!
+//! A vote changes after several consecutive runs are all good or all bad. A new prober abstains
+//! until it has such a streak. A prober abstains again if it misses too many consecutive runs.
+
+use probity_proto::reason::Class;
+use probity_proto::v1::*;
+use prost::Message;
+
+use super::assign::{self, SlotSpan};
+use super::verdict;
+use crate::state::State;
+use crate::{pair_key, pair_prefix};
+
+/// Outcomes older than this still count for the error budget, but never change a verdict.
+const LATE_US: i64 = 120 * 1_000_000;
+/// A prober abstains from voting on a check after it misses this many consecutive runs.
+const MISSED_ABSTAINS: u32 = 3;
+/// How many outcomes are kept per check and prober.
+pub const RECENT_KEPT: u64 = 60;
+/// How many run details are kept per check and prober.
+pub const DETAILS_KEPT: usize = 4;
+
+/// Updates a prober's vote with `span`, a series of slots that share one outcome. If the vote
+/// changes, the check's verdict can change too.
+pub(crate) fn on_slots(state: &mut State, span: &SlotSpan<'_>, row: Option<&ReportRow>) {
+    let a = span.assignment;
+    // Most rows belong to open assignments. Rows of an ended assignment affect the vote only if the
+    // prober has a new assignment for the same check.
+    if a.until_us != 0 && !assigned(state, &a.check, &a.prober) {
+        return;
+    }
+    let schedule = assign::schedule(a);
+    let (end_n, last_n) = (span.first_n + span.count, span.first_n + span.count - 1);
+    let rule = verdict::rule(state, &a.check);
+    let first_timely = schedule.first_at_or_after(state.now() - LATE_US);
+    let key = pair_key(&a.check, &a.prober);
+    if state.voters.get(&key).is_none() {
+        state.voters.put(VoterRecord {
+            check: a.check.clone(),
+            prober: a.prober.clone(),
+            ..VoterRecord::default()
+        });
+    }
+    let Some(voter) = state.voters.get_mut(&key) else { return };
+    // Rows of an ended assignment can arrive after the first rows of its successor. They are too
+    // old to count.
+    if schedule.due(last_n) < voter.last_at_us {
+        return;
+    }
+    voter.last_reason = span.reason as i32;
+    voter.last_n = last_n;
+    voter.last_at_us = schedule.due(last_n);
+    keep_outcome(voter, span);
+    let before = voter.voice();
+    let (next, after) = count_streak(voter, span, &rule, schedule.due(last_n));
+    if next == before || last_n < first_timely {
+        return;
+    }
+    voter.voice = next as i32;
+    state.current.turned.insert(a.check.clone());
+    // The run that changed the vote.
+    let turned_n =
+        (span.first_n + u64::from(after.saturating_sub(1))).clamp(first_timely.min(last_n), last_n);
+    let seen_at_us = assign::ended_at(a, row, turned_n, (turned_n + 1).min(end_n));
+    verdict::update(state, &a.check, seen_at_us, row.map_or(0, |r| r.clock_error_us));
+}
+
+/// Adds the outcomes in `span` to the voter's counts of consecutive good, bad and missed runs.
+/// Returns the resulting vote, and a number of slots. If the vote changes, this number says where:
+/// 2 means at the second slot of `span`.
+fn count_streak(
+    voter: &mut VoterRecord,
+    span: &SlotSpan<'_>,
+    rule: &VerdictRule,
+    last_due: i64,
+) -> (Verdict, u32) {
+    let count = u32::try_from(span.count).unwrap_or(u32::MAX);
+    // A missed run does not end a streak of good or bad runs.
+    let (streak, needed, turns_to) = match span.reason.class() {
+        Class::Good => {
+            (voter.missed_streak, voter.bad_streak) = (0, 0);
+            (&mut voter.good_streak, rule.recover_after, Verdict::Up)
+        }
+        Class::Bad => {
+            (voter.missed_streak, voter.good_streak) = (0, 0);
+            voter.last_bad_at_us = last_due;
+            (&mut voter.bad_streak, rule.down_after, Verdict::Down)
+        }
+        Class::Missed => (&mut voter.missed_streak, MISSED_ABSTAINS, Verdict::Unknown),
+    };
+    let after = needed.saturating_sub(*streak).max(1);
+    *streak = streak.saturating_add(count);
+    let turned = *streak >= needed;
+    (if turned { turns_to } else { voter.voice() }, after)
+}
+
+/// Whether a prober runs a check now.
+fn assigned(state: &State, check: &str, prober: &str) -> bool {
+    assign::of_check(state, check).any(|a| a.until_us == 0 && a.prober == prober)
+}
+
+/// Withdraws a prober's votes on all its checks. Called when the cluster has lost contact with the
+/// prober. New reports let the prober vote again.
+pub(crate) fn abstain(state: &mut State, prober: &str) {
+    let checks: Vec<String> = assign::of_prober(state, prober)
+        .filter(|a| a.until_us == 0)
+        .map(|a| a.check.clone())
+        .collect();
+    for check in checks {
+        if let Some(voter) = state.voters.get_mut(&pair_key(&check, prober)) {
+            voter.voice = Verdict::Unknown as i32;
+            (voter.good_streak, voter.bad_streak) = (0, 0);
+        }
+    }
+}
+
+/// Drops the votes of probers that no longer run the check.
+pub(crate) fn drop_unassigned(state: &mut State, check: &str) {
+    let gone: Vec<_> = state
+        .voters
+        .prefix(&pair_prefix(check))
+        .filter(|v| !assigned(state, check, &v.prober))
+        .map(crate::Record::key)
+        .collect();
+    for key in gone {
+        state.voters.remove(&key);
+    }
+}
+
+/// Keeps the newest outcomes, for operators to read. If the prober later turns out to be sick,
+/// these outcomes are also needed to recount its runs as missed.
+fn keep_outcome(voter: &mut VoterRecord, span: &SlotSpan<'_>) {
+    let count = u32::try_from(span.count).unwrap_or(u32::MAX);
+    match voter.recent.last_mut() {
+        Some(last) if last.reason == span.reason as i32 && last.slower_than == span.slower_than => {
+            last.count = last.count.saturating_add(count)
+        }
+        _ => voter.recent.push(OutcomeRun {
+            count,
+            reason: span.reason as i32,
+            slower_than: span.slower_than,
+        }),
+    }
+    let mut surplus =
+        voter.recent.iter().map(|r| u64::from(r.count)).sum::<u64>().saturating_sub(RECENT_KEPT);
+    let mut whole = 0;
+    for run in &mut voter.recent {
+        if u64::from(run.count) > surplus {
+            run.count -= surplus as u32;
+            break;
+        }
+        surplus -= u64::from(run.count);
+        whole += 1;
+    }
+    voter.recent.drain(..whole);
+}
+
+/// Stores the run details from `row`, such as durations and error messages, for operators to read.
+/// Drops older details to stay within `DETAILS_KEPT` per check and prober.
+pub(crate) fn keep_details(state: &mut State, a: &AssignmentRecord, row: &ReportRow) {
+    if row.details.is_empty() {
+        return;
+    }
+    let Some(voter) = state.voters.get_mut(&pair_key(&a.check, &a.prober)) else { return };
+    voter.details.extend(row.details.iter().map(|d| d.encode_to_vec().into()));
+    drop_old_details(voter);
+    if let Some(newest) = row.details.last() {
+        voter.last_duration_us = newest.duration_us;
+    }
+}
+
+/// The fields of a [`RunDetail`] that decide whether the detail is kept. Decoding into this type
+/// skips the detail's other fields, such as its texts.
+#[derive(Message)]
+struct DetailOutline {
+    #[prost(enumeration = "Reason", tag = "4")]
+    reason: i32,
+    #[prost(string, tag = "12")]
+    path: String,
+}
+
+/// Drops the oldest run details when `voter` has too many. Two runs always keep their details: the
+/// newest bad run, and the newest run with a traceroute. People ask for these after the target has
+/// recovered.
+fn drop_old_details(voter: &mut VoterRecord) {
+    let surplus = voter.details.len().saturating_sub(DETAILS_KEPT);
+    // Most checks never failed, so their details need not be decoded.
+    let candidates = if voter.last_bad_at_us == 0 { &[][..] } else { &voter.details };
+    let outline = |bytes: &[u8]| DetailOutline::decode(bytes).unwrap_or_default();
+    let runs: Vec<DetailOutline> = candidates.iter().map(|bytes| outline(bytes)).collect();
+    let spared = [
+        runs.iter().rposition(|run| run.reason().class() == Class::Bad),
+        runs.iter().rposition(|run| !run.path.is_empty()),
+    ];
+    let oldest = (0..).filter(|place| !spared.contains(&Some(*place))).take(surplus);
+    for (dropped, place) in oldest.enumerate() {
+        voter.details.remove(place - dropped);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn newest_bad_run_and_newest_path_outlive_newer_runs() {
+        let run = |n, reason: Reason, path: &str| {
+            let (reason, path) = (reason as i32, path.to_owned());
+            RunDetail { n, reason, path, ..RunDetail::default() }.encode_to_vec().into()
+        };
+        let mut details =
+            vec![run(1, Reason::ConnectTimeout, "10.0.0.1"), run(2, Reason::ConnectTimeout, "")];
+        details.extend((3..=8).map(|n| run(n, Reason::Good, "")));
+        let mut voter = VoterRecord { details, last_bad_at_us: 1, ..VoterRecord::default() };
+
+        drop_old_details(&mut voter);
+
+        let kept = voter.details.iter().map(|bytes| RunDetail::decode(&bytes[..]).map(|run| run.n));
+        assert_eq!(kept.collect::<Result<Vec<_>, _>>(), Ok(vec![1, 2, 7, 8]));
+    }
+}

@@ -1,0 +1,283 @@
+//! Stores the tokens and revocations for access control (rule R13). Only the hash of each token's
+//! secret is stored.
+//!
+//! This module does not verify the signatures of certificates or certificate requests. The
+//! coordinator does that before it proposes a command.
+
+use probity_proto::v1::*;
+
+use crate::refusal::refused;
+use crate::state::{State, audit};
+
+/// Maximum number of stored tokens, of all kinds together. The limit is high because each new host
+/// needs its own token to join.
+pub const TOKENS_KEPT: usize = 10_000;
+/// Maximum number of stored revocations. A revocation is never dropped, so new ones are refused at
+/// this limit.
+pub const REVOCATIONS_KEPT: usize = 10_000;
+/// How long a used or expired token is kept, so that an error can say why it is rejected.
+const TOKEN_KEPT_US: i64 = 30 * 86_400 * 1_000_000;
+/// How long a client can retry with a join token, counted from the token's first use. The retry
+/// must present the same public key as the first request. A client needs to retry if the
+/// coordinator's response gets lost.
+const RETRY_US: i64 = 15 * 60 * 1_000_000;
+
+/// Adds a new token.
+pub(crate) fn create(
+    state: &mut State,
+    command: &Command,
+    op: &CreateToken,
+) -> Result<TokenRecord, Refused> {
+    let Some(requested) = &op.token else {
+        return Err(refused(RefusalCode::Invalid, "the command has no token"));
+    };
+    let now = state.now();
+    let token = TokenRecord {
+        created_at_us: now,
+        created_by: command.actor.clone(),
+        expires_at_us: now.saturating_add(i64::try_from(op.valid_us).unwrap_or(i64::MAX)),
+        used_at_us: 0,
+        used_from: String::new(),
+        used_key: Vec::new(),
+        revoked_at_us: 0,
+        ..requested.clone()
+    };
+    if token.id.is_empty() || token.hash.len() != 32 || state.tokens.get(&token.id).is_some() {
+        return Err(refused(
+            RefusalCode::Invalid,
+            "a token needs an unused id and a hash of 32 bytes",
+        ));
+    }
+    drop_old_tokens(state);
+    if state.tokens.len() >= TOKENS_KEPT {
+        return Err(refused(
+            RefusalCode::Invalid,
+            format!(
+                "the limit of {TOKENS_KEPT} tokens is reached; a token is dropped 30 days after it \
+                 expires"
+            ),
+        ));
+    }
+    let kind = use_word(token.r#use());
+    let after = format!(
+        "{kind} as {} ({}) until {}",
+        token.name,
+        token.grants.join(", "),
+        token.expires_at_us
+    );
+    audit::record(state, command, "create", &format!("Token/{}", token.id), "", &after);
+    state.tokens.put(token.clone());
+    state.meta_mut().access_revision += 1;
+    Ok(token)
+}
+
+/// The name of a token's purpose: `enrol`, `read` or `annotate`.
+pub fn use_word(token_use: TokenUse) -> &'static str {
+    match token_use {
+        TokenUse::Unspecified | TokenUse::Enrol => "enrol",
+        TokenUse::Read => "read",
+        TokenUse::Annotate => "annotate",
+    }
+}
+
+/// Deletes the tokens that have been expired for longer than [`TOKEN_KEPT_US`]. If a token's first
+/// use is later than its expiry, the time counts from that use instead.
+fn drop_old_tokens(state: &mut State) {
+    let now = state.now();
+    let old =
+        |t: &&TokenRecord| now.saturating_sub(t.expires_at_us.max(t.used_at_us)) > TOKEN_KEPT_US;
+    let gone: Vec<String> = state.tokens.iter().filter(old).map(|t| t.id.clone()).collect();
+    for id in gone {
+        state.tokens.remove(&id);
+    }
+}
+
+/// Why a token cannot be used at `now`; `None` if it can.
+pub fn unusable(token: &TokenRecord, now: i64) -> Option<String> {
+    if token.revoked_at_us != 0 {
+        Some(format!("token {} was revoked", token.id))
+    } else if now >= token.expires_at_us {
+        Some(format!("token {} has expired", token.id))
+    } else {
+        None
+    }
+}
+
+/// Checks whether a join token can be used at `now`. The coordinator also calls this before it
+/// proposes a command, so that attempts with guessed tokens do not fill the log.
+pub fn check_use(state: &State, op: &UseToken, now: i64) -> Result<TokenRecord, Refused> {
+    // An unknown id and a wrong secret give the same error, so that a guess reveals no ids.
+    let known =
+        state.tokens.get(&op.id).filter(|t| t.hash == op.hash && t.r#use() == TokenUse::Enrol);
+    let Some(token) = known else {
+        return Err(refused(
+            RefusalCode::NotFound,
+            format!(
+                "token {:?} is not known here, or its secret is wrong (`probity ca token` creates \
+                 a token)",
+                op.id
+            ),
+        ));
+    };
+    let is_retry =
+        token.used_at_us != 0 && token.used_key == op.key && now <= token.used_at_us + RETRY_US;
+    if token.used_at_us != 0 && !is_retry {
+        let message = format!(
+            "token {} was used already, from {} (a token works once; `probity ca token` creates \
+             another)",
+            token.id, token.used_from
+        );
+        return Err(refused(RefusalCode::Invalid, message));
+    }
+    // A retry is allowed after the token expired, but not after a revocation.
+    if let Some(why) = unusable(token, if is_retry { token.used_at_us } else { now }) {
+        return Err(refused(
+            RefusalCode::Invalid,
+            format!("{why} (`probity ca token` creates another)"),
+        ));
+    }
+    if is_retry
+        && state
+            .revocations
+            .get(&format!("name/{}", token.name))
+            .is_some_and(|r| r.at_us >= token.used_at_us)
+    {
+        return Err(refused(
+            RefusalCode::Invalid,
+            format!(
+                "{:?} was revoked since token {} was used (`probity ca token` creates another)",
+                token.name, token.id
+            ),
+        ));
+    }
+    Ok(token.clone())
+}
+
+/// Marks a join token as used, and binds it to the client's public key.
+pub(crate) fn use_token(
+    state: &mut State,
+    command: &Command,
+    op: &UseToken,
+) -> Result<TokenRecord, Refused> {
+    let now = state.now();
+    let token = check_use(state, op, now)?;
+    // A retry does not change the time of first use. Otherwise retries could go on for ever.
+    let used_at_us = if token.used_at_us == 0 { now } else { token.used_at_us };
+    let used = TokenRecord {
+        used_at_us,
+        used_from: command.origin.clone(),
+        used_key: op.key.clone(),
+        ..token
+    };
+    let after = format!("certificate {} ({})", op.serial, used.grants.join(", "));
+    let enrolment = Command { actor: used.name.clone(), ..command.clone() };
+    audit::record(state, &enrolment, "enrol", &format!("Certificate/{}", used.name), "", &after);
+    state.tokens.put(used.clone());
+    state.meta_mut().access_revision += 1;
+    Ok(used)
+}
+
+/// Whether the text looks like the serial number of a certificate: at least 16 lowercase
+/// hexadecimal digits. The name in a certificate can also look like this. To revoke by such a name,
+/// the operator sets `Revoke.kind` to `name`.
+fn is_serial(what: &str) -> bool {
+    what.len() >= 16 && what.bytes().all(|b| b.is_ascii_digit() || (b'a'..=b'f').contains(&b))
+}
+
+/// Revokes a token by its id, a certificate by its serial number, or all certificates of a name.
+/// Returns which of the three it was.
+pub(crate) fn revoke(
+    state: &mut State,
+    command: &Command,
+    op: &Revoke,
+) -> Result<&'static str, Refused> {
+    let now = state.now();
+    if op.what.is_empty() || op.what.len() > 253 {
+        return Err(refused(
+            RefusalCode::Invalid,
+            format!(
+                "expected a name, a serial number or the id of a token, of 1 to 253 bytes; got {} \
+                 bytes",
+                op.what.len()
+            ),
+        ));
+    }
+    if op.kind.is_empty()
+        && let Some(token) = state.tokens.get_mut(&op.what)
+    {
+        token.revoked_at_us = now;
+        state.meta_mut().access_revision += 1;
+        audit::record(state, command, "revoke", &format!("Token/{}", op.what), "", &op.reason);
+        return Ok("token");
+    }
+    let kind = match op.kind.as_str() {
+        "serial" => "serial",
+        "name" => "name",
+        _ if is_serial(&op.what) => "serial",
+        _ => "name",
+    };
+    let subject = format!("{kind}/{}", op.what);
+    let before = state.revocations.get(&subject).map(|r| r.at_us.to_string()).unwrap_or_default();
+    if before.is_empty() && state.revocations.len() >= REVOCATIONS_KEPT {
+        return Err(refused(
+            RefusalCode::Invalid,
+            format!(
+                "the limit of {REVOCATIONS_KEPT} revocations is reached: create a new root \
+                 certificate"
+            ),
+        ));
+    }
+    state.revocations.put(RevocationRecord {
+        subject,
+        at_us: now,
+        actor: command.actor.clone(),
+        reason: op.reason.clone(),
+    });
+    state.meta_mut().access_revision += 1;
+    audit::record(
+        state,
+        command,
+        "revoke",
+        &format!("Certificate/{}", op.what),
+        &before,
+        &op.reason,
+    );
+    Ok(kind)
+}
+
+/// Returns the last time at which all certificates with this name were revoked, or 0 if that never
+/// happened. A revocation covers every certificate issued up to and including the second of the
+/// revocation.
+pub(crate) fn name_revoked_us(state: &State, name: &str) -> i64 {
+    state.revocations.get(&format!("name/{name}")).map_or(0, |r| r.at_us)
+}
+
+/// Records the renewal of a certificate. Refuses the renewal if the client's current certificate is
+/// revoked. The coordinator checked this before it proposed the command, but a revocation may have
+/// been committed since then.
+pub(crate) fn record_issue(
+    state: &mut State,
+    command: &Command,
+    op: &RecordIssue,
+) -> Result<(), Refused> {
+    let by_name = state
+        .revocations
+        .get(&format!("name/{}", op.name))
+        .is_some_and(|r| op.shown_not_before_s <= r.at_us / 1_000_000);
+    let by_serial = |serial: &String| state.revocations.get(&format!("serial/{serial}")).is_some();
+    if by_name || by_serial(&op.shown_serial) || op.shown_issuers.iter().any(by_serial) {
+        return Err(refused(
+            RefusalCode::Invalid,
+            format!("the certificate of {:?} ({}) was revoked", op.name, op.shown_serial),
+        ));
+    }
+    audit::record(
+        state,
+        command,
+        "renew",
+        &format!("Certificate/{}", op.name),
+        &op.before,
+        &op.after,
+    );
+    Ok(())
+}

@@ -1,0 +1,6 @@
+//! The cluster itself: its members, their versions and states, and the credentials that it accepts.
+
+pub mod access;
+pub mod members;
+pub mod state_differences;
+pub mod upgrade;

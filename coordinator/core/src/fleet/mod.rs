@@ -1,0 +1,339 @@
+//! The fleet: which probers are alive. Probers send heartbeats, which the leader tracks only in
+//! memory. The leader proposes a command only when a prober joins, falls silent, or has a new
+//! result of its self-check.
+//!
+//! When a prober falls silent, the same command moves its checks to other suitable probers. If none
+//! is suitable, the silent prober keeps its assignments. It might still be running them (rule R9).
+//! If not, it reports the gap when it comes back. Either way, each slot is accounted for (rule R1).
+//!
+//! A prober that comes back must stay alive for a while before it gets checks again. The wait grows
+//! each time the prober drops out. The prober does not wait if no other prober can take checks.
+//!
+//! A restart of the whole fleet is a special case: no prober has to wait. Once one prober is back,
+//! the others have a short time to reconnect and keep their assignments.
+
+pub(crate) mod closing;
+pub(crate) mod lost_slots;
+pub mod placement;
+pub(crate) mod prober_health;
+pub(crate) mod rebalance;
+pub mod rows;
+
+use std::collections::BTreeSet;
+
+use probity_proto::units;
+use probity_proto::v1::*;
+
+use crate::alerting::tickets::{self, Ticket};
+use crate::checks::{assign, votes};
+use crate::ranking;
+use crate::refusal::refused;
+use crate::state::presence::{
+    FORGET_AFTER_US, SILENT_ALERT_AFTER_US, UNTIL_ANY_RETURNS, eligible, forget_at, keeps_checks,
+    silent_alert_at,
+};
+use crate::state::{State, events};
+
+/// When a silent prober comes back, it must stay alive this long before it gets checks again. The
+/// wait doubles each time the prober drops out and comes back, up to `RETURN_MAX_US`.
+///
+/// This is also the grace period after an outage of all probers. Once the first prober is back, the
+/// absent probers keep their checks this long.
+const RETURN_US: i64 = 30 * 1_000_000;
+/// Upper limit on the time that a returning prober must stay alive before checks are assigned to it
+/// again. That time starts at `RETURN_US`, and doubles whenever the prober drops out again.
+const RETURN_MAX_US: i64 = 600 * 1_000_000;
+/// The cluster counts how often each prober drops out and comes back ("flaps"). That count is reset
+/// to zero if the prober stays alive this long.
+const FLAPS_RESET_US: i64 = 600 * 1_000_000;
+/// Maximum number of removed probers for which the state remembers the last accepted row. A prober
+/// that returns may have missed the acknowledgement of that row, and would send it again.
+pub const DEPARTED_KEPT: usize = 1_000;
+/// The record of a long-silent prober cannot be deleted while the prober still has assignments. The
+/// deletion is tried again after this long.
+const FORGET_RETRY_US: i64 = 24 * 3_600 * 1_000_000;
+
+/// Handles the prober timers that expired when the current command advanced the clock. `before` is
+/// the clock's old value. Each timer has one of these effects:
+///
+/// - A prober that came back becomes eligible for checks again.
+/// - An alert reports a silent prober.
+/// - The record of a long-silent prober is deleted.
+/// - A prober loses its checks, because it did not reconnect in time after a restart of all
+///   probers.
+pub(crate) fn apply_due_changes(state: &mut State, before: i64) {
+    let now = state.now();
+    let turns = state
+        .index
+        .turns
+        .range((before.saturating_add(1), String::new())..)
+        .take_while(|(at, _)| *at <= now);
+    let turned: BTreeSet<String> = turns.map(|(_, name)| name.clone()).collect();
+    if turned.is_empty() {
+        return;
+    }
+    let passed = |at: i64| at > before && at <= now;
+    let mut placed = Vec::new();
+    for prober in
+        turned.iter().filter_map(|name| state.probers.get(name).cloned()).collect::<Vec<_>>()
+    {
+        if passed(if prober.alive { prober.eligible_at_us } else { prober.kept_until_us }) {
+            placed.push(prober.name.clone());
+        }
+        if !prober.alive && passed(silent_alert_at(&prober)) {
+            open_silent_ticket(state, &prober.name);
+        }
+        if !prober.alive && passed(forget_at(&prober)) {
+            forget(state, prober);
+        }
+    }
+    let absent = placed.iter().filter(|name| state.probers.get(name).is_some_and(|p| !p.alive));
+    let moved: BTreeSet<String> = absent.flat_map(|name| open_checks(state, name)).collect();
+    let fleet = placement::Fleet::of(state);
+    for check in &moved {
+        rebalance::place_or_defer(state, &fleet, check);
+    }
+    if !placed.is_empty() {
+        rebalance::compare_newcomers(state, placed);
+    }
+}
+
+fn open_silent_ticket(state: &mut State, prober: &str) {
+    let silent_for = units::format_duration(SILENT_ALERT_AFTER_US.unsigned_abs());
+    let message = format!(
+        "prober {prober} has been silent for {silent_for}: is its host up? Other probers run its \
+         checks. If it is gone for good, run `probity delete prober {prober}`"
+    );
+    tickets::open(state, Ticket::ProberSilent { prober }, &message);
+}
+
+/// Tries to delete the record of a prober that has been silent for a long time. The record must
+/// stay while some of the prober's slots have no outcome. In that case, schedules another attempt
+/// after [`FORGET_RETRY_US`].
+fn forget(state: &mut State, prober: ProberRecord) {
+    if assign::of_prober(state, &prober.name).next().is_some() {
+        let forget_at_us = state.now().saturating_add(FORGET_RETRY_US);
+        state.put_prober(ProberRecord { forget_at_us, ..prober });
+        return;
+    }
+    drop_record(state, &prober.name);
+    events::record(
+        state,
+        "prober",
+        "",
+        &format!("Prober/{}", prober.name),
+        "was silent for a week, its record is removed".to_owned(),
+    );
+}
+
+fn drop_record(state: &mut State, name: &str) {
+    if let Some(old) = state.probers.remove(name) {
+        state.index.remove_prober(&old);
+        let ProberRecord { name, spool_id, last_sequence, retired_spools, .. } = old;
+        state.departed.put(DepartedProberRecord {
+            name,
+            spool_id,
+            last_sequence,
+            retired_spools,
+            gone_at_us: state.now(),
+        });
+        if state.departed.len() > DEPARTED_KEPT
+            && let Some(oldest) =
+                state.departed.iter().min_by_key(|d| d.gone_at_us).map(|d| d.name.clone())
+        {
+            state.departed.remove(&oldest);
+        }
+    }
+    tickets::resolve(state, Ticket::ProberSilent { prober: name });
+    tickets::resolve(state, Ticket::ProberSick { prober: name });
+}
+
+/// Removes a prober for good, on request. Its unreported slots become missed(prober_lost), its
+/// checks move to other probers, and its name can be used again.
+pub(crate) fn remove(state: &mut State, name: &str) -> Result<(), Refused> {
+    let now = state.now();
+    let Some(prober) = state.probers.get(name) else {
+        return Err(refused(RefusalCode::NotFound, format!("prober {name:?} does not exist")));
+    };
+    if prober.alive {
+        return Err(refused(
+            RefusalCode::Invalid,
+            format!("prober {name:?} is alive: stop it first, otherwise it joins again at once"),
+        ));
+    }
+    // An assignment that just started, or has rows ahead of log time, ends a moment in the future.
+    let ends_at = |a: &AssignmentRecord| match a.until_us {
+        0 if a.next_n > a.first_n => {
+            a.from_us.max(assign::schedule(a).due(a.next_n - 1).saturating_add(1))
+        }
+        0 => a.from_us,
+        until => until,
+    };
+    if assign::of_prober(state, name).any(|a| ends_at(a) > now) {
+        return Err(refused(
+            RefusalCode::Conflict,
+            format!(
+                "prober {name:?} still has assignments that are ending: try again in a few seconds"
+            ),
+        ));
+    }
+    let moved: BTreeSet<String> = open_checks(state, name).into_iter().collect();
+    let ids: Vec<u64> = assign::of_prober(state, name).map(|a| a.id).collect();
+    for id in ids {
+        closing::end(state, id);
+        lost_slots::give_up_slots(state, id);
+    }
+    drop_record(state, name);
+    let fleet = placement::Fleet::of(state);
+    for check in &moved {
+        votes::drop_unassigned(state, check);
+        rebalance::place_or_defer(state, &fleet, check);
+    }
+    events::record(state, "prober", "", &format!("Prober/{name}"), "removed".to_owned());
+    Ok(())
+}
+
+/// The checks that a prober runs now.
+fn open_checks(state: &State, prober: &str) -> Vec<String> {
+    assign::of_prober(state, prober).filter(|a| a.until_us == 0).map(|a| a.check.clone()).collect()
+}
+
+/// The next time at which a prober's state changes without a command.
+pub(crate) fn next_deadline(state: &State) -> Option<i64> {
+    next_change_after(state, state.now())
+}
+
+fn next_change_after(state: &State, after: i64) -> Option<i64> {
+    state.index.turns.range((after.saturating_add(1), String::new())..).next().map(|(at, _)| *at)
+}
+
+/// Applies a change of the fleet: probers that joined or left, and the results of their
+/// self-checks. Then places the affected checks, once for the whole change.
+pub(crate) fn change(state: &mut State, op: &FleetChange) {
+    // A prober that leaves affects its own checks only.
+    let mut moved = BTreeSet::new();
+    for name in &op.left {
+        mark_silent(state, name, &mut moved);
+    }
+    let mut newcomers = Vec::new();
+    let mut relabelled = false;
+    for hello in op.joined.iter().filter_map(|j| j.hello.as_ref()) {
+        let old = state.probers.get(&hello.name);
+        let same = |p: &ProberRecord| {
+            p.labels == hello.labels
+                && ranking::needed_capabilities(&p.capabilities)
+                    == ranking::needed_capabilities(&hello.capabilities)
+        };
+        relabelled |= old.is_some_and(|p| !same(p));
+        if old.is_none_or(|p| !p.alive) {
+            newcomers.push(hello.name.clone());
+        }
+        join(state, hello);
+    }
+    if state.probers.iter().all(|p| !p.alive) {
+        keep_absent(state, UNTIL_ANY_RETURNS);
+    }
+    for report in &op.sickness {
+        prober_health::on_self_check(state, report);
+    }
+    // After a change of leader all probers send a hello. A hello of a known, unchanged prober moves
+    // no checks.
+    let fleet =
+        if moved.is_empty() { placement::Fleet::default() } else { placement::Fleet::of(state) };
+    for check in &moved {
+        rebalance::place_or_defer(state, &fleet, check);
+    }
+    // A new prober can be a better match for any check. A known prober with new labels or
+    // capabilities can also lose checks, so all checks are placed again.
+    if relabelled {
+        rebalance::place_all(state);
+    } else if !newcomers.is_empty() {
+        rebalance::compare_newcomers(state, newcomers);
+    }
+}
+
+fn keep_absent(state: &mut State, until: i64) {
+    let absent: Vec<ProberRecord> = state.probers.iter().filter(|p| !p.alive).cloned().collect();
+    for prober in absent {
+        state.put_prober(ProberRecord { kept_until_us: until, ..prober });
+    }
+}
+
+fn mark_silent(state: &mut State, name: &str, moved: &mut BTreeSet<String>) {
+    let now = state.now();
+    let Some(mut prober) = state.probers.get(name).filter(|p| p.alive).cloned() else { return };
+    if now - prober.since_us > FLAPS_RESET_US {
+        prober.flaps = 0;
+    }
+    prober.alive = false;
+    prober.since_us = now;
+    prober.forget_at_us = now.saturating_add(FORGET_AFTER_US);
+    state.put_prober(prober);
+    moved.extend(open_checks(state, name));
+    votes::abstain(state, name);
+    events::record(
+        state,
+        "prober",
+        "",
+        &format!("Prober/{name}"),
+        "is silent, its checks move to other probers".to_owned(),
+    );
+}
+
+fn join(state: &mut State, hello: &ProberHello) {
+    let now = state.now();
+    if state.probers.iter().all(|p| !p.alive) {
+        keep_absent(state, now + RETURN_US);
+    }
+    let others = state.probers.iter().any(|p| p.name != hello.name && eligible(p, now));
+    let known = state.probers.get(&hello.name).cloned();
+    let was_known = known.is_some();
+    let mut prober = ProberRecord {
+        name: hello.name.clone(),
+        labels: hello.labels.clone(),
+        capabilities: hello.capabilities.clone(),
+        proxies: hello.proxies.clone(),
+        version: hello.version.clone(),
+        alive: true,
+        kept_until_us: 0,
+        ..known.clone().unwrap_or_default()
+    };
+    let message = match known {
+        Some(old) if old.alive => None,
+        Some(old) => {
+            prober.since_us = now;
+            // No wait if the prober has kept its checks, or if no other prober can run them.
+            if others && !keeps_checks(&old, now) {
+                prober.flaps = old.flaps.saturating_add(1);
+                let wait =
+                    RETURN_US.saturating_mul(1 << (prober.flaps - 1).min(10)).min(RETURN_MAX_US);
+                prober.eligible_at_us = now + wait;
+            } else {
+                prober.eligible_at_us = now;
+            }
+            Some("is back")
+        }
+        None => {
+            prober.since_us = now;
+            Some("joined")
+        }
+    };
+    if let Some(gone) = state.departed.remove(&hello.name) {
+        // Its rows continue after the last accepted one, even if the prober never got the
+        // acknowledgement.
+        (prober.spool_id, prober.last_sequence, prober.retired_spools) =
+            (gone.spool_id, gone.last_sequence, gone.retired_spools);
+    } else if !was_known
+        && !hello.cluster_id.is_empty()
+        && hello.cluster_id == state.meta().cluster_id
+    {
+        // The prober was away so long that its record was dropped, but it still has its spool. Its
+        // rows continue after the last one that it knows as acknowledged.
+        (prober.spool_id, prober.last_sequence) = (hello.spool_id.clone(), hello.acknowledged);
+    }
+    state.put_prober(prober);
+    tickets::resolve(state, Ticket::ProberSilent { prober: &hello.name });
+    if let Some(message) = message {
+        events::record(state, "prober", "", &format!("Prober/{}", hello.name), message.to_owned());
+    }
+}

@@ -1,0 +1,208 @@
+//! Maintenance: planned work on some probes and SLOs of a namespace.
+//!
+//! While a window of a maintenance runs, it can hold back notifications, exclude runs from the
+//! budget report, and pause probing. The alerting, the ledgers and the placement only ask this
+//! module whether at least one window applies. So overlapping maintenances need no special rules.
+//!
+//! The start and end of a window are times since the Unix epoch. Apply knows neither time zones nor
+//! cron: the coordinators convert the times of a single window before they propose it, and the
+//! leader plans the next windows of a recurring maintenance ([`crate::unplanned`]).
+
+use std::ops::Range;
+
+use probity_proto::key;
+use probity_proto::v1::resource::Spec;
+use probity_proto::v1::*;
+
+use crate::bounds::NAMESPACE_MAINTENANCES_MAX;
+use crate::checks::assign::{self, SlotSpan};
+use crate::state::alert_source::AlertSource;
+use crate::state::resource_change::{After, Change};
+use crate::state::{State, resource_key};
+
+/// The resource kind.
+pub(crate) const KIND: &str = "Maintenance";
+/// Maximum number of `Maintenance` resources in the cluster.
+pub const CLUSTER_MAINTENANCES_MAX: usize = 2_000;
+/// The name that selects every probe and SLO of the namespace.
+pub(crate) const EVERYTHING: &str = "*";
+
+/// Returns the specification of a maintenance.
+pub(crate) fn spec_of(resource: &Resource) -> Option<&MaintenanceSpec> {
+    match &resource.spec {
+        Some(Spec::Maintenance(spec)) => Some(spec),
+        _ => None,
+    }
+}
+
+/// Whether a probe or an SLO has the name and labels that a maintenance asks for.
+///
+/// The caller must make sure that `object` is in the maintenance's namespace. An SLO is matched
+/// only by its own name and labels, not by those of its probe.
+pub fn selects(spec: &MaintenanceSpec, object: &Resource) -> bool {
+    let mut labels = spec.selector.iter().flat_map(|selector| &selector.match_labels);
+    let has_name = |name: &String| name == EVERYTHING || *name == object.name;
+    (spec.names.is_empty() || spec.names.iter().any(has_name))
+        && labels.all(|(label, value)| object.labels.get(label) == Some(value))
+}
+
+/// Whether a maintenance selects an SLO, either directly or through the SLO's probe.
+fn selects_slo(spec: &MaintenanceSpec, slo: &Resource, probe: Option<&Resource>) -> bool {
+    selects(spec, slo) || probe.is_some_and(|probe| selects(spec, probe))
+}
+
+pub(crate) fn find<'a>(
+    state: &'a State,
+    kind: &str,
+    namespace: &str,
+    name: &str,
+) -> Option<&'a Resource> {
+    state.resources.get(&resource_key(kind, namespace, name))
+}
+
+fn probe_of_slo<'a>(state: &'a State, slo: &Resource) -> Option<&'a Resource> {
+    let Some(Spec::Slo(spec)) = &slo.spec else { return None };
+    find(state, "Probe", &slo.namespace, &spec.probe)
+}
+
+/// How many probes and SLOs a maintenance selects.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct Selected {
+    /// The number of selected probes.
+    pub probes: usize,
+    /// The number of selected SLOs, including the SLOs of selected probes.
+    pub slos: usize,
+}
+
+/// Counts the probes and SLOs that a maintenance will select once `change` is applied.
+pub fn selected(state: &State, change: &Change<'_>, maintenance: &Resource) -> Selected {
+    let Some(spec) = spec_of(maintenance) else { return Selected::default() };
+    let (after, namespace) = (After { state, change }, &maintenance.namespace);
+    let of_kind = |kind: &str| after.with_prefix(&key::prefix(&[kind, namespace]));
+    let selects_slo = |slo: &&Resource| match &slo.spec {
+        Some(Spec::Slo(of)) => selects_slo(spec, slo, after.get("Probe", namespace, &of.probe)),
+        _ => false,
+    };
+    Selected {
+        probes: of_kind("Probe").filter(|probe| selects(spec, probe)).count(),
+        slos: of_kind("SLO").filter(selects_slo).count(),
+    }
+}
+
+/// Returns an error message and a hint if a new maintenance would exceed the limit of its namespace
+/// or of the cluster.
+pub(crate) fn limit_problem(after: &After<'_>, new: &Resource) -> Option<(String, String)> {
+    if find(after.state, KIND, &new.namespace, &new.name).is_some() {
+        return None;
+    }
+    let of_namespace = after.with_prefix(&key::prefix(&[KIND, &new.namespace])).count();
+    let of_cluster = after.with_prefix(&key::prefix(&[KIND])).count();
+    let message = if of_namespace > NAMESPACE_MAINTENANCES_MAX {
+        format!("namespace {:?} already has {NAMESPACE_MAINTENANCES_MAX}", new.namespace)
+    } else if of_cluster > CLUSTER_MAINTENANCES_MAX {
+        format!("the cluster already has {CLUSTER_MAINTENANCES_MAX}")
+    } else {
+        return None;
+    };
+    let hint = "delete maintenances that are over, or select several probes with one";
+    Some((format!("{message} maintenances, which is the limit"), hint.to_owned()))
+}
+
+/// Returns the running windows of a namespace.
+fn running<'a>(
+    state: &'a State,
+    namespace: &str,
+) -> impl Iterator<Item = (&'a MaintenanceWindowRecord, &'a MaintenanceSpec)> {
+    let keys = state.index.windows.running(namespace);
+    let windows = keys.filter_map(|key| state.maintenance_windows.get(key));
+    windows.filter_map(|window| Some((window, window.spec.as_ref()?)))
+}
+
+/// Returns the running windows of all namespaces.
+pub fn all_running(state: &State) -> impl Iterator<Item = &MaintenanceWindowRecord> {
+    state.index.windows.all_running().filter_map(|key| state.maintenance_windows.get(key))
+}
+
+/// Returns the maintenance windows that apply to `object` right now, sorted by maintenance name.
+/// `object` is a probe or an SLO.
+pub fn running_for<'a>(
+    state: &'a State,
+    object: &Resource,
+) -> impl Iterator<Item = &'a MaintenanceWindowRecord> {
+    let probe = probe_of_slo(state, object);
+    running(state, &object.namespace)
+        .filter(move |(_, spec)| selects_slo(spec, object, probe))
+        .map(|(window, _)| window)
+}
+
+/// Returns the maintenance window that pauses `probe` right now. If several windows do, returns the
+/// one that ends last.
+pub fn pause_of<'a>(
+    state: &'a State,
+    namespace: &str,
+    probe: &str,
+) -> Option<&'a MaintenanceWindowRecord> {
+    let mut pauses = running(state, namespace).filter(|(_, spec)| spec.pause_probing).peekable();
+    pauses.peek()?;
+    let probe = find(state, "Probe", namespace, probe)?;
+    let pauses = pauses.filter(|(_, spec)| selects(spec, probe)).map(|(window, _)| window);
+    pauses.max_by_key(|window| window.end_us)
+}
+
+/// Returns the running window that holds back the notifications of an episode. Of several, returns
+/// the one that ends last.
+pub fn hold<'a>(state: &'a State, episode: &EpisodeRecord) -> Option<&'a MaintenanceWindowRecord> {
+    let namespace = &episode.namespace;
+    let mut holds =
+        running(state, namespace).filter(|(_, spec)| spec.suppress_notifications).peekable();
+    holds.peek()?;
+    let object = match AlertSource::parse(&episode.slo) {
+        AlertSource::Slo(name) => find(state, "SLO", namespace, name)?,
+        AlertSource::Targets(probe) | AlertSource::Probe { probe, .. } => {
+            find(state, "Probe", namespace, probe)?
+        }
+        // Probers and members belong to no namespace, so no maintenance selects them.
+        AlertSource::Prober(_) | AlertSource::Member(_) => return None,
+    };
+    let probe = probe_of_slo(state, object);
+    let holds = holds.filter(|(_, spec)| selects_slo(spec, object, probe));
+    holds.map(|(window, _)| window).max_by_key(|window| window.end_us)
+}
+
+/// Returns the slots that maintenance excludes from the budget of an SLO, in order and without
+/// overlaps. What counts is when a slot was due, not when it was reported.
+pub(crate) fn excluded_slots(
+    state: &State,
+    slo: &Resource,
+    span: &SlotSpan<'_>,
+) -> Vec<Range<u64>> {
+    let schedule = assign::schedule(span.assignment);
+    let (first, end) = (span.first_n, span.first_n + span.count);
+    let mut keys =
+        state.index.windows.excluding_after(&slo.namespace, schedule.due(first)).peekable();
+    if keys.peek().is_none() {
+        return Vec::new();
+    }
+    let probe = probe_of_slo(state, slo);
+    let of_window = |window: &MaintenanceWindowRecord| {
+        let from = schedule.first_at_or_after(window.start_us).max(first);
+        let to = schedule.first_at_or_after(window.end_us).min(end);
+        let spec = window.spec.as_ref()?;
+        (from < to && selects_slo(spec, slo, probe)).then_some(from..to)
+    };
+    let windows = keys.filter_map(|key| state.maintenance_windows.get(key));
+    merged(windows.filter_map(of_window).collect())
+}
+
+/// Joins ranges that overlap or touch.
+fn merged(mut ranges: Vec<Range<u64>>) -> Vec<Range<u64>> {
+    ranges.sort_unstable_by_key(|range| range.start);
+    let mut merged: Vec<Range<u64>> = Vec::with_capacity(ranges.len());
+    for range in ranges {
+        match merged.last_mut() {
+            Some(last) if range.start <= last.end => last.end = last.end.max(range.end),
+            _ => merged.push(range),
+        }
+    }
+    merged
+}

@@ -1,0 +1,232 @@
+//! Checks a well-formed change against the state. Referenced resources must exist, and alert rules
+//! must be able to fire.
+//!
+//! The checks run before a change is proposed, so that the author sees every problem and where it
+//! is. If other changes are committed in the meantime, the checks run again when the change is
+//! applied. So two concurrent changes conflict only if they really contradict each other.
+
+use probity_proto::v1::resource::Spec;
+use probity_proto::v1::*;
+
+use super::capacity;
+pub(crate) use crate::state::resource_change::After;
+use crate::state::resource_change::resource_key_of;
+pub use crate::state::resource_change::{AdmissionProblem, Change};
+use crate::state::{State, resource_key};
+use crate::table::Key;
+
+/// Returns all problems that prevent storing the resources in `puts` and deleting those in
+/// `deletes`. Checks both the capacity limits and the references between resources.
+pub fn problems(
+    state: &State,
+    puts: &[Resource],
+    deletes: &[ResourceKey],
+) -> Vec<AdmissionProblem> {
+    let change = Change::new(puts, deletes.to_vec());
+    let mut found: Vec<_> = capacity::problem(state, &change).into_iter().collect();
+    found.extend(reference_problems(state, &change));
+    found
+}
+
+/// Returns the conflicts that `change` would cause between resources. For example, a resource might
+/// refer to one that does not exist. Does not check the capacity limits.
+pub(crate) fn reference_problems(state: &State, change: &Change<'_>) -> Vec<AdmissionProblem> {
+    let mut found: Vec<_> =
+        change.puts.iter().flat_map(|r| put_problems(state, change, r)).collect();
+    if change.concerns_others() {
+        found.extend(state.resources.iter().flat_map(|r| stay_problems(state, change, r)));
+    }
+    found
+}
+
+/// Finds the problems of one resource that a change creates or updates.
+pub fn put_problems(
+    state: &State,
+    change: &Change<'_>,
+    resource: &Resource,
+) -> Vec<AdmissionProblem> {
+    let mut found = Vec::new();
+    check(&After { state, change }, resource, &mut found);
+    let found = found.into_iter().map(|f| f.problem);
+    found.chain(policy_problems(change, resource)).collect()
+}
+
+/// Checks that a new or updated burn rate policy suits one SLO. Returns a problem for each rule
+/// that could never fire for the SLO. Returns no problems if `change` leaves the SLO's policy
+/// alone, or if the SLO has no alerts.
+///
+/// The function starts from the SLO, because an SLO names its policy. Finding the SLOs of a policy
+/// would need a scan of all SLOs.
+fn policy_problems(change: &Change<'_>, slo: &Resource) -> Vec<AdmissionProblem> {
+    let Some(Spec::Slo(spec)) = &slo.spec else { return Vec::new() };
+    let policy = change.put("BurnRatePolicy", &slo.namespace, &spec.policy);
+    let Some((policy, Some(Spec::BurnRatePolicy(rules)))) = policy.map(|p| (p, &p.spec)) else {
+        return Vec::new();
+    };
+    if spec.no_alerts {
+        return Vec::new();
+    }
+    let never_fires = |(i, rule): (usize, &BurnRateRule)| {
+        let (message, hint) = crate::slo::detection_time::never_fires(spec.target_ppm, rule)?;
+        Some(AdmissionProblem {
+            key: resource_key_of(policy),
+            path: format!("spec.rules[{i}].burnRate"),
+            message: format!("SLO {:?}: {message}", slo.name),
+            hint,
+        })
+    };
+    rules.rules.iter().enumerate().filter_map(never_fires).collect()
+}
+
+/// Returns the problems that `change` causes for a resource that itself stays unchanged. There are
+/// two kinds:
+///
+/// - The resource refers to something that is being deleted.
+/// - The resource is an SLO, and its burn rate policy is being updated with an alert rule that can
+///   never fire for this SLO.
+pub fn stay_problems(
+    state: &State,
+    change: &Change<'_>,
+    resource: &Resource,
+) -> Vec<AdmissionProblem> {
+    // These kinds refer to no other resource. A maintenance only selects those that exist.
+    let refers = !matches!(
+        resource.spec,
+        Some(Spec::Probe(_) | Spec::BurnRatePolicy(_) | Spec::Maintenance(_))
+    );
+    if !refers || change.puts(resource) || change.deletes(resource) {
+        return Vec::new();
+    }
+    let mut problems = policy_problems(change, resource);
+    if change.deletes.is_empty() {
+        return problems;
+    }
+    let mut broken = Vec::new();
+    check(&After { state, change }, resource, &mut broken);
+    let lost = |found: Found| {
+        let deleted = change.deletes.get(*change.deleted.get(&found.missing?)?)?;
+        Some(AdmissionProblem {
+            key: deleted.clone(),
+            path: "metadata.name".to_owned(),
+            message: format!(
+                "{} {:?} still refers to it at {}",
+                resource.kind, resource.name, found.problem.path
+            ),
+            hint: format!(
+                "delete or change {} {:?} first, or in the same apply",
+                resource.kind, resource.name
+            ),
+        })
+    };
+    problems.extend(broken.into_iter().filter_map(lost));
+    problems
+}
+
+/// A problem found in a resource. If that resource refers to something that does not exist,
+/// `missing` identifies what is missing.
+struct Found {
+    problem: AdmissionProblem,
+    missing: Option<Key>,
+}
+
+fn check(after: &After<'_>, resource: &Resource, found: &mut Vec<Found>) {
+    let mut add = |path: &str, message: String, hint: String, missing: Option<Key>| {
+        let key = resource_key_of(resource);
+        let problem = AdmissionProblem { key, path: path.to_owned(), message, hint };
+        found.push(Found { problem, missing });
+    };
+    let namespace = &resource.namespace;
+    let mut refer = |kind: &str, name: &str, path: &str| {
+        let known = after.get(kind, namespace, name);
+        if known.is_none() {
+            let missing = resource_key(kind, namespace, name);
+            let message = format!("no {kind} {name:?} is defined");
+            add(path, message, after.names(kind, namespace), Some(missing));
+        }
+        known
+    };
+    match &resource.spec {
+        Some(Spec::Slo(slo)) => {
+            refer(
+                "Probe",
+                &slo.probe,
+                "spec.indicator.spec.ratioMetric.good.metricSource.spec.probe",
+            );
+            let policy = if slo.policy.is_empty() {
+                None
+            } else {
+                refer("BurnRatePolicy", &slo.policy, "spec.alertPolicies[0].alertPolicyRef")
+            };
+            if slo.no_alerts {
+                return;
+            }
+            for (path, message, hint) in crate::slo::rule_problems(slo, policy) {
+                add(&path, message, hint, None);
+            }
+        }
+        Some(Spec::Route(route)) => {
+            for (i, receiver) in route.receivers.iter().enumerate() {
+                refer("Receiver", receiver, &format!("spec.receivers[{i}]"));
+            }
+        }
+        Some(Spec::Scenario(scenario)) => {
+            for (path, kind, name) in scenario_references(scenario) {
+                // Alerts belong to an SLO or to a probe.
+                let kind = match kind {
+                    "alert" if after.has_alerts(namespace, &name) => "Probe",
+                    "alert" => "SLO",
+                    kind => kind,
+                };
+                refer(kind, &name, &path);
+            }
+        }
+        Some(Spec::Maintenance(_)) => {
+            if let Some((message, hint)) = crate::maintenance::limit_problem(after, resource) {
+                add("metadata.name", message, hint, None);
+            }
+        }
+        // These refer to no other resource.
+        Some(Spec::Probe(_) | Spec::BurnRatePolicy(_) | Spec::Receiver(_)) | None => {}
+    }
+}
+
+/// The references in a scenario's conditions and expectations: (path, kind, name). A reference to
+/// an alert has the kind "alert".
+fn scenario_references(scenario: &ScenarioSpec) -> Vec<(String, &'static str, String)> {
+    let mut found = Vec::new();
+    let mut add = |path: String, kind, name: &str| {
+        if !name.is_empty() {
+            found.push((path, kind, name.to_owned()));
+        }
+    };
+    for (list, conditions) in
+        [("steadyState", &scenario.steady_state), ("abortIf", &scenario.abort_if)]
+    {
+        for (i, condition) in conditions.iter().enumerate() {
+            add(format!("spec.{list}[{i}].probe"), "Probe", &condition.probe);
+            add(format!("spec.{list}[{i}].slo"), "SLO", &condition.slo);
+            add(
+                format!("spec.{list}[{i}].alert"),
+                "alert",
+                condition.alert.split('/').next().unwrap_or(""),
+            );
+        }
+    }
+    for (i, expectation) in scenario.expect.iter().enumerate() {
+        match &expectation.expect {
+            Some(expectation::Expect::Alert(e)) => add(
+                format!("spec.expect[{i}].alert"),
+                "alert",
+                e.alert.split('/').next().unwrap_or(""),
+            ),
+            Some(expectation::Expect::Verdict(e)) => {
+                add(format!("spec.expect[{i}].probe"), "Probe", &e.probe)
+            }
+            Some(expectation::Expect::Budget(e)) => {
+                add(format!("spec.expect[{i}].slo"), "SLO", &e.slo)
+            }
+            None => {}
+        }
+    }
+    found
+}

@@ -1,0 +1,253 @@
+//! Keeps the targets that a probe discovers in an external inventory.
+//!
+//! The leader queries the inventory, and proposes a command only if the answer has changed. If the
+//! query fails or finds nothing, the probe keeps its current targets. If the query finds far fewer
+//! targets than before, a person must accept the new list first. This is because Probity cannot
+//! tell an intended removal from a broken inventory.
+//!
+//! These rules run when the command is applied. So they give the same result on every member, even
+//! after a change of leader.
+
+use std::collections::BTreeMap;
+
+use probity_proto::bugs::{self, Bug};
+use probity_proto::v1::resource::Spec;
+use probity_proto::v1::*;
+
+use super::check_sync;
+use crate::alerting::tickets::{self, Ticket};
+use crate::bounds::TARGETS_MAX;
+use crate::refusal::refused;
+use crate::state::{State, audit, events, resource_key};
+use crate::table::path_key;
+
+/// If a new set of targets is smaller than the current set by more than this percentage, it is held
+/// until a person accepts it.
+pub const SHRINK_PERCENT: usize = 30;
+
+/// Returns what is known about a probe's discovered targets.
+pub fn of_probe<'a>(state: &'a State, namespace: &str, probe: &str) -> Option<&'a DiscoveryRecord> {
+    state.discoveries.get(&path_key([namespace, probe]))
+}
+
+/// Whether a probe would lose so many targets that a person must approve the change. `before` is
+/// the current number of targets, and `after` is the new number.
+pub fn shrinks_too_much(before: usize, after: usize) -> bool {
+    after * 100 < before * (100 - SHRINK_PERCENT) && !bugs::is_active(Bug::SmallSetTaken)
+}
+
+/// Returns the probe's resource and spec if the probe has a discovery.
+fn with_discovery<'a>(
+    state: &'a State,
+    namespace: &str,
+    probe: &str,
+) -> Option<(&'a Resource, &'a ProbeSpec)> {
+    let resource = state.resources.get(&resource_key("Probe", namespace, probe))?;
+    match &resource.spec {
+        Some(Spec::Probe(spec)) if spec.discovery.is_some() => Some((resource, spec)),
+        _ => None,
+    }
+}
+
+/// Applies the result of a discovery.
+pub(crate) fn apply_discovery(state: &mut State, op: &DiscoverTargets) -> Result<(), Refused> {
+    check_result(state, op)?;
+    let mut record =
+        of_probe(state, &op.namespace, &op.probe).cloned().unwrap_or_else(|| DiscoveryRecord {
+            namespace: op.namespace.clone(),
+            probe: op.probe.clone(),
+            ..DiscoveryRecord::default()
+        });
+    if !op.error.is_empty() {
+        note_failure(state, record, &op.error);
+        return Ok(());
+    }
+    if op.targets.is_empty() {
+        note_failure(state, record, "nothing was found");
+        return Ok(());
+    }
+    if record.failing_since_us != 0 {
+        record.failing_since_us = 0;
+        record.error.clear();
+        let message = format!("discovery works again: {} targets", op.targets.len());
+        note_event(state, &record, message);
+    }
+    record.note = op.note.clone();
+    if shrinks_too_much(record.targets.len(), op.targets.len()) {
+        hold(state, record, &op.targets);
+    } else {
+        take(state, record, op.targets.clone());
+    }
+    Ok(())
+}
+
+/// Refuses a discovery result if the probe's spec has changed since the query, or if the set of
+/// targets is invalid.
+fn check_result(state: &State, op: &DiscoverTargets) -> Result<(), Refused> {
+    let Some((resource, spec)) = with_discovery(state, &op.namespace, &op.probe) else {
+        return Err(refused(
+            RefusalCode::NotFound,
+            format!("no probe {}/{} that discovers its targets", op.namespace, op.probe),
+        ));
+    };
+    if resource.generation != op.generation {
+        return Err(refused(
+            RefusalCode::Conflict,
+            "the probe changed while its targets were queried: discovery runs again with the new \
+             spec",
+        ));
+    }
+    let max = spec.discovery.as_ref().map_or(0, |d| d.max as usize).min(TARGETS_MAX);
+    let sorted = op.targets.windows(2).all(|pair| pair[0].key < pair[1].key)
+        && op.targets.iter().all(|t| !t.key.is_empty());
+    if op.targets.len() > max || !sorted {
+        return Err(refused(
+            RefusalCode::Invalid,
+            format!("expected at most {max} targets, sorted by key, with unique non-empty keys"),
+        ));
+    }
+    Ok(())
+}
+
+/// Stores why a discovery failed. The known targets stay.
+fn note_failure(state: &mut State, mut record: DiscoveryRecord, error: &str) {
+    if record.failing_since_us == 0 {
+        record.failing_since_us = state.now().max(1);
+        let kept = record.targets.len();
+        note_event(state, &record, format!("discovery fails, {kept} targets are kept: {error}"));
+    }
+    record.error = error.to_owned();
+    store(state, record);
+}
+
+/// Sets newly discovered `targets` aside, because they are far fewer than the probe has now. The
+/// probe keeps its current targets until a person accepts the new list.
+fn hold(state: &mut State, mut record: DiscoveryRecord, targets: &[Target]) {
+    if record.held != targets {
+        record.held_revision += 1;
+        record.held = targets.to_vec();
+    }
+    if record.held_since_us == 0 {
+        record.held_since_us = state.now().max(1);
+        let (from, to) = (record.targets.len(), record.held.len());
+        let (namespace, probe) = (&record.namespace, &record.probe);
+        let message = format!(
+            "discovery found {to} targets for probe {probe} instead of {from}: the {from} are kept \
+             until `probity targets accept {probe} -n {namespace}`"
+        );
+        note_event(state, &record, message.clone());
+        tickets::open(state, Ticket::TargetsHeld { namespace, probe }, &message);
+    }
+    store(state, record);
+}
+
+fn note_event(state: &mut State, record: &DiscoveryRecord, message: String) {
+    let subject = format!("Probe/{}", record.probe);
+    events::record(state, "discovery", &record.namespace, &subject, message);
+}
+
+/// Whether a discovery result differs from what is known.
+pub fn is_news(state: &State, op: &DiscoverTargets) -> bool {
+    let Some(known) = of_probe(state, &op.namespace, &op.probe) else { return true };
+    if !op.error.is_empty() || op.targets.is_empty() {
+        return known.failing_since_us == 0 || known.error != op.error;
+    }
+    let held = shrinks_too_much(known.targets.len(), op.targets.len());
+    let other = if held {
+        known.held != op.targets
+    } else {
+        known.held_since_us != 0 || known.targets != op.targets
+    };
+    known.failing_since_us != 0 || known.note != op.note || other
+}
+
+/// Handles a person's approval of a list of discovered targets. The list needed approval because it
+/// is much shorter than the probe's current list. The probe now uses the new list.
+pub(crate) fn accept(
+    state: &mut State,
+    command: &Command,
+    op: &AcceptTargets,
+) -> Result<(), Refused> {
+    let held = of_probe(state, &op.namespace, &op.probe).filter(|r| r.held_since_us != 0).cloned();
+    let Some(mut record) = held else {
+        return Err(refused(
+            RefusalCode::NotFound,
+            format!(
+                "no set of targets is held for probe {:?} in namespace {:?}",
+                op.probe, op.namespace
+            ),
+        ));
+    };
+    if record.held_revision != op.revision {
+        return Err(refused(
+            RefusalCode::Conflict,
+            "the held set of targets has changed: review the new set, then accept it",
+        ));
+    }
+    let (before, after) =
+        (format!("{} targets", record.targets.len()), format!("{} targets", record.held.len()));
+    audit::record_in(
+        state,
+        command,
+        &op.namespace,
+        "accept targets",
+        &format!("Probe/{}", op.probe),
+        &before,
+        &after,
+    );
+    let held = std::mem::take(&mut record.held);
+    take(state, record, held);
+    Ok(())
+}
+
+/// Replaces the probe's discovered targets with `targets`. Creates checks for the new targets, and
+/// removes the checks of the targets that are gone. If another list of targets was waiting for
+/// approval, discards that list.
+fn take(state: &mut State, mut record: DiscoveryRecord, targets: Vec<Target>) {
+    let old: BTreeMap<String, Target> = std::mem::replace(&mut record.targets, targets)
+        .into_iter()
+        .map(|t| (t.key.clone(), t))
+        .collect();
+    let (namespace, probe) = (record.namespace.clone(), record.probe.clone());
+    record.held.clear();
+    if std::mem::take(&mut record.held_since_us) != 0 {
+        tickets::resolve(state, Ticket::TargetsHeld { namespace: &namespace, probe: &probe });
+    }
+    let changed: Vec<Target> =
+        record.targets.iter().filter(|t| old.get(&t.key) != Some(t)).cloned().collect();
+    let gone: Vec<String> = old
+        .keys()
+        .filter(|key| record.targets.binary_search_by(|t| t.key.cmp(key)).is_err())
+        .cloned()
+        .collect();
+    if changed.is_empty() && gone.is_empty() {
+        store(state, record);
+        return;
+    }
+    record.changed_at_us = state.now();
+    let new = changed.iter().filter(|t| !old.contains_key(&t.key)).count();
+    let message = format!(
+        "{} targets: {new} added, {} removed, {} changed",
+        record.targets.len(),
+        gone.len(),
+        changed.len() - new
+    );
+    note_event(state, &record, message);
+    store(state, record);
+    check_sync::sync_targets(state, &namespace, &probe, &changed, &gone);
+}
+
+/// Forgets the discovered targets if the probe is gone or has no discovery any more.
+pub(crate) fn follow_resource(state: &mut State, namespace: &str, probe: &str) {
+    if with_discovery(state, namespace, probe).is_none()
+        && state.discoveries.remove(&path_key([namespace, probe])).is_some()
+    {
+        tickets::resolve(state, Ticket::TargetsHeld { namespace, probe });
+    }
+}
+
+fn store(state: &mut State, record: DiscoveryRecord) {
+    if of_probe(state, &record.namespace, &record.probe) != Some(&record) {
+        state.discoveries.put(record);
+    }
+}

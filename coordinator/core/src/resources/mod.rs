@@ -1,0 +1,172 @@
+//! Applies changes of resources. The resources are already validated and converted to specs, so
+//! this module does not validate them again. A change is rejected only if it conflicts with a
+//! concurrent change, or exceeds a limit.
+
+pub mod admission;
+pub mod capacity;
+pub(crate) mod check_sync;
+mod difference;
+pub mod discovery;
+mod past_windows;
+pub(crate) mod windows;
+
+use std::collections::BTreeSet;
+
+use probity_proto::v1::resource::Spec;
+use probity_proto::v1::*;
+
+use crate::alerting::{self, slo_alerts};
+use crate::fleet::placement;
+use crate::refusal::refused;
+use crate::state::{State, audit, events, resource_key};
+use admission::Change;
+use difference::difference;
+
+/// Applies a change of resources that has already been validated. Either the whole change is
+/// applied, or none of it.
+pub(crate) fn apply(
+    state: &mut State,
+    command: &Command,
+    op: &ApplyResources,
+) -> Result<Vec<ResourceChange>, Refused> {
+    // Other changes may have been committed since the validation, so the limits are always checked
+    // here.
+    let change = Change::new(op.put.as_slice(), op.delete.clone());
+    if let Some(problem) = capacity::problem(state, &change) {
+        let message = format!("{} ({})", problem.message, problem.hint);
+        return Err(refused(RefusalCode::Invalid, message));
+    }
+    // The change was validated at `base_revision`. If the resources have changed since then, its
+    // references are checked again. If that fails, the change is refused as a conflict. The retry
+    // then validates it anew, and reports the problems to its author.
+    let judged = op.base_revision == state.meta().resource_revision;
+    if !judged && !admission::reference_problems(state, &change).is_empty() {
+        return Err(refused(RefusalCode::Conflict, "the resources changed meanwhile; try again"));
+    }
+    let mut changes = Vec::new();
+    // Probes whose checks must be updated, as (namespace, name).
+    let mut probes = BTreeSet::new();
+    for key in &op.delete {
+        if let Some(old) =
+            state.resources.remove(&resource_key(&key.kind, &key.namespace, &key.name))
+        {
+            state.index.remove_resource(&old);
+            note_probe(&old, &mut probes);
+            slo_alerts::on_deleted(state, &old, op.purge);
+            windows::on_deleted(state, &old);
+            record(state, command, &old, "deleted", &old.document_json, "");
+            changes.push(ResourceChange {
+                key: Some(key.clone()),
+                action: "deleted".to_owned(),
+                generation: old.generation,
+            });
+        }
+    }
+    for new in &op.put {
+        changes.push(put(state, command, new, &mut probes));
+    }
+    if changes.iter().any(|c| c.action != "unchanged") {
+        state.meta_mut().resource_revision += 1;
+    }
+    let fleet =
+        if probes.is_empty() { placement::Fleet::default() } else { placement::Fleet::of(state) };
+    for (namespace, probe) in &probes {
+        discovery::follow_resource(state, namespace, probe);
+        check_sync::sync(state, &fleet, namespace, probe);
+    }
+    let changed: Vec<&ResourceKey> =
+        changes.iter().filter(|c| c.action != "unchanged").filter_map(|c| c.key.as_ref()).collect();
+    slo_alerts::on_resources_changed(state, &changed);
+    alerting::on_resources_changed(state, &changed);
+    Ok(changes)
+}
+
+fn put(
+    state: &mut State,
+    command: &Command,
+    new: &Resource,
+    probes: &mut BTreeSet<(String, String)>,
+) -> ResourceChange {
+    let now = state.now();
+    let key = resource_key(&new.kind, &new.namespace, &new.name);
+    let same = |old: &Resource| {
+        old.spec == new.spec && old.labels == new.labels && old.document_json == new.document_json
+    };
+    let known = state.resources.get(&key);
+    let (action, generation) = match known {
+        Some(old) if same(old) => ("unchanged", old.generation),
+        Some(old) => ("configured", old.generation + u64::from(old.spec != new.spec)),
+        None => ("created", 1),
+    };
+    let (created_at_us, created_by) =
+        known.map_or((now, &command.actor), |old| (old.created_at_us, &old.created_by));
+    let created_by = created_by.clone();
+    if action != "unchanged" {
+        note_probe(new, probes);
+        let old = state.resources.put(Resource {
+            generation,
+            created_at_us,
+            created_by,
+            updated_at_us: now,
+            ..new.clone()
+        });
+        if let Some(old) = &old {
+            note_probe(old, probes);
+            state.index.remove_resource(old);
+        }
+        state.index.add_resource(new);
+        windows::on_put(state, old.as_ref(), new);
+        record(
+            state,
+            command,
+            new,
+            action,
+            old.as_ref().map_or("", |old| &old.document_json),
+            &new.document_json,
+        );
+    }
+    let key = ResourceKey {
+        kind: new.kind.clone(),
+        namespace: new.namespace.clone(),
+        name: new.name.clone(),
+    };
+    ResourceChange { key: Some(key), action: action.to_owned(), generation }
+}
+
+/// Finds the probe whose checks depend on `resource`, and adds it to `probes`. If `resource` is a
+/// probe, that probe is added. If it is an SLO, the SLO's probe is added, because an SLO can set a
+/// duration threshold for the checks.
+fn note_probe(resource: &Resource, probes: &mut BTreeSet<(String, String)>) {
+    match &resource.spec {
+        Some(Spec::Probe(_)) => probes.insert((resource.namespace.clone(), resource.name.clone())),
+        Some(Spec::Slo(slo)) => probes.insert((resource.namespace.clone(), slo.probe.clone())),
+        Some(
+            Spec::BurnRatePolicy(_)
+            | Spec::Receiver(_)
+            | Spec::Route(_)
+            | Spec::Maintenance(_)
+            | Spec::Scenario(_),
+        )
+        | None => false,
+    };
+}
+
+fn record(
+    state: &mut State,
+    command: &Command,
+    resource: &Resource,
+    action: &str,
+    before: &str,
+    after: &str,
+) {
+    let subject = [resource.kind.as_str(), "/", &resource.name].concat();
+    let (before, after) = difference(before, after);
+    audit::record_in(state, command, &resource.namespace, action, &subject, &before, &after);
+    events::record(
+        state,
+        "resource",
+        &resource.namespace,
+        &subject,
+        [action, " by ", &command.actor].concat(),
+    );
+}

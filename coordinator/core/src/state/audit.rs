@@ -1,0 +1,71 @@
+//! The audit log: a history of who changed what. It is part of the replicated state.
+//!
+//! The log keeps a limited number of records for the whole cluster. When it is full, the namespace
+//! with the most records loses its oldest one. This way, a busy namespace cannot push out the
+//! records of a quiet one.
+
+use probity_proto::v1::{AuditRecord, Command};
+
+use super::State;
+use crate::bounds::shortened;
+use crate::table::number_key;
+
+/// Maximum number of records.
+pub const AUDIT_KEPT: usize = 2_000;
+
+/// Maximum size in bytes of the "before" text of an audit record, and also of its "after" text. A
+/// longer text is cut. A change to a resource stays below this limit, because only the changed
+/// fields are stored (`difference.rs`).
+pub const TEXT_BYTES_KEPT: usize = 8 * 1024;
+
+/// Records a change of the whole cluster that `command` asked for.
+pub(crate) fn record(
+    state: &mut State,
+    command: &Command,
+    action: &str,
+    subject: &str,
+    before: &str,
+    after: &str,
+) {
+    record_in(state, command, "", action, subject, before, after);
+}
+
+/// Records a change in a namespace.
+pub(crate) fn record_in(
+    state: &mut State,
+    command: &Command,
+    namespace: &str,
+    action: &str,
+    subject: &str,
+    before: &str,
+    after: &str,
+) {
+    let at_us = state.now();
+    let meta = state.meta_mut();
+    let sequence = meta.next_audit;
+    meta.next_audit += 1;
+    let mut record = AuditRecord { sequence, at_us, ..state.audit.blank() };
+    record.actor.push_str(&command.actor);
+    record.origin.push_str(&command.origin);
+    record.credential.push_str(&command.credential);
+    record.namespace.push_str(namespace);
+    record.action.push_str(action);
+    record.subject.push_str(subject);
+    push_kept(&mut record.before_json, before);
+    push_kept(&mut record.after_json, after);
+    state.index.audit.add(&record);
+    state.audit.put(record);
+    if state.audit.len() > AUDIT_KEPT
+        && let Some(old) = state.index.audit.take_oldest_of_largest()
+    {
+        state.audit.recycle(&number_key(old));
+    }
+}
+
+fn push_kept(field: &mut String, text: &str) {
+    if text.len() <= TEXT_BYTES_KEPT {
+        field.push_str(text);
+    } else {
+        *field = shortened(text, TEXT_BYTES_KEPT);
+    }
+}

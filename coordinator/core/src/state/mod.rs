@@ -1,0 +1,370 @@
+//! The replicated state, which is the same on every coordinator at the same index of the log.
+
+pub(crate) mod alert_source;
+pub mod audit;
+mod audit_shares;
+pub(crate) mod desired_changes;
+pub(crate) mod desired_log;
+pub mod events;
+pub(crate) mod facts;
+pub(crate) mod index;
+pub(crate) mod presence;
+pub mod requests;
+pub(crate) mod resource_change;
+pub(crate) mod sizes;
+pub(crate) mod slos;
+pub(crate) mod slots;
+mod window_index;
+
+use std::collections::BTreeSet;
+
+use probity_proto::v1::*;
+
+use crate::table::{Change, Key, Record, Table, number_key, pair_key, path_key};
+use facts::Fact;
+
+/// An error in loading a stored record into a table of the state.
+#[derive(Debug, thiserror::Error)]
+pub enum LoadError {
+    /// A table number that this version does not know.
+    #[error("row of an unknown table {0}: written by a newer version of probity")]
+    UnknownTable(u32),
+    /// The bytes are not a valid record of their table.
+    #[error("row {key:?} of table {table} is not a valid record")]
+    Decode {
+        /// Table number.
+        table: u32,
+        /// The key of the record in its table.
+        key: String,
+        /// The error of the decoder.
+        #[source]
+        source: prost::DecodeError,
+    },
+}
+
+/// Working data that the early steps of a command pass to its later steps. Each command starts
+/// with empty data. The data is never stored.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct CurrentCommand {
+    /// The number of checks for which `rebalance::place_or_defer` has chosen probers during this
+    /// command. The count enforces a limit on this work per command.
+    pub(crate) placed_now: usize,
+    /// Whether this command should rebalance the next batch of checks. Rebalancing moves checks
+    /// between probers, for example after new probers have joined (`rebalance.rs`).
+    pub(crate) pass_goes_on: bool,
+    /// The names of the checks that got a changed vote during this command.
+    pub(crate) turned: BTreeSet<String>,
+    /// The events that this command has caused, such as a fired alert. A later step passes them to
+    /// the game days in progress.
+    pub(crate) facts: Vec<Fact>,
+    /// Prefixes of episode ids. For example, `shop/` selects all episodes in the namespace `shop`,
+    /// and `shop/checkout/` selects those of the SLO `checkout`.
+    ///
+    /// This command may have started or ended a hold on the selected episodes. So a later step
+    /// decides again whether to delay their notifications.
+    pub(crate) held_alerts: BTreeSet<String>,
+}
+
+impl CurrentCommand {
+    /// Asks a later step of the command to decide again whether some firing alerts are on hold.
+    /// Pass `[namespace]` to select all alerts in a namespace. Pass `[namespace, source]` to select
+    /// the alerts of one source, such as an SLO.
+    pub(crate) fn recheck_holds(&mut self, alerts: &[&str]) {
+        self.held_alerts.insert(probity_proto::key::prefix(alerts));
+    }
+}
+
+macro_rules! state {
+    ($($(#[$doc:meta])* $field:ident : $record:ident = $number:literal, key $key:expr;)*) => {
+        /// Everything the cluster knows. Changed only by [`crate::apply`].
+        #[derive(Debug, Clone, Default)]
+        pub struct State {
+            $($(#[$doc])* pub $field: Table<$record>,)*
+            pub(crate) index: crate::state::index::Index,
+            pub(crate) desired: crate::state::desired_log::Log,
+            pub(crate) placed: std::collections::BTreeMap<String, crate::ranking::CachedScores>,
+            /// Temporary data that the early steps of a command leave for its later steps, such as
+            /// the checks whose votes changed. It is reset at the start of each command.
+            pub(crate) current: CurrentCommand,
+            /// New history segments that still have to be written to disk. The coordinator collects
+            /// them after each command. This queue is local, and not part of the replicated state.
+            pub(crate) sealed: Vec<SegmentData>,
+            hash: u64,
+            /// The pending change to `hash`. The field `hash` is the sum of the hashes of all saved
+            /// records.
+            ///
+            /// A save to disk writes one table after another, and each table's hash difference (new
+            /// minus old) is added here. After the last table, the total is added to `hash`.
+            round_sum: u64,
+        }
+
+        /// One pair for each table: the table's number and its revision. A revision is a counter
+        /// that grows whenever the table may have changed. See [`State::revisions`].
+        pub type Revisions = [(u32, u64); [$($number),*].len()];
+
+        $(impl Record for $record {
+            const TABLE: u32 = $number;
+            fn key(&self) -> Key {
+                let key: fn(&$record) -> Key = $key;
+                key(self)
+            }
+        })*
+
+        impl State {
+            /// Begins to save the state to disk. The save covers every record if `all` is set.
+            /// Otherwise it covers only the changes since the previous save began.
+            ///
+            /// [`State::drain`] then returns the records in batches. Each record has the value that
+            /// it had when `freeze` was called. Drain all batches before calling `freeze` again.
+            pub fn freeze(&mut self, all: bool) {
+                $(self.$field.freeze(all);)*
+                self.round_sum = 0;
+            }
+
+            /// Returns the next batch of records to save to disk, and whether it is the last batch.
+            /// Call `freeze` first. `bytes` is the approximate size of a batch. The last batch
+            /// brings [`State::hash`] up to date.
+            ///
+            /// The records come table by table. In a full save (`freeze(true)`), each table is
+            /// mostly in key order. The exception is a record that changes during the save: it may
+            /// come early.
+            pub fn drain(&mut self, bytes: usize) -> (Vec<Change>, bool) {
+                let (mut left, mut out) = (bytes, Vec::new());
+                $(match self.$field.drain(&mut left, &mut out) {
+                    Some(sum) => self.round_sum = self.round_sum.wrapping_add(sum),
+                    None => return (out, false),
+                })*
+                self.hash = self.hash.wrapping_add(std::mem::take(&mut self.round_sum));
+                (out, true)
+            }
+
+            /// Returns all unsaved changes in one batch. They count as saved afterwards, so the
+            /// next call does not return them again.
+            pub fn take_changes(&mut self) -> Vec<Change> {
+                self.freeze(false);
+                self.drain(usize::MAX).0
+            }
+
+            /// The revisions of all tables. If they equal those of an earlier call, nothing has
+            /// changed in between.
+            pub fn revisions(&self) -> Revisions {
+                [$(($number, self.$field.revision())),*]
+            }
+
+            /// Whether the table numbered `table` has a record with this key. Returns `false` for
+            /// an unknown table.
+            pub fn holds(&self, table: u32, key: &str) -> bool {
+                match table {
+                    $($number => self.$field.holds(key),)*
+                    _ => false,
+                }
+            }
+
+            /// Decodes one stored record and adds it to the state.
+            pub fn load(&mut self, table: u32, key: &str, value: &[u8]) -> Result<(), LoadError> {
+                let hash = match table {
+                    $($number => self.$field.load(key, value),)*
+                    other => return Err(LoadError::UnknownTable(other)),
+                }
+                .map_err(|source| LoadError::Decode { table, key: key.to_owned(), source })?;
+                self.hash = self.hash.wrapping_add(hash);
+                self.index_loaded(table, key);
+                Ok(())
+            }
+
+            /// Returns every record of the state, encoded. The records come table by table, sorted
+            /// by key. Snapshots and backups contain these records.
+            pub fn rows(&self) -> impl Iterator<Item = (u32, Key, Vec<u8>)> + '_ {
+                let rows: Box<dyn Iterator<Item = (u32, Key, Vec<u8>)> + '_> =
+                    Box::new(std::iter::empty());
+                $(let rows = Box::new(rows.chain(
+                    self.$field.iter()
+                        .map(|r| ($number, r.key(), prost::Message::encode_to_vec(r))),
+                ));)*
+                rows
+            }
+        }
+    };
+}
+
+// Table numbers and the format of keys must never change.
+state! {
+    /// A single record about the whole cluster. It holds, for example, the cluster's name, the log
+    /// time, the counters for new ids, and whether faults are halted.
+    meta: MetaRecord = 1, key |_| Key::default();
+    /// The coordinators.
+    members: MemberRecord = 2, key |r| number_key(r.id);
+    /// The resources that operators applied.
+    resources: Resource = 3, key |r| resource_key(&r.kind, &r.namespace, &r.name);
+    /// The probers.
+    probers: ProberRecord = 4, key |r| Key::from(&r.name);
+    /// The checks: one for each target of a probe.
+    checks: CheckRecord = 5, key |r| Key::from(&r.check);
+    /// One prober's vote on a check, and its newest runs.
+    voters: VoterRecord = 6, key |r| pair_key(&r.check, &r.prober);
+    /// Which prober runs which check, from when until when.
+    assignments: AssignmentRecord = 7, key |r| number_key(r.id);
+    /// The ledger of each SLO: its counts of outcomes, in time buckets.
+    ledgers: LedgerRecord = 8, key |r| path_key([&r.namespace, &r.slo]);
+    /// The alerts. There are four kinds:
+    ///
+    /// - Alerts from rules. A rule has one record for each SLO or check that it watches.
+    /// - Alerts about a sick or silent prober.
+    /// - Alerts about a discovery that lost many targets and needs an operator's approval.
+    /// - Alerts about a member whose state differs.
+    ///
+    /// A record of the last three kinds exists only while the problem lasts.
+    alerts: AlertRecord = 9, key |r| path_key([&r.namespace, &r.slo, &r.rule]);
+    /// Firings of alerts. Only the newest are kept.
+    episodes: EpisodeRecord = 10, key |r| Key::from(&r.id);
+    /// The notifications that receivers should get. Each episode has one record per receiver.
+    outbox: OutboxRecord = 11, key |r| pair_key(&r.episode, &r.receiver);
+    /// Runs of scenarios. Only the newest are kept.
+    game_days: GameDayRecord = 12,
+        key |r| r.plan.as_ref().map(|p| path_key([&p.namespace, &p.name])).unwrap_or_default();
+    /// Faults that are requested, active or ended.
+    faults: FaultRecord = 13, key |r| Key::from(&r.id);
+    /// Events. Only the newest are kept.
+    events: EventRecord = 14, key |r| number_key(r.sequence);
+    /// The newest audit records.
+    audit: AuditRecord = 15, key |r| number_key(r.sequence);
+    /// The answers to earlier requests, by request id.
+    requests: RequestRecord = 16, key |r| Key::from(&r.id);
+    /// Tokens that give their holders access to the cluster.
+    tokens: TokenRecord = 40, key |r| Key::from(&r.id);
+    /// Credentials that are rejected.
+    revocations: RevocationRecord = 41, key |r| Key::from(&r.subject);
+    /// The targets that were discovered for a probe.
+    discoveries: DiscoveryRecord = 70, key |r| path_key([&r.namespace, &r.probe]);
+    /// The outcome totals of checks whose target was removed from its probe. If the target returns,
+    /// counting resumes from these totals.
+    retired_checks: RetiredCheckRecord = 71, key |r| Key::from(&r.check);
+    /// Probers that are gone. Only the newest are kept.
+    departed: DepartedProberRecord = 73, key |r| Key::from(&r.name);
+    /// Notes in which people announce a change to their systems, such as a deploy. Only the newest
+    /// notes are kept.
+    annotations: AnnotationRecord = 98, key |r| number_key(r.sequence);
+    /// News items for the status page. Only the newest are kept.
+    news: NewsRecord = 99, key |r| path_key([r.namespace.as_str(), &number_key(r.number)]);
+    /// The windows of maintenances. A window stays here for some time after it has ended.
+    maintenance_windows: MaintenanceWindowRecord = 95, key |r| crate::state::window_index::key_of(r);
+    /// After the fleet changes, the coordinators go through all checks and move some to other
+    /// probers. This table holds the progress of that work, in at most one record.
+    passes: PlacementPassRecord = 72, key |_| Key::default();
+    /// The data that a check's alert rules need, such as counts of slow runs. A check has a record
+    /// here only if its probe has alert rules.
+    check_alerts: CheckAlertsRecord = 90, key |r| Key::from(&r.check);
+    /// Silences that are in force.
+    silences: SilenceRecord = 92, key |r| path_key([&r.namespace, &r.id]);
+    /// The newest test of each receiver.
+    receiver_tests: ReceiverTestRecord = 93, key |r| path_key([&r.namespace, &r.receiver]);
+    /// The newest buckets of the history of each check.
+    open_history: OpenHistoryRecord = 120, key |r| Key::from(&r.check);
+    /// The files of the history, by tier and age.
+    history_segments: HistorySegmentRecord = 121,
+        key |r| path_key([r.tier().as_str_name(), &number_key(r.number)]);
+    /// For each tier of the history, the progress of moving closed buckets into segments.
+    history_sweeps: HistorySweepRecord = 122, key |r| Key::from(r.tier().as_str_name());
+    /// Maintenance windows that have ended. Only the newest are kept.
+    past_maintenance: PastMaintenanceRecord = 123,
+        key |r| path_key([&number_key(r.end_us.max(0) as u64), &r.namespace, &r.maintenance]);
+    /// The timelines of each game day, called lanes. A lane holds the outcomes of one probe, or the
+    /// burn rates of one alert.
+    game_day_lanes: GameDayLaneRecord = 124,
+        key |r| path_key([&r.namespace, &r.subject, &r.game_day]);
+}
+
+/// The key of a resource.
+pub fn resource_key(kind: &str, namespace: &str, name: &str) -> Key {
+    path_key([kind, namespace, name])
+}
+
+impl State {
+    /// A state before the cluster was initialised.
+    pub fn new() -> Self {
+        let mut state = State::default();
+        state.meta.put(MetaRecord::default());
+        state
+    }
+
+    /// Returns the record that describes the cluster as a whole. It holds, for example, the
+    /// cluster's name and the counters for new ids.
+    pub fn meta(&self) -> &MetaRecord {
+        self.meta.only().expect("State::new and every stored state hold the meta row")
+    }
+
+    /// Mutable access to identity, log time and counters.
+    pub fn meta_mut(&mut self) -> &mut MetaRecord {
+        self.meta.only_mut().expect("State::new and every stored state hold the meta row")
+    }
+
+    /// Log time in microseconds since the Unix epoch; never goes back.
+    pub fn now(&self) -> i64 {
+        self.meta().time_us
+    }
+
+    /// Whether the rules of command version 2 apply. Each rule that decides differently from the
+    /// release 46b040b8 must ask this first.
+    pub fn has_version_2(&self) -> bool {
+        self.meta().version >= 2
+    }
+
+    /// Stores a prober and updates the indexes.
+    pub(crate) fn put_prober(&mut self, prober: ProberRecord) {
+        if let Some(old) = self.probers.get(&prober.name) {
+            self.index.remove_prober(old);
+        }
+        self.index.add_prober(&prober);
+        self.probers.put(prober);
+    }
+
+    /// Remembers a fact, so that game days can read it after the current command has been applied.
+    pub(crate) fn record_fact(&mut self, fact: Fact) {
+        self.current.facts.push(fact);
+    }
+
+    fn index_loaded(&mut self, table: u32, key: &str) {
+        match table {
+            MetaRecord::TABLE => {
+                self.desired =
+                    crate::state::desired_log::Log::from_revision(self.meta().desired_revision)
+            }
+            AssignmentRecord::TABLE => {
+                self.assignments.get(key).into_iter().for_each(|a| self.index.add(a))
+            }
+            ProberRecord::TABLE => {
+                self.probers.get(key).into_iter().for_each(|p| self.index.add_prober(p))
+            }
+            LedgerRecord::TABLE => {
+                self.ledgers.get(key).into_iter().for_each(|l| self.index.add_ledger(l))
+            }
+            Resource::TABLE => {
+                self.resources.get(key).into_iter().for_each(|r| self.index.add_resource(r))
+            }
+            AuditRecord::TABLE => {
+                self.audit.get(key).into_iter().for_each(|a| self.index.audit.add(a))
+            }
+            RequestRecord::TABLE => {
+                self.requests.get(key).into_iter().for_each(|r| self.index.add_request(r))
+            }
+            MaintenanceWindowRecord::TABLE => self
+                .maintenance_windows
+                .get(key)
+                .into_iter()
+                .for_each(|w| self.index.windows.add(w)),
+            CheckAlertsRecord::TABLE => {
+                self.check_alerts.get(key).into_iter().for_each(|c| self.index.add_check_alerts(c))
+            }
+            GameDayRecord::TABLE => {
+                self.game_days.get(key).into_iter().for_each(|d| self.index.add_game_day(d))
+            }
+            _ => {}
+        }
+    }
+
+    /// Returns the hash of the state as it was last saved to disk. All coordinators have the same
+    /// hash at the same log index.
+    pub fn hash(&self) -> u64 {
+        self.hash
+    }
+}
