@@ -13,13 +13,13 @@ use probity_scenario::{Claim, similar_kinds, undo_class, undo_word};
 use serde::de::Error as _;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-use crate::container::in_network_of;
-use crate::host::Host;
 use crate::lookup::HostFiles;
-use crate::nft::QueueForm;
-use crate::resolve::addresses_of;
-use crate::rules::{DHCP_PORTS, Surroundings};
-use crate::treatment::Treatment;
+use crate::lookup::container::in_network_of;
+use crate::lookup::host::Host;
+use crate::lookup::resolve::addresses_of;
+use crate::netfilter::nft::QueueForm;
+use crate::netfilter::rules::{DHCP_PORTS, Surroundings};
+use crate::netfilter::treatment::Treatment;
 
 /// The maximum duration of a fault. A person who needs more time can start another fault.
 pub(crate) const LENGTH_MAX_US: u64 = 3_600_000_000;

@@ -17,13 +17,13 @@ use probity_scenario::host::{Container, Fault};
 use probity_scenario::{Claim, Process, check_conflict};
 use serde::{Deserialize, Serialize};
 
-use crate::container::in_network_of;
-use crate::host::{boot_id, find_process, is_alive, network_namespace, send_signal};
-use crate::marked::connection_mark;
-use crate::netlink::Netfilter;
-use crate::nft::{PREFIX, delete_table, forget_connections, own_tables};
+use crate::faults::unit;
+use crate::lookup::container::in_network_of;
+use crate::lookup::host::{boot_id, find_process, is_alive, network_namespace, send_signal};
+use crate::netfilter::marked::connection_mark;
+use crate::netfilter::netlink::Netfilter;
+use crate::netfilter::nft::{PREFIX, delete_table, forget_connections, own_tables};
 use crate::plan::Plan;
-use crate::unit;
 use crate::wait::wait_until;
 
 /// The usual directory of the records.

@@ -13,9 +13,9 @@ use probity_scenario::host::Proxied;
 use tokio::net::TcpStream;
 use tokio::sync::{Semaphore, watch};
 
-use crate::counts::Counts;
-use crate::marked::original_destination;
-use crate::{http_proxy, tls_proxy};
+use super::counts::Counts;
+use super::{http_proxy, tls_proxy};
+use crate::netfilter::marked::original_destination;
 
 /// How many ports the proxy tries. It needs the same port for IPv4 and IPv6. It binds a free IPv4
 /// port first, but another program may already use that port for IPv6.

@@ -7,18 +7,18 @@ use std::io;
 use nix::sys::signal::Signal;
 use probity_scenario::host::Fault;
 
-use crate::cgroup::join_cgroups_of;
-use crate::container::in_network_of;
-use crate::fill::{Filled, fill};
-use crate::host::{is_alive, send_signal};
-use crate::load::Load;
-use crate::network::NetworkFault;
+use super::fill::{Filled, fill};
+use super::load::Load;
+use super::network::NetworkFault;
+use super::pause::Paused;
+use super::slow_disk::SlowDisk;
+use super::throttle::Throttle;
+use super::unit;
+use crate::lookup::cgroup::join_cgroups_of;
+use crate::lookup::container::in_network_of;
+use crate::lookup::host::{is_alive, send_signal};
 use crate::observation::{Deed, Observation};
-use crate::pause::Paused;
 use crate::plan::Plan;
-use crate::slow_disk::SlowDisk;
-use crate::throttle::Throttle;
-use crate::unit;
 
 /// A fault that is in force.
 #[derive(Debug)]

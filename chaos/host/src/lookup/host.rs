@@ -12,7 +12,7 @@ use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use probity_scenario::Process;
 
-use crate::resolve::name_servers;
+use super::resolve::name_servers;
 
 const SSH_PORT: u16 = 22;
 

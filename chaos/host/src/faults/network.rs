@@ -5,16 +5,16 @@ use std::io;
 
 use probity_scenario::host::{Effect, Traffic, Way};
 
+use super::redirect::Redirect;
 use crate::crash_point::crash_point;
-use crate::marked::connection_mark;
-use crate::netlink::{Netfilter, Request};
-use crate::nft::{Table, forget_connections, own_tables};
+use crate::netfilter::marked::connection_mark;
+use crate::netfilter::netlink::{Netfilter, Request};
+use crate::netfilter::nft::{Table, forget_connections, own_tables};
+use crate::netfilter::queue::Queue;
+use crate::netfilter::rules::{EFFECT_CHAINS, Handler, PEER_CHAINS, Queues, tables};
+use crate::netfilter::treatment::Treatment;
 use crate::observation::{Deed, Observation};
 use crate::plan::Plan;
-use crate::queue::Queue;
-use crate::redirect::Redirect;
-use crate::rules::{EFFECT_CHAINS, Handler, PEER_CHAINS, Queues, tables};
-use crate::treatment::Treatment;
 
 /// An active network fault.
 #[derive(Debug)]

@@ -7,7 +7,7 @@
 
 use std::io;
 
-use crate::netlink::{
+use super::netlink::{
     APPEND, Attributes, CONNECTIONS, CREATE, NFTABLES, Netfilter, Request, attribute, attributes,
 };
 

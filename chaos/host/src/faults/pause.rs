@@ -13,7 +13,7 @@ use nix::sys::wait::{WaitPidFlag, WaitStatus, waitpid};
 use nix::unistd::Pid;
 use probity_scenario::host::Target;
 
-use crate::host::is_alive;
+use crate::lookup::host::is_alive;
 
 /// Limit for the rounds that it takes to pause all threads of one process. Each round pauses the
 /// threads that exist at its start. A thread can create new threads before it is paused, and those

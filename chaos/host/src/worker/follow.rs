@@ -8,9 +8,9 @@ use std::os::unix::net::{SocketAddr, UnixDatagram};
 
 use probity_scenario::host::{Container, Fault, Successors};
 
-use crate::container::{in_network_of, running_pods};
-use crate::held::Held;
-use crate::host::{Host, is_alive};
+use crate::faults::held::Held;
+use crate::lookup::container::{in_network_of, running_pods};
+use crate::lookup::host::{Host, is_alive};
 use crate::observation::Observation;
 use crate::plan::Plan;
 

@@ -9,7 +9,7 @@ use nix::sys::socket::{getsockopt, setsockopt, sockopt};
 use socket2::{Domain, Socket, Type};
 use tokio::net::{TcpSocket, TcpStream};
 
-use crate::packet::destination;
+use super::packet::destination;
 
 /// The mark of the worker's own packets: "prob" in ASCII.
 pub(crate) const MARK: u32 = 0x7072_6f62;

@@ -12,10 +12,10 @@ use std::time::{Duration, Instant};
 
 use probity_scenario::host::Target;
 
-use crate::host::is_alive;
+use super::pause::{Paused, threads_of};
+use crate::lookup::host::is_alive;
+use crate::netfilter::queue::run_first;
 use crate::observation::Observation;
-use crate::pause::{Paused, threads_of};
-use crate::queue::run_first;
 
 /// How often to measure the disk traffic of the limited processes. A process can exceed the rate
 /// limit unnoticed between two measurements. The interval must be short, because a process can

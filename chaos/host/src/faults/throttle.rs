@@ -14,8 +14,8 @@ use nix::time::{ClockId, clock_gettime};
 use nix::unistd::Pid;
 use probity_scenario::host::Target;
 
-use crate::host::is_alive;
-use crate::pause::Paused;
+use super::pause::Paused;
+use crate::lookup::host::is_alive;
 
 const PERIOD: Duration = Duration::from_millis(100);
 /// How often to check how much processor time the throttled processes have used.

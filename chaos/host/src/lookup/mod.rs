@@ -1,5 +1,13 @@
 //! Finds the processes, pods, units and other objects on this host that a fault's parameters name.
 
+pub(crate) mod cgroup;
+pub(crate) mod container;
+pub(crate) mod cri;
+pub(crate) mod host;
+pub(crate) mod resolve;
+pub(crate) mod select;
+pub(crate) mod small_file;
+
 use std::io;
 use std::net::IpAddr;
 use std::path::PathBuf;
@@ -7,7 +15,7 @@ use std::path::PathBuf;
 use probity_scenario::host::{Cgroup, Container, Lookup, PodSelector, Space, Target};
 use serde::{Deserialize, Serialize};
 
-use crate::{cgroup, container, fill, resolve, select, unit};
+use crate::faults::{fill, unit};
 
 /// The default path of the test CA's certificate and key, which some TLS faults sign with.
 pub const TEST_AUTHORITY: &str = "/etc/probity/test-authority.pem";

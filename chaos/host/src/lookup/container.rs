@@ -11,9 +11,9 @@ use probity_proto::v1::Pod;
 use probity_scenario::Process;
 use probity_scenario::host::{Container, PodSelector, Successors};
 
-use crate::cgroup::cgroups_of;
-use crate::cri::{self, RuntimePod};
-use crate::host::{find_process, is_alive, process_ids};
+use super::cgroup::cgroups_of;
+use super::cri::{self, RuntimePod};
+use super::host::{find_process, is_alive, process_ids};
 
 /// Whether a process belongs to the container with this id. `cgroup` is the text of the process's
 /// `/proc/PID/cgroup`.

@@ -16,8 +16,8 @@
 use probity_scenario::host::{Effect, LOOPBACK, Peer, Protocol, Traffic, Way};
 use serde::{Deserialize, Serialize};
 
-use crate::marked::MARK;
-use crate::nft::{
+use super::marked::MARK;
+use super::nft::{
     Chain, Comparison, Expression, Family, Header, Hook, PREFIX, QueueForm, QueueTarget, Table,
 };
 

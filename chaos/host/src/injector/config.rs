@@ -13,13 +13,13 @@ use probity_rpc::config_object;
 use probity_scenario::host::{Fault, Problem, Traffic};
 use probity_scenario::{allows, check_allowed};
 
+use crate::faults::unit::names_of;
 use crate::lookup::HostFiles;
+use crate::lookup::select::{names_with_units, processes_in, short_names};
 use crate::plan::{Plan, Wish};
-use crate::select::{names_with_units, processes_in, short_names};
-use crate::unit::names_of;
 
 /// An example configuration with which the injector can start.
-pub const EXAMPLE: &str = include_str!("../injector.yaml");
+pub const EXAMPLE: &str = include_str!("../../injector.yaml");
 
 /// The documentation of all keys of `injector.yaml`.
 pub fn docs() -> Vec<FieldRow> {

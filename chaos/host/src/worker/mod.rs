@@ -9,6 +9,11 @@
 //!   stays stopped until another process restarts it.
 //! - The worker hangs. The kernel also tracks the lease, and ends the fault when the lease expires.
 
+mod follow;
+pub(crate) mod records;
+pub(crate) mod running;
+pub(crate) mod supervisor;
+
 use std::io;
 use std::process::ExitCode;
 use std::sync::mpsc::RecvTimeoutError;
@@ -21,10 +26,10 @@ use probity_scenario::Lease;
 use serde::{Deserialize, Serialize};
 
 use crate::crash_point::crash_point;
-use crate::follow::Placed;
 use crate::lines::{read_line, read_lines, write_line};
 use crate::observation::Observation;
 use crate::plan::Plan;
+use follow::Placed;
 
 /// A fault ends after this time unless the parent renews its lease.
 pub const LEASE: Duration = Duration::from_secs(5);

@@ -5,6 +5,10 @@
 //! says so, closes the connection, or does not renew the lease. When the injector starts, it undoes
 //! the leftovers of an earlier injector.
 
+pub(crate) mod client;
+pub(crate) mod config;
+pub(crate) mod questions;
+
 use std::collections::BTreeMap;
 use std::fs;
 use std::io::{self, BufReader};
@@ -21,18 +25,18 @@ use nix::sys::socket::{getsockopt, sockopt::PeerCredentials};
 use probity_proto::v1::Pod;
 use probity_scenario::host::{KINDS, Problem};
 
-use crate::container::running_pods;
-use crate::host::Host;
-use crate::injector_config::InjectorConfig;
+use crate::faults::support::try_kind;
 use crate::lines::{read_line, read_lines, write_line};
+use crate::lookup::container::running_pods;
+use crate::lookup::host::Host;
 use crate::plan::{LENGTH_MAX_US, Plan, Wish};
-use crate::questions::{Answer, Offer, OfferedPod, Question};
-use crate::records::{Owner, Record, State};
-use crate::running::{Running, Status};
-use crate::supervisor::{Supervised, Supervisor};
-use crate::support::try_kind;
 use crate::wait::wait_until;
+use crate::worker::records::{Owner, Record, State};
+use crate::worker::running::{Running, Status};
+use crate::worker::supervisor::{Supervised, Supervisor};
 use crate::worker::{LEASE, Order, Report, us};
+use config::InjectorConfig;
+use questions::{Answer, Offer, OfferedPod, Question};
 
 /// How often the injector checks whether an active fault must end, for example because the fault's
 /// lease has expired.

@@ -19,7 +19,7 @@ use tokio::io::AsyncReadExt;
 use tokio::net::TcpStream;
 use tokio_rustls::LazyConfigAcceptor;
 
-use crate::counts::Counts;
+use super::counts::Counts;
 
 /// How long to wait for a client's first message. A slower client is assumed not to speak TLS.
 const HELLO_TIMEOUT: Duration = Duration::from_secs(10);

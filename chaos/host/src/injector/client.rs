@@ -10,12 +10,12 @@ use std::time::Duration;
 use probity_scenario::host::Problem;
 use socket2::{Domain, SockAddr, Socket, Type};
 
+use super::questions::{Answer, Offer, Question};
 use crate::lines::{read_line, write_line};
 use crate::observation::Observation;
 use crate::plan::{Plan, Wish};
-use crate::questions::{Answer, Offer, Question};
-use crate::running::{Holder, Running, Status};
 use crate::worker::Order;
+use crate::worker::running::{Holder, Running, Status};
 
 /// The usual socket of the injector.
 pub const SOCKET: &str = "/run/probity/injector.sock";

@@ -5,7 +5,7 @@ use std::net::IpAddr;
 
 use probity_scenario::host::{DnsEffect, Names};
 
-use crate::packet::{Layout, UDP, layout};
+use super::packet::{Layout, UDP, layout};
 
 const HEADER: usize = 12;
 const IPV4: u16 = 1;

@@ -6,10 +6,10 @@ use std::os::unix::process::parent_id;
 
 use probity_scenario::host::{Container, Target};
 
-use crate::cgroup::cgroups_of;
-use crate::container::{has_id, in_network_of};
-use crate::host::{find_process, process_ids, sockets_of, tcp_sockets};
-use crate::small_file::read_small_file;
+use super::cgroup::cgroups_of;
+use super::container::{has_id, in_network_of};
+use super::host::{find_process, process_ids, sockets_of, tcp_sockets};
+use super::small_file::read_small_file;
 
 /// Programs that no fault may disturb. Without them, people or Probity could not end the fault. A
 /// name that starts with one of these names and a dash, such as `sshd-session`, is protected too.

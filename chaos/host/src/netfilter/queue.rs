@@ -11,9 +11,9 @@ use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
 use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
 use std::time::{Duration, Instant};
 
-use crate::marked::CopySender;
-use crate::netlink::{Attributes, Netfilter, QUEUE, Request, attribute, messages};
-use crate::treatment::{Decision, Treatment};
+use super::marked::CopySender;
+use super::netlink::{Attributes, Netfilter, QUEUE, Request, attribute, messages};
+use super::treatment::{Decision, Treatment};
 
 const PACKET: u16 = 0;
 const VERDICT: u16 = 1;

@@ -5,9 +5,9 @@ use std::io::{self, Read, Write};
 use std::sync::mpsc::{Receiver, RecvTimeoutError};
 use std::time::{Duration, Instant};
 
+use super::{Order, Report};
 use crate::lines::{read_lines, write_line};
 use crate::observation::Observation;
-use crate::worker::{Order, Report};
 
 /// How long to wait for an answer after asking another process to renew a fault's lease. After this
 /// time, that process is considered hung.

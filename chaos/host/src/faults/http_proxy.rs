@@ -20,8 +20,8 @@ use tokio::io::copy_bidirectional;
 use tokio::net::TcpStream;
 use tokio::sync::Mutex;
 
-use crate::counts::Counts;
-use crate::marked::connect;
+use super::counts::Counts;
+use crate::netfilter::marked::connect;
 
 /// How long to wait for a client's first bytes. A client that stays silent expects the server to
 /// speak first, so it does not speak HTTP.

@@ -4,7 +4,7 @@ use std::io::{self, Error};
 use std::process::Command;
 use std::time::Duration;
 
-use crate::select::{processes_in, protected_name};
+use crate::lookup::select::{processes_in, protected_name};
 use crate::wait::wait_until;
 
 /// How long to wait for a systemd unit to begin its shutdown. If the shutdown has not begun by

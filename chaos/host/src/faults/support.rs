@@ -8,13 +8,12 @@ use std::process::{Child, Command};
 use nix::sched::{CloneFlags, unshare};
 use probity_scenario::host::{Effect, Fault, KINDS, Kind, Problem, Space, Target};
 
-use crate::cri;
-use crate::held::Held;
-use crate::host::find_process;
-use crate::lookup::HostFiles;
-use crate::nft::QueueForm;
+use super::held::Held;
+use super::unit::find_systemd;
+use crate::lookup::host::find_process;
+use crate::lookup::{HostFiles, cri};
+use crate::netfilter::nft::QueueForm;
 use crate::plan::Plan;
-use crate::unit::find_systemd;
 
 /// The lease of a trial injection. The trial is undone at once.
 const ATTEMPT_MS: u64 = 1_000;

@@ -15,13 +15,13 @@ use std::time::{Duration, Instant};
 
 use probity_scenario::{Lease, Lifecycle, Step};
 
+use super::records::{Owner, Record};
+use super::running::{Holder, Running, Status};
+use super::{LEASE, Start, us};
 use crate::crash_point::crash_point;
-use crate::host::find_process;
+use crate::lookup::host::find_process;
 use crate::observation::Observation;
 use crate::plan::Plan;
-use crate::records::{Owner, Record};
-use crate::running::{Holder, Running, Status};
-use crate::worker::{LEASE, Start, us};
 
 /// How long to wait for a worker to inject its fault. Most faults take a few milliseconds, but a
 /// systemd unit takes seconds to stop.

@@ -4,9 +4,9 @@
 
 use probity_scenario::host::{DnsEffect, Effect, Names};
 
-use crate::dns::{Change, change};
-use crate::pace::{Delay, Pace, Rate};
-use crate::packet::corrupt;
+use super::dns::{Change, change};
+use super::pace::{Delay, Pace, Rate};
+use super::packet::corrupt;
 
 /// What to do with a packet.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -1,0 +1,11 @@
+//! The kernel's packet filter and its queue, and what a fault does to the packets in them.
+
+mod dns;
+pub(crate) mod marked;
+pub(crate) mod netlink;
+pub(crate) mod nft;
+mod pace;
+mod packet;
+pub(crate) mod queue;
+pub(crate) mod rules;
+pub(crate) mod treatment;
