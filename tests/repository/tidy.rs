@@ -187,6 +187,24 @@ fn natural_circles_still_exist() {
     );
 }
 
+#[test]
+fn modules_of_the_core_use_only_lower_levels() {
+    const FOLDER: &str = "coordinator/core/src/";
+    const LEVELS: &str = "lib apply desired resources cluster fleet gameday alerting slo history \
+                          maintenance checks state";
+    // A module that is not listed is a helper, below all levels.
+    let depth = |file: &str| {
+        let module = file[FOLDER.len()..].split(['/', '.']).next();
+        LEVELS.split(' ').position(|level| Some(level) == module).unwrap_or(usize::MAX)
+    };
+
+    let mut uses = imports::all_uses(&texts(), FOLDER);
+
+    assert!(uses.len() > 100, "only {} imports were found", uses.len());
+    uses.retain(|(file, _, used)| depth(used) < depth(file));
+    assert_eq!(uses, [], "move the used item down, or record a fact; levels: {LEVELS}");
+}
+
 /// Cargo does not compile a file that no `mod` declares, so the tests in it would never run.
 #[test]
 fn every_file_of_tests_is_part_of_a_program() {

@@ -63,6 +63,22 @@ pub(crate) fn circles(sources: &BTreeMap<String, String>, allowed: &[(&str, &str
     found
 }
 
+/// Returns each use of one file by another in a crate, as (file, line number, used file). `folder`
+/// is the crate's `src/`.
+pub(crate) fn all_uses(
+    sources: &BTreeMap<String, String>,
+    folder: &str,
+) -> Vec<(String, usize, String)> {
+    let modules = modules(sources, folder);
+    let mut found = Vec::new();
+    for (path, module) in &modules {
+        for (line, used) in uses(&modules, path, module) {
+            found.push((module.file.clone(), line, used.to_owned()));
+        }
+    }
+    found
+}
+
 /// Returns each place where a module uses another file, as (line number, used file).
 fn uses<'a>(
     modules: &'a BTreeMap<ItemPath, Module>,

@@ -2,7 +2,7 @@
 //!
 //! The order is always the same: what is broken for users, since when, how bad, who sees it, why,
 //! what else happened, and what to do. Each source of alerts gathers its own [`Evidence`], for
-//! example `slo/description.rs`; this file only turns it into text.
+//! example `slo_alerts/description.rs`; this file only turns it into text.
 
 use probity_proto::times::{duration, moment};
 use std::collections::BTreeMap;

@@ -2,9 +2,10 @@
 //! derived from the tables: never stored, and not part of the state hash.
 //!
 //! An indexed record is changed only by the function that also updates the index:
-//! [`crate::checks::assign::update`], [`crate::State::put_prober`], [`crate::state::requests::remember`],
-//! [`crate::slo::ledger::update`], [`crate::resources`], [`crate::state::audit`], [`crate::alerting::probe_alerts`],
-//! [`crate::fleet::closing`], [`crate::gameday`], [`crate::maintenance`].
+//! [`crate::checks::assign::update`], [`crate::State::put_prober`],
+//! [`crate::state::requests::remember`], [`crate::slo::ledger::update`], [`crate::resources`],
+//! [`crate::state::audit`], [`crate::alerting::probe_alerts`], [`crate::fleet::closing`],
+//! [`crate::gameday`], [`crate::resources::windows`].
 
 use std::collections::{BTreeMap, BTreeSet};
 

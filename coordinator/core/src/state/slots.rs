@@ -48,7 +48,8 @@ pub(crate) fn is_complete(a: &AssignmentRecord) -> bool {
     a.until_us != 0 && a.next_n >= last_end_n(a)
 }
 
-/// Returns when [`crate::fleet::lost_slots::apply_deadlines`] next has work to do for this assignment.
+/// Returns when [`crate::fleet::lost_slots::apply_deadlines`] next has work to do for this
+/// assignment.
 ///
 /// Usually that work is to stop waiting for the oldest unreported slot, and to count it as missed.
 /// If the assignment has ended and all outcomes are known, the work is to remove the assignment.

@@ -6,7 +6,8 @@
 //! `migrate` converts the state.
 //!
 //! The members' states may differ in texts and added fields by then. So they take the leader's
-//! state once, and from there on their hashes must be equal ([`crate::cluster::state_differences`]).
+//! state once, and from there on their hashes must be equal
+//! ([`crate::cluster::state_differences`]).
 
 mod last_release;
 
