@@ -19,11 +19,11 @@ const ESCAPES: [(char, char); 7] = [
 /// Applies `change` to each string value that contains `part`, and returns the new JSON document.
 /// Object keys are not changed. `document` must be compact, with no spaces between its tokens. The
 /// documents in a parsed probe have this form.
-pub(crate) fn change_strings(
+pub(crate) fn change_strings<E: From<&'static str>>(
     document: &str,
     part: &str,
-    mut change: impl FnMut(&str) -> Result<String, String>,
-) -> Result<String, String> {
+    mut change: impl FnMut(&str) -> Result<String, E>,
+) -> Result<String, E> {
     let mut out = String::with_capacity(document.len());
     let mut rest = document;
     while let Some(start) = rest.find('"') {
@@ -97,13 +97,13 @@ mod tests {
         let document =
             r#"{"a":["x",0.1,1e300,-0.0,true,null],"b":{"x":"x"},"c":12345678901234567890}"#;
 
-        let changed = change_strings(document, "", |text| Ok(format!("{text}y")));
+        let changed = change_strings::<String>(document, "", |text| Ok(format!("{text}y")));
 
         let expected =
             r#"{"a":["xy",0.1,1e300,-0.0,true,null],"b":{"x":"xy"},"c":12345678901234567890}"#;
         assert_eq!(changed.as_deref(), Ok(expected));
         assert_eq!(
-            change_strings(r#"["x","$x"]"#, "$", |_| Ok("z".to_owned())).as_deref(),
+            change_strings::<String>(r#"["x","$x"]"#, "$", |_| Ok("z".to_owned())).as_deref(),
             Ok(r#"["x","z"]"#)
         );
     }
@@ -113,7 +113,7 @@ mod tests {
         let document = r#"{"k\"":"\"\\\b\f\n\r\t\u0000\u001f/ü€😀"}"#;
         let mut seen = String::new();
 
-        let changed = change_strings(document, "", |text| {
+        let changed = change_strings::<String>(document, "", |text| {
             seen = text.to_owned();
             Ok(seen.clone())
         });
@@ -124,8 +124,9 @@ mod tests {
 
     #[test]
     fn error_stops_the_change() {
-        let wrong = change_strings(r#"["a","b"]"#, "", |text| Err(format!("{text} is wrong")));
-        let cut = change_strings(r#"["a"#, "", |text| Ok(text.to_owned()));
+        let wrong =
+            change_strings::<String>(r#"["a","b"]"#, "", |text| Err(format!("{text} is wrong")));
+        let cut = change_strings::<String>(r#"["a"#, "", |text| Ok(text.to_owned()));
 
         assert_eq!(wrong, Err("a is wrong".to_owned()));
         assert!(cut.is_err_and(|message| message.starts_with("invalid JSON")));

@@ -17,8 +17,11 @@ pub mod key;
 pub mod lower;
 pub mod names;
 pub mod reason;
+mod resource_kind;
 pub mod severity;
 pub mod slots;
 pub mod text;
 pub mod times;
 pub mod units;
+
+pub use resource_kind::{API_VERSION, OPENSLO_VERSION, ResourceKind};

@@ -2,6 +2,7 @@
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
 
 use prost::Message;
 
@@ -39,13 +40,56 @@ impl ChecksSize {
     }
 }
 
+/// Why the references of a probe or a text cannot be replaced.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum LowerError {
+    /// The reference with this name has no value.
+    Undefined(String),
+    /// The values add more than `ADDED_BYTES_MAX` to a text.
+    TooLong {
+        /// The length of the text with its references.
+        text_bytes: usize,
+    },
+    /// The probe is not as this release's parser writes it.
+    Malformed(&'static str),
+}
+
+impl fmt::Display for LowerError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            LowerError::Undefined(name) => write!(f, "$({name}) refers to nothing"),
+            LowerError::TooLong { text_bytes } => write!(
+                f,
+                "the references in a text of {text_bytes} bytes add more than {} MiB to it (use \
+                 fewer, or shorter values)",
+                ADDED_BYTES_MAX >> 20
+            ),
+            LowerError::Malformed(what) => f.write_str(what),
+        }
+    }
+}
+
+impl std::error::Error for LowerError {}
+
+impl From<&'static str> for LowerError {
+    fn from(what: &'static str) -> LowerError {
+        LowerError::Malformed(what)
+    }
+}
+
+impl From<LowerError> for String {
+    fn from(error: LowerError) -> String {
+        error.to_string()
+    }
+}
+
 /// A function that returns the value of a `$(name)` reference, given its name.
 type Lookup<'l> = &'l dyn Fn(&str) -> Option<String>;
 
 /// Builds the specification of the check for one target of `probe`. Placeholders in the probe, such
 /// as `$(target.address)`, are replaced with the target's values. Fails if the target has no value
 /// for a placeholder.
-pub fn check_spec(probe: &ProbeSpec, target: &Target) -> Result<CheckSpec, String> {
+pub fn check_spec(probe: &ProbeSpec, target: &Target) -> Result<CheckSpec, LowerError> {
     Ok(CheckSpec {
         timeout_us: probe.timeout_us,
         retries: probe.retries,
@@ -58,9 +102,9 @@ pub fn check_spec(probe: &ProbeSpec, target: &Target) -> Result<CheckSpec, Strin
     })
 }
 
-fn resolved_kind(probe: &ProbeSpec, lookup: Lookup<'_>) -> Result<CheckKind, String> {
+fn resolved_kind(probe: &ProbeSpec, lookup: Lookup<'_>) -> Result<CheckKind, LowerError> {
     let mut kind = probe.kind.clone().ok_or("a probe without a kind")?;
-    let resolve = |text: &mut String| -> Result<(), String> {
+    let resolve = |text: &mut String| -> Result<(), LowerError> {
         *text = substitute(text, lookup)?;
         Ok(())
     };
@@ -115,18 +159,18 @@ fn resolved_kind(probe: &ProbeSpec, lookup: Lookup<'_>) -> Result<CheckKind, Str
 
 /// Fills in the `$(...)` placeholders in the strings of a JSON document. `lookup` supplies the text
 /// for each placeholder. The inserted text is escaped, so the document remains valid JSON.
-fn resolve_json(text: &mut String, lookup: Lookup<'_>) -> Result<(), String> {
+fn resolve_json(text: &mut String, lookup: Lookup<'_>) -> Result<(), LowerError> {
     *text = json_text::change_strings(text, "$(", |string| substitute(string, lookup))?;
     Ok(())
 }
 
 /// Returns a copy of `placement` for one target. Its prober selector can contain placeholders, such
 /// as `$(target.labels.zone)`. They are replaced with the target's values.
-pub fn placement(placement: &Placement, target: &Target) -> Result<Placement, String> {
+pub fn placement(placement: &Placement, target: &Target) -> Result<Placement, LowerError> {
     resolved_placement(placement, &|name| lookup(target, name))
 }
 
-fn resolved_placement(placement: &Placement, lookup: Lookup<'_>) -> Result<Placement, String> {
+fn resolved_placement(placement: &Placement, lookup: Lookup<'_>) -> Result<Placement, LowerError> {
     let mut placement = placement.clone();
     for value in placement.selector.iter_mut().flat_map(|s| s.match_labels.values_mut()) {
         *value = substitute(value, lookup)?;
@@ -136,7 +180,7 @@ fn resolved_placement(placement: &Placement, lookup: Lookup<'_>) -> Result<Place
 
 /// Returns the label names in the `$(target.labels.*)` references of a probe. Fails if a reference
 /// is invalid.
-pub fn target_labels(probe: &ProbeSpec) -> Result<Vec<String>, String> {
+pub fn target_labels(probe: &ProbeSpec) -> Result<Vec<String>, LowerError> {
     let named = RefCell::new(BTreeSet::new());
     let target =
         Target { key: "key".to_owned(), address: "host.test:1".to_owned(), ..Target::default() };
@@ -169,21 +213,19 @@ fn lookup(target: &Target, name: &str) -> Option<String> {
 /// Replaces each `$(name)` placeholder in `text` with the result of `lookup(name)`. Fails if
 /// `lookup` returns `None`. The error then quotes the placeholder. Also fails if the text grows by
 /// more than `ADDED_BYTES_MAX`.
-pub fn substitute(text: &str, lookup: impl Fn(&str) -> Option<String>) -> Result<String, String> {
+pub fn substitute(
+    text: &str,
+    lookup: impl Fn(&str) -> Option<String>,
+) -> Result<String, LowerError> {
     let mut out = String::with_capacity(text.len());
     let mut rest = text;
     while let Some(start) = rest.find("$(") {
         let Some(length) = rest[start..].find(')') else { break };
         let name = &rest[start + 2..start + length];
         out.push_str(&rest[..start]);
-        out.push_str(&lookup(name).ok_or_else(|| format!("$({name}) refers to nothing"))?);
+        out.push_str(&lookup(name).ok_or_else(|| LowerError::Undefined(name.to_owned()))?);
         if out.len() > text.len() + ADDED_BYTES_MAX {
-            return Err(format!(
-                "the references in a text of {} bytes add more than {} MiB to it (use fewer, or \
-                 shorter values)",
-                text.len(),
-                ADDED_BYTES_MAX >> 20
-            ));
+            return Err(LowerError::TooLong { text_bytes: text.len() });
         }
         rest = &rest[start + length + 1..];
     }
@@ -206,7 +248,7 @@ pub fn with_parameters(
     text: &str,
     parameters: &BTreeMap<String, String>,
 ) -> Result<String, String> {
-    substitute(text, |name| name.strip_prefix("params.").and_then(|p| parameters.get(p)).cloned())
+    Ok(substitute(text, |name| parameters.get(name.strip_prefix("params.")?).cloned())?)
 }
 
 /// The kind of a check and its address or URL, for people.
@@ -257,7 +299,7 @@ mod tests {
         assert_eq!(describe(&spec.kind.expect("kind")), ("tcp", "10.0.0.1:80".to_owned()));
         assert_eq!(
             check_spec(&probe("$(target.labels.zone)"), &target),
-            Err("$(target.labels.zone) refers to nothing".to_owned())
+            Err(LowerError::Undefined("target.labels.zone".to_owned()))
         );
         assert_eq!(references("a $(params.x) $(target.key)"), ["params.x", "target.key"]);
     }

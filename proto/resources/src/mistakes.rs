@@ -5,7 +5,7 @@
 //! others are only counted.
 
 use probity_input::{Broken, Place};
-use probity_proto::lower::ChecksSize;
+use probity_proto::lower::{ChecksSize, LowerError};
 
 use super::patterns::Patterns;
 use super::problem::Problem;
@@ -77,6 +77,15 @@ impl Mistakes {
         }
         self.in_document += 1;
         self.found.push(self.problem(path, place, message.into(), hint.into()));
+    }
+
+    /// Adds the mistake of a probe whose `$(target...)` references cannot be replaced.
+    pub(super) fn unresolved(&mut self, path: &str, place: Place, error: LowerError) {
+        let hint = match error {
+            LowerError::Undefined(_) => "a target has address, key and labels",
+            LowerError::TooLong { .. } | LowerError::Malformed(_) => "",
+        };
+        self.add(path, place, error, hint);
     }
 
     /// Adds a warning. Only the first warnings are kept.

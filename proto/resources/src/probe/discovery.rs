@@ -294,14 +294,7 @@ pub(super) fn dropped_labels(spec: &ProbeSpec, at: &At<'_>, mistakes: &mut Mista
     };
     let names = match lower::target_labels(spec) {
         Ok(names) => names,
-        Err(message) => {
-            let hint = if message.ends_with("refers to nothing") {
-                "a target has address, key and labels"
-            } else {
-                ""
-            };
-            return mistakes.add(&at.path, at.place(), message, hint);
-        }
+        Err(error) => return mistakes.unresolved(&at.path, at.place(), error),
     };
     for name in names {
         if !kept(&name) {

@@ -173,8 +173,8 @@ fn check_targets(
         }
         let check = match lower::check_spec(spec, target) {
             Ok(check) => check,
-            Err(message) => {
-                wrong_target(path, i, place, message, mistakes);
+            Err(error) => {
+                mistakes.unresolved(&format!("{path}.targets[{i}]"), place, error);
                 continue;
             }
         };
@@ -188,22 +188,13 @@ fn check_targets(
             mistakes.add(&format!("{path}.targets"), place, message, "");
             break;
         }
-        let placed =
-            || spec.placement.as_ref().map_or(Ok(()), |p| lower::placement(p, target).map(drop));
-        if let Err(message) = if clean { lowered(&check).and_then(|()| placed()) } else { placed() }
-        {
-            wrong_target(path, i, place, message, mistakes);
+        let placed = spec.placement.as_ref().map(|placement| lower::placement(placement, target));
+        if clean && let Err(message) = lowered(&check) {
+            mistakes.add(&format!("{path}.targets[{i}]"), place, message, "");
+        } else if let Some(Err(error)) = placed {
+            mistakes.unresolved(&format!("{path}.targets[{i}]"), place, error);
         }
     }
-}
-
-fn wrong_target(path: &str, i: usize, place: (u32, u32), message: String, mistakes: &mut Mistakes) {
-    let hint = if message.ends_with("refers to nothing") {
-        "a target has address, key and labels"
-    } else {
-        ""
-    };
-    mistakes.add(&format!("{path}.targets[{i}]"), place, message, hint);
 }
 
 /// Returns the name of an option, such as `followRedirects`, that can lead the check to more than
