@@ -10,6 +10,7 @@ use clap::Args;
 use probity_prober::oneshot::{self, ProbeOptions};
 use probity_proto::units;
 use probity_proto::v1::{CheckSpec, PhaseLimit};
+use probity_resources::{DEFAULT_TIMEOUT, RETRIES_MAX};
 
 use flags::{HttpArgs, NetArgs, TlsArgs, limit};
 
@@ -78,7 +79,7 @@ pub(crate) struct ProbeArgs {
     /// Time limit for a run
     #[arg(
         long,
-        default_value = "10s",
+        default_value = DEFAULT_TIMEOUT,
         value_parser = units::parse_duration,
         value_name = "DURATION"
     )]
@@ -102,7 +103,7 @@ pub(crate) struct ProbeArgs {
     #[arg(
         long,
         default_value_t = 0,
-        value_parser = clap::value_parser!(u32).range(0..=10),
+        value_parser = clap::value_parser!(u32).range(0..=i64::from(RETRIES_MAX)),
         value_name = "N"
     )]
     retries: u32,

@@ -122,7 +122,11 @@ fn account(runs: &Value) -> String {
 fn probe(item: &Value) -> Vec<Line> {
     let status = &item["status"];
     let spec = &item["spec"];
-    let every = if spec["interval"].is_null() { "30s".to_owned() } else { cell(spec, "interval") };
+    let every = if spec["interval"].is_null() {
+        probity_resources::DEFAULT_INTERVAL.to_owned()
+    } else {
+        cell(spec, "interval")
+    };
     let mut lines = head(
         item,
         &[

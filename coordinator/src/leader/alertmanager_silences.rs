@@ -9,6 +9,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use probity_core::{State, resource_key};
+use probity_proto::ResourceKind;
 use probity_proto::v1::command::Op;
 use probity_proto::v1::receiver_spec::Receiver;
 use probity_proto::v1::resource::Spec;
@@ -74,7 +75,7 @@ impl Accepted {
         if row.resolved || row.delivered_revision == 0 {
             return None;
         }
-        let key = resource_key("Receiver", &row.namespace, &row.receiver);
+        let key = resource_key(ResourceKind::Receiver.name(), &row.namespace, &row.receiver);
         let Some(Spec::Receiver(spec)) = &state.resources.get(&key)?.spec else { return None };
         let receiver = spec.receiver.as_ref().filter(|r| matches!(r, Receiver::Alertmanager(_)))?;
         let episode = state.episodes.get(&row.episode)?;

@@ -12,6 +12,7 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use probity_core::State;
 use probity_core::bounds::UNUSABLE_RECEIVERS_MAX;
+use probity_proto::ResourceKind;
 use probity_proto::v1::receiver_auth::Auth;
 use probity_proto::v1::receiver_spec::Receiver;
 use probity_proto::v1::resource::Spec;
@@ -199,7 +200,7 @@ pub(super) async fn receivers(node: &Node) -> Result<Vec<(ReceiverName, Receiver
             found.push(((resource.namespace.clone(), resource.name.clone()), receiver.clone()));
         }
     };
-    api::fold_kind(node, "Receiver", Vec::new(), add).await
+    api::fold_kind(node, ResourceKind::Receiver.name(), Vec::new(), add).await
 }
 
 impl Endpoints {

@@ -16,6 +16,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use probity_core::{State, resource_key};
+use probity_proto::ResourceKind;
 use probity_proto::key;
 use probity_proto::v1::OutboxRecord;
 use probity_proto::v1::receiver_spec::Receiver;
@@ -140,7 +141,7 @@ async fn send_heartbeat(
 type ReceiverName = (String, String);
 
 fn exists(state: &State, namespace: &str, receiver: &str) -> bool {
-    state.resources.get(&resource_key("Receiver", namespace, receiver)).is_some()
+    state.resources.get(&resource_key(ResourceKind::Receiver.name(), namespace, receiver)).is_some()
 }
 
 /// Returns the receiver of a notification if the notification is stuck, and otherwise `None`. Stuck
@@ -162,7 +163,8 @@ fn covered_receivers(
     switch: &HeartbeatConfig,
 ) -> Result<BTreeMap<ReceiverName, Receiver>, String> {
     let found = |namespace: &str, name: &str| {
-        let resource = state.resources.get(&resource_key("Receiver", namespace, name))?;
+        let resource =
+            state.resources.get(&resource_key(ResourceKind::Receiver.name(), namespace, name))?;
         let Some(Spec::Receiver(spec)) = &resource.spec else { return None };
         Some(((namespace.to_owned(), name.to_owned()), spec.receiver.clone()?))
     };
@@ -173,7 +175,7 @@ fn covered_receivers(
             .ok_or_else(|| format!("receiver {receiver} does not exist in namespace {namespace}"));
     }
     if !namespace.is_empty() {
-        let all = state.resources.prefix(&key::prefix(&["Receiver", namespace]));
+        let all = state.resources.prefix(&key::prefix(&[ResourceKind::Receiver.name(), namespace]));
         return Ok(all.filter_map(|r| found(namespace, &r.name)).collect());
     }
     let mut covered = BTreeMap::new();

@@ -9,6 +9,7 @@ use probity_core::alerting::outbox;
 use probity_core::{Record, State, resource_key};
 use probity_otel::Otel;
 use probity_otel::work::WORK;
+use probity_proto::ResourceKind;
 use probity_proto::severity;
 use probity_proto::v1::command::Op;
 use probity_proto::v1::receiver_spec::Receiver;
@@ -358,7 +359,11 @@ fn receiver<'a>(
     state: &'a State,
     row: &OutboxRecord,
 ) -> Option<(&'a Receiver, Option<&'a MessageTemplate>)> {
-    let resource = state.resources.get(&resource_key("Receiver", &row.namespace, &row.receiver))?;
+    let resource = state.resources.get(&resource_key(
+        ResourceKind::Receiver.name(),
+        &row.namespace,
+        &row.receiver,
+    ))?;
     match &resource.spec {
         Some(Spec::Receiver(spec)) => Some((spec.receiver.as_ref()?, spec.template.as_ref())),
         _ => None,

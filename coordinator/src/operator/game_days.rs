@@ -1,6 +1,7 @@
 //! Handles `gameday start`: plans the game day for the probers that exist now, and starts it.
 
 use probity_core::{State, resource_key};
+use probity_proto::ResourceKind;
 use probity_proto::v1::command::Op;
 use probity_proto::v1::*;
 use probity_rpc::v1::*;
@@ -25,7 +26,11 @@ impl OperatorService {
         let (namespace, name, parameters, seed) =
             (asked.namespace.clone(), asked.scenario.clone(), asked.parameters.clone(), asked.seed);
         let look = move |state: &State, _: &Live<'_>| {
-            let scenario = state.resources.get(&resource_key("Scenario", &namespace, &name));
+            let scenario = state.resources.get(&resource_key(
+                ResourceKind::Scenario.name(),
+                &namespace,
+                &name,
+            ));
             let scenario = scenario
                 .cloned()
                 .ok_or_else(|| format!("no Scenario {name:?} in namespace {namespace:?}"));

@@ -1,6 +1,7 @@
 //! Handles `receiver test`: sends a test notification to a receiver, and returns the receiver's
 //! answer. If the receiver accepts the test, earlier notifications to it that failed are retried.
 
+use probity_proto::ResourceKind;
 use probity_proto::v1::command::Op;
 use probity_proto::v1::{ReceiverAnswer, ResourceKey, RetryNotifications, TestReceiver};
 use probity_rpc::v1::{TestReceiverReply, TestReceiverRequest};
@@ -24,7 +25,7 @@ impl OperatorService {
         let begin = TestReceiver { namespace: namespace.clone(), name: name.clone(), answer: None };
         let op = Op::TestReceiver(begin.clone());
         self.node.propose(admitted.command(&asked.request_id, op)).await.map_err(Status::from)?;
-        let key = ResourceKey { kind: "Receiver".to_owned(), namespace, name };
+        let key = ResourceKey { kind: ResourceKind::Receiver.into(), namespace, name };
         let (namespace, receiver) = (key.namespace.clone(), key.name.clone());
         let reply = self.notifier.test(&self.node, key, &asked.request_id).await?;
         // Store the answer. `status` and `alert explain` use it until the receiver changes.

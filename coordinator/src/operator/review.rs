@@ -15,6 +15,7 @@ use probity_core::alerting::reach::{self, Answers};
 use probity_core::{
     Key, Record, State, bounds, capacity, checks, placement, requests, resource_key,
 };
+use probity_proto::ResourceKind;
 use probity_proto::lower;
 use probity_proto::v1::command::Op;
 use probity_proto::v1::resource::Spec;
@@ -318,7 +319,15 @@ impl Review {
                 self.notes.insert(self.next, note);
             }
             self.unnotified.add(state, &self.change, new);
-            if matches!(new.kind.as_str(), "SLO" | "Probe" | "Route" | "Receiver") {
+            if matches!(
+                new.resource_kind(),
+                Some(
+                    ResourceKind::Slo
+                        | ResourceKind::Probe
+                        | ResourceKind::Route
+                        | ResourceKind::Receiver
+                )
+            ) {
                 let answers = self.answers.get_or_insert_with(|| Answers::of(state));
                 self.silent.extend(silent_notes(state, &self.change, new, answers));
             }

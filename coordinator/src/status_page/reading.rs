@@ -7,6 +7,7 @@ use jiff::Timestamp;
 use probity_core::verdict::{self, Finding};
 use probity_core::{State, checks, maintenance, news, resource_key};
 use probity_pages::public::{News, NewsEditor, PlannedWork, PublicStatus, Service, ServiceState};
+use probity_proto::ResourceKind;
 use probity_proto::v1::resource::Spec;
 use probity_proto::v1::*;
 
@@ -93,7 +94,7 @@ fn probe_state(state: &State, probe: (&str, &str), broken: &mut BTreeSet<String>
             }
         }
     }
-    let resource = state.resources.get(&resource_key("Probe", namespace, name));
+    let resource = state.resources.get(&resource_key(ResourceKind::Probe.name(), namespace, name));
     let is_planned = resource.is_some_and(|r| maintenance::running_for(state, r).next().is_some());
     match (up, down) {
         (1.., 0) if !is_cut_off => ServiceState::Working,
@@ -113,13 +114,15 @@ fn planned_work(
         return None;
     }
     let find = |kind, name| state.resources.get(&resource_key(kind, &window.namespace, name));
-    let Some(Spec::Maintenance(spec)) = &find("Maintenance", &window.maintenance)?.spec else {
+    let Some(Spec::Maintenance(spec)) =
+        &find(ResourceKind::Maintenance.name(), &window.maintenance)?.spec
+    else {
         return None;
     };
     let mut services = Vec::new();
     for service in &config.services {
         let probes = service.probes().filter(|(namespace, _)| *namespace == window.namespace);
-        let mut probes = probes.filter_map(|(_, name)| find("Probe", name));
+        let mut probes = probes.filter_map(|(_, name)| find(ResourceKind::Probe.name(), name));
         if probes.any(|probe| maintenance::selects(spec, probe)) {
             services.push(service.name.clone());
         }

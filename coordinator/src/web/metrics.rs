@@ -6,6 +6,7 @@ use std::fmt::Write;
 use probity_core::account::AccountView;
 use probity_core::alerting::AlertSource;
 use probity_core::{State, slo};
+use probity_proto::ResourceKind;
 use probity_proto::reason;
 use probity_proto::v1::*;
 use probity_replica::{Role, Status};
@@ -257,7 +258,7 @@ async fn slos(node: &Node, out: &mut Text) -> Result<(), ProposeError> {
             all.push((labels, explain));
         }
     };
-    let all = api::fold_kind(node, "SLO", Vec::new(), add).await?;
+    let all = api::fold_kind(node, ResourceKind::Slo.name(), Vec::new(), add).await?;
     let objective = all.iter().map(|(l, e)| (l.clone(), f64::from(e.target_ppm) / 1e6));
     out.metric("probity_slo_objective_ratio", "gauge", "The objective.", objective);
     let left = all.iter().map(|(l, e)| (l.clone(), 1.0 - e.spent_ppm as f64 / 1e6));

@@ -10,6 +10,7 @@ use probity_core::{State, checks, resource_key, slo};
 use probity_pages::history::History;
 use probity_pages::surroundings::{Spending, Surroundings};
 use probity_pages::{FEW_PROBES, Grouping, RANGES, Trend};
+use probity_proto::ResourceKind;
 use probity_proto::lower;
 use probity_proto::severity::is_urgent;
 use probity_proto::v1::EpisodeRecord;
@@ -145,7 +146,11 @@ impl Reader {
 }
 
 fn can_page(state: &State, probe: &Trend, answers: &Answers) -> bool {
-    let own = state.resources.get(&resource_key("Probe", &probe.namespace, &probe.name));
+    let own = state.resources.get(&resource_key(
+        ResourceKind::Probe.name(),
+        &probe.namespace,
+        &probe.name,
+    ));
     let slos = slo::of_probe(state, &probe.namespace, &probe.name).map(|(slo, _)| slo);
     slos.chain(own)
         .flat_map(|resource| reach::of_resource(state, &Change::default(), resource, answers))

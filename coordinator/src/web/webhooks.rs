@@ -17,6 +17,7 @@ use axum::http::{HeaderMap, StatusCode};
 use axum::response::{IntoResponse, Response};
 use axum::routing::post;
 use probity_core::resource_key;
+use probity_proto::ResourceKind;
 use probity_proto::v1::receiver_spec::Receiver;
 use probity_proto::v1::resource::Spec;
 use probity_proto::v1::{ReceiverEvent, ReceiverEventKind};
@@ -69,7 +70,7 @@ impl Webhooks {
         namespace: &str,
         receiver: &str,
     ) -> Result<Option<(Service, String)>, String> {
-        let key = resource_key("Receiver", namespace, receiver);
+        let key = resource_key(ResourceKind::Receiver.name(), namespace, receiver);
         let look = move |state: &probity_core::State, _: &crate::node::Live<'_>| {
             let Some(Spec::Receiver(spec)) = &state.resources.get(&key)?.spec else { return None };
             let (service, name) = match spec.receiver.as_ref()? {

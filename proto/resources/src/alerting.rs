@@ -1,136 +1,142 @@
-//! Reads the resource kinds `BurnRatePolicy` and `Route`.
+//! Defines the resource kinds `BurnRatePolicy` and `Route`.
 
+use std::collections::BTreeMap;
+
+use probity_proto::severity::{self, PAGE, TICKET};
+use probity_proto::units;
 use probity_proto::v1::*;
-use probity_proto::{severity, units};
 
-use super::mistakes::Mistakes;
-use super::read::{At, Fields};
+use crate::define::*;
 
 /// A burn-rate rule has a long and a short time window. The short window must last at least this
 /// long. It is divided into twelve buckets, so each bucket spans at least 100 ms.
 const SHORT_MIN_US: u64 = 1_200_000;
+
 /// Limit for the number of time buckets that one burn-rate rule keeps. Each bucket spans a twelfth
 /// of the rule's short window. Together, the buckets must cover the rule's long window.
 const BUCKETS_MAX: u64 = 10_000;
+
 /// Limit for the rules of one policy. Each objective that uses the policy evaluates all of them.
 const RULES_MAX: usize = 100;
 
-pub(super) fn policy(mut f: Fields<'_>, mistakes: &mut Mistakes) -> BurnRatePolicySpec {
-    let items = f
-        .required("rules", mistakes)
-        .map(|at| at.items_up_to(RULES_MAX, "rules", mistakes))
-        .unwrap_or_default();
+/// The severity of an alert.
+pub(super) fn severity() -> Type<String> {
+    parsed(severity::parse, "critical")
+}
+
+fields! {
+    struct PolicyFields {
+        /// Each rule fires if the burn rate is reached in both of its windows.
+        rules: Vec<RuleFields> = list_of(0..=RULES_MAX, "rules", object(as_written)).required(),
+        /// The evidence that an alert needs.
+        evidence: Option<Evidence> = object(|f: EvidenceFields, _| Evidence {
+            bad_runs: f.bad_runs,
+            probers: f.probers,
+        })
+        .or("{}"),
+        /// The alert about missing data.
+        no_data: Option<NoDataRule> = object(no_data).or("{}"),
+        /// Labels of the alerts. They are part of an alert's identity.
+        labels: BTreeMap<String, String> = text_map(),
+        /// Annotations of the alerts, such as runbook_url.
+        annotations: BTreeMap<String, String> = text_map(),
+    }
+}
+
+/// The `spec` of a burn rate policy.
+pub(super) fn policy_spec() -> Type<BurnRatePolicySpec> {
+    object(policy)
+}
+
+fn policy(f: PolicyFields, mistakes: &mut Mistakes) -> BurnRatePolicySpec {
     let mut rules: Vec<BurnRateRule> = Vec::new();
-    for item in &items {
-        let Some(rule) = rule(item, mistakes) else { continue };
-        if rules.iter().any(|r| r.name == rule.name) {
-            mistakes.add(
-                &format!("{}.name", item.path),
-                item.place(),
-                format!("rule {:?} is given twice", rule.name),
-                "",
-            );
+    for written in &f.rules {
+        if rules.iter().any(|rule| rule.name == written.name) {
+            let message = format!("rule {:?} is given twice", written.name);
+            written.here.mistake(mistakes, "name", message, "");
         }
-        rules.push(rule);
+        rules.extend(rule(written, mistakes));
     }
-    let evidence = f.get("evidence").and_then(|at| at.fields(mistakes)).map(|mut e| {
-        let evidence = Evidence {
-            bad_runs: e.int("badRuns", 1..=1_000, mistakes).unwrap_or(2) as u32,
-            probers: e.int("probers", 1..=1_000, mistakes).unwrap_or(2) as u32,
-        };
-        e.finish(mistakes);
-        evidence
-    });
-    let no_data = f.get("noData").and_then(|at| at.fields(mistakes)).map(|mut n| {
-        let rule = NoDataRule {
-            severity_text: severity_or(&mut n, severity::TICKET, mistakes),
-            // The rule fires above this share, so 100 switches the rule off.
-            missing_ppm: n.int("missingPercent", 1..=100, mistakes).unwrap_or(50) as u32 * 10_000,
-            for_us: n.duration("for", mistakes).unwrap_or(300_000_000),
-            ..NoDataRule::default()
-        };
-        n.finish(mistakes);
-        rule
-    });
-    let labels = f.map("labels", mistakes);
     for own in ["alertname", "severity", "namespace", "service", "slo", "rule"] {
-        if labels.contains_key(own) {
-            mistakes.add(
-                &f.path_of("labels"),
-                f.place(),
-                format!("label {own:?} is set by Probity"),
-                "choose another name",
-            );
+        if f.labels.contains_key(own) {
+            let message = format!("label {own:?} is set by Probity");
+            f.here.mistake(mistakes, "labels", message, "choose another name");
         }
     }
-    let annotations = f.map("annotations", mistakes);
-    f.finish(mistakes);
     BurnRatePolicySpec {
         rules,
-        evidence: Some(evidence.unwrap_or(Evidence { bad_runs: 2, probers: 2 })),
-        no_data: Some(no_data.unwrap_or(NoDataRule {
-            severity_text: severity::TICKET.to_owned(),
-            missing_ppm: 500_000,
-            for_us: 300_000_000,
-            ..NoDataRule::default()
-        })),
-        labels,
-        annotations,
+        evidence: f.evidence,
+        no_data: f.no_data,
+        labels: f.labels,
+        annotations: f.annotations,
     }
 }
 
-/// Reads the `severity` of an alert. Returns `default` if it is missing or invalid.
-pub(super) fn severity_or(f: &mut Fields<'_>, default: &str, mistakes: &mut Mistakes) -> String {
-    let given = f.get("severity").and_then(|at| at.parsed(mistakes, severity::parse));
-    given.unwrap_or_else(|| default.to_owned())
+fields! {
+    struct EvidenceFields {
+        /// An alert needs this many bad runs.
+        bad_runs: u32 = int(1..=1_000).or("2"),
+        /// The bad runs must come from this many probers, or from all if fewer are assigned.
+        probers: u32 = int(1..=1_000).or("2"),
+    }
 }
 
-fn rule(at: &At<'_>, mistakes: &mut Mistakes) -> Option<BurnRateRule> {
-    let mut f = at.fields(mistakes)?;
-    let name = f
-        .required("name", mistakes)
-        .and_then(|at| at.parsed(mistakes, super::name))
-        .unwrap_or_default();
-    let severity_text = severity_or(&mut f, severity::PAGE, mistakes);
-    let burn_rate_milli =
-        f.required("burnRate", mistakes).and_then(|at| at.parsed(mistakes, units::parse_milli));
-    let long_us =
-        f.required("long", mistakes).and_then(|at| at.parsed(mistakes, units::parse_duration));
-    let short_us =
-        f.required("short", mistakes).and_then(|at| at.parsed(mistakes, units::parse_duration));
-    let place = f.place();
-    let path = f.path_of("short");
-    f.finish(mistakes);
-    let (burn_rate_milli, long_us, short_us) = (burn_rate_milli?, long_us?, short_us?);
-    if name == "no-data" {
-        mistakes.add(
-            &at.path,
-            place,
-            "the name no-data is reserved for the missing-data rule",
-            "choose another name",
-        );
+fields! {
+    struct NoDataFields {
+        /// Any word that your routes use, such as critical.
+        severity: String = severity().or(TICKET),
+        /// Alerts if more than this share of the probers reports nothing. 100 switches the alert
+        /// off.
+        missing_percent: u32 = int(1..=100).or("50"),
+        /// How long the data must be missing.
+        r#for: u64 = duration().or("5m"),
+    }
+}
+
+fn no_data(f: NoDataFields, _: &mut Mistakes) -> NoDataRule {
+    NoDataRule {
+        severity_text: f.severity,
+        missing_ppm: f.missing_percent * 10_000,
+        for_us: f.r#for,
+        ..NoDataRule::default()
+    }
+}
+
+fields! {
+    struct RuleFields {
+        /// Name of the rule: `probity alert explain SLO/NAME`.
+        name: String = name().required(),
+        /// Any word that your routes use, such as critical.
+        severity: String = severity().or(PAGE),
+        /// How many times faster than allowed the budget must be spent.
+        burn_rate: Option<u64> = number(units::parse_milli, "14.4").required(),
+        /// The long window, such as 1h.
+        long: Option<u64> = duration().required(),
+        /// The short window. A twelfth of the long one is usual.
+        short: Option<u64> = duration().required(),
+    }
+}
+
+fn rule(f: &RuleFields, mistakes: &mut Mistakes) -> Option<BurnRateRule> {
+    let (burn_rate_milli, long_us, short_us) = (f.burn_rate?, f.long?, f.short?);
+    if f.name == "no-data" {
+        let message = "the name no-data is reserved for the missing-data rule";
+        f.here.mistake(mistakes, "", message, "choose another name");
     }
     if burn_rate_milli == 0 {
-        mistakes.add(&at.path, place, "a burn rate of 0 always fires", "expected for example 14.4");
+        f.here.mistake(mistakes, "", "a burn rate of 0 always fires", "expected for example 14.4");
     }
     if short_us < SHORT_MIN_US || short_us >= long_us {
-        mistakes.add(
-            &path,
-            place,
-            "the short window must be at least 1.2s and shorter than the long one",
-            "a twelfth of the long window is usual",
-        );
+        let message = "the short window must be at least 1.2s and shorter than the long one";
+        f.here.mistake(mistakes, "short", message, "a twelfth of the long window is usual");
     } else if long_us / (short_us / 12) > BUCKETS_MAX {
-        mistakes.add(
-            &path,
-            place,
-            "the short window is too short relative to the long window",
-            format!("at least {}", units::format_duration(long_us / BUCKETS_MAX * 12)),
-        );
+        let message = "the short window is too short relative to the long window";
+        let hint = format!("at least {}", units::format_duration(long_us / BUCKETS_MAX * 12));
+        f.here.mistake(mistakes, "short", message, hint);
     }
     Some(BurnRateRule {
-        name,
-        severity_text,
+        name: f.name.clone(),
+        severity_text: f.severity.clone(),
         burn_rate_milli,
         long_us,
         short_us,
@@ -138,14 +144,16 @@ fn rule(at: &At<'_>, mistakes: &mut Mistakes) -> Option<BurnRateRule> {
     })
 }
 
-pub(super) fn route(mut f: Fields<'_>, mistakes: &mut Mistakes) -> RouteSpec {
-    let r#match = f.map("match", mistakes);
-    let items = f.required("receivers", mistakes).map(|at| at.items(mistakes)).unwrap_or_default();
-    let receivers: Vec<String> =
-        items.iter().filter_map(|at| at.parsed(mistakes, super::name)).collect();
-    if receivers.is_empty() && f.has("receivers") {
-        mistakes.add(&f.path_of("receivers"), f.place(), "is empty", "name at least one Receiver");
+fields! {
+    struct RouteFields {
+        /// Labels that an alert must have: severity, service, slo, rule, or labels of its policy.
+        r#match: BTreeMap<String, String> = text_map(),
+        /// Names of the receivers.
+        receivers: Vec<String> = list_of(1..=usize::MAX, "receivers", name()).required(),
     }
-    f.finish(mistakes);
-    RouteSpec { r#match, receivers }
+}
+
+/// The `spec` of a route.
+pub(super) fn route_spec() -> Type<RouteSpec> {
+    object(|f: RouteFields, _| RouteSpec { r#match: f.r#match, receivers: f.receivers })
 }

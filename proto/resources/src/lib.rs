@@ -10,11 +10,13 @@
 
 mod alerting;
 pub mod blackbox;
+mod credentials;
+mod define;
 pub mod discovery;
 mod docs;
-mod entry_order;
 mod inventory;
 pub mod json;
+mod kinds;
 mod maintenance;
 mod mistakes;
 mod patterns;
@@ -26,29 +28,29 @@ mod scenario;
 mod slo;
 mod stored_document;
 pub mod template;
+mod urls;
 
 use std::collections::BTreeMap;
 
-pub use docs::{FieldDoc, explain, explain_in, json_schema};
+pub use docs::{FieldDoc, explain, explain_in, json_schema, reference};
 pub use probe::{
-    FAMILIES, STARTTLS, coding, interface, json_path, pin, proxy_url, rcode_name, record_type_name,
-    record_type_number, regex, resolver_server, status_range, target_check,
+    CODINGS, DEFAULT_INTERVAL, DEFAULT_TIMEOUT, FAMILIES, HTTP_VERSIONS, MIN_DAYS_MAX,
+    REDIRECTS_MAX, RETRIES_MAX, STARTTLS, TLS_VERSIONS, interface, json_path, pin, proxy_url,
+    rcode_name, record_type_name, record_type_number, regex, resolver_server, status_range,
+    target_check,
 };
 pub use problem::Problem;
+pub use read::choose;
 pub use stored_document::current_form;
 
 use probity_input::{Node, Value, tree};
-use probity_proto::v1::{Resource, resource::Spec};
-use probity_proto::{key, names};
+use probity_proto::v1::Resource;
+use probity_proto::{API_VERSION, OPENSLO_VERSION, ResourceKind, key, names};
 
 use mistakes::Mistakes;
-use read::{At, Fields, name};
-use stored_document::{SERVER_KEYS, SERVER_METADATA};
+use read::At;
+use stored_document::SERVER_KEYS;
 
-/// The API version of Probity's own kinds.
-pub const API_VERSION: &str = "probity/v1";
-/// The API version of OpenSLO documents.
-pub const OPENSLO_VERSION: &str = "openslo/v1";
 /// Limit for the number of documents that are applied together.
 const DOCUMENTS_MAX: usize = 10_000;
 
@@ -207,105 +209,61 @@ fn read(tree: &Node, default_namespace: &str, mistakes: &mut Mistakes) -> Option
     let mut top = At { path: String::new(), node: tree }.fields(mistakes)?;
     let api = top.need_text("apiVersion", mistakes);
     let kind_at = top.required("kind", mistakes)?;
-    let kind = kind_at.text(mistakes)?;
-    let expected = match kind.as_str() {
-        "SLO" => OPENSLO_VERSION,
-        "Probe" | "BurnRatePolicy" | "Receiver" | "Route" | "Maintenance" | "Scenario" => {
-            API_VERSION
-        }
-        _ => {
-            let known =
-                ["Probe", "SLO", "BurnRatePolicy", "Receiver", "Route", "Maintenance", "Scenario"];
-            let hint = read::suggest(&kind, &known).map_or_else(
-                || format!("known: {}", known.join(", ")),
-                |k| format!("did you mean {k:?}?"),
-            );
-            mistakes.add("kind", kind_at.place(), format!("unknown kind {kind:?}"), hint);
-            return None;
-        }
-    };
-    if api != expected && !api.is_empty() {
-        let place = tree.place_of("apiVersion");
-        mistakes.add(
-            "apiVersion",
-            place,
-            format!("kind {kind} does not belong to {api:?}"),
-            format!("expected {expected}"),
-        );
+    let kind = self::kind(&kind_at, mistakes)?;
+    if api != kind.api_version() && !api.is_empty() {
+        let message = format!("kind {kind} does not belong to {api:?}");
+        let hint = format!("expected {}", kind.api_version());
+        mistakes.add("apiVersion", tree.place_of("apiVersion"), message, hint);
     }
-    let (namespace, name, labels) = metadata(&mut top, &kind, default_namespace, mistakes);
-    let spec = top.required("spec", mistakes).and_then(|at| at.fields(mistakes));
+    let definition = kinds::definition(kind);
+    let metadata = top.required("metadata", mistakes).and_then(|at| {
+        let metadata = definition.metadata.read(&at, mistakes)?;
+        Some((namespace(&metadata, default_namespace, &at, mistakes), metadata))
+    });
+    let (namespace, metadata) = metadata.unwrap_or_default();
+    let spec = top.required("spec", mistakes);
     top.ignore(SERVER_KEYS);
     top.finish(mistakes);
-    let mut spec = spec.and_then(|fields| self::spec(&kind, fields, mistakes));
-    spec.iter_mut().for_each(entry_order::sort_entries);
+    let spec = spec.and_then(|at| definition.spec.read(&at, mistakes));
     Some(Resource {
-        kind,
+        kind: kind.into(),
         namespace,
-        name,
-        labels,
+        name: metadata.name,
+        labels: metadata.labels,
         document_json: stored_document::json(tree, &mistakes.readings),
         spec,
         ..Resource::default()
     })
 }
 
-fn spec(kind: &str, fields: Fields<'_>, mistakes: &mut Mistakes) -> Option<Spec> {
-    Some(match kind {
-        "Probe" => Spec::Probe(probe::read(fields, mistakes)?),
-        "SLO" => Spec::Slo(slo::read(fields, mistakes)?),
-        "BurnRatePolicy" => Spec::BurnRatePolicy(alerting::policy(fields, mistakes)),
-        "Receiver" => Spec::Receiver(receivers::receiver(fields, mistakes)?),
-        "Route" => Spec::Route(alerting::route(fields, mistakes)),
-        "Maintenance" => Spec::Maintenance(maintenance::read(fields, mistakes)),
-        "Scenario" => Spec::Scenario(scenario::read(fields, mistakes)),
-        // The caller has reported the unknown kind.
-        _ => return None,
-    })
+fn kind(at: &At<'_>, mistakes: &mut Mistakes) -> Option<ResourceKind> {
+    let name = at.text(mistakes)?;
+    let kind = ResourceKind::from_name(&name);
+    if kind.is_none() {
+        let known = ResourceKind::ALL.map(ResourceKind::name);
+        let hint = read::suggest(&name, &known).map_or_else(
+            || format!("known: {}", known.join(", ")),
+            |k| format!("did you mean {k:?}?"),
+        );
+        at.mistake(mistakes, format!("unknown kind {name:?}"), hint);
+    }
+    kind
 }
 
-fn metadata(
-    top: &mut Fields<'_>,
-    kind: &str,
-    default_namespace: &str,
+fn namespace(
+    metadata: &kinds::Metadata,
+    default: &str,
+    at: &At<'_>,
     mistakes: &mut Mistakes,
-) -> (String, String, BTreeMap<String, String>) {
-    let Some(mut fields) = top.required("metadata", mistakes).and_then(|at| at.fields(mistakes))
-    else {
-        return Default::default();
+) -> String {
+    // OpenSLO documents have no namespace field, but can name a namespace in an annotation.
+    let (text, hint) = match (&metadata.namespace, metadata.annotations.get("probity/namespace")) {
+        (Some(own), _) => return own.clone(),
+        (None, Some(annotated)) => (annotated.as_str(), "from the annotation probity/namespace"),
+        (None, None) => (default, "from the option -n"),
     };
-    let mut named =
-        |key, mistakes: &mut Mistakes| fields.get(key).and_then(|at| at.parsed(mistakes, name));
-    let own = named("namespace", mistakes);
-    let resource_name = named("name", mistakes).unwrap_or_default();
-    if !fields.has("name") {
-        mistakes.add("metadata.name", fields.place(), "is missing", "");
+    if let Err(message) = names::Name::check(text) {
+        mistakes.add("metadata.namespace", at.place(), message, hint);
     }
-    let labels = fields.map("labels", mistakes);
-    for (label, value) in &labels {
-        if value.len() > names::LABEL_BYTES_MAX {
-            let (bytes, max) = (value.len(), names::LABEL_BYTES_MAX);
-            let message = format!("the value has {bytes} bytes: expected at most {max}");
-            mistakes.add(&format!("metadata.labels.{label}"), fields.place(), message, "");
-        }
-    }
-    let annotations = fields.map("annotations", mistakes);
-    if kind == "SLO" {
-        fields.get("displayName");
-    }
-    let place = fields.place();
-    fields.ignore(SERVER_METADATA);
-    fields.finish(mistakes);
-    let namespace = own.unwrap_or_else(|| {
-        // OpenSLO documents have no namespace field, but can name a namespace in an annotation.
-        let (text, hint) = match annotations.get("probity/namespace") {
-            Some(annotated) => (annotated.as_str(), "from the annotation probity/namespace"),
-            None => (default_namespace, "from the option -n"),
-        };
-        if let Err(message) = names::Name::check(text) {
-            mistakes.add("metadata.namespace", place, message, hint);
-        }
-        text.to_owned()
-    });
-    (namespace, resource_name, labels)
+    text.to_owned()
 }

@@ -88,6 +88,22 @@ impl Mistakes {
         self.add(path, place, error, hint);
     }
 
+    /// Calls `read`, and adds `hint` to the mistakes that it finds at `path`.
+    pub(super) fn with_hint<T>(
+        &mut self,
+        path: &str,
+        hint: &str,
+        read: impl FnOnce(&mut Mistakes) -> T,
+    ) -> T {
+        let before = self.found.len();
+        let value = read(self);
+        for problem in self.found[before..].iter_mut().filter(|problem| problem.path == path) {
+            let separator = if problem.hint.is_empty() { "" } else { "; " };
+            problem.hint.extend([separator, hint]);
+        }
+        value
+    }
+
     /// Adds a warning. Only the first warnings are kept.
     pub(super) fn warn(&mut self, path: &str, place: Place, message: &str, hint: &str) {
         if self.warnings.len() < PROBLEMS_MAX {

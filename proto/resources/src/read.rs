@@ -2,8 +2,9 @@
 //! reading continues, so that all mistakes are reported at once.
 
 use std::collections::BTreeMap;
+use std::ops::RangeInclusive;
 
-use probity_input::{Node, Value, scalar};
+use probity_input::{Node, Place, Value, scalar};
 use probity_proto::names::{LABELS_MAX, Name};
 use probity_proto::units;
 use smallvec::SmallVec;
@@ -14,11 +15,27 @@ use super::stored_document::{Reading, respelled_number};
 /// Limit for the number of entries in a YAML mapping such as labels, headers or parameters. A
 /// coordinator copies a probe's entries into each of the probe's checks. This happens on the thread
 /// that also runs Raft, so it must be quick.
-const ENTRIES_MAX: usize = LABELS_MAX;
+pub(super) const ENTRIES_MAX: usize = LABELS_MAX;
 
 /// Parses the name of a resource, a namespace or a secret.
 pub(super) fn name(text: &str) -> Result<String, String> {
     Name::parse(text).map(String::from)
+}
+
+/// Parses a whole number within `range`.
+pub(super) fn int_in(range: &RangeInclusive<u64>, text: &str) -> Result<u64, String> {
+    let (low, high) = (range.start(), range.end());
+    scalar::whole_number(text).filter(|n| range.contains(n)).ok_or_else(|| {
+        format!("{text:?} is out of range (expected a whole number from {low} to {high})")
+    })
+}
+
+/// Returns the value that `words` pairs with `text`.
+pub fn choose<T: Copy>(words: &[(&str, T)], text: &str) -> Result<T, String> {
+    words.iter().find(|(word, _)| *word == text).map(|(_, value)| *value).ok_or_else(|| {
+        let all: Vec<&str> = words.iter().map(|(word, _)| *word).collect();
+        format!("{text:?} is unknown (expected {})", all.join(", "))
+    })
 }
 
 /// A mapping that is being read.
@@ -40,16 +57,45 @@ pub(super) struct At<'t> {
 }
 
 impl<'t> At<'t> {
-    /// Whether this YAML mapping has at most `ENTRIES_MAX` entries. Adds a mistake if it has more.
-    /// Returns true if the value is not a mapping.
-    pub(super) fn has_few_entries(&self, mistakes: &mut Mistakes) -> bool {
-        let Value::Mapping(entries) = &*self.node.value else { return true };
-        let few = entries.len() <= ENTRIES_MAX;
-        if !few {
-            let message = format!("has {} entries: expected at most {ENTRIES_MAX}", entries.len());
-            mistakes.add(&self.path, self.place(), message, "");
+    /// Reports a mistake in this value.
+    pub(super) fn mistake(
+        &self,
+        mistakes: &mut Mistakes,
+        message: impl Into<String>,
+        hint: impl Into<String>,
+    ) {
+        mistakes.add(&self.path, self.place(), message, hint);
+    }
+
+    /// The path and the position of the value at `below`, such as `tls.ca`. If that value is
+    /// absent, the position is that of the closest value above it.
+    pub(super) fn locate(&self, below: &str) -> (String, Place) {
+        if below.is_empty() {
+            return (self.path.clone(), self.place());
         }
-        few
+        let deepest = below.split('.').try_fold(self.node, |node, key| node.get(key).ok_or(node));
+        let (Ok(node) | Err(node)) = deepest;
+        (format!("{}.{below}", self.path), node.place())
+    }
+
+    /// Reads a mapping whose keys the user chooses, with at most `max` entries.
+    pub(super) fn entries_up_to(
+        &self,
+        max: usize,
+        mistakes: &mut Mistakes,
+    ) -> Option<Vec<(&'t str, At<'t>)>> {
+        let fields = self.fields(mistakes)?;
+        let count = fields.entries.len();
+        if count > max {
+            self.mistake(mistakes, format!("has {count} entries: expected at most {max}"), "");
+            return None;
+        }
+        let entries = fields.entries.iter();
+        Some(
+            entries
+                .map(|(key, _, node)| (&**key, At { path: fields.path_of(key), node }))
+                .collect(),
+        )
     }
 
     pub(super) fn place(&self) -> (u32, u32) {
@@ -265,17 +311,10 @@ impl<'t> Fields<'t> {
     pub(super) fn int(
         &mut self,
         key: &'static str,
-        range: std::ops::RangeInclusive<u64>,
+        range: RangeInclusive<u64>,
         mistakes: &mut Mistakes,
     ) -> Option<u64> {
-        let at = self.get(key)?;
-        let (low, high) = (*range.start(), *range.end());
-        at.parsed(mistakes, |text| match scalar::whole_number(text) {
-            Some(n) if range.contains(&n) => Ok(n),
-            _ => Err(format!(
-                "{text:?} is out of range (expected a whole number from {low} to {high})"
-            )),
-        })
+        self.get(key)?.parsed(mistakes, |text| int_in(&range, text))
     }
 
     pub(super) fn flag(&mut self, key: &'static str, mistakes: &mut Mistakes) -> Option<bool> {
@@ -290,12 +329,7 @@ impl<'t> Fields<'t> {
         words: &[(&str, T)],
         mistakes: &mut Mistakes,
     ) -> Option<T> {
-        self.get(key)?.parsed(mistakes, |text| {
-            words.iter().find(|(word, _)| *word == text).map(|(_, value)| *value).ok_or_else(|| {
-                let all: Vec<&str> = words.iter().map(|(word, _)| *word).collect();
-                format!("{text:?} is unknown (expected {})", all.join(", "))
-            })
-        })
+        self.get(key)?.parsed(mistakes, |text| choose(words, text))
     }
 
     /// Reads a mapping of text to text, with at most [`ENTRIES_MAX`] entries.
@@ -304,18 +338,9 @@ impl<'t> Fields<'t> {
         key: &'static str,
         mistakes: &mut Mistakes,
     ) -> BTreeMap<String, String> {
-        let Some(at) = self.get(key) else { return BTreeMap::new() };
-        let Some(fields) = at.fields(mistakes) else { return BTreeMap::new() };
-        if !at.has_few_entries(mistakes) {
-            return BTreeMap::new();
-        }
-        fields
-            .entries
-            .iter()
-            .filter_map(|(k, _, node)| {
-                Some((k.clone(), At { path: fields.path_of(k), node }.text(mistakes)?))
-            })
-            .collect()
+        let entries = self.get(key).and_then(|at| at.entries_up_to(ENTRIES_MAX, mistakes));
+        let text = |(key, at): (&str, At<'_>)| Some((key.to_owned(), at.text(mistakes)?));
+        entries.into_iter().flatten().filter_map(text).collect()
     }
 
     /// Ignores the given keys instead of reporting them as unknown. Used for keys that `get -o
@@ -359,30 +384,14 @@ impl<'t> Fields<'t> {
     }
 }
 
-/// The known word that is closest to `word`, at most two edits away.
+/// The known word that is closest to `word`, at most two edits away. Ignores case.
 pub(super) fn suggest<'w>(word: &str, known: &[&'w str]) -> Option<&'w str> {
     // Words whose lengths differ by more than two cannot be within two edits. Skipping them also
     // avoids comparing very long words.
     let length = word.chars().count();
     let alike = known.iter().filter(|k| k.chars().count().abs_diff(length) <= 2);
-    alike.map(|k| (edits(word, k), *k)).filter(|(d, _)| *d <= 2).min().map(|(_, k)| k)
-}
-
-/// Levenshtein distance. Ignores case.
-fn edits(a: &str, b: &str) -> usize {
-    let (a, b): (Vec<char>, Vec<char>) =
-        (a.to_lowercase().chars().collect(), b.to_lowercase().chars().collect());
-    let mut row: Vec<usize> = (0..=b.len()).collect();
-    for (i, ca) in a.iter().enumerate() {
-        let mut diagonal = row[0];
-        row[0] = i + 1;
-        for (j, cb) in b.iter().enumerate() {
-            let next = (diagonal + usize::from(ca != cb)).min(row[j] + 1).min(row[j + 1] + 1);
-            diagonal = row[j + 1];
-            row[j + 1] = next;
-        }
-    }
-    row[b.len()]
+    let edits = |known: &str| strsim::levenshtein(&word.to_lowercase(), &known.to_lowercase());
+    alike.map(|k| (edits(k), *k)).filter(|(d, _)| *d <= 2).min().map(|(_, k)| k)
 }
 
 impl<'t> Fields<'t> {

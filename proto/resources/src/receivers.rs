@@ -1,165 +1,252 @@
-//! Reads the resource kind `Receiver`: one function for each kind of receiver.
+//! Defines the resource kind `Receiver`: the fields of each kind of receiver.
 
+use email_address::{EmailAddress, Options};
 use probity_proto::v1::receiver_spec::Receiver;
 use probity_proto::v1::*;
 
-use super::mistakes::Mistakes;
-use super::probe::{basic, bearer, http_url, secret_field, secret_ref};
-use super::read::{At, Fields};
-use super::template;
+use crate::credentials::{self, basic, secret};
+use crate::define::*;
+use crate::template;
+use crate::urls::service_url;
 
-/// Limit for the recipients of one e-mail receiver. For more, use a mailing list.
-const RECIPIENTS_MAX: usize = 50;
-/// Limit for the length of an e-mail address. The next constant limits the part before the `@`.
-/// Both limits come from RFC 5321.
+/// Limit for the length of an e-mail address (RFC 5321).
 const ADDRESS_BYTES_MAX: usize = 254;
-const LOCAL_PART_BYTES_MAX: usize = 64;
-
 const EMAIL_TLS: &[(&str, EmailTls)] =
     &[("starttls", EmailTls::Starttls), ("implicit", EmailTls::Implicit), ("none", EmailTls::None)];
 
-pub(super) fn receiver(mut f: Fields<'_>, mistakes: &mut Mistakes) -> Option<ReceiverSpec> {
-    type Read = fn(Fields<'_>, &mut Mistakes) -> Receiver;
-    let kinds: [(&'static str, Read); 7] = [
-        ("alertmanager", alertmanager),
-        ("pagerduty", pagerduty),
-        ("opsgenie", opsgenie),
-        ("slack", slack),
-        ("teams", teams),
-        ("email", email),
-        ("webhook", webhook),
-    ];
-    let mut found = Vec::new();
-    for (key, read) in kinds {
-        if let Some(fields) = f.get(key).and_then(|at| at.fields(mistakes)) {
-            found.push(read(fields, mistakes));
-        }
+fields! {
+    struct KindFields {
+        /// An Alertmanager (API v2).
+        alertmanager: Option<Receiver> = object(alertmanager),
+        /// A PagerDuty service (Events API v2).
+        pagerduty: Option<Receiver> = object(pagerduty),
+        /// An Opsgenie integration (Alert API v2).
+        opsgenie: Option<Receiver> = object(opsgenie),
+        /// A Slack channel, through an incoming webhook.
+        slack: Option<Receiver> =
+            object(|f: ChatFields, _| Receiver::Slack(SlackReceiver { url_secret_ref: f.url })),
+        /// A Microsoft Teams channel or chat, through a Workflows webhook.
+        teams: Option<Receiver> =
+            object(|f: ChatFields, _| Receiver::Teams(TeamsReceiver { url_secret_ref: f.url })),
+        /// E-mail through an SMTP server. All recipients get the same message.
+        email: Option<Receiver> = object(email),
+        /// A URL that receives CloudEvents 1.0 as structured JSON.
+        webhook: Option<Receiver> = object(webhook),
     }
-    if found.len() != 1 {
-        mistakes.add(
-            &f.path,
-            f.place(),
-            "expected exactly one kind of receiver",
-            format!("one of {}", kinds.map(|(key, _)| key).join(", ")),
-        );
+}
+
+fn kind(f: KindFields, _: &mut Mistakes) -> Option<Receiver> {
+    f.alertmanager.or(f.pagerduty).or(f.opsgenie).or(f.slack).or(f.teams).or(f.email).or(f.webhook)
+}
+
+fields! {
+    struct ReceiverFields {
+        kind: Option<Receiver> = inline(kind),
+        /// Custom notification texts, in Jinja syntax (values, if blocks and for loops). The values
+        /// are status, summary, description, next_step, severity, alertname, namespace, service,
+        /// slo, rule, labels, annotations, starts_at, ends_at, cluster and receiver.
+        template: Option<MessageTemplate> =
+            object(|f: TemplateFields, _| MessageTemplate { title: f.title, text: f.text }),
     }
-    let template = f.get("template").and_then(|at| at.fields(mistakes));
-    let template = template.map(|fields| message_template(fields, mistakes));
-    f.finish(mistakes);
-    Some(ReceiverSpec { receiver: found.pop(), template })
+    rules [Rule::one_of("kind of receiver", &KindFields::shape().keys())]
 }
 
-fn alertmanager(mut f: Fields<'_>, mistakes: &mut Mistakes) -> Receiver {
-    let urls = f.required("urls", mistakes).map(|at| at.items(mistakes)).unwrap_or_default();
-    let urls = urls.iter().filter_map(|at| at.parsed(mistakes, url_without_api)).collect();
-    let (auth, tls) = (receiver_auth(&mut f, mistakes), receiver_tls(&mut f, mistakes));
-    f.finish(mistakes);
-    Receiver::Alertmanager(AlertmanagerReceiver { urls, auth, tls })
+/// The `spec` of a receiver.
+pub(super) fn spec() -> Type<ReceiverSpec> {
+    object(|f: ReceiverFields, _| ReceiverSpec { receiver: f.kind, template: f.template })
 }
 
-fn pagerduty(mut f: Fields<'_>, mistakes: &mut Mistakes) -> Receiver {
-    let url = f.get("url").and_then(|at| at.parsed(mistakes, http_url)).unwrap_or_default();
-    let routing_key_secret_ref = needed_secret(&mut f, "routingKey", mistakes);
-    let webhook_secret_ref = secret_field(&mut f, "webhookSecret", mistakes);
-    f.finish(mistakes);
-    Receiver::Pagerduty(PagerDutyReceiver { routing_key_secret_ref, url, webhook_secret_ref })
-}
-
-fn opsgenie(mut f: Fields<'_>, mistakes: &mut Mistakes) -> Receiver {
-    let url = f.get("url").and_then(|at| at.parsed(mistakes, url_without_api)).unwrap_or_default();
-    let api_key_secret_ref = needed_secret(&mut f, "apiKey", mistakes);
-    let webhook_secret_ref = secret_field(&mut f, "webhookSecret", mistakes);
-    f.finish(mistakes);
-    Receiver::Opsgenie(OpsgenieReceiver { api_key_secret_ref, url, webhook_secret_ref })
-}
-
-fn slack(mut f: Fields<'_>, mistakes: &mut Mistakes) -> Receiver {
-    let url_secret_ref = needed_secret(&mut f, "url", mistakes);
-    f.finish(mistakes);
-    Receiver::Slack(SlackReceiver { url_secret_ref })
-}
-
-fn teams(mut f: Fields<'_>, mistakes: &mut Mistakes) -> Receiver {
-    let url_secret_ref = needed_secret(&mut f, "url", mistakes);
-    f.finish(mistakes);
-    Receiver::Teams(TeamsReceiver { url_secret_ref })
-}
-
-fn email(mut f: Fields<'_>, mistakes: &mut Mistakes) -> Receiver {
-    let tls = f.choice("tls", EMAIL_TLS, mistakes).unwrap_or_default();
-    let allow_plain_text = f.flag("allowPlainText", mistakes).unwrap_or(false);
-    let mut server = String::new();
-    if let Some(at) = f.required("server", mistakes) {
-        server = at.parsed(mistakes, |text| mail_server(text, tls)).unwrap_or_default();
-        if tls == EmailTls::None && !allow_plain_text && !is_loopback(&server) {
-            mistakes.add(
-                &f.path_of("tls"),
-                at.place(),
-                "without TLS, anyone on the path to the mail server can read the alerts",
-                "use starttls or implicit, or add allowPlainText: true",
-            );
-        }
+fields! {
+    struct TemplateFields {
+        /// The short text, such as '{{ severity }}: {{ summary }}'.
+        title: String = message_template(),
+        /// The long text.
+        text: String = message_template(),
     }
-    let from = f.required("from", mistakes).and_then(|at| at.parsed(mistakes, mailbox));
-    let recipients = f.required("to", mistakes);
-    let items = recipients.as_ref().map(|at| at.items_up_to(RECIPIENTS_MAX, "addresses", mistakes));
-    let to: Vec<String> =
-        items.iter().flatten().filter_map(|at| at.parsed(mistakes, mailbox)).collect();
-    if let (Some(at), Some([])) = (&recipients, items.as_deref()) {
-        mistakes.add(&at.path, at.place(), "is empty", "give at least one address");
-    }
-    let mut auth = f.get("auth").and_then(|at| at.fields(mistakes));
-    let basic = auth.as_mut().and_then(|auth| basic(auth, mistakes));
-    if let Some(auth) = auth {
-        auth.finish(mistakes);
-    }
-    let ca_secret_ref = secret_field(&mut f, "ca", mistakes);
-    f.finish(mistakes);
-    let (from, tls) = (from.unwrap_or_default(), tls as i32);
-    Receiver::Email(EmailReceiver { server, from, to, auth: basic, tls, ca_secret_ref })
 }
 
-fn webhook(mut f: Fields<'_>, mistakes: &mut Mistakes) -> Receiver {
-    let mut webhook = WebhookReceiver::default();
-    if let Some(at) = f.required("url", mistakes) {
-        if at.is_mapping() {
-            webhook.url_secret_ref = nested_secret(&at, mistakes);
-        } else {
-            webhook.url = at.parsed(mistakes, http_url).unwrap_or_default();
-        }
-    }
-    webhook.token_secret_ref = secret_field(&mut f, "token", mistakes);
-    webhook.hmac_secret_ref = secret_field(&mut f, "hmac", mistakes);
-    webhook.auth = receiver_auth(&mut f, mistakes);
-    webhook.tls = receiver_tls(&mut f, mistakes);
-    if webhook.auth.is_some() && !webhook.token_secret_ref.is_empty() {
-        let path = f.path_of("token");
-        mistakes.add(&path, f.place(), "both token and auth are given", "keep one");
-    }
-    f.finish(mistakes);
-    Receiver::Webhook(webhook)
-}
-
-fn message_template(mut f: Fields<'_>, mistakes: &mut Mistakes) -> MessageTemplate {
-    let mut read = |key| {
-        let Some(at) = f.get(key) else { return String::new() };
-        let Some(text) = at.text(mistakes) else { return String::new() };
+fn message_template() -> Type<String> {
+    text_like("{{ summary }}").then(|text, at, mistakes| {
         for problem in template::check(&text) {
             let (line, column) = (problem.line, problem.column);
             let message = format!("line {line}, column {column}: {}", problem.message);
-            mistakes.add(&at.path, at.place(), message, problem.hint);
+            at.mistake(mistakes, message, problem.hint);
         }
-        text
-    };
-    let (title, text) = (read("title"), read("text"));
-    f.finish(mistakes);
-    MessageTemplate { title, text }
+        Some(text)
+    })
+}
+
+fields! {
+    struct AlertmanagerFields {
+        /// The URLs of all its replicas, without /api/v2/alerts.
+        urls: Vec<String> = list(string(url_without_api, "http://alertmanager:9093")).required(),
+        /// Authentication.
+        auth: Option<ReceiverAuth> = auth(),
+        /// TLS options.
+        tls: Option<ReceiverTls> = object(tls),
+    }
+}
+
+fn alertmanager(f: AlertmanagerFields, _: &mut Mistakes) -> Receiver {
+    Receiver::Alertmanager(AlertmanagerReceiver { urls: f.urls, auth: f.auth, tls: f.tls })
+}
+
+fields! {
+    struct PagerDutyFields {
+        /// The integration key of the service.
+        routing_key: String = secret().required(),
+        /// Needed outside the US region: https://events.eu.pagerduty.com/v2/enqueue.
+        url: String = string(service_url, "https://events.eu.pagerduty.com/v2/enqueue"),
+        /// With this secret, acknowledgements in PagerDuty come back to Probity.
+        webhook_secret: String = secret(),
+    }
+}
+
+fn pagerduty(f: PagerDutyFields, _: &mut Mistakes) -> Receiver {
+    Receiver::Pagerduty(PagerDutyReceiver {
+        routing_key_secret_ref: f.routing_key,
+        url: f.url,
+        webhook_secret_ref: f.webhook_secret,
+    })
+}
+
+fields! {
+    struct OpsgenieFields {
+        /// The API key of the integration.
+        api_key: String = secret().required(),
+        /// Needed outside the US region: https://api.eu.opsgenie.com.
+        url: String = string(url_without_api, "https://api.eu.opsgenie.com"),
+        /// With this secret, acknowledgements in Opsgenie come back to Probity.
+        webhook_secret: String = secret(),
+    }
+}
+
+fn opsgenie(f: OpsgenieFields, _: &mut Mistakes) -> Receiver {
+    Receiver::Opsgenie(OpsgenieReceiver {
+        api_key_secret_ref: f.api_key,
+        url: f.url,
+        webhook_secret_ref: f.webhook_secret,
+    })
+}
+
+fields! {
+    struct ChatFields {
+        /// The URL of the webhook.
+        url: String = secret().required(),
+    }
+}
+
+fields! {
+    struct EmailFields {
+        /// The mail server, as HOST:PORT. The default port is 587 with starttls, 465 with implicit,
+        /// and 25 with none.
+        server: Option<(String, Option<u16>)> =
+            parsed(mail_server, "smtp.example.com:587").required(),
+        /// The sender, as ADDRESS or NAME <ADDRESS>.
+        from: String = string(mailbox, "probity@example.com").required(),
+        // For more recipients, use a mailing list.
+        /// The recipients.
+        to: Vec<String> =
+            list_of(1..=50, "addresses", string(mailbox, "oncall@example.com")).required(),
+        /// The account on the mail server.
+        auth: Option<BasicAuth> = object(|f: EmailAuthFields, _| f.basic),
+        /// How the connection is encrypted. If the server does not support the chosen encryption,
+        /// no message is sent.
+        tls: EmailTls = words(EMAIL_TLS).or("starttls"),
+        /// Allow tls: none for a mail server on another host.
+        allow_plain_text: bool = flag().or("false"),
+        /// Certificate authorities in PEM, in addition to those of the host.
+        ca: String = secret(),
+    }
+}
+
+fields! {
+    struct EmailAuthFields {
+        /// The user's name and password.
+        basic: Option<BasicAuth> = basic(),
+    }
+}
+
+fn email(f: EmailFields, mistakes: &mut Mistakes) -> Receiver {
+    if f.tls == EmailTls::None {
+        f.here.warn_unused(mistakes, &["ca"], "with tls: none");
+        if !f.allow_plain_text && f.server.as_ref().is_some_and(|(host, _)| !is_loopback(host)) {
+            let message = "without TLS, anyone on the path to the mail server can read the alerts";
+            let hint = "use starttls or implicit, or add allowPlainText: true";
+            f.here.mistake(mistakes, "tls", message, hint);
+        }
+    }
+    let (host, port) = f.server.unwrap_or_default();
+    Receiver::Email(EmailReceiver {
+        server: format!("{host}:{}", port.unwrap_or(default_port(f.tls))),
+        from: f.from,
+        to: f.to,
+        auth: f.auth,
+        tls: f.tls.into(),
+        ca_secret_ref: f.ca,
+    })
+}
+
+fields! {
+    struct WebhookFields {
+        /// The URL, as a text or as {secretRef: NAME}.
+        url: (String, String) = either(
+            string(service_url, "https://example.com/hook").map(|url| (url, String::new())),
+            secret().map(|name| (String::new(), name)),
+        )
+        .required(),
+        /// Authentication.
+        auth: Option<ReceiverAuth> = auth(),
+        /// Short for auth.bearer.
+        token: String = secret(),
+        /// Signs each request as in Standard Webhooks.
+        hmac: String = secret(),
+        /// TLS options.
+        tls: Option<ReceiverTls> = object(tls),
+    }
+    rules [Rule::excludes("auth", &["token"]).at("token")]
+}
+
+fn webhook(f: WebhookFields, _: &mut Mistakes) -> Receiver {
+    let (url, url_secret_ref) = f.url;
+    Receiver::Webhook(WebhookReceiver {
+        url,
+        url_secret_ref,
+        token_secret_ref: f.token,
+        hmac_secret_ref: f.hmac,
+        auth: f.auth,
+        tls: f.tls,
+    })
+}
+
+fn auth() -> Type<ReceiverAuth> {
+    credentials::auth().map(|auth| ReceiverAuth { auth: Some(auth) })
+}
+
+fields! {
+    struct TlsFields {
+        /// Certificate authorities, in PEM.
+        ca: String = secret(),
+        /// The client certificate chain, in PEM.
+        client_certificate: String = secret(),
+        /// The client key in PEM, unless clientCertificate contains it.
+        client_key: String = secret(),
+    }
+    rules [Rule::need(&["clientKey"], "clientCertificate")]
+}
+
+fn tls(f: TlsFields, _: &mut Mistakes) -> ReceiverTls {
+    ReceiverTls {
+        ca_secret_ref: f.ca,
+        client_certificate_secret_ref: f.client_certificate,
+        client_key_secret_ref: f.client_key,
+    }
 }
 
 /// Checks a base URL, to which Probity appends the path of the receiver's API. The URL may have a
 /// path prefix, such as the one set by Alertmanager's `--web.route-prefix`.
 fn url_without_api(text: &str) -> Result<String, String> {
-    let url = http_url(text)?;
+    let url = service_url(text)?;
     if let Some(at) = url.find(['?', '#']) {
         return Err(format!("{url:?} must end before {:?}", &url[at..]));
     }
@@ -173,12 +260,12 @@ fn url_without_api(text: &str) -> Result<String, String> {
     }
 }
 
-/// Reads HOST or HOST:PORT. The default port depends on `tls`.
-fn mail_server(text: &str, tls: EmailTls) -> Result<String, String> {
+/// Reads HOST or HOST:PORT.
+fn mail_server(text: &str) -> Result<(String, Option<u16>), String> {
     let (host, port) = match text.rsplit_once(':') {
         // An IPv6 address without a port ends with a bracket.
-        Some((host, port)) if !text.ends_with(']') => (host, port.parse().unwrap_or(0)),
-        Some(_) | None => (text, default_port(tls)),
+        Some((host, port)) if !text.ends_with(']') => (host, Some(port.parse().unwrap_or(0))),
+        Some(_) | None => (text, None),
     };
     let is_name = |c: char| c.is_ascii_alphanumeric() || matches!(c, '.' | '-' | '_');
     let address = host.strip_prefix('[').and_then(|host| host.strip_suffix(']'));
@@ -186,10 +273,10 @@ fn mail_server(text: &str, tls: EmailTls) -> Result<String, String> {
         Some(address) => address.parse::<std::net::Ipv6Addr>().is_ok(),
         None => !host.is_empty() && host.chars().all(is_name),
     };
-    if !is_host || port == 0 {
+    if !is_host || port == Some(0) {
         return Err(format!("invalid mail server {text:?}: expected HOST:PORT"));
     }
-    Ok(format!("{host}:{port}"))
+    Ok((host.to_owned(), port))
 }
 
 fn default_port(tls: EmailTls) -> u16 {
@@ -200,8 +287,7 @@ fn default_port(tls: EmailTls) -> u16 {
     }
 }
 
-fn is_loopback(server: &str) -> bool {
-    let host = server.rsplit_once(':').map_or(server, |(host, _)| host);
+fn is_loopback(host: &str) -> bool {
     let address = host.trim_matches(['[', ']']).parse::<std::net::IpAddr>();
     host == "localhost" || address.is_ok_and(|address| address.is_loopback())
 }
@@ -213,13 +299,11 @@ fn mailbox(text: &str) -> Result<String, String> {
         Some((_, address)) => address,
         None => text,
     };
-    let is_valid = address.rsplit_once('@').is_some_and(|(local, domain)| {
-        let is_local = |c: char| c.is_ascii_graphic() && !"()<>[]:;@\\,\"".contains(c);
-        let is_domain = |c: char| c.is_ascii_alphanumeric() || matches!(c, '.' | '-');
-        (1..=LOCAL_PART_BYTES_MAX).contains(&local.len())
-            && local.split('.').all(|part| !part.is_empty() && part.chars().all(is_local))
-            && domain.split('.').all(|part| !part.is_empty() && part.chars().all(is_domain))
-    });
+    // Not every mail server supports quotes, domain literals and other scripts.
+    let options = Options::default().without_domain_literal().without_display_text();
+    let is_valid = address.is_ascii()
+        && !address.contains('"')
+        && EmailAddress::parse_with_options(address, options).is_ok();
     if !is_valid || address.len() > ADDRESS_BYTES_MAX || text.contains(char::is_control) {
         return Err(format!(
             "invalid address {text:?}: expected for example oncall@example.com or On Call \
@@ -227,46 +311,4 @@ fn mailbox(text: &str) -> Result<String, String> {
         ));
     }
     Ok(text.to_owned())
-}
-
-fn receiver_auth(f: &mut Fields<'_>, mistakes: &mut Mistakes) -> Option<ReceiverAuth> {
-    use receiver_auth::Auth;
-    let mut auth = f.get("auth").and_then(|at| at.fields(mistakes))?;
-    let (path, place) = (auth.path.clone(), auth.place());
-    let bearer = bearer(&mut auth, mistakes).map(Auth::BearerSecretRef);
-    let basic = basic(&mut auth, mistakes).map(Auth::Basic);
-    auth.finish(mistakes);
-    if bearer.is_some() == basic.is_some() {
-        mistakes.add(&path, place, "expected exactly one way to authenticate", "bearer or basic");
-    }
-    Some(ReceiverAuth { auth: bearer.or(basic) })
-}
-
-fn receiver_tls(f: &mut Fields<'_>, mistakes: &mut Mistakes) -> Option<ReceiverTls> {
-    let mut f = f.get("tls").and_then(|at| at.fields(mistakes))?;
-    let tls = ReceiverTls {
-        ca_secret_ref: secret_field(&mut f, "ca", mistakes),
-        client_certificate_secret_ref: secret_field(&mut f, "clientCertificate", mistakes),
-        client_key_secret_ref: secret_field(&mut f, "clientKey", mistakes),
-    };
-    if tls.client_certificate_secret_ref.is_empty() && !tls.client_key_secret_ref.is_empty() {
-        let path = f.path_of("clientKey");
-        mistakes.add(&path, f.place(), "clientKey needs clientCertificate", "");
-    }
-    f.finish(mistakes);
-    Some(tls)
-}
-
-/// Reads `KEY: {secretRef: NAME}`, and reports a mistake if the key is missing.
-fn needed_secret(f: &mut Fields<'_>, key: &'static str, mistakes: &mut Mistakes) -> String {
-    f.required(key, mistakes);
-    secret_field(f, key, mistakes)
-}
-
-/// Reads `{secretRef: NAME}`, and returns the name.
-fn nested_secret(at: &At<'_>, mistakes: &mut Mistakes) -> String {
-    let Some(mut f) = at.fields(mistakes) else { return String::new() };
-    let secret = secret_ref(&mut f, "secretRef", mistakes);
-    f.finish(mistakes);
-    secret
 }

@@ -1,23 +1,26 @@
-//! Reads `kind: Scenario` and checks its structure. Faults and their parameters are checked later,
-//! against the definitions of the fault kinds.
+//! Defines `kind: Scenario` and checks its structure. Faults and their parameters are checked
+//! later, against the definitions of the fault kinds.
 
 use std::collections::BTreeMap;
 
 use probity_proto::units;
+use probity_proto::v1::expectation::Expect;
 use probity_proto::v1::*;
 
-use super::mistakes::Mistakes;
-use super::read::{At, Fields, name};
+use crate::define::*;
 
 /// Limit for the parameters, target groups, steps, conditions or expectations of one scenario.
 const LIST_MAX: usize = 100;
+
 const VERDICTS: &[(&str, Verdict)] =
     &[("up", Verdict::Up), ("down", Verdict::Down), ("unknown", Verdict::Unknown)];
+
 const UNDO: &[(&str, UndoClass)] = &[
     ("automatic", UndoClass::Automatic),
     ("supervised", UndoClass::Supervised),
     ("permanent", UndoClass::Permanent),
 ];
+
 /// The words of release 4742b6e. Each accepts the same faults as the class that it stands for.
 const EARLIER_UNDO: &[(&str, UndoClass)] = &[
     ("kernel-lease", UndoClass::Automatic),
@@ -27,264 +30,267 @@ const EARLIER_UNDO: &[(&str, UndoClass)] = &[
     ("irreversible", UndoClass::Permanent),
 ];
 
-pub(super) fn read(mut f: Fields<'_>, mistakes: &mut Mistakes) -> ScenarioSpec {
-    let parameters = f.get("parameters").and_then(|at| at.fields(mistakes)).map(|_| ()).is_some();
-    let parameters = if parameters { self::parameters(&f, mistakes) } else { Vec::new() };
-    let max_duration_us = f.duration("maxDuration", mistakes).unwrap_or(15 * 60_000_000);
-    let exclude_budget =
-        f.choice("budget", &[("count", false), ("exclude", true)], mistakes).unwrap_or(false);
-    let targets = targets(&mut f, mistakes);
-    let steady_state = conditions(&mut f, "steadyState", mistakes);
-    let steps: Vec<ScenarioStep> = f
-        .required("steps", mistakes)
-        .map(|at| at.items_up_to(LIST_MAX, "steps", mistakes))
-        .unwrap_or_default()
-        .iter()
-        .filter_map(|at| step(at, mistakes))
-        .collect();
-    if steps.is_empty() && f.has("steps") {
-        mistakes.add(&f.path_of("steps"), f.place(), "has no step", "");
+fields! {
+    struct ScenarioFields {
+        /// Parameters, by name. Other fields refer to them as $(params.NAME).
+        parameters: BTreeMap<String, ParameterFields> = map_of(LIST_MAX, None, object(as_written)),
+        /// A game day that takes longer is aborted.
+        max_duration: u64 = duration().or("15m"),
+        /// The bad runs of a game day always spend the error budget: exclude has no effect yet, and
+        /// gets a warning.
+        budget: bool = words(&[("count", false), ("exclude", true)]).or("count"),
+        /// Hosts or pods that get faults, by name.
+        targets: BTreeMap<String, TargetFields> = map_of(LIST_MAX, None, object(as_written)),
+        /// Conditions that must hold before the first fault is injected.
+        steady_state: Vec<Condition> = list_of(0..=LIST_MAX, "conditions", object(condition)),
+        /// Steps that run in order.
+        steps: Vec<ScenarioStep> = list_of(1..=LIST_MAX, "steps", object(step)).required(),
+        /// Conditions that abort the game day immediately.
+        abort_if: Vec<Condition> = list_of(0..=LIST_MAX, "conditions", object(condition)),
+        /// Expected effects.
+        expect: Vec<Expectation> = list_of(0..=LIST_MAX, "expectations", object(expectation)),
     }
-    let abort_if = conditions(&mut f, "abortIf", mistakes);
-    let expect = f
-        .get("expect")
-        .map(|at| at.items_up_to(LIST_MAX, "expectations", mistakes))
-        .unwrap_or_default()
-        .iter()
-        .filter_map(|at| expectation(at, mistakes))
-        .collect();
-    f.finish(mistakes);
+}
+
+/// The `spec` of a scenario.
+pub(super) fn spec() -> Type<ScenarioSpec> {
+    object(scenario)
+}
+
+fn scenario(f: ScenarioFields, mistakes: &mut Mistakes) -> ScenarioSpec {
+    if f.budget {
+        let (path, place) = f.here.at().locate("budget");
+        let message = "exclude has no effect yet: the game day still spends the error budget";
+        let hint = "a Maintenance with budget: exclude and notifications: deliver spares it";
+        mistakes.warn(&path, place, message, hint);
+    }
     ScenarioSpec {
-        parameters,
-        max_duration_us,
-        exclude_budget,
-        targets,
-        steady_state,
-        steps,
-        abort_if,
-        expect,
+        parameters: f.parameters.into_iter().map(parameter).collect(),
+        max_duration_us: f.max_duration,
+        exclude_budget: f.budget,
+        targets: f.targets.into_iter().map(target).collect(),
+        steady_state: f.steady_state,
+        steps: f.steps,
+        abort_if: f.abort_if,
+        expect: f.expect,
     }
 }
 
-/// The entries of a mapping whose keys the user chooses.
-fn children<'t>(f: &Fields<'t>, key: &str, mistakes: &mut Mistakes) -> Vec<(String, At<'t>)> {
-    let mut found = f.checked_children(key, mistakes);
-    if found.len() > LIST_MAX {
-        let message = format!("{} {key} are given", found.len());
-        mistakes.add(&f.path_of(key), f.place(), message, format!("expected at most {LIST_MAX}"));
-        found.truncate(LIST_MAX);
+fields! {
+    struct ParameterFields {
+        /// The type of the value.
+        r#type: String = word(&["duration", "int", "percent", "string", "rate"]).or("string"),
+        /// The value if the game day is started without one.
+        default: String = text(),
+        /// The highest value that a game day may use.
+        max: String = text(),
     }
-    found
 }
 
-fn parameters(f: &Fields<'_>, mistakes: &mut Mistakes) -> Vec<ScenarioParameter> {
-    let mut found = Vec::new();
-    for (name, at) in children(f, "parameters", mistakes) {
-        let Some(mut p) = at.fields(mistakes) else { continue };
-        let types = [
-            ("duration", "duration"),
-            ("int", "int"),
-            ("percent", "percent"),
-            ("string", "string"),
-            ("rate", "rate"),
-        ];
-        let parameter = ScenarioParameter {
-            name,
-            r#type: p.choice("type", &types, mistakes).unwrap_or("string").to_owned(),
-            default: p.text("default", mistakes).unwrap_or_default(),
-            max: p.text("max", mistakes).unwrap_or_default(),
-        };
-        p.finish(mistakes);
-        found.push(parameter);
-    }
-    found
+fn parameter((name, f): (String, ParameterFields)) -> ScenarioParameter {
+    ScenarioParameter { name, r#type: f.r#type, default: f.default, max: f.max }
 }
 
-fn targets(f: &mut Fields<'_>, mistakes: &mut Mistakes) -> Vec<TargetGroup> {
-    if f.get("targets").is_none() {
-        return Vec::new();
+fields! {
+    struct TargetFields {
+        /// Selects the probers whose hosts get the faults.
+        selector: Selector =
+            object(|f: SelectorFields, _| Selector { match_labels: f.match_labels }),
+        /// Selects pods on these hosts, which get the faults instead.
+        pods: Option<PodTargets> = object(|f: PodFields, _| PodTargets {
+            match_labels: f.match_labels,
+            namespace: f.namespace,
+        }),
+        /// The share of the selected hosts or pods that get the faults.
+        percent: u32 = int(1..=100).or("100"),
+        /// The maximum number of hosts or pods that get the faults.
+        max: u32 = int(1..=10_000),
     }
-    let mut found = Vec::new();
-    for (name, at) in children(f, "targets", mistakes) {
-        let Some(mut t) = at.fields(mistakes) else { continue };
-        let mut selector = Selector::default();
-        if let Some(mut s) = t.get("selector").and_then(|at| at.fields(mistakes)) {
-            selector.match_labels = s.map("matchLabels", mistakes);
-            s.finish(mistakes);
+}
+
+fields! {
+    struct SelectorFields {
+        /// Labels that a prober must have.
+        match_labels: BTreeMap<String, String> = text_map(),
+    }
+}
+
+fields! {
+    struct PodFields {
+        /// Labels that a pod must have; at least one.
+        match_labels: BTreeMap<String, String> = text_map(),
+        /// The Kubernetes namespace of the pods.
+        namespace: String = text(),
+    }
+    rules [Rule::any_of(&["matchLabels"], "has no labels")
+        .counting(Counts::Filled)
+        .hint("expected for example {matchLabels: {app: checkout}}")]
+}
+
+fn target((name, f): (String, TargetFields)) -> TargetGroup {
+    TargetGroup { name, selector: Some(f.selector), percent: f.percent, max: f.max, pods: f.pods }
+}
+
+const CONDITION_FORMS: &str =
+    "{probe, verdict}, {slo, budgetLeft}, {slo, budgetSpent} or {alert: SLO/RULE}";
+
+fields! {
+    struct ConditionFields {
+        /// Name of a probe, for verdict.
+        probe: String = text_like("web"),
+        /// The probe has this verdict.
+        verdict: Option<Verdict> = words(VERDICTS),
+        /// Name of an SLO, for budgetLeft or budgetSpent.
+        slo: String = text_like("web"),
+        /// At least this much of the error budget is left.
+        budget_left: Option<u32> = percent(),
+        /// The game day has spent this much of the error budget.
+        budget_spent: Option<u32> = percent(),
+        /// This alert fires, as SLO/RULE.
+        alert: String = text_like("web/fast"),
+    }
+    rules [
+        Rule::any_of(&["probe", "slo", "alert"], "is not a condition").hint(CONDITION_FORMS),
+        Rule::requires("probe", "verdict").without("slo").without("alert"),
+        Rule::one_of("limit", &["budgetLeft", "budgetSpent"])
+            .with("slo")
+            .without("probe")
+            .without("alert"),
+    ]
+}
+
+fn condition(f: ConditionFields, mistakes: &mut Mistakes) -> Condition {
+    let has = |key| f.here.has(key);
+    let forms: [(bool, &[&str]); 3] = [
+        (!f.probe.is_empty() && has("verdict"), &["probe", "verdict"]),
+        (
+            !f.slo.is_empty() && has("budgetLeft") != has("budgetSpent"),
+            &["slo", "budgetLeft", "budgetSpent"],
+        ),
+        (f.alert.contains('/'), &["alert"]),
+    ];
+    if forms.iter().filter(|(is_complete, _)| *is_complete).count() == 1 {
+        let others = forms.iter().filter(|(is_complete, _)| !is_complete);
+        for key in others.flat_map(|(_, keys)| *keys).filter(|key| has(key)) {
+            let (path, place) = f.here.at().locate(key);
+            mistakes.warn(&path, place, "does not belong to this condition", CONDITION_FORMS);
         }
-        let pods = t.get("pods").and_then(|at| pod_targets(&at, mistakes));
-        let percent = t.int("percent", 1..=100, mistakes).unwrap_or(100) as u32;
-        let max = t.int("max", 1..=10_000, mistakes).unwrap_or(0) as u32;
-        t.finish(mistakes);
-        found.push(TargetGroup { name, selector: Some(selector), percent, max, pods });
+    } else if f.here.keeps_rules {
+        f.here.mistake(mistakes, "", "is not a condition", CONDITION_FORMS);
     }
-    found
-}
-
-fn pod_targets(at: &At<'_>, mistakes: &mut Mistakes) -> Option<PodTargets> {
-    let mut f = at.fields(mistakes)?;
-    let match_labels = f.map("matchLabels", mistakes);
-    let namespace = f.text("namespace", mistakes).unwrap_or_default();
-    f.finish(mistakes);
-    if match_labels.is_empty() {
-        mistakes.add(
-            &at.path,
-            at.place(),
-            "has no labels",
-            "expected for example {matchLabels: {app: checkout}}",
-        );
+    Condition {
+        probe: f.probe,
+        verdict: f.verdict.unwrap_or(Verdict::Unknown).into(),
+        slo: f.slo,
+        budget_left_ppm: f.budget_left,
+        budget_spent_ppm: f.budget_spent,
+        alert: f.alert,
     }
-    Some(PodTargets { match_labels, namespace })
 }
 
-fn conditions(f: &mut Fields<'_>, key: &'static str, mistakes: &mut Mistakes) -> Vec<Condition> {
-    f.get(key)
-        .map(|at| at.items_up_to(LIST_MAX, "conditions", mistakes))
-        .unwrap_or_default()
-        .iter()
-        .filter_map(|at| condition(at, mistakes))
-        .collect()
-}
-
-fn condition(at: &At<'_>, mistakes: &mut Mistakes) -> Option<Condition> {
-    let mut f = at.fields(mistakes)?;
-    let condition = Condition {
-        probe: f.text("probe", mistakes).unwrap_or_default(),
-        verdict: f.choice("verdict", VERDICTS, mistakes).unwrap_or(Verdict::Unknown) as i32,
-        slo: f.text("slo", mistakes).unwrap_or_default(),
-        budget_left_ppm: f
-            .get("budgetLeft")
-            .and_then(|at| at.parsed(mistakes, units::parse_percent_ppm)),
-        budget_spent_ppm: f
-            .get("budgetSpent")
-            .and_then(|at| at.parsed(mistakes, units::parse_percent_ppm)),
-        alert: f.text("alert", mistakes).unwrap_or_default(),
-    };
-    let probe = !condition.probe.is_empty() && f.has("verdict");
-    let slo = !condition.slo.is_empty() && (f.has("budgetLeft") != f.has("budgetSpent"));
-    let alert = condition.alert.contains('/');
-    f.finish(mistakes);
-    if [probe, slo, alert].into_iter().filter(|c| *c).count() != 1 {
-        mistakes.add(
-            &at.path,
-            at.place(),
-            "is not a condition",
-            "{probe, verdict}, {slo, budgetLeft}, {slo, budgetSpent} or {alert: SLO/RULE}",
-        );
-        return None;
+fields! {
+    struct StepFields {
+        /// Name of the step.
+        name: String = name().required(),
+        /// The kind of fault, such as network.loss.
+        fault: String = text().required(),
+        /// One of the names in targets.
+        target: String = text().required(),
+        /// Parameters of the fault.
+        with: BTreeMap<String, String> = map_of(LIST_MAX, None, text()),
+        /// How long to wait before the fault: a duration or a parameter.
+        after: String = string(time, "30s").or("0s"),
+        /// How long the fault lasts: a duration or a parameter.
+        r#for: String = string(time, "5m").required(),
+        /// The least reliable undo class that the step accepts.
+        undo: UndoClass = words_and_earlier(UNDO, EARLIER_UNDO).or("supervised"),
     }
-    Some(condition)
 }
 
-fn step(at: &At<'_>, mistakes: &mut Mistakes) -> Option<ScenarioStep> {
-    let mut f = at.fields(mistakes)?;
-    let time = |text: &str| {
-        if text.contains("$(") {
-            Ok(text.to_owned())
-        } else {
-            units::parse_duration(text).map(|_| text.to_owned())
-        }
-    };
-    let step = ScenarioStep {
-        name: f
-            .required("name", mistakes)
-            .and_then(|at| at.parsed(mistakes, name))
-            .unwrap_or_default(),
-        fault: f.need_text("fault", mistakes),
-        target: f.need_text("target", mistakes),
-        with: with(&mut f, mistakes),
-        after: f
-            .get("after")
-            .and_then(|at| at.parsed(mistakes, time))
-            .unwrap_or_else(|| "0s".to_owned()),
-        r#for: f
-            .required("for", mistakes)
-            .and_then(|at| at.parsed(mistakes, time))
-            .unwrap_or_default(),
-        undo: f
-            .get("undo")
-            .and_then(|at| at.parsed(mistakes, undo_class))
-            .unwrap_or(UndoClass::Supervised) as i32,
-    };
-    f.finish(mistakes);
-    Some(step)
-}
-
-fn undo_class(text: &str) -> Result<UndoClass, String> {
-    let found = UNDO.iter().chain(EARLIER_UNDO).find(|(word, _)| *word == text);
-    found.map(|(_, class)| *class).ok_or_else(|| {
-        let words: Vec<&str> = UNDO.iter().map(|(word, _)| *word).collect();
-        format!("{text:?} is unknown (expected {})", words.join(", "))
-    })
-}
-
-/// Reads the parameters of a fault.
-fn with(f: &mut Fields<'_>, mistakes: &mut Mistakes) -> BTreeMap<String, String> {
-    let given = f.map("with", mistakes);
-    if given.len() > LIST_MAX {
-        let message = format!("{} parameters are given", given.len());
-        mistakes.add(
-            &f.path_of("with"),
-            f.place(),
-            message,
-            format!("expected at most {LIST_MAX}"),
-        );
+fn step(f: StepFields, _: &mut Mistakes) -> ScenarioStep {
+    ScenarioStep {
+        name: f.name,
+        fault: f.fault,
+        target: f.target,
+        with: f.with,
+        after: f.after,
+        r#for: f.r#for,
+        undo: f.undo.into(),
     }
-    given
 }
 
-fn expectation(at: &At<'_>, mistakes: &mut Mistakes) -> Option<Expectation> {
-    use expectation::Expect;
-    let mut f = at.fields(mistakes)?;
-    let expect = if f.has("alert") {
-        let alert = f.need_text("alert", mistakes);
-        if !alert.contains('/') {
-            mistakes.add(
-                &f.path_of("alert"),
-                f.place(),
-                format!("{alert:?} does not name a rule"),
-                "expected SLO/RULE",
-            );
-        }
-        let never = f.choice("fires", &[("never", true)], mistakes).unwrap_or(false);
-        let fires_within_us = f.duration("firesWithin", mistakes).unwrap_or(0);
-        let resolves_within_us = f.duration("resolvesWithin", mistakes).unwrap_or(0);
-        if !never && fires_within_us == 0 && resolves_within_us == 0 {
-            mistakes.add(
-                &at.path,
-                at.place(),
-                "does not say what the alert must do",
-                "firesWithin, resolvesWithin or fires: never",
-            );
+fn time(text: &str) -> Result<String, String> {
+    if !text.contains("$(") {
+        units::parse_duration(text)?;
+    }
+    Ok(text.to_owned())
+}
+
+const ALERT_KEYS: &[&str] = &["firesWithin", "resolvesWithin", "fires"];
+const ALERT_HAS_NO_GOAL: &str = "does not say what the alert must do";
+const ALERT_GOALS: &str = "firesWithin, resolvesWithin or fires: never";
+
+fields! {
+    struct ExpectationFields {
+        /// An alert, as SLO/RULE.
+        alert: Option<String> = string(rule_name, "web/fast"),
+        /// The alert must reach a receiver within this time of the injection.
+        fires_within: u64 = duration(),
+        /// The alert must stop firing within this time of the undo.
+        resolves_within: u64 = duration(),
+        /// The alert must not fire.
+        fires: bool = words(&[("never", true)]),
+        /// Name of a probe.
+        probe: Option<String> = text(),
+        /// The verdict that the probe must have.
+        verdict: Verdict = words(VERDICTS),
+        /// The probe must have the verdict within this time of the injection.
+        within: u64 = duration(),
+        /// The probe must be up again within this time of the undo.
+        recovers_within: u64 = duration(),
+        /// Name of an SLO.
+        slo: String = text(),
+        /// The game day may cost at most this much of the error budget.
+        budget_spent: u32 = percent(),
+    }
+    rules [
+        Rule::one_of("subject", &["alert", "probe", "slo"]),
+        Rule::any_of(ALERT_KEYS, ALERT_HAS_NO_GOAL).with("alert").hint(ALERT_GOALS),
+        Rule::need(ALERT_KEYS, "alert"),
+        Rule::requires("probe", "verdict"),
+        Rule::need(&["verdict", "within", "recoversWithin"], "probe"),
+        Rule::requires("slo", "budgetSpent"),
+        Rule::need(&["budgetSpent"], "slo"),
+    ]
+}
+
+fn rule_name(text: &str) -> Result<String, String> {
+    if text.contains('/') {
+        Ok(text.to_owned())
+    } else {
+        Err(format!("{text:?} does not name a rule (expected SLO/RULE)"))
+    }
+}
+
+fn expectation(f: ExpectationFields, mistakes: &mut Mistakes) -> Expectation {
+    let expect = if let Some(alert) = f.alert {
+        let (never, fires_within_us, resolves_within_us) =
+            (f.fires, f.fires_within, f.resolves_within);
+        if never {
+            f.here.warn_unused(mistakes, &ALERT_KEYS[..2], "with fires: never");
+        } else if fires_within_us == 0 && resolves_within_us == 0 && f.here.keeps_rules {
+            f.here.mistake(mistakes, "", ALERT_HAS_NO_GOAL, ALERT_GOALS);
         }
         Expect::Alert(AlertExpectation { alert, never, fires_within_us, resolves_within_us })
-    } else if f.has("probe") {
+    } else if let Some(probe) = f.probe {
         Expect::Verdict(VerdictExpectation {
-            probe: f.need_text("probe", mistakes),
-            verdict: {
-                f.required("verdict", mistakes);
-                f.choice("verdict", VERDICTS, mistakes).unwrap_or(Verdict::Unknown) as i32
-            },
-            within_us: f.duration("within", mistakes).unwrap_or(0),
-            recovers_within_us: f.duration("recoversWithin", mistakes).unwrap_or(0),
-        })
-    } else if f.has("slo") {
-        Expect::Budget(BudgetExpectation {
-            slo: f.need_text("slo", mistakes),
-            at_most_ppm: f
-                .required("budgetSpent", mistakes)
-                .and_then(|at| at.parsed(mistakes, units::parse_percent_ppm))
-                .unwrap_or(0),
+            probe,
+            verdict: f.verdict.into(),
+            within_us: f.within,
+            recovers_within_us: f.recovers_within,
         })
     } else {
-        mistakes.add(
-            &at.path,
-            at.place(),
-            "is not an expectation",
-            "{alert, firesWithin, resolvesWithin}, {probe, verdict} or {slo, budgetSpent}",
-        );
-        return None;
+        Expect::Budget(BudgetExpectation { slo: f.slo, at_most_ppm: f.budget_spent })
     };
-    f.finish(mistakes);
-    Some(Expectation { expect: Some(expect) })
+    Expectation { expect: Some(expect) }
 }

@@ -5,5 +5,7 @@ mod bounds;
 mod maintenance_mistakes;
 mod probe_mistakes;
 mod receiver_mistakes;
+mod reference;
 mod schema;
 mod spellings;
+mod unused_fields;

@@ -76,7 +76,7 @@ fn each_mistake_says_what_is_expected() {
         (
             fine_selector("cron: 0 2 * * *, start: '2026-12-27', duration: 1h"),
             "spec.schedule.cron",
-            "both a single window and recurring ones",
+            "both start and cron are given",
         ),
         (format!("{SELECTOR}, {SCHEDULE}, reason: {long}"), "spec.reason", "has 501 bytes"),
         (

@@ -110,7 +110,7 @@ fn e_mail_needs_a_server_and_addresses() {
         ("smtp", "probity", "[a@b.c]", "", "invalid address \"probity\""),
         ("smtp", "a@b.c", "[a b@b.c]", "", "invalid address \"a b@b.c\""),
         ("smtp", "a@b.c", "['a@b.c>\\r\\nRCPT TO:<x@b.c']", "", "invalid address"),
-        ("smtp", "a@b.c", "[]", "", "is empty (give at least one address)"),
+        ("smtp", "a@b.c", "[]", "", "0 addresses are given (expected 1 to 50)"),
         ("smtp", "a@b.c", "[a@b.c]", ", tls: none", "or add allowPlainText: true"),
         ("smtp", "a@b.c", "[a@b.c]", ", tls: maybe", "expected starttls, implicit, none"),
     ] {

@@ -1,96 +1,235 @@
-//! The JSON Schema for editors accepts the same keys as the parser.
+//! The JSON Schema for editors and the parser accept the same documents.
+//!
+//! The test visits each field of the schema. It finds a valid document that uses the field, and
+//! gives the field many right and wrong values. It also tries each pair of a mapping's keys. The
+//! crate `jsonschema` and the parser judge each document.
 
 use std::collections::BTreeSet;
 
-use probity_resources::{SourceFile, json_schema, parse};
+use jsonschema::Validator;
+use probity_resources::{Parsed, SourceFile, json_schema, parse};
 use serde_json::{Value, json};
 
-/// A key that no object accepts. It does not resemble a real key, so the parser's hint lists all
-/// valid keys instead of suggesting one.
-const UNKNOWN: &str = "qqqqqqqqqqqq";
-/// The path element that stands for any item of a list.
-const ITEM: &str = "[]";
-/// The places in a resource where an object can take several forms, each with its own keys. For
-/// example, an item of `spec.expect` can be about an alert or a probe. The test does not require
-/// the parser to report an unknown key in these places.
-const WITH_VARIANTS: [&str; 1] = ["spec.expect.[]"];
-/// Keys that the parser recognises only to report that they are unsupported or in the wrong place.
-const UNSUPPORTED: [&str; 2] = ["indicatorRef", "maxDuration"];
+/// Mistakes that a JSON Schema cannot find, because they concern what is inside a text, or how
+/// several values relate. The schema may accept a document that has only these.
+const BEYOND_SCHEMA: &[&str] = &[];
 
-/// Parses a resource that has `key` in the object at `path`. If the parser does not know the key,
-/// returns the hint of its error.
-fn hint_if_unknown(kind: &Value, path: &[&str], key: &str) -> Option<String> {
-    let mut document = json!({key: 1});
-    // These keys are valid only beside a source of targets.
-    if path == ["spec", "targets"] && ["key", "labels", "max"].contains(&key) {
-        document["fileSD"] = json!({"files": ["a.json"]});
+/// Values for required fields where the schema's examples do not fit together.
+fn seed(kind: &str) -> Value {
+    match kind {
+        "BurnRatePolicy" => {
+            json!({"rules": [{"name": "a", "burnRate": 2, "long": "1h", "short": "5m"}]})
+        }
+        "Probe" => json!({"http": {"url": "https://example.com/"}}),
+        "SLO" => {
+            let source = json!({"metricSource": {"type": "probity", "spec": {"probe": "web"}}});
+            json!({
+                "service": "a",
+                "indicator": {"spec": {"ratioMetric": {"good": source, "total": source}}},
+                "timeWindow": [{"duration": "7d", "isRolling": true}],
+                "objectives": [{"target": 0.9}],
+            })
+        }
+        "Maintenance" => json!({"selector": {"names": ["a"]}, "schedule": {"duration": "1h"}}),
+        _ => json!({}),
     }
-    for key in path.iter().rev() {
-        document = if *key == ITEM { json!([document]) } else { json!({*key: document}) };
-    }
-    document["apiVersion"] = kind["properties"]["apiVersion"]["const"].clone();
-    document["kind"] = kind["properties"]["kind"]["const"].clone();
-    if path != ["metadata"] {
-        document["metadata"] = json!({"name": "x"});
-    }
-    let file = SourceFile { name: "x.json".to_owned(), text: document.to_string() };
-    let problems = parse(&[file], "default").problems;
-    let is_about_key = |text: &str| text.contains("unknown") && text.contains(&format!("{key:?}"));
-    problems.into_iter().find(|p| is_about_key(&p.message)).map(|p| p.hint)
 }
 
-/// The keys that the parser names as valid at a path. `None` if it accepts any key there.
-fn parser_keys(kind: &Value, path: &[&str]) -> Option<BTreeSet<String>> {
-    let hint = hint_if_unknown(kind, path, UNKNOWN)?;
-    let keys = hint.strip_prefix("known here: ").expect("a list of keys");
-    Some(keys.split(", ").map(str::to_owned).collect())
+struct Comparison {
+    validator: Validator,
+    wrong: BTreeSet<String>,
+    excuses_used: BTreeSet<&'static str>,
+    documents: usize,
 }
 
-/// Compares the schema's keys with the parser's keys, for the object at `path` and the objects
-/// below it. Each object must reject unknown keys. Adds the differences to `wrong`, and returns the
-/// number of objects compared.
-fn compare(kind: &Value, schema: &Value, path: &mut Vec<String>, wrong: &mut Vec<String>) -> usize {
-    let Some(properties) = schema["properties"].as_object() else { return 0 };
-    let keys: Vec<&str> = path.iter().map(String::as_str).collect();
-    let shown = format!("{} {}", kind["properties"]["kind"]["const"], path.join("."));
-    if schema["additionalProperties"] != false {
-        wrong.push(format!("{shown} accepts unknown keys"));
+fn parsed(document: &Value) -> Parsed {
+    parse(&[SourceFile { name: "x.json".to_owned(), text: document.to_string() }], "default")
+}
+
+fn is_valid(document: &Value) -> bool {
+    parsed(document).problems.is_empty()
+}
+
+/// A copy of the document in which the mapping at `pointer` has one more entry.
+fn with(document: &Value, pointer: &str, key: &str, value: &Value) -> Value {
+    let mut document = document.clone();
+    document.pointer_mut(pointer).expect(pointer)[key] = value.clone();
+    document
+}
+
+fn properties(schema: &Value) -> impl Iterator<Item = (&String, &Value)> {
+    schema["properties"].as_object().into_iter().flatten()
+}
+
+/// Whether the schema is that of a mapping whose keys the user chooses.
+fn is_map(schema: &Value) -> bool {
+    schema["additionalProperties"].is_object()
+}
+
+/// Values that follow the schema. For a mapping: its required keys, then also each other key.
+fn samples(schema: &Value) -> Vec<Value> {
+    let has_type = |name: &str| schema["type"] == name || schema["type"][0] == name;
+    if schema["properties"].is_object() {
+        let required = schema["required"].as_array().expect("required keys");
+        let (required, optional): (Vec<_>, Vec<_>) =
+            properties(schema).partition(|(key, _)| required.contains(&json!(key)));
+        let first = |(key, schema): (&String, _)| (key.clone(), samples(schema).remove(0));
+        let least = Value::Object(required.into_iter().map(first).collect());
+        let larger = optional.into_iter().map(first).map(|(k, value)| with(&least, "", &k, &value));
+        std::iter::once(least.clone()).chain(larger).collect()
+    } else if schema["items"].is_object() {
+        samples(&schema["items"]).into_iter().map(|item| json!([item])).collect()
+    } else if is_map(schema) {
+        samples(&schema["additionalProperties"]).into_iter().map(|v| json!({"a": v})).collect()
+    } else if let Some(all) = schema["enum"].as_array().or(schema["examples"].as_array()) {
+        all.clone()
+    } else if let Some(all) = schema["anyOf"].as_array() {
+        all.iter().flat_map(samples).collect()
+    } else if has_type("boolean") {
+        vec![json!(true), json!(false)]
+    } else if has_type("integer") || has_type("number") {
+        vec![schema.get("minimum").cloned().unwrap_or(json!(1))]
+    } else if has_type("object") {
+        vec![json!({"type": "object"})]
+    } else if has_type("null") {
+        vec![Value::Null]
+    } else {
+        vec![json!("a")]
     }
-    match parser_keys(kind, &keys) {
-        None if WITH_VARIANTS.contains(&path.join(".").as_str()) => {}
-        None => wrong.push(format!("{shown}: the parser did not report an unknown key")),
-        Some(known) => {
-            let lacks = |key: &&String| {
-                !properties.contains_key(*key) && !UNSUPPORTED.contains(&key.as_str())
+}
+
+/// Right and wrong values for a field whose value `good` is valid.
+fn trials(schema: &Value, good: &Value) -> Vec<Value> {
+    let mut all = vec![json!(null), json!(true), json!(3), json!(-1), json!(0.5), json!("")];
+    all.extend([json!("Off"), json!("? ?"), json!([]), json!({}), json!([good])]);
+    all.extend(samples(schema).into_iter().filter(|value| !value.is_object()));
+    all.extend(good.as_u64().map(|number| json!(format!("0x{number:x}"))));
+    for (limit, beyond) in [("minimum", -1), ("maximum", 1)] {
+        all.extend(schema[limit].as_i64().into_iter().flat_map(|n| [json!(n), json!(n + beyond)]));
+    }
+    if let Some(item) = good.get(0) {
+        all.push(item.clone());
+        all.extend(trials(&schema["items"], item).into_iter().map(|item| json!([item])));
+        let max = schema["maxItems"].as_u64().filter(|max| *max < 1_000);
+        all.extend(max.map(|max| json!(vec![item; max as usize + 1])));
+    }
+    if let Some(value) = good.get("a").filter(|_| is_map(schema)) {
+        all.push(json!({"? ?": value}));
+        all.extend(trials(&schema["additionalProperties"], value).iter().map(|v| json!({"a": v})));
+        let max = schema["maxProperties"].as_u64().expect("a limit");
+        all.push((0..=max).map(|i| (format!("a{i}"), value.clone())).collect());
+    }
+    all
+}
+
+/// The pointer from a field's value to the mapping in it, and the schema of that mapping.
+fn inner(schema: &Value) -> Option<(&'static str, &Value)> {
+    let all = [("", schema), ("/0", &schema["items"]), ("/a", &schema["additionalProperties"])];
+    all.into_iter().find(|(_, schema)| schema["properties"].is_object())
+}
+
+impl Comparison {
+    /// Records a difference between the parser and the schema. `is_text` excuses the schema if the
+    /// parser refuses what is inside the text at `pointer`.
+    fn judge(&mut self, document: &Value, pointer: &str, is_text: bool) {
+        self.documents += 1;
+        let (parsed, is_accepted) = (parsed(document), self.validator.is_valid(document));
+        let shown = || format!("{pointer} in {}", document["spec"]);
+        // A spelling with a warning, such as null for a text, is right for neither.
+        if !is_accepted && parsed.problems.is_empty() && parsed.warnings.is_empty() {
+            self.wrong.insert(format!("only the parser accepts {}", shown()));
+        }
+        for problem in parsed.problems.iter().filter(|_| is_accepted && !is_text) {
+            match BEYOND_SCHEMA.iter().find(|excuse| problem.to_string().contains(**excuse)) {
+                Some(excuse) => self.excuses_used.insert(excuse),
+                None => {
+                    self.wrong.insert(format!("only the schema accepts {}: {problem}", shown()))
+                }
             };
-            wrong.extend(known.iter().filter(lacks).map(|key| format!("{shown} lacks {key:?}")));
-            // The parser also accepts keys that it does not name, such as `status`.
-            let others =
-                properties.keys().filter(|key| hint_if_unknown(kind, &keys, key).is_some());
-            wrong.extend(others.map(|key| format!("{shown} has {key:?}, but the parser does not")));
         }
     }
-    let mut count = 1;
-    for (key, field) in properties {
-        path.push(key.clone());
-        count += compare(kind, field, path, wrong);
-        if field["items"]["additionalProperties"] == false {
-            path.push(ITEM.to_owned());
-            count += compare(kind, &field["items"], path, wrong);
-            path.pop();
+
+    /// Compares the judgements for the mapping at `pointer`, which is valid in `document`.
+    fn visit(&mut self, document: &Value, pointer: &str, schema: &Value) {
+        self.judge(&with(document, pointer, "unknown", &json!(1)), pointer, false);
+        // The documents to which a field can be added: with each other key, or without one.
+        let mut contexts = vec![document.clone()];
+        for key in document.pointer(pointer).and_then(Value::as_object).expect(pointer).keys() {
+            let mut smaller = document.clone();
+            smaller.pointer_mut(pointer).and_then(Value::as_object_mut).expect(pointer).remove(key);
+            self.judge(&smaller, pointer, false);
+            contexts.push(smaller);
         }
-        path.pop();
+        let mut untried: Vec<_> = properties(schema).collect();
+        let mut accepted: Vec<(&String, Value)> = Vec::new();
+        for _ in 0..2 {
+            untried.retain(|(key, field)| {
+                let present = document.pointer(&format!("{pointer}/{key}")).cloned();
+                let values: Vec<Value> = present.into_iter().chain(samples(field)).collect();
+                let mut all = contexts.iter().flat_map(|c| values.iter().map(move |v| (c, v)));
+                let Some((context, good)) = all.find(|(c, v)| is_valid(&with(c, pointer, key, v)))
+                else {
+                    return true;
+                };
+                self.visit_field(context, pointer, key, field, good);
+                accepted.push((key, good.clone()));
+                false
+            });
+            let firsts = properties(schema).map(|(key, field)| (key, samples(field).remove(0)));
+            let all: Vec<_> = accepted.iter().cloned().chain(firsts).collect();
+            let add = |c| all.iter().map(move |(key, value)| with(c, pointer, key, value));
+            contexts = contexts.iter().flat_map(add).take(200).collect();
+        }
+        let unused = untried.iter().map(|(key, _)| format!("no valid use of {pointer}/{key}"));
+        self.wrong.extend(unused);
+        for (i, (key, value)) in accepted.iter().enumerate() {
+            let one = with(document, pointer, key, value);
+            for (key, value) in &accepted[i..] {
+                self.judge(&with(&one, pointer, key, value), pointer, false);
+            }
+        }
     }
-    count
+
+    fn visit_field(&mut self, context: &Value, at: &str, key: &str, schema: &Value, good: &Value) {
+        let pointer = format!("{at}/{key}");
+        let leaves = [schema, &schema["else"], &schema["items"], &schema["additionalProperties"]];
+        let is_format = |leaf: &Value| leaf["examples"].is_array() && leaf["pattern"].is_null();
+        for value in trials(schema, good) {
+            let single = value.get(0).or(value.get("a")).unwrap_or(&value);
+            let is_text =
+                leaves.into_iter().any(is_format) && !(single.is_array() || single.is_object());
+            self.judge(&with(context, at, key, &value), &pointer, is_text);
+        }
+        if let Some((below, schema)) = inner(schema) {
+            self.visit(&with(context, at, key, good), &format!("{pointer}{below}"), schema);
+        }
+    }
 }
 
 #[test]
-fn schema_has_the_keys_of_the_parser_and_no_others() {
+fn schema_and_parser_accept_the_same_documents() {
     let schema = json_schema();
-    let (mut wrong, mut objects) = (Vec::new(), 0);
+    let mut comparison = Comparison {
+        validator: jsonschema::validator_for(&schema).expect("a valid JSON Schema"),
+        wrong: BTreeSet::new(),
+        excuses_used: BTreeSet::new(),
+        documents: 0,
+    };
     for kind in schema["oneOf"].as_array().expect("the kinds") {
-        objects += compare(kind, kind, &mut Vec::new(), &mut wrong);
+        let fields = &kind["properties"];
+        let name = fields["kind"]["const"].as_str().expect("a name");
+        let version = &fields["apiVersion"]["const"];
+        let mut document = json!({"apiVersion": version, "kind": name, "metadata": {"name": "a"}});
+        let specs = [seed(name)].into_iter().chain(samples(&fields["spec"]));
+        let mut valid = specs.filter(|spec| is_valid(&with(&document, "", "spec", spec)));
+        document["spec"] = valid.next().unwrap_or_else(|| panic!("{name} needs a seed"));
+        for part in ["metadata", "spec"] {
+            comparison.visit(&document, &format!("/{part}"), &fields[part]);
+        }
     }
-    assert!(wrong.is_empty(), "{wrong:#?}");
-    assert!(objects > 60, "only {objects} objects were compared");
+
+    let wrong: Vec<String> = comparison.wrong.into_iter().collect();
+    assert!(wrong.is_empty(), "{}", wrong.join("\n"));
+    assert_eq!(comparison.excuses_used, BEYOND_SCHEMA.iter().copied().collect());
+    assert!(comparison.documents > 10_000, "only {} documents", comparison.documents);
 }

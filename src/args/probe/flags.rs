@@ -9,7 +9,8 @@ use clap::Args;
 use probity_proto::units;
 use probity_proto::v1::*;
 use probity_resources::{
-    FAMILIES, STARTTLS, coding, interface, pin, proxy_url, resolver_server, status_range,
+    CODINGS, FAMILIES, HTTP_VERSIONS, MIN_DAYS_MAX, REDIRECTS_MAX, STARTTLS, TLS_VERSIONS, choose,
+    interface, pin, proxy_url, resolver_server, status_range,
 };
 
 const CONNECTION: &str = "Connection";
@@ -67,10 +68,7 @@ impl NetArgs {
 }
 
 fn family(text: &str) -> Result<AddressFamily, String> {
-    FAMILIES.iter().find(|(word, _)| *word == text).map(|(_, family)| *family).ok_or_else(|| {
-        let words: Vec<&str> = FAMILIES.iter().map(|(word, _)| *word).collect();
-        format!("expected one of {}", words.join(", "))
-    })
+    choose(FAMILIES, text)
 }
 
 /// Parses a host name and the fixed IP address to use for it, such as `example.com:10.0.0.7`. Also
@@ -108,16 +106,16 @@ pub(super) struct TlsArgs {
     #[arg(long, value_name = "NAME", help_heading = TLS)]
     server_name: Option<String>,
     /// Lowest TLS version to accept: 1.2 or 1.3
-    #[arg(long, value_parser = ["1.2", "1.3"], value_name = "VERSION", help_heading = TLS)]
+    #[arg(long, value_parser = TLS_VERSIONS.to_vec(), value_name = "VERSION", help_heading = TLS)]
     tls_min: Option<String>,
     /// Highest TLS version to offer: 1.2 or 1.3
-    #[arg(long, value_parser = ["1.2", "1.3"], value_name = "VERSION", help_heading = TLS)]
+    #[arg(long, value_parser = TLS_VERSIONS.to_vec(), value_name = "VERSION", help_heading = TLS)]
     tls_max: Option<String>,
     /// Minimum remaining validity of every certificate in the chain, in days
     #[arg(
         long,
         default_value_t = 0,
-        value_parser = clap::value_parser!(u32).range(0..=3650),
+        value_parser = clap::value_parser!(u32).range(0..=i64::from(MIN_DAYS_MAX)),
         value_name = "DAYS",
         help_heading = TLS
     )]
@@ -218,7 +216,7 @@ pub(super) struct HttpArgs {
     #[arg(
         long,
         default_value_t = 10,
-        value_parser = clap::value_parser!(u32).range(1..=50),
+        value_parser = clap::value_parser!(u32).range(1..=i64::from(REDIRECTS_MAX)),
         value_name = "N",
         help_heading = HTTP
     )]
@@ -289,13 +287,7 @@ fn user(text: &str) -> Result<(String, String), String> {
 }
 
 fn http_version(text: &str) -> Result<HttpVersion, String> {
-    match text {
-        "auto" => Ok(HttpVersion::Auto),
-        "1.1" => Ok(HttpVersion::HttpVersion11),
-        "2" => Ok(HttpVersion::HttpVersion2),
-        "3" => Ok(HttpVersion::HttpVersion3),
-        _ => Err("expected auto, 1.1, 2 or 3".to_owned()),
-    }
+    choose(HTTP_VERSIONS, text)
 }
 
 fn regex(text: &str) -> Result<String, String> {
@@ -372,7 +364,7 @@ impl HttpArgs {
             follow_redirects: if self.location { self.max_redirs } else { 0 },
             version: self.http.unwrap_or_default() as i32,
             compression: if self.compressed {
-                ["gzip", "br", "zstd", "deflate"].iter().filter_map(|c| coding(c).ok()).collect()
+                CODINGS.iter().map(ToString::to_string).collect()
             } else {
                 Vec::new()
             },

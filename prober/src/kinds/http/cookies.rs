@@ -5,7 +5,7 @@
 //! them.
 //!
 //! This module does not use a cookie crate. Those crates also offer long-term storage and a list of
-//! public suffixes, and a chain of at most 20 redirects needs neither.
+//! public suffixes, and one short chain of redirects needs neither.
 
 use http::header::{HeaderMap, HeaderValue, SET_COOKIE};
 use http::{Uri, uri::Scheme};

@@ -1,81 +1,92 @@
-//! Reads `alerts:` of a probe: alerts that need no SLO.
+//! Defines `alerts:` of a probe: alerts that need no SLO.
 
+use probity_proto::severity::{PAGE, TICKET};
+use probity_proto::units::{self, format_duration};
 use probity_proto::v1::check_kind::Kind;
 use probity_proto::v1::probe_alert::Condition;
 use probity_proto::v1::*;
-use probity_proto::{severity, units};
 
-use super::super::alerting::severity_or;
-use super::super::mistakes::Mistakes;
-use super::super::read::{At, Fields};
+use crate::alerting::severity;
+use crate::define::*;
 
-/// Limit for the number of entries in a probe's `alerts:` list. Each entry applies to every target,
-/// so the work grows with entries times targets.
-const ALERTS_MAX: usize = 20;
 /// The minimum number of runs per prober in the window of a `slowerThan` alert.
 const WINDOW_RUNS_MIN: u64 = 2;
 const DEFAULT_WINDOW_US: u64 = 10 * 60 * 1_000_000;
-const CONDITIONS: [&str; 3] = ["downFor", "certificateExpiresWithin", "slowerThan"];
 
-/// The interval and timeout of a probe, needed to validate its `slowerThan` alerts. An alert's
-/// threshold must be below the timeout, and its `for` duration must cover at least two intervals.
-#[derive(Debug, Clone, Copy)]
-pub(super) struct Times {
-    pub(super) interval_us: u64,
-    pub(super) timeout_us: u64,
+fields! {
+    pub(super) struct AlertFields {
+        /// Alerts when the target has been down for this time, counted from the first failed run.
+        down_for: Option<u64> = duration(),
+        /// Alerts when a certificate of the target's chain expires within this time, such as 14d.
+        certificate_expires_within: Option<u64> = duration(),
+        /// Alerts when too many good runs take longer than this. It must be below the timeout.
+        slower_than: Option<u64> = duration(),
+        /// For slowerThan: the share of runs, in percent, that must not take longer.
+        percentile: u32 = number(percentile, "99.9").or("95"),
+        /// For slowerThan: the time over which the runs are counted; at least two intervals.
+        r#for: Option<u64> = duration().by_default(format!(
+            "{}, or two intervals if that is longer",
+            format_duration(DEFAULT_WINDOW_US)
+        )),
+        /// Any word that your routes use, such as critical.
+        severity: Option<String> =
+            severity().by_default(format!("{PAGE} for downFor, otherwise {TICKET}")),
+        /// Name of the alert: `probity alert explain PROBE/NAME`. Required if two alerts have the
+        /// same kind of condition.
+        name: Option<String> = name().by_default("down, certificate or slow"),
+    }
+    rules [
+        Rule::one_of("condition", &["downFor", "certificateExpiresWithin", "slowerThan"]),
+        Rule::need(&["percentile", "for"], "slowerThan"),
+    ]
 }
 
-/// Reads a probe's `alerts:` list. `kind` holds the probe's protocol settings, such as its URL.
-/// Placeholders such as `$(target.address)` in these settings are not filled in yet.
+/// Lowers the alerts of a probe whose other fields are in `spec`.
 pub(super) fn alerts(
-    at: &At<'_>,
-    times: Times,
-    kind: Option<&Kind>,
+    all: &[AlertFields],
+    spec: &ProbeSpec,
     mistakes: &mut Mistakes,
 ) -> Vec<ProbeAlert> {
     let mut found: Vec<ProbeAlert> = Vec::new();
-    for item in at.items_up_to(ALERTS_MAX, "alerts", mistakes) {
-        let Some(alert) = alert(&item, times, mistakes) else { continue };
-        if found.iter().any(|other| other.name == alert.name) {
-            let message = format!("alert {:?} is given twice", alert.name);
-            mistakes.add(&item.path, item.place(), message, "give one of them another `name`");
+    for f in all {
+        let (condition, name, severity) = if let Some(us) = f.down_for {
+            (Condition::DownForUs(us), "down", PAGE)
+        } else if let Some(us) = f.certificate_expires_within {
+            (Condition::CertificateExpiresWithinUs(us), "certificate", TICKET)
+        } else if let Some(us) = f.slower_than {
+            (Condition::SlowerThan(slower_than(f, us, spec, mistakes)), "slow", TICKET)
+        } else {
+            continue;
+        };
+        let name = f.name.as_deref().unwrap_or(name).to_owned();
+        if found.iter().any(|other| other.name == name) {
+            let message = format!("alert {name:?} is given twice");
+            f.here.mistake(mistakes, "", message, "give one of them another `name`");
         }
-        let needs_certificate =
-            matches!(alert.condition, Some(Condition::CertificateExpiresWithinUs(_)));
-        if needs_certificate && kind.is_some_and(|kind| !may_have_certificate(kind)) {
-            no_certificate(&item, mistakes);
-        }
-        found.push(alert);
+        let severity = f.severity.as_deref().unwrap_or(severity).to_owned();
+        found.push(ProbeAlert { name, severity, condition: Some(condition) });
     }
+    check_certificate(all, spec.kind.as_ref(), mistakes);
     found
 }
 
-/// Reports a mistake for each `certificateExpiresWithin` alert if the target's check does not use
-/// TLS.
-pub(super) fn check_target(
-    at: &At<'_>,
-    alerts: &[ProbeAlert],
-    kind: &Kind,
+/// Reports a mistake for each `certificateExpiresWithin` alert if `kind` does not use TLS.
+pub(super) fn check_certificate(
+    all: &[AlertFields],
+    kind: Option<&CheckKind>,
     mistakes: &mut Mistakes,
 ) {
-    if may_have_certificate(kind) {
+    if kind.and_then(|kind| kind.kind.as_ref()).is_none_or(may_have_certificate) {
         return;
     }
-    let items = at.items(mistakes);
-    for (item, alert) in items.iter().zip(alerts) {
-        if matches!(alert.condition, Some(Condition::CertificateExpiresWithinUs(_))) {
-            no_certificate(item, mistakes);
-        }
+    for f in all.iter().filter(|f| f.certificate_expires_within.is_some()) {
+        f.here.mistake(
+            mistakes,
+            "certificateExpiresWithin",
+            "the probe never sees a certificate, because it does not use TLS",
+            "probe an https:// URL, or write a `tls` probe for the server",
+        );
     }
-}
-
-fn no_certificate(item: &At<'_>, mistakes: &mut Mistakes) {
-    mistakes.add(
-        &format!("{}.certificateExpiresWithin", item.path),
-        item.place(),
-        "the probe never sees a certificate, because it does not use TLS",
-        "probe an https:// URL, or write a `tls` probe for the server",
-    );
 }
 
 /// Whether a probe might use TLS, and so might see a certificate. If the probe's URL starts with a
@@ -101,74 +112,34 @@ fn may_have_certificate(kind: &Kind) -> bool {
     }
 }
 
-fn alert(at: &At<'_>, times: Times, mistakes: &mut Mistakes) -> Option<ProbeAlert> {
-    let mut f = at.fields(mistakes)?;
-    let given = CONDITIONS.iter().filter(|key| f.has(key)).count();
-    let down = f.duration("downFor", mistakes).map(Condition::DownForUs);
-    let certificate = f.duration("certificateExpiresWithin", mistakes);
-    let certificate = certificate.map(Condition::CertificateExpiresWithinUs);
-    let slower = slower_than(&mut f, times, mistakes).map(Condition::SlowerThan);
-    let name = f.get("name").and_then(|at| at.parsed(mistakes, super::super::name));
-    let condition = down.or(certificate).or(slower);
-    let (default_name, default_severity) = match &condition {
-        Some(Condition::DownForUs(_)) | None => ("down", severity::PAGE),
-        Some(Condition::CertificateExpiresWithinUs(_)) => ("certificate", severity::TICKET),
-        Some(Condition::SlowerThan(_)) => ("slow", severity::TICKET),
-    };
-    let severity = severity_or(&mut f, default_severity, mistakes);
-    f.finish(mistakes);
-    if given != 1 {
-        let hint = format!("one of {}", CONDITIONS.join(", "));
-        mistakes.add(&at.path, at.place(), "expected exactly one condition", hint);
-        return None;
+fn percentile(text: &str) -> Result<u32, String> {
+    match units::parse_milli(text) {
+        Ok(milli) if (1..100_000).contains(&milli) => Ok(milli as u32),
+        _ => Err(format!("invalid percentile {text:?}: expected for example 95 or 99.9")),
     }
-    let name = name.unwrap_or_else(|| default_name.to_owned());
-    Some(ProbeAlert { name, severity, condition: Some(condition?) })
 }
 
-/// Reads `{slowerThan: 800ms, percentile: 95, for: 10m}`.
-fn slower_than(f: &mut Fields<'_>, times: Times, mistakes: &mut Mistakes) -> Option<SlowerThan> {
-    let Times { interval_us, timeout_us } = times;
-    let limit = f.get("slowerThan");
-    let percentile = f.get("percentile");
-    let window = f.get("for");
-    let Some(limit) = limit else {
-        for (key, at) in [("percentile", percentile), ("for", window)] {
-            if let Some(at) = at {
-                mistakes.add(&at.path, at.place(), format!("{key} needs slowerThan"), "");
-            }
-        }
-        return None;
-    };
-    let limit_us = limit.parsed(mistakes, |text| match units::parse_duration(text)? {
-        0 => Err(format!("{text} is too short (expected for example 800ms)")),
-        us if us >= timeout_us => Err(format!(
-            "{text} is not below the timeout: such a run is bad, not slow (expected less than {})",
-            units::format_duration(timeout_us)
-        )),
-        us => Ok(us),
-    });
-    let percentile_milli = percentile.map_or(Some(95_000), |at| {
-        at.parsed(mistakes, |text| match units::parse_milli(text) {
-            Ok(milli) if (1..100_000).contains(&milli) => Ok(milli as u32),
-            _ => Err(format!("invalid percentile {text:?}: expected for example 95 or 99.9")),
-        })
-    });
-    let window_min_us = WINDOW_RUNS_MIN * interval_us;
-    let window_us = match window {
-        None => Some(DEFAULT_WINDOW_US.max(window_min_us)),
-        Some(at) => at.parsed(mistakes, |text| match units::parse_duration(text)? {
-            us if us < window_min_us => Err(format!(
-                "{text} is too short: a prober has only one run in this time (expected at least \
-                 {})",
-                units::format_duration(window_min_us)
-            )),
-            us => Ok(us),
-        }),
-    };
-    Some(SlowerThan {
-        limit_us: limit_us?,
-        percentile_milli: percentile_milli?,
-        window_us: window_us?,
-    })
+fn slower_than(
+    f: &AlertFields,
+    limit_us: u64,
+    spec: &ProbeSpec,
+    mistakes: &mut Mistakes,
+) -> SlowerThan {
+    if limit_us == 0 {
+        f.here.mistake(mistakes, "slowerThan", "0s is too short", "expected for example 800ms");
+    } else if limit_us >= spec.timeout_us {
+        let limit = format_duration(limit_us);
+        let message = format!("{limit} is not below the timeout: such a run is bad, not slow");
+        let hint = format!("expected less than {}", format_duration(spec.timeout_us));
+        f.here.mistake(mistakes, "slowerThan", message, hint);
+    }
+    let window_min_us = WINDOW_RUNS_MIN * spec.interval_us;
+    let window_us = f.r#for.unwrap_or(DEFAULT_WINDOW_US.max(window_min_us));
+    if window_us < window_min_us {
+        let window = format_duration(window_us);
+        let message = format!("{window} is too short: a prober has only one run in this time");
+        let hint = format!("expected at least {}", format_duration(window_min_us));
+        f.here.mistake(mistakes, "for", message, hint);
+    }
+    SlowerThan { limit_us, percentile_milli: f.percentile, window_us }
 }

@@ -1,14 +1,15 @@
-//! Reads assertions on responses: regular expressions, bodies and headers.
+//! Defines assertions on responses: regular expressions, bodies and headers.
 
-use probity_input::{Node, scalar};
+use probity_input::Node;
 use probity_proto::v1::*;
+use serde_json::Value;
 use serde_json_path::JsonPath;
 
-use super::super::mistakes::Mistakes;
-use super::super::patterns::{self, Patterns};
-use super::super::read::{At, Fields};
+use crate::define::shape::JsonShape;
+use crate::define::*;
 use crate::json::path::{Effort, without_strings};
 use crate::json::schema::{each_schema, evaluations};
+use crate::patterns::{self, Patterns};
 
 /// Limit for the length of a JSONPath, in bytes. The next two constants limit how deeply its
 /// brackets are nested. The first counts round and square brackets, and the second counts only
@@ -17,19 +18,9 @@ const JSON_PATH_BYTES_MAX: usize = 1_024;
 const JSON_PATH_DEPTH_MAX: usize = 8;
 const JSON_PATH_SQUARE_DEPTH_MAX: usize = 4;
 
-/// The comparisons that an assertion can apply to the results of a JSONPath, each with its YAML
-/// key.
-const COMPARISONS: &[(&str, JsonComparison)] = &[
-    ("equals", JsonComparison::Equals),
-    ("notEquals", JsonComparison::NotEquals),
-    ("below", JsonComparison::Below),
-    ("atMost", JsonComparison::AtMost),
-    ("above", JsonComparison::Above),
-    ("atLeast", JsonComparison::AtLeast),
-    ("matches", JsonComparison::Matches),
-    ("exists", JsonComparison::Exists),
-    ("count", JsonComparison::Count),
-];
+/// The keys that compare the results of a JSONPath.
+const COMPARISONS: &[&str] =
+    &["equals", "notEquals", "below", "atMost", "above", "atLeast", "matches", "exists", "count"];
 
 /// Checks a regular expression in the regex crate's syntax, within a memory limit.
 pub fn regex(text: &str) -> Result<String, String> {
@@ -75,116 +66,108 @@ pub fn json_path(text: &str) -> Result<String, String> {
     })
 }
 
-pub(super) fn body_assertion(at: &At<'_>, mistakes: &mut Mistakes) -> Option<BodyAssertion> {
+fields! {
+    pub(super) struct BodyFields {
+        /// Text that the body must contain.
+        contains: Option<String> = text(),
+        /// Text that the body must not contain.
+        not_contains: Option<String> = text(),
+        /// Regular expression that the body must match; with jsonPath, the selected value.
+        matches: Option<String> = pattern(),
+        /// Regular expression that the body must not match.
+        not_matches: Option<String> = pattern(),
+        /// A JSON Schema that the body must fulfil. It cannot refer to other documents.
+        schema: Option<String> = json(JsonShape::Schema).then(|schema, at, mistakes| {
+            let checked = schema_problem(&schema, &mut mistakes.patterns);
+            checked.map_err(|message| at.mistake(mistakes, message, "")).ok()?;
+            Some(schema.to_string())
+        }),
+        /// The SHA-256 of the body, as hexadecimal digits.
+        sha256: Option<String> =
+            parsed(sha256, "e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b855"),
+        /// Selects values in a JSON body (RFC 9535). It needs matches, or one of the keys below.
+        json_path: Option<String> = string(json_path, "$.status"),
+        /// The selected value must equal this value.
+        equals: Option<Value> = json(JsonShape::Any),
+        /// The selected value must differ from this value.
+        not_equals: Option<Value> = json(JsonShape::Any),
+        /// The selected number must be below this number.
+        below: Option<Value> = json(JsonShape::Number),
+        /// The selected number must be at most this number.
+        at_most: Option<Value> = json(JsonShape::Number),
+        /// The selected number must be above this number.
+        above: Option<Value> = json(JsonShape::Number),
+        /// The selected number must be at least this number.
+        at_least: Option<Value> = json(JsonShape::Number),
+        /// Whether the path must select a value, or must select none.
+        exists: Option<bool> = flag(),
+        /// How many values the path must select.
+        count: Option<Value> = json(JsonShape::Count),
+    }
+    rules [
+        Rule::one_of(
+            "assertion",
+            &["contains", "notContains", "matches", "notMatches", "jsonPath", "schema", "sha256"],
+        )
+        .without("jsonPath"),
+        Rule::excludes("jsonPath", &["contains", "notContains", "notMatches", "schema", "sha256"]),
+        Rule::need(&[&COMPARISONS[..6], &COMPARISONS[7..]].concat(), "jsonPath"),
+        Rule::at_most_one("comparisons", COMPARISONS).with("jsonPath"),
+        // `equals: null` is a comparison, too.
+        Rule::any_of(COMPARISONS, "the comparison is missing")
+            .with("jsonPath")
+            .counting(Counts::Written),
+    ]
+}
+
+pub(super) fn body_assertion(f: BodyFields, mistakes: &mut Mistakes) -> BodyAssertion {
     use body_assertion::Assertion;
-    let mut f = at.fields(mistakes)?;
-    if f.has("jsonPath") {
-        let assertion = json_assertion(at, &mut f, mistakes);
-        f.finish(mistakes);
-        return Some(BodyAssertion { assertion: Some(Assertion::JsonPath(assertion?)) });
+    if f.here.has("jsonPath") {
+        return BodyAssertion { assertion: json_assertion(f, mistakes).map(Assertion::JsonPath) };
     }
-    let mut found = Vec::new();
-    found.extend(f.text("contains", mistakes).map(Assertion::Contains));
-    found.extend(f.text("notContains", mistakes).map(Assertion::NotContains));
-    found.extend(f.get("matches").and_then(|at| at.regex(mistakes)).map(Assertion::Matches));
-    found.extend(f.get("notMatches").and_then(|at| at.regex(mistakes)).map(Assertion::NotMatches));
-    found.extend(
-        f.get("schema").and_then(|at| json_schema(&at, mistakes)).map(Assertion::JsonSchema),
-    );
-    found.extend(f.get("sha256").and_then(|at| at.parsed(mistakes, sha256)).map(Assertion::Sha256));
-    f.get("jsonPath");
-    let wrong_value = found.is_empty()
-        && ["matches", "notMatches", "schema", "sha256"].iter().any(|key| f.has(key));
-    f.finish(mistakes);
-    if wrong_value {
-        return None;
-    }
-    one(
-        found,
-        at,
-        "assertion",
-        "contains, notContains, matches, notMatches, jsonPath, schema, sha256",
-        mistakes,
-    )
-    .map(|assertion| BodyAssertion { assertion: Some(assertion) })
+    let all = [
+        f.contains.map(Assertion::Contains),
+        f.not_contains.map(Assertion::NotContains),
+        f.matches.map(Assertion::Matches),
+        f.not_matches.map(Assertion::NotMatches),
+        f.schema.map(Assertion::JsonSchema),
+        f.sha256.map(Assertion::Sha256),
+    ];
+    BodyAssertion { assertion: all.into_iter().flatten().next() }
 }
 
-fn json_assertion(
-    at: &At<'_>,
-    f: &mut Fields<'_>,
-    mistakes: &mut Mistakes,
-) -> Option<JsonPathAssertion> {
-    let path = f.get("jsonPath").and_then(|at| at.parsed(mistakes, json_path));
-    let mut found = Vec::new();
-    for (key, comparison) in COMPARISONS {
-        let Some(at) = f.get(key) else { continue };
-        let json = match (comparison, at.scalar()) {
-            (JsonComparison::Matches, Some(pattern)) => pattern.into(),
-            (JsonComparison::Exists, Some(text)) if scalar::boolean(text).is_ok() => {
-                at.flag(mistakes).into()
-            }
-            _ => at.json(mistakes),
-        };
-        let (fine, wanted) = match comparison {
-            JsonComparison::Below
-            | JsonComparison::AtMost
-            | JsonComparison::Above
-            | JsonComparison::AtLeast => (json.is_number(), "a number"),
-            JsonComparison::Matches => (is_regex(&json, mistakes), "a regular expression"),
-            JsonComparison::Exists => (json.is_boolean(), "true or false"),
-            JsonComparison::Count => (json.is_u64(), "a whole number"),
-            _ => (true, ""),
-        };
-        if !fine {
-            mistakes.add(
-                &at.path,
-                at.place(),
-                format!("invalid value {json} for {key}"),
-                format!("expected {wanted}"),
-            );
-        }
-        let comparison = if json == false && *comparison == JsonComparison::Exists {
-            JsonComparison::Absent
-        } else {
-            *comparison
-        };
-        found.push((comparison, json.to_string()));
-    }
+fn json_assertion(f: BodyFields, mistakes: &mut Mistakes) -> Option<JsonPathAssertion> {
     // A key with null counts as absent, so `equals: null` compares only if no other key does.
-    if found.is_empty() {
-        let is_null = |key| f.node().get(key).and_then(Node::unquoted) == Some("null");
-        let nulls = COMPARISONS[..2].iter().filter(|(key, _)| is_null(key));
-        found.extend(nulls.map(|(_, comparison)| (*comparison, "null".to_owned())));
+    let is_open = !COMPARISONS.iter().any(|key| f.here.has(key));
+    let null = |key| {
+        let is_null = f.here.written(key).and_then(Node::unquoted) == Some("null");
+        (is_open && is_null).then_some(Value::Null)
+    };
+    let existence =
+        if f.exists == Some(false) { JsonComparison::Absent } else { JsonComparison::Exists };
+    let all = [
+        (JsonComparison::Equals, f.equals.or(null("equals"))),
+        (JsonComparison::NotEquals, f.not_equals.or(null("notEquals"))),
+        (JsonComparison::Below, f.below),
+        (JsonComparison::AtMost, f.at_most),
+        (JsonComparison::Above, f.above),
+        (JsonComparison::AtLeast, f.at_least),
+        (JsonComparison::Matches, f.matches.map(Value::from)),
+        (existence, f.exists.map(Value::from)),
+        (JsonComparison::Count, f.count),
+    ];
+    let mut given: Vec<_> = all.into_iter().filter_map(|(how, json)| Some((how, json?))).collect();
+    if is_open && given.len() != 1 && f.here.keeps_rules {
+        let hint = format!("one of {}", COMPARISONS.join(", "));
+        f.here.mistake(mistakes, "", "expected exactly one comparison", hint);
     }
-    let words: Vec<&str> = COMPARISONS.iter().map(|(word, _)| *word).collect();
-    let (comparison, equals_json) = one(found, at, "comparison", &words.join(", "), mistakes)?;
-    Some(JsonPathAssertion { path: path?, equals_json, comparison: comparison as i32 })
-}
-
-fn is_regex(json: &serde_json::Value, mistakes: &mut Mistakes) -> bool {
-    json.as_str().is_some_and(|text| mistakes.patterns.check(text, text).is_ok())
+    let (comparison, json) = given.pop()?;
+    let (equals_json, comparison) = (json.to_string(), comparison.into());
+    Some(JsonPathAssertion { path: f.json_path?, equals_json, comparison })
 }
 
 /// Checks the form of a JSON Schema. References to other documents are rejected, because the prober
 /// does not fetch them.
-fn json_schema(at: &At<'_>, mistakes: &mut Mistakes) -> Option<String> {
-    let schema = at.json(mistakes);
-    if !schema.is_object() && !schema.is_boolean() {
-        mistakes.add(
-            &at.path,
-            at.place(),
-            format!("is {}, expected a JSON Schema", at.node.what()),
-            "for example {type: object, required: [status]}",
-        );
-        return None;
-    }
-    if let Err(message) = schema_problem(&schema, &mut mistakes.patterns) {
-        mistakes.add(&at.path, at.place(), message, "");
-        return None;
-    }
-    Some(schema.to_string())
-}
-
 fn schema_problem(schema: &serde_json::Value, patterns: &mut Patterns) -> Result<(), String> {
     const TYPES: [&str; 7] = ["array", "boolean", "integer", "null", "number", "object", "string"];
     each_schema(schema, &mut |fields| {
@@ -215,49 +198,37 @@ fn sha256(text: &str) -> Result<String, String> {
     }
 }
 
-pub(super) fn header_assertion(at: &At<'_>, mistakes: &mut Mistakes) -> Option<HeaderAssertion> {
-    use header_assertion::Assertion;
-    let mut f = at.fields(mistakes)?;
-    let name = f.need_text("name", mistakes);
-    let mut found = Vec::new();
-    found.extend(f.text("equals", mistakes).map(Assertion::Equals));
-    found.extend(f.get("matches").and_then(|at| at.regex(mistakes)).map(Assertion::Matches));
-    found.extend(f.get("notMatches").and_then(|at| at.regex(mistakes)).map(Assertion::NotMatches));
-    found.extend(f.flag("present", mistakes).filter(|p| *p).map(Assertion::Present));
-    found.extend(f.flag("absent", mistakes).filter(|p| *p).map(Assertion::Absent));
-    let wrong_value = found.is_empty() && ["matches", "notMatches"].iter().any(|key| f.has(key));
-    f.finish(mistakes);
-    if wrong_value {
-        return None;
+fields! {
+    pub(super) struct HeaderFields {
+        /// The name of the header.
+        name: String = text().required(),
+        /// The value that the header must have.
+        equals: Option<String> = text(),
+        /// Regular expression that the value must match.
+        matches: Option<String> = pattern(),
+        /// Regular expression that the value must not match.
+        not_matches: Option<String> = pattern(),
+        /// The answer must have the header.
+        present: bool = flag(),
+        /// The answer must not have the header.
+        absent: bool = flag(),
     }
-    one(
-        found,
-        at,
+    rules [Rule::one_of(
         "assertion",
-        "equals, matches, notMatches, present: true, absent: true",
-        mistakes,
-    )
-    .map(|assertion| HeaderAssertion { name, assertion: Some(assertion) })
+        &["equals", "matches", "notMatches", "present: true", "absent: true"],
+    )]
 }
 
-/// Returns the single item of `found`. Reports a mistake if there are none or several.
-pub(super) fn one<T>(
-    mut found: Vec<T>,
-    at: &At<'_>,
-    what: &str,
-    of: &str,
-    mistakes: &mut Mistakes,
-) -> Option<T> {
-    if found.len() != 1 {
-        mistakes.add(
-            &at.path,
-            at.place(),
-            format!("expected exactly one {what}"),
-            format!("one of {of}"),
-        );
-        return None;
-    }
-    found.pop()
+pub(super) fn header_assertion(f: HeaderFields, _: &mut Mistakes) -> HeaderAssertion {
+    use header_assertion::Assertion;
+    let all = [
+        f.equals.map(Assertion::Equals),
+        f.matches.map(Assertion::Matches),
+        f.not_matches.map(Assertion::NotMatches),
+        f.present.then_some(Assertion::Present(true)),
+        f.absent.then_some(Assertion::Absent(true)),
+    ];
+    HeaderAssertion { name: f.name, assertion: all.into_iter().flatten().next() }
 }
 
 #[cfg(test)]

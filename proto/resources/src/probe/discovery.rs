@@ -1,267 +1,175 @@
-//! Reads `targets:` of a probe: a static list, or a source from which the leader discovers targets.
+//! Defines `targets:` of a probe: a static list, or a source from which the leader discovers
+//! targets.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use probity_proto::v1::discovery::Source;
+use probity_proto::v1::receiver_auth::Auth;
 use probity_proto::v1::*;
 use probity_proto::{lower, names};
 
-use super::super::mistakes::Mistakes;
-use super::super::read::{At, Fields, name};
-use super::fields::{duration_in, secret_field};
-use super::net::resolver_server;
-use super::{http, tls};
+use super::net::{SERVERS_MAX, is_plain, resolver_server};
+use super::tls;
+use crate::credentials::{auth, secret};
+use crate::define::*;
 use crate::inventory::{TARGETS_MAX, is_label_name};
+use crate::urls::service_url;
 
-const SECOND: u64 = 1_000_000;
-const REFRESH_MIN_US: u64 = 5 * SECOND;
-const REFRESH_MAX_US: u64 = 24 * 3_600 * SECOND;
 /// Limit for the names, files, namespaces or labels in one list.
 const LIST_MAX: usize = 100;
-/// The default for `max`: how many targets a probe can have.
-const MAX_DEFAULT: u64 = 1_000;
+
 const SOURCES: [&str; 5] = ["static", "httpSD", "fileSD", "dnsSRV", "kubernetes"];
 
-/// A probe's targets, as its YAML describes them: either a fixed list, or a source to discover them
-/// from.
-#[derive(Default)]
-pub(super) struct Targets {
-    pub(super) fixed: Vec<Target>,
-    pub(super) discovery: Option<Discovery>,
-}
+/// A source of targets, and the microseconds between two reads of it.
+type Refreshed = (Source, u64);
 
-pub(super) fn targets(at: &At<'_>, mistakes: &mut Mistakes) -> Targets {
-    let Some(mut fields) = at.fields(mistakes) else { return Targets::default() };
-    let given: Vec<(&'static str, At<'_>)> =
-        SOURCES.into_iter().filter_map(|key| Some((key, fields.get(key)?))).collect();
-    if let [_, (_, second), ..] = given.as_slice() {
-        mistakes.add(
-            &second.path,
-            second.place(),
-            "several sources of targets are given",
-            format!("keep one of {}", SOURCES.join(", ")),
-        );
+fields! {
+    pub(super) struct TargetsFields {
+        /// A fixed list of targets.
+        r#static: Vec<TargetFields> = list_of(0..=TARGETS_MAX, "targets", object(as_written)),
+        /// Discovers targets over HTTP. The answer has the format of Prometheus' http_sd:
+        /// [{targets: [host:port], labels: {}}], in JSON or YAML.
+        http_sd as "httpSD": Option<Refreshed> = object(http_sd),
+        /// Discovers targets in files on every coordinator's host, in the format of Prometheus'
+        /// file_sd.
+        file_sd as "fileSD": Option<Refreshed> = object(file_sd),
+        /// Discovers targets in DNS. Each SRV record (RFC 2782) is a target, as host:port.
+        dns_srv as "dnsSRV": Option<Refreshed> = object(dns_srv),
+        /// Discovers targets in Kubernetes. Needs a build with the cargo feature kubernetes.
+        kubernetes: Option<Refreshed> = object(kubernetes),
+        /// Template of the key that identifies a discovered target. It may contain labels that
+        /// begin with __.
+        key: String = string(key_template, "$(target.labels.store)").or("$(target.address)"),
+        /// Labels that discovered targets keep. Other fields can refer only to these.
+        labels: Option<Vec<String>> = list_of(0..=LIST_MAX, "entries", parsed(label_name, "zone"))
+            .by_default("all without a leading __"),
+        /// Maximum number of discovered targets. If more are found, the discovery fails and the
+        /// previous targets stay.
+        max: u32 = int(1..=TARGETS_MAX as u32).or("1000"),
     }
-    let targets = match given.first() {
-        None => {
-            let hint = format!("expected one of {}", SOURCES.join(", "));
-            mistakes.add(
-                &fields.path,
-                fields.place(),
-                "the source of the targets is missing",
-                hint,
-            );
-            Targets::default()
-        }
-        Some(("static", at)) => Targets { fixed: fixed(at, mistakes), discovery: None },
-        Some((kind, at)) => {
-            Targets { fixed: Vec::new(), discovery: found(kind, at, &mut fields, mistakes) }
-        }
-    };
-    fields.finish(mistakes);
-    targets
+    rules [
+        Rule::any_of(&SOURCES, "the source of the targets is missing"),
+        Rule::at_most_one("sources of targets", &SOURCES),
+        Rule::excludes("static", &["key", "labels", "max"])
+            .hint("key, labels and max are for discovered targets"),
+    ]
 }
 
-fn fixed(at: &At<'_>, mistakes: &mut Mistakes) -> Vec<Target> {
-    let mut targets: Vec<Target> = Vec::new();
-    let mut keys = BTreeSet::new();
-    for item in at.items_up_to(TARGETS_MAX, "targets", mistakes) {
-        let Some(mut f) = item.fields(mistakes) else { continue };
-        let address = f.need_text("address", mistakes);
-        let key = f.text("key", mistakes).unwrap_or_else(|| address.clone());
-        if let Err(message) = names::target_key(&key)
-            && f.has("address")
-        {
-            mistakes.add(&item.path, item.place(), message, "");
-        }
-        let labels = f.map("labels", mistakes);
-        f.finish(mistakes);
-        if !keys.insert(key.clone()) {
-            mistakes.add(
-                &item.path,
-                item.place(),
-                format!("target key {key:?} is given twice"),
-                "each target needs its own key",
-            );
-        }
-        targets.push(Target { key, address, labels });
-    }
-    targets
-}
-
-fn found(
-    kind: &str,
-    at: &At<'_>,
-    fields: &mut Fields<'_>,
+/// Returns the fixed targets, and the source of the discovered ones.
+pub(super) fn targets(
+    f: TargetsFields,
     mistakes: &mut Mistakes,
-) -> Option<Discovery> {
-    let mut f = at.fields(mistakes)?;
-    let default = if kind == "fileSD" { 10 } else { 60 } * SECOND;
-    let refresh_us =
-        duration_in(&mut f, "refresh", REFRESH_MIN_US, REFRESH_MAX_US, mistakes).unwrap_or(default);
-    let source = match kind {
-        "httpSD" => Source::Http(http_sd(&mut f, mistakes)),
-        "fileSD" => {
-            Source::File(FileDiscovery { files: list(&mut f, "files", true, mistakes, file_name) })
-        }
-        "dnsSRV" => Source::DnsSrv(dns_srv(&mut f, mistakes)),
-        _ => Source::Kubernetes(kubernetes(&mut f, mistakes)),
-    };
-    f.finish(mistakes);
-    let key = fields.get("key").and_then(|at| {
-        at.parsed(mistakes, |text| {
-            let fine = |name: &String| {
-                name == "target.address"
-                    || name.strip_prefix("target.labels.").is_some_and(|l| !l.is_empty())
-            };
-            match lower::references(text).iter().find(|name| !fine(name)) {
-                Some(name) => Err(format!(
-                    "$({name}) refers to nothing (a key is made of \
-                    $(target.address) and $(target.labels.NAME))"
-                )),
-                None if lower::references(text).is_empty() => Err(format!(
-                    "{text:?} would be the \
-                    same for every target (expected for example $(target.address))"
-                )),
-                None => Ok(text.to_owned()),
-            }
-        })
-    });
-    let plain_labels = !fields.has("labels");
-    let labels = list(fields, "labels", false, mistakes, |text| {
-        if is_label_name(text) {
-            Ok(text.to_owned())
-        } else {
-            Err(format!("invalid label name {text:?}: expected letters, digits and _"))
-        }
-    });
-    let max = fields.int("max", 1..=TARGETS_MAX as u64, mistakes).unwrap_or(MAX_DEFAULT) as u32;
-    Some(Discovery {
+) -> (Vec<Target>, Option<Discovery>) {
+    let source = f.http_sd.or(f.file_sd).or(f.dns_srv).or(f.kubernetes);
+    let discovery = source.map(|(source, refresh_us)| Discovery {
         source: Some(source),
         refresh_us,
-        key: key.unwrap_or_else(|| "$(target.address)".to_owned()),
-        labels,
-        plain_labels,
-        max,
-    })
-}
-
-fn http_sd(f: &mut Fields<'_>, mistakes: &mut Mistakes) -> HttpDiscovery {
-    let url = f
-        .required("url", mistakes)
-        .and_then(|at| at.parsed(mistakes, |text| http::url(text).map(|_| text.to_owned())))
-        .unwrap_or_default();
-    let ca_pem = tls::ca(f, mistakes);
-    let mut found = HttpDiscovery { url, ca_pem, ..HttpDiscovery::default() };
-    let Some(mut auth) = f.get("auth").and_then(|at| at.fields(mistakes)) else { return found };
-    found.bearer_secret_ref = secret_field(&mut auth, "bearer", mistakes);
-    if let Some(mut basic) = auth.get("basic").and_then(|at| at.fields(mistakes)) {
-        found.username = basic.need_text("username", mistakes);
-        found.password_secret_ref = secret_field(&mut basic, "password", mistakes);
-        if !basic.has("password") {
-            mistakes.add(
-                &basic.path_of("password"),
-                basic.place(),
-                "is missing",
-                "{secretRef: NAME}",
-            );
-        }
-        basic.finish(mistakes);
-    }
-    if auth.has("bearer") == auth.has("basic") {
-        mistakes.add(&auth.path, auth.place(), "expected one of bearer and basic", "");
-    }
-    auth.finish(mistakes);
-    found
-}
-
-fn dns_srv(f: &mut Fields<'_>, mistakes: &mut Mistakes) -> DnsSrvDiscovery {
-    let names = list(f, "names", true, mistakes, |text| {
-        let labels = text.trim_end_matches('.').split('.');
-        let fine = text.len() <= 253
-            && labels.clone().count() > 1
-            && labels
-                .clone()
-                .all(|l| !l.is_empty() && l.len() <= 63 && l.bytes().all(|b| b.is_ascii_graphic()));
-        if fine {
-            Ok(text.to_owned())
-        } else {
-            Err(format!("invalid SRV name {text:?}: expected for example _http._tcp.example.com"))
-        }
+        key: f.key,
+        plain_labels: f.labels.is_none(),
+        labels: f.labels.unwrap_or_default(),
+        max: f.max,
     });
-    let servers = f.get("servers").map(|at| at.items(mistakes)).unwrap_or_default();
-    let servers = servers
-        .iter()
-        .filter_map(|at| {
-            at.parsed(mistakes, |text| {
-                let server = resolver_server(text)?;
-                match server.transport() {
-                    ResolverTransport::Udp | ResolverTransport::Tcp => Ok(server),
-                    _ => Err(format!("{text:?}: discovery supports only udp:// and tcp://")),
-                }
-            })
-        })
-        .collect::<Vec<_>>();
-    if servers.len() > 8 {
-        mistakes.add(
-            &f.path_of("servers"),
-            f.place(),
-            format!("{} servers are given", servers.len()),
-            "expected at most 8",
-        );
-    }
-    DnsSrvDiscovery { names, servers }
+    (fixed(f.r#static, mistakes), discovery)
 }
 
-fn kubernetes(f: &mut Fields<'_>, mistakes: &mut Mistakes) -> KubernetesDiscovery {
-    let role = f.choice("role", &[("service", "service"), ("ingress", "ingress")], mistakes);
-    if !f.has("role") {
-        mistakes.add(&f.path_of("role"), f.place(), "is missing", "expected service or ingress");
-    }
-    let namespaces = list(f, "namespaces", false, mistakes, name);
-    let selector = f.text("selector", mistakes).unwrap_or_default();
-    let api_server = f.get("apiServer").and_then(|at| {
-        at.parsed(mistakes, |text| http::url(text).map(|_| text.trim_end_matches('/').to_owned()))
-    });
-    let token_secret_ref = secret_field(f, "token", mistakes);
-    let ca_pem = tls::ca(f, mistakes);
-    if api_server.is_none() && (f.has("token") || f.has("ca")) {
-        mistakes.add(
-            &f.path,
-            f.place(),
-            "token and ca need apiServer",
-            "inside the cluster, leave them out: the service account is used",
-        );
-    }
-    KubernetesDiscovery {
-        role: role.unwrap_or_default().to_owned(),
-        namespaces,
-        selector,
-        api_server: api_server.unwrap_or_default(),
-        token_secret_ref,
-        ca_pem,
+fn key_template(text: &str) -> Result<String, String> {
+    let is_known = |name: &String| {
+        name == "target.address"
+            || name.strip_prefix("target.labels.").is_some_and(|l| !l.is_empty())
+    };
+    let references = lower::references(text);
+    match references.iter().find(|name| !is_known(name)) {
+        Some(name) => Err(format!(
+            "$({name}) refers to nothing (a key is made of $(target.address) and \
+             $(target.labels.NAME))"
+        )),
+        None if references.is_empty() => Err(format!(
+            "{text:?} would be the same for every target (expected for example $(target.address))"
+        )),
+        None => Ok(text.to_owned()),
     }
 }
 
-fn list(
-    f: &mut Fields<'_>,
-    key: &'static str,
-    needed: bool,
-    mistakes: &mut Mistakes,
-    parse: impl Fn(&str) -> Result<String, String>,
-) -> Vec<String> {
-    let at = if needed { f.required(key, mistakes) } else { f.get(key) };
-    let Some(at) = at else { return Vec::new() };
-    let items = at.items(mistakes);
-    if at.node.items().is_ok() && (items.is_empty() && needed || items.len() > LIST_MAX) {
-        mistakes.add(
-            &at.path,
-            at.place(),
-            format!("{} entries are given", items.len()),
-            format!("expected {} to {LIST_MAX}", usize::from(needed)),
-        );
+fn label_name(text: &str) -> Result<String, String> {
+    if is_label_name(text) {
+        Ok(text.to_owned())
+    } else {
+        Err(format!("invalid label name {text:?}: expected letters, digits and _"))
     }
-    items.iter().filter_map(|item| item.parsed(mistakes, &parse)).collect()
+}
+
+fields! {
+    struct TargetFields {
+        /// A URL, host or host:port. Other fields can refer to it as $(target.address).
+        address: String = text_like("https://example.com/").required(),
+        /// Identifies the target's check.
+        key: Option<String> = text_like("store-17").by_default("the address"),
+        /// Labels of the target. Other fields can refer to them as $(target.labels.NAME).
+        labels: BTreeMap<String, String> = text_map(),
+    }
+}
+
+fn fixed(all: Vec<TargetFields>, mistakes: &mut Mistakes) -> Vec<Target> {
+    let mut keys = BTreeSet::new();
+    let lower = |f: TargetFields| {
+        let key = f.key.unwrap_or_else(|| f.address.clone());
+        if let Err(message) = names::target_key(&key)
+            && f.here.has("address")
+        {
+            f.here.mistake(mistakes, "", message, "");
+        }
+        if !keys.insert(key.clone()) {
+            let message = format!("target key {key:?} is given twice");
+            f.here.mistake(mistakes, "", message, "each target needs its own key");
+        }
+        Target { key, address: f.address, labels: f.labels }
+    };
+    all.into_iter().map(lower).collect()
+}
+
+fn refresh() -> Type<u64> {
+    duration_in("5s", "1d")
+}
+
+fields! {
+    struct HttpSdFields {
+        /// URL of the list.
+        url: String = string(service_url, "https://inventory.example.com/targets").required(),
+        /// How often the list is fetched.
+        refresh: u64 = refresh().or("60s"),
+        /// Authentication. The secrets are stored on the coordinators' hosts.
+        auth: Option<Auth> = auth(),
+        /// Additional certificate authorities, in PEM.
+        ca: String = tls::ca(),
+    }
+}
+
+fn http_sd(f: HttpSdFields, _: &mut Mistakes) -> Refreshed {
+    let mut source = HttpDiscovery { url: f.url, ca_pem: f.ca, ..HttpDiscovery::default() };
+    match f.auth {
+        Some(Auth::BearerSecretRef(name)) => source.bearer_secret_ref = name,
+        Some(Auth::Basic(basic)) => {
+            source.username = basic.username;
+            source.password_secret_ref = basic.password_secret_ref;
+        }
+        None => {}
+    }
+    (Source::Http(source), f.refresh)
+}
+
+fields! {
+    struct FileSdFields {
+        /// Names of files in the coordinators' targetsDir that end in .json, .yml or .yaml; *
+        /// matches any text.
+        files: Vec<String> =
+            list_of(1..=LIST_MAX, "entries", string(file_name, "stores.json")).required(),
+        /// How often the files are read.
+        refresh: u64 = refresh().or("10s"),
+    }
+}
+
+fn file_sd(f: FileSdFields, _: &mut Mistakes) -> Refreshed {
+    (Source::File(FileDiscovery { files: f.files }), f.refresh)
 }
 
 /// Checks the name of a file in the coordinators' targetsDir. Paths are rejected.
@@ -281,34 +189,97 @@ fn file_name(text: &str) -> Result<String, String> {
     }
 }
 
+fields! {
+    struct DnsSrvFields {
+        /// Names of SRV records, such as _http._tcp.example.com.
+        names: Vec<String> =
+            list_of(1..=LIST_MAX, "entries", parsed(srv_name, "_http._tcp.example.com")).required(),
+        /// DNS servers to query: udp://10.0.0.53 (TCP for truncated answers) or tcp://10.0.0.53.
+        servers: Vec<ResolverServer> =
+            list_of(0..=SERVERS_MAX, "servers", string(plain_server, "udp://10.0.0.53"))
+                .by_default("the coordinator's resolver"),
+        /// How often the records are queried.
+        refresh: u64 = refresh().or("60s"),
+    }
+}
+
+fn dns_srv(f: DnsSrvFields, _: &mut Mistakes) -> Refreshed {
+    (Source::DnsSrv(DnsSrvDiscovery { names: f.names, servers: f.servers }), f.refresh)
+}
+
+fn srv_name(text: &str) -> Result<String, String> {
+    let mut labels = text.trim_end_matches('.').split('.');
+    let is_label = |l: &str| (1..=63).contains(&l.len()) && l.bytes().all(|b| b.is_ascii_graphic());
+    if text.len() <= 253 && labels.clone().count() > 1 && labels.all(is_label) {
+        Ok(text.to_owned())
+    } else {
+        Err(format!("invalid SRV name {text:?}: expected for example _http._tcp.example.com"))
+    }
+}
+
+fn plain_server(text: &str) -> Result<ResolverServer, String> {
+    let server = Some(resolver_server(text)?).filter(is_plain);
+    server.ok_or_else(|| format!("{text:?}: discovery supports only udp:// and tcp://"))
+}
+
+fields! {
+    struct KubernetesFields {
+        /// With service, each port of each Service is a target. With ingress, each host and path of
+        /// each Ingress is a target.
+        role: String = word(&["service", "ingress"]).required(),
+        /// Kubernetes namespaces to list.
+        namespaces: Vec<String> = list_of(0..=LIST_MAX, "entries", name()).by_default("all"),
+        /// Kubernetes label selector, such as app=shop,tier!=test.
+        selector: String = text(),
+        /// URL of another API server; token and ca apply to this server.
+        api_server: String = string(service_url, "https://kubernetes.example.com:6443")
+            .by_default("the coordinator's own cluster"),
+        /// A bearer token for apiServer.
+        token: String = secret(),
+        /// Certificate authorities of apiServer, in PEM.
+        ca: String = tls::ca(),
+        /// How often the objects are listed.
+        refresh: u64 = refresh().or("60s"),
+    }
+    rules [Rule::need(&["token", "ca"], "apiServer")
+        .hint("inside the cluster, leave it out: the service account is used")]
+}
+
+fn kubernetes(f: KubernetesFields, _: &mut Mistakes) -> Refreshed {
+    let source = KubernetesDiscovery {
+        role: f.role,
+        namespaces: f.namespaces,
+        selector: f.selector,
+        api_server: f.api_server.trim_end_matches('/').to_owned(),
+        token_secret_ref: f.token,
+        ca_pem: f.ca,
+    };
+    (Source::Kubernetes(source), f.refresh)
+}
+
 /// Reports a mistake for each `$(target.labels.NAME)` in a probe that refers to a dropped label. A
 /// label is dropped if the probe's discovery does not keep it.
-pub(super) fn dropped_labels(spec: &ProbeSpec, at: &At<'_>, mistakes: &mut Mistakes) {
+pub(super) fn dropped_labels(spec: &ProbeSpec, probe: &Here, mistakes: &mut Mistakes) {
     let Some(discovery) = &spec.discovery else { return };
-    let kept = |name: &str| {
+    let kept = |name: &String| {
         if discovery.plain_labels {
             !name.starts_with("__")
         } else {
-            discovery.labels.iter().any(|l| l == name)
+            discovery.labels.contains(name)
         }
     };
+    let (path, place) = probe.at().locate("targets");
     let names = match lower::target_labels(spec) {
         Ok(names) => names,
-        Err(error) => return mistakes.unresolved(&at.path, at.place(), error),
+        Err(error) => return mistakes.unresolved(&path, place, error),
     };
-    for name in names {
-        if !kept(&name) {
-            let hint = if discovery.plain_labels {
-                "add it to `labels`; by default, labels that begin with __ are dropped".to_owned()
-            } else {
-                format!("kept: {}", discovery.labels.join(", "))
-            };
-            mistakes.add(
-                &at.path,
-                at.place(),
-                format!("$(target.labels.{name}) refers to a label that is not kept"),
-                hint,
-            );
-        }
+    for name in names.iter().filter(|name| !kept(name)) {
+        let hint = if discovery.plain_labels {
+            "add it to `labels`; by default, labels that begin with __ are dropped".to_owned()
+        } else {
+            format!("kept: {}", discovery.labels.join(", "))
+        };
+        let message = format!("$(target.labels.{name}) refers to a label that is not kept");
+        mistakes.add(&path, place, message, hint);
     }
 }

@@ -1,65 +1,88 @@
-//! Reads `dns:` of a probe.
+//! Defines `dns:` of a probe.
 
+use base64::Engine;
+use base64::engine::{GeneralPurpose, general_purpose};
 use probity_proto::v1::*;
 
-use super::super::mistakes::Mistakes;
-use super::super::read::Fields;
 use super::fields::target_or;
 use super::{dns_types, tls};
+use crate::define::*;
 
-/// The default UDP payload size for EDNS. DNS Flag Day 2020 recommends this size, so that responses
-/// are not fragmented. It is below the maximum of 1,400 bytes that RFC 9715 recommends.
-const EDNS_BYTES: u64 = 1_232;
-const FLAGS: [&str; 6] = ["aa", "tc", "rd", "ra", "ad", "cd"];
 const CLASSES: [(&str, u32); 5] = [("IN", 1), ("CH", 3), ("HS", 4), ("NONE", 254), ("ANY", 255)];
+/// Base64 whose last digit may have unused bits set.
+const BASE64: GeneralPurpose = GeneralPurpose::new(
+    &base64::alphabet::STANDARD,
+    general_purpose::PAD.with_decode_allow_trailing_bits(true),
+);
 
-pub(super) fn dns(f: &mut Fields<'_>, mistakes: &mut Mistakes) -> DnsCheck {
-    let server = match f.text("server", mistakes).as_deref() {
-        None => "$(target.address)".to_owned(),
-        Some("system") => String::new(),
-        Some(server) => server.to_owned(),
-    };
-    let name = target_or(f, "name", mistakes);
-    if !f.has("server") && !f.has("name") {
-        mistakes.add(
-            &f.path_of("name"),
-            f.place(),
-            "is missing",
-            "the target is the server, so set the name to query; or set server, to query the \
-             target's name",
-        );
+fields! {
+    pub(super) struct DnsFields {
+        /// host or host:port of the server. The value system queries the resolver of the prober's
+        /// host, and the target can be the name.
+        server: String = target_or("1.1.1.1"),
+        /// The name to query. It is required unless a server is given.
+        name: String = target_or("example.com"),
+        /// Record type by name (A, HTTPS, ...) or number (65, TYPE65).
+        r#type: String = parsed(dns_types::canonical_record_type, "AAAA").or("A"),
+        /// IN, CH, HS, NONE, ANY or a number.
+        class: u32 = parsed(class, "CH").by_default("IN"),
+        /// With udp, a truncated answer is fetched again over TCP. tls is RFC 7858, and https is
+        /// RFC 8484.
+        transport: DnsTransport = words(&[
+            ("udp", DnsTransport::Udp),
+            ("tcp", DnsTransport::Tcp),
+            ("tls", DnsTransport::Tls),
+            ("https", DnsTransport::Https),
+        ])
+        .or("udp"),
+        /// URL path for the https transport.
+        path: String = text().by_default("/dns-query"),
+        /// TLS options for the tls and https transports.
+        tls: Option<TlsOptions> = tls::options(),
+        /// Ask the server for recursion (the RD bit).
+        recursion: bool = flag().or("true"),
+        /// Ask the server not to validate DNSSEC (the CD bit).
+        checking_disabled: bool = flag().or("false"),
+        /// EDNS(0) options (RFC 6891), or none to disable EDNS.
+        edns: (u32, bool) = either(
+            words(&[("none", (0, false))]),
+            object(|f: EdnsFields, _| (f.size, f.dnssec_ok)),
+        )
+        .or("{}"),
+        /// Validates the answer on the prober (RFC 4035). This needs further queries to the same
+        /// server, which must answer for the whole chain.
+        dnssec: Option<DnssecValidation> = object(dnssec).switch(),
+        /// Requirements for a good answer.
+        expect: Option<DnsExpect> = object(expect),
     }
-    let record_type = f
-        .get("type")
-        .and_then(|at| at.parsed(mistakes, dns_types::canonical_record_type))
-        .unwrap_or_else(|| "A".to_owned());
-    let transports = [
-        ("udp", DnsTransport::Udp),
-        ("tcp", DnsTransport::Tcp),
-        ("tls", DnsTransport::Tls),
-        ("https", DnsTransport::Https),
-    ];
-    let transport = f.choice("transport", &transports, mistakes).unwrap_or_default();
-    let (edns_bytes, dnssec_ok) = edns(f, mistakes);
-    let validate = f
-        .switch("dnssec", mistakes)
-        .and_then(|at| at.fields(mistakes))
-        .and_then(|d| dnssec(d, mistakes));
+    rules [Rule::any_of(&["name", "server"], "is missing").at("name").hint(
+        "the target is the server, so set the name to query; or set server, to query the target's \
+         name",
+    )]
+}
+
+pub(super) fn dns(f: DnsFields, mistakes: &mut Mistakes) -> DnsCheck {
+    if f.transport != DnsTransport::Https {
+        f.here.warn_unused(mistakes, &["path"], "unless the transport is https");
+    }
+    if matches!(f.transport, DnsTransport::Udp | DnsTransport::Tcp) {
+        f.here.warn_unused(mistakes, &["tls"], "unless the transport is tls or https");
+    }
     DnsCheck {
-        server,
-        name,
-        record_type,
+        server: if f.server == "system" { String::new() } else { f.server },
+        name: f.name,
+        record_type: f.r#type,
         tcp: false,
-        expect: f.get("expect").and_then(|at| at.fields(mistakes)).map(|e| expect(e, mistakes)),
-        transport: transport.into(),
-        class: f.get("class").and_then(|at| at.parsed(mistakes, class)).unwrap_or(0),
-        no_recursion: !f.flag("recursion", mistakes).unwrap_or(true),
-        edns_bytes,
-        dnssec_ok,
-        checking_disabled: f.flag("checkingDisabled", mistakes).unwrap_or(false),
-        tls: tls::tls(f, mistakes),
-        https_path: f.text("path", mistakes).unwrap_or_default(),
-        validate,
+        expect: f.expect,
+        transport: f.transport.into(),
+        class: f.class,
+        no_recursion: !f.recursion,
+        edns_bytes: f.edns.0,
+        dnssec_ok: f.edns.1,
+        checking_disabled: f.checking_disabled,
+        tls: f.tls,
+        https_path: f.path,
+        validate: f.dnssec,
     }
 }
 
@@ -73,25 +96,32 @@ fn class(text: &str) -> Result<u32, String> {
     })
 }
 
-/// Reads `edns`. Returns the UDP payload size and the "DNSSEC OK" (DO) bit.
-fn edns(f: &mut Fields<'_>, mistakes: &mut Mistakes) -> (u32, bool) {
-    let Some(at) = f.get("edns") else { return (EDNS_BYTES as u32, false) };
-    if at.scalar() == Some("none") {
-        return (0, false);
+fields! {
+    struct EdnsFields {
+        // DNS Flag Day 2020 recommends this default, so that responses are not fragmented. It is
+        // below the maximum of 1,400 bytes that RFC 9715 recommends.
+        /// Maximum size of an answer over UDP, in bytes.
+        size: u32 = int(512..=65_535).or("1232"),
+        /// Ask for DNSSEC signatures in the answer (the DO bit).
+        dnssec_ok: bool = flag().or("false"),
     }
-    let Some(mut edns) = at.fields(mistakes) else { return (0, false) };
-    let size = edns.int("size", 512..=65_535, mistakes).unwrap_or(EDNS_BYTES);
-    let dnssec_ok = edns.flag("dnssecOk", mistakes).unwrap_or(false);
-    edns.finish(mistakes);
-    (size as u32, dnssec_ok)
 }
 
-fn dnssec(mut f: Fields<'_>, mistakes: &mut Mistakes) -> Option<DnssecValidation> {
-    let validate = f.flag("validate", mistakes).unwrap_or(true);
-    let anchors = f.get("anchors").map(|at| at.items(mistakes)).unwrap_or_default();
-    let anchors = anchors.iter().filter_map(|at| at.parsed(mistakes, anchor)).collect();
-    f.finish(mistakes);
-    validate.then_some(DnssecValidation { anchors })
+fields! {
+    struct DnssecFields {
+        /// An answer that is invalid or not signed makes the run bad.
+        validate: bool = flag().or("true"),
+        /// Trust anchors to use instead, each as: ZONE DNSKEY FLAGS 3 ALGORITHM BASE64.
+        anchors: Vec<DnssecAnchor> =
+            list(string(anchor, "example. DNSKEY 257 3 13 AwEAAQ==")).by_default("the root's keys"),
+    }
+}
+
+fn dnssec(f: DnssecFields, mistakes: &mut Mistakes) -> Option<DnssecValidation> {
+    if !f.validate {
+        f.here.warn_unused(mistakes, &["anchors"], "with validate: false");
+    }
+    f.validate.then_some(DnssecValidation { anchors: f.anchors })
 }
 
 /// Parses a DNSKEY in presentation form (RFC 4034, section 2.2): `example. [TTL] [IN] DNSKEY 257 3
@@ -116,7 +146,9 @@ fn anchor(text: &str) -> Result<DnssecAnchor, String> {
     }
     let flags = flags.parse::<u16>().map_err(|_| wrong("the flags are not a number"))?;
     let algorithm = algorithm.parse::<u8>().map_err(|_| wrong("the algorithm is not a number"))?;
-    let public_key = base64(&key.concat())
+    let public_key = BASE64
+        .decode(key.concat())
+        .ok()
         .filter(|k| !k.is_empty())
         .ok_or_else(|| wrong("the key is not base64"))?;
     Ok(DnssecAnchor {
@@ -127,114 +159,108 @@ fn anchor(text: &str) -> Result<DnssecAnchor, String> {
     })
 }
 
-/// Decodes base64 (RFC 4648, section 4).
-fn base64(text: &str) -> Option<Vec<u8>> {
-    let digits = text.trim_end_matches('=');
-    if !text.len().is_multiple_of(4) || text.len() - digits.len() > 2 {
-        return None;
+fields! {
+    struct ExpectFields {
+        /// Accepted response codes, by name or number.
+        rcodes: Vec<String> = list(parsed(dns_types::rcode, "NXDOMAIN")).by_default("[NOERROR]"),
+        /// Flags that the answer must have (true) or must not have (false).
+        flags: Option<FlagFields> = object(as_written),
+        /// An older spelling of answer.minCount.
+        min_answers: u32 = int(0..=1_000).or("0"),
+        /// An older spelling of answer.contains.
+        answers: Vec<String> = list(text()),
+        /// Requirements for the answer section.
+        answer: Option<DnsSectionExpect> = object(section),
+        /// Requirements for the authority section.
+        authority: Option<DnsSectionExpect> = object(section),
+        /// Requirements for the additional section. The OPT record is ignored.
+        additional: Option<DnsSectionExpect> = object(section),
+        /// Maximum size of the whole answer in bytes.
+        max_size: u32 = int(12..=65_535),
+        /// Further servers whose SOA serial for the name must be the same.
+        same_serial_as: Vec<String> = list(text()),
     }
-    let mut out = Vec::with_capacity(text.len() / 4 * 3);
-    let (mut bits, mut held) = (0u32, 0);
-    for c in digits.bytes() {
-        let value = match c {
-            b'A'..=b'Z' => c - b'A',
-            b'a'..=b'z' => c - b'a' + 26,
-            b'0'..=b'9' => c - b'0' + 52,
-            b'+' => 62,
-            b'/' => 63,
-            _ => return None,
-        };
-        bits = bits << 6 | u32::from(value);
-        held += 6;
-        if held >= 8 {
-            held -= 8;
-            out.push((bits >> held) as u8);
-            bits &= (1 << held) - 1;
-        }
-    }
-    Some(out)
 }
 
-fn texts(f: &mut Fields<'_>, key: &'static str, mistakes: &mut Mistakes) -> Vec<String> {
-    f.get(key)
-        .map(|at| at.items(mistakes))
-        .unwrap_or_default()
-        .iter()
-        .filter_map(|at| at.text(mistakes))
-        .collect()
+fields! {
+    struct FlagFields {
+        /// Authoritative answer.
+        aa: Option<bool> = flag(),
+        /// Truncated.
+        tc: Option<bool> = flag(),
+        /// Recursion desired.
+        rd: Option<bool> = flag(),
+        /// Recursion available.
+        ra: Option<bool> = flag(),
+        /// Authentic data.
+        ad: Option<bool> = flag(),
+        /// Checking disabled.
+        cd: Option<bool> = flag(),
+    }
 }
 
-fn expect(mut f: Fields<'_>, mistakes: &mut Mistakes) -> DnsExpect {
-    let rcodes = f.get("rcodes").map(|at| at.items(mistakes)).unwrap_or_default();
-    let rcodes = rcodes.iter().filter_map(|at| at.parsed(mistakes, dns_types::rcode)).collect();
-    let (mut flags_set, mut flags_clear) = (Vec::new(), Vec::new());
-    if let Some(mut flags) = f.get("flags").and_then(|at| at.fields(mistakes)) {
-        for flag in FLAGS {
-            match flags.flag(flag, mistakes) {
-                Some(true) => flags_set.push(flag.to_owned()),
-                Some(false) => flags_clear.push(flag.to_owned()),
-                None => {}
-            }
-        }
-        flags.finish(mistakes);
+fn expect(f: ExpectFields, _: &mut Mistakes) -> DnsExpect {
+    let flags = f.flags.map_or([None; 6], |f| [f.aa, f.tc, f.rd, f.ra, f.ad, f.cd]);
+    let flags_that_are = |wanted| {
+        let named = FlagFields::shape().keys().into_iter().zip(flags);
+        named.filter(|(_, flag)| *flag == Some(wanted)).map(|(name, _)| name.to_owned()).collect()
+    };
+    DnsExpect {
+        rcodes: f.rcodes,
+        min_answers: f.min_answers,
+        answers: f.answers,
+        flags_set: flags_that_are(true),
+        flags_clear: flags_that_are(false),
+        answer: f.answer,
+        authority: f.authority,
+        additional: f.additional,
+        max_bytes: f.max_size,
+        same_serial_as: f.same_serial_as,
     }
-    let mut section = |key, mistakes: &mut Mistakes| {
-        f.get(key).and_then(|at| at.fields(mistakes)).map(|s| self::section(s, mistakes))
-    };
-    let (answer, authority, additional) = (
-        section("answer", mistakes),
-        section("authority", mistakes),
-        section("additional", mistakes),
-    );
-    let expect = DnsExpect {
-        rcodes,
-        min_answers: f.int("minAnswers", 0..=1_000, mistakes).unwrap_or(0) as u32,
-        answers: texts(&mut f, "answers", mistakes),
-        flags_set,
-        flags_clear,
-        answer,
-        authority,
-        additional,
-        max_bytes: f.int("maxSize", 12..=65_535, mistakes).unwrap_or(0) as u32,
-        same_serial_as: texts(&mut f, "sameSerialAs", mistakes),
-    };
-    f.finish(mistakes);
-    expect
 }
 
-fn section(mut f: Fields<'_>, mistakes: &mut Mistakes) -> DnsSectionExpect {
-    let mut patterns = |key, mistakes: &mut Mistakes| -> Vec<String> {
-        f.get(key)
-            .map(|at| at.items(mistakes))
-            .unwrap_or_default()
-            .iter()
-            .filter_map(|at| at.regex(mistakes))
-            .collect()
-    };
-    let (matches, not_matches) = (patterns("matches", mistakes), patterns("notMatches", mistakes));
-    let (mut ttl_min_s, mut ttl_max_s) = (0, 0);
-    if let Some(mut ttl) = f.get("ttl").and_then(|at| at.fields(mistakes)) {
-        let mut seconds = |key, mistakes: &mut Mistakes| {
-            ttl.duration(key, mistakes)
-                .map_or(0, |us| u32::try_from(us / 1_000_000).unwrap_or(u32::MAX))
-        };
-        (ttl_min_s, ttl_max_s) = (seconds("min", mistakes), seconds("max", mistakes));
-        ttl.finish(mistakes);
+fields! {
+    struct SectionFields {
+        /// Minimum number of records.
+        min_count: u32 = int(0..=1_000),
+        /// Maximum number of records.
+        max_count: Option<u32> = int(0..=1_000),
+        /// The section must have exactly these records, in any order.
+        equals: Option<Vec<String>> = list(text()),
+        /// Records that the section must have, in the format of dig.
+        contains: Vec<String> = list(text()),
+        /// Regular expressions, each of which a record must match.
+        matches: Vec<String> = list(pattern()),
+        /// Regular expressions that no record may match.
+        not_matches: Vec<String> = list(pattern()),
+        /// Limits for the time to live of each record.
+        ttl: [u64; 2] = object(|f: TtlFields, _| [f.min, f.max]),
     }
-    let section = DnsSectionExpect {
-        min_count: f.int("minCount", 0..=1_000, mistakes).unwrap_or(0) as u32,
-        count_below: f.int("maxCount", 0..=1_000, mistakes).map_or(0, |n| n as u32 + 1),
-        equals_given: f.has("equals"),
-        equals: texts(&mut f, "equals", mistakes),
-        contains: texts(&mut f, "contains", mistakes),
-        matches,
-        not_matches,
+}
+
+fields! {
+    struct TtlFields {
+        /// The shortest time to live.
+        min: u64 = duration(),
+        /// The longest time to live.
+        max: u64 = duration(),
+    }
+}
+
+fn section(f: SectionFields, _: &mut Mistakes) -> DnsSectionExpect {
+    let [ttl_min_s, ttl_max_s] = f.ttl.map(|us| u32::try_from(us / 1_000_000).unwrap_or(u32::MAX));
+    DnsSectionExpect {
+        min_count: f.min_count,
+        count_below: f.max_count.map_or(0, |n| n + 1),
+        equals_given: f.equals.is_some(),
+        equals: f.equals.unwrap_or_default(),
+        contains: f.contains,
+        matches: f.matches,
+        not_matches: f.not_matches,
         ttl_min_s,
         ttl_max_s,
-        records: None,
-    };
-    f.finish(mistakes);
-    section
+        ..DnsSectionExpect::default()
+    }
 }
 
 #[cfg(test)]
@@ -263,21 +289,6 @@ mod tests {
         ] {
             assert!(super::anchor(wrong).is_err(), "{wrong}");
         }
-    }
-
-    #[test]
-    fn base64_is_decoded_for_every_length() {
-        for (text, bytes) in [
-            ("", &b""[..]),
-            ("Zg==", b"f"),
-            ("Zm8=", b"fo"),
-            ("Zm9v", b"foo"),
-            ("Zm9vYmE=", b"fooba"),
-            ("+/+/", &[0xfb, 0xff, 0xbf]),
-        ] {
-            assert_eq!(base64(text).as_deref(), Some(bytes), "{text}");
-        }
-        assert_eq!(base64("Zg="), None);
     }
 
     #[test]

@@ -1,60 +1,20 @@
-//! Fields that several kinds of probe have.
+//! Types of fields that several kinds of probe have.
 
-use probity_input::{Node, Value, scalar};
-use probity_proto::{lower, units};
+use probity_proto::lower;
+use probity_proto::v1::{Header, SecretHeader};
 
-use super::super::mistakes::Mistakes;
-use super::super::read::{At, Fields, name};
+use crate::define::shape::{Format, Shape, TextShape};
+use crate::define::*;
+use crate::read::{At, ENTRIES_MAX};
 
-pub(super) fn duration_in(
-    fields: &mut Fields<'_>,
-    key: &'static str,
-    min: u64,
-    max: u64,
-    mistakes: &mut Mistakes,
-) -> Option<u64> {
-    let at = fields.get(key)?;
-    at.parsed(mistakes, |text| {
-        let us = units::parse_duration(text)?;
-        if us < min || us > max {
-            return Err(format!(
-                "{text} is out of range (expected {} to {})",
-                units::format_duration(min),
-                units::format_duration(max)
-            ));
-        }
-        Ok(us)
-    })
-}
+/// Limit for the steps of one dialogue.
+pub(super) const STEPS_MAX: usize = 100;
+/// The largest payload of a datagram over IPv4.
+const DATAGRAM_BYTES_MAX: usize = 65_507;
 
-/// Reads the text under `key`. If the key is missing, returns `$(target.address)`, which stands for
-/// the address of the probe's target.
-pub(super) fn target_or(f: &mut Fields<'_>, key: &'static str, mistakes: &mut Mistakes) -> String {
-    f.text(key, mistakes).unwrap_or_else(|| "$(target.address)".to_owned())
-}
-
-/// Reads the name of a secret. It is the name of a file in the host's secrets directory, so it
-/// cannot be a path.
-pub(in super::super) fn secret_ref(
-    f: &mut Fields<'_>,
-    key: &'static str,
-    mistakes: &mut Mistakes,
-) -> String {
-    f.required(key, mistakes).and_then(|at| at.parsed(mistakes, name)).unwrap_or_default()
-}
-
-/// Reads `KEY: {secretRef: NAME}`. Returns an empty text if the key is missing.
-pub(in super::super) fn secret_field(
-    f: &mut Fields<'_>,
-    key: &'static str,
-    mistakes: &mut Mistakes,
-) -> String {
-    let Some(mut secret) = f.get(key).and_then(|at| at.fields(mistakes)) else {
-        return String::new();
-    };
-    let name = secret_ref(&mut secret, "secretRef", mistakes);
-    secret.finish(mistakes);
-    name
+/// A text that is by default the address of the probe's target.
+pub(super) fn target_or(example: &'static str) -> Type<String> {
+    text_like(example).or("$(target.address)")
 }
 
 /// Reports a mistake for each `$(captures.NAME)` in `text` that no earlier step has captured.
@@ -81,25 +41,98 @@ pub(super) fn undefined_captures(
     }
 }
 
-/// Reads a request body that is sent as JSON.
-pub(super) fn json_body(at: &At<'_>, mistakes: &mut Mistakes) -> String {
-    let json = at.json(mistakes);
-    if json.is_null() {
-        mistakes.add(&at.path, at.place(), "has no value", "write the body, or remove the key");
-    }
-    if let Some(number) = inexact_number(at.node) {
-        let text = number.text().unwrap_or_default();
-        let message = format!("{text} has too many digits to be sent exactly");
-        let hint = "put it in quotes to send text, or write the JSON text in body";
-        mistakes.add(&at.path, number.place(), message, hint);
-    }
-    json.to_string()
+/// The bytes of a text.
+pub(super) fn text_bytes() -> Type<Vec<u8>> {
+    scalar(Shape::Text(TextShape::default()), |text| sized(text.as_bytes().to_vec()))
 }
 
-fn inexact_number(node: &Node) -> Option<&Node> {
-    match &*node.value {
-        Value::Scalar(..) => node.unquoted().is_some_and(scalar::loses_digits).then_some(node),
-        Value::Sequence(items) => items.iter().find_map(inexact_number),
-        Value::Mapping(entries) => entries.iter().find_map(|(.., value)| inexact_number(value)),
+/// Bytes as hexadecimal digits.
+pub(super) fn hex_bytes() -> Type<Vec<u8>> {
+    parsed(|text| unhex(text).and_then(sized), "00ff")
+}
+
+fn sized(bytes: Vec<u8>) -> Result<Vec<u8>, String> {
+    if bytes.len() > DATAGRAM_BYTES_MAX {
+        Err(format!("{} bytes are too many (expected at most {DATAGRAM_BYTES_MAX})", bytes.len()))
+    } else {
+        Ok(bytes)
+    }
+}
+
+/// Parses hexadecimal digits: `de ad be ef` or `deadbeef`.
+fn unhex(text: &str) -> Result<Vec<u8>, String> {
+    let wrong =
+        || format!("{text:?} is not hexadecimal (expected pairs of 0-9, a-f, for example 00ff)");
+    let digits: Vec<u32> = text
+        .chars()
+        .filter(|c| !c.is_whitespace())
+        .map(|c| c.to_digit(16).ok_or_else(wrong))
+        .collect::<Result<_, _>>()?;
+    if digits.len() % 2 == 1 {
+        return Err(wrong());
+    }
+    Ok(digits.chunks(2).map(|pair| (pair[0] << 4 | pair[1]) as u8).collect())
+}
+
+fields! {
+    struct SecretHeaderFields {
+        /// The name of the secret that holds the value.
+        secret_ref: String = name().required(),
+        /// Text before the secret, such as "Bearer ".
+        prefix: String = text(),
+    }
+}
+
+enum HeaderValue {
+    Plain(String),
+    Secret(SecretHeaderFields),
+}
+
+/// Headers with names in lower case, whose values are texts or `{secretRef, prefix}`.
+pub(super) fn headers_with_secrets() -> Type<(Vec<Header>, Vec<SecretHeader>)> {
+    let keys = Keys {
+        pattern: "^[A-Za-z0-9_.-]+$",
+        what: "header name",
+        hint: "expected a-z, 0-9, -, _ and .",
+    };
+    let value = either(
+        formatted(Format::Any, "shop", visible).map(HeaderValue::Plain),
+        object(|f, _| HeaderValue::Secret(f)),
+    );
+    entries(ENTRIES_MAX, Some(keys), value).map(|mut all| {
+        all.iter_mut().for_each(|(name, _)| name.make_ascii_lowercase());
+        all.sort_by(|(a, _), (b, _)| a.cmp(b));
+        let (mut plain, mut secret) = (Vec::new(), Vec::new());
+        for (name, value) in all {
+            match value {
+                HeaderValue::Plain(value) => plain.push(Header { name, value }),
+                HeaderValue::Secret(f) => {
+                    secret.push(SecretHeader { name, secret_ref: f.secret_ref, prefix: f.prefix });
+                }
+            }
+        }
+        (plain, secret)
+    })
+}
+
+fn visible(text: &str) -> Result<String, String> {
+    if text.chars().all(|c| (' '..='~').contains(&c)) {
+        Ok(text.to_owned())
+    } else {
+        Err(format!("{text:?} is not a valid header value"))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn hexadecimal_digits_are_decoded() {
+        assert_eq!(
+            (unhex("00 ff"), unhex("DEad"), unhex("")),
+            (Ok(vec![0, 255]), Ok(vec![0xde, 0xad]), Ok(vec![]))
+        );
+        assert!(unhex("0").is_err() && unhex("0g").is_err() && unhex("é0").is_err());
     }
 }

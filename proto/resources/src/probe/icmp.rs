@@ -1,104 +1,128 @@
-//! Reads `icmp:` of a probe.
+//! Defines `icmp:` of a probe.
 
-use probity_input::scalar;
 use probity_proto::units;
 use probity_proto::v1::*;
 
-use super::super::mistakes::Mistakes;
-use super::super::read::{At, Fields};
 use super::fields::target_or;
+use crate::define::*;
 
-/// Limit for the packets of one run. More packets would be a load test.
-const COUNT_MAX: u64 = 1_000;
+fields! {
+    pub(super) struct IcmpFields {
+        /// Name or address of the host.
+        host: String = target_or("example.com"),
+        // More packets would be a load test.
+        /// Echo requests per run.
+        count: u32 = int(1..=1_000).or("1"),
+        /// Time between two echo requests.
+        packet_interval: u64 = duration().or("200ms"),
+        /// Size of the payload in bytes.
+        payload_size: u32 = int(16..=9_000).or("56"),
+        /// Time to live (IPv4) or hop limit (IPv6).
+        ttl: u32 = int(1..=255).or("64"),
+        /// Forbid fragmentation of the packets. Together with payloadSize this finds the MTU of a
+        /// path: the payload is MTU - 28 with IPv4, and MTU - 48 with IPv6.
+        dont_fragment: bool = flag().or("false"),
+        /// Type of service (IPv4) or traffic class (IPv6).
+        tos: u32 = int(0..=255).or("0"),
+        /// Alternative to tos that sets its upper six bits: 0 to 63, cs0 to cs7, af11 to af43, ef,
+        /// va or le.
+        dscp: Option<u32> = parsed(dscp, "af41"),
+        /// Maximum loss. A run that loses more packets is bad.
+        max_loss: u32 = percent().or("0%"),
+        /// Limits on the round trips of a run.
+        max_rtt: [u64; 4] = object(|f: RttFields, _| [f.min, f.mean, f.p95, f.max]),
+        /// Limit on the interarrival jitter (RFC 3550).
+        max_jitter: u64 = duration(),
+        /// A duplicate reply makes the run bad. The run waits one packetInterval after the last
+        /// reply for duplicates.
+        no_duplicates: bool = flag().or("false"),
+        /// A reply that arrives after the reply to a later request makes the run bad (RFC 4737).
+        no_reordering: bool = flag().or("false"),
+        /// Trace the path once when a check starts to fail. Either true, or options.
+        trace: Option<TraceOptions> =
+            either(flag().map(usual_trace), object(trace).map(Some)).or("false").switch(),
+    }
+    rules [Rule::excludes("dscp", &["tos"]).hint("keep one: dscp is the upper six bits of tos")]
+}
 
-pub(super) fn icmp(f: &mut Fields<'_>, mistakes: &mut Mistakes) -> IcmpCheck {
-    let trace = f.switch("trace", mistakes).and_then(|at| trace(&at, mistakes));
-    let rtt = f.get("maxRtt").and_then(|at| at.fields(mistakes)).map(|mut rtt| {
-        let mut limit = |key| rtt.duration(key, mistakes).unwrap_or(0);
-        let limits = (limit("min"), limit("mean"), limit("p95"), limit("max"));
-        rtt.finish(mistakes);
-        limits
-    });
-    let (max_rtt_min_us, max_rtt_mean_us, max_rtt_p95_us, max_rtt_max_us) = rtt.unwrap_or_default();
+fields! {
+    struct RttFields {
+        /// Limit on the shortest round trip.
+        min: u64 = duration(),
+        /// Limit on the mean round trip.
+        mean: u64 = duration(),
+        /// Limit on the 95th percentile (nearest rank).
+        p95: u64 = duration(),
+        /// Limit on the longest round trip.
+        max: u64 = duration(),
+    }
+}
+
+pub(super) fn icmp(f: IcmpFields, _: &mut Mistakes) -> IcmpCheck {
+    let [max_rtt_min_us, max_rtt_mean_us, max_rtt_p95_us, max_rtt_max_us] = f.max_rtt;
     IcmpCheck {
-        host: target_or(f, "host", mistakes),
-        count: f.int("count", 1..=COUNT_MAX, mistakes).unwrap_or(1) as u32,
-        packet_interval_us: f.duration("packetInterval", mistakes).unwrap_or(200_000),
-        payload_bytes: f.int("payloadSize", 16..=9_000, mistakes).unwrap_or(56) as u32,
-        ttl: f.int("ttl", 1..=255, mistakes).unwrap_or(64) as u32,
-        max_loss_ppm: f
-            .get("maxLoss")
-            .and_then(|at| at.parsed(mistakes, units::parse_percent_ppm))
-            .unwrap_or(0),
-        tos: tos(f, mistakes),
+        host: f.host,
+        count: f.count,
+        packet_interval_us: f.packet_interval,
+        payload_bytes: f.payload_size,
+        ttl: f.ttl,
+        max_loss_ppm: f.max_loss,
+        tos: f.dscp.map_or(f.tos, |dscp| dscp << 2),
         max_rtt_min_us,
         max_rtt_mean_us,
         max_rtt_p95_us,
         max_rtt_max_us,
-        max_jitter_us: f.duration("maxJitter", mistakes).unwrap_or(0),
-        dont_fragment: f.flag("dontFragment", mistakes).unwrap_or(false),
-        no_duplicates: f.flag("noDuplicates", mistakes).unwrap_or(false),
-        no_reordering: f.flag("noReordering", mistakes).unwrap_or(false),
-        trace,
+        max_jitter_us: f.max_jitter,
+        dont_fragment: f.dont_fragment,
+        no_duplicates: f.no_duplicates,
+        no_reordering: f.no_reordering,
+        trace: f.trace,
     }
 }
 
-/// Reads `trace`: true, false, or a mapping with options.
-fn trace(at: &At<'_>, mistakes: &mut Mistakes) -> Option<TraceOptions> {
-    let mut options =
-        TraceOptions { max_hops: 30, queries: 3, wait_us: 1_000_000, ..TraceOptions::default() };
-    match at.scalar() {
-        Some(text) if scalar::boolean(text).is_ok() => {
-            return at.flag(mistakes)?.then_some(options);
-        }
-        Some(other) => {
-            mistakes.add(
-                &at.path,
-                at.place(),
-                format!("invalid value {other:?}"),
-                "expected true, false or {protocol, port, maxHops, queries, wait}",
-            );
-            return None;
-        }
-        None => {}
+/// The port of web servers.
+const TRACE_TCP_PORT: u32 = 443;
+/// The traditional first port of traceroute.
+const TRACE_UDP_PORT: u32 = 33_434;
+
+fields! {
+    struct TraceFields {
+        /// Protocol of the trace.
+        protocol: TraceProtocol = words(&[
+            ("icmp", TraceProtocol::Icmp),
+            ("udp", TraceProtocol::Udp),
+            ("tcp", TraceProtocol::Tcp),
+        ])
+        .or("icmp"),
+        /// Destination port. With udp, each packet uses another port, and this is the first one.
+        port: Option<u32> = int(1..=65_000)
+            .by_default(format!("{TRACE_TCP_PORT} for tcp, {TRACE_UDP_PORT} for udp")),
+        /// Maximum number of hops.
+        max_hops: u32 = int(1..=64).or("30"),
+        /// Packets per hop.
+        queries: u32 = int(1..=8).or("3"),
+        /// How long to wait for answers. Five hops are probed at the same time.
+        wait: u64 = duration_in("10ms", "10s").or("1s"),
     }
-    let mut f = at.fields(mistakes)?;
-    let protocols =
-        [("icmp", TraceProtocol::Icmp), ("udp", TraceProtocol::Udp), ("tcp", TraceProtocol::Tcp)];
-    let protocol = f.choice("protocol", &protocols, mistakes).unwrap_or_default();
-    options.protocol = protocol.into();
-    // 33434 is the traditional first port of traceroute. 443 is the port of web servers.
-    let default_port = if protocol == TraceProtocol::Tcp { 443 } else { 33_434 };
-    options.port = f.int("port", 1..=65_000, mistakes).unwrap_or(default_port) as u32;
-    options.max_hops = f.int("maxHops", 1..=64, mistakes).unwrap_or(30) as u32;
-    options.queries = f.int("queries", 1..=8, mistakes).unwrap_or(3) as u32;
-    options.wait_us = f.duration("wait", mistakes).unwrap_or(options.wait_us);
-    if !(10_000..=10_000_000).contains(&options.wait_us) {
-        mistakes.add(
-            &f.path_of("wait"),
-            f.place(),
-            format!("{} is out of range", units::format_duration(options.wait_us)),
-            "expected 10ms to 10s",
-        );
-    }
-    f.finish(mistakes);
-    Some(options)
 }
 
-/// Reads the IP type-of-service byte. `tos` gives the whole byte. Alternatively, `dscp` gives its
-/// upper six bits.
-fn tos(f: &mut Fields<'_>, mistakes: &mut Mistakes) -> u32 {
-    let whole = f.int("tos", 0..=255, mistakes);
-    let Some(at) = f.get("dscp") else { return whole.unwrap_or(0) as u32 };
-    if whole.is_some() {
-        mistakes.add(
-            &at.path,
-            at.place(),
-            "both tos and dscp are given",
-            "keep one: dscp is the upper six bits of tos",
-        );
+fn trace(f: TraceFields, mistakes: &mut Mistakes) -> TraceOptions {
+    if f.protocol == TraceProtocol::Icmp {
+        f.here.warn_unused(mistakes, &["port"], "with the protocol icmp");
     }
-    at.parsed(mistakes, dscp).unwrap_or(0) << 2
+    let usual_port = if f.protocol == TraceProtocol::Tcp { TRACE_TCP_PORT } else { TRACE_UDP_PORT };
+    TraceOptions {
+        protocol: f.protocol.into(),
+        port: f.port.unwrap_or(usual_port),
+        max_hops: f.max_hops,
+        queries: f.queries,
+        wait_us: f.wait,
+        ..TraceOptions::default()
+    }
+}
+
+fn usual_trace(is_wanted: bool) -> Option<TraceOptions> {
+    is_wanted.then(|| TraceOptions { port: 0, ..object(trace).value_of("{}") })
 }
 
 /// Parses a DSCP (differentiated services code point), given by number or name (RFC 2474, 2597,

@@ -1,4 +1,4 @@
-//! Reads `kind: Probe`. This file reads the fields that all kinds of probe share. Each kind has its
+//! Defines `kind: Probe`. This file has the fields that all kinds of probe share. Each kind has its
 //! own file.
 
 mod alerts;
@@ -9,198 +9,245 @@ mod dns_types;
 mod fields;
 mod grpc;
 mod http;
+mod http_request;
 mod icmp;
 mod net;
+mod placement;
 mod target_check;
 mod tcp;
 mod tls;
 mod udp;
 mod websocket;
 
+use std::sync::LazyLock;
+
 use probity_input::{Node, Value};
+use probity_proto::lower;
+use probity_proto::units::format_duration;
 use probity_proto::v1::check_kind::Kind;
 use probity_proto::v1::*;
-use probity_proto::{lower, units};
 
-use super::mistakes::Mistakes;
-use super::read::{At, Fields};
+use crate::define::shape::Shape;
+use crate::define::*;
+use crate::read::At;
 
+use alerts::AlertFields;
 pub use assertion::{json_path, regex};
 pub use dns_types::{rcode_name, record_type_name, record_type_number};
-use fields::duration_in;
-pub(super) use fields::{secret_field, secret_ref};
-pub(super) use http::{basic, bearer, url as http_url};
-pub use http::{coding, proxy_url, status_range};
+pub use http::{CODINGS, HTTP_VERSIONS, proxy_url};
+pub use http_request::{REDIRECTS_MAX, status_range};
 pub use net::{FAMILIES, interface, resolver_server};
 use target_check::lowered;
 pub use target_check::target_check;
-pub use tls::{STARTTLS, pin};
+pub use tls::{MIN_DAYS_MAX, STARTTLS, TLS_VERSIONS, pin};
 
-/// The phases of a run that `maxDuration` can limit, as pairs: the name in YAML, and the name in
-/// run results.
-const PHASES: &[(&str, &str)] = &[
-    ("total", "total"),
-    ("resolve", "resolve"),
-    ("connect", "connect"),
-    ("proxy", "proxy"),
-    ("starttls", "starttls"),
-    ("tls", "tls"),
-    ("auth", "auth"),
-    ("request", "request"),
-    ("firstByte", "first_byte"),
-    ("transfer", "transfer"),
-    ("rtt", "rtt"),
-];
+/// The default of `interval`.
+pub const DEFAULT_INTERVAL: &str = "30s";
+/// The default of `timeout`, unless the interval is shorter.
+pub const DEFAULT_TIMEOUT: &str = "10s";
+/// The highest `retries`.
+pub const RETRIES_MAX: u32 = 10;
 const KINDS: [&str; 8] = ["http", "tcp", "dns", "icmp", "tls", "udp", "grpc", "websocket"];
-const SECOND: u64 = 1_000_000;
-const INTERVAL_MIN_US: u64 = 100_000;
-const INTERVAL_MAX_US: u64 = 24 * 3_600 * SECOND;
+const KIND_IS_MISSING: &str = "the kind of probe is missing";
 
-pub(super) fn read(mut fields: Fields<'_>, mistakes: &mut Mistakes) -> Option<ProbeSpec> {
-    let interval_us =
-        duration_in(&mut fields, "interval", INTERVAL_MIN_US, INTERVAL_MAX_US, mistakes)
-            .unwrap_or(30 * SECOND);
-    let timeout_us = timeout(&mut fields, interval_us, mistakes);
-    let retries = fields.int("retries", 0..=10, mistakes).unwrap_or(0) as u32;
-    let attempt_timeout_us =
-        duration_in(&mut fields, "attemptTimeout", 1_000, timeout_us, mistakes).unwrap_or(0);
-    let net = net::net(&mut fields, mistakes);
-    let invert_at = fields.get("invert");
-    let invert = invert_at.as_ref().and_then(|at| at.flag(mistakes)).unwrap_or(false);
-    let limits = limits(&mut fields, mistakes);
-    let default_target = fields.text("target", mistakes);
-    let targets_at = fields.get("targets");
-    let placement = placement(&mut fields, mistakes);
-    let kind = kind(&mut fields, default_target.as_deref(), mistakes);
-    let verdict = verdict(&mut fields, &placement, mistakes);
-    let alerts_at = fields.get("alerts");
-    let times = alerts::Times { interval_us, timeout_us };
-    let alerts = alerts_at.as_ref().map(|at| alerts::alerts(at, times, kind.as_ref(), mistakes));
-    let discovery::Targets { fixed: targets, discovery } =
-        targets(default_target, targets_at.as_ref(), mistakes);
-    let (path, place) = (fields.path.clone(), fields.place());
-    fields.finish(mistakes);
-    let spec = ProbeSpec {
-        interval_us,
+fields! {
+    struct ProbeFields {
+        /// The target, if there is only one: a URL, host or host:port. Other fields can refer to it
+        /// as $(target.address). With an http:// or https:// URL, the kind is http by default.
+        target: Option<String> = text_like("https://example.com/"),
+        /// Several targets, instead of target. Each of them is a separate check.
+        targets: Option<(Vec<Target>, Option<Discovery>)> = object(discovery::targets),
+        /// Time between two runs on one prober.
+        interval: u64 = duration_in("100ms", "1d").or(DEFAULT_INTERVAL),
+        /// A run that takes longer, with its retries, is bad. It is at most the interval, and so is
+        /// its default.
+        timeout: u64 = duration_in("1ms", "1d").or(DEFAULT_TIMEOUT),
+        /// Timeout of a single attempt, so that time is left for retries; at most the timeout.
+        attempt_timeout: u64 = duration_in("1ms", "1d").by_default("timeout"),
+        /// Number of immediate retries after a failed attempt; the run is bad if all attempts fail.
+        retries: u32 = int(0..=RETRIES_MAX).or("0"),
+        /// The run is good if the target cannot be reached, for example to check a firewall.
+        invert: bool = flag().or("false"),
+        /// Maximum duration of a good run. Either one duration, or limits for phases.
+        max_duration: Vec<PhaseLimit> = either(
+            duration().map(|max_us| vec![PhaseLimit { phase: "total".to_owned(), max_us }]),
+            object(phase_limits),
+        ),
+        net: Option<NetOptions> = inline(net::net),
+        /// Selects the probers that run the probe.
+        placement: Placement = object(placement::placement),
+        /// When a check counts as down or up.
+        verdict: VerdictRule = object(placement::verdict).or("{}"),
+        // Each alert applies to every target, so the work grows with alerts times targets.
+        /// Alerts that need no SLO. Each target has alerts of its own.
+        alerts: Vec<AlertFields> = list_of(0..=20, "alerts", object(as_written)),
+        /// An HTTP(S) request, or several requests in order.
+        http: Option<Kind> = object(http::http).map(Kind::Http),
+        /// A TCP connection, optionally with TLS and a dialogue.
+        tcp: Option<Kind> = object(tcp::tcp).map(Kind::Tcp).switch(),
+        /// A DNS query to a given server, or to the resolver of the prober's host.
+        dns: Option<Kind> = object(dns::dns).map(Kind::Dns).switch(),
+        /// Echo requests (ping).
+        icmp: Option<Kind> = object(icmp::icmp).map(Kind::Icmp).switch(),
+        /// A certificate watch: completes a TLS handshake and checks the server's certificates.
+        tls: Option<Kind> = object(tls::watch).map(Kind::Tls).switch(),
+        /// Sends a datagram and waits for an answer.
+        udp: Option<Kind> = object(udp::udp).map(Kind::Udp).switch(),
+        /// Calls grpc.health.v1.Health/Check. The remaining time of the run is the deadline of the
+        /// call.
+        grpc: Option<Kind> = object(grpc::grpc).map(Kind::Grpc).switch(),
+        /// A WebSocket connection (RFC 6455), optionally with a dialogue.
+        websocket: Option<Kind> = object(websocket::websocket).map(Kind::Websocket).switch(),
+    }
+    rules [
+        Rule::excludes("targets", &["target"]),
+        Rule::at_most_one("kinds of probe", &KINDS),
+        Rule::any_of(&KINDS, KIND_IS_MISSING).counting(Counts::Written).without("target"),
+    ]
+}
+
+/// The `spec` of a probe.
+pub(super) fn spec() -> Type<ProbeSpec> {
+    let probe = object(probe);
+    Type::new(Shape::Object(ProbeFields::shape()), move |at, mistakes| {
+        let completed = with_bare_kinds_completed(at.node);
+        let at = At { path: at.path.clone(), node: completed.as_ref().unwrap_or(at.node) };
+        probe.read(&at, mistakes)?
+    })
+}
+
+/// `tcp:` without a value means `tcp: {}`, unless another key or the target's URL selects the kind.
+fn with_bare_kinds_completed(spec: &Node) -> Option<Node> {
+    let Value::Mapping(entries) = &*spec.value else { return None };
+    let has = |key| spec.get(key).is_some_and(|node| !node.is_null());
+    if spec.get("target").and_then(Node::text).is_some_and(is_url) || KINDS.into_iter().any(has) {
+        return None;
+    }
+    let mut entries = entries.clone();
+    for (.., node) in entries.iter_mut().filter(|(key, ..)| KINDS.contains(&key.as_str())) {
+        *node = Node::new(Value::Mapping(Vec::new()), node.place());
+    }
+    Some(Node::new(Value::Mapping(entries), spec.place()))
+}
+
+fn is_url(target: &str) -> bool {
+    target.starts_with("http://") || target.starts_with("https://")
+}
+
+fn probe(f: ProbeFields, mistakes: &mut Mistakes) -> Option<ProbeSpec> {
+    static USUAL_HTTP: LazyLock<HttpCheck> = LazyLock::new(|| object(http::http).value_of("{}"));
+    let here = &f.here;
+    let given = [f.http, f.tcp, f.dns, f.icmp, f.tls, f.udp, f.grpc, f.websocket];
+    let url = f.target.clone().filter(|target| is_url(target));
+    let by_url = || Some(Kind::Http(HttpCheck { url: url?, ..USUAL_HTTP.clone() }));
+    let kind = given.into_iter().flatten().next().or_else(by_url);
+    if kind.is_none() && here.has("target") && !KINDS.iter().any(|kind| here.has(kind)) {
+        let hint = format!("expected one of {}", KINDS.join(", "));
+        here.mistake(mistakes, "", KIND_IS_MISSING, hint);
+    }
+    let timeout_us = timeout(here, f.interval, f.timeout, f.attempt_timeout, mistakes);
+    // A probe without a target, such as one with a full `http.url`, still has one check.
+    let one = || vec![Target { address: f.target.unwrap_or_default(), ..Target::default() }];
+    let (targets, discovery) = f.targets.unwrap_or_else(|| (one(), None));
+    let mut spec = ProbeSpec {
+        interval_us: f.interval,
         timeout_us,
-        retries,
+        retries: f.retries,
         targets,
-        kind: Some(CheckKind { kind: Some(kind?) }),
-        placement: Some(placement),
-        verdict: Some(verdict),
-        net,
-        invert,
-        attempt_timeout_us,
-        limits,
+        kind: Some(CheckKind { kind }),
+        verdict: Some(placement::with_quorum(f.verdict, f.placement.count, here, mistakes)),
+        placement: Some(f.placement),
+        net: f.net,
+        invert: f.invert,
+        attempt_timeout_us: f.attempt_timeout,
+        limits: f.max_duration,
         discovery,
-        alerts: alerts.unwrap_or_default(),
+        alerts: Vec::new(),
     };
-    if let (Some(at), true) = (&targets_at, mistakes.is_empty()) {
-        discovery::dropped_labels(&spec, at, mistakes);
+    spec.alerts = alerts::alerts(&f.alerts, &spec, mistakes);
+    let kind = spec.kind.as_ref()?.kind.as_ref().filter(|_| here.keeps_rules)?;
+    if mistakes.is_empty() {
+        discovery::dropped_labels(&spec, here, mistakes);
     }
-    check_packets_fit(&spec, &path, place, mistakes);
-    if let Some(at) = invert_at.filter(|_| invert) {
-        check_inversion(&spec, &at, mistakes);
-    }
-    check_targets(&spec, alerts_at.as_ref(), &path, place, mistakes);
+    check_options(&spec, kind, here, mistakes);
+    check_targets(&spec, &f.alerts, here, mistakes);
     Some(spec)
 }
 
-/// Reads a probe's targets. `default_target` is the value of the YAML key `target`, and
-/// `targets_at` is the value of `targets`.
-///
-/// A probe can omit both keys, for example if it gives a full `http.url`. It then gets one target
-/// with an empty address, so that it still has one check.
-fn targets(
-    default_target: Option<String>,
-    targets_at: Option<&At<'_>>,
+/// Checks that each time limit is within the next larger one, and returns the timeout.
+fn timeout(
+    here: &Here,
+    interval_us: u64,
+    timeout_us: u64,
+    attempt_us: u64,
     mistakes: &mut Mistakes,
-) -> discovery::Targets {
-    let one = |target| discovery::Targets { fixed: vec![target], discovery: None };
-    match (default_target, targets_at) {
-        (Some(_), Some(at)) => {
-            mistakes.add(&at.path, at.place(), "both target and targets are given", "keep one");
-            discovery::Targets::default()
+) -> u64 {
+    let mut check = |key: &str, us: u64, name: &str, max_us: u64| {
+        if us > max_us && here.has(key) {
+            let message = format!("{} is above the {name}", format_duration(us));
+            let hint = format!("expected at most {}", format_duration(max_us));
+            here.mistake(mistakes, key, message, hint);
         }
-        (Some(address), None) => one(Target { address, ..Target::default() }),
-        (None, Some(at)) => discovery::targets(at, mistakes),
-        (None, None) => one(Target::default()),
-    }
+    };
+    check("timeout", timeout_us, "interval", interval_us);
+    let timeout_us = timeout_us.min(interval_us);
+    check("attemptTimeout", attempt_us, "timeout", timeout_us);
+    timeout_us
 }
 
-/// Checks that a ping probe can send all packets before its time-out.
-fn check_packets_fit(spec: &ProbeSpec, path: &str, place: (u32, u32), mistakes: &mut Mistakes) {
-    if let Some(Kind::Icmp(check)) = spec.kind.as_ref().and_then(|k| k.kind.as_ref())
+/// Checks the options of a kind against those of the probe.
+fn check_options(spec: &ProbeSpec, kind: &Kind, here: &Here, mistakes: &mut Mistakes) {
+    if let Kind::Icmp(check) = kind
         && let Err(message) = icmp::fits(check, spec.timeout_us)
     {
-        mistakes.add(
-            &format!("{path}.icmp.packetInterval"),
-            place,
-            message,
-            "send fewer packets, send them faster, or set a longer timeout",
-        );
+        let hint = "send fewer packets, send them faster, or set a longer timeout";
+        here.mistake(mistakes, "icmp.packetInterval", message, hint);
     }
-}
-
-/// Checks that a probe with `invert` contacts only one host. Such a probe expects a host to be
-/// unreachable, and with several hosts it is unclear which one.
-fn check_inversion(spec: &ProbeSpec, invert_at: &At<'_>, mistakes: &mut Mistakes) {
-    let Some(what) = spec.kind.as_ref().and_then(more_than_one_target) else { return };
-    mistakes.add(
-        &invert_at.path,
-        invert_at.place(),
-        format!(
+    if let Some(what) = more_than_one_target(kind).filter(|_| spec.invert) {
+        let message = format!(
             "an inverted probe cannot have {what}: it is unclear which host must be unreachable"
-        ),
-        "leave it out, or write one probe per host",
-    );
+        );
+        here.mistake(mistakes, "invert", message, "leave it out, or write one probe per host");
+    }
 }
 
 /// Builds and validates the check of each static target. Also enforces the limit for the total size
 /// of all checks.
-fn check_targets(
-    spec: &ProbeSpec,
-    alerts_at: Option<&At<'_>>,
-    path: &str,
-    place: (u32, u32),
-    mistakes: &mut Mistakes,
-) {
+fn check_targets(spec: &ProbeSpec, alerts: &[AlertFields], here: &Here, mistakes: &mut Mistakes) {
+    let At { path, node } = here.at();
     // If a field is invalid, `lowered` would only report the same mistake again.
     let clean = mistakes.is_empty();
     for (i, target) in spec.targets.iter().enumerate() {
         if mistakes.is_full() {
             break;
         }
+        let target_path = || format!("{path}.targets[{i}]");
         let check = match lower::check_spec(spec, target) {
             Ok(check) => check,
             Err(error) => {
-                mistakes.unresolved(&format!("{path}.targets[{i}]"), place, error);
+                mistakes.unresolved(&target_path(), node.place(), error);
                 continue;
             }
         };
-        if let (Some(at), Some(kind)) =
-            (alerts_at, check.kind.as_ref().and_then(|k| k.kind.as_ref()))
-            && mistakes.is_empty()
-        {
-            alerts::check_target(at, &spec.alerts, kind, mistakes);
+        if mistakes.is_empty() {
+            alerts::check_certificate(alerts, check.kind.as_ref(), mistakes);
         }
         if let Err(message) = mistakes.checks.add(&check) {
-            mistakes.add(&format!("{path}.targets"), place, message, "");
-            break;
+            return here.mistake(mistakes, "targets", message, "");
         }
         let placed = spec.placement.as_ref().map(|placement| lower::placement(placement, target));
         if clean && let Err(message) = lowered(&check) {
-            mistakes.add(&format!("{path}.targets[{i}]"), place, message, "");
+            mistakes.add(&target_path(), node.place(), message, "");
         } else if let Some(Err(error)) = placed {
-            mistakes.unresolved(&format!("{path}.targets[{i}]"), place, error);
+            mistakes.unresolved(&target_path(), node.place(), error);
         }
     }
 }
 
 /// Returns the name of an option, such as `followRedirects`, that can lead the check to more than
 /// one host. Returns `None` if the check uses no option of that kind.
-fn more_than_one_target(kind: &CheckKind) -> Option<&'static str> {
-    match kind.kind.as_ref()? {
+fn more_than_one_target(kind: &Kind) -> Option<&'static str> {
+    match kind {
         Kind::Http(check) if !check.steps.is_empty() => Some("requests"),
         Kind::Http(check) if check.follow_redirects > 0 => Some("followRedirects"),
         Kind::Dns(check) if check.expect.as_ref().is_some_and(|e| !e.same_serial_as.is_empty()) => {
@@ -210,149 +257,48 @@ fn more_than_one_target(kind: &CheckKind) -> Option<&'static str> {
     }
 }
 
-/// Reads `maxDuration: 800ms` or `maxDuration: {total: 1s, connect: 100ms}`.
-fn limits(fields: &mut Fields<'_>, mistakes: &mut Mistakes) -> Vec<PhaseLimit> {
-    let Some(at) = fields.get("maxDuration") else { return Vec::new() };
-    let limit = |phase: &str, max_us| PhaseLimit { phase: phase.to_owned(), max_us };
-    if !at.is_mapping() {
-        return at
-            .parsed(mistakes, units::parse_duration)
-            .map(|us| limit("total", us))
-            .into_iter()
-            .collect();
+fields! {
+    struct PhaseFields {
+        /// The whole run.
+        total: Option<u64> = duration(),
+        /// Resolving the name.
+        resolve: Option<u64> = duration(),
+        /// Connecting.
+        connect: Option<u64> = duration(),
+        /// Opening a tunnel through a proxy.
+        proxy: Option<u64> = duration(),
+        /// The dialogue before TLS starts.
+        starttls: Option<u64> = duration(),
+        /// The TLS handshake.
+        tls: Option<u64> = duration(),
+        /// Fetching an OAuth 2 token.
+        auth: Option<u64> = duration(),
+        /// Sending the request.
+        request: Option<u64> = duration(),
+        /// Waiting for the answer.
+        first_byte: Option<u64> = duration(),
+        /// Receiving the rest of the answer.
+        transfer: Option<u64> = duration(),
+        /// The round trip.
+        rtt: Option<u64> = duration(),
     }
-    let Some(mut f) = at.fields(mistakes) else { return Vec::new() };
-    let found = PHASES
-        .iter()
-        .filter_map(|(key, phase)| Some(limit(phase, f.duration(key, mistakes)?)))
-        .collect();
-    f.finish(mistakes);
-    found
 }
 
-fn timeout(fields: &mut Fields<'_>, interval_us: u64, mistakes: &mut Mistakes) -> u64 {
-    let default = interval_us.min(10 * SECOND);
-    let Some(at) = fields.get("timeout") else { return default };
-    at.parsed(mistakes, |text| {
-        let us = units::parse_duration(text)?;
-        if us > interval_us {
-            return Err(format!(
-                "{text} is above the interval (expected at most {})",
-                units::format_duration(interval_us)
-            ));
-        }
-        if us < 1_000 {
-            Err(format!("{text} is too short (expected at least 1ms)"))
-        } else {
-            Ok(us)
-        }
-    })
-    .unwrap_or(default)
-}
-
-fn placement(fields: &mut Fields<'_>, mistakes: &mut Mistakes) -> Placement {
-    let mut placement = Placement::default();
-    let Some(mut f) = fields.get("placement").and_then(|at| at.fields(mistakes)) else {
-        return placement;
-    };
-    if let Some(mut selector) = f.get("selector").and_then(|at| at.fields(mistakes)) {
-        let match_labels = selector.map("matchLabels", mistakes);
-        selector.not_yet(&["matchExpressions"], mistakes);
-        selector.finish(mistakes);
-        placement.selector = Some(Selector { match_labels });
-    }
-    if let Some(at) = f.get("count") {
-        let count = at.parsed(mistakes, |text| match (text, text.parse::<u32>()) {
-            ("all", _) => Ok((true, 0)),
-            (_, Ok(n)) if (1..=1_000).contains(&n) => Ok((false, n)),
-            _ => Err(format!("invalid count {text:?}: expected 1 to 1000, or all")),
-        });
-        (placement.all, placement.count) = count.unwrap_or_default();
-    }
-    placement.spread_by = f.text("spreadBy", mistakes).unwrap_or_default();
-    f.finish(mistakes);
-    placement
-}
-
-fn verdict(fields: &mut Fields<'_>, placement: &Placement, mistakes: &mut Mistakes) -> VerdictRule {
-    let quorum = if placement.count == 1 { 1 } else { 2 };
-    let mut rule = VerdictRule { quorum, down_after: 2, recover_after: 2 };
-    let Some(mut f) = fields.get("verdict").and_then(|at| at.fields(mistakes)) else { return rule };
-    let path = f.path.clone();
-    let place = f.place();
-    let mut read = |key, default: u32, mistakes: &mut Mistakes| {
-        f.int(key, 1..=100, mistakes).map_or(default, |n| n as u32)
-    };
-    rule = VerdictRule {
-        quorum: read("quorum", quorum, mistakes),
-        down_after: read("downAfter", 2, mistakes),
-        recover_after: read("recoverAfter", 2, mistakes),
-    };
-    f.finish(mistakes);
-    if placement.count > 0 && rule.quorum > placement.count {
-        let message = format!(
-            "a quorum of {} of {} probers can never be reached",
-            rule.quorum, placement.count
-        );
-        mistakes.add(
-            &format!("{path}.quorum"),
-            place,
-            message,
-            format!("at most placement.count, {}", placement.count),
-        );
-    }
-    rule
-}
-
-fn kind(fields: &mut Fields<'_>, target: Option<&str>, mistakes: &mut Mistakes) -> Option<Kind> {
-    let url = target.filter(|t| t.starts_with("http://") || t.starts_with("https://"));
-    let no_options = Node::new(Value::Mapping(Vec::new()), fields.place());
-    let mut given: Vec<(&'static str, At<'_>)> = Vec::new();
-    // `tcp:` without a value selects the kind, unless another key or the target's URL does.
-    let is_selected = url.is_some() || KINDS.iter().any(|kind| fields.has(kind));
-    for kind in KINDS {
-        let at = if is_selected && kind != "http" {
-            fields.switch(kind, mistakes)
-        } else {
-            fields.get(kind)
-        };
-        let is_bare = !is_selected && fields.node().get(kind).is_some();
-        let bare = || is_bare.then(|| At { path: fields.path_of(kind), node: &no_options });
-        given.extend(at.or_else(bare).map(|at| (kind, at)));
-    }
-    if let [_, (_, second), ..] = given.as_slice() {
-        mistakes.add(
-            &second.path,
-            second.place(),
-            "several kinds of probe are given",
-            "keep one of http, tcp, dns, icmp, tls, udp, grpc, websocket",
-        );
-        return None;
-    }
-    let Some((kind, at)) = given.into_iter().next() else {
-        // The kind is optional for `target: https://...`.
-        if let Some(url) = url {
-            return Some(Kind::Http(HttpCheck { url: url.to_owned(), ..http::default_http() }));
-        }
-        mistakes.add(
-            &fields.path,
-            fields.place(),
-            "the kind of probe is missing",
-            "expected one of http, tcp, dns, icmp, tls, udp, grpc, websocket",
-        );
-        return None;
-    };
-    let mut f = at.fields(mistakes)?;
-    let kind = match kind {
-        "http" => Kind::Http(http::http(&mut f, mistakes)),
-        "tcp" => Kind::Tcp(tcp::tcp(&mut f, mistakes)),
-        "dns" => Kind::Dns(dns::dns(&mut f, mistakes)),
-        "udp" => Kind::Udp(udp::udp(&mut f, mistakes)),
-        "grpc" => Kind::Grpc(grpc::grpc(&mut f, mistakes)),
-        "websocket" => Kind::Websocket(websocket::websocket(&mut f, mistakes)),
-        "tls" => Kind::Tls(tls::watch(&mut f, mistakes)),
-        _ => Kind::Icmp(icmp::icmp(&mut f, mistakes)),
-    };
-    f.finish(mistakes);
-    Some(kind)
+/// The limits, with the names that the phases have in the results of runs.
+fn phase_limits(f: PhaseFields, _: &mut Mistakes) -> Vec<PhaseLimit> {
+    let all = [
+        ("total", f.total),
+        ("resolve", f.resolve),
+        ("connect", f.connect),
+        ("proxy", f.proxy),
+        ("starttls", f.starttls),
+        ("tls", f.tls),
+        ("auth", f.auth),
+        ("request", f.request),
+        ("first_byte", f.first_byte),
+        ("transfer", f.transfer),
+        ("rtt", f.rtt),
+    ];
+    let limit = |(phase, us): (&str, _)| Some(PhaseLimit { phase: phase.to_owned(), max_us: us? });
+    all.into_iter().filter_map(limit).collect()
 }

@@ -1,18 +1,16 @@
-//! Reads the network options that probes of all kinds share: address family, source, resolver and
+//! Defines the network options that probes of all kinds share: address family, source, resolver and
 //! static addresses.
 
+use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
 
 use probity_proto::v1::*;
 
-use super::super::mistakes::Mistakes;
-use super::super::read::{At, Fields};
-use super::fields::duration_in;
+use super::tls;
+use crate::define::*;
 
-/// Limit for the number of DNS servers that a probe lists in `resolver.servers`.
-const SERVERS_MAX: usize = 8;
-/// Limit for the static addresses of one probe.
-const HOSTS_MAX: usize = 100;
+/// Limit for the number of DNS servers in one list.
+pub(super) const SERVERS_MAX: usize = 8;
 
 /// The values of `family`.
 pub const FAMILIES: &[(&str, AddressFamily)] = &[
@@ -24,88 +22,81 @@ pub const FAMILIES: &[(&str, AddressFamily)] = &[
     ("both", AddressFamily::Both),
 ];
 
-pub(super) fn net(fields: &mut Fields<'_>, mistakes: &mut Mistakes) -> Option<NetOptions> {
-    let mut net = NetOptions {
-        family: fields.choice("family", FAMILIES, mistakes).unwrap_or_default() as i32,
-        // RFC 8305, section 8, allows 10 ms to 2 s.
-        attempt_delay_us: duration_in(fields, "attemptDelay", 10_000, 2_000_000, mistakes)
-            .unwrap_or(0),
-        ..NetOptions::default()
+fields! {
+    pub(super) struct NetFields {
+        /// Address family. any is Happy Eyeballs (RFC 8305). With both, IPv4 and IPv6 are probed
+        /// separately, and both must be good.
+        family: AddressFamily = words(FAMILIES).or("any"),
+        // The range is that of RFC 8305, section 8.
+        /// How long to wait for a connection before the next address is tried in parallel.
+        attempt_delay: u64 = duration_in("10ms", "2s").by_default("250ms"),
+        /// Source address and network interface on the prober's host.
+        source: (Option<IpAddr>, String) = object(|f: SourceFields, _| (f.address, f.interface)),
+        /// DNS servers that resolve the target's name.
+        resolver: (Vec<ResolverServer>, String) = object(resolver).by_default("the host's"),
+        /// Fixed addresses as NAME: ADDRESS, as in a hosts file. These names are not resolved.
+        hosts: BTreeMap<String, String> =
+            map_of(100, None, string(|text| ip(text).map(|_| text.to_owned()), "10.0.0.7")),
+    }
+}
+
+fields! {
+    struct SourceFields {
+        /// An IP address of the prober's host. It also selects the address family.
+        address: Option<IpAddr> = string(ip, "10.0.0.7"),
+        /// A network interface of the prober's host, such as eth0.
+        interface: String = parsed(interface, "eth0"),
+    }
+}
+
+pub(super) fn net(f: NetFields, mistakes: &mut Mistakes) -> Option<NetOptions> {
+    let (source, source_interface) = f.source;
+    let differs = |ip: &IpAddr| match f.family {
+        AddressFamily::V4 => ip.is_ipv6(),
+        AddressFamily::V6 => ip.is_ipv4(),
+        AddressFamily::Both => true,
+        AddressFamily::Any | AddressFamily::PreferV4 | AddressFamily::PreferV6 => false,
     };
-    if let Some(mut source) = fields.get("source").and_then(|at| at.fields(mistakes)) {
-        source_of(&mut source, &mut net, mistakes);
-        source.finish(mistakes);
+    if let Some(ip) = source.filter(differs) {
+        let message = format!("source address {ip} does not match the address family");
+        let hint = "leave family out: the source address determines it";
+        f.here.mistake(mistakes, "source.address", message, hint);
     }
-    if let Some(mut resolver) = fields.get("resolver").and_then(|at| at.fields(mistakes)) {
-        if let Some(at) = resolver.required("servers", mistakes) {
-            let items = at.items(mistakes);
-            if items.is_empty() || items.len() > SERVERS_MAX {
-                mistakes.add(
-                    &at.path,
-                    at.place(),
-                    format!("{} servers are given", items.len()),
-                    format!("expected 1 to {SERVERS_MAX}"),
-                );
-            }
-            net.resolver_servers =
-                items.iter().filter_map(|at| at.parsed(mistakes, resolver_server)).collect();
-        }
-        net.resolver_ca_pem = resolver
-            .get("ca")
-            .and_then(|at| at.parsed(mistakes, super::tls::pem))
-            .unwrap_or_default();
-        resolver.finish(mistakes);
-    }
-    if let Some(at) = fields.get("hosts") {
-        net.hosts = hosts(fields, &at, mistakes);
-    }
+    let net = NetOptions {
+        family: f.family.into(),
+        attempt_delay_us: f.attempt_delay,
+        source_address: source.map(|ip| ip.to_string()).unwrap_or_default(),
+        source_interface,
+        resolver_servers: f.resolver.0,
+        resolver_ca_pem: f.resolver.1,
+        hosts: f.hosts.into_iter().map(|(name, ip)| (name.to_ascii_lowercase(), ip)).collect(),
+    };
     (net != NetOptions::default()).then_some(net)
 }
 
-fn source_of(source: &mut Fields<'_>, net: &mut NetOptions, mistakes: &mut Mistakes) {
-    let address = source.get("address");
-    let ip = address.as_ref().and_then(|at| at.parsed(mistakes, ip));
-    if let (Some(at), Some(ip)) = (&address, ip) {
-        let wrong = match net.family() {
-            AddressFamily::V4 => ip.is_ipv6(),
-            AddressFamily::V6 => ip.is_ipv4(),
-            AddressFamily::Both => true,
-            _ => false,
-        };
-        if wrong {
-            mistakes.add(
-                &at.path,
-                at.place(),
-                format!("source address {ip} does not match the address family"),
-                "leave family out: the source address determines it",
-            );
-        }
-        net.source_address = ip.to_string();
+fields! {
+    struct ResolverFields {
+        /// Servers as udp://10.0.0.53 (TCP for truncated answers), tcp://10.0.0.53,
+        /// tls://1.1.1.1#NAME or https://1.1.1.1/dns-query#NAME, where NAME is the name in the
+        /// server's certificate.
+        servers: Vec<ResolverServer> =
+            list_of(1..=SERVERS_MAX, "servers", string(resolver_server, "udp://10.0.0.53"))
+                .required(),
+        /// Additional certificate authorities for tls:// and https:// servers, in PEM.
+        ca: String = tls::ca(),
     }
-    net.source_interface =
-        source.get("interface").and_then(|at| at.parsed(mistakes, interface)).unwrap_or_default();
 }
 
-fn hosts(
-    fields: &mut Fields<'_>,
-    at: &At<'_>,
-    mistakes: &mut Mistakes,
-) -> std::collections::BTreeMap<String, String> {
-    let given = fields.map("hosts", mistakes);
-    if given.len() > HOSTS_MAX {
-        mistakes.add(
-            &at.path,
-            at.place(),
-            format!("{} names are given", given.len()),
-            format!("expected at most {HOSTS_MAX}"),
-        );
+fn resolver(f: ResolverFields, mistakes: &mut Mistakes) -> (Vec<ResolverServer>, String) {
+    if f.servers.iter().all(is_plain) {
+        f.here.warn_unused(mistakes, &["ca"], "without a tls:// or https:// server");
     }
-    for (name, address) in &given {
-        if let Err(message) = ip(address) {
-            mistakes.add(&format!("{}.{name}", at.path), at.place(), message, "");
-        }
-    }
-    given.into_iter().map(|(name, address)| (name.to_ascii_lowercase(), address)).collect()
+    (f.servers, f.ca)
+}
+
+/// Whether a server is queried without TLS.
+pub(super) fn is_plain(server: &ResolverServer) -> bool {
+    matches!(server.transport(), ResolverTransport::Udp | ResolverTransport::Tcp)
 }
 
 fn ip(text: &str) -> Result<IpAddr, String> {

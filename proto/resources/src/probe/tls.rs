@@ -1,89 +1,104 @@
-//! Reads the `tls:` section of a probe. This section has two uses. Inside another section such as
+//! Defines the `tls:` section of a probe. This section has two uses. Inside another section such as
 //! `http:`, it holds TLS options. Directly under `spec:`, it defines a probe that monitors a
 //! server's certificate.
 
 use probity_proto::v1::*;
 
-use super::super::mistakes::Mistakes;
-use super::super::read::Fields;
-use super::fields::{secret_field, target_or};
+use super::fields::target_or;
+use crate::credentials::secret;
+use crate::define::*;
 
 /// The default for `minDays` of a `tls` probe: how many days the certificate must still be valid.
 /// This leaves a person time to renew the certificate.
 const WATCH_DAYS: u32 = 14;
-/// Limit for the public key pins of one probe.
-const PINS_MAX: usize = 16;
-
+/// The highest `minDays`: ten years.
+pub const MIN_DAYS_MAX: u32 = 3_650;
 /// The values of `starttls`.
 pub const STARTTLS: &[&str] = &["smtp", "imap", "pop3", "ftp", "ldap", "postgres"];
+/// The values of `minVersion` and `maxVersion`.
+pub const TLS_VERSIONS: &[&str] = &["1.2", "1.3"];
 
-/// Reads the TLS options under `tls:` of a probe kind such as `http`.
-pub(super) fn tls(f: &mut Fields<'_>, mistakes: &mut Mistakes) -> Option<TlsOptions> {
-    let mut tls = f.switch("tls", mistakes).and_then(|at| at.fields(mistakes))?;
-    let options = options(&mut tls, mistakes);
-    tls.finish(mistakes);
-    Some(options)
+fields! {
+    struct OptionFields {
+        /// Name to request (SNI) and to verify.
+        server_name: String = text().by_default("the target's host"),
+        /// Additional certificate authorities, in PEM.
+        ca: String = ca(),
+        /// The client certificate chain in PEM. It may also contain the key.
+        client_certificate: String = secret(),
+        /// The client key in PEM, unless clientCertificate contains it.
+        client_key: String = secret(),
+        /// Lowest TLS version to accept.
+        min_version: String = word(TLS_VERSIONS).by_default("'1.2'"),
+        /// Highest TLS version to offer.
+        max_version: String = word(TLS_VERSIONS).by_default("'1.3'"),
+        /// Minimum remaining validity of every certificate in the chain, in days.
+        min_days: u32 =
+            int(0..=MIN_DAYS_MAX).by_default(format!("0, or {WATCH_DAYS} for the kind tls")),
+        /// Public keys (SPKI) as sha256/BASE64. The chain must contain at least one of them.
+        pins: Vec<String> = list_of(
+            0..=16,
+            "pins",
+            string(pin, "sha256/47DEQpj8HBSa+/TImW+5JCeuQeRkm5NMpJWZG3hSuFU="),
+        ),
+        /// The server must staple a valid OCSP response: about this certificate, signed by its
+        /// issuer, and current. A stapled response with the status revoked is bad in any case.
+        require_staple: bool = flag().or("false"),
+        /// Accept any certificate. Every result mentions this.
+        skip_verify: bool = flag().or("false"),
+    }
+    rules [Rule::need(&["clientKey"], "clientCertificate")]
 }
 
-/// Reads a probe of the kind `tls`, which watches a server's certificate.
-pub(super) fn watch(f: &mut Fields<'_>, mistakes: &mut Mistakes) -> TlsCheck {
-    let address = target_or(f, "address", mistakes);
-    let starttls = starttls(f, mistakes);
-    let mut options = options(f, mistakes);
-    if !f.has("minDays") {
-        options.min_days = WATCH_DAYS;
-    }
-    TlsCheck { address, options: Some(options), starttls }
+/// The TLS options under `tls:` of a probe kind such as `http`.
+pub(super) fn options() -> Type<TlsOptions> {
+    object(lower_options).switch()
 }
 
-fn options(tls: &mut Fields<'_>, mistakes: &mut Mistakes) -> TlsOptions {
-    let versions = [("1.2", "1.2"), ("1.3", "1.3")];
-    let min_version = tls.choice("minVersion", &versions, mistakes).unwrap_or_default();
-    let max_version = tls.choice("maxVersion", &versions, mistakes).unwrap_or_default();
-    if (min_version, max_version) == ("1.3", "1.2") {
-        mistakes.add(&tls.path_of("maxVersion"), tls.place(), "1.2 is below minVersion, 1.3", "");
-    }
-    let pins = tls.get("pins").map(|at| {
-        let items = at.items_up_to(PINS_MAX, "pins", mistakes);
-        items.iter().filter_map(|at| at.parsed(mistakes, pin)).collect()
-    });
-    let client_certificate_secret_ref = secret_field(tls, "clientCertificate", mistakes);
-    let client_key_secret_ref = secret_field(tls, "clientKey", mistakes);
-    if client_certificate_secret_ref.is_empty() && !client_key_secret_ref.is_empty() {
-        mistakes.add(
-            &tls.path_of("clientKey"),
-            tls.place(),
-            "clientKey needs clientCertificate",
-            "",
-        );
+fn lower_options(f: OptionFields, mistakes: &mut Mistakes) -> TlsOptions {
+    if !f.max_version.is_empty() && f.max_version < f.min_version {
+        let message = format!("{} is below minVersion, {}", f.max_version, f.min_version);
+        f.here.mistake(mistakes, "maxVersion", message, "");
     }
     TlsOptions {
-        server_name: tls.text("serverName", mistakes).unwrap_or_default(),
-        skip_verify: tls.flag("skipVerify", mistakes).unwrap_or(false),
-        ca_pem: ca(tls, mistakes),
-        min_version: min_version.to_owned(),
-        max_version: max_version.to_owned(),
-        client_certificate_secret_ref,
-        client_key_secret_ref,
-        min_days: tls.int("minDays", 0..=3_650, mistakes).unwrap_or(0) as u32,
-        pins: pins.unwrap_or_default(),
-        require_staple: tls.flag("requireStaple", mistakes).unwrap_or(false),
+        server_name: f.server_name,
+        skip_verify: f.skip_verify,
+        ca_pem: f.ca,
+        min_version: f.min_version,
+        max_version: f.max_version,
+        client_certificate_secret_ref: f.client_certificate,
+        client_key_secret_ref: f.client_key,
+        min_days: f.min_days,
+        pins: f.pins,
+        require_staple: f.require_staple,
     }
 }
 
-/// Reads the YAML field `ca:`, which holds extra certificate authorities to trust. Returns their
-/// PEM text, or an empty string if the field is missing or invalid.
-pub(super) fn ca(f: &mut Fields<'_>, mistakes: &mut Mistakes) -> String {
-    f.get("ca").and_then(|at| at.parsed(mistakes, pem)).unwrap_or_default()
+fields! {
+    pub(super) struct WatchFields {
+        /// host:port.
+        address: String = target_or("example.com:443"),
+        /// Start in plain text, and switch to TLS with this protocol.
+        starttls: String = word(STARTTLS),
+        options: TlsOptions = inline(lower_options),
+    }
 }
 
-pub(super) fn starttls(f: &mut Fields<'_>, mistakes: &mut Mistakes) -> String {
-    let words: Vec<(&str, &str)> = STARTTLS.iter().map(|word| (*word, *word)).collect();
-    f.choice("starttls", &words, mistakes).unwrap_or_default().to_owned()
+/// Lowers a probe of the kind `tls`, which watches a server's certificate.
+pub(super) fn watch(mut f: WatchFields, _: &mut Mistakes) -> TlsCheck {
+    if !f.here.has("minDays") {
+        f.options.min_days = WATCH_DAYS;
+    }
+    TlsCheck { address: f.address, options: Some(f.options), starttls: f.starttls }
+}
+
+/// Certificate authorities, as PEM text.
+pub(super) fn ca() -> Type<String> {
+    string(pem, "-----BEGIN CERTIFICATE-----\n...\n-----END CERTIFICATE-----")
 }
 
 /// Checks the form of PEM certificates. The prober checks whether they are usable.
-pub(super) fn pem(text: &str) -> Result<String, String> {
+fn pem(text: &str) -> Result<String, String> {
     let (begin, end) = ("-----BEGIN CERTIFICATE-----", "-----END CERTIFICATE-----");
     let fine = text.matches(begin).count() == text.matches(end).count() && text.contains(begin);
     if fine {

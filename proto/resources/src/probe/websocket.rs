@@ -1,66 +1,67 @@
-//! Reads `websocket:` of a probe.
+//! Defines `websocket:` of a probe.
 
-use probity_proto::units;
 use probity_proto::v1::web_socket_step::Step;
 use probity_proto::v1::*;
 
-use super::super::mistakes::Mistakes;
-use super::super::read::{At, Fields};
-use super::assertion::one;
-use super::fields::target_or;
-use super::grpc::headers;
+use super::fields::{STEPS_MAX, headers_with_secrets, hex_bytes, target_or, text_bytes};
 use super::tls;
-use super::udp::text_or_hex;
+use crate::define::*;
 
-/// Limit for the steps of one dialogue.
-const STEPS_MAX: usize = 100;
-
-pub(super) fn websocket(f: &mut Fields<'_>, mistakes: &mut Mistakes) -> WebSocketCheck {
-    let (headers, secret_headers) = headers(f, "headers", mistakes);
-    let subprotocols = f.get("subprotocols").map(|at| at.items(mistakes)).unwrap_or_default();
-    let subprotocols = subprotocols.iter().filter_map(|at| at.parsed(mistakes, token)).collect();
-    let mut dialogue: Vec<WebSocketStep> = Vec::new();
-    // `send` and `expect` are short for a dialogue of two steps.
-    let (send, expect) =
-        (f.text("send", mistakes), f.get("expect").and_then(|at| at.regex(mistakes)));
-    dialogue.extend(send.map(|text| WebSocketStep { step: Some(Step::Send(text)) }));
-    dialogue.extend(expect.map(|pattern| WebSocketStep { step: Some(Step::Expect(pattern)) }));
-    if let Some(at) = f.get("dialogue") {
-        if !dialogue.is_empty() {
-            mistakes.add(
-                &at.path,
-                at.place(),
-                "both a dialogue and send or expect are given",
-                "put them into the dialogue",
-            );
-        }
-        let items = at.items_up_to(STEPS_MAX, "steps", mistakes);
-        dialogue.extend(items.iter().filter_map(|at| step(at, mistakes)));
+fields! {
+    pub(super) struct WebSocketFields {
+        /// A ws:// or wss:// URL.
+        url: String = target_or("wss://example.com/"),
+        /// Headers of the upgrade request: names, each with a text or {secretRef, prefix}.
+        headers: (Vec<Header>, Vec<SecretHeader>) = headers_with_secrets(),
+        /// Subprotocols to offer. The server must choose one of them.
+        subprotocols: Vec<String> = list(parsed(token, "chat")),
+        /// TLS options for wss:// URLs.
+        tls: Option<TlsOptions> = tls::options(),
+        /// Text message to send.
+        send: Option<Step> = text().map(Step::Send),
+        /// Regular expression that a message must match. Other messages are ignored.
+        expect: Option<Step> = pattern().map(Step::Expect),
+        /// Steps instead of send and expect.
+        dialogue: Vec<Step> = list_of(0..=STEPS_MAX, "steps", object(step).flatten()),
+        /// Maximum size of a message. A larger one is bad.
+        max_message_bytes: u64 = size().or("1MiB"),
     }
+    rules [Rule::excludes("dialogue", &["send", "expect"]).hint("put them into the dialogue")]
+}
+
+pub(super) fn websocket(f: WebSocketFields, _: &mut Mistakes) -> WebSocketCheck {
+    let (headers, secret_headers) = f.headers;
+    // `send` and `expect` are short for a dialogue of two steps.
+    let steps = f.send.into_iter().chain(f.expect).chain(f.dialogue);
     WebSocketCheck {
-        url: target_or(f, "url", mistakes),
+        url: f.url,
         headers,
         secret_headers,
-        subprotocols,
-        tls: tls::tls(f, mistakes),
-        dialogue,
-        max_message_bytes: f
-            .get("maxMessageBytes")
-            .and_then(|at| at.parsed(mistakes, units::parse_bytes))
-            .unwrap_or(1 << 20),
+        subprotocols: f.subprotocols,
+        tls: f.tls,
+        dialogue: steps.map(|step| WebSocketStep { step: Some(step) }).collect(),
+        max_message_bytes: f.max_message_bytes,
     }
 }
 
-fn step(at: &At<'_>, mistakes: &mut Mistakes) -> Option<WebSocketStep> {
-    let mut f = at.fields(mistakes)?;
-    let mut found = Vec::new();
-    found.extend(f.text("send", mistakes).map(Step::Send));
-    found.extend(text_or_hex(&mut f, "sendBinary", "sendHex", mistakes).map(Step::SendBinary));
-    found.extend(f.get("expect").and_then(|at| at.regex(mistakes)).map(Step::Expect));
-    found.extend(f.flag("ping", mistakes).filter(|p| *p).map(Step::Ping));
-    f.finish(mistakes);
-    one(found, at, "step", "send, sendBinary, sendHex, expect, ping: true", mistakes)
-        .map(|step| WebSocketStep { step: Some(step) })
+fields! {
+    struct StepFields {
+        /// Text message to send.
+        send: Option<Step> = text().map(Step::Send),
+        /// Binary message to send, as text.
+        send_binary: Option<Step> = text_bytes().map(Step::SendBinary),
+        /// Binary message to send, as hexadecimal digits.
+        send_hex: Option<Step> = hex_bytes().map(Step::SendBinary),
+        /// Regular expression that a message must match.
+        expect: Option<Step> = pattern().map(Step::Expect),
+        /// Send a ping, and wait for its pong.
+        ping: bool = flag(),
+    }
+    rules [Rule::one_of("step", &["send", "sendBinary", "sendHex", "expect", "ping: true"])]
+}
+
+fn step(f: StepFields, _: &mut Mistakes) -> Option<Step> {
+    f.send.or(f.send_binary).or(f.send_hex).or(f.expect).or(f.ping.then_some(Step::Ping(true)))
 }
 
 /// Checks that a subprotocol is a token (RFC 9110, section 5.6.2).

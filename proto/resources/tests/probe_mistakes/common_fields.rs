@@ -14,7 +14,7 @@ fn address_options() {
     );
     check(
         "target: a:1\ntcp: {}\ntimeout: 1s\nattemptTimeout: 2s",
-        &["4:17: spec.attemptTimeout: 2s is out of range (expected 1ms to 1s)"],
+        &["4:17: spec.attemptTimeout: 2s is above the timeout (expected at most 1s)"],
     );
     check(
         "target: a:1\ntcp: {}\nsource: {address: eth0}",
@@ -55,7 +55,7 @@ fn resolvers_and_fixed_addresses() {
     );
     check(
         "target: a:1\ntcp: {}\nhosts: {shop: example.com}",
-        &[r#"3:8: spec.hosts.shop: invalid IP address "example.com""#],
+        &[r#"3:15: spec.hosts.shop: invalid IP address "example.com""#],
     );
 }
 
@@ -90,7 +90,8 @@ fn limits_and_retries() {
     check(
         "target: a:1\ntcp: {}\nmaxDuration: 5",
         &["3:14: spec.maxDuration: invalid duration \"5\": expected for example 300ms, 30s, \
-             1h30m, 30d"],
+             1h30m, 30d (or write {total, resolve, connect, proxy, starttls, tls, auth, request, \
+             firstByte, transfer, rtt})"],
     );
     check(
         "target: a:1\ntcp: {}\nmaxDuration: {conect: 5s}",

@@ -8,8 +8,8 @@ fn http_methods_headers_and_bodies() {
     check_kind(
         "http",
         "method: FETCH",
-        &["2:16: spec.http.method: invalid method \"FETCH\": expected GET, HEAD, POST, PUT, \
-             PATCH, DELETE, OPTIONS"],
+        &["2:16: spec.http.method: \"FETCH\" is unknown (expected GET, HEAD, POST, PUT, \
+             PATCH, DELETE, OPTIONS)"],
     );
     check_kind(
         "http",
@@ -26,7 +26,7 @@ fn http_methods_headers_and_bodies() {
     check_kind(
         "http",
         "body: x, json: {a: 1}",
-        &["2:7: spec.http: several request bodies are given (keep one of body, form, json, \
+        &["2:23: spec.http.json: several request bodies are given (keep one of body, form, json, \
              bodyFile)"],
     );
     check_kind(
@@ -59,9 +59,9 @@ fn http_versions_and_sizes() {
         "http",
         "version: 3, proxy: {url: 'socks5://p:1'}, tls: {maxVersion: '1.2'}",
         &[
-            "2:7: spec.http.proxy: HTTP/3 cannot use a proxy (leave out the proxy, or set version \
+            "2:27: spec.http.proxy: HTTP/3 cannot use a proxy (leave out the proxy, or set version \
              to auto, 1.1 or 2)",
-            "2:7: spec.http.tls.maxVersion: HTTP/3 needs TLS 1.3 (leave maxVersion out)",
+            "2:68: spec.http.tls.maxVersion: HTTP/3 needs TLS 1.3 (leave maxVersion out)",
         ],
     );
     check_kind(
@@ -97,13 +97,13 @@ fn http_proxies_and_authentication() {
     check_kind(
         "http",
         "proxy: {url: 'http://p:1', username: me}",
-        &["2:15: spec.http.proxy: username and password must be set together (give both or none)"],
+        &["2:45: spec.http.proxy.username: username needs password"],
     );
     check_kind(
         "http",
         "auth: {}",
-        &["2:14: spec.http.auth: expected exactly one way to authenticate (bearer, basic or \
-             oauth2)"],
+        &["2:14: spec.http.auth: expected exactly one way to authenticate (one of bearer, \
+             basic, oauth2)"],
     );
     check_kind(
         "http",
@@ -139,7 +139,7 @@ fn http_expectations() {
     );
     expect(
         "version: ['9']",
-        r#"2:27: spec.http.expect.version[0]: invalid HTTP version "9": expected 1.0, 1.1, 2, 3"#,
+        r#"2:27: spec.http.expect.version[0]: "9" is unknown (expected 1.0, 1.1, 2, 3)"#,
     );
     expect("size: {min: 10, max: 5}", "2:23: spec.http.expect.size: min (10) is above max (5)");
     expect(
@@ -159,12 +159,12 @@ fn http_expectations() {
     );
     expect(
         "body: [{jsonPath: $.a}]",
-        "2:24: spec.http.expect.body[0]: expected exactly one comparison (one of equals, \
+        "2:24: spec.http.expect.body[0]: the comparison is missing (expected one of equals, \
          notEquals, below, atMost, above, atLeast, matches, exists, count)",
     );
     expect(
         "body: [{jsonPath: $.a, below: x}]",
-        r#"2:47: spec.http.expect.body[0].below: invalid value "x" for below (expected a number)"#,
+        r#"2:47: spec.http.expect.body[0].below: invalid value "x" (expected a number)"#,
     );
     expect(
         "body: [{schema: {type: text}}]",
@@ -217,8 +217,8 @@ fn sequences() {
     );
     check(
         &requests("  - {capture: {id: {jsonPath: $.id, header: x}}}"),
-        &["4:20: spec.http.requests[0].capture.id: expected exactly one source (jsonPath or \
-             header; or only matches, to search the body)"],
+        &["4:45: spec.http.requests[0].capture.id.header: several sources are given (keep one of \
+             jsonPath, header)"],
     );
     check(
         &requests("  - {capture: [id]}"),
@@ -235,7 +235,9 @@ fn sequences() {
     );
     check(
         "target: http://a.test/\nhttp: {requests: [{}], method: GET}",
-        &["2:24: spec.http.method: unknown key \"method\" (known here: maxBodyBytes, \
-             maxDecompressedBytes, tls, version, reuse, proxy, compression, requests)"],
+        &[
+            "2:18: spec.http.requests: both method and requests are given (put it into the \
+             requests that need it)",
+        ],
     );
 }

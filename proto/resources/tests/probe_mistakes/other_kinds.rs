@@ -7,7 +7,7 @@ fn tls_and_tcp() {
     let tls = |fields: &str, message: &str| check_kind("tls", fields, &[message]);
     tls(
         "minVersion: '1.3', maxVersion: '1.2'",
-        "2:6: spec.tls.maxVersion: 1.2 is below minVersion, 1.3",
+        "2:38: spec.tls.maxVersion: 1.2 is below minVersion, 1.3",
     );
     tls("minVersion: '1.0'", r#"2:19: spec.tls.minVersion: "1.0" is unknown (expected 1.2, 1.3)"#);
     tls(
@@ -19,7 +19,7 @@ fn tls_and_tcp() {
         "2:14: spec.tls.pins[0]: invalid public key pin \"abc\": expected sha256/ and 44 \
          characters of base64: the SHA-256 of a public key",
     );
-    tls("clientKey: {secretRef: k}", "2:6: spec.tls.clientKey: clientKey needs clientCertificate");
+    tls("clientKey: {secretRef: k}", "2:18: spec.tls.clientKey: clientKey needs clientCertificate");
     tls(
         "starttls: gopher",
         "2:17: spec.tls.starttls: \"gopher\" is unknown (expected smtp, imap, pop3, ftp, ldap, \
@@ -33,12 +33,12 @@ fn tls_and_tcp() {
     let tcp = |fields: &str, message: &str| check_kind("tcp", fields, &[message]);
     tcp(
         "send: x, dialogue: [{send: y}]",
-        "2:6: spec.tcp.dialogue: both a dialogue and send or expect are given (put them into the \
+        "2:26: spec.tcp.dialogue: both send and dialogue are given (put them into the \
          dialogue)",
     );
     tcp(
         "starttls: smtp, dialogue: [{startTls: true}]",
-        "2:6: spec.tcp.starttls: both starttls and a startTls step are given (keep one)",
+        "2:17: spec.tcp.starttls: both starttls and a startTls step are given (keep one)",
     );
     tcp(
         "dialogue: [{send: y, expect: z}]",
@@ -88,13 +88,13 @@ fn pings() {
     );
     check(
         "target: h\ninterval: 5s\nicmp: {count: 6, packetInterval: 1s}",
-        &["1:1: spec.icmp.packetInterval: the last of 6 packets is sent after 5s, but the run \
+        &["3:34: spec.icmp.packetInterval: the last of 6 packets is sent after 5s, but the run \
              ends after 5s (send fewer packets, send them faster, or set a longer timeout)"],
     );
     check(
         "target: h\nicmp: {trace: maybe}",
-        &["2:15: spec.icmp.trace: invalid value \"maybe\" (expected true, false or {protocol, \
-             port, maxHops, queries, wait})"],
+        &["2:15: spec.icmp.trace: invalid boolean \"maybe\": expected true or false (or write \
+             {protocol, port, maxHops, queries, wait})"],
     );
     check(
         "target: h\nicmp: {trace: {protocol: sctp}}",
@@ -102,7 +102,7 @@ fn pings() {
     );
     check(
         "target: h\nicmp: {trace: {wait: 1m}}",
-        &["2:15: spec.icmp.trace.wait: 1m is out of range (expected 10ms to 10s)"],
+        &["2:22: spec.icmp.trace.wait: 1m is out of range (expected 10ms to 10s)"],
     );
 }
 
@@ -163,8 +163,8 @@ fn udp_grpc_and_websockets() {
     );
     check(
         "target: h:1\ngrpc: {expect: {status: [UP]}}",
-        &["2:26: spec.grpc.expect.status[0]: invalid serving status \"UP\": expected UNKNOWN, \
-             SERVING, NOT_SERVING, SERVICE_UNKNOWN"],
+        &["2:26: spec.grpc.expect.status[0]: \"UP\" is unknown (expected UNKNOWN, \
+             SERVING, NOT_SERVING, SERVICE_UNKNOWN)"],
     );
     check(
         "target: h:1\ngrpc: {metadata: {'a b': c}}",
@@ -178,7 +178,7 @@ fn udp_grpc_and_websockets() {
     );
     check(
         "target: ws://h\nwebsocket: {send: a, dialogue: [{ping: true}]}",
-        &["2:32: spec.websocket.dialogue: both a dialogue and send or expect are given (put them \
+        &["2:32: spec.websocket.dialogue: both send and dialogue are given (put them \
              into the dialogue)"],
     );
     check(

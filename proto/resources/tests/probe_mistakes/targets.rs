@@ -25,7 +25,8 @@ fn sources_of_targets() {
     );
     check(
         "targets: {httpSD: {url: 'http://i/', auth: {}}}\ntcp: {}",
-        &["1:44: spec.targets.httpSD.auth: expected one of bearer and basic"],
+        &["1:44: spec.targets.httpSD.auth: expected exactly one way to authenticate (one of \
+             bearer, basic)"],
     );
     check(
         "targets: {fileSD: {files: [../secrets/a.json, a.txt]}}\ntcp: {}",
@@ -55,8 +56,8 @@ fn sources_of_targets() {
     );
     check(
         "targets: {kubernetes: {role: service, token: {secretRef: k8s}}}\ntcp: {}",
-        &["1:23: spec.targets.kubernetes: token and ca need apiServer (inside the cluster, leave \
-             them out: the service account is used)"],
+        &["1:46: spec.targets.kubernetes.token: token needs apiServer (inside the cluster, leave \
+             it out: the service account is used)"],
     );
 }
 

@@ -138,7 +138,6 @@ pub(crate) fn values(bytes: &[u8]) {
         probity_resources::regex(text),
         probity_resources::pin(text),
         probity_resources::proxy_url(text),
-        probity_resources::coding(text),
     );
     let _ = (
         probity_resources::resolver_server(text),

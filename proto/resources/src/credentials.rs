@@ -1,0 +1,46 @@
+//! Defines the references to secrets and the ways to authenticate that several kinds share.
+
+use probity_proto::v1::BasicAuth;
+use probity_proto::v1::receiver_auth::Auth;
+
+use crate::define::*;
+
+fields! {
+    struct SecretFields {
+        /// The name of a file in the secrets directory of the host that uses the secret.
+        secret_ref: String = name().required(),
+    }
+}
+
+/// `{secretRef: NAME}`, as the name.
+pub(crate) fn secret() -> Type<String> {
+    object(|f: SecretFields, _| f.secret_ref)
+}
+
+fields! {
+    struct BasicFields {
+        /// The user's name.
+        username: String = text().required(),
+        /// The password.
+        password: String = secret().required(),
+    }
+}
+
+pub(crate) fn basic() -> Type<BasicAuth> {
+    object(|f: BasicFields, _| BasicAuth { username: f.username, password_secret_ref: f.password })
+}
+
+fields! {
+    struct AuthFields {
+        /// A bearer token.
+        bearer: Option<Auth> = secret().map(Auth::BearerSecretRef),
+        /// Basic authentication.
+        basic: Option<Auth> = basic().map(Auth::Basic),
+    }
+    rules [Rule::one_of("way to authenticate", &["bearer", "basic"])]
+}
+
+/// How a coordinator authenticates to a service.
+pub(crate) fn auth() -> Type<Auth> {
+    object(|f: AuthFields, _| f.bearer.or(f.basic)).flatten()
+}

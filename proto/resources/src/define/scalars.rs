@@ -1,0 +1,182 @@
+//! The types of single values.
+
+use std::ops::RangeInclusive;
+
+use probity_proto::units;
+
+use super::shape::{Format, JsonShape, Shape, TextShape};
+use super::value::Type;
+use crate::read;
+
+/// A single value that `parse` reads from its text.
+pub(crate) fn scalar<T: PartialEq + 'static>(
+    shape: Shape,
+    parse: impl Fn(&str) -> Result<T, String> + Send + Sync + 'static,
+) -> Type<T> {
+    Type::new(shape, move |at, mistakes| at.parsed(mistakes, &parse))
+}
+
+fn text_shape(format: Format, example: &'static str, range: String) -> Shape {
+    Shape::Text(TextShape { format, example, range })
+}
+
+/// A text in some format, of which `example` is a valid one.
+pub(crate) fn formatted<T: PartialEq + 'static>(
+    format: Format,
+    example: &'static str,
+    parse: fn(&str) -> Result<T, String>,
+) -> Type<T> {
+    scalar(text_shape(format, example, String::new()), parse)
+}
+
+/// A text that `parse` checks, and that can look like a number.
+pub(crate) fn parsed<T: PartialEq + 'static>(
+    parse: fn(&str) -> Result<T, String>,
+    example: &'static str,
+) -> Type<T> {
+    formatted(Format::Any, example, parse)
+}
+
+/// A text that `parse` checks, and that never looks like a number.
+pub(crate) fn string<T: PartialEq + 'static>(
+    parse: fn(&str) -> Result<T, String>,
+    example: &'static str,
+) -> Type<T> {
+    formatted(Format::String, example, parse)
+}
+
+/// A decimal number that `parse` checks.
+pub(crate) fn number<T: PartialEq + 'static>(
+    parse: fn(&str) -> Result<T, String>,
+    example: &'static str,
+) -> Type<T> {
+    formatted(Format::Number, example, parse)
+}
+
+/// Any text.
+pub(crate) fn text() -> Type<String> {
+    text_like("")
+}
+
+/// A text that is checked later, of which `example` is a valid one.
+pub(crate) fn text_like(example: &'static str) -> Type<String> {
+    Type::new(text_shape(Format::Any, example, String::new()), |at, mistakes| at.text(mistakes))
+}
+
+/// The name of a resource, a namespace or a secret.
+pub(crate) fn name() -> Type<String> {
+    formatted(Format::Name, "web", read::name)
+}
+
+/// A regular expression.
+pub(crate) fn pattern() -> Type<String> {
+    Type::new(text_shape(Format::Any, "^ok", String::new()), |at, mistakes| at.regex(mistakes))
+}
+
+pub(crate) fn flag() -> Type<bool> {
+    Type::new(Shape::Boolean, |at, mistakes| at.flag(mistakes))
+}
+
+pub(crate) fn int(range: RangeInclusive<u32>) -> Type<u32> {
+    let wide = u64::from(*range.start())..=u64::from(*range.end());
+    scalar(Shape::Integer(range), move |text| read::int_in(&wide, text).map(|n| n as u32))
+}
+
+/// Microseconds.
+pub(crate) fn duration() -> Type<u64> {
+    formatted(Format::Duration, "1s", units::parse_duration)
+}
+
+/// Microseconds, between two durations.
+pub(crate) fn duration_in(min: &'static str, max: &'static str) -> Type<u64> {
+    let range = format!("{min} to {max}");
+    let range_us = duration().value_of(min)..=duration().value_of(max);
+    scalar(text_shape(Format::Duration, min, range.clone()), move |text| {
+        let us = Some(units::parse_duration(text)?).filter(|us| range_us.contains(us));
+        us.ok_or_else(|| format!("{text} is out of range (expected {range})"))
+    })
+}
+
+/// Bytes.
+pub(crate) fn size() -> Type<u64> {
+    formatted(Format::Size, "1KiB", units::parse_bytes)
+}
+
+/// Bytes, up to a limit.
+pub(crate) fn size_up_to(max: &'static str) -> Type<u64> {
+    let bytes_max = size().value_of(max);
+    scalar(text_shape(Format::Size, max, format!("at most {max}")), move |text| {
+        let bytes = Some(units::parse_bytes(text)?).filter(|bytes| *bytes <= bytes_max);
+        bytes.ok_or_else(|| format!("{text} is too large (expected at most {max})"))
+    })
+}
+
+/// Parts per million.
+pub(crate) fn percent() -> Type<u32> {
+    formatted(Format::Percent, "50%", units::parse_percent_ppm)
+}
+
+/// One of some words, each of which stands for a value.
+pub(crate) fn words<T: Copy + PartialEq + Send + Sync + 'static>(
+    words: &[(&'static str, T)],
+) -> Type<T> {
+    words_and_earlier(words, &[])
+}
+
+/// Like [`words`], and also reads the words of earlier releases.
+pub(crate) fn words_and_earlier<T: Copy + PartialEq + Send + Sync + 'static>(
+    words: &[(&'static str, T)],
+    earlier: &[(&'static str, T)],
+) -> Type<T> {
+    let names = |words: &[(&'static str, T)]| words.iter().map(|(word, _)| *word).collect();
+    let shape = Shape::Words { words: names(words), earlier: names(earlier) };
+    let (words, earlier) = (words.to_vec(), earlier.to_vec());
+    scalar(shape, move |text| match earlier.iter().find(|(word, _)| *word == text) {
+        Some((_, value)) => Ok(*value),
+        None => read::choose(&words, text),
+    })
+}
+
+/// One of some words, as text.
+pub(crate) fn word(all: &[&'static str]) -> Type<String> {
+    words(&all.iter().map(|word| (*word, *word)).collect::<Vec<_>>()).map(str::to_owned)
+}
+
+/// A value that keeps its JSON type.
+pub(crate) fn json(shape: JsonShape) -> Type<serde_json::Value> {
+    Type::new(Shape::Json(shape), move |at, mistakes| {
+        let json = at.json(mistakes);
+        let (fits, wanted) = match shape {
+            JsonShape::Any => (true, ""),
+            JsonShape::Number => (json.is_number(), "a number"),
+            JsonShape::Count => (json.is_u64(), "a whole number"),
+            JsonShape::Schema => (
+                json.is_object() || json.is_boolean(),
+                "a JSON Schema, for example {type: object, required: [status]}",
+            ),
+        };
+        if !fits {
+            at.mistake(mistakes, format!("invalid value {json}"), format!("expected {wanted}"));
+        }
+        fits.then_some(json)
+    })
+}
+
+/// Any value. It is only stored with the document.
+pub(crate) fn note() -> Type<()> {
+    Type::new(Shape::Json(JsonShape::Any), |_, _| Some(()))
+}
+
+/// A key that is known only to explain why it cannot be used.
+pub(crate) fn refused(message: &'static str, hint: &'static str) -> Type<()> {
+    Type::new(Shape::Refused, move |at, mistakes| {
+        let key = at.path.rsplit('.').next().unwrap_or_default();
+        at.mistake(mistakes, message.replace("{key}", key), hint);
+        None
+    })
+}
+
+/// A key that belongs to a foreign format, such as OpenSLO, and that Probity does not implement.
+pub(crate) fn unsupported() -> Type<()> {
+    refused("{key} is not supported by this version", "")
+}

@@ -1,0 +1,9 @@
+//! Makes `probity explain`, the reference page and the JSON Schema from the definitions of fields.
+
+mod explain;
+mod rows;
+mod schema;
+
+pub use explain::{FieldDoc, explain, explain_in};
+pub use rows::reference;
+pub use schema::json_schema;

@@ -1,0 +1,218 @@
+//! Defines one HTTP request of a probe, and the expectations for its response.
+
+use std::collections::BTreeMap;
+
+use probity_input::{Node, Value, scalar};
+use probity_proto::v1::http_auth::Auth;
+use probity_proto::v1::*;
+
+use super::assertion::{body_assertion, header_assertion};
+use super::fields::target_or;
+use crate::credentials::{basic, secret};
+use crate::define::shape::JsonShape;
+use crate::define::*;
+use crate::read::{At, ENTRIES_MAX};
+use crate::urls::http_url;
+
+/// The highest `followRedirects`. curl follows as many by default.
+pub const REDIRECTS_MAX: u32 = 50;
+const BODIES: &[&str] = &["body", "form", "json", "bodyFile"];
+
+fields! {
+    pub(super) struct RequestFields {
+        /// URL of the request.
+        url: String = target_or("https://example.com/"),
+        /// Method of the request.
+        method: Option<String> = word(&["GET", "HEAD", "POST", "PUT", "PATCH", "DELETE", "OPTIONS"])
+            .by_default("GET, or POST with a body"),
+        /// Headers to send, as NAME: VALUE.
+        headers: Vec<Header> = headers(),
+        /// Body to send.
+        body: String = text(),
+        /// Form fields to send, as NAME: VALUE, encoded as application/x-www-form-urlencoded.
+        form: Vec<Header> = text_map().map(pairs),
+        /// Any YAML value, which is sent as JSON.
+        json: String = json(JsonShape::Any).then(json_body),
+        /// A file in the prober's secrets directory, whose content is sent unchanged.
+        body_file: String = secret(),
+        /// Authentication.
+        auth: Option<HttpAuth> = object(auth),
+        /// How many redirects are followed. With 0, a redirect is an answer like any other.
+        /// Credentials are sent only to the first host.
+        follow_redirects: u32 = int(0..=REDIRECTS_MAX).or("0"),
+        /// Requirements for a good answer.
+        expect: Option<HttpExpect> = object(expect).or("{}"),
+    }
+    rules [Rule::at_most_one("request bodies", BODIES)]
+}
+
+pub(super) fn request(f: RequestFields, _: &mut Mistakes) -> HttpStep {
+    let usual_method = if BODIES.iter().any(|key| f.here.has(key)) { "POST" } else { "GET" };
+    HttpStep {
+        url: f.url,
+        method: f.method.unwrap_or_else(|| usual_method.to_owned()),
+        headers: f.headers,
+        body: f.body,
+        form: f.form,
+        json_body: f.json,
+        body_secret_ref: f.body_file,
+        auth: f.auth,
+        expect: f.expect,
+        follow_redirects: f.follow_redirects,
+        ..HttpStep::default()
+    }
+}
+
+/// Returns the parts of a request that can refer to captured values: the URL, the body, and the
+/// values of headers and form fields.
+pub(super) fn texts(step: &HttpStep) -> impl Iterator<Item = &str> {
+    let pairs = step.headers.iter().chain(&step.form).map(|h| h.value.as_str());
+    [step.url.as_str(), step.body.as_str(), step.json_body.as_str()].into_iter().chain(pairs)
+}
+
+fn pairs(all: BTreeMap<String, String>) -> Vec<Header> {
+    all.into_iter().map(|(name, value)| Header { name, value }).collect()
+}
+
+fn headers() -> Type<Vec<Header>> {
+    let keys = Keys {
+        pattern: "^[A-Za-z0-9!#$%&'*+.^_`|~-]+$",
+        what: "header name",
+        hint: "expected for example X-Request-Id",
+    };
+    let value = text_like("shop").then(|value, at, mistakes| {
+        if value.chars().any(char::is_control) {
+            let message = "a header value cannot contain line breaks or control characters";
+            at.mistake(mistakes, message, "");
+        }
+        Some(value)
+    });
+    map_of(ENTRIES_MAX, Some(keys), value).map(pairs)
+}
+
+fn json_body(json: serde_json::Value, at: &At<'_>, mistakes: &mut Mistakes) -> Option<String> {
+    if json.is_null() {
+        at.mistake(mistakes, "has no value", "write the body, or remove the key");
+    }
+    if let Some(number) = inexact_number(at.node) {
+        let text = number.text().unwrap_or_default();
+        let message = format!("{text} has too many digits to be sent exactly");
+        let hint = "put it in quotes to send text, or write the JSON text in body";
+        mistakes.add(&at.path, number.place(), message, hint);
+    }
+    Some(json.to_string())
+}
+
+fn inexact_number(node: &Node) -> Option<&Node> {
+    match &*node.value {
+        Value::Scalar(..) => node.unquoted().is_some_and(scalar::loses_digits).then_some(node),
+        Value::Sequence(items) => items.iter().find_map(inexact_number),
+        Value::Mapping(entries) => entries.iter().find_map(|(.., value)| inexact_number(value)),
+    }
+}
+
+fields! {
+    struct AuthFields {
+        /// A bearer token.
+        bearer: Option<Auth> = secret().map(Auth::BearerSecretRef),
+        /// Basic authentication.
+        basic: Option<Auth> = basic().map(Auth::Basic),
+        /// Client credentials (RFC 6749). Tokens are cached.
+        oauth2: Option<Auth> = object(oauth2).map(Auth::Oauth2),
+    }
+    rules [Rule::one_of("way to authenticate", &["bearer", "basic", "oauth2"])]
+}
+
+fn auth(f: AuthFields, _: &mut Mistakes) -> HttpAuth {
+    HttpAuth { auth: f.bearer.or(f.basic).or(f.oauth2) }
+}
+
+fields! {
+    struct OAuth2Fields {
+        /// URL that issues the tokens.
+        token_url: String = string(http_url, "https://login.example.com/token").required(),
+        /// The client's id.
+        client_id: String = text().required(),
+        /// The client's secret.
+        client_secret: String = secret().required(),
+        /// Scopes to request.
+        scopes: Vec<String> = list(text()),
+        /// Further parameters of the token request, such as audience.
+        parameters: Vec<Header> = text_map().map(pairs),
+    }
+}
+
+fn oauth2(f: OAuth2Fields, _: &mut Mistakes) -> OAuth2ClientCredentials {
+    OAuth2ClientCredentials {
+        token_url: f.token_url,
+        client_id: f.client_id,
+        client_secret_ref: f.client_secret,
+        scopes: f.scopes,
+        parameters: f.parameters,
+    }
+}
+
+fields! {
+    struct ExpectFields {
+        /// Accepted statuses, as 200, 2xx or 200-204.
+        status: Vec<StatusRange> = list(parsed(status_range, "200"))
+            .then(|all, _, _| Some(all).filter(|all| !all.is_empty()))
+            .or("[2xx]"),
+        /// Checks of headers. They can also check the location of a redirect.
+        headers: Vec<HeaderAssertion> = list(object(header_assertion)),
+        /// Checks of the body, each with one of contains, notContains, matches, notMatches, schema,
+        /// sha256 and jsonPath.
+        body: Vec<BodyAssertion> = list(object(body_assertion)),
+        /// Size of the decoded body.
+        size: (u64, u64) = object(body_size),
+        /// Accepted HTTP versions.
+        version: Vec<String> = list(word(&["1.0", "1.1", "2", "3"])).by_default("any"),
+        _max_duration: () = refused("the time limit belongs to the probe", "set spec.maxDuration"),
+    }
+}
+
+fn expect(f: ExpectFields, _: &mut Mistakes) -> HttpExpect {
+    HttpExpect {
+        status: f.status,
+        body: f.body,
+        headers: f.headers,
+        versions: f.version,
+        body_min_bytes: f.size.0,
+        body_max_bytes: f.size.1,
+    }
+}
+
+fields! {
+    struct SizeFields {
+        /// The smallest good size.
+        min: u64 = size(),
+        /// The largest good size.
+        max: u64 = size(),
+    }
+}
+
+fn body_size(f: SizeFields, mistakes: &mut Mistakes) -> (u64, u64) {
+    if f.max > 0 && f.min > f.max {
+        f.here.mistake(mistakes, "", format!("min ({}) is above max ({})", f.min, f.max), "");
+    }
+    (f.min, f.max)
+}
+
+/// Parses a range of HTTP statuses: `200`, `2xx`, `200-204`.
+pub fn status_range(text: &str) -> Result<StatusRange, String> {
+    let wrong =
+        || format!("invalid HTTP status {text:?}: expected for example 200, 2xx or 200-299");
+    let number =
+        |t: &str| t.parse::<u32>().ok().filter(|n| (100..=599).contains(n)).ok_or_else(wrong);
+    if let Some(class) = text.strip_suffix("xx") {
+        let from = number(&format!("{class}00"))?;
+        return Ok(StatusRange { from, to: from + 99 });
+    }
+    match text.split_once('-') {
+        Some((from, to)) if number(from)? <= number(to)? => {
+            Ok(StatusRange { from: number(from)?, to: number(to)? })
+        }
+        Some(_) => Err(wrong()),
+        None => Ok(StatusRange { from: number(text)?, to: number(text)? }),
+    }
+}
