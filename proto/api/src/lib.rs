@@ -1,1 +1,65 @@
-//! The types of the read API, which the server, the pages and the command line share.
+//! The types of the HTTP API, which the server, the pages and the command line share. The OpenAPI
+//! document follows from them, so a doc comment is also the documentation of its JSON field.
+//!
+//! Each path answers with an [`Answer`]. Its body is a [`Status`], an [`Overview`], a [`History`],
+//! one [`Object`], or a [`Page`] of a list.
+//!
+//! A client can talk to a coordinator of another release (rule R16). So these types ignore unknown
+//! fields, and keep unknown words. A field of an answer has `#[serde(default)]` only if a released
+//! coordinator can leave it out: any other missing field is an error.
+
+mod alerts;
+mod changes;
+mod cluster;
+mod game_days;
+mod history;
+mod objects;
+mod probes;
+mod records;
+mod slos;
+mod time;
+mod words;
+
+pub use alerts::*;
+pub use changes::*;
+pub use cluster::*;
+pub use game_days::*;
+pub use history::*;
+pub use objects::*;
+pub use probes::*;
+pub use records::*;
+pub use slos::*;
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{from_value, json, to_value};
+
+    use super::*;
+
+    #[test]
+    fn words_and_fields_of_a_newer_coordinator_are_tolerated() {
+        let sent = json!({
+            "prober": "p", "voice": "flapping", "lastReason": "quic_refused", "mood": 3,
+            "recent": [{"count": 2, "reason": "connect_refused"}], "details": [],
+        });
+
+        let voter: Voter = from_value(sent).expect("a voter");
+
+        assert_eq!(voter.voice, Verdict::Other("flapping".to_owned()));
+        assert_eq!(voter.last_reason, Some(Outcome::Other("quic_refused".to_owned())));
+        assert_eq!(voter.recent[0].reason, probity_proto::v1::Reason::ConnectRefused.into());
+    }
+
+    #[test]
+    fn missing_field_is_an_error() {
+        let refused = from_value::<Outcomes>(json!({"reason": "good"})).expect_err("no count");
+        assert_eq!(refused.to_string(), "missing field `count`");
+    }
+
+    #[test]
+    fn times_have_six_decimals_and_absent_values_are_left_out() {
+        let sent = json!({"by": "anna", "at": "2026-12-17T13:01:24.000000Z"});
+        let read: Acknowledged = from_value(sent.clone()).expect("an acknowledgement");
+        assert_eq!(to_value(read).expect("JSON"), sent);
+    }
+}

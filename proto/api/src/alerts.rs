@@ -1,0 +1,265 @@
+//! The status of alerts, episodes, silences and notifications.
+
+use jiff::Timestamp;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use crate::objects::Labels;
+use crate::time::{OptionalTime, Time};
+use crate::words::words;
+
+/// The status of an alert. Its name is `SLO/RULE`, or `probe:PROBE/TARGET/RULE` for an alert on a
+/// probe.
+#[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct Alert {
+    /// The state.
+    pub state: AlertState,
+    /// The severity, such as `page`.
+    pub severity: String,
+    /// When the alert entered this state.
+    #[serde(default, with = "OptionalTime", skip_serializing_if = "Option::is_none")]
+    pub since: Option<Timestamp>,
+    /// The name of the alert's episode, which ends in `#NUMBER`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub episode: Option<String>,
+    /// The burn rate in the rule's long window.
+    pub long_burn: f64,
+    /// The burn rate in the rule's short window.
+    pub short_burn: f64,
+    /// The labels of the episode, by which routes select it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub labels: Option<Labels>,
+    /// The texts of the episode's notifications.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub annotations: Option<Labels>,
+    /// Present if a person is handling the alert.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub acknowledged: Option<Acknowledged>,
+    /// Why notifications are held back.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub held_by: Vec<Hold>,
+    /// The delivery to each receiver.
+    pub receivers: Vec<Delivery>,
+}
+
+words! {
+    /// The state of an alert, or of one episode of it.
+    AlertState {
+        /// The rule is not met. Lists leave out such alerts.
+        Inactive = "inactive",
+        /// The rule is met, but the alert does not fire yet.
+        Pending = "pending",
+        /// The alert fires.
+        Firing = "firing",
+        /// The problem seems to be over. The alert waits before it resolves, in case the problem
+        /// comes back.
+        CoolingDown = "cooling down",
+        /// Only for an episode: it has ended.
+        Resolved = "resolved",
+    }
+}
+
+/// The status of an episode: one firing of an alert, until it resolves. The web pages call it an
+/// incident.
+#[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct Episode {
+    /// `firing`, `cooling down` or `resolved`.
+    #[serde(default)]
+    pub state: AlertState,
+    /// The number of the incident, as in the URL of its page.
+    #[serde(default)]
+    pub number: u64,
+    /// The id of the episode's trace.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub trace_id: Option<String>,
+    /// The source of the alert. Despite the field's name, the source can also be a probe, a prober
+    /// or a member.
+    pub slo: String,
+    /// The name of the rule.
+    pub rule: String,
+    /// The severity, such as `page`.
+    pub severity: String,
+    /// When the failure began, if that is known.
+    #[serde(default, with = "OptionalTime", skip_serializing_if = "Option::is_none")]
+    pub began_at: Option<Timestamp>,
+    /// When the alert fired.
+    #[serde(with = "Time")]
+    pub fired_at: Timestamp,
+    /// When the problem seemed to be over.
+    #[serde(default, with = "OptionalTime", skip_serializing_if = "Option::is_none")]
+    pub cooling_since: Option<Timestamp>,
+    /// When the alert resolved.
+    #[serde(default, with = "OptionalTime", skip_serializing_if = "Option::is_none")]
+    pub resolved_at: Option<Timestamp>,
+    /// The labels, by which routes select the episode.
+    pub labels: Labels,
+    /// The texts of the notifications.
+    pub annotations: Labels,
+    /// Present if a person has acknowledged the alert.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub acknowledged: Option<Acknowledged>,
+    /// The delivery to each receiver.
+    pub receivers: Vec<Delivery>,
+}
+
+/// A person's acknowledgement of an alert.
+#[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
+pub struct Acknowledged {
+    /// The person.
+    pub by: String,
+    /// When the person acknowledged the alert.
+    #[serde(with = "Time")]
+    pub at: Timestamp,
+    /// The person's comment.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub reason: Option<String>,
+    /// Present if the person acknowledged the alert in a receiver, such as PagerDuty.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub receiver: Option<String>,
+}
+
+/// A reason why notifications are held back.
+#[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
+pub struct Hold {
+    /// The reason, such as `silence s-1 of anna`.
+    pub what: String,
+    /// When the hold ends, if that is known.
+    #[serde(default, with = "OptionalTime", skip_serializing_if = "Option::is_none")]
+    pub until: Option<Timestamp>,
+}
+
+/// The delivery of an episode's notifications to one receiver.
+#[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct Delivery {
+    /// The name of the receiver.
+    pub receiver: String,
+    /// Whether the newest notification says that the alert has resolved.
+    pub resolved: bool,
+    /// Whether the receiver accepted the newest notification.
+    pub delivered: bool,
+    /// When the receiver last accepted a notification. A newer one may still be waiting.
+    #[serde(default, with = "OptionalTime", skip_serializing_if = "Option::is_none")]
+    pub delivered_at: Option<Timestamp>,
+    /// The number of attempts to deliver the notification.
+    pub attempts: u32,
+    /// The status of the receiver's last answer, or 0 if there was none.
+    pub last_status: u32,
+    /// Why the last attempt failed.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub last_error: Option<String>,
+    /// Whether the notification is held back.
+    pub suppressed: bool,
+}
+
+/// The status of a silence.
+#[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
+pub struct Silence {
+    /// The labels of the alerts that are silenced.
+    pub r#match: Labels,
+    /// The person who made the silence.
+    pub by: String,
+    /// The person's reason.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub reason: Option<String>,
+    /// When the silence began.
+    #[serde(with = "Time")]
+    pub from: Timestamp,
+    /// When the silence ends.
+    #[serde(with = "Time")]
+    pub until: Timestamp,
+}
+
+/// A notification that its receiver has not accepted yet.
+#[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct Undelivered {
+    /// The name of the receiver.
+    pub receiver: String,
+    /// The name of the alert.
+    pub alert: String,
+    /// The name of the episode.
+    pub episode: String,
+    /// The news in the notification.
+    pub event: NotificationEvent,
+    /// Why the last attempt failed.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub reason: Option<String>,
+    /// The status of the receiver's last answer.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub last_status: Option<u32>,
+    /// Since when the notification is undelivered.
+    #[serde(default, with = "OptionalTime", skip_serializing_if = "Option::is_none")]
+    pub since: Option<Timestamp>,
+    /// The number of attempts.
+    pub attempts: u32,
+    /// When the leader last tried.
+    #[serde(default, with = "OptionalTime", skip_serializing_if = "Option::is_none")]
+    pub last_attempt_at: Option<Timestamp>,
+    /// When the leader tries again.
+    #[serde(default, with = "OptionalTime", skip_serializing_if = "Option::is_none")]
+    pub next_attempt_at: Option<Timestamp>,
+    /// Whether the leader has stopped retrying.
+    pub given_up: bool,
+}
+
+words! {
+    /// The news in a notification.
+    NotificationEvent {
+        /// The alert fires.
+        Firing = "firing",
+        /// A person has acknowledged the alert.
+        Acknowledged = "acknowledged",
+        /// The acknowledgement was withdrawn.
+        Unacknowledged = "unacknowledged",
+        /// The alert has resolved.
+        Resolved = "resolved",
+    }
+}
+
+/// The receivers that one alert rule would notify.
+#[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct AlertReach {
+    /// The name of the rule.
+    pub rule: String,
+    /// The labels of the rule's alert.
+    pub labels: Labels,
+    /// The routes that match these labels.
+    pub routes: Vec<String>,
+    /// The receivers of these routes.
+    pub receivers: Vec<ReceiverReach>,
+    /// Present if the alert cannot notify any receiver: the cause.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub reason: Option<String>,
+    /// Present with `reason`: what to do.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub fix: Option<String>,
+    /// Why notifications would be held back now, even if the alert is not firing.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub held_by: Vec<Hold>,
+}
+
+/// A receiver that a route names.
+#[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct ReceiverReach {
+    /// The name of the receiver.
+    pub name: String,
+    /// Whether the receiver exists.
+    pub exists: bool,
+    /// False if no coordinator can notify the receiver now, for example because a secret is
+    /// missing.
+    pub usable: bool,
+    /// When the receiver was last notified or tested.
+    #[serde(default, with = "OptionalTime", skip_serializing_if = "Option::is_none")]
+    pub last_attempt_at: Option<Timestamp>,
+    /// The status of its answer.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub last_status: Option<u32>,
+    /// Why that attempt failed.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub last_error: Option<String>,
+}

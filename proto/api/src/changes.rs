@@ -1,0 +1,109 @@
+//! The bodies of the few changes that are possible over HTTP, and their answer. Unlike an answer, a
+//! body with an unknown field is refused.
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+/// Announces a change such as a deploy, or adds a note to an incident.
+#[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct NewAnnotation {
+    /// The text.
+    pub text: String,
+    /// The namespace.
+    #[serde(default)]
+    pub namespace: String,
+    /// The object that the note is about, as `KIND/NAME`. Default: the whole namespace.
+    #[serde(rename = "for", default)]
+    pub subject: String,
+    /// A link to the change.
+    #[serde(default)]
+    pub url: String,
+    /// How to undo the change.
+    #[serde(default)]
+    pub rollback: String,
+    /// The person who made the change.
+    #[serde(default)]
+    pub author: String,
+}
+
+/// Acknowledges an alert, like `probity alert ack`.
+#[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct NewAcknowledgement {
+    /// The namespace of the alert.
+    pub namespace: String,
+    /// The alert, as `SLO/RULE` or `PROBE/RULE`.
+    pub alert: String,
+}
+
+/// Silences alerts.
+#[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct NewSilence {
+    /// The namespace of the alerts.
+    pub namespace: String,
+    /// The name of an alert. The name of an SLO or a probe stands for all its alerts.
+    pub alert: String,
+    /// One target of the probe. Default: all targets.
+    #[serde(default)]
+    pub target: String,
+    /// The duration, such as `1h`.
+    #[serde(rename = "for")]
+    pub length: String,
+    /// The reason.
+    pub reason: String,
+}
+
+/// Aborts a game day.
+#[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct NewAbort {
+    /// The namespace of the game day.
+    pub namespace: String,
+    /// The name of the game day.
+    pub name: String,
+}
+
+/// Ends all faults of the cluster, and forbids new ones.
+#[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct NewHalt {
+    /// The reason.
+    pub reason: String,
+}
+
+/// Publishes news about an incident on the status page.
+#[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct NewNews {
+    /// The namespace of the incident.
+    pub namespace: String,
+    /// The number of the incident.
+    pub incident: u64,
+    /// The number of an earlier news item, to correct that item.
+    #[serde(default)]
+    pub number: u64,
+    /// The headline. With `number`, an empty headline withdraws the item.
+    pub headline: String,
+    /// The text.
+    #[serde(default)]
+    pub text: String,
+}
+
+/// The answer to a change. It can be empty.
+#[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
+pub struct Changed {
+    /// The name of the new annotation or silence.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub name: Option<String>,
+    /// The namespace of the new annotation.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub namespace: Option<String>,
+    /// A confirmation, for people.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub message: Option<String>,
+    /// Present if a halt is accepted, but not committed yet.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub warning: Option<String>,
+}

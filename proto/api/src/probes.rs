@@ -1,0 +1,452 @@
+//! The status of a probe, with its checks, their probers and the newest runs.
+
+use std::collections::BTreeMap;
+
+use jiff::Timestamp;
+use probity_proto::reason::Class;
+use probity_proto::v1::Reason;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use crate::alerts::AlertReach;
+use crate::objects::{Document, Object};
+use crate::slos::RunningMaintenance;
+use crate::time::{OptionalTime, Time};
+use crate::words::words;
+
+/// The status of a probe: a summary of all its checks.
+#[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct Probe {
+    /// The kind of probe, such as `http`.
+    pub kind: String,
+    /// The target, such as a URL, or `N targets` if there are several.
+    pub target: String,
+    /// The worst verdict among the checks.
+    pub verdict: Verdict,
+    /// When that verdict began.
+    #[serde(default, with = "OptionalTime", skip_serializing_if = "Option::is_none")]
+    pub since: Option<Timestamp>,
+    /// The counts of all runs of the probe.
+    pub runs: Runs,
+    /// The outcome of the newest run.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub last_reason: Option<Outcome>,
+    /// The duration of the newest run.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub last_duration_seconds: Option<f64>,
+    /// The time for which the newest run was planned.
+    #[serde(default, with = "OptionalTime", skip_serializing_if = "Option::is_none")]
+    pub last_at: Option<Timestamp>,
+    /// The message of the newest run.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub last_message: Option<String>,
+    /// The number of checks: one for each target.
+    pub check_count: usize,
+    /// The number of probers, summed over the checks.
+    pub prober_count: usize,
+    /// If a check has no prober: the reason.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub nobody: Option<String>,
+    /// Present if the probe discovers its targets.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub discovery: Option<Discovery>,
+    /// The maintenances in progress that cover the probe.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub maintenance: Vec<RunningMaintenance>,
+    /// One entry for each target. Absent with `checks=false`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub checks: Option<Vec<Check>>,
+    /// The receivers of each alert rule. Present if you read one probe, and it has alert rules.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub alerts: Option<Vec<AlertReach>>,
+    /// Present with `alerts`: one sentence for each different `reason` in them.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub silent: Option<Vec<String>>,
+}
+
+impl Probe {
+    /// The checks. Empty if the request had `checks=false`.
+    pub fn checks(&self) -> &[Check] {
+        self.checks.as_deref().unwrap_or_default()
+    }
+
+    /// Returns the probers that have a broken network path to a target. They vote "down" while
+    /// other probers can reach that target.
+    pub fn cut_off(&self) -> impl Iterator<Item = &Voter> {
+        let broken = self.checks().iter().filter(|check| check.has_broken_path());
+        broken.flat_map(|check| &check.probers).filter(|voter| voter.voice == Verdict::Down)
+    }
+}
+
+/// Further checks of a probe whose summary was on an earlier page.
+#[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
+pub struct MoreChecks {
+    /// The next checks.
+    pub checks: Vec<Check>,
+    /// As on the first page.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub alerts: Option<Vec<AlertReach>>,
+    /// As on the first page.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub silent: Option<Vec<String>>,
+}
+
+/// The part of a probe that one page holds. The checks of a probe can fill several pages.
+///
+/// A client knows that a part continues a probe, because the previous page ended with that probe.
+#[derive(Debug, Clone, Serialize, JsonSchema)]
+#[serde(untagged)]
+pub enum ProbePart {
+    /// The probe, with its summary and its first checks.
+    First(Box<Object<Probe>>),
+    /// The name of the probe, and more checks.
+    More(Box<Object<MoreChecks>>),
+    /// With `checks=false`: only the name of the probe.
+    Name(Box<Document>),
+}
+
+/// The answer for one probe.
+#[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "OneProbe")]
+pub struct OneProbe<T> {
+    /// The probe, or the next part of it.
+    #[serde(flatten, with = "Time")]
+    pub probe: Timestamp,
+    /// Present if the probe has more checks. Repeat the request with this value as the parameter
+    /// `continue`.
+    #[serde(rename = "continue", skip_serializing_if = "Option::is_none")]
+    pub next: Option<String>,
+}
+
+words! {
+    /// The state of a target, according to one prober or to all of them.
+    Verdict {
+        /// The target meets the expectations.
+        Up = "up",
+        /// The target fails.
+        Down = "down",
+        /// There are too few runs or votes.
+        Unknown = "unknown",
+    }
+}
+
+/// Counts of runs: planned = good + bad + missed + pending + unexplained.
+#[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
+pub struct Runs {
+    /// The runs that were due.
+    pub planned: u64,
+    /// The runs that met the expectations.
+    pub good: u64,
+    /// The runs that failed.
+    pub bad: u64,
+    /// The runs that did not happen or do not count, with one count for each reason.
+    pub missed: BTreeMap<String, u64>,
+    /// The runs that are not reported yet.
+    pub pending: u64,
+    /// The runs outside the planned time of their prober. No SLO counts them.
+    pub extra: u64,
+    /// The good runs that needed more than one attempt.
+    pub retried: u64,
+    /// The planned runs that are in none of the other counts. Any value but 0 is a bug.
+    pub unexplained: i64,
+}
+
+/// The state of a probe's target discovery.
+#[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct Discovery {
+    /// The number of targets in use.
+    pub targets: usize,
+    /// True until the discovery has its first result.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub pending: bool,
+    /// When the targets last changed.
+    #[serde(default, with = "OptionalTime", skip_serializing_if = "Option::is_none")]
+    pub changed_at: Option<Timestamp>,
+    /// Why the discovery fails.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub error: Option<String>,
+    /// When the discovery began to fail.
+    #[serde(default, with = "OptionalTime", skip_serializing_if = "Option::is_none")]
+    pub failing_since: Option<Timestamp>,
+    /// Which targets were found, but left out.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub note: Option<String>,
+    /// A new, much smaller set of targets that waits for a person to accept it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub held: Option<HeldTargets>,
+}
+
+/// A set of targets that waits for `probity targets accept`.
+#[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct HeldTargets {
+    /// The number of targets in the new set.
+    pub targets: usize,
+    /// When the set was first held.
+    #[serde(with = "Time")]
+    pub since: Timestamp,
+    /// Identifies the set.
+    pub revision: u64,
+    /// The number of current targets that the new set lacks.
+    pub lost: usize,
+    /// The keys of the first 10 of those.
+    pub lost_first: Vec<String>,
+}
+
+/// One target of a probe.
+#[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
+pub struct Check {
+    /// The name: `NAMESPACE/PROBE`, followed by `/KEY` if the probe has `targets`.
+    pub check: String,
+    /// The target, such as a URL.
+    pub target: String,
+    /// The votes of all probers combined.
+    pub verdict: Verdict,
+    /// When the verdict began.
+    #[serde(default, with = "OptionalTime", skip_serializing_if = "Option::is_none")]
+    pub since: Option<Timestamp>,
+    /// A number that rises with each change of the check.
+    pub generation: u64,
+    /// If the check has no prober: the reason.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub nobody: Option<String>,
+    /// The probers that run the check.
+    pub probers: Vec<Voter>,
+    /// The causes of failures, as the votes reveal them.
+    pub findings: Vec<Finding>,
+}
+
+impl Check {
+    /// Whether some probers cannot reach the target, although others can.
+    pub fn has_broken_path(&self) -> bool {
+        self.findings.iter().any(|finding| finding.what == FindingKind::PathBroken)
+    }
+}
+
+/// The cause of a failure.
+#[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
+pub struct Finding {
+    /// The part that is broken.
+    pub what: FindingKind,
+    /// The probers that see the failure.
+    pub probers: Vec<String>,
+    /// With `path_broken`: the zones in which no prober reaches the target.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub zones: Option<Vec<String>>,
+    /// With `prober_sick`: why the prober is sick.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub reason: Option<String>,
+}
+
+words! {
+    /// The part that is broken.
+    FindingKind {
+        /// The target fails.
+        TargetDown = "target_down",
+        /// Some probers cannot reach the target, but others can.
+        PathBroken = "path_broken",
+        /// The network of a prober is broken.
+        ProberSick = "prober_sick",
+    }
+}
+
+/// One prober's vote on a check, and its newest runs.
+#[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct Voter {
+    /// The name of the prober.
+    pub prober: String,
+    /// The prober's label `zone`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub zone: Option<String>,
+    /// True if the prober is sick, so that its runs do not count.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub sick: bool,
+    /// The prober's vote.
+    pub voice: Verdict,
+    /// The outcome of the newest run.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub last_reason: Option<Outcome>,
+    /// The time for which the newest run was planned.
+    #[serde(default, with = "OptionalTime", skip_serializing_if = "Option::is_none")]
+    pub last_at: Option<Timestamp>,
+    /// The duration of the newest run.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub last_duration_seconds: Option<f64>,
+    /// The newest outcomes, oldest first.
+    pub recent: Vec<Outcomes>,
+    /// Some of the newest runs in detail, oldest first.
+    pub details: Vec<Run>,
+}
+
+/// Consecutive runs with the same outcome.
+#[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
+pub struct Outcomes {
+    /// The number of runs.
+    pub count: u32,
+    /// Their outcome.
+    pub reason: Outcome,
+}
+
+/// One run in detail.
+#[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct Run {
+    /// The number of the run's slot in the schedule.
+    pub n: u64,
+    /// When the run started.
+    #[serde(with = "Time")]
+    pub at: Timestamp,
+    /// How long the run took.
+    pub duration_seconds: f64,
+    /// How long after its planned time the run started.
+    pub lag_seconds: f64,
+    /// The outcome.
+    pub reason: Outcome,
+    /// The error, in words.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub message: Option<String>,
+    /// With `status_mismatch`: the HTTP status that the target sent.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub http_status: Option<u32>,
+    /// The id of the run's trace.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub trace_id: Option<String>,
+    /// The address that was probed.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub peer: Option<String>,
+    /// When the target's certificate expires.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "OptionalTime")]
+    pub certificate_expires_at: Option<Timestamp>,
+    /// The network hops to the target, if the prober traced them.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub path: Option<String>,
+    /// The phases of the run.
+    pub phases: Vec<Phase>,
+    /// The attempts that failed before the last one.
+    pub failed_attempts: Vec<FailedAttempt>,
+}
+
+/// A part of a run.
+#[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct Phase {
+    /// The name, such as `connect`.
+    pub name: String,
+    /// When the phase began, counted from the start of the run.
+    pub start_seconds: f64,
+    /// How long the phase took.
+    pub duration_seconds: f64,
+}
+
+/// An attempt that failed, and was retried within its run.
+#[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct FailedAttempt {
+    /// The outcome.
+    pub reason: Outcome,
+    /// How long the attempt took.
+    pub duration_seconds: f64,
+    /// The error, in words.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub message: Option<String>,
+}
+
+/// The outcome of a run: `good`, or the reason why the run was bad or missed, such as
+/// `connect_refused`. docs/reference/reasons.md explains the reasons.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(from = "String", into = "String")]
+pub enum Outcome {
+    /// A reason that this release knows.
+    Known(Reason),
+    /// The word of another release.
+    Other(String),
+}
+
+impl Outcome {
+    /// The outcome of a good run.
+    pub const GOOD: Outcome = Outcome::Known(Reason::Good);
+
+    /// Whether the run was good, bad or missed. An unknown word counts as bad.
+    pub fn class(&self) -> Class {
+        match self {
+            Outcome::Known(reason) => reason.class(),
+            Outcome::Other(_) => Class::Bad,
+        }
+    }
+}
+
+impl Default for Outcome {
+    fn default() -> Outcome {
+        Outcome::Other(String::new())
+    }
+}
+
+impl From<Reason> for Outcome {
+    fn from(reason: Reason) -> Outcome {
+        Outcome::Known(reason)
+    }
+}
+
+impl From<String> for Outcome {
+    fn from(word: String) -> Outcome {
+        let known = Reason::from_str_name(&format!("REASON_{}", word.to_ascii_uppercase()));
+        known.map_or(Outcome::Other(word), Outcome::Known)
+    }
+}
+
+impl From<Outcome> for String {
+    fn from(outcome: Outcome) -> String {
+        match outcome {
+            Outcome::Known(reason) => reason.label(),
+            Outcome::Other(word) => word,
+        }
+    }
+}
+
+impl std::fmt::Display for Outcome {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.pad(&String::from(self.clone()))
+    }
+}
+
+/// A summary of the probes that match a search.
+#[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct Overview {
+    /// The number of matching probes.
+    pub total: usize,
+    /// How many of them are down.
+    pub down: usize,
+    /// Up to 20 probes that are not up, or that some probers cannot reach. The worst come first.
+    pub troubled: Vec<TroubledProbe>,
+    /// The number of further probes in trouble.
+    pub troubled_more: usize,
+    /// The healthy probes, by namespace.
+    pub groups: Vec<ProbeGroup>,
+}
+
+/// A probe that is not up, or that some probers cannot reach.
+#[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
+pub struct TroubledProbe {
+    /// The namespace of the probe.
+    pub namespace: String,
+    /// The name of the probe.
+    pub name: String,
+    /// The number of its targets.
+    pub checks: usize,
+}
+
+/// The healthy probes of one namespace.
+#[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
+pub struct ProbeGroup {
+    /// The namespace. Empty for all namespaces after the first 200.
+    pub name: String,
+    /// The number of healthy probes.
+    pub count: usize,
+    /// The namespace and the name of the first 24.
+    pub first: Vec<(String, String)>,
+}
