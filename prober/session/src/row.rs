@@ -148,6 +148,7 @@ fn detail(n: u64, run: RunDone) -> RunDetail {
             .map(|a| FailedAttempt { message: truncate(a.message), ..a })
             .collect(),
         certificate_expires_s: run.certificate_expires_s,
+        http_status: run.http_status.into(),
         path: if run.reason == Reason::Good {
             String::new()
         } else {

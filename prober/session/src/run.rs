@@ -62,4 +62,6 @@ pub struct RunDone {
     pub certificate_expires_s: i64,
     /// The hops to the target as text, if the run traced them.
     pub path: String,
+    /// The HTTP status that made the run bad, or 0.
+    pub http_status: u16,
 }

@@ -163,10 +163,7 @@ async fn call(
         }
     };
     if head.status != http::StatusCode::OK {
-        return Err(Failure::new(
-            Reason::StatusMismatch,
-            format!("status {}, want 200: this is not a gRPC server", head.status.as_u16()),
-        ));
+        return Err(Failure::wrong_status(head.status.as_u16(), "200: this is not a gRPC server"));
     }
     // A call that fails immediately has its status in the headers, not in trailers.
     let trailers = if head.headers.contains_key("grpc-status") { head.headers } else { trailers };

@@ -89,10 +89,8 @@ impl Attempt<'_> {
         outcome: Result<(), Failure>,
         (duration, phases): Timed,
     ) -> RunResult {
-        let (reason, message) = match outcome {
-            Ok(()) => (Reason::Good, String::new()),
-            Err(failure) => (failure.reason, failure.message),
-        };
+        let Failure { reason, message, http_status } =
+            outcome.err().unwrap_or(Failure::new(Reason::Good, ""));
         for (_, fact) in &mut self.facts {
             // Do not redact plain numbers. They are measurements, not text from the target, and may
             // contain the digits of a secret by chance.
@@ -105,6 +103,7 @@ impl Attempt<'_> {
             duration,
             phases,
             message: self.hidden.text(message),
+            http_status,
             peer: self.peer,
             facts: self.facts,
             path: self.path,

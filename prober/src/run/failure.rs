@@ -14,11 +14,19 @@ pub(crate) const NO_HTTP3: &str = "this build has no HTTP/3: build it with --fea
 pub(crate) struct Failure {
     pub(crate) reason: Reason,
     pub(crate) message: String,
+    /// The unexpected HTTP status, or 0.
+    pub(crate) http_status: u16,
 }
 
 impl Failure {
     pub(crate) fn new(reason: Reason, message: impl Into<String>) -> Failure {
-        Failure { reason, message: message.into() }
+        Failure { reason, message: message.into(), http_status: 0 }
+    }
+
+    /// The target sent the HTTP status `status` instead of `wanted`.
+    pub(crate) fn wrong_status(status: u16, wanted: &str) -> Failure {
+        let message = format!("status {status}, want {wanted}");
+        Failure { reason: Reason::StatusMismatch, message, http_status: status }
     }
 }
 

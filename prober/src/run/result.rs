@@ -49,6 +49,8 @@ pub struct RunResult {
     pub phases: Vec<Phase>,
     /// An explanation for people.
     pub message: String,
+    /// The HTTP status that made the run bad, or 0.
+    pub http_status: u16,
     /// The address of the target.
     pub peer: String,
     /// The id of the run's trace. It is set even if the trace is not exported.

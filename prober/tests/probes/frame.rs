@@ -61,6 +61,20 @@ async fn address_family_option_selects_the_address() {
 }
 
 #[tokio::test]
+async fn both_families_keep_the_http_status_of_a_failure() {
+    let port = serve_on_both_families(|mut stream, _| async move {
+        let _ = stream.read(&mut [0; 4_096]).await;
+        let _ = stream.write_all(b"HTTP/1.1 502 Bad Gateway\r\ncontent-length: 0\r\n\r\n").await;
+    })
+    .await;
+
+    let both = probe(&format!("target: http://localhost:{port}\nhttp: {{}}\nfamily: both")).await;
+
+    assert_reason(&both, Reason::StatusMismatch);
+    assert_eq!(both.http_status, 502, "{}", both.message);
+}
+
+#[tokio::test]
 async fn connection_falls_back_from_a_silent_address() {
     let (v6, _held, _listener) = blackhole("[::1]:0".parse().expect("an address")).await;
     serve_on(format!("127.0.0.1:{}", v6.port()).parse().expect("an address"), |_, _| async {})

@@ -241,10 +241,7 @@ async fn read_response(
             .map_err(|e| Failure::new(Reason::ProtocolError, net::error_with_causes(&e)))?;
         on_phase("transfer");
         if response.status() != http::StatusCode::OK {
-            return Err(Failure::new(
-                Reason::StatusMismatch,
-                format!("status {}, want 200", response.status().as_u16()),
-            ));
+            return Err(Failure::wrong_status(response.status().as_u16(), "200"));
         }
         let body = Limited::new(response.into_body(), MESSAGE_BYTES_MAX).collect().await;
         body.map(|b| b.to_bytes()).map_err(|e| Failure::new(Reason::DnsMalformed, e.to_string()))

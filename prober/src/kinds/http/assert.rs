@@ -18,8 +18,8 @@ const SHOWN_CHARS_MAX: usize = 80;
 /// Checks that the status code of an HTTP response is one that the probe expects. If the probe
 /// lists no codes, any code passes.
 pub(crate) fn status(expect: &HttpExpect, status: u16) -> Result<(), Failure> {
-    let status = u32::from(status);
-    if expect.status.is_empty() || expect.status.iter().any(|r| (r.from..=r.to).contains(&status)) {
+    let code = u32::from(status);
+    if expect.status.is_empty() || expect.status.iter().any(|r| (r.from..=r.to).contains(&code)) {
         return Ok(());
     }
     let wanted: Vec<String> = expect
@@ -27,10 +27,7 @@ pub(crate) fn status(expect: &HttpExpect, status: u16) -> Result<(), Failure> {
         .iter()
         .map(|r| if r.from == r.to { r.from.to_string() } else { format!("{}-{}", r.from, r.to) })
         .collect();
-    Err(Failure::new(
-        Reason::StatusMismatch,
-        format!("status {status}, want {}", wanted.join(" or ")),
-    ))
+    Err(Failure::wrong_status(status, &wanted.join(" or ")))
 }
 
 /// The name of an HTTP version in resources and traces.

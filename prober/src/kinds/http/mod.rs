@@ -46,7 +46,7 @@ pub(crate) async fn run(attempt: &mut Attempt<'_>, check: &HttpCheck) -> Result<
         return run_step(attempt, shared, check.into(), &mut captures).await;
     }
     for step in &check.steps {
-        let named = |f: Failure| Failure::new(f.reason, format!("{}: {}", step.name, f.message));
+        let named = |f: Failure| Failure { message: format!("{}: {}", step.name, f.message), ..f };
         run_step(attempt, shared, step.into(), &mut captures).await.map_err(named)?;
     }
     attempt.fact("http.requests", check.steps.len().to_string());
