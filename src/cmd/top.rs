@@ -4,13 +4,14 @@
 use std::process::ExitCode;
 use std::time::Duration;
 
+use probity_api::{self as wire, Answer, ProbeGroup, TroubledProbe};
 use probity_pages::{Digest, Group, Overview, Site, Tone, digest};
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
 use crate::api::{Api, encode};
 use crate::args::Format;
-use crate::output::{Line, OUTPUT_CLOSED, Table, cell, list, print_lines, print_result};
+use crate::output::{Line, OUTPUT_CLOSED, Table, print_lines, print_result};
 use crate::screen::Screen;
 use crate::{Fail, Outcome, exit};
 
@@ -18,7 +19,7 @@ const PERIOD: Duration = Duration::from_secs(2);
 /// If the cluster does not answer for this long, `top` marks the data on the screen as not live.
 const SILENCE_MAX: Duration = Duration::from_secs(5);
 /// `probity top` fetches the details of each target only if a probe has at most this many targets.
-const TARGETS_IN_DETAIL: u64 = 50;
+const TARGETS_IN_DETAIL: usize = 50;
 
 /// Redraws the overview until the user ends it. Without a terminal, it prints the overview once.
 pub(super) async fn top(api: &mut Api, mut words: Vec<String>, format: Format) -> Outcome {
@@ -64,20 +65,19 @@ fn parse<T: DeserializeOwned>(value: &Value) -> Result<T, Fail> {
 }
 
 async fn read(api: &mut Api, words: &str) -> Result<Vec<Line>, Fail> {
-    let wall = api.page(&path(words)).await?;
+    let wall: wire::Overview = parse(&api.page(&path(words)).await?)?;
     let mut view = Overview {
-        total: parse(&wall["total"])?,
-        down: parse(&wall["down"])?,
-        troubled_more: parse(&wall["troubledMore"])?,
+        total: wall.total,
+        down: wall.down,
+        troubled_more: wall.troubled_more,
         alerts: parse(&api.page("/api/v1/alerts?limit=1000").await?)?,
         slos: parse(&api.page("/api/v1/slos?limit=1000").await?)?,
         changes: parse(&api.page("/api/v1/annotations?limit=5").await?)?,
         ..Overview::default()
     };
     words.clone_into(&mut view.search.words);
-    for probe in list(&wall, "troubled") {
-        let (namespace, name) = (cell(probe, "namespace"), cell(probe, "name"));
-        let checks = probe["checks"].as_u64() <= Some(TARGETS_IN_DETAIL);
+    for TroubledProbe { namespace, name, checks } in wall.troubled {
+        let checks = checks <= TARGETS_IN_DETAIL;
         let path = format!("/api/v1/probes/{namespace}/{name}?checks={checks}&limit=1");
         match api.page(&path).await {
             Ok(probe) => view.troubled.push(parse(&probe)?),
@@ -86,12 +86,11 @@ async fn read(api: &mut Api, words: &str) -> Result<Vec<Line>, Fail> {
             Err(_) => {}
         }
     }
-    for group in list(&wall, "groups") {
-        let (count, first) = (parse(&group["count"])?, parse(&group["first"])?);
-        view.groups.insert(cell(group, "name"), Group { count, first, ..Group::default() });
+    for ProbeGroup { name, count, first } in wall.groups {
+        view.groups.insert(name, Group { count, first, ..Group::default() });
     }
-    let status = parse(&api.page("/api/v1/status").await?)?;
-    let site = Site { status, zone: jiff::tz::TimeZone::system().into(), ..Site::default() };
+    let Answer { as_of, body: status } = parse(&api.page("/api/v1/status").await?)?;
+    let site = Site { status, as_of, zone: jiff::tz::TimeZone::system().into(), ..Site::default() };
     Ok(lines(digest(&site, &view)))
 }
 

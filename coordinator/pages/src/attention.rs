@@ -4,15 +4,16 @@
 use std::collections::BTreeSet;
 
 use maud::{Markup, html};
+use probity_api::{
+    Acknowledged, Alert, AlertState, Delivery, Episode, Hold, MaintenanceProbing, Metadata, Object,
+    Probe, RunningMaintenance, Verdict,
+};
 use probity_core::alerting::AlertSource;
 use probity_proto::severity::is_urgent;
 
 use crate::shell::Tone;
 use crate::times::{Now, moment};
-use crate::view::{
-    Acknowledged, Alert, Delivery, Episode, Hold, Metadata, Object, Probe, RunningMaintenance,
-};
-use crate::words::{between, capitalized, duration, names, text};
+use crate::words::{between, capitalized, duration, names, optional, text};
 
 /// Splits the name of an alert into its source and its rule.
 pub(crate) fn source(alert: &Metadata) -> (AlertSource<'_>, &str) {
@@ -30,9 +31,14 @@ pub(crate) fn subject(source: AlertSource<'_>) -> String {
     }
 }
 
+/// One of the texts of an alert's notification, such as `summary`.
+pub(crate) fn annotation<'a>(alert: &'a Alert, name: &str) -> Option<&'a str> {
+    alert.annotations.as_ref()?.get(name).map(String::as_str)
+}
+
 /// How a firing alert is being handled: its acknowledgement, its holds and its deliveries.
 pub(crate) struct Handling<'a> {
-    state: &'a str,
+    state: &'a AlertState,
     severity: &'a str,
     acknowledged: Option<&'a Acknowledged>,
     held_by: &'a [Hold],
@@ -72,7 +78,7 @@ impl<'a> Handling<'a> {
     ///   no receiver has accepted the notification yet.
     pub(crate) fn tone(&self) -> Tone {
         let is_held = !self.held_by.is_empty() && !self.is_accepted();
-        match (self.state == "firing", is_urgent(self.severity)) {
+        match (*self.state == AlertState::Firing, is_urgent(self.severity)) {
             (false, _) => Tone::Fine,
             (true, false) => Tone::Finding,
             (true, true) if self.acknowledged.is_some() || is_held => Tone::Taken,
@@ -105,8 +111,8 @@ impl<'a> Handling<'a> {
                         " is not notified: " (text(&hold.what))
                     }
                     _ if delivery.suppressed => " is not notified now",
-                    _ if delivery.last_error.is_empty() => " has not accepted it yet",
-                    _ => { " did not accept it: " (text(&delivery.last_error)) }
+                    _ if delivery.last_error.is_none() => " has not accepted it yet",
+                    _ => { " did not accept it: " (optional(&delivery.last_error)) }
                 }
                 "."
             };
@@ -134,20 +140,21 @@ pub(crate) fn acknowledge_button(
 
 /// The maintenance that pauses a probe.
 pub(crate) fn pause(probe: &Probe) -> Option<&RunningMaintenance> {
-    probe.maintenance.iter().find(|maintenance| maintenance.probing == "pause")
+    probe.maintenance.iter().find(|maintenance| maintenance.probing == MaintenanceProbing::Pause)
 }
 
 /// Says for how long a probe has been down, and from where:
 /// `Checkout has been down for 8 min in all 5 zones.`
 pub(crate) fn outage(probe: &Object<Probe>, now: Now<'_>) -> String {
-    let Object { metadata, status } = probe;
+    let Object { metadata, status, .. } = probe;
     let name = text(&metadata.name);
     // After two minutes, omit the seconds: they would only make the head flicker.
-    let since = match now.at.as_second() - status.since.as_second() {
-        ..120 => between(status.since, now),
+    let began = status.since.unwrap_or_default();
+    let since = match now.at.as_second() - began.as_second() {
+        ..120 => between(began, now),
         seconds => duration((seconds / 60 * 60) as f64),
     };
-    let down = status.checks.iter().filter(|check| check.verdict == "down").count() as u64;
+    let down = status.checks().iter().filter(|check| check.verdict == Verdict::Down).count();
     if status.check_count > 1 && (1..status.check_count).contains(&down) {
         let count = status.check_count;
         return format!("{down} of {count} targets of {name} are down, the first for {since}.");
@@ -164,16 +171,17 @@ pub(crate) fn outage(probe: &Object<Probe>, now: Now<'_>) -> String {
 /// - An empty string, if the probe runs in only one zone and is down, or if the function finds no
 ///   location to name.
 pub(crate) fn place(probe: &Probe) -> String {
-    let cut_off = probe.cut_off().map(|v| if v.zone.is_empty() { &*v.prober } else { &*v.zone });
+    let cut_off =
+        probe.cut_off().map(|v| v.zone.as_deref().filter(|z| !z.is_empty()).unwrap_or(&v.prober));
     let cut_off: BTreeSet<&str> = cut_off.collect();
-    if probe.verdict == "up" && !cut_off.is_empty() {
+    if probe.verdict == Verdict::Up && !cut_off.is_empty() {
         return format!("from {} only", names(cut_off));
     }
-    let checks = probe.checks.iter().filter(|check| check.verdict == "down");
+    let checks = probe.checks().iter().filter(|check| check.verdict == Verdict::Down);
     let voters: Vec<_> = checks.flat_map(|check| &check.probers).collect();
     let zones = |is_down: bool| -> BTreeSet<&str> {
-        let of = voters.iter().filter(|voter| (voter.voice == "down") == is_down);
-        of.map(|voter| voter.zone.as_str()).filter(|zone| !zone.is_empty()).collect()
+        let of = voters.iter().filter(|voter| (voter.voice == Verdict::Down) == is_down);
+        of.filter_map(|voter| voter.zone.as_deref()).filter(|zone| !zone.is_empty()).collect()
     };
     let (down, others) = (zones(true), zones(false));
     match (down.len(), others.is_empty()) {
@@ -185,15 +193,14 @@ pub(crate) fn place(probe: &Probe) -> String {
 
 #[cfg(test)]
 mod tests {
-    use jiff::Timestamp;
+    use probity_api::{Check, Voter};
 
     use super::*;
-    use crate::view::{Check, Voter};
 
     #[test]
     fn only_an_urgent_alert_that_nobody_has_is_an_alarm() {
         let alert = |state: &str, severity: &str| Alert {
-            state: state.to_owned(),
+            state: state.into(),
             severity: severity.to_owned(),
             ..Alert::default()
         };
@@ -202,10 +209,10 @@ mod tests {
         assert_eq!(tone(&alert("firing", "ticket")), Tone::Finding);
         assert_eq!(tone(&alert("pending", "page")), Tone::Fine);
         assert_eq!(tone(&alert("cooling down", "page")), Tone::Fine);
-        let by = Acknowledged { by: "anna".to_owned(), at: Timestamp::UNIX_EPOCH };
+        let by = Acknowledged { by: "anna".to_owned(), ..Acknowledged::default() };
         let taken = Alert { acknowledged: Some(by), ..alert("firing", "page") };
         assert_eq!(tone(&taken), Tone::Taken);
-        let held_by = vec![Hold { what: "silence s-1 of anna".to_owned() }];
+        let held_by = vec![Hold { what: "silence s-1 of anna".to_owned(), until: None }];
         let silenced = Alert { held_by, ..alert("firing", "page") };
         assert_eq!(tone(&silenced), Tone::Taken);
         // One receiver was notified before the silence began, and waits for an acknowledgement.
@@ -216,18 +223,18 @@ mod tests {
     #[test]
     fn outage_says_from_where() {
         let voter = |zone: &str, voice: &str| Voter {
-            zone: zone.to_owned(),
-            voice: voice.to_owned(),
+            zone: Some(zone.to_owned()),
+            voice: voice.into(),
             ..Voter::default()
         };
         let probe = |voters: &[(&str, &str)]| {
             let probers = voters.iter().map(|(zone, voice)| voter(zone, voice)).collect();
-            let check = Check { verdict: "down".to_owned(), probers, ..Check::default() };
-            let status = Probe { checks: vec![check], check_count: 1, ..Probe::default() };
+            let check = Check { verdict: Verdict::Down, probers, ..Check::default() };
+            let status = Probe { checks: Some(vec![check]), check_count: 1, ..Probe::default() };
             let metadata = Metadata { name: "checkout".to_owned(), ..Metadata::default() };
-            Object { metadata, status }
+            Object { metadata, status, ..Object::default() }
         };
-        let at = Timestamp::from_second(480).expect("a time");
+        let at = jiff::Timestamp::from_second(480).expect("a time");
         let now = Now { at, zone: &Default::default() };
         for (voters, sentence) in [
             (&[("fra", "down")][..], "Checkout has been down for 8 min."),

@@ -6,9 +6,9 @@
 use std::collections::BTreeSet;
 
 use maud::{Markup, html};
+use probity_api::{Episode, GameDay, GameDayPhase, Object};
 use probity_core::alerting::AlertSource;
 
-use crate::view::{Episode, GameDay, Object};
 use crate::words::text;
 
 /// The namespaces in which a viewer has a role. `None` means all namespaces. The default is the
@@ -50,7 +50,7 @@ pub struct Permissions {
 pub(crate) fn end_faults_buttons(may: &Permissions, day: &Object<GameDay>) -> Markup {
     const HALT: &str = "End all faults of the cluster, and forbid new ones until \
                         `probity halt lift`?";
-    if day.status.phase == "ended" {
+    if day.status.phase == GameDayPhase::Ended {
         return html! {};
     }
     let (namespace, name) = (&day.metadata.namespace, &day.metadata.name);
@@ -74,7 +74,7 @@ pub(crate) fn end_faults_buttons(may: &Permissions, day: &Object<GameDay>) -> Ma
 /// The form that silences the alert of an incident. It is also useful after the incident, if the
 /// alert is flapping.
 pub(crate) fn silence_form(may: &Permissions, incident: &Object<Episode>) -> Markup {
-    let Object { metadata, status } = incident;
+    let Object { metadata, status, .. } = incident;
     let source = AlertSource::parse(&status.slo);
     let alert = source.alert_name(&status.rule);
     html! {
@@ -95,7 +95,7 @@ pub(crate) fn silence_form(may: &Permissions, incident: &Object<Episode>) -> Mar
 
 /// The form that adds a note to the timeline of an incident.
 pub(crate) fn note_form(may: &Permissions, incident: &Object<Episode>) -> Markup {
-    let Object { metadata, status } = incident;
+    let Object { metadata, status, .. } = incident;
     html! {
         @if may.annotate.contains(&metadata.namespace) {
             form #note .line data-post="/api/v1/annotations" method="post" {

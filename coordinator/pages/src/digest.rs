@@ -1,13 +1,14 @@
 //! The overview as plain text, for `probity top`. It has the same headline as the web page, and
 //! lists problems in the same order.
 
+use probity_api::{Metadata, Object};
+
 use crate::attention::Handling;
 use crate::findings::{Findings, Firing, Overview};
 use crate::overview::{head, remarks};
 use crate::shell::{Site, Tone};
 use crate::times::{Now, ago};
 use crate::troubled::what;
-use crate::view::{Metadata, Object};
 use crate::words::{between, count, names_of, thousands};
 
 type Rows = Vec<Vec<String>>;
@@ -70,7 +71,7 @@ fn paging(found: &Findings<'_>, now: Now<'_>) -> Rows {
             (None, _) => "nobody",
         };
         let what = firing.probe.map_or_else(|| firing.sentence(now), |p| what(&p.status, now));
-        vec![subject(firing), between(status.since, now), who.to_owned(), what]
+        vec![subject(firing), between(status.since.unwrap_or_default(), now), who.to_owned(), what]
     };
     found.urgent.iter().map(row).collect()
 }
@@ -81,12 +82,13 @@ fn subject(firing: &Firing<'_>) -> String {
 
 fn not_paging(view: &Overview, found: &Findings<'_>, now: Now<'_>) -> Rows {
     let mut rows = Rows::new();
-    for Object { metadata: Metadata { namespace, name, .. }, status } in &found.probes {
-        let (name, age) = (format!("{namespace}/{name}"), between(status.since, now));
-        rows.push(vec![name, status.verdict.clone(), age, what(status, now)]);
+    for Object { metadata: Metadata { namespace, name, .. }, status, .. } in &found.probes {
+        let (name, age) =
+            (format!("{namespace}/{name}"), between(status.since.unwrap_or_default(), now));
+        rows.push(vec![name, status.verdict.to_string(), age, what(status, now)]);
     }
     for ticket in found.other_tickets() {
-        let age = between(ticket.alert.status.since, now);
+        let age = between(ticket.alert.status.since.unwrap_or_default(), now);
         rows.push(vec![subject(ticket), "firing".to_owned(), age, ticket.sentence(now)]);
     }
     if view.troubled_more > 0 {

@@ -3,16 +3,18 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use probity_api::{
+    Alert, AlertState, Annotation, Episode, GameDay, List, Maintenance, Object, Probe, Slo, Verdict,
+};
 use probity_core::alerting::AlertSource;
 use probity_proto::severity::is_urgent;
 
-use crate::attention::{Handling, outage, source, subject};
+use crate::attention::{Handling, annotation, outage, source, subject};
 use crate::healthy::Group;
 use crate::search::Search;
 use crate::surroundings::Event;
 use crate::times::Now;
 use crate::trends::Trend;
-use crate::view::{Alert, Annotation, Episode, GameDay, List, Maintenance, Object, Probe, Slo};
 use crate::words::{capitalized, text};
 
 /// The data of the overview page.
@@ -29,6 +31,8 @@ pub struct Overview {
     pub troubled: Vec<Object<Probe>>,
     /// The number of probes in trouble that did not fit into `troubled`.
     pub troubled_more: usize,
+    /// The probes in `troubled` that are down and have no alert, as pairs of namespace and name.
+    pub unnotified: BTreeSet<(String, String)>,
     /// The probes, divided into groups and keyed by group name. The viewer chooses how to group
     /// them, for example by namespace or by team.
     pub groups: BTreeMap<String, Group>,
@@ -111,12 +115,12 @@ impl<'a> Firing<'a> {
     /// Whether the alert's probe is down now. The alert alone does not show this, because the alert
     /// of an SLO still fires for minutes after an outage.
     pub(crate) fn is_down(&self) -> bool {
-        self.probe.is_some_and(|probe| probe.status.verdict == "down")
+        self.probe.is_some_and(|probe| probe.status.verdict == Verdict::Down)
     }
 
     /// What is wrong, as a sentence.
     pub(crate) fn sentence(&self, now: Now<'_>) -> String {
-        match (self.probe, self.alert.status.annotations.get("summary")) {
+        match (self.probe, annotation(&self.alert.status, "summary")) {
             (Some(probe), _) if self.is_down() => outage(probe, now),
             (_, Some(summary)) => format!("{}.", capitalized(&text(summary))),
             (_, None) => format!("Alert {} fires.", text(&self.alert.metadata.name)),
@@ -124,8 +128,8 @@ impl<'a> Firing<'a> {
     }
 
     fn matches(&self, words: &str) -> bool {
-        let Object { metadata, status } = self.alert;
-        let labels = status.labels.iter().map(|(name, value)| format!("{name}={value}"));
+        let Object { metadata, status, .. } = self.alert;
+        let labels = status.labels.iter().flatten().map(|(name, value)| format!("{name}={value}"));
         let texts = labels.chain([format!("{}/{}", metadata.namespace, metadata.name)]);
         let texts = texts.collect::<Vec<_>>().join("\n").to_lowercase();
         self.probe.is_some() || words.to_lowercase().split(' ').all(|word| texts.contains(word))
@@ -151,7 +155,8 @@ pub(crate) struct Findings<'a> {
 
 impl<'a> Findings<'a> {
     pub(crate) fn of(view: &'a Overview) -> Findings<'a> {
-        let firing = view.alerts.items.iter().filter(|alert| alert.status.state == "firing");
+        let firing =
+            view.alerts.items.iter().filter(|alert| alert.status.state == AlertState::Firing);
         let all = firing.map(|alert| Firing::of(alert, view));
         let (found, others): (Vec<_>, Vec<_>) =
             all.partition(|firing| firing.matches(&view.search.words));

@@ -5,14 +5,13 @@ use std::collections::BTreeMap;
 
 use jiff::Timestamp;
 use maud::{Markup, html};
-use serde::Deserialize;
+use probity_api::{List, Member, MemberRole, Object, Prober};
 
 use crate::lists::table::{Columns, contains_words, filter};
 use crate::marks::{Mark, mark};
 use crate::shell::{Head, Section, Site, Tone, document};
 use crate::times::{Now, ago};
-use crate::view::{List, Object};
-use crate::words::{between, count, names, text, thousands};
+use crate::words::{between, count, names, optional, text, thousands};
 
 /// With more probers than this, the zones are collapsed at first.
 const UNFOLDED_MAX: usize = 20;
@@ -34,76 +33,41 @@ pub struct Fleet {
     /// For each prober, the planned time of the newest run that it has reported.
     pub newest_runs: BTreeMap<String, Timestamp>,
     /// All coordinators.
-    pub members: List<Coordinator>,
+    pub members: List<Member>,
 }
 
-/// A prober in the read API.
-#[derive(Debug, Clone, Default, Deserialize)]
-#[serde(rename_all = "camelCase", default)]
-pub struct Prober {
-    alive: bool,
-    since: Timestamp,
-    sick: bool,
-    sick_reason: String,
-    zone: String,
-    version: String,
-    checks: u64,
-    capabilities: Vec<Capability>,
-    spooled_rows: u64,
+fn is_healthy(prober: &Prober) -> bool {
+    prober.alive && !prober.sick
 }
 
-#[derive(Debug, Clone, Default, Deserialize)]
-#[serde(default)]
-struct Capability {
-    name: String,
-    available: bool,
+fn zone(prober: &Prober) -> &str {
+    prober.zone.as_deref().unwrap_or_default()
 }
 
-/// A cluster member in the read API. Only the leader knows whether the other members answer, and
-/// how far they lag behind.
-#[derive(Debug, Clone, Default, Deserialize)]
-#[serde(rename_all = "camelCase", default)]
-pub struct Coordinator {
-    address: String,
-    version: String,
-    role: String,
-    condition: String,
-    lag_entries: Option<u64>,
-    reachable: Option<bool>,
+/// The kinds of faults that the prober's host allows, such as `proxy.reset`.
+fn faults(prober: &Prober) -> impl Iterator<Item = &str> {
+    let available = prober.capabilities.iter().filter(|capability| capability.available);
+    available.filter_map(|capability| capability.name.strip_prefix("fault/"))
 }
 
-impl Prober {
-    fn is_healthy(&self) -> bool {
-        self.alive && !self.sick
+fn problem(member: &Member) -> Option<&str> {
+    if member.reachable == Some(false) {
+        return Some("does not answer");
     }
-
-    /// The kinds of faults that the prober's host allows, such as `proxy.reset`.
-    fn faults(&self) -> impl Iterator<Item = &str> {
-        let available = self.capabilities.iter().filter(|capability| capability.available);
-        available.filter_map(|capability| capability.name.strip_prefix("fault/"))
-    }
-}
-
-impl Coordinator {
-    fn problem(&self) -> Option<&str> {
-        if self.reachable == Some(false) {
-            return Some("does not answer");
-        }
-        Some(self.condition.as_str()).filter(|condition| !condition.is_empty())
-    }
+    member.condition.as_deref()
 }
 
 /// Builds the page of the fleet.
 pub fn fleet(site: &Site, fleet: &Fleet) -> String {
-    let matches = |Object { metadata, status }: &&Object<Prober>| {
-        let texts = [metadata.name.as_str(), &status.zone, &status.version];
-        contains_words(&texts.into_iter().chain(status.faults()).collect::<Vec<_>>(), &fleet.words)
+    let matches = |Object { metadata, status, .. }: &&Object<Prober>| {
+        let texts = [metadata.name.as_str(), zone(status), &status.version];
+        contains_words(&texts.into_iter().chain(faults(status)).collect::<Vec<_>>(), &fleet.words)
     };
     let found: Vec<_> = fleet.probers.items.iter().filter(matches).collect();
-    let troubled: Vec<_> = found.iter().copied().filter(|p| !p.status.is_healthy()).collect();
+    let troubled: Vec<_> = found.iter().copied().filter(|p| !is_healthy(&p.status)).collect();
     let mut zones: BTreeMap<&str, Vec<&Object<Prober>>> = BTreeMap::new();
     for prober in &found {
-        zones.entry(&prober.status.zone).or_default().push(prober);
+        zones.entry(zone(&prober.status)).or_default().push(prober);
     }
     let row = |prober: &&Object<Prober>| prober_row(prober, fleet, site.now());
     let mut members = fleet.members.items.clone();
@@ -136,10 +100,10 @@ pub fn fleet(site: &Site, fleet: &Fleet) -> String {
 
 fn head(fleet: &Fleet) -> Head {
     let probers = &fleet.probers.items;
-    let troubled: Vec<_> = probers.iter().filter(|prober| !prober.status.is_healthy()).collect();
+    let troubled: Vec<_> = probers.iter().filter(|prober| !is_healthy(&prober.status)).collect();
     let who = names(troubled.iter().map(|prober| prober.metadata.name.as_str()));
     let mut members = fleet.members.items.iter();
-    let member = members.find_map(|m| Some((text(&m.metadata.name), text(m.status.problem()?))));
+    let member = members.find_map(|m| Some((text(&m.metadata.name), text(problem(&m.status)?))));
     let all = count(probers.len() as u64, "prober");
     let (tone, sentence) = match (member, &troubled[..]) {
         (Some((name, problem)), _) => (Tone::Finding, format!("Coordinator {name}: {problem}.")),
@@ -151,8 +115,8 @@ fn head(fleet: &Fleet) -> Head {
         (None, _) => (Tone::Finding, format!("Probers {who} are not healthy.")),
     };
     let mut head = Head::new(Section::Fleet, tone, "fleet", sentence);
-    let injecting = probers.iter().filter(|prober| prober.status.faults().next().is_some());
-    let leader = fleet.members.items.iter().find(|member| member.status.role == "leader");
+    let injecting = probers.iter().filter(|prober| faults(&prober.status).next().is_some());
+    let leader = fleet.members.items.iter().find(|member| member.status.role == MemberRole::Leader);
     head.more = html! {
         (injecting.count()) " of " (all) " may inject faults. "
         @match leader {
@@ -164,42 +128,45 @@ fn head(fleet: &Fleet) -> Head {
 }
 
 fn zone_summary(zone: &str, probers: &[&Object<Prober>]) -> Markup {
-    let healthy = probers.iter().filter(|prober| prober.status.is_healthy()).count();
+    let healthy = probers.iter().filter(|prober| is_healthy(&prober.status)).count();
     html! {
         summary data-row {
             b { @if zone.is_empty() { "no zone" } @else { (text(zone)) } } " "
             span.dim {
                 (healthy) " of " (probers.len()) " healthy, "
-                (count(probers.iter().map(|prober| prober.status.checks).sum(), "check"))
+                (count(probers.iter().map(|prober| prober.status.checks as u64).sum(), "check"))
             }
         }
     }
 }
 
 fn prober_row(prober: &Object<Prober>, fleet: &Fleet, now: Now<'_>) -> Markup {
-    let Object { metadata, status } = prober;
+    let Object { metadata, status, .. } = prober;
     let (state, health) = match (status.alive, status.sick) {
-        (false, _) => (Mark::Unknown, format!("silent for {}", between(status.since, now))),
-        (true, true) => (Mark::Soon, format!("sick: {}", text(&status.sick_reason))),
+        (false, _) => (
+            Mark::Unknown,
+            format!("silent for {}", between(status.since.unwrap_or_default(), now)),
+        ),
+        (true, true) => (Mark::Soon, format!("sick: {}", optional(&status.sick_reason))),
         (true, false) => (Mark::Up, "healthy".to_owned()),
     };
     let mut families: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
-    for kind in status.faults() {
+    for kind in faults(status) {
         let (family, name) = kind.split_once('.').unwrap_or((kind, ""));
         families.entry(family).or_default().push(name);
     }
     html! {
         tr {
             td { (mark(state)) (text(&metadata.name)) }
-            td.warn-t[!status.is_healthy()] { (health) }
+            td.warn-t[!is_healthy(status)] { (health) }
             td data-l="version" { (text(&status.version)) }
-            td data-l="checks" { (thousands(status.checks)) }
+            td data-l="checks" { (thousands(status.checks as u64)) }
             td {
                 @if let Some(at) = fleet.newest_runs.get(&metadata.name) {
                     "newest run " (ago(now.at.min(*at), now))
                 }
-                @if status.spooled_rows > 0 {
-                    " " small { (count(status.spooled_rows, "row")) " unsent" }
+                @if let Some(rows @ 1..) = status.spooled_rows {
+                    " " small { (count(rows, "row")) " unsent" }
                 }
             }
             td.wide data-l="may inject" {
@@ -212,11 +179,13 @@ fn prober_row(prober: &Object<Prober>, fleet: &Fleet, now: Now<'_>) -> Markup {
     }
 }
 
-fn member_row(member: &Object<Coordinator>) -> Markup {
-    let Object { metadata, status } = member;
-    let (state, health) = match status.problem() {
+fn member_row(member: &Object<Member>) -> Markup {
+    let Object { metadata, status, .. } = member;
+    let (state, health) = match problem(status) {
         Some(problem) => (Mark::Soon, problem),
-        None if status.reachable.is_some() || status.role == "leader" => (Mark::Up, "healthy"),
+        None if status.reachable.is_some() || status.role == MemberRole::Leader => {
+            (Mark::Up, "healthy")
+        }
         None => (Mark::Unknown, "not known here"),
     };
     html! {
@@ -224,7 +193,7 @@ fn member_row(member: &Object<Coordinator>) -> Markup {
             td { (mark(state)) (text(&metadata.name)) }
             td.warn-t[state == Mark::Soon] { (text(health)) }
             td data-l="version" { (text(&status.version)) }
-            td { (text(&status.role)) }
+            td { (text(status.role.as_str())) }
             td { @if let Some(lag) = status.lag_entries { (count(lag, "command")) " behind" } }
             td { (text(&status.address)) }
         }

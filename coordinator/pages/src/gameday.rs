@@ -5,41 +5,54 @@ mod chart;
 use std::collections::BTreeSet;
 
 use maud::{Markup, PreEscaped, html};
+use probity_api::HappeningKind::{Delivered, Down, EffectSeen, Firing, FirstBad, Injected};
+use probity_api::{
+    GameDay, GameDayPhase, GameDayResult, Happening, HappeningKind, List, Measured, Object,
+};
 
 use crate::charts::bar;
 use crate::controls::end_faults_buttons;
 use crate::marks::{Mark, mark};
 use crate::shell::{Head, Section, Site, Tone, document, game_day_path, skeleton};
 use crate::times::{Now, Zone, moment};
-use crate::view::{GameDay, Happening, List, Measured, Object};
-use crate::words::{capitalized, count, duration, names, text, thousands};
+use crate::words::{capitalized, count, duration, names, optional, text, thousands};
 
 /// When the first event of this kind happened, in seconds since the game day began.
-fn at(day: &GameDay, what: &str) -> Option<f64> {
+fn at(day: &GameDay, what: HappeningKind) -> Option<f64> {
     day.first(what).map(|event| event.offset_seconds)
+}
+
+/// The result of a game day, or `running`.
+pub(crate) fn result(day: &GameDay) -> &str {
+    day.result.as_ref().map_or("running", GameDayResult::as_str)
+}
+
+/// Whether a game day passed or failed. Otherwise it says nothing about its expectations.
+pub(crate) fn is_judged(day: &GameDay) -> bool {
+    matches!(day.result, Some(GameDayResult::Passed | GameDayResult::Failed))
 }
 
 /// Returns the headline of a game day, such as `On-call was paged 40 s after the fault began.` If
 /// no notification has been sent, the headline says how far the game day got.
 pub(crate) fn sentence(day: &GameDay) -> String {
-    let injected = at(day, "injected").or(at(day, "effect_seen"));
-    let notified = at(day, "delivered").or(at(day, "notified"));
-    match (injected, notified, day.phase.as_str()) {
+    let injected = at(day, Injected).or(at(day, EffectSeen));
+    let notified = at(day, Delivered).or(at(day, "notified".into()));
+    match (injected, notified, day.phase == GameDayPhase::Ended) {
         (Some(from), Some(to), _) => {
             format!("On-call was paged {} after the fault began.", duration(to - from))
         }
-        (Some(_), None, "ended") => "Nobody was paged for the fault.".to_owned(),
+        (Some(_), None, true) => "Nobody was paged for the fault.".to_owned(),
         (Some(_), None, _) => "The fault is active. Nobody was paged yet.".to_owned(),
-        (None, _, "ended") => "No fault was injected.".to_owned(),
+        (None, _, true) => "No fault was injected.".to_owned(),
         (None, ..) => "The game day is about to begin.".to_owned(),
     }
 }
 
 /// Builds the page of a game day. `all` are the game days of its namespace, newest first.
 pub fn gameday(site: &Site, day: &Object<GameDay>, all: &List<GameDay>) -> String {
-    let (Object { metadata, status }, now) = (day, site.now());
+    let (Object { metadata, status, .. }, now) = (day, site.now());
     let mut head = head(day, now);
-    if status.phase != "ended" {
+    if status.phase != GameDayPhase::Ended {
         head.more = html! {
             (head.more) " End it now: "
             code {
@@ -56,7 +69,7 @@ pub fn gameday(site: &Site, day: &Object<GameDay>, all: &List<GameDay>) -> Strin
     };
     let main = html! {
         (body(status, &trend(status, all, now), now))
-        @if status.phase == "ended" { (again(day)) }
+        @if status.phase == GameDayPhase::Ended { (again(day)) }
     };
     document(site, &head, &main)
 }
@@ -64,7 +77,7 @@ pub fn gameday(site: &Site, day: &Object<GameDay>, all: &List<GameDay>) -> Strin
 /// Shows the CLI command that runs the scenario again. Pages can only end faults. Starting them
 /// needs the CLI, which first shows the plan to the operator.
 fn again(day: &Object<GameDay>) -> Markup {
-    let (scenario, namespace) = (text(&day.status.scenario), text(&day.metadata.namespace));
+    let (scenario, namespace) = (text(&day.status.plan.scenario), text(&day.metadata.namespace));
     html! {
         section {
             h2 { "Run it again" small { "with default parameters and a new seed" } }
@@ -94,11 +107,12 @@ pub fn gameday_report(day: &Object<GameDay>, at: jiff::Timestamp) -> String {
 
 fn head(day: &Object<GameDay>, now: Now<'_>) -> Head {
     let (name, status) = (text(&day.metadata.name), &day.status);
-    let tone = match status.result.as_str() {
-        "passed" | "" => Tone::Fine,
+    let tone = match status.result {
+        Some(GameDayResult::Passed) | None => Tone::Fine,
         _ => Tone::Finding,
     };
-    let (mut sentence, has_failed) = (sentence(status), status.result == "failed");
+    let (mut sentence, has_failed) =
+        (sentence(status), status.result == Some(GameDayResult::Failed));
     if has_failed {
         let failed = status.measured.iter().filter(|measured| !measured.ok).count();
         let all = count(status.measured.len() as u64, "expectation");
@@ -108,9 +122,9 @@ fn head(day: &Object<GameDay>, now: Now<'_>) -> Head {
     head.more = html! {
         "Game day " (name) ", " (now.format(status.started_at, "%-d %b, %R")) ", by "
         (text(&status.actor)) ". "
-        b { (capitalized(if status.result.is_empty() { "running" } else { &status.result })) } "."
-        @if has_failed { " Expected, but not seen: " (text(&status.reason)) "." }
-        @else if !status.reason.is_empty() { " " (capitalized(&text(&status.reason))) "." }
+        b { (capitalized(result(status))) } "."
+        @if has_failed { " Expected, but not seen: " (optional(&status.reason)) "." }
+        @else if let Some(reason) = &status.reason { " " (capitalized(&text(reason))) "." }
     };
     head
 }
@@ -124,14 +138,14 @@ fn body(day: &GameDay, trend: &Markup, now: Now<'_>) -> Markup {
         (chart::chart(day, now))
         div.half {
             div { @if !day.measured.is_empty() { (expected(day)) } (trend) (runs(day)) }
-            (timeline(&day.timeline, at(day, "injected").unwrap_or(0.0)))
+            (timeline(&day.timeline, at(day, Injected).unwrap_or(0.0)))
         }
-        @if day.phase == "ended" && day.first("injected").is_some() {
+        @if day.phase == GameDayPhase::Ended && day.first(Injected).is_some() {
             section {
                 h2 { "What it does not prove" }
                 p.prose {
                     "Probity ended the fault, so no person had to find its cause. "
-                    @if day.first("delivered").is_some() {
+                    @if day.first(Delivered).is_some() {
                         "A receiver accepted the alert; whether it woke a person is not known. "
                     }
                     "Only " (names(hosts)) " had the fault."
@@ -145,23 +159,24 @@ fn body(day: &GameDay, trend: &Markup, now: Now<'_>) -> Markup {
 /// fault to the notification.
 fn trend(day: &GameDay, all: &List<GameDay>, now: Now<'_>) -> Markup {
     const SHOWN: usize = 8;
-    let same = all.items.iter().filter(|other| other.status.scenario == day.scenario);
-    let same: Vec<_> = same.filter(|other| other.status.phase == "ended").take(SHOWN).collect();
-    let took = |day: &GameDay| Some(at(day, "delivered")? - at(day, "injected")?);
+    let same = all.items.iter().filter(|other| other.status.plan.scenario == day.plan.scenario);
+    let same: Vec<_> =
+        same.filter(|other| other.status.phase == GameDayPhase::Ended).take(SHOWN).collect();
+    let took = |day: &GameDay| Some(at(day, Delivered)? - at(day, Injected)?);
     let longest = same.iter().filter_map(|other| took(&other.status)).fold(1e-3, f64::max);
     html! {
         @if same.len() > 1 {
             section {
                 h2 { "Time to the notification, run by run" }
                 table.t.trend { tbody {
-                    @for Object { metadata, status } in same {
+                    @for Object { metadata, status, .. } in same {
                         tr {
                             td { a href=(game_day_path(metadata)) data-row {
                                 (moment(status.started_at, now))
                             } }
                             td { @if let Some(time) = took(status) { (bar(time / longest, "")) } }
                             td.top { b { (took(status).map_or("none".to_owned(), duration)) } }
-                            td { (text(&status.result)) }
+                            td { (optional(&status.result)) }
                         }
                     }
                 } }
@@ -187,7 +202,7 @@ fn timeline(events: &[Happening], zero_s: f64) -> Markup {
                                 (if offset < 0.0 { "−" } else { "+" }) (duration(offset.abs()))
                             }
                         }
-                        @let what = event.what.replace('_', " ");
+                        @let what = event.what.as_str().replace('_', " ");
                         @let detail = event.detail.strip_prefix(&format!("{what} "));
                         span { b { (text(&what)) } " " (text(detail.unwrap_or(&event.detail))) }
                     }
@@ -201,18 +216,18 @@ fn timeline(events: &[Happening], zero_s: f64) -> Markup {
 /// stage of this delay is one part of the bar, for example the wait for the alert to fire.
 fn went(day: &GameDay) -> Markup {
     let steps = [
-        ("first_bad", "until the next run"),
-        ("down", "until enough probers agree"),
-        ("firing", "until the alert fires"),
-        ("delivered", "to deliver the notification"),
+        (FirstBad, "until the next run"),
+        (Down, "until enough probers agree"),
+        (Firing, "until the alert fires"),
+        (Delivered, "to deliver the notification"),
     ];
     let mut parts: Vec<(f64, &str)> = Vec::new();
-    let mut from = at(day, "injected");
+    let mut from = at(day, Injected);
     for (end, name) in steps {
         if let (Some(begin), Some(end)) = (from, at(day, end))
             && end >= begin
             // The alert can fire before enough probers agree.
-            && at(day, "delivered").is_none_or(|delivered| end <= delivered)
+            && at(day, Delivered).is_none_or(|delivered| end <= delivered)
         {
             parts.push((end - begin, name));
             from = Some(end);
@@ -259,9 +274,9 @@ fn went(day: &GameDay) -> Markup {
 /// if, in this game day, an SLO's alert fired more than 20 s after the probe went down.
 fn how_to_page_sooner(day: &GameDay) -> Markup {
     const DOWN_FOR_S: f64 = 10.0;
-    let waited_s = at(day, "firing").zip(at(day, "down")).map_or(0.0, |(to, from)| to - from);
+    let waited_s = at(day, Firing).zip(at(day, Down)).map_or(0.0, |(to, from)| to - from);
     html! {
-        @if waited_s > 2.0 * DOWN_FOR_S && day.lanes.iter().any(|lane| lane.limit > 0.0) {
+        @if waited_s > 2.0 * DOWN_FOR_S && day.lanes.iter().flatten().any(|lane| lane.limit > 0.0) {
             p.note {
                 (duration(waited_s - DOWN_FOR_S)) " less if the probe pages too: "
                 code { "alerts: [{downFor: " (DOWN_FOR_S) "s}]" }
@@ -272,9 +287,9 @@ fn how_to_page_sooner(day: &GameDay) -> Markup {
 
 fn expected(day: &GameDay) -> Markup {
     // In a game day that neither passed nor failed, an unmet expectation is shown as unknown.
-    let is_judged = matches!(day.result.as_str(), "passed" | "failed");
-    let limit = |m: &Measured| m.within_seconds.map_or_else(|| text(&m.limit), duration);
-    let value = |m: &Measured| m.measured_seconds.map_or_else(|| text(&m.text), duration);
+    let is_judged = is_judged(day);
+    let limit = |m: &Measured| m.within_seconds.map_or_else(|| optional(&m.limit), duration);
+    let value = |m: &Measured| m.measured_seconds.map_or_else(|| optional(&m.text), duration);
     let mut failed_first: Vec<&Measured> = day.measured.iter().collect();
     failed_first.sort_by_key(|measured| measured.ok);
     html! {
@@ -295,7 +310,7 @@ fn expected(day: &GameDay) -> Markup {
                             }
                             td { b { (value(measured)) } }
                             td data-l="within" { (limit(measured)) }
-                            td.dim { (text(&measured.note)) }
+                            td.dim { (optional(&measured.note)) }
                         }
                     }
                 }

@@ -6,13 +6,13 @@ mod advice;
 
 use jiff::Timestamp;
 use maud::{Markup, html};
+use probity_api::{AlertState, Annotation, Episode, History, Hold, Object, Probe, Slo, Verdict};
 use probity_core::alerting::AlertSource;
 
 use self::advice::Advice;
 use crate::attention::{Handling, acknowledge_button, outage, place, subject};
 use crate::charts::{Axis, lane, readout, strip};
 use crate::controls::{note_form, silence_form};
-use crate::history::History;
 use crate::marks::{Mark, mark, runs_by_prober, with_commands};
 use crate::runs::{failure, ladder, newest_bad, newest_bad_runs};
 use crate::shell::{Head, Section, Site, document, probe_path, slo_path};
@@ -20,8 +20,9 @@ use crate::slo::outlook;
 use crate::surroundings::{Spending, Surroundings};
 use crate::times::{Now, clock, moment};
 use crate::troubled::failing_check;
-use crate::view::{Annotation, Episode, Hold, Object, Probe, Slo};
-use crate::words::{between, capitalized, duration, names, percent, text, thousands};
+use crate::words::{
+    between, capitalized, duration, names, optional, percent, text, thousands, zone_name,
+};
 
 /// What the page of an incident shows.
 #[derive(Debug, Clone, Default)]
@@ -107,8 +108,9 @@ pub fn incident(site: &Site, view: &Incident) -> String {
                 @if view.probe.is_some() { (for_whom(view, now)) } @else { section hidden {} }
                 (who_knows(&handling, &silence_form(&site.may, &view.episode), now))
                 (cost(view, now))
-                @if let Some(Probe { kind, checks, .. }) = view.present() {
-                    div.o6 { (newest_bad_runs(kind, checks, &view.around.trace_url, now)) }
+                @if let Some(probe) = view.present() {
+                    @let trace_url = &view.around.trace_url;
+                    div.o6 { (newest_bad_runs(&probe.kind, probe.checks(), trace_url, now)) }
                 }
             }
         }
@@ -129,14 +131,15 @@ fn for_whom(view: &Incident, now: Now<'_>) -> Markup {
         @for zone in &view.history.zones {
             @let (shares, bad) = (zone.bad_shares(), thousands(zone.bad.iter().sum()));
             @let value = html! { (readout(&bad, &shares, percent)) " bad" };
-            (lane(&html! { (zone.name()) }, &strip(&shares, 0.01, 20, &zone.name()), &value))
+            @let name = zone_name(zone);
+            (lane(&html! { (name) }, &strip(&shares, 0.01, 20, &name), &value))
         }
     };
     html! {
         section.first.o2 {
             @if let Some(probe) = view.present() {
                 h2 { "For whom" small { (place(probe)) } }
-                (runs_by_prober(failing_check(&probe.checks)))
+                (runs_by_prober(failing_check(probe.checks())))
                 p.note { "A run every " (duration(view.around.interval_seconds)) ", newest last." }
             } @else {
                 h2 { "For whom" }
@@ -166,7 +169,7 @@ fn cost(view: &Incident, now: Now<'_>) -> Markup {
 }
 
 fn buttons(view: &Incident) -> Markup {
-    let Object { metadata, status } = &view.episode;
+    let Object { metadata, status, .. } = &view.episode;
     html! {
         @if status.resolved_at.is_none() && status.acknowledged.is_none() {
             @let source = AlertSource::parse(&status.slo);
@@ -184,13 +187,13 @@ fn head(view: &Incident, now: Now<'_>) -> Head {
     let summary = episode.annotations.get("summary").map_or("This alert fired", String::as_str);
     let handling = Handling::of_incident(episode, &view.held_by);
     let is_open = episode.resolved_at.is_none();
-    let down = view.probe.as_ref().filter(|probe| is_open && probe.status.verdict == "down");
+    let down = view.probe.as_ref().filter(|probe| is_open && probe.status.verdict == Verdict::Down);
     let about = match &view.probe {
         Some(probe) => text(&probe.metadata.name),
         None => subject(AlertSource::parse(&episode.slo)),
     };
     // The summary was written when the alert fired, and is in the present tense.
-    let is_firing = episode.state == "firing";
+    let is_firing = episode.state == AlertState::Firing;
     let sentence = match down {
         Some(probe) => outage(probe, now),
         None if is_firing => format!("{}.", capitalized(&text(summary))),
@@ -199,7 +202,7 @@ fn head(view: &Incident, now: Now<'_>) -> Head {
     };
     let mut head = Head::new(Section::Incidents, handling.tone(), summary, sentence);
     head.more = html! {
-        @if let Some(probe) = down && let Some((_, run)) = newest_bad(&probe.status.checks) {
+        @if let Some(probe) = down && let Some((_, run)) = newest_bad(probe.status.checks()) {
             @let (step, what) = failure(&probe.status.kind, run);
             (step) " " (what) " since " (clock(view.first_bad(), now))
             @if let Some(change) = view.around.change_before(view.first_bad()) {
@@ -216,19 +219,19 @@ fn head(view: &Incident, now: Now<'_>) -> Head {
 /// A sentence that says when the incident fired, and whether it is still firing.
 fn state(episode: &Episode, now: Now<'_>) -> Markup {
     let fired = moment(episode.fired_at, now);
-    match (episode.state.as_str(), episode.resolved_at) {
+    match (&episode.state, episode.resolved_at) {
         (_, Some(at)) => html! {
             "It fired at " (fired) " and was resolved at " (moment(at, now)) ", after "
             (between(episode.fired_at, at)) "."
         },
-        ("firing", _) => html! { "Firing since " (fired) "." },
+        (AlertState::Firing, _) => html! { "Firing since " (fired) "." },
         _ => html! { "It fired at " (fired) ", and it is better now." },
     }
 }
 
 fn why(view: &Incident, now: Now<'_>) -> Markup {
     let (first_bad, fine) = (view.first_bad(), &view.around.fine_neighbours);
-    let bad = view.present().and_then(|probe| Some((&probe.kind, newest_bad(&probe.checks)?.1)));
+    let bad = view.present().and_then(|probe| Some((&probe.kind, newest_bad(probe.checks())?.1)));
     let bad = bad.filter(|(_, run)| run.at >= first_bad);
     let mut ended = view.around.failures().filter_map(|event| Some((event, event.to?)));
     let lines = view.annotation("description").lines();
@@ -293,8 +296,8 @@ fn timeline(view: &Incident, form: &Markup, now: Now<'_>) -> Markup {
     if view.first_bad() < episode.fired_at {
         all.push((view.first_bad(), "The failure began".to_owned()));
     }
-    if let Some(probe) = view.present().filter(|probe| probe.verdict == "down") {
-        all.push((probe.since, "Down: enough probers agree".to_owned()));
+    if let Some(probe) = view.present().filter(|probe| probe.verdict == Verdict::Down) {
+        all.push((probe.since.unwrap_or_default(), "Down: enough probers agree".to_owned()));
     }
     if let Some(at) = episode.cooling_since.filter(|at| Some(*at) != episode.resolved_at) {
         all.push((at, "It got better".to_owned()));
@@ -319,7 +322,7 @@ fn timeline(view: &Incident, form: &Markup, now: Now<'_>) -> Markup {
         all.push((change.from, format!("Change: {}", text(&change.name))));
     }
     for Object { status: note, .. } in &view.notes {
-        all.push((note.at, format!("{}: {}", text(&note.actor), text(&note.text))));
+        all.push((note.at, format!("{}: {}", optional(&note.actor), text(&note.text))));
     }
     all.sort_by_key(|(at, _)| std::cmp::Reverse(*at));
     html! {

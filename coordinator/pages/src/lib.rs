@@ -18,7 +18,6 @@ mod findings;
 mod fleet;
 mod gameday;
 mod healthy;
-pub mod history;
 mod incident;
 mod lists;
 mod login;
@@ -37,7 +36,6 @@ mod tests;
 mod times;
 mod trends;
 mod troubled;
-pub mod view;
 mod words;
 
 pub use controls::{Namespaces, Permissions};
@@ -48,7 +46,9 @@ pub use gameday::{gameday, gameday_report};
 pub use healthy::{Group, TRENDS_MAX};
 pub use incident::{Incident, Link, incident};
 pub use lists::table::contains_words;
-pub use lists::{PROBES_PER_PAGE, ProbeList, ProbeRow, gamedays, incidents, probes, slos};
+pub use lists::{
+    PROBES_PER_PAGE, ProbeList, ProbeRow, ProbeState, gamedays, incidents, probes, slos,
+};
 pub use login::{Login, login};
 pub use overview::overview;
 pub use probe::{ProbePage, RANGES, probe};

@@ -3,12 +3,12 @@
 
 use jiff::Timestamp;
 use maud::{Markup, html};
+use probity_api::{Outcomes, Voter};
 use probity_proto::reason::Class;
 use probity_proto::text::{printable, shorten};
 
 use crate::times::Now;
-use crate::view::{Outcomes, Voter};
-use crate::words::{reason, text};
+use crate::words::text;
 
 /// Renders a sentence as HTML. Text between backticks becomes code.
 ///
@@ -57,13 +57,12 @@ pub(crate) fn mark(mark: Mark) -> Markup {
 /// The small chart of a prober's newest runs shows at most this many runs.
 const RUNS_SHOWN: usize = 30;
 
-/// The outcome of each of a prober's newest runs, oldest first: `good`, or the reason why the run
-/// was not good.
-fn newest(voter: &Voter) -> Vec<&str> {
+/// The outcome of each of a prober's newest runs, oldest first.
+fn newest(voter: &Voter) -> Vec<Class> {
     let runs = voter.recent.iter().flat_map(|o: &Outcomes| {
-        std::iter::repeat_n(o.reason.as_str(), (o.count as usize).min(RUNS_SHOWN))
+        std::iter::repeat_n(o.reason.class(), (o.count as usize).min(RUNS_SHOWN))
     });
-    let all: Vec<&str> = runs.collect();
+    let all: Vec<Class> = runs.collect();
     all[all.len().saturating_sub(RUNS_SHOWN)..].to_vec()
 }
 
@@ -72,10 +71,10 @@ fn newest(voter: &Voter) -> Vec<&str> {
 pub(crate) fn ticks(voter: &Voter) -> Markup {
     let shown = newest(voter);
     let (mut good, mut bad) = (String::new(), String::new());
-    for (i, reason) in shown.iter().enumerate() {
+    for (i, class) in shown.iter().enumerate() {
         // The newest run is at the right end.
         let x = (RUNS_SHOWN - shown.len() + i) * 1000 / RUNS_SHOWN + 16;
-        match class(reason) {
+        match class {
             Class::Good => good += &format!("M{x} 15v-5"),
             Class::Bad => bad += &format!("M{x} 15v-14"),
             Class::Missed => {}
@@ -91,31 +90,24 @@ pub(crate) fn ticks(voter: &Voter) -> Markup {
     }
 }
 
-fn bad_runs(runs: &[&str]) -> String {
-    let bad = runs.iter().filter(|reason| class(reason) == Class::Bad).count();
+fn bad_runs(runs: &[Class]) -> String {
+    let bad = runs.iter().filter(|class| **class == Class::Bad).count();
     format!("{bad} of {} bad", runs.len())
-}
-
-/// Classifies a run as good, bad or missed. `label` names the reason for the run's outcome, such as
-/// `status_mismatch`. An unknown label comes from a prober with a newer version, and counts as bad.
-pub(crate) fn class(label: &str) -> Class {
-    reason(label).map_or(Class::Bad, |reason| reason.class())
 }
 
 /// The newest runs of a target, a row for each prober.
 pub(crate) fn runs_by_prober(voters: &[Voter]) -> Markup {
     const ROWS: usize = 8;
     // A zone is a better label than a prober's name, unless several probers share the zone.
-    let has_own_zone = |voter: &Voter| {
-        !voter.zone.is_empty() && voters.iter().filter(|v| v.zone == voter.zone).count() == 1
+    let label = |voter: &Voter| match voter.zone.as_deref() {
+        Some(zone) if voters.iter().filter(|v| v.zone == voter.zone).count() == 1 => text(zone),
+        _ => text(&voter.prober),
     };
     html! {
         ul.zt {
             @for voter in voters.iter().take(ROWS) {
                 li {
-                    span title=(text(&voter.prober)) {
-                        (text(if has_own_zone(voter) { &voter.zone } else { &voter.prober }))
-                    }
+                    span title=(text(&voter.prober)) { (label(voter)) }
                     (ticks(voter))
                     span { (bad_runs(&newest(voter))) }
                 }
@@ -215,7 +207,7 @@ mod tests {
     fn voter(recent: &[(u32, &str)]) -> Voter {
         let outcomes = |(count, reason): &(u32, &str)| Outcomes {
             count: *count,
-            reason: (*reason).to_owned(),
+            reason: (*reason).to_owned().into(),
         };
         Voter {
             prober: "fra-1".to_owned(),

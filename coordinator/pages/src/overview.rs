@@ -1,6 +1,7 @@
 //! The overview, which is the first page. It shows whether anything needs a person.
 
 use maud::{Markup, html};
+use probity_api::{Metadata, Problem, Status, Verdict};
 
 use crate::attention::{Handling, outage, pause};
 use crate::findings::{Findings, Firing, Overview};
@@ -11,7 +12,6 @@ use crate::shell::{Head, Section, Site, Tone, document};
 use crate::times::{Now, moment};
 use crate::trends::{FEW_PROBES, coverage};
 use crate::troubled::{actions, needs_you, not_paging};
-use crate::view::{Alert, Object, Probe};
 use crate::words::{capitalized, count, names, names_of, text, thousands};
 
 /// Builds the overview, which is the home page of the dashboard.
@@ -70,11 +70,11 @@ fn subjects(alerts: &[Firing<'_>]) -> String {
 /// The tone, title and headline of the overview while there are no urgent alerts.
 fn calm(now: Now<'_>, view: &Overview, found: &Findings<'_>) -> (Tone, String, String) {
     let words = text(&view.search.words);
-    let named = |verdict: &str| -> Vec<&str> {
+    let named = |verdict: Verdict| -> Vec<&str> {
         let of = found.probes.iter().filter(|p| p.status.verdict == verdict);
         of.filter(|p| pause(&p.status).is_none()).map(|p| p.metadata.name.as_str()).collect()
     };
-    let (down, unknown) = (named("down"), named("unknown"));
+    let (down, unknown) = (named(Verdict::Down), named(Verdict::Unknown));
     let tickets: Vec<_> = found.other_tickets().collect();
     let say = |tone, title: &str, sentence: String| (tone, title.to_owned(), sentence);
     match (&down[..], &tickets[..], &unknown[..]) {
@@ -107,8 +107,8 @@ fn calm(now: Now<'_>, view: &Overview, found: &Findings<'_>) -> (Tone, String, S
             let title = format!("{who} unknown");
             say(Tone::Finding, &title, format!("It is not known whether {who} {verb} up."))
         }
-        _ if !named("up").is_empty() => {
-            let sentence = format!("Some zones cannot reach {}.", names(named("up")));
+        _ if !named(Verdict::Up).is_empty() => {
+            let sentence = format!("Some zones cannot reach {}.", names(named(Verdict::Up)));
             say(Tone::Finding, "a path is broken", sentence)
         }
         _ => say(Tone::Fine, "all up", all_up(view, &words)),
@@ -168,12 +168,17 @@ fn more(now: Now<'_>, view: &Overview, found: &Findings<'_>) -> Markup {
 /// Problems of the cluster that no other part of the page shows, such as a receiver without its
 /// secret.
 pub(crate) fn remarks<'a>(site: &'a Site, view: &Overview) -> Vec<&'a str> {
-    let is_shown = |line: &str| {
-        let of_probe = |p: &Object<Probe>| {
-            line.starts_with(&format!("{}/{}", p.metadata.namespace, p.metadata.name))
-        };
-        let of_alert = |a: &Object<Alert>| line.starts_with(&format!("alert {} ", a.metadata.name));
-        view.troubled.iter().any(of_probe) || view.alerts.items.iter().any(of_alert)
+    let Status { problems, degraded, .. } = &site.status;
+    if problems.is_empty() {
+        // `probity top` can read from an older coordinator, which sends only the sentences.
+        return degraded.iter().map(String::as_str).collect();
+    }
+    let names = |name: &Option<String>, of: &Metadata| {
+        name.as_ref().and_then(|name| name.split_once('/')) == Some((&of.namespace, &of.name))
     };
-    site.status.degraded.iter().map(String::as_str).filter(|line| !is_shown(line)).collect()
+    let is_shown = |problem: &Problem| {
+        view.troubled.iter().any(|probe| names(&problem.probe, &probe.metadata))
+            || view.alerts.items.iter().any(|alert| names(&problem.alert, &alert.metadata))
+    };
+    problems.iter().filter(|problem| !is_shown(problem)).map(|p| p.message.as_str()).collect()
 }

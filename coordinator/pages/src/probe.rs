@@ -3,12 +3,12 @@
 mod past;
 
 use maud::{Markup, html};
+use probity_api::{Alert, Check, History, List, Object, Outcome, Probe, Slo, Verdict};
 use probity_core::alerting::AlertSource;
 use probity_proto::text::printable_lines;
 
 use crate::attention::{Handling, outage, pause, place, source};
 use crate::failures::failures;
-use crate::history::History;
 use crate::marks::{Mark, mark, ticks};
 use crate::runs::{failure, newest_bad, newest_bad_runs, reach};
 use crate::shell::{Head, Section, Site, Tone, document, incident_path, slo_path};
@@ -16,8 +16,7 @@ use crate::slo::outlook;
 use crate::surroundings::Surroundings;
 use crate::times::{Now, ago, moment};
 use crate::troubled::state_mark;
-use crate::view::{Alert, Check, List, Object, Probe, Slo};
-use crate::words::{between, capitalized, count, duration, text, thousands};
+use crate::words::{between, capitalized, count, duration, optional, text, thousands};
 
 pub use past::RANGES;
 
@@ -85,11 +84,11 @@ pub fn probe(site: &Site, view: &ProbePage) -> String {
         @if probe.check_count > 1 { (targets(probe, now)) }
         div.half {
             div {
-                (newest_bad_runs(&probe.kind, &probe.checks, &view.around.trace_url, now))
+                (newest_bad_runs(&probe.kind, probe.checks(), &view.around.trace_url, now))
                 section { h2 { "Definition" } pre { code { (printable_lines(&view.definition)) } } }
             }
             div {
-                (probers(&probe.checks, now))
+                (probers(probe.checks(), now))
                 (of_history(view, "zones", || past::zone_counts(&view.chosen)))
                 (budgets(view, now))
             }
@@ -111,22 +110,26 @@ fn head(view: &ProbePage, now: Now<'_>) -> Head {
     let name = text(&metadata.name);
     let alert = view.alert().map(Handling::of);
     let tone = alert.as_ref().map_or(Tone::Fine, Handling::tone);
-    let (tone, state, sentence) = match (probe.verdict.as_str(), pause(probe)) {
+    let (tone, state, sentence) = match (&probe.verdict, pause(probe)) {
         (_, Some(pause)) => {
             let (until, by) = (moment(pause.end, now), text(&pause.name));
             (tone, "paused", format!("{name} is paused until {until} by maintenance {by}."))
         }
-        ("up", _) if probe.cut_off().next().is_some() => {
+        (Verdict::Up, _) if probe.cut_off().next().is_some() => {
             (tone.max(Tone::Finding), "partly up", format!("{name} fails {}.", place(probe)))
         }
-        ("up", _) => (tone, "up", format!("{name} has been up for {}.", between(probe.since, now))),
-        ("down", _) => (tone.max(Tone::Finding), "down", outage(&view.probe, now)),
+        (Verdict::Up, _) => (
+            tone,
+            "up",
+            format!("{name} has been up for {}.", between(probe.since.unwrap_or_default(), now)),
+        ),
+        (Verdict::Down, _) => (tone.max(Tone::Finding), "down", outage(&view.probe, now)),
         _ => (tone.max(Tone::Finding), "unknown", format!("The state of {name} is not known.")),
     };
     let title = format!("{name} is {state}");
     let mut head = Head::new(Section::Probes, tone, &title, capitalized(&sentence));
     head.more = html! {
-        @if let (Some((_, run)), "down") = (newest_bad(&probe.checks), probe.verdict.as_str()) {
+        @if let (Some((_, run)), Verdict::Down) = (newest_bad(probe.checks()), &probe.verdict) {
             @let (step, what) = failure(&probe.kind, run);
             (step) " " (what) ". "
         }
@@ -136,11 +139,13 @@ fn head(view: &ProbePage, now: Now<'_>) -> Head {
         @if let Some(why) = &probe.nobody { "No prober runs it: " (text(why)) ". " }
         @if !probe.target.contains("://") { (text(&probe.kind)) " " }
         (text(&probe.target)) ", every "
-        (duration(view.around.interval_seconds)) " from " (count(probe.prober_count, "prober")) "."
+        (duration(view.around.interval_seconds)) " from "
+        (count(probe.prober_count as u64, "prober")) "."
     };
     head.actions = html! {
         p.act {
-            @if let Some(path) = view.alert().and_then(|alert| incident_path(&alert.episode)) {
+            @let episode = view.alert().and_then(|alert| alert.episode.as_deref());
+            @if let Some(path) = episode.and_then(incident_path) {
                 a.btn.one href=(path) { "Open the incident" }
             }
             @if let Some(slo) = view.slos().next() {
@@ -154,18 +159,18 @@ fn head(view: &ProbePage, now: Now<'_>) -> Head {
 /// The targets of a probe that has several. Those that are not up come first.
 fn targets(probe: &Probe, now: Now<'_>) -> Markup {
     const SHOWN: usize = 50;
-    let mut checks: Vec<&Check> = probe.checks.iter().collect();
-    checks.sort_by_key(|check| check.verdict == "up");
+    let mut checks: Vec<&Check> = probe.checks().iter().collect();
+    checks.sort_by_key(|check| check.verdict == Verdict::Up);
     html! {
         section {
-            h2 { "Targets" small { (thousands(probe.check_count)) } }
+            h2 { "Targets" small { (thousands(probe.check_count as u64)) } }
             table.t {
                 thead { tr { th { "Target" } th { "For" } th { "Newest bad run" } } }
                 tbody {
                     @for check in checks.iter().take(SHOWN) {
                         tr {
                             td { (mark(check_mark(check))) (text(&check.target)) }
-                            td.nw { (between(check.since, now)) }
+                            td.nw { (between(check.since.unwrap_or_default(), now)) }
                             td {
                                 @if let Some((_, run)) = newest_bad(std::slice::from_ref(check)) {
                                     (reach(&probe.kind, run))
@@ -183,7 +188,7 @@ fn targets(probe: &Probe, now: Now<'_>) -> Markup {
 }
 
 fn check_mark(check: &Check) -> Mark {
-    match check.findings.iter().any(|finding| finding.what == "path_broken") {
+    match check.has_broken_path() {
         true => Mark::Path,
         false => state_mark(&check.verdict),
     }
@@ -204,12 +209,12 @@ fn probers(checks: &[Check], now: Now<'_>) -> Markup {
                             td { (text(&voter.prober)) }
                             td { (ticks(voter)) }
                             td {
-                                @if voter.last_reason == "good" {
+                                @if voter.last_reason == Some(Outcome::GOOD) {
                                     (duration(voter.last_duration_seconds.unwrap_or(0.0)))
                                 } @else {
-                                    span.bad-t { (text(&voter.last_reason.replace('_', " "))) }
+                                    span.bad-t { (optional(&voter.last_reason).replace('_', " ")) }
                                 }
-                                ", " (ago(voter.last_at, now))
+                                @if let Some(at) = voter.last_at { ", " (ago(at, now)) }
                             }
                         }
                     }

@@ -2,16 +2,17 @@
 
 use jiff::Timestamp;
 use maud::{Markup, html};
+use probity_api::{Annotation, Object, Verdict};
 use probity_core::alerting::AlertSource;
 use probity_proto::severity::is_urgent;
 
 use crate::attention::subject;
 use crate::findings::Overview;
+use crate::gameday;
 use crate::marks::{Bar, HORIZON_S, horizon};
 use crate::shell::game_day_path;
 use crate::times::{Now, ago};
-use crate::view::{Annotation, Object};
-use crate::words::text;
+use crate::words::{optional, text};
 
 /// Draws the timeline of the last 12 hours for the overview page. The timeline shows incidents,
 /// maintenances, game days, and announced changes such as deployments.
@@ -22,7 +23,7 @@ pub(crate) fn last_hours(now: Now<'_>, view: &Overview) -> Markup {
         from: day.status.started_at,
         to: day.status.ended_at.unwrap_or(now.at),
         class: "made",
-        name: format!("game day {}", text(&day.status.scenario)),
+        name: format!("game day {}", text(&day.status.plan.scenario)),
     });
     let maintenances = view.windows.iter().map(|window| Bar {
         from: window.from,
@@ -48,12 +49,17 @@ pub(crate) fn last_hours(now: Now<'_>, view: &Overview) -> Markup {
 /// down probe wins. Next comes the oldest urgent incident, and then the oldest incident that is not
 /// urgent.
 fn outages(now: Now<'_>, view: &Overview) -> Vec<Bar> {
-    let down = view.troubled.iter().filter(|probe| probe.status.verdict == "down");
-    let down = down.map(|Object { metadata, status }| {
-        let bar = Bar { from: status.since, to: now.at, class: "down", name: text(&metadata.name) };
+    let down = view.troubled.iter().filter(|probe| probe.status.verdict == Verdict::Down);
+    let down = down.map(|Object { metadata, status, .. }| {
+        let bar = Bar {
+            from: status.since.unwrap_or_default(),
+            to: now.at,
+            class: "down",
+            name: text(&metadata.name),
+        };
         (&metadata.namespace, bar)
     });
-    let alerts = view.episodes.items.iter().rev().map(|Object { metadata, status }| {
+    let alerts = view.episodes.items.iter().rev().map(|Object { metadata, status, .. }| {
         let mut slos =
             view.slos.items.iter().filter(|s| s.metadata.namespace == metadata.namespace);
         let probe = slos.find(|slo| slo.metadata.name == status.slo).map(|s| text(&s.status.probe));
@@ -83,19 +89,19 @@ pub(crate) fn what_changed(now: Now<'_>, view: &Overview) -> Markup {
     const SHOWN: usize = 8;
     let mut all: Vec<(Timestamp, Markup)> = Vec::new();
     for change in &view.changes.items {
-        let Annotation { at, text: what, actor, author } = &change.status;
-        let by = if author.is_empty() { actor } else { author };
-        all.push((*at, html! { (text(what)) " " small { "by " (text(by)) } }));
+        let Annotation { at, text: what, actor, author, .. } = &change.status;
+        let by = if author.is_none() { actor } else { author };
+        all.push((*at, html! { (text(what)) " " small { "by " (optional(by)) } }));
     }
     for window in &view.maintenances.items {
         if let Some(start) = window.status.start {
-            let (name, phase) = (text(&window.metadata.name), text(&window.status.phase));
+            let (name, phase) = (text(&window.metadata.name), text(window.status.phase.as_str()));
             all.push((start, html! { "Maintenance " (name) " " small { (phase) } }));
         }
     }
     for day in &view.game_days.items {
-        let result = if day.status.result.is_empty() { "running" } else { &day.status.result };
-        let (path, scenario) = (game_day_path(&day.metadata), text(&day.status.scenario));
+        let result = gameday::result(&day.status);
+        let (path, scenario) = (game_day_path(&day.metadata), text(&day.status.plan.scenario));
         let what = html! { "Game day " a href=(path) { (scenario) } " " small { (text(result)) } };
         all.push((day.status.started_at, what));
     }

@@ -2,11 +2,11 @@
 //! and how the run spent its time.
 
 use maud::{Markup, html};
+use probity_api::{Check, Run, Voter};
 use probity_proto::reason::Class;
 
-use crate::marks::{Mark, class, mark};
+use crate::marks::{Mark, mark};
 use crate::times::{Now, clock, date};
-use crate::view::{Check, Run, Voter};
 use crate::words::{duration, text};
 
 /// The step in which a run failed, and what happened there: `("TCP", "refused")` or
@@ -26,7 +26,7 @@ pub(crate) fn failure(kind: &str, run: &Run) -> (&'static str, String) {
         ("transfer_", "body"),
         ("body_", "body"),
     ];
-    let reason = run.reason.as_str();
+    let reason = &*run.reason.to_string();
     let found = STEPS.iter().find_map(|(prefix, step)| Some((*step, reason.strip_prefix(prefix)?)));
     let answer = if kind.starts_with("http") { "HTTP" } else { "answer" };
     let (step, rest) = found.unwrap_or_else(|| {
@@ -37,11 +37,9 @@ pub(crate) fn failure(kind: &str, run: &Run) -> (&'static str, String) {
             false => (answer, reason),
         }
     });
-    // The message is `status 502, want 200-299`.
-    let status = run.message.strip_prefix("status ").and_then(|rest| rest.split(',').next());
-    match status {
-        Some(status) if reason == "status_mismatch" => (step, text(status)),
-        _ => (step, text(&rest.replace('_', " "))),
+    match run.http_status {
+        Some(status) => (step, status.to_string()),
+        None => (step, text(&rest.replace('_', " "))),
     }
 }
 
@@ -96,7 +94,7 @@ pub(crate) fn newest_bad(checks: &[Check]) -> Option<(&Voter, &Run)> {
 fn bad_runs(checks: &[Check]) -> Vec<(&Voter, &Run)> {
     let voters = checks.iter().flat_map(|check| &check.probers);
     let runs = voters.flat_map(|voter| voter.details.iter().map(move |run| (voter, run)));
-    let mut bad: Vec<_> = runs.filter(|(_, run)| class(&run.reason) == Class::Bad).collect();
+    let mut bad: Vec<_> = runs.filter(|(_, run)| run.reason.class() == Class::Bad).collect();
     bad.sort_by_key(|(_, run)| std::cmp::Reverse(run.at));
     bad
 }
@@ -112,7 +110,7 @@ pub(crate) fn newest_bad_runs(
     const SHOWN: usize = 8;
     let mut bad = bad_runs(checks);
     // Only the first run of an outage traces the network path, so keep that run in the list.
-    if let Some(traced) = bad.iter().position(|(_, run)| !run.path.is_empty()) {
+    if let Some(traced) = bad.iter().position(|(_, run)| run.path.is_some()) {
         bad.swap(traced.min(SHOWN - 1), traced);
     }
     let shown = &bad[..bad.len().min(SHOWN)];
@@ -166,7 +164,7 @@ fn phase_class(name: &str) -> String {
 
 fn details(run: &Run, trace_url: &str, now: Now<'_>) -> Markup {
     // The trace id comes from a prober and could be any text, so only hex digits go into a link.
-    let has_link = !trace_url.is_empty() && run.trace_id.bytes().all(|b| b.is_ascii_hexdigit());
+    let has_link = |id: &str| !trace_url.is_empty() && id.bytes().all(|b| b.is_ascii_hexdigit());
     html! {
         div.detail {
             ul.legend {
@@ -178,8 +176,8 @@ fn details(run: &Run, trace_url: &str, now: Now<'_>) -> Markup {
                 }
             }
             dl.kv {
-                @if !run.message.is_empty() { dt { "Error" } dd { (text(&run.message)) } }
-                @if !run.peer.is_empty() { dt { "Peer" } dd { (text(&run.peer)) } }
+                @if let Some(message) = &run.message { dt { "Error" } dd { (text(message)) } }
+                @if let Some(peer) = &run.peer { dt { "Peer" } dd { (text(peer)) } }
                 @if let Some(at) = run.certificate_expires_at {
                     dt { "Certificate" }
                     dd {
@@ -187,18 +185,16 @@ fn details(run: &Run, trace_url: &str, now: Now<'_>) -> Markup {
                         (now.format(at, "%-d %b %Y"))
                     }
                 }
-                @if !run.path.is_empty() {
+                @if let Some(path) = &run.path {
                     dt { "Path" }
-                    dd { @for hop in run.path.split(", ") { div { (text(hop)) } } }
+                    dd { @for hop in path.split(", ") { div { (text(hop)) } } }
                 }
-                @if !run.trace_id.is_empty() {
+                @if let Some(id) = &run.trace_id {
                     dt { "Trace" }
                     dd {
-                        @if has_link {
-                            a href=(trace_url.replace("{traceId}", &run.trace_id)) {
-                                (run.trace_id)
-                            }
-                        } @else { code { (text(&run.trace_id)) } }
+                        @if has_link(id) {
+                            a href=(trace_url.replace("{traceId}", id)) { (id) }
+                        } @else { code { (text(id)) } }
                     }
                 }
             }
@@ -208,15 +204,18 @@ fn details(run: &Run, trace_url: &str, now: Now<'_>) -> Markup {
 
 #[cfg(test)]
 mod tests {
+    use probity_api::Phase;
+    use probity_proto::v1::Reason;
+
     use super::*;
-    use crate::view::Phase;
 
     #[test]
     fn reach_names_the_steps_before_the_failed_one() {
         let phase = |name: &str| Phase { name: name.to_owned(), ..Phase::default() };
         let run = Run {
-            reason: "status_mismatch".to_owned(),
-            message: "status 502, want 200-299".to_owned(),
+            reason: Reason::StatusMismatch.into(),
+            message: Some("IPv6: status 502, want 200-299".to_owned()),
+            http_status: Some(502),
             phases: ["resolve", "connect", "tls", "request"].map(phase).into(),
             ..Run::default()
         };
@@ -224,9 +223,9 @@ mod tests {
         for part in ["<li>DNS</li><li>TCP</li><li>TLS</li><li class=\"x\">", "HTTP 502"] {
             assert!(drawn.contains(part), "{part} is not in {drawn}");
         }
-        let run = Run { reason: "connection_reset".to_owned(), ..run };
+        let run = Run { reason: Reason::ConnectionReset.into(), http_status: None, ..run };
         assert_eq!(failure("http", &run), ("HTTP", "connection reset".to_owned()));
-        let run = Run { reason: "connect_refused".to_owned(), ..run };
+        let run = Run { reason: Reason::ConnectRefused.into(), ..run };
         let drawn = reach("http", &run).into_string();
         assert!(
             drawn.contains("<li>DNS</li><li class=\"x\">") && drawn.contains("TCP refused"),

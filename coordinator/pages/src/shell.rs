@@ -2,12 +2,12 @@
 //! footer. The footer shows how reliable the data is.
 
 use maud::{DOCTYPE, Markup, html};
+use probity_api::{AsOf, Member, Metadata, Status};
 use probity_proto::text::printable_lines;
 
 use crate::controls::Permissions;
 use crate::search::Search;
 use crate::times::{Now, Zone, clock};
-use crate::view::{Member, Metadata, Status};
 use crate::words::{capitalized, count, duration, text, thousands};
 
 /// The data that all pages share: the cluster's status and the viewer's settings.
@@ -15,6 +15,8 @@ use crate::words::{capitalized, count, duration, text, thousands};
 pub struct Site {
     /// The state of the cluster.
     pub status: Status,
+    /// The moment that `status` describes.
+    pub as_of: AsOf,
     /// Whether the data is known to be up to date, because a quorum of coordinators confirmed it.
     /// If false, the data may be stale.
     pub is_live: bool,
@@ -30,7 +32,7 @@ impl Site {
     /// Returns the moment that the page treats as "now", together with the viewer's time zone. This
     /// moment is the timestamp of the cluster's status.
     pub(crate) fn now(&self) -> Now<'_> {
-        Now { at: self.status.as_of.time, zone: &self.zone }
+        Now { at: self.as_of.time, zone: &self.zone }
     }
 }
 
@@ -149,7 +151,7 @@ pub(crate) fn document(site: &Site, head: &Head, main: &Markup) -> String {
             a.skip href="#main" { "Skip to the content" }
             (header(site, head))
             main #main { (main) }
-            (footer(&site.status))
+            (footer(site))
             (patterns())
             (keys())
         }
@@ -226,14 +228,14 @@ fn header(site: &Site, head: &Head) -> Markup {
 }
 
 /// Shows how reliable the data is: its age, and the health of coordinators and probers.
-fn footer(status: &Status) -> Markup {
+fn footer(Site { status, as_of, .. }: &Site) -> Markup {
     let reached = status.members.iter().filter(|m: &&Member| m.reachable != Some(false)).count();
     let probers = &status.probers;
     let healthy = probers.alive.saturating_sub(probers.sick);
     let runs = &status.runs;
     html! {
         footer {
-            span.age { "Live, " (duration(status.as_of.age_seconds)) " old" }
+            span.age { "Live, " (duration(as_of.age_seconds)) " old" }
             span { (reached) " of " (count(status.members.len() as u64, "coordinator")) }
             span { (healthy) " of " (count(probers.total, "prober")) " healthy" }
             @if runs.planned > 0 {

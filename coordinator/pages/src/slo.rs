@@ -4,6 +4,7 @@ mod budget;
 mod sensitivity;
 
 use maud::{Markup, html};
+use probity_api::{Alert, AlertState, List, Metadata, Object, Rule, Slo};
 use probity_core::alerting::AlertSource;
 
 use crate::attention::{Handling, source};
@@ -11,11 +12,10 @@ use crate::marks::{Mark, mark};
 use crate::shell::{Head, Section, Site, Tone, document, probe_path};
 use crate::surroundings::{EventKind, Spending, Surroundings};
 use crate::times::{Now, moment};
-use crate::view::{Alert, List, Metadata, Object, Rule, Slo};
 use crate::words::{between, duration, names, percent, text};
 
 fn is_firing(rule: &Rule) -> bool {
-    rule.state == "firing"
+    rule.state == AlertState::Firing
 }
 
 /// The most urgent alert of an SLO.
@@ -139,7 +139,8 @@ fn burn_rates(site: &Site, slo: &Slo) -> Markup {
                             td { b { (text(&rule.name)) } " " small { (text(&rule.severity)) } }
                             td {
                                 (mark(if is_firing(rule) { Mark::Down } else { Mark::Up }))
-                                (text(&rule.state)) " for " (between(rule.since, site.now()))
+                                (text(rule.state.as_str()))
+                                @if let Some(at) = rule.since { " for " (between(at, site.now())) }
                             }
                             td data-l="limit" { (format!("{:.1}x", rule.burn_rate)) }
                             td { (burn(rule.long_burn, rule.burn_rate, rule.long_seconds)) }

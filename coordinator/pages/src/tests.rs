@@ -7,6 +7,7 @@ mod site;
 
 use std::collections::BTreeSet;
 
+use probity_api::List;
 use serde_json::{Value, json};
 
 use crate::*;
@@ -93,7 +94,7 @@ fn failed_game_day_says_what_it_missed_and_how_to_page_sooner() {
     day["status"]["timeline"] =
         events.map(|(at, what)| json!({"offsetSeconds": at, "what": what})).into();
 
-    let page = gameday(&site(), &of(day), &view::List::default());
+    let page = gameday(&site(), &of(day), &List::default());
 
     let [_, _, sentence, more] = head(&page);
     assert_eq!(
@@ -114,6 +115,28 @@ fn search_does_not_hide_that_somebody_is_needed_elsewhere() {
     assert_eq!(more, "1 urgent alert outside this search.");
     searched.search.words = "SEARCH".to_owned();
     assert_eq!(head(&overview(&site(), &searched))[0], "bad");
+}
+
+#[test]
+fn overview_repeats_only_the_problems_that_it_does_not_show() {
+    let problems = json!([
+        {"message": "first", "probe": "shop/checkout"},
+        {"message": "second", "probe": "shop/checkout-2"},
+        {"message": "third", "alert": "shop/search/page-1h"},
+        {"message": "fourth", "alert": "other/search/page-1h"},
+        {"message": "fifth"},
+    ]);
+    let site = Site { status: of(json!({"problems": problems})), ..site() };
+    let shown = view(&[DOWN], &[&alert("search/page-1h", "page")]);
+    assert_eq!(overview::remarks(&site, &shown), ["second", "fourth", "fifth"]);
+}
+
+#[test]
+fn overview_says_that_no_alert_covers_a_probe() {
+    let mut shown = view(&[DOWN], &[]);
+    assert!(!overview(&site(), &shown).contains("no alert covers it"));
+    shown.unnotified.insert(("shop".to_owned(), "checkout".to_owned()));
+    assert!(overview(&site(), &shown).contains("no alert covers it"));
 }
 
 #[test]

@@ -5,15 +5,14 @@
 use std::collections::BTreeMap;
 
 use maud::{Markup, html};
+use probity_api::{GameDay, GameDayPhase, List, Series};
 
 use crate::charts::strip;
-use crate::history::Series;
 use crate::marks::{Mark, mark};
 use crate::search::Grouping;
 use crate::shell::{game_day_path, probe_path};
 use crate::times::{Now, ago};
-use crate::view::{GameDay, List};
-use crate::words::{duration, names, percent, text};
+use crate::words::{duration, names, optional, percent, text};
 
 /// The overview shows each probe's uptime and alert coverage only if there are at most this many
 /// probes.
@@ -127,7 +126,7 @@ pub(crate) fn folded(trends: &[Trend], by: Grouping) -> Markup {
 pub(crate) fn coverage(trends: &[Trend], game_days: &List<GameDay>, now: Now<'_>) -> Markup {
     let (with, without): (Vec<_>, Vec<_>) = trends.iter().partition(|probe| probe.can_page);
     let named = |probes: &[&Trend]| names(probes.iter().map(|probe| probe.name.as_str()));
-    let newest = game_days.items.iter().find(|day| day.status.phase == "ended");
+    let newest = game_days.items.iter().find(|day| day.status.phase == GameDayPhase::Ended);
     html! {
         section {
             h2 { "Would somebody be paged?" }
@@ -136,7 +135,7 @@ pub(crate) fn coverage(trends: &[Trend], game_days: &List<GameDay>, now: Now<'_>
                 @if !without.is_empty() { "Not for " b { (named(&without)) } ". " }
                 @if let Some(day) = newest {
                     "The newest " a href=(game_day_path(&day.metadata)) { "game day" } ", "
-                    (ago(day.status.started_at, now)) ": " (text(&day.status.result)) "."
+                    (ago(day.status.started_at, now)) ": " (optional(&day.status.result)) "."
                 } @else {
                     "A game day shows whether the page arrives: "
                     code { "probity gameday run --help" }

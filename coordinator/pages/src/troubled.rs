@@ -4,8 +4,9 @@
 use std::collections::BTreeSet;
 
 use maud::{Markup, html};
+use probity_api::{Alert, Check, Object, Outcome, Probe, Verdict, Voter};
 
-use crate::attention::{Handling, acknowledge_button, pause, place, source};
+use crate::attention::{Handling, acknowledge_button, annotation, pause, place, source};
 use crate::findings::{Findings, Firing, Overview};
 use crate::marks::{Mark, mark, runs_by_prober, with_commands};
 use crate::runs::{failure, newest_bad, reach};
@@ -13,8 +14,7 @@ use crate::shell::{Site, Tone, incident_path, probe_path};
 use crate::slo::outlook;
 use crate::times::{Now, moment};
 use crate::trends::day_strip;
-use crate::view::{Check, Object, Probe};
-use crate::words::{between, names, text};
+use crate::words::{between, names, optional, text};
 
 /// The maximum number of urgent alerts that the overview describes in detail. Further alerts are
 /// only listed.
@@ -22,14 +22,14 @@ const IN_DETAIL: usize = 5;
 
 /// The buttons of an alert: acknowledge it, and open its incident.
 pub(crate) fn actions(firing: &Firing<'_>, is_one_of_several: bool) -> Markup {
-    let Object { metadata, status } = firing.alert;
+    let Object { metadata, status, .. } = firing.alert;
     let (source, rule) = source(metadata);
     html! {
         p.act {
             @if status.acknowledged.is_none() {
                 (acknowledge_button(&metadata.namespace, source, rule, is_one_of_several))
             }
-            @if let Some(path) = incident_path(&status.episode) {
+            @if let Some(path) = status.episode.as_deref().and_then(incident_path) {
                 a.btn href=(path) { "Open the incident" }
             }
         }
@@ -56,22 +56,27 @@ pub(crate) fn needs_you(now: Now<'_>, found: &Findings<'_>) -> Markup {
     }
 }
 
+fn incident_or_list(alert: &Alert) -> String {
+    alert.episode.as_deref().and_then(incident_path).unwrap_or_else(|| "/incidents".into())
+}
+
 fn in_detail(now: Now<'_>, firing: &Firing<'_>) -> Markup {
     let (status, namespace) = (&firing.alert.status, &firing.alert.metadata.namespace);
-    let runs = firing.probe.and_then(|probe| newest_bad(&probe.status.checks).zip(Some(probe)));
+    let runs = firing.probe.and_then(|probe| newest_bad(probe.status.checks()).zip(Some(probe)));
     html! {
         article.now {
             div {
                 h3 {
-                    a href=(incident_path(&status.episode).unwrap_or_else(|| "/incidents".into()))
-                        data-row { (mark(Mark::Down)) (firing.subject()) }
+                    a href=(incident_or_list(status)) data-row {
+                        (mark(Mark::Down)) (firing.subject())
+                    }
                     @if namespace != "default" { " " small { (text(namespace)) } }
                 }
                 @if let Some(((_, run), probe)) = runs { (reach(&probe.status.kind, run)) }
             }
             div {
                 @if let Some(probe) = firing.probe {
-                    (runs_by_prober(failing_check(&probe.status.checks)))
+                    (runs_by_prober(failing_check(probe.status.checks())))
                 } @else if firing.slo.is_some() {
                     p.dim { "The alert fires until the burn rate falls below its limit." }
                 }
@@ -83,8 +88,8 @@ fn in_detail(now: Now<'_>, firing: &Firing<'_>) -> Markup {
 
 /// Returns the probers of the first target that is down. If no target is down, returns the probers
 /// of the first target.
-pub(crate) fn failing_check(checks: &[Check]) -> &[crate::view::Voter] {
-    let down = checks.iter().find(|check| check.verdict == "down");
+pub(crate) fn failing_check(checks: &[Check]) -> &[Voter] {
+    let down = checks.iter().find(|check| check.verdict == Verdict::Down);
     down.or(checks.first()).map_or(&[], |check| &check.probers)
 }
 
@@ -95,7 +100,7 @@ fn facts(now: Now<'_>, firing: &Firing<'_>) -> Markup {
     const RECEIVERS: usize = 2;
     let status = &firing.alert.status;
     let handling = Handling::of(status);
-    let description = status.annotations.get("description").map_or("", String::as_str);
+    let description = annotation(status, "description").unwrap_or_default();
     let lines = description.lines().filter_map(|line| line.split_once(": "));
     html! {
         dl.facts {
@@ -155,12 +160,12 @@ fn troubled_probe(
     found: &Findings<'_>,
     probe: &Object<Probe>,
 ) -> Markup {
-    let Object { metadata, status } = probe;
+    let Object { metadata, status, .. } = probe;
     let trends = view.trends.iter().filter(|trend| trend.namespace == metadata.namespace);
     let day = trends.filter(|trend| trend.name == metadata.name).map(|trend| &trend.day);
-    let is_up = status.verdict == "up";
+    let is_up = status.verdict == Verdict::Up;
     // A probe without a run has had no verdict yet.
-    let has_beginning = !is_up && status.since.as_second() > 0;
+    let since = status.since.filter(|_| !is_up);
     html! {
         tr {
             td {
@@ -171,8 +176,8 @@ fn troubled_probe(
             }
             td { (what(status, site.now())) }
             td { (place(status)) }
-            td.top.nw { @if has_beginning { (between(status.since, site.now())) } }
-            td data-l="Notified:" { (notified(site, found, probe)) }
+            td.top.nw { @if let Some(since) = since { (between(since, site.now())) } }
+            td data-l="Notified:" { (notified(view, found, probe)) }
             td.wideonly { (day_strip(day)) }
         }
     }
@@ -185,23 +190,22 @@ fn waiting_alert(now: Now<'_>, firing: &Firing<'_>) -> Markup {
     html! {
         tr {
             td {
-                a href=(incident_path(&status.episode).unwrap_or_else(|| "/incidents".into()))
-                    data-row { (mark(Mark::Soon)) (firing.subject()) }
+                a href=(incident_or_list(status)) data-row { (mark(Mark::Soon)) (firing.subject()) }
             }
-            td { @if let Some(summary) = status.annotations.get("summary") { (text(summary)) } }
+            td { @if let Some(summary) = annotation(status, "summary") { (text(summary)) } }
             td {}
-            td.top.nw { (between(status.since, now)) }
+            td.top.nw { (between(status.since.unwrap_or_default(), now)) }
             td data-l="Notified:" { (knows.unwrap_or_else(|| handling.sentence(now))) }
             td {}
         }
     }
 }
 
-pub(crate) fn state_mark(verdict: &str) -> Mark {
+pub(crate) fn state_mark(verdict: &Verdict) -> Mark {
     match verdict {
-        "up" => Mark::Up,
-        "down" => Mark::Down,
-        _ => Mark::Unknown,
+        Verdict::Up => Mark::Up,
+        Verdict::Down => Mark::Down,
+        Verdict::Unknown | Verdict::Other(_) => Mark::Unknown,
     }
 }
 
@@ -213,32 +217,28 @@ pub(crate) fn what(probe: &Probe, now: Now<'_>) -> String {
     if let Some(why) = &probe.nobody {
         return format!("no prober runs it: {}", text(why));
     }
-    match newest_bad(&probe.checks).filter(|_| probe.verdict != "unknown") {
+    match newest_bad(probe.checks()).filter(|_| probe.verdict != Verdict::Unknown) {
         Some((_, run)) => {
             let (step, what) = failure(&probe.kind, run);
             format!("{step}: {what}")
         }
-        None if probe.last_reason.is_empty() => "no run yet".to_owned(),
-        None if probe.last_reason == "good" => "too few probers report".to_owned(),
-        None => text(&probe.last_reason),
+        None if probe.last_reason.is_none() => "no run yet".to_owned(),
+        None if probe.last_reason == Some(Outcome::GOOD) => "too few probers report".to_owned(),
+        None => optional(&probe.last_reason),
     }
 }
 
 /// Names the receivers that were notified about a probe's problem. If no alert covers the probe,
 /// shows how to add one instead.
-fn notified(site: &Site, found: &Findings<'_>, probe: &Object<Probe>) -> Markup {
+fn notified(view: &Overview, found: &Findings<'_>, probe: &Object<Probe>) -> Markup {
     let tickets = found.tickets.iter().filter(|firing| firing.is_about(probe));
     let receivers = tickets.flat_map(|firing| &firing.alert.status.receivers);
     let receivers: BTreeSet<&str> =
         receivers.filter(|r| r.delivered).map(|r| r.receiver.as_str()).collect();
-    let name = format!("{}/{}", probe.metadata.namespace, probe.metadata.name);
-    let is_uncovered = |line: &String| {
-        let rest = line.strip_prefix(&name);
-        rest.is_some_and(|rest| rest.starts_with([' ', '/']) && rest.contains("nobody is notified"))
-    };
+    let name = (probe.metadata.namespace.clone(), probe.metadata.name.clone());
     html! {
         @if !receivers.is_empty() { (names(receivers)) }
-        @else if site.status.degraded.iter().any(is_uncovered) {
+        @else if view.unnotified.contains(&name) {
             b.warn-t { "nobody: no alert covers it." } " Add to the probe: "
             code { "alerts: [{downFor: 5m}]" }
         }

@@ -1,6 +1,7 @@
 //! Writes numbers, durations and names as people say them: `8 min`, `a, b and 2 more`.
 
 use jiff::Timestamp;
+use probity_api::Series;
 use probity_proto::text::printable;
 use probity_proto::times;
 use probity_proto::v1::Reason;
@@ -27,8 +28,18 @@ pub(crate) fn text(text: &str) -> String {
     out
 }
 
+/// Like [`text`], for a value that can be absent. The text is then empty.
+pub(crate) fn optional(value: &Option<impl ToString>) -> String {
+    value.as_ref().map(|value| text(&value.to_string())).unwrap_or_default()
+}
+
+/// The name of the zone that a series of a history belongs to.
+pub(crate) fn zone_name(series: &Series) -> String {
+    if series.zone.is_empty() { "no zone".to_owned() } else { text(&series.zone) }
+}
+
 /// Parses a label such as `connect_refused` into a `Reason`.
-pub(crate) fn reason(label: &str) -> Option<Reason> {
+fn reason(label: &str) -> Option<Reason> {
     Reason::from_str_name(&format!("REASON_{}", label.to_ascii_uppercase()))
 }
 

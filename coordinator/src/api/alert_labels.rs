@@ -4,6 +4,7 @@
 use std::collections::{BTreeMap, HashSet};
 
 use probity_core::alerting::reach::RuleReach;
+use probity_proto::ResourceKind;
 use probity_proto::v1::Resource;
 use probity_proto::v1::resource::Spec;
 
@@ -38,7 +39,7 @@ impl AlertLabels {
                 add(label, value);
             }
         }
-        if resource.kind == "Probe" {
+        if resource.kind == ResourceKind::Probe {
             // Any probe can get Probity's built-in alert about held targets.
             add("probe", &resource.name);
         }

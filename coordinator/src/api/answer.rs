@@ -1,20 +1,21 @@
-//! Handles requests to the read API: calls the function for the request's path, and turns the
-//! result into JSON text.
+//! Handles requests to the read API: calls the function for the request's path, and returns the
+//! result as JSON text, or as typed objects for a web page.
 //!
 //! Most reads may take long, so they first wait for a permit (see `read_slots.rs`). A read of a
 //! single object skips the wait, unless that object is a probe or a prober.
 
 use std::sync::Arc;
 
-use super::as_of::AsOf;
+use probity_api::{self as wire, AsOf, ErrorCode};
+
 use super::error::ViewError;
 use super::incremental::StateReader;
-use super::page::{Content, PageSize};
+use super::item::Item;
+use super::page::{Content, Form, PageSize, to_json};
 use super::read_slots::{ReadSlots, Slot, WAITING_PER_CALLER_MAX};
 use super::request::{ReadRequest, parse_request};
 use super::scope::Scope;
-use super::survey::Survey;
-use super::{history, listing, lists, overview_json, totals};
+use super::{history, listing, lists, overview_answer, totals};
 use crate::node::ProposeError;
 
 /// Maximum number of long API reads, such as lists, that this coordinator runs at once. Further
@@ -27,7 +28,7 @@ static SLOTS: ReadSlots = ReadSlots::new(READINGS);
 /// once.
 pub(crate) async fn slot(scope: &Scope) -> Result<Slot, ViewError> {
     SLOTS.take(&scope.queue).await.ok_or_else(|| ViewError {
-        code: "too_many_reads",
+        code: ErrorCode::TooManyReads,
         message: format!(
             "{} has {WAITING_PER_CALLER_MAX} reads waiting at this coordinator, which is the \
              limit: send fewer at the same time",
@@ -46,31 +47,11 @@ pub(crate) struct Answer {
 }
 
 impl Answer {
-    fn of(content: Content, as_of: AsOf) -> Answer {
-        let body = match content {
-            Content::Page(page) => page.finish(),
-            Content::Object(value) => value.to_string(),
-        };
-        Answer { body, as_of }
-    }
-
-    /// The whole JSON object, with `asOf`.
+    /// The whole JSON object: a [`wire::Answer`].
     pub(crate) fn json(&self) -> String {
         let rest = self.body.strip_prefix('{').unwrap_or(&self.body);
-        let comma = if rest == "}" { "" } else { "," };
-        format!("{{\"asOf\":{}{comma}{rest}", self.as_of.value)
+        format!("{{\"asOf\":{},{rest}", to_json(&self.as_of))
     }
-}
-
-/// Builds the response for `/api/v1/status`. Reading all probes is slow, so this function reuses
-/// `survey`, the result of an earlier read.
-pub(crate) async fn status_with(
-    node: &impl StateReader,
-    scope: &Scope,
-    survey: Survey,
-) -> Result<Answer, ProposeError> {
-    let (value, as_of) = totals::status(node, scope, std::future::ready(Ok(survey))).await?;
-    Ok(Answer::of(Content::Object(value), as_of))
 }
 
 /// Answers a path such as `/api/v1/probes?namespace=shop`, limited to what `scope` may see. A list
@@ -81,7 +62,28 @@ pub(crate) async fn answer(
     scope: &Scope,
     whole: PageSize,
 ) -> Result<Result<Answer, ViewError>, ProposeError> {
-    let asked = match parse_request(path, scope, whole) {
+    let finish = |content: Content, as_of| Answer { body: content.json(), as_of };
+    read(node, parse_request(path, scope, whole, Form::Json), scope, finish).await
+}
+
+/// Like [`answer`], but returns the objects at `path` themselves: a small page of a list, or a page
+/// with the one object that the path names.
+pub(crate) async fn objects(
+    node: &impl StateReader,
+    path: &str,
+    scope: &Scope,
+) -> Result<Result<wire::Page<Item>, ViewError>, ProposeError> {
+    let asked = parse_request(path, scope, PageSize::SMALL, Form::Typed);
+    read(node, asked, scope, |content, _| content.objects()).await
+}
+
+async fn read<T: Send + 'static>(
+    node: &impl StateReader,
+    asked: Result<ReadRequest, ViewError>,
+    scope: &Scope,
+    finish: fn(Content, AsOf) -> T,
+) -> Result<Result<T, ViewError>, ProposeError> {
+    let asked = match asked {
         Ok(asked) => asked,
         Err(e) => return Ok(Err(e)),
     };
@@ -93,25 +95,29 @@ pub(crate) async fn answer(
             Err(refused) => return Ok(Err(refused)),
         },
     };
-    let object = |(value, as_of)| (Content::Object(value), as_of);
     let read = match asked {
         ReadRequest::Status => {
-            Ok(object(totals::status(node, scope, totals::survey(node, scope)).await?))
+            let status = totals::status(node, scope, totals::survey(node, scope)).await?;
+            Ok((Content::Status(Box::new(status.body)), status.as_of))
         }
         ReadRequest::Probes(query) => listing::probes(node, Arc::new(query), None).await?,
         ReadRequest::Probe(query, namespace, name) => {
             listing::probes(node, Arc::new(query), Some((namespace, name))).await?
         }
-        ReadRequest::History(of, period) => history::answer(node, of, period).await?.map(object),
+        ReadRequest::History(of, period) => {
+            let found = history::answer(node, of, period).await?;
+            found.map(|history| (Content::History(Box::new(history.body)), history.as_of))
+        }
         ReadRequest::Overview(words) => {
-            Ok(object(overview_json::answer(node, scope, words).await?))
+            let overview = overview_answer::answer(node, scope, words).await?;
+            Ok((Content::Overview(overview.body), overview.as_of))
         }
         ReadRequest::Probers(query) => listing::probers(node, query).await?,
         ReadRequest::List(kind, query) => lists::list(node, kind, query).await?,
         ReadRequest::One(kind, path) => lists::read_one(node, kind, path).await?,
     };
     match read {
-        Ok((content, as_of)) => node.run_blocking(move || Ok(Answer::of(content, as_of))).await,
+        Ok((content, as_of)) => node.run_blocking(move || Ok(finish(content, as_of))).await,
         Err(e) => Ok(Err(e)),
     }
 }

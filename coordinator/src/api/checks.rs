@@ -1,23 +1,15 @@
 //! Converts probes and their checks to the status that the read API shows.
 
+use probity_api as wire;
 use probity_core::account::AccountView;
 use probity_core::verdict::{self, Finding};
 use probity_core::{State, account, assign, discovery, pair_key, placement};
 use probity_proto::lower;
 use probity_proto::v1::*;
 use prost::Message;
-use serde_json::{Value, json};
 
-use super::json::{account as account_json, seconds_u, text, time};
+use super::convert::{runs, seconds_u, text, time, timestamp, verdict};
 use super::maintenance;
-
-fn verdict_word(verdict: Verdict) -> &'static str {
-    match verdict {
-        Verdict::Up => "up",
-        Verdict::Down => "down",
-        Verdict::Unknown => "unknown",
-    }
-}
 
 /// The summary of a probe. It is built by adding the probe's checks one by one.
 pub(super) struct ProbeSum {
@@ -39,8 +31,8 @@ pub(super) struct ProbeSum {
     /// Why a check has no prober. If several checks have none, this is the reason for the first
     /// one.
     nobody: Option<String>,
-    discovery: Option<Value>,
-    maintenance: Value,
+    discovery: Option<wire::Discovery>,
+    maintenance: Vec<wire::RunningMaintenance>,
 }
 
 struct Newest {
@@ -116,55 +108,64 @@ impl ProbeSum {
         }
     }
 
-    /// Returns the summary as JSON, for the probe's status. The JSON does not list the individual
-    /// checks.
-    pub(super) fn status(self) -> Value {
+    /// Returns the probe's status, without the list of its checks.
+    pub(super) fn status(self) -> wire::Probe {
         let (kind, target) = self.first.unwrap_or(self.of_probe);
         let target = if self.checks > 1 { format!("{} targets", self.checks) } else { target };
         let last = self.newest.as_ref();
-        json!({
-            "kind": kind,
-            "target": target,
-            "verdict": self.worst.map_or("unknown", |(verdict, _)| verdict_word(verdict)),
-            "since": self.worst.map_or(Value::Null, |(_, since)| time(since)),
-            "runs": account_json(&self.account.finish()),
-            "lastReason": last.map(|n| n.reason.label()),
-            "lastDurationSeconds": last.map(|n| seconds_u(n.duration_us)).filter(|s| *s > 0.0),
-            "lastAt": last.map_or(Value::Null, |n| time(n.at_us)),
-            "lastMessage": last.map_or(Value::Null, |n| text(&n.message)),
-            "checkCount": self.checks,
-            "proberCount": self.probers,
-            "nobody": self.nobody,
-            "discovery": self.discovery,
-            "maintenance": self.maintenance,
-        })
+        wire::Probe {
+            kind,
+            target,
+            verdict: verdict(self.worst.map_or(Verdict::Unknown, |(worst, _)| worst)),
+            since: self.worst.and_then(|(_, since)| time(since)),
+            runs: runs(&self.account.finish()),
+            last_reason: last.map(|n| n.reason.into()),
+            last_duration_seconds: last.map(|n| seconds_u(n.duration_us)).filter(|s| *s > 0.0),
+            last_at: last.and_then(|n| time(n.at_us)),
+            last_message: last.and_then(|n| text(&n.message)),
+            check_count: self.checks,
+            prober_count: self.probers,
+            nobody: self.nobody,
+            discovery: self.discovery,
+            maintenance: self.maintenance,
+            checks: None,
+            alerts: None,
+            silent: None,
+        }
     }
 }
 
 /// The status of a probe's target discovery. It has the number of targets, the last error, and any
 /// change to the targets that waits for a person to accept it.
-fn discovered(state: &State, r: &Resource) -> Value {
+fn discovered(state: &State, r: &Resource) -> wire::Discovery {
     let Some(d) = discovery::of_probe(state, &r.namespace, &r.name) else {
-        return json!({"targets": 0, "pending": true});
+        return wire::Discovery { pending: true, ..wire::Discovery::default() };
     };
     let held = (d.held_since_us != 0).then(|| {
         let keys: std::collections::BTreeSet<&str> =
             d.held.iter().map(|t| t.key.as_str()).collect();
         let lost: Vec<&str> =
             d.targets.iter().map(|t| t.key.as_str()).filter(|key| !keys.contains(key)).collect();
-        json!({
-            "targets": d.held.len(), "since": time(d.held_since_us), "revision": d.held_revision,
-            "lost": lost.len(), "lostFirst": lost.iter().take(10).collect::<Vec<_>>(),
-        })
+        wire::HeldTargets {
+            targets: d.held.len(),
+            since: timestamp(d.held_since_us),
+            revision: d.held_revision,
+            lost: lost.len(),
+            lost_first: lost.into_iter().take(10).map(str::to_owned).collect(),
+        }
     });
-    json!({
-        "targets": d.targets.len(), "changedAt": time(d.changed_at_us), "error": text(&d.error),
-        "failingSince": time(d.failing_since_us),
-        "note": text(&d.note), "held": held,
-    })
+    wire::Discovery {
+        targets: d.targets.len(),
+        pending: false,
+        changed_at: time(d.changed_at_us),
+        error: text(&d.error),
+        failing_since: time(d.failing_since_us),
+        note: text(&d.note),
+        held,
+    }
 }
 
-pub(super) fn check(state: &State, c: &CheckRecord) -> Value {
+pub(super) fn check(state: &State, c: &CheckRecord) -> wire::Check {
     let mut probers: Vec<&str> = assign::of_check(state, &c.check)
         .filter(|a| a.until_us == 0)
         .map(|a| a.prober.as_str())
@@ -176,40 +177,45 @@ pub(super) fn check(state: &State, c: &CheckRecord) -> Value {
         .and_then(|s| s.kind.as_ref())
         .map(|k| lower::describe(k).1)
         .unwrap_or_default();
-    let voters: Vec<Value> = probers
-        .into_iter()
-        .map(|name| {
-            let zone = state.probers.get(name).and_then(|p| p.labels.get("zone")).cloned();
-            let sick = state.probers.get(name).is_some_and(|p| p.sick).then_some(true);
-            let Some(v) = state.voters.get(&pair_key(&c.check, name)) else {
-                return json!({
-                    "prober": name, "zone": zone, "sick": sick, "voice": "unknown", "recent": [],
-                    "details": [],
-                });
-            };
-            json!({
-                "prober": name,
-                "zone": zone,
-                "sick": sick,
-                "voice": verdict_word(v.voice()),
-                "lastReason": v.last_reason().label(),
-                "lastAt": time(v.last_at_us),
-                "lastDurationSeconds": seconds_u(v.last_duration_us),
-                "recent": v.recent.iter().map(|o| json!({
-                    "count": o.count, "reason": o.reason().label(),
-                })).collect::<Vec<_>>(),
-                "details": details(v).map(|d| detail(&d)).collect::<Vec<_>>(),
-            })
-        })
-        .collect();
-    let nobody = voters.is_empty().then(|| why_nobody(state, c));
-    json!({
-        "nobody": nobody,
-        "check": c.check, "target": target, "verdict": verdict_word(c.verdict()),
-        "since": time(c.verdict_since_us),
-        "generation": c.generation, "probers": voters,
-        "findings": verdict::findings(state, &c.check).iter().map(finding).collect::<Vec<_>>(),
-    })
+    let voter = |name: &str| {
+        let record = state.voters.get(&pair_key(&c.check, name));
+        let prober = state.probers.get(name);
+        let unheard = || wire::Voter {
+            prober: name.to_owned(),
+            voice: wire::Verdict::Unknown,
+            ..wire::Voter::default()
+        };
+        wire::Voter {
+            zone: prober.and_then(|p| p.labels.get("zone")).cloned(),
+            sick: prober.is_some_and(|p| p.sick),
+            details: record.into_iter().flat_map(details).map(detail).collect(),
+            ..record.map_or_else(unheard, vote)
+        }
+    };
+    wire::Check {
+        check: c.check.clone(),
+        target,
+        verdict: verdict(c.verdict()),
+        since: time(c.verdict_since_us),
+        generation: c.generation,
+        nobody: probers.is_empty().then(|| why_nobody(state, c)),
+        probers: probers.into_iter().map(voter).collect(),
+        findings: verdict::findings(state, &c.check).into_iter().map(finding).collect(),
+    }
+}
+
+/// A prober's vote and its newest outcomes, without the details of runs.
+pub(super) fn vote(v: &VoterRecord) -> wire::Voter {
+    let outcomes = |o: &OutcomeRun| wire::Outcomes { count: o.count, reason: o.reason().into() };
+    wire::Voter {
+        prober: v.prober.clone(),
+        voice: verdict(v.voice()),
+        last_reason: Some(v.last_reason().into()),
+        last_at: time(v.last_at_us),
+        last_duration_seconds: Some(seconds_u(v.last_duration_us)),
+        recent: v.recent.iter().map(outcomes).collect(),
+        ..wire::Voter::default()
+    }
 }
 
 /// Explains why no prober runs this check. Call it only for a check without a prober.
@@ -221,16 +227,14 @@ pub(super) fn why_nobody(state: &State, c: &CheckRecord) -> String {
     why.unwrap_or_else(|| "no suitable prober is available yet".to_owned())
 }
 
-fn finding(finding: &Finding) -> Value {
-    match finding {
-        Finding::TargetDown { probers } => json!({"what": "target_down", "probers": probers}),
-        Finding::PathBroken { zones, probers } => {
-            json!({"what": "path_broken", "zones": zones, "probers": probers})
-        }
-        Finding::ProberSick { prober, reason } => {
-            json!({"what": "prober_sick", "probers": [prober], "reason": text(reason)})
-        }
-    }
+fn finding(finding: Finding) -> wire::Finding {
+    use wire::FindingKind::*;
+    let (what, probers, zones, reason) = match finding {
+        Finding::TargetDown { probers } => (TargetDown, probers, None, None),
+        Finding::PathBroken { zones, probers } => (PathBroken, probers, Some(zones), None),
+        Finding::ProberSick { prober, reason } => (ProberSick, vec![prober], None, text(&reason)),
+    };
+    wire::Finding { what, probers, zones, reason }
 }
 
 /// The details that a prober reported of its newest runs, oldest first.
@@ -238,33 +242,31 @@ fn details(v: &VoterRecord) -> impl DoubleEndedIterator<Item = RunDetail> + '_ {
     v.details.iter().filter_map(|bytes| RunDetail::decode(&bytes[..]).ok())
 }
 
-fn detail(d: &RunDetail) -> Value {
+fn detail(d: RunDetail) -> wire::Run {
     let expires_s = Some(d.certificate_expires_s).filter(|s| *s != 0);
-    let certificate = expires_s.and_then(|s| jiff::Timestamp::from_second(s).ok());
-    let phases: Vec<Value> = d
-        .phases
-        .iter()
-        .map(|p| {
-            json!({
-                "name": p.name, "startSeconds": seconds_u(p.start_us),
-                "durationSeconds": seconds_u(p.duration_us),
-            })
-        })
-        .collect();
-    json!({
-        "n": d.n, "at": time(d.started_at_us), "durationSeconds": seconds_u(d.duration_us),
-        "reason": d.reason().label(),
-        "message": text(&d.message), "traceId": text(&d.trace_id), "peer": text(&d.peer),
-        "phases": phases,
-        "certificateExpiresAt": certificate.map(|at| at.to_string()), "path": text(&d.path),
-        "lagSeconds": seconds_u(d.lag_us),
-        "failedAttempts": d.failed_attempts.iter().map(failed_attempt).collect::<Vec<_>>(),
-    })
-}
-
-fn failed_attempt(a: &FailedAttempt) -> Value {
-    json!({
-        "reason": a.reason().label(), "durationSeconds": seconds_u(a.duration_us),
-        "message": text(&a.message),
-    })
+    let phase = |p: Phase| wire::Phase {
+        name: p.name,
+        start_seconds: seconds_u(p.start_us),
+        duration_seconds: seconds_u(p.duration_us),
+    };
+    let failed = |a: &FailedAttempt| wire::FailedAttempt {
+        reason: a.reason().into(),
+        duration_seconds: seconds_u(a.duration_us),
+        message: text(&a.message),
+    };
+    wire::Run {
+        n: d.n,
+        at: timestamp(d.started_at_us),
+        duration_seconds: seconds_u(d.duration_us),
+        lag_seconds: seconds_u(d.lag_us),
+        reason: d.reason().into(),
+        message: text(&d.message),
+        http_status: Some(d.http_status).filter(|status| *status != 0),
+        trace_id: text(&d.trace_id),
+        peer: text(&d.peer),
+        certificate_expires_at: expires_s.and_then(|s| jiff::Timestamp::from_second(s).ok()),
+        path: text(&d.path),
+        phases: d.phases.into_iter().map(phase).collect(),
+        failed_attempts: d.failed_attempts.iter().map(failed).collect(),
+    }
 }

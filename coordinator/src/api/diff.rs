@@ -2,12 +2,12 @@
 
 use probity_proto::v1::ResourceKey;
 use serde_json::Value;
+use similar::{Algorithm, capture_diff_slices};
 
-/// Size limit for the table that compares the changed parts of two documents. The table has one
-/// cell for each pair of an old and a new line. A document may have 100,000 lines, so the table
-/// could fill the memory. Beyond this limit, the diff shows the whole old part as removed and the
-/// whole new part as added.
-const CELLS_MAX: usize = 1_000_000;
+/// Limit for the work of comparing the changed parts of two documents, in pairs of an old and a new
+/// line. A document may have 100,000 lines. Beyond this limit, the diff shows the whole old part as
+/// removed and the whole new part as added.
+const PAIRS_MAX: usize = 1_000_000;
 
 /// The line diff of two JSON documents, formatted with one value per line.
 pub(crate) fn diff(key: &ResourceKey, old: &str, new: &str) -> String {
@@ -44,34 +44,19 @@ pub(crate) fn diff(key: &ResourceKey, old: &str, new: &str) -> String {
     out
 }
 
-/// Compares the lines by their longest common subsequence.
 fn diff_middle(old: &[String], new: &[String], push_lines: &mut impl FnMut(char, &[String])) {
-    if old.len().saturating_mul(new.len()) > CELLS_MAX {
+    if old.len().saturating_mul(new.len()) > PAIRS_MAX {
         push_lines('-', old);
         push_lines('+', new);
         return;
     }
-    let mut lcs = vec![vec![0u32; new.len() + 1]; old.len() + 1];
-    for i in (0..old.len()).rev() {
-        for j in (0..new.len()).rev() {
-            lcs[i][j] = if old[i] == new[j] {
-                lcs[i + 1][j + 1] + 1
-            } else {
-                lcs[i + 1][j].max(lcs[i][j + 1])
-            };
-        }
-    }
-    let (mut i, mut j) = (0, 0);
-    while i < old.len() || j < new.len() {
-        if i < old.len() && j < new.len() && old[i] == new[j] {
-            push_lines(' ', &old[i..=i]);
-            (i, j) = (i + 1, j + 1);
-        } else if j < new.len() && (i == old.len() || lcs[i][j + 1] > lcs[i + 1][j]) {
-            push_lines('+', &new[j..=j]);
-            j += 1;
+    for op in capture_diff_slices(Algorithm::Myers, old, new) {
+        let (tag, old_lines, new_lines) = op.as_tag_tuple();
+        if tag == similar::DiffTag::Equal {
+            push_lines(' ', &old[old_lines]);
         } else {
-            push_lines('-', &old[i..=i]);
-            i += 1;
+            push_lines('-', &old[old_lines]);
+            push_lines('+', &new[new_lines]);
         }
     }
 }
@@ -122,8 +107,7 @@ mod tests {
         );
     }
 
-    /// Compares two documents of 100,000 lines each. A table of all pairs of lines would have
-    /// 10,000,000,000 cells.
+    /// Compares two documents of 100,000 lines each. They have 10,000,000,000 pairs of lines.
     #[test]
     fn long_documents_do_not_fill_the_memory() {
         let list = |from: u32| Value::Array((from..from + 100_000).map(Value::from).collect());

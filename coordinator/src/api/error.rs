@@ -1,12 +1,12 @@
 //! The errors of the read API. Both gRPC and HTTP requests use them.
 
+use probity_api::ErrorCode;
 use probity_proto::text::shorten;
 
 /// Why a read request has no answer.
 #[derive(Debug, Clone)]
 pub(crate) struct ViewError {
-    /// `not_found`, `bad_request`, `forbidden` or `too_many_reads`.
-    pub code: &'static str,
+    pub code: ErrorCode,
     /// The explanation for a person.
     pub message: String,
 }
@@ -19,22 +19,27 @@ impl ViewError {
     /// Converts the error to a gRPC status.
     pub(crate) fn status(self) -> tonic::Status {
         match self.code {
-            "not_found" => tonic::Status::not_found(self.message),
-            "forbidden" => tonic::Status::permission_denied(self.message),
-            "too_many_reads" => tonic::Status::resource_exhausted(self.message),
-            _ => tonic::Status::invalid_argument(self.message),
+            ErrorCode::NotFound => tonic::Status::not_found(self.message),
+            ErrorCode::Forbidden => tonic::Status::permission_denied(self.message),
+            ErrorCode::TooManyReads => tonic::Status::resource_exhausted(self.message),
+            ErrorCode::BadRequest => tonic::Status::invalid_argument(self.message),
+            ErrorCode::Unauthenticated => tonic::Status::unauthenticated(self.message),
+            ErrorCode::NoQuorum | ErrorCode::Unavailable => {
+                tonic::Status::unavailable(self.message)
+            }
+            ErrorCode::Other(_) => tonic::Status::unknown(self.message),
         }
     }
 }
 
-fn error(code: &'static str, message: impl Into<String>) -> ViewError {
+fn error(code: ErrorCode, message: impl Into<String>) -> ViewError {
     ViewError { code, message: shorten(&message.into(), MESSAGE_BYTES_MAX) }
 }
 
 pub(super) fn bad_request(message: impl Into<String>) -> ViewError {
-    error("bad_request", message)
+    error(ErrorCode::BadRequest, message)
 }
 
 pub(super) fn not_found(message: impl Into<String>) -> ViewError {
-    error("not_found", message)
+    error(ErrorCode::NotFound, message)
 }

@@ -1,14 +1,12 @@
 //! Reads one episode for its web page, to which the notifications link.
 
+use probity_api::{Annotation, Episode, Hold, Object};
 use probity_core::{State, path_key};
 use probity_proto::v1::EpisodeRecord;
-use serde_json::Value;
 
 use super::error::{ViewError, not_found};
-use super::handled::held_by;
-use super::items;
-use super::json::compact;
 use super::scope::Scope;
+use super::{alerts, items};
 use crate::node::{Live, Node, ProposeError};
 
 /// Maximum number of notes in the timeline.
@@ -19,12 +17,11 @@ const NOTES_MAX: usize = 100;
 pub(crate) struct Incident {
     pub(crate) episode: EpisodeRecord,
     /// The episode as the read API shows it, with the delivery state for each receiver.
-    pub(crate) item: Value,
-    /// Why some receivers are not notified, or null.
-    pub(crate) held_by: Value,
-    /// The newest notes on this episode, at most `NOTES_MAX`, as a JSON array with the newest
-    /// first. Each note is an annotation, in the read API's usual format.
-    pub(crate) notes: Value,
+    pub(crate) item: Object<Episode>,
+    /// Why some receivers are not notified.
+    pub(crate) held_by: Vec<Hold>,
+    /// The newest notes on this episode, at most `NOTES_MAX`, with the newest first.
+    pub(crate) notes: Vec<Object<Annotation>>,
 }
 
 /// Reads the episode with this number, if `scope` may see its namespace.
@@ -47,11 +44,11 @@ pub(crate) async fn incident(
 fn find(state: &State, namespace: &str, number: u64) -> Option<Incident> {
     let of_namespace = format!("{}/", path_key([namespace]));
     let episode = state.episodes.prefix(&of_namespace).find(|e| e.number == number)?.clone();
-    let item = compact(items::episode(state, &episode));
-    let held_by = held_by(state, &episode);
+    let item = alerts::episode(state, &episode);
+    let held_by = alerts::held_by(state, &episode);
     let subject = format!("Incident/{number}");
     let notes =
         state.annotations.iter().filter(|a| a.subject == subject && a.namespace == namespace);
-    let notes = notes.rev().take(NOTES_MAX).map(|note| compact(items::annotation(note))).collect();
+    let notes = notes.rev().take(NOTES_MAX).map(items::annotation).collect();
     Some(Incident { episode, item, held_by, notes })
 }

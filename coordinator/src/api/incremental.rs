@@ -14,8 +14,8 @@
 use std::time::{Duration, Instant};
 
 use probity_core::{Key, Record, State, Table};
-use probity_proto::key;
 use probity_proto::v1::Resource;
+use probity_proto::{ResourceKind, key};
 
 use crate::node::history_files::HistoryFiles;
 use crate::node::query_times::function_name;
@@ -214,7 +214,7 @@ where
 }
 
 struct FoldKind<S, F> {
-    kind: &'static str,
+    kind: ResourceKind,
     after: Key,
     sum: S,
     see: F,
@@ -248,7 +248,7 @@ where
 /// This function pauses every few milliseconds to let Raft work.
 pub(crate) async fn fold_kind<S, F>(
     node: &impl StateReader,
-    kind: &'static str,
+    kind: ResourceKind,
     sum: S,
     see: F,
 ) -> Result<S, ProposeError>
@@ -256,7 +256,7 @@ where
     S: Send + 'static,
     F: FnMut(&mut S, &State, &Live<'_>, &Resource) + Send + 'static,
 {
-    let after = Key::from(key::prefix(&[kind]));
+    let after = Key::from(key::prefix(&[kind.name()]));
     Ok(run(node, FoldKind { kind, after, sum, see }).await?.sum)
 }
 
@@ -286,7 +286,11 @@ mod tests {
 
     #[test]
     fn resources_of_one_kind_are_read_alone() {
-        for (kind, names) in [("Receiver", &["b", "c"][..]), ("SLO", &["e"]), ("Scenario", &[])] {
+        for (kind, names) in [
+            (ResourceKind::Receiver, &["b", "c"][..]),
+            (ResourceKind::Slo, &["e"]),
+            (ResourceKind::Scenario, &[]),
+        ] {
             let node = FixedState::of(state());
             let read = FixedState::done(fold_kind(&node, kind, Vec::new(), add));
             assert_eq!(read, names, "{kind}");
@@ -297,7 +301,7 @@ mod tests {
     fn each_piece_continues_after_the_last_one() {
         let (state, status) = (state(), follower());
         let after = Key::from(key::prefix(&["Receiver"]));
-        let mut read = FoldKind { kind: "Receiver", after, sum: Vec::new(), see: add };
+        let mut read = FoldKind { kind: ResourceKind::Receiver, after, sum: Vec::new(), see: add };
         let mut next = || {
             with_live(&state, &status, |s, live| read.read_next(s, live, &mut TimeSlice::short()))
         };

@@ -1,17 +1,15 @@
 //! The kinds of objects that the read API shows.
 
 use probity_core::Record;
+use probity_proto::ResourceKind;
 use probity_proto::v1::*;
 
 use super::error::{ViewError, not_found};
 
 /// The kinds of objects that a client can read through the API.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Kind {
-    Probes,
-    /// Resources of one kind, other than probes. The string names that kind as it is written in
-    /// YAML, such as `SLO`.
-    Resources(&'static str),
+pub(crate) enum Kind {
+    Resources(ResourceKind),
     Probers,
     Members,
     Alerts,
@@ -28,37 +26,69 @@ pub(super) enum Kind {
     Revocations,
 }
 
-const KINDS: [(&str, Kind); 20] = [
-    ("probes", Kind::Probes),
-    ("slos", Kind::Resources("SLO")),
-    ("burnratepolicies", Kind::Resources("BurnRatePolicy")),
-    ("receivers", Kind::Resources("Receiver")),
-    ("routes", Kind::Resources("Route")),
-    ("scenarios", Kind::Resources("Scenario")),
-    ("maintenances", Kind::Resources("Maintenance")),
-    ("probers", Kind::Probers),
-    ("members", Kind::Members),
-    ("alerts", Kind::Alerts),
-    ("episodes", Kind::Episodes),
-    ("silences", Kind::Silences),
-    ("undelivered", Kind::Undelivered),
-    ("gamedays", Kind::GameDays),
-    ("faults", Kind::Faults),
-    ("events", Kind::Events),
-    ("audit", Kind::Audit),
-    ("annotations", Kind::Annotations),
-    ("tokens", Kind::Tokens),
-    ("revocations", Kind::Revocations),
-];
-
 impl Kind {
-    /// Parses the URL segment that names a kind of object, such as `alerts` in `/api/v1/alerts`.
+    pub(super) const PROBES: Kind = Kind::Resources(ResourceKind::Probe);
+
+    pub(super) fn all() -> impl Iterator<Item = Kind> {
+        ResourceKind::ALL.into_iter().map(Kind::Resources).chain([
+            Kind::Probers,
+            Kind::Members,
+            Kind::Alerts,
+            Kind::Episodes,
+            Kind::Silences,
+            Kind::Undelivered,
+            Kind::GameDays,
+            Kind::Faults,
+            Kind::Events,
+            Kind::Audit,
+            Kind::Annotations,
+            Kind::Tokens,
+            Kind::Revocations,
+        ])
+    }
+
+    /// The URL segment that names this kind, such as `alerts` in `/api/v1/alerts`.
+    pub(crate) fn word(self) -> &'static str {
+        match self {
+            Kind::Resources(kind) => kind.plural(),
+            Kind::Probers => "probers",
+            Kind::Members => "members",
+            Kind::Alerts => "alerts",
+            Kind::Episodes => "episodes",
+            Kind::Silences => "silences",
+            Kind::Undelivered => "undelivered",
+            Kind::GameDays => "gamedays",
+            Kind::Faults => "faults",
+            Kind::Events => "events",
+            Kind::Audit => "audit",
+            Kind::Annotations => "annotations",
+            Kind::Tokens => "tokens",
+            Kind::Revocations => "revocations",
+        }
+    }
+
     pub(super) fn parse(word: &str) -> Result<Kind, ViewError> {
-        let known = KINDS.iter().find(|(name, _)| *name == word);
-        known.map(|(_, kind)| *kind).ok_or_else(|| {
-            let all: Vec<&str> = KINDS.iter().map(|(name, _)| *name).collect();
+        Kind::all().find(|kind| kind.word() == word).ok_or_else(|| {
+            let all: Vec<&str> = Kind::all().map(Kind::word).collect();
             not_found(format!("no kind {word:?} (known: status, {})", all.join(", ")))
         })
+    }
+
+    /// The segments of a path that name one object. Empty if the kind can only be listed.
+    pub(super) fn names(self) -> &'static [&'static str] {
+        match self {
+            Kind::Resources(_) | Kind::Silences | Kind::GameDays => &["namespace", "name"],
+            Kind::Alerts => &["namespace", "source", "rule"],
+            Kind::Probers | Kind::Members => &["name"],
+            Kind::Episodes
+            | Kind::Undelivered
+            | Kind::Faults
+            | Kind::Events
+            | Kind::Audit
+            | Kind::Annotations
+            | Kind::Tokens
+            | Kind::Revocations => &[],
+        }
     }
 
     /// Whether objects of this kind control access to the cluster: tokens and revocations. Only an
@@ -71,8 +101,10 @@ impl Kind {
     /// that is not in a table: the time, heartbeats, or Raft's status.
     pub(super) fn tables(self) -> Option<&'static [u32]> {
         match self {
-            Kind::Resources("SLO") | Kind::Probes | Kind::Probers | Kind::Members => None,
-            Kind::Resources("Maintenance") => {
+            Kind::Resources(ResourceKind::Slo | ResourceKind::Probe)
+            | Kind::Probers
+            | Kind::Members => None,
+            Kind::Resources(ResourceKind::Maintenance) => {
                 Some(&[Resource::TABLE, MaintenanceWindowRecord::TABLE])
             }
             Kind::Resources(_) => Some(&[Resource::TABLE]),
@@ -102,11 +134,9 @@ impl Kind {
 
     /// The word for one object, for error messages.
     pub(super) fn singular(self) -> &'static str {
-        let word = KINDS.iter().find(|(_, kind)| *kind == self).map_or("", |(word, _)| *word);
         match self {
-            Kind::Resources("BurnRatePolicy") => "burnratepolicy",
-            Kind::Undelivered => "undelivered notification",
-            _ => word.trim_end_matches('s'),
+            Kind::Resources(kind) => kind.singular(),
+            _ => self.word().trim_end_matches('s'),
         }
     }
 }

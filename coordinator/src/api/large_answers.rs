@@ -4,6 +4,7 @@
 use std::sync::{Arc, LazyLock};
 
 use axum::body::Bytes;
+use probity_api::ErrorCode;
 
 use super::error::ViewError;
 use super::page::PageSize;
@@ -40,7 +41,7 @@ pub(crate) fn count_until_sent(bytes: Bytes, scope: &Scope) -> Result<Bytes, Vie
     match WAITING.take(scope.queue.clone()) {
         Ok(permit) => Ok(Bytes::from_owner(LargeAnswer { bytes, _permit: permit })),
         Err(LimitReached::Each(count) | LimitReached::All(count)) => Err(ViewError {
-            code: "too_many_reads",
+            code: ErrorCode::TooManyReads,
             message: format!(
                 "this coordinator is still sending {count} large answers, which is the limit: try \
                  again, or read the list in pages (limit=1000)"
@@ -64,7 +65,7 @@ mod tests {
         let send = |name: &str| count_until_sent(large.clone(), &scope(name)).map_err(|e| e.code);
         let mut unread: Vec<Bytes> = (0..CALLER_MAX).map(|_| send("anna").expect("room")).collect();
 
-        assert_eq!(send("anna").err(), Some("too_many_reads"));
+        assert_eq!(send("anna").err(), Some(ErrorCode::TooManyReads));
         assert!(count_until_sent(large.slice(1..), &scope("anna")).is_ok(), "a small answer");
         assert!(send("bob").is_ok(), "another caller");
         unread.pop();

@@ -6,27 +6,29 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
+use probity_api::{self as wire, AsOf, ProbePart};
 use probity_core::{Key, Record, State, account, assign, resource_key};
-use probity_proto::key;
 use probity_proto::v1::resource::Spec;
 use probity_proto::v1::*;
-use serde_json::{Value, json};
+use probity_proto::{ResourceKind, key};
 
-use super::as_of::AsOf;
+use super::as_of::as_of;
 use super::checks::{self, ProbeSum};
 use super::error::{ViewError, bad_request, not_found};
 use super::incremental::{IncrementalRead, StateReader, TimeSlice, run};
-use super::items;
-use super::json::compact;
+use super::item::{Item, named};
 use super::page::{Content, Page, length};
 use super::request::Query;
+use super::{alerts, items};
 use crate::node::{Live, ProposeError};
+
+const PROBE: &str = ResourceKind::Probe.name();
 
 pub(super) async fn probers(
     node: &impl StateReader,
     query: Query,
 ) -> Result<Result<(Content, AsOf), ViewError>, ProposeError> {
-    let (after, page) = (query.from.clone().unwrap_or_default(), Page::new(query.size));
+    let (after, page) = (query.from.clone().unwrap_or_default(), Page::new(query.size, query.form));
     let name = query.name.clone();
     let (counted, ready, as_of) = (None, VecDeque::new(), None);
     let Probers { mut page, as_of, .. } =
@@ -46,8 +48,8 @@ struct Probers {
     /// The current prober: its name, the last assignment that was read, and the number of checks it
     /// runs.
     counted: Option<(String, u64, usize)>,
-    /// The names and JSON items of the probers that have been read, but not yet added to the page.
-    ready: VecDeque<(String, Value)>,
+    /// The names and items of the probers that have been read, but not yet added to the page.
+    ready: VecDeque<(String, Item)>,
     page: Page,
     as_of: Option<AsOf>,
 }
@@ -56,7 +58,7 @@ impl IncrementalRead for Probers {
     const DIGESTS: bool = true;
 
     fn read_next(&mut self, state: &State, live: &Live<'_>, turn: &mut TimeSlice) -> bool {
-        self.as_of.get_or_insert_with(|| AsOf::now(state, live));
+        self.as_of.get_or_insert_with(|| as_of(state, live));
         loop {
             let next = self.counted.take().or_else(|| Some((self.next(state)?, 0, 0)));
             let Some((name, mut last, mut running)) = next else { return true };
@@ -68,7 +70,7 @@ impl IncrementalRead for Probers {
                 }
             }
             if let Some(prober) = state.probers.get(&name) {
-                self.ready.push_back((name.clone(), items::prober(live, prober, running)));
+                self.ready.push_back((name.clone(), items::prober(live, prober, running).into()));
             }
             self.after = name;
             // Read one prober more than fits on the page, to learn whether there is a next page.
@@ -101,13 +103,13 @@ pub(super) async fn probes(
     query: Arc<Query>,
     one: Option<(String, String)>,
 ) -> Result<Result<(Content, AsOf), ViewError>, ProposeError> {
-    let only = one.as_ref().map(|(namespace, name)| resource_key("Probe", namespace, name));
+    let only = one.as_ref().map(|(namespace, name)| resource_key(PROBE, namespace, name));
     let mut pass = Probes {
         only,
         with_checks: query.checks,
-        page: Page::new(query.size),
+        page: Page::new(query.size, query.form),
         query: query.clone(),
-        after: Key::from("Probe/"),
+        after: Key::from(key::prefix(&[PROBE])),
         inside: None,
         current: None,
         ready: Vec::new(),
@@ -115,7 +117,7 @@ pub(super) async fn probes(
     };
     if let Some(from) = &query.from {
         let (key, check) = from.split_once('\n').unwrap_or((from, ""));
-        if !key.starts_with("Probe/") {
+        if !key.starts_with(&*pass.after) {
             return Ok(Err(bad_request(format!(
                 "continue={from:?} is not a place in this list: expected the field `continue` of \
                  the previous page"
@@ -127,22 +129,20 @@ pub(super) async fn probes(
     let Probes { mut page, moment, .. } = run(node, pass).await?;
     let as_of = moment.unwrap_or_default().0;
     let Some((namespace, name)) = one else { return Ok(Ok((Content::Page(page), as_of))) };
-    let Some(mut probe) = page.pop() else {
+    let Some(Item::Probe(mut probe)) = page.pop() else {
         return Ok(Err(not_found(format!("no probe {name:?} in namespace {namespace:?}"))));
     };
-    if let Some(next) = page.next {
-        probe["continue"] = next.into();
-    }
-    let status = probe["status"].take();
     let look = move |state: &State, _: &Live<'_>| {
-        let probe = state.resources.get(&resource_key("Probe", &namespace, &name));
-        match probe.filter(|probe| has_alerts(probe)) {
-            Some(probe) => items::with_receivers(state, probe, status),
-            None => status,
-        }
+        let probe = state.resources.get(&resource_key(PROBE, &namespace, &name));
+        probe.filter(|probe| has_alerts(probe)).map(|probe| alerts::reach(state, probe))
     };
-    probe["status"] = compact(node.read_state("api::listing::alerts", look).await?);
-    Ok(Ok((Content::Object(probe), as_of)))
+    let reach = node.read_state("api::listing::alerts", look).await?.unzip();
+    match &mut probe {
+        ProbePart::First(first) => (first.status.alerts, first.status.silent) = reach,
+        ProbePart::More(more) => (more.status.alerts, more.status.silent) = reach,
+        ProbePart::Name(_) => {}
+    }
+    Ok(Ok((Content::Probe(wire::OneProbe { probe, next: page.next }), as_of)))
 }
 
 fn has_alerts(probe: &Resource) -> bool {
@@ -161,7 +161,7 @@ struct Probes {
     /// middle of a probe. Reading resumes with the probe's next check.
     inside: Option<String>,
     current: Option<Current>,
-    /// Probes that have been read, but not yet converted to JSON items.
+    /// Probes that have been read, but not yet converted to items.
     ready: Vec<Current>,
     /// When this read began, in two forms: the response's `asOf` field, and the cluster time in
     /// microseconds. Runs are counted up to that time. `None` until the read begins.
@@ -174,7 +174,7 @@ struct Current {
     probe: ProbeSum,
     /// The last check that was read.
     after: String,
-    checks: Vec<Value>,
+    checks: Vec<wire::Check>,
     /// How many entries of `checks` are already included in the size total, `bytes`.
     measured: usize,
     bytes: usize,
@@ -200,7 +200,7 @@ impl Probes {
         if let Some(only) = &self.only {
             return state.resources.get(only).filter(|_| self.after != *only);
         }
-        let mut probes = state.resources.after(&self.after).take_while(|r| r.kind == "Probe");
+        let mut probes = state.resources.after(&self.after).take_while(|r| r.kind == PROBE);
         probes.find(|r| self.is_requested(r))
     }
 
@@ -231,7 +231,7 @@ impl IncrementalRead for Probes {
     const DIGESTS: bool = true;
 
     fn read_next(&mut self, state: &State, live: &Live<'_>, turn: &mut TimeSlice) -> bool {
-        let now_us = self.moment.get_or_insert_with(|| (AsOf::now(state, live), live.now_us)).1;
+        let now_us = self.moment.get_or_insert_with(|| (as_of(state, live), live.now_us)).1;
         loop {
             let mut current = match self.current.take() {
                 Some(current) => current,
@@ -266,7 +266,7 @@ impl IncrementalRead for Probes {
     fn digest(&mut self) -> bool {
         for done in std::mem::take(&mut self.ready) {
             let place = done.resource.key().to_string();
-            self.page.push(place, &done.item(self.with_checks));
+            self.page.push(place, Item::Probe(done.part(self.with_checks)));
         }
         if let Some(current) = &mut self.current {
             current.measure();
@@ -321,22 +321,25 @@ impl Current {
         self.measured = self.checks.len();
     }
 
-    /// Returns the probe as a JSON list item. The item lists the collected checks only if
+    /// Returns the probe as a list item. The item lists the collected checks only if
     /// `with_checks` is set.
     ///
     /// A probe with many checks can span several pages of the list. Only the first page has the
     /// probe's summary. Later pages have just its name and more checks.
-    fn item(self, with_checks: bool) -> Value {
+    fn part(self, with_checks: bool) -> ProbePart {
         let Current { resource, probe, goes_on, checks, .. } = self;
-        let mut item = if goes_on {
-            let metadata = json!({"namespace": resource.namespace, "name": resource.name});
-            json!({"apiVersion": "probity/v1", "kind": "Probe", "metadata": metadata})
-        } else {
-            items::resource(&resource, probe.status())
-        };
-        if with_checks {
-            item["status"]["checks"] = compact(checks.into());
+        if !goes_on {
+            let status = wire::Probe { checks: with_checks.then_some(checks), ..probe.status() };
+            return ProbePart::First(Box::new(items::document(resource).with(status)));
         }
-        item
+        let name = named(PROBE, &resource.namespace, &resource.name);
+        if !with_checks {
+            return ProbePart::Name(Box::new(name));
+        }
+        ProbePart::More(Box::new(name.with(wire::MoreChecks {
+            checks,
+            alerts: None,
+            silent: None,
+        })))
     }
 }

@@ -8,18 +8,20 @@ use std::cmp::Reverse;
 use std::collections::VecDeque;
 use std::sync::Arc;
 
+use probity_api::AsOf;
 use probity_core::alerting::undelivered::is_listed;
 use probity_core::annotations::is_note;
 use probity_core::{Key, Record, State, number_key};
 use probity_proto::v1::*;
 
-use super::as_of::AsOf;
+use super::as_of::as_of;
 use super::error::{ViewError, bad_request, not_found};
 use super::incremental::{IncrementalRead, StateReader, TimeSlice, run};
 use super::items::{self, Picked};
 use super::kind::Kind;
 use super::page::{Content, Page};
 use super::request::Query;
+use super::{alerts, game_days};
 use crate::node::{Live, ProposeError};
 
 /// Builds one page of an API list, such as the list of alerts. It reads the state in short steps,
@@ -35,7 +37,7 @@ struct List {
     /// This is used only for lists that show the newest item first. Those lists are short, so all
     /// keys can be held in memory.
     newest: Option<VecDeque<(i64, Key)>>,
-    /// The selected records that still have to be converted to JSON. Each is paired with its
+    /// The selected records that still have to become items. Each is paired with its
     /// position in the list. A client sends a position as the `continue` parameter to get the next
     /// page.
     picked: Vec<(String, Picked)>,
@@ -59,7 +61,7 @@ pub(super) async fn list(
     if let (Kind::Events | Kind::Audit, Some(sequence)) = (kind, query.after) {
         after = after.max(number_key(sequence));
     }
-    let page = Page::new(query.size);
+    let page = Page::new(query.size, query.form);
     let (query, newest, picked) = (Arc::new(query), None, Vec::new());
     let list = List { kind, query, after, newest, picked, page, as_of: None };
     let List { page, as_of, .. } = run(node, list).await?;
@@ -78,14 +80,14 @@ impl IncrementalRead for List {
     const DIGESTS: bool = true;
 
     fn read_next(&mut self, state: &State, live: &Live<'_>, turn: &mut TimeSlice) -> bool {
-        self.as_of.get_or_insert_with(|| AsOf::now(state, live));
+        self.as_of.get_or_insert_with(|| as_of(state, live));
         let query = self.query.clone();
         self.pick(state, live, &query, turn)
     }
 
     fn digest(&mut self) -> bool {
         let mut picked = std::mem::take(&mut self.picked).into_iter();
-        !picked.all(|(place, picked)| self.page.add(place, || picked.json()))
+        !picked.all(|(place, picked)| self.page.add(place, || picked.item()))
     }
 }
 
@@ -100,7 +102,7 @@ impl List {
         let sees = |namespace: &str| query.includes(namespace);
         match self.kind {
             // These have lists of their own (`listing.rs`).
-            Kind::Probes | Kind::Probers => true,
+            Kind::PROBES | Kind::Probers => true,
             Kind::Resources(kind) => {
                 let first = Key::from(format!("{kind}/"));
                 self.after = std::mem::take(&mut self.after).max(first);
@@ -111,28 +113,28 @@ impl List {
                 })
             }
             Kind::Members => self.rows(state.members.after(&self.after), turn, |m| {
-                Some(Picked::Made(items::member(state, live, m)))
+                Some(Picked::made(items::member(state, live, m)))
             }),
             Kind::Alerts => self.rows(state.alerts.after(&self.after), turn, |a| {
                 (a.state() != AlertState::Inactive && sees(&a.namespace))
-                    .then(|| Picked::Made(items::alert(state, a)))
+                    .then(|| Picked::made(alerts::alert(state, a)))
             }),
             Kind::Episodes => self.pick_episodes(state, query, turn),
             Kind::Silences => self.rows(state.silences.after(&self.after), turn, |s| {
-                sees(&s.namespace).then(|| Picked::Made(items::silence(s)))
+                sees(&s.namespace).then(|| Picked::made(alerts::silence(s)))
             }),
             Kind::Undelivered => self.rows(state.outbox.after(&self.after), turn, |r| {
                 (sees(&r.namespace) && is_listed(state, r))
-                    .then(|| Picked::Made(items::undelivered(r)))
+                    .then(|| Picked::made(alerts::undelivered(r)))
             }),
             Kind::GameDays => self.pick_game_days(state, query, turn),
             Kind::Faults => self.rows(state.faults.after(&self.after), turn, |f| {
                 sees(f.game_day.split('/').next().unwrap_or_default())
-                    .then(|| Picked::Made(items::fault(f)))
+                    .then(|| Picked::made(game_days::fault(f)))
             }),
             Kind::Events => self.rows(state.events.after(&self.after), turn, |e| {
                 (query.concerns(&e.subject) && (e.namespace.is_empty() || sees(&e.namespace)))
-                    .then(|| Picked::Event(e.clone()))
+                    .then(|| Picked::made(items::event(e)))
             }),
             Kind::Audit => {
                 // Only a reader of all namespaces sees records without a namespace.
@@ -144,10 +146,10 @@ impl List {
             }
             Kind::Annotations => self.pick_annotations(state, query, turn),
             Kind::Tokens => self.rows(state.tokens.after(&self.after), turn, |t| {
-                Some(Picked::Made(items::token(t)))
+                Some(Picked::made(items::token(t)))
             }),
             Kind::Revocations => self.rows(state.revocations.after(&self.after), turn, |r| {
-                Some(Picked::Made(items::revocation(r)))
+                Some(Picked::made(items::revocation(r)))
             }),
         }
     }
@@ -158,7 +160,7 @@ impl List {
             seen.map(|e| (e.number as i64, e.key())).collect()
         };
         self.newest(keys, turn, |key| {
-            state.episodes.get(key).map(|e| Picked::Made(items::episode(state, e)))
+            state.episodes.get(key).map(|e| Picked::made(alerts::episode(state, e)))
         })
     }
 
@@ -170,7 +172,7 @@ impl List {
             seen.map(|d| (d.started_at_us, d.key())).collect()
         };
         self.newest(keys, turn, |key| {
-            state.game_days.get(key).map(|d| Picked::Made(items::game_day(state, d)))
+            state.game_days.get(key).map(|d| Picked::made(game_days::game_day(state, d)))
         })
     }
 
@@ -187,7 +189,7 @@ impl List {
             seen.map(|a| (a.sequence as i64, a.key())).collect()
         };
         self.newest(keys, turn, |key| {
-            state.annotations.get(key).map(|a| Picked::Made(items::annotation(a)))
+            state.annotations.get(key).map(|a| Picked::made(items::annotation(a)))
         })
     }
 
@@ -258,7 +260,7 @@ pub(super) async fn read_one(
 ) -> Result<Result<(Content, AsOf), ViewError>, ProposeError> {
     let wanted = path.clone();
     let look = move |state: &State, live: &Live<'_>| {
-        (items::find_item(state, live, kind, &wanted), AsOf::now(state, live))
+        (items::find_item(state, live, kind, &wanted), as_of(state, live))
     };
     let (picked, as_of) = node.read_state("api::lists::one", look).await?;
     let Some(picked) = picked else {
@@ -269,5 +271,5 @@ pub(super) async fn read_one(
         };
         return Ok(Err(not_found(format!("no {} {name:?}{place}", kind.singular()))));
     };
-    Ok(Ok((node.run_blocking(move || Content::Object(picked.json())).await?, as_of)))
+    Ok(Ok((node.run_blocking(move || Content::Object(picked.item())).await?, as_of)))
 }

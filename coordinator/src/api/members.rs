@@ -1,11 +1,12 @@
 //! The members of the cluster in the read API: their roles, their lag, and their problems.
 
+use probity_api::{Member, MemberRole, MemberState, Upgrade};
 use probity_core::state_differences::{self, is_unaligned};
 use probity_core::{State, number_key};
 use probity_proto::v1::MemberRecord;
 use probity_replica::{Comparison, Role};
-use serde_json::{Value, json};
 
+use super::convert::text;
 use super::problems::Found;
 use crate::node::{DISK_FULL, Live};
 
@@ -42,12 +43,12 @@ impl Standing {
         }
     }
 
-    fn word(self) -> &'static str {
+    fn word(self) -> MemberState {
         match self {
-            Standing::Unknown => "unknown",
-            Standing::Equal => "equal",
-            Standing::Aligning => "aligning",
-            Standing::Differs { .. } => "differs",
+            Standing::Unknown => MemberState::Unknown,
+            Standing::Equal => MemberState::Equal,
+            Standing::Aligning => MemberState::Aligning,
+            Standing::Differs { .. } => MemberState::Differs,
         }
     }
 
@@ -71,9 +72,9 @@ impl Standing {
 
 /// Says whether a member has been upgraded, while some member understands a newer command version
 /// than the cluster runs.
-fn upgrade_of(state: &State, member: &MemberRecord) -> Option<&'static str> {
+fn upgrade_of(state: &State, member: &MemberRecord) -> Option<Upgrade> {
     let newest = state.members.iter().map(|m| m.max_command_version).max()?;
-    let word = if member.max_command_version == newest { "done" } else { "due" };
+    let word = if member.max_command_version == newest { Upgrade::Done } else { Upgrade::Due };
     (newest > state.meta().version).then_some(word)
 }
 
@@ -82,34 +83,37 @@ pub(super) fn member_name(state: &State, id: u64) -> String {
     state.members.get(&number_key(id)).map_or_else(|| format!("{id:x}"), |m| m.name.clone())
 }
 
-pub(super) fn member(state: &State, live: &Live<'_>, m: &MemberRecord) -> Value {
+pub(super) fn member(state: &State, live: &Live<'_>, m: &MemberRecord) -> Member {
     let status = live.status;
     let progress = status.progress.get(&m.id);
     let role = match status.leader {
-        Some(id) if id == m.id => "leader",
-        _ if status.learners.contains(&m.id) => "learner",
-        Some(_) if status.voters.contains(&m.id) => "follower",
-        _ => "unknown",
+        Some(id) if id == m.id => MemberRole::Leader,
+        _ if status.learners.contains(&m.id) => MemberRole::Learner,
+        Some(_) if status.voters.contains(&m.id) => MemberRole::Follower,
+        _ => MemberRole::Unknown,
     };
     let standing = Standing::of(state, live, m.id);
-    json!({
-        "id": format!("{:x}", m.id), "name": m.name, "address": m.address,
-        "httpAddress": m.http_address, "version": m.software_version,
-        "role": role,
-        "matchIndex": progress.map(|p| p.matched),
-        "votes": status.voters.contains(&m.id) || status.voters_outgoing.contains(&m.id),
-        "leaving": status.voters_outgoing.contains(&m.id) && !status.voters.contains(&m.id),
-        "replaces": (m.replaces != 0).then(|| format!("{:x}", m.replaces)),
-        "commandVersion": m.max_command_version,
-        "upgrade": upgrade_of(state, m),
-        "state": standing.word(),
-        "stateProblem": standing.problem(),
-        "stateComparedIndex": status.comparisons.get(&m.id).map(|c| c.index()),
-        "condition": condition(live, m.id),
-        "cannotIssue": (!m.cannot_issue.is_empty()).then_some(&m.cannot_issue),
-        "lagEntries": progress.map(|p| status.last.saturating_sub(p.matched)),
-        "reachable": progress.map(|p| p.recent),
-    })
+    Member {
+        id: format!("{:x}", m.id),
+        name: m.name.clone(),
+        address: m.address.clone(),
+        http_address: m.http_address.clone(),
+        version: m.software_version.clone(),
+        command_version: m.max_command_version,
+        role,
+        votes: status.voters.contains(&m.id) || status.voters_outgoing.contains(&m.id),
+        leaving: status.voters_outgoing.contains(&m.id) && !status.voters.contains(&m.id),
+        replaces: (m.replaces != 0).then(|| format!("{:x}", m.replaces)),
+        upgrade: upgrade_of(state, m),
+        state: standing.word(),
+        state_problem: standing.problem(),
+        state_compared_index: status.comparisons.get(&m.id).map(|c| c.index()),
+        condition: condition(live, m.id).map(str::to_owned),
+        cannot_issue: text(&m.cannot_issue),
+        match_index: progress.map(|p| p.matched),
+        lag_entries: progress.map(|p| status.last.saturating_sub(p.matched)),
+        reachable: progress.map(|p| p.recent),
+    }
 }
 
 /// Returns the known condition that keeps a cluster member from taking part in Raft, such as a full

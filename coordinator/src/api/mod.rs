@@ -1,36 +1,37 @@
-//! The read API (docs/reference/api.md): functions from the state to JSON, shared by HTTP, the
-//! command line and the web page. All of them read the state in short pieces (`incremental.rs`),
-//! and every list is split into pages (`page.rs`).
+//! The read API (docs/reference/api.md): functions from the state to the types of `probity_api`,
+//! shared by HTTP, the command line and the web pages. All of them read the state in short pieces
+//! (`incremental.rs`), and every list is split into pages (`page.rs`).
 
 mod alert_labels;
+mod alerts;
 mod answer;
 mod as_of;
 mod checks;
+mod convert;
 mod diff;
 mod error;
 #[cfg(any(test, feature = "fuzz"))]
 mod fixed_state;
-mod game_day_plan;
-mod handled;
+mod game_days;
 pub(crate) mod history;
 mod incident;
 mod incremental;
+mod item;
 mod items;
-mod json;
 mod kind;
-mod lanes;
 mod large_answers;
 mod listing;
 mod lists;
 mod maintenance;
 mod members;
 mod overview;
-mod overview_json;
+mod overview_answer;
 mod page;
 mod probe_list;
 mod problems;
 mod read_slots;
 mod request;
+mod routes;
 mod scope;
 pub(crate) mod spending;
 #[cfg(test)]
@@ -40,21 +41,23 @@ pub(crate) mod surroundings;
 mod survey;
 mod totals;
 
-pub(crate) use answer::{Answer, answer, slot, status_with};
+pub(crate) use answer::{Answer, answer, objects, slot};
+pub(crate) use convert::rfc3339;
 pub(crate) use diff::diff;
 pub(crate) use error::ViewError;
 #[cfg(any(test, feature = "fuzz"))]
 pub(crate) use fixed_state::FixedState;
-pub(crate) use game_day_plan::plan;
+pub(crate) use game_days::plan_json;
 pub(crate) use incident::incident;
 pub(crate) use incremental::{TimeSlice, fold, fold_kind, walk};
-pub(crate) use items::slo_summary;
-pub(crate) use json::rfc3339;
+pub(crate) use item::{Item, Listed};
+pub(crate) use items::slo_status;
 pub(crate) use large_answers::count_until_sent;
 pub(crate) use overview::{Troubled, Wall, wall};
 pub(crate) use page::PageSize;
 pub(crate) use probe_list::{newest_runs, probe_list};
-pub(crate) use request::may_differ;
+pub(crate) use request::{may_differ, parameters};
+pub(crate) use routes::{PREFIX, Route};
 pub(crate) use scope::{Rights, Scope};
 pub(crate) use survey::Survey;
-pub(crate) use totals::{survey, total, verdicts};
+pub(crate) use totals::{status, survey, total, verdicts};

@@ -4,9 +4,10 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
-use probity_core::{State, checks, pair_prefix, verdict};
+use probity_core::{State, alerting, checks, pair_prefix, verdict};
 use probity_pages::surroundings::Event;
 use probity_pages::{Group, Grouping, Search, TRENDS_MAX, Trend};
+use probity_proto::ResourceKind;
 use probity_proto::v1::*;
 
 use super::incremental::{StateReader, fold_kind};
@@ -56,6 +57,8 @@ pub(crate) struct Troubled {
     pub(crate) name: String,
     /// How many targets it has.
     pub(crate) checks: usize,
+    /// Whether it is down, and neither it nor one of its SLOs has an alert.
+    pub(crate) is_unnotified: bool,
 }
 
 /// The working data for building the dashboard's overview: the user's filters, and the results from
@@ -82,7 +85,8 @@ pub(crate) async fn wall(
     let words = search.words.split_whitespace().map(str::to_lowercase).collect();
     let (by, doubted) = (search.by, doubted_checks(node).await?);
     let reading = Reading { scope: scope.clone(), words, by, doubted, wall: Wall::default() };
-    let Reading { mut wall, .. } = fold_kind(node, "Probe", reading, Reading::see).await?;
+    let Reading { mut wall, .. } =
+        fold_kind(node, ResourceKind::Probe, reading, Reading::see).await?;
     wall.troubled.sort();
     wall.troubled_more = wall.troubled.len().saturating_sub(TROUBLED_MAX);
     wall.troubled.truncate(TROUBLED_MAX);
@@ -173,6 +177,8 @@ impl Reading {
                 namespace: probe.namespace.clone(),
                 name: probe.name.clone(),
                 checks,
+                is_unnotified: down_since.is_some()
+                    && alerting::is_unnotified(state, &probe.namespace, &probe.name),
             });
         } else if self.wall.trends.len() <= TRENDS_MAX {
             self.wall.trends.push(trend(&probe.namespace, &probe.name, &groups));

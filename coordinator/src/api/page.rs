@@ -1,6 +1,9 @@
 //! One page of a list. It ends at its [`PageSize`], and says where the next page begins.
 
-use serde_json::Value;
+use probity_api as wire;
+use serde::Serialize;
+
+use super::item::Item;
 
 /// A page ends after this many items, or after the item that reaches this many bytes of JSON.
 #[derive(Debug, Clone, Copy)]
@@ -21,12 +24,25 @@ impl PageSize {
     pub(crate) const WATCH: PageSize = PageSize { bytes: PageSize::SMALL.bytes, ..PageSize::HTTP };
 }
 
+/// The form in which a page keeps its items.
+#[derive(Debug, Clone, Copy)]
+pub(super) enum Form {
+    /// JSON text, for a client. A resource needs a tenth of the memory in this form.
+    Json,
+    /// The objects themselves, for a web page.
+    Typed,
+}
+
 /// The items of one page.
 #[derive(Debug)]
 pub(super) struct Page {
     size: PageSize,
-    /// The items as JSON text, which needs a tenth of the memory of a `Value`.
-    items: Vec<String>,
+    form: Form,
+    /// The items, if the form is `Json`.
+    texts: Vec<String>,
+    /// The items, if the form is `Typed`.
+    objects: Vec<Item>,
+    /// The length of the items as JSON, in either form.
     bytes: usize,
     /// The position of this page's last item in the whole list. The next page starts after this
     /// position.
@@ -36,30 +52,43 @@ pub(super) struct Page {
 }
 
 impl Page {
-    pub(super) fn new(size: PageSize) -> Page {
-        Page { size, items: Vec::new(), bytes: 0, last: String::new(), next: None }
+    pub(super) fn new(size: PageSize, form: Form) -> Page {
+        let (texts, objects) = (Vec::new(), Vec::new());
+        Page { size, form, texts, objects, bytes: 0, last: String::new(), next: None }
+    }
+
+    fn len(&self) -> usize {
+        self.texts.len() + self.objects.len()
     }
 
     pub(super) fn is_full(&self) -> bool {
-        self.items.len() >= self.size.items || self.bytes >= self.size.bytes
+        self.len() >= self.size.items || self.bytes >= self.size.bytes
     }
 
     /// Adds an item and returns true. If the page is full, only records where the next page begins,
     /// and returns false.
-    pub(super) fn add(&mut self, place: String, item: impl FnOnce() -> Value) -> bool {
+    pub(super) fn add(&mut self, place: String, item: impl FnOnce() -> Item) -> bool {
         if self.is_full() {
             self.next = Some(std::mem::take(&mut self.last));
             return false;
         }
-        self.push(place, &item());
+        self.push(place, item());
         true
     }
 
     /// Adds an item, even if the page is full.
-    pub(super) fn push(&mut self, place: String, item: &Value) {
-        let item = item.to_string();
-        self.bytes += item.len();
-        self.items.push(item);
+    pub(super) fn push(&mut self, place: String, item: Item) {
+        match self.form {
+            Form::Json => {
+                let text = to_json(&item);
+                self.bytes += text.len();
+                self.texts.push(text);
+            }
+            Form::Typed => {
+                self.bytes += length(&item);
+                self.objects.push(item);
+            }
+        }
         self.last = place;
     }
 
@@ -71,35 +100,67 @@ impl Page {
 
     /// Whether the page is full once `waiting` more items are added.
     pub(super) fn is_full_with(&self, waiting: usize) -> bool {
-        self.is_full() || self.items.len() + waiting >= self.size.items
+        self.is_full() || self.len() + waiting >= self.size.items
     }
 
     /// Whether `waiting` more items are more than the page may have.
     pub(super) fn overflows_with(&self, waiting: usize) -> bool {
-        self.items.len() + waiting > self.size.items
+        self.len() + waiting > self.size.items
     }
 
-    /// Takes the last item, for a request that names one object.
-    pub(super) fn pop(&mut self) -> Option<Value> {
-        serde_json::from_str(&self.items.pop()?).ok()
-    }
-
-    /// The page as JSON text.
-    pub(super) fn finish(self) -> String {
-        let next = self.next.map(|next| format!("\"continue\":{},", Value::from(next)));
-        format!("{{{}\"items\":[{}]}}", next.unwrap_or_default(), self.items.join(","))
+    /// Takes the last item of a typed page, for a request that names one object.
+    pub(super) fn pop(&mut self) -> Option<Item> {
+        self.objects.pop()
     }
 }
 
-/// The result of a read: a page of a list, or one object.
+/// The result of a read.
 #[derive(Debug)]
 pub(super) enum Content {
     Page(Page),
-    Object(Value),
+    Object(Item),
+    Probe(wire::OneProbe<wire::ProbePart>),
+    Status(Box<wire::Status>),
+    Overview(wire::Overview),
+    History(Box<wire::History>),
+}
+
+impl Content {
+    pub(super) fn json(self) -> String {
+        match self {
+            // A `wire::Page`, whose items are JSON already.
+            Content::Page(Page { texts, next, .. }) => {
+                let next = next.map(|next| format!("\"continue\":{},", to_json(&next)));
+                format!("{{{}\"items\":[{}]}}", next.unwrap_or_default(), texts.join(","))
+            }
+            Content::Object(item) => to_json(&item),
+            Content::Probe(probe) => to_json(&probe),
+            Content::Status(status) => to_json(&status),
+            Content::Overview(overview) => to_json(&overview),
+            Content::History(history) => to_json(&history),
+        }
+    }
+
+    /// The objects in the result of a typed read.
+    pub(super) fn objects(self) -> wire::Page<Item> {
+        let (items, next) = match self {
+            Content::Page(page) => (page.objects, page.next),
+            Content::Object(item) => (vec![item], None),
+            Content::Probe(one) => (vec![Item::Probe(one.probe)], one.next),
+            Content::Status(_) | Content::Overview(_) | Content::History(_) => (Vec::new(), None),
+        };
+        wire::Page { items, next }
+    }
+}
+
+/// A value as JSON text. The keys are sorted, so their order does not depend on the types.
+pub(super) fn to_json(value: &impl Serialize) -> String {
+    // The conversion fails only for a map whose keys are not strings, and the API has none.
+    serde_json::to_value(value).unwrap_or_default().to_string()
 }
 
 /// The length of a value as JSON text, without building the text.
-pub(super) fn length(value: &Value) -> usize {
+pub(super) fn length(value: &impl Serialize) -> usize {
     struct Count(usize);
     impl std::io::Write for Count {
         fn write(&mut self, bytes: &[u8]) -> std::io::Result<usize> {

@@ -4,48 +4,30 @@
 use std::collections::BTreeMap;
 
 use jiff::Timestamp;
+use probity_api::Metadata;
 use probity_core::{State, checks, maintenance, pair_prefix};
-use probity_pages::view::{Metadata, Outcomes, Voter};
-use probity_pages::{PROBES_PER_PAGE, ProbeList, ProbeRow, contains_words};
-use probity_proto::lower;
+use probity_pages::{PROBES_PER_PAGE, ProbeList, ProbeRow, ProbeState, contains_words};
 use probity_proto::v1::*;
+use probity_proto::{ResourceKind, lower};
 
+use super::checks::vote;
+use super::convert::time;
 use super::incremental::{fold, fold_kind};
 use super::overview::searched_text;
 use super::scope::Scope;
 use crate::node::{Live, Node, ProposeError};
 
-/// The state of a probe. The variants are sorted from worst to best.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum Rank {
-    Down,
-    Unknown,
-    Paused,
-    Up,
-}
-
-impl Rank {
-    fn of(check: &CheckRecord) -> Rank {
-        match check.verdict() {
-            Verdict::Down => Rank::Down,
-            Verdict::Unknown => Rank::Unknown,
-            Verdict::Up => Rank::Up,
-        }
-    }
-
-    fn word(self) -> &'static str {
-        match self {
-            Rank::Down => "down",
-            Rank::Unknown => "unknown",
-            Rank::Paused => "paused",
-            Rank::Up => "up",
-        }
+fn rank_check(check: &CheckRecord) -> ProbeState {
+    match check.verdict() {
+        Verdict::Down => ProbeState::Down,
+        Verdict::Unknown => ProbeState::Unknown,
+        Verdict::Up => ProbeState::Up,
     }
 }
 
 /// A probe that matches the search. Details are read only for the probes on the requested page.
 struct Found {
-    rank: Rank,
+    rank: ProbeState,
     metadata: Metadata,
     targets: usize,
     worst_check: String,
@@ -65,10 +47,10 @@ pub(crate) async fn probe_list(
             all.push(rank_probe(state, probe));
         }
     };
-    let mut all = fold_kind(node, "Probe", Vec::new(), see).await?;
+    let mut all = fold_kind(node, ResourceKind::Probe, Vec::new(), see).await?;
     all.sort_by_key(|found| found.rank);
     let count = |rank| all.iter().filter(|found| found.rank == rank).count();
-    let (total, up, down) = (all.len(), count(Rank::Up), count(Rank::Down));
+    let (total, up, down) = (all.len(), count(ProbeState::Up), count(ProbeState::Down));
     let page = page.min(total.div_ceil(PROBES_PER_PAGE)).max(1);
     let shown: Vec<_> = all.drain((page - 1) * PROBES_PER_PAGE..).take(PROBES_PER_PAGE).collect();
     let rows = node.query(|state, _| shown.into_iter().map(|found| row(state, found)).collect());
@@ -79,12 +61,13 @@ fn rank_probe(state: &State, probe: &Resource) -> Found {
     let Resource { namespace, name, .. } = probe;
     let mut targets = 0;
     let checks = checks::records_of_probe(state, namespace, name).inspect(|_| targets += 1);
-    let worst = checks.min_by_key(|check| Rank::of(check));
+    let worst = checks.min_by_key(|check| rank_check(check));
     let rank = match maintenance::pause_of(state, namespace, name) {
-        Some(_) => Rank::Paused,
-        None => worst.map_or(Rank::Unknown, Rank::of),
+        Some(_) => ProbeState::Paused,
+        None => worst.map_or(ProbeState::Unknown, rank_check),
     };
-    let metadata = Metadata { namespace: namespace.clone(), name: name.clone() };
+    let metadata =
+        Metadata { namespace: namespace.clone(), name: name.clone(), ..Metadata::default() };
     Found {
         rank,
         metadata,
@@ -95,25 +78,14 @@ fn rank_probe(state: &State, probe: &Resource) -> Found {
 
 fn row(state: &State, found: Found) -> ProbeRow {
     let Found { rank, metadata, targets, worst_check } = found;
-    let row = ProbeRow { metadata, state: rank.word(), targets, ..ProbeRow::default() };
+    let row = ProbeRow { metadata, state: rank, targets, ..ProbeRow::default() };
     let Some(check) = state.checks.get(&worst_check) else { return row };
     let kind = check.spec.as_ref().and_then(|spec| spec.kind.as_ref());
     let (kind, target) = kind.map(lower::describe).unwrap_or_default();
     let prefix = pair_prefix(&check.check);
     let voter = state.voters.prefix(&prefix).min_by_key(|voter| voter.voice != check.verdict);
-    let outcomes = |o: &OutcomeRun| Outcomes { count: o.count, reason: o.reason().label() };
-    let voter = voter.map(|voter| Voter {
-        prober: voter.prober.clone(),
-        last_reason: voter.last_reason().label(),
-        last_duration_seconds: Some(voter.last_duration_us as f64 / 1e6),
-        recent: voter.recent.iter().map(outcomes).collect(),
-        ..Voter::default()
-    });
+    let voter = voter.map(vote);
     ProbeRow { since: time(check.verdict_since_us), kind, target, voter, ..row }
-}
-
-fn time(us: i64) -> Option<Timestamp> {
-    Timestamp::from_microsecond(us).ok().filter(|_| us != 0)
 }
 
 /// Reads the planned time of each prober's newest run. Unlike heartbeats, which only the leader

@@ -1,6 +1,8 @@
 //! Collects the problems that `/api/v1/status` reports, as lines of text. Each kind of problem,
 //! such as "a check is down", gets a limited number of lines.
 
+use probity_api::Problem;
+
 /// The cluster status lists at most this many problems of each kind. Further problems are only
 /// counted. Otherwise a large outage would add a line for every affected prober or check.
 pub(super) const TOLD: usize = 20;
@@ -9,31 +11,35 @@ pub(super) const TOLD: usize = 20;
 /// first few distinct messages, and only counts the rest.
 #[derive(Debug, Default)]
 pub(super) struct FirstLines {
-    lines: Vec<String>,
+    lines: Vec<Problem>,
     left: usize,
 }
 
 impl FirstLines {
-    pub(super) fn add(&mut self, line: impl FnOnce() -> String) {
+    pub(super) fn add<P: Into<Problem>>(&mut self, line: impl FnOnce() -> P) {
         if self.lines.len() >= TOLD {
             self.left += 1;
             return;
         }
-        let line = line();
-        if !self.lines.contains(&line) {
+        let line = line().into();
+        if !is_told(&self.lines, &line) {
             self.lines.push(line);
         }
     }
 }
 
+fn is_told(told: &[Problem], new: &Problem) -> bool {
+    told.iter().any(|problem| problem.message == new.message)
+}
+
 /// The problems that were found in the cluster, as messages for a person. Each kind of problem,
 /// such as "a check is down", gets a limited number of messages.
 #[derive(Debug, Default)]
-pub(super) struct Found(pub(super) Vec<String>);
+pub(super) struct Found(pub(super) Vec<Problem>);
 
 impl Found {
     pub(super) fn add(&mut self, text: String) {
-        self.0.push(text);
+        self.0.push(text.into());
     }
 
     pub(super) fn first(&mut self, of_sort: FirstLines, more: &str) {
@@ -43,18 +49,12 @@ impl Found {
         }
     }
 
-    /// Adds a line for each problem in `first`, formatted by `text`.
+    /// Adds the problems in `first`.
     ///
     /// `left` is the number of further problems, and `more` describes them. If there are any, a
     /// final line sums them up, such as "7 more checks are down".
-    pub(super) fn counted<T>(
-        &mut self,
-        first: Vec<T>,
-        left: usize,
-        more: &str,
-        text: impl Fn(T) -> String,
-    ) {
-        self.some(first, more, text);
+    pub(super) fn counted(&mut self, first: Vec<Problem>, left: usize, more: &str) {
+        self.some(first, more, |problem| problem);
         if left > 0 {
             self.add(format!("{left} more {more}"));
         }
@@ -62,17 +62,17 @@ impl Found {
 
     /// Adds a line for each of the first `TOLD` distinct problems, and one line that counts the
     /// rest.
-    pub(super) fn some<T>(
+    pub(super) fn some<T, P: Into<Problem>>(
         &mut self,
         all: impl IntoIterator<Item = T>,
         more: &str,
-        text: impl Fn(T) -> String,
+        text: impl Fn(T) -> P,
     ) {
         let mut all = all.into_iter();
         let mut told = 0;
         for item in all.by_ref() {
-            let line = text(item);
-            if self.0.contains(&line) {
+            let line = text(item).into();
+            if is_told(&self.0, &line) {
                 continue;
             }
             self.0.push(line);
@@ -83,7 +83,7 @@ impl Found {
         }
         let left = all.count();
         if left > 0 {
-            self.0.push(format!("{left} more {more}"));
+            self.add(format!("{left} more {more}"));
         }
     }
 }
@@ -97,12 +97,13 @@ mod tests {
         let mut found = Found::default();
         found.some(0..100_000, "checks are down", |n| format!("check {n} is down"));
         assert_eq!(
-            (found.0.len(), found.0[TOLD].as_str()),
+            (found.0.len(), found.0[TOLD].message.as_str()),
             (TOLD + 1, "99980 more checks are down")
         );
         let (mut found, mut lines) = (Found::default(), FirstLines::default());
         [1, 1, 1, 2].iter().for_each(|n| lines.add(|| format!("receiver {n} cannot be told")));
         found.first(lines, "deliveries fail");
-        assert_eq!(found.0, ["receiver 1 cannot be told", "receiver 2 cannot be told"]);
+        let told: Vec<String> = found.0.into_iter().map(|problem| problem.message).collect();
+        assert_eq!(told, ["receiver 1 cannot be told", "receiver 2 cannot be told"]);
     }
 }

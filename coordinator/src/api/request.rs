@@ -3,13 +3,15 @@
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 
+use percent_encoding::percent_decode_str;
 use probity_core::Revisions;
 use probity_proto::units::parse_duration;
 
 use super::error::{ViewError, bad_request, not_found};
 use super::history::{HistoryOf, Period};
 use super::kind::Kind;
-use super::page::PageSize;
+use super::page::{Form, PageSize};
+use super::routes::{HISTORY_EXPECTED, PREFIX, Route};
 use super::scope::Scope;
 
 /// Limit for a path with its parameters.
@@ -30,6 +32,7 @@ pub(super) struct Query {
     pub(super) name: Option<String>,
     /// Where a page of the list ends.
     pub(super) size: PageSize,
+    pub(super) form: Form,
     /// Whether the client reads probes page by page (`paged=true`), without naming a `limit`.
     paged: bool,
     /// Where the page begins: the `continue` value of the previous page.
@@ -75,91 +78,72 @@ pub(super) fn parse_request(
     path: &str,
     scope: &Scope,
     whole: PageSize,
+    form: Form,
 ) -> Result<ReadRequest, ViewError> {
     if path.len() > PATH_BYTES_MAX {
         let (length, max) = (path.len(), PATH_BYTES_MAX);
         return Err(bad_request(format!("the path has {length} bytes (at most {max})")));
     }
     let (path, query) = path.split_once('?').unwrap_or((path, ""));
-    if let Some(names) = path.strip_prefix("/api/v1/history/") {
-        return parse_history(names, query, scope);
-    }
-    if path == "/api/v1/overview" {
-        let words = query.split('&').find_map(|pair| pair.strip_prefix("q="));
-        return Ok(ReadRequest::Overview(decode(words.unwrap_or_default())));
-    }
-    let mut query = parse_query(query, scope, whole)?;
-    if let Some(namespace) = &query.namespace {
-        scope.must_see(namespace)?;
-    }
     let rest = path
-        .strip_prefix("/api/v1/")
-        .ok_or_else(|| not_found(format!("no path {path:?} (the read API is below /api/v1/)")))?;
+        .strip_prefix(PREFIX)
+        .ok_or_else(|| not_found(format!("no path {path:?} (the read API is below {PREFIX})")))?;
     let parts: Vec<String> = rest.split('/').filter(|p| !p.is_empty()).map(decode).collect();
-    let (kind, name) = match parts.split_first() {
-        None => return Err(not_found("the path is incomplete (see docs/reference/api.md)")),
-        Some((one, [])) if one == "status" => return Ok(ReadRequest::Status),
-        Some((kind, name)) => (Kind::parse(kind)?, name),
+    let Some((word, names)) = parts.split_first() else {
+        return Err(not_found("the path is incomplete (see docs/reference/api.md)"));
     };
-    if kind.is_access() && !scope.sees_access() {
-        return Err(scope.forbidden("admin of the whole cluster"));
+    match Route::find(word, names)? {
+        Route::Status => parse_query(query, scope, whole, form).map(|_| ReadRequest::Status),
+        Route::Overview => {
+            let words = pairs(query).find(|(key, _)| *key == WORDS.name);
+            Ok(ReadRequest::Overview(words.map(|(_, words)| words).unwrap_or_default()))
+        }
+        Route::History => parse_history(names, query, scope),
+        Route::List(kind) | Route::One(kind) => {
+            of_kind(kind, names, parse_query(query, scope, whole, form)?)
+        }
     }
-    if let [namespace, _, ..] = name {
-        scope.must_see(namespace)?;
+}
+
+fn of_kind(kind: Kind, names: &[String], mut query: Query) -> Result<ReadRequest, ViewError> {
+    if kind.is_access() && !query.scope.sees_access() {
+        return Err(query.scope.forbidden("admin of the whole cluster"));
     }
-    if query.paged && matches!(kind, Kind::Probes) {
+    if let [namespace, _, ..] = names {
+        query.scope.must_see(namespace)?;
+    }
+    if query.paged && kind == Kind::PROBES {
         query.size.bytes = PageSize::SMALL.bytes;
     }
-    Ok(match (kind, name) {
-        (Kind::Probes, []) => ReadRequest::Probes(query),
-        (Kind::Probes, [namespace, name]) => {
-            ReadRequest::Probe(query, namespace.clone(), name.clone())
+    // One probe or prober is read like a list, and then taken out of its page.
+    let of_one = |query| Query { form: Form::Typed, ..query };
+    Ok(match (kind, names) {
+        (Kind::PROBES, []) => ReadRequest::Probes(query),
+        (Kind::PROBES, [namespace, name]) => {
+            ReadRequest::Probe(of_one(query), namespace.clone(), name.clone())
         }
         (Kind::Probers, []) => ReadRequest::Probers(query),
         (Kind::Probers, [name]) => {
-            query.name = Some(name.clone());
-            ReadRequest::Probers(query)
+            ReadRequest::Probers(Query { name: Some(name.clone()), ..of_one(query) })
         }
         (kind, []) => ReadRequest::List(kind, query),
-        (kind, name) => ReadRequest::One(kind, name.to_vec()),
+        (kind, names) => ReadRequest::One(kind, names.to_vec()),
     })
 }
 
-fn parse_history(names: &str, query: &str, scope: &Scope) -> Result<ReadRequest, ViewError> {
-    let (namespace, probe) = names
-        .split_once('/')
-        .ok_or_else(|| not_found("expected /api/v1/history/NAMESPACE/PROBE"))?;
-    let mut of = HistoryOf { namespace: decode(namespace), probe: decode(probe), target: None };
-    scope.must_see(&of.namespace)?;
-    let mut period = Period { step_us: None, ..Period::newest(86_400, 0) };
-    for pair in query.split('&').filter(|p| !p.is_empty()) {
-        let (key, value) = pair.split_once('=').unwrap_or((pair, ""));
-        let value = decode(value);
-        let invalid = |expected| bad_request(format!("{key}={value:?}: expected {expected}"));
-        let duration = || {
-            let us = parse_duration(&value).ok().and_then(|us| i64::try_from(us).ok());
-            us.ok_or_else(|| invalid("a duration such as 7d"))
-        };
-        match key {
-            "since" => period.length_us = duration()?,
-            "step" => period.step_us = Some(duration()?),
-            "until" => {
-                let time = value.parse::<jiff::Timestamp>();
-                let time = time.map_err(|_| invalid("a time such as 2026-12-17T03:00:00Z"))?;
-                period.until_us = Some(time.as_microsecond());
-            }
-            "target" => of.target = Some(value),
-            "stale" => {}
-            other => return Err(bad_request(format!("unknown parameter {other:?}"))),
-        }
-    }
+fn parse_history(names: &[String], query: &str, scope: &Scope) -> Result<ReadRequest, ViewError> {
+    let [namespace, probe] = names else { return Err(not_found(HISTORY_EXPECTED)) };
+    scope.must_see(namespace)?;
+    let of = HistoryOf { namespace: namespace.clone(), probe: probe.clone(), target: None };
+    let period = Period { step_us: None, ..Period::newest(86_400, 0) };
+    let (of, period) = apply(query, &OF_HISTORY, (of, period))?;
     Ok(ReadRequest::History(of, period))
 }
 
 /// Whether the answer for `path` may have changed. `before` has the earlier revision of each table,
 /// and `now` has the current one.
 pub(crate) fn may_differ(path: &str, before: &Revisions, now: &Revisions) -> bool {
-    let word = path.strip_prefix("/api/v1/").unwrap_or_default();
+    let word = path.strip_prefix(PREFIX).unwrap_or_default();
     let word = word.split(['/', '?']).next().unwrap_or_default();
     match Kind::parse(word).ok().and_then(Kind::tables) {
         Some(tables) => {
@@ -172,8 +156,13 @@ pub(crate) fn may_differ(path: &str, before: &Revisions, now: &Revisions) -> boo
     }
 }
 
-fn parse_query(query: &str, scope: &Scope, whole: PageSize) -> Result<Query, ViewError> {
-    let mut parsed = Query {
+fn parse_query(
+    query: &str,
+    scope: &Scope,
+    whole: PageSize,
+    form: Form,
+) -> Result<Query, ViewError> {
+    let unfiltered = Query {
         scope: scope.clone(),
         namespace: None,
         selector: BTreeMap::new(),
@@ -182,38 +171,146 @@ fn parse_query(query: &str, scope: &Scope, whole: PageSize) -> Result<Query, Vie
         checks: true,
         name: None,
         size: whole,
+        form,
         paged: false,
         from: None,
     };
-    for pair in query.split('&').filter(|p| !p.is_empty()) {
-        let (key, value) = pair.split_once('=').unwrap_or((pair, ""));
-        let value = decode(value);
-        match key {
-            "namespace" => parsed.namespace = Some(value),
-            "for" => parsed.subject = Some(value),
-            "after" => parsed.after = Some(number("after", &value, 0..=u64::MAX)?),
-            "checks" => parsed.checks = value != "false",
-            "limit" => {
-                let limit = number("limit", &value, 1..=PageSize::SMALL.items as u64)?;
-                parsed.size = PageSize { items: limit as usize, ..PageSize::SMALL };
-            }
-            "paged" => parsed.paged = value != "false",
-            "continue" | "from" => parsed.from = Some(value),
-            "selector" => {
-                for label in value.split(',').filter(|l| !l.is_empty()) {
-                    let Some((k, v)) = label.split_once('=') else {
-                        return Err(bad_request(format!(
-                            "{label:?} is not a label (expected key=value)"
-                        )));
-                    };
-                    parsed.selector.insert(k.to_owned(), v.to_owned());
-                }
-            }
-            "stale" => {}
-            other => return Err(bad_request(format!("unknown parameter {other:?}"))),
-        }
+    let parsed = apply(query, &OF_LISTS, unfiltered)?;
+    if let Some(namespace) = &parsed.namespace {
+        scope.must_see(namespace)?;
     }
     Ok(parsed)
+}
+
+/// A parameter in the query of a URL.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Parameter {
+    pub(crate) name: &'static str,
+    /// Its type in JSON Schema.
+    pub(crate) r#type: &'static str,
+    pub(crate) meaning: &'static str,
+}
+
+const fn parameter(name: &'static str, r#type: &'static str, meaning: &'static str) -> Parameter {
+    Parameter { name, r#type, meaning }
+}
+
+/// A parameter, and the function that stores its value in a request.
+type Setter<T> = (Parameter, fn(&mut T, String) -> Result<(), ViewError>);
+
+/// The HTTP server reads this parameter before it asks for an answer.
+const STALE: Parameter =
+    parameter("stale", "boolean", "Answer from this coordinator alone, even without a quorum.");
+const WORDS: Parameter =
+    parameter("q", "string", "Only probes that have all these words in their name or labels.");
+const CHECKS: Parameter =
+    parameter("checks", "boolean", "`false` leaves out the `checks` of each probe.");
+const PAGED: Parameter =
+    parameter("paged", "boolean", "For probes: pages of about 1 MiB, without naming a `limit`.");
+const CONTINUE: Parameter =
+    parameter("continue", "string", "The field `continue` of the previous page.");
+
+const OF_LISTS: [Setter<Query>; 9] = [
+    (parameter("namespace", "string", "Only this namespace. Default: all."), |query, value| {
+        set(&mut query.namespace, Some(value))
+    }),
+    (
+        parameter("selector", "string", "Only resources or probers with these labels: `a=1,b=2`."),
+        |query, value| {
+            for label in value.split(',').filter(|l| !l.is_empty()) {
+                let invalid = || format!("{label:?} is not a label (expected key=value)");
+                let (k, v) = label.split_once('=').ok_or_else(|| bad_request(invalid()))?;
+                query.selector.insert(k.to_owned(), v.to_owned());
+            }
+            Ok(())
+        },
+    ),
+    (CHECKS, |query, value| set(&mut query.checks, value != "false")),
+    (
+        parameter(
+            "for",
+            "string",
+            "For events, audit and annotations: only records about this object, as `KIND/NAME`. \
+             The notes of an incident are listed only with `Incident/NUMBER`.",
+        ),
+        |query, value| set(&mut query.subject, Some(value)),
+    ),
+    (
+        parameter("after", "integer", "For events and audit: only records with a higher sequence."),
+        |query, value| set(&mut query.after, Some(number("after", &value, 0..=u64::MAX)?)),
+    ),
+    (
+        parameter("limit", "integer", "Objects per page, 1 to 1,000. Default: the whole list."),
+        |query, value| {
+            let limit = number("limit", &value, 1..=PageSize::SMALL.items as u64)?;
+            set(&mut query.size, PageSize { items: limit as usize, ..PageSize::SMALL })
+        },
+    ),
+    (PAGED, |query, value| set(&mut query.paged, value != "false")),
+    (CONTINUE, |query, value| set(&mut query.from, Some(value))),
+    (parameter("from", "string", "The same as `continue`."), |query, value| {
+        set(&mut query.from, Some(value))
+    }),
+];
+
+const OF_HISTORY: [Setter<(HistoryOf, Period)>; 4] = [
+    (
+        parameter("since", "string", "How far to look back, at most `90d`. Default: `24h`."),
+        |(_, period), value| set(&mut period.length_us, duration("since", &value)?),
+    ),
+    (
+        parameter("until", "string", "The end of the period, in RFC 3339. Default: now."),
+        |(_, period), value| {
+            let invalid = format!("until={value:?}: expected a time such as 2026-12-17T03:00:00Z");
+            let time = value.parse::<jiff::Timestamp>().map_err(|_| bad_request(invalid))?;
+            set(&mut period.until_us, Some(time.as_microsecond()))
+        },
+    ),
+    (
+        parameter(
+            "step",
+            "string",
+            "The time that one value covers, rounded up to whole buckets. Default: `since` \
+             divided by 360.",
+        ),
+        |(_, period), value| set(&mut period.step_us, Some(duration("step", &value)?)),
+    ),
+    (
+        parameter("target", "string", "Only the target with this key. Default: the first 500."),
+        |(of, _), value| set(&mut of.target, Some(value)),
+    ),
+];
+
+/// The parameters that have an effect on a route.
+pub(crate) fn parameters(route: Route) -> Vec<Parameter> {
+    let own = match route {
+        Route::List(_) => OF_LISTS.map(|(parameter, _)| parameter).into(),
+        Route::History => OF_HISTORY.map(|(parameter, _)| parameter).into(),
+        Route::Overview => vec![WORDS],
+        Route::One(Kind::PROBES) => vec![CHECKS, PAGED, CONTINUE],
+        Route::Status | Route::One(_) => Vec::new(),
+    };
+    own.into_iter().chain([STALE]).collect()
+}
+
+/// Stores each parameter of `query` in `request`.
+fn apply<T>(query: &str, known: &[Setter<T>], mut request: T) -> Result<T, ViewError> {
+    for (key, value) in pairs(query).filter(|(key, _)| *key != STALE.name) {
+        let found = known.iter().find(|(parameter, _)| parameter.name == key);
+        let (_, store) = found.ok_or_else(|| bad_request(format!("unknown parameter {key:?}")))?;
+        store(&mut request, value)?;
+    }
+    Ok(request)
+}
+
+fn set<T>(field: &mut T, value: T) -> Result<(), ViewError> {
+    *field = value;
+    Ok(())
+}
+
+fn pairs(query: &str) -> impl Iterator<Item = (&str, String)> {
+    let pairs = query.split('&').filter(|pair| !pair.is_empty());
+    pairs.map(|pair| pair.split_once('=').unwrap_or((pair, ""))).map(|(k, v)| (k, decode(v)))
 }
 
 fn number(name: &str, value: &str, range: RangeInclusive<u64>) -> Result<u64, ViewError> {
@@ -222,26 +319,11 @@ fn number(name: &str, value: &str, range: RangeInclusive<u64>) -> Result<u64, Vi
     number.ok_or_else(|| bad_request(format!("{name}={value:?}: expected {from} to {to}")))
 }
 
-/// Undoes percent-encoding.
+fn duration(name: &str, value: &str) -> Result<i64, ViewError> {
+    let us = parse_duration(value).ok().and_then(|us| i64::try_from(us).ok());
+    us.ok_or_else(|| bad_request(format!("{name}={value:?}: expected a duration such as 7d")))
+}
+
 fn decode(text: &str) -> String {
-    let mut out = Vec::new();
-    let bytes = text.as_bytes();
-    let mut i = 0;
-    while i < bytes.len() {
-        let hex = bytes
-            .get(i + 1..i + 3)
-            .and_then(|h| std::str::from_utf8(h).ok())
-            .and_then(|h| u8::from_str_radix(h, 16).ok());
-        match (bytes[i], hex) {
-            (b'%', Some(byte)) => {
-                out.push(byte);
-                i += 3;
-            }
-            (byte, _) => {
-                out.push(byte);
-                i += 1;
-            }
-        }
-    }
-    String::from_utf8_lossy(&out).into_owned()
+    percent_decode_str(text).decode_utf8_lossy().into_owned()
 }

@@ -3,6 +3,7 @@
 
 use std::collections::BTreeSet;
 
+use probity_api::ErrorCode;
 use probity_proto::names::Name;
 use probity_rpc::access::{ADMINISTER, Caller, READ};
 
@@ -71,7 +72,7 @@ impl Scope {
 
     pub(super) fn must_see(&self, namespace: &str) -> Result<(), ViewError> {
         Name::parse(namespace).map_err(|message| ViewError {
-            code: "bad_request",
+            code: ErrorCode::BadRequest,
             message: format!("namespace: {message}"),
         })?;
         if self.may_read(namespace) {
@@ -88,7 +89,7 @@ impl Scope {
 
     pub(super) fn forbidden(&self, needs: &str) -> ViewError {
         ViewError {
-            code: "forbidden",
+            code: ErrorCode::Forbidden,
             message: format!("{} may not read this: it needs {needs}", self.who),
         }
     }
@@ -179,7 +180,7 @@ mod tests {
             "/api/v1/revocations",
         ] {
             let refused = read(path, &["admin:shop"]).expect_err(path);
-            assert_eq!(refused.code, "forbidden", "{path}");
+            assert_eq!(refused.code, ErrorCode::Forbidden, "{path}");
         }
         assert!(read("/api/v1/tokens", &["viewer"]).is_err());
         assert_eq!(count("/api/v1/tokens", &["admin"]), 1);
@@ -214,7 +215,7 @@ mod tests {
 
         assert_eq!(allowed["items"][0]["metadata"]["name"], "web", "{allowed}");
         assert_eq!(list["items"], serde_json::json!([]), "{list}");
-        assert_eq!(one.map_err(|e| e.code), Err("not_found"));
+        assert_eq!(one.map_err(|e| e.code), Err(ErrorCode::NotFound));
     }
 
     #[test]

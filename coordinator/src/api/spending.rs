@@ -5,12 +5,12 @@
 //! because the budget on a past day depends on a whole window before that day. The ledger no longer
 //! has those hours, so they come from the history of the probe.
 
+use probity_api::History;
 use probity_core::{State, path_key, slo};
-use probity_pages::history::History;
 use probity_pages::surroundings::Spending;
 use probity_proto::v1::Bucket;
 
-use super::surroundings::timestamp;
+use super::convert::timestamp;
 
 const HOUR_US: u64 = 3_600_000_000;
 

@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use fleet::{Fleet, fleet};
+use probity_api::ErrorCode;
 use probity_core::invariants::Patrol;
 use probity_core::{State, account};
 use probity_proto::v1::command::Op;
@@ -64,7 +65,11 @@ fn what_is_put_together_is_the_whole() {
         let path = format!("/api/v1/probes/default/{name}");
         let one = still.read(&path, &everybody()).expect("a probe");
         let account = account::of_probe(&still.state, "default", name, now);
-        assert_eq!(one["status"]["runs"], super::json::account(&account), "{name}");
+        assert_eq!(
+            one["status"]["runs"],
+            serde_json::json!(super::convert::runs(&account)),
+            "{name}"
+        );
         let checks = if name == "probe-000" { 100 } else { 50 };
         assert_eq!(one["status"]["checks"].as_array().map(Vec::len), Some(checks));
         let bare = still.read(&format!("{path}?checks=false"), &everybody()).expect("a probe");
@@ -264,7 +269,10 @@ fn pages_of_every_kind_are_the_whole_list() {
         ("/api/v1/probes?continue=x", "continue=\"x\" is not a place in this list"),
     ] {
         let refused = still.read(path, &everybody()).expect_err(path);
-        assert!(refused.code == "bad_request" && refused.message.starts_with(said), "{refused:?}");
+        assert!(
+            refused.code == ErrorCode::BadRequest && refused.message.starts_with(said),
+            "{refused:?}"
+        );
     }
 }
 

@@ -3,16 +3,15 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use probity_core::alerting;
+use probity_api::{self as wire, Problem};
 use probity_core::alerting::holds::{self, Mute};
 use probity_core::alerting::reach::{self, Answers};
 use probity_core::alerting::undelivered::{is_listed, is_undelivered};
 use probity_core::{Key, State, gameday, number_key};
 use probity_proto::v1::*;
-use serde_json::{Value, json};
 
-use super::handled::AlertCounts;
-use super::json::{account as account_json, compact, rfc3339, text};
+use super::alerts::AlertSum;
+use super::convert::{runs, text, timestamp};
 use super::members::{member, member_name, of_members};
 use super::problems::{FirstLines, Found};
 use super::scope::Scope;
@@ -22,9 +21,8 @@ use crate::node::Live;
 /// The first part of the cluster status, which is quick to read. It includes the cluster's members,
 /// the running game days, and any halt (an emergency stop of all faults).
 pub(super) struct Head {
-    value: Value,
+    status: wire::Status,
     members: Found,
-    halt: Option<String>,
 }
 
 /// The table of the replicated state that [`Overview`] is currently reading. The tables are read in
@@ -57,16 +55,14 @@ pub(super) struct Overview {
     scope: Scope,
     pub(super) part: Option<Part>,
     pub(super) after: Key,
-    probers: usize,
-    alive: usize,
-    sick: usize,
+    probers: wire::ProberCounts,
     faults: usize,
     silent: FirstLines,
     sickly: FirstLines,
     failing: FirstLines,
     held: FirstLines,
     alerts: FirstLines,
-    alert_counts: AlertCounts,
+    alert_sum: AlertSum,
     untold: FirstLines,
     undelivered: usize,
     answers: Answers,
@@ -78,16 +74,14 @@ impl Overview {
             scope,
             part: Some(Part::Probers),
             after: Key::default(),
-            probers: 0,
-            alive: 0,
-            sick: 0,
+            probers: wire::ProberCounts::default(),
             faults: 0,
             silent: FirstLines::default(),
             sickly: FirstLines::default(),
             failing: FirstLines::default(),
             held: FirstLines::default(),
             alerts: FirstLines::default(),
-            alert_counts: AlertCounts::default(),
+            alert_sum: AlertSum::default(),
             untold: FirstLines::default(),
             undelivered: 0,
             answers: Answers::default(),
@@ -95,9 +89,9 @@ impl Overview {
     }
 
     pub(super) fn prober(&mut self, p: &ProberRecord) {
-        self.probers += 1;
-        self.alive += usize::from(p.alive);
-        self.sick += usize::from(p.sick);
+        self.probers.total += 1;
+        self.probers.alive += u64::from(p.alive);
+        self.probers.sick += u64::from(p.sick);
         if !p.alive {
             self.silent.add(|| format!("prober {} is silent", p.name));
         } else if p.sick {
@@ -109,7 +103,7 @@ impl Overview {
         if !self.scope.may_read(&a.namespace) {
             return;
         }
-        self.alert_counts.add(state, a).into_iter().for_each(|line| self.alerts.add(|| line));
+        self.alert_sum.add(state, a).into_iter().for_each(|line| self.alerts.add(|| line));
     }
 
     pub(super) fn discovery(&mut self, d: &DiscoveryRecord) {
@@ -194,13 +188,11 @@ pub(super) struct Seen {
     /// The number of checks that are paused by maintenance.
     pub(super) paused: usize,
     pub(super) broken: usize,
-    /// The first few checks that are down, in order of name. The flag is true if an alert is
-    /// configured for the check's probe, directly or through an SLO.
-    pub(super) first_down: Vec<(String, bool)>,
+    /// The first few checks that are down, in order of name.
+    pub(super) first_down: Vec<Problem>,
     /// The first few checks with a broken path: the check is not down, and some probers can reach
-    /// the target but others cannot. Each entry is (check, zones that cannot reach the target,
-    /// probers that cannot reach it).
-    pub(super) first_broken: Vec<(String, Vec<String>, Vec<String>)>,
+    /// the target but others cannot.
+    pub(super) first_broken: Vec<Problem>,
     /// The probes that have checks without a prober. Each entry is (probe, number of such checks,
     /// reason). The reason says why the first such check has no prober.
     ///
@@ -234,46 +226,52 @@ pub(super) fn head(state: &State, live: &Live<'_>, scope: &Scope) -> Head {
     let meta = state.meta();
     let leader = live.status.leader.map(|id| {
         let member = state.members.get(&number_key(id)).cloned().unwrap_or_default();
-        json!({"id": format!("{id:x}"), "name": member_name(state, id), "address": member.address})
+        wire::Leader {
+            id: format!("{id:x}"),
+            name: member_name(state, id),
+            address: member.address,
+        }
     });
     let running: Vec<String> = gameday::running(state)
         .into_iter()
         .filter(|day| scope.may_read(day.split('/').next().unwrap_or_default()))
         .collect();
-    let halt = meta
-        .halt
-        .as_ref()
-        .map(|h| json!({"reason": h.reason, "actor": h.actor, "at": rfc3339(h.at_us)}));
+    let halt = meta.halt.clone();
+    let halt =
+        halt.map(|h| wire::Halt { reason: h.reason, actor: h.actor, at: timestamp(h.at_us) });
     let mutes = holds::mutes(state).into_iter().filter(|mute| scope.may_read(&mute.namespace));
-    let muted: Vec<Value> = mutes.map(|mute| to_mute(&mute)).collect();
-    let value = json!({
-        "cluster": {
-            "id": meta.cluster_id, "name": meta.cluster_name, "version": meta.version,
-            "initialized": !meta.cluster_id.is_empty(),
+    let status = wire::Status {
+        cluster: wire::Cluster {
+            id: meta.cluster_id.clone(),
+            name: meta.cluster_name.clone(),
+            version: meta.version,
+            initialized: !meta.cluster_id.is_empty(),
         },
-        "leader": leader,
-        "term": live.status.term,
-        "index": live.status.applied,
-        "stateHash": format!("{:016x}", live.status.state_hash),
+        leader,
+        term: live.status.term,
+        index: live.status.applied,
+        state_hash: format!("{:016x}", live.status.state_hash),
         // The hash is computed when the state is written to the disk, so it is behind the applied
         // index.
-        "stateHashIndex": live.status.hashed,
-        "members": state.members.iter().map(|m| member(state, live, m)).collect::<Vec<_>>(),
-        "gameDays": {"running": running},
-        "halt": halt,
-        "muted": muted,
-    });
-    let halt = meta.halt.as_ref().map(|h| format!("halted by {}: {}", h.actor, h.reason));
+        state_hash_index: live.status.hashed,
+        members: state.members.iter().map(|m| member(state, live, m)).collect(),
+        game_days: wire::RunningGameDays { running },
+        halt,
+        muted: mutes.map(to_mute).collect(),
+        ..wire::Status::default()
+    };
     let mut members = of_members(state, live);
     members.some(unusable_receivers(state, scope), "receivers cannot be notified", |line| line);
-    Head { value, members, halt }
+    Head { status, members }
 }
 
-fn to_mute(mute: &Mute) -> Value {
-    json!({
-        "namespace": mute.namespace, "what": mute.hold.to_string(), "of": text(&mute.of),
-        "until": mute.hold.until_us().map(rfc3339),
-    })
+fn to_mute(mute: Mute) -> wire::Mute {
+    wire::Mute {
+        namespace: mute.namespace,
+        what: mute.hold.to_string(),
+        of: text(&mute.of),
+        until: mute.hold.until_us().map(timestamp),
+    }
 }
 
 /// Describes each receiver that cannot be notified, and names the coordinators that are affected.
@@ -295,21 +293,13 @@ fn unusable_receivers(state: &State, scope: &Scope) -> Vec<String> {
     found.into_iter().map(line).collect()
 }
 
-/// Combines the four parts into the JSON response of `/api/v1/status`.
+/// Combines the four parts into the response of `/api/v1/status`.
 ///
 /// The run counts cover the whole cluster, even if the caller may see only some namespaces. That is
 /// safe, because the totals do not name any namespace or probe.
-pub(super) fn to_json(head: Head, overview: Overview, seen: Seen, survey: Survey) -> Value {
-    let Head { mut value, members: mut found, halt } = head;
+pub(super) fn combine(head: Head, overview: Overview, seen: Seen, survey: Survey) -> wire::Status {
+    let Head { status, members: mut found } = head;
     let (o, total) = (overview, &survey.runs);
-    value["probers"] = json!({"total": o.probers, "alive": o.alive, "sick": o.sick});
-    o.alert_counts.write(&mut value);
-    value["notifications"] = json!({"undelivered": o.undelivered});
-    value["faults"] = json!({"active": o.faults});
-    value["checks"] = json!({
-        "up": seen.up, "down": seen.down, "unknown": seen.unknown, "paused": seen.paused,
-    });
-    value["runs"] = account_json(total);
     if total.unexplained != 0 {
         found.add(format!("{} runs are unexplained: a bug, please report it", total.unexplained));
     }
@@ -323,26 +313,8 @@ pub(super) fn to_json(head: Head, overview: Overview, seen: Seen, survey: Survey
     found.first(o.held, "probes have targets that are held");
     found.first(o.alerts, "alerts fire");
     let (broken, down) = (seen.broken - seen.first_broken.len(), seen.down - seen.first_down.len());
-    found.counted(
-        seen.first_broken,
-        broken,
-        "checks cannot be reached from some probers",
-        |(check, zones, probers)| {
-            let zones = if zones.is_empty() {
-                String::new()
-            } else {
-                format!(" (all of zone {})", zones.join(", "))
-            };
-            format!(
-                "{check} cannot be reached from {}{zones}, but is reachable from other probers",
-                probers.join(", ")
-            )
-        },
-    );
-    found.counted(seen.first_down, down, "checks are down", |(check, covered)| match covered {
-        true => format!("{check} is down"),
-        false => format!("{check} is down, and nobody is notified: {}", alerting::ADD_ALERT),
-    });
+    found.counted(seen.first_broken, broken, "checks cannot be reached from some probers");
+    found.counted(seen.first_down, down, "checks are down");
     found.first(o.untold, "deliveries fail");
     if o.undelivered > 0 {
         let (count, noun) =
@@ -350,9 +322,22 @@ pub(super) fn to_json(head: Head, overview: Overview, seen: Seen, survey: Survey
         found.add(format!("{count} {noun} not delivered: see `probity alert undelivered -A`"));
     }
     found.0.extend(survey.routing);
-    found.0.extend(halt);
-    value["degraded"] = found.0.into();
-    compact(value)
+    if let Some(halt) = &status.halt {
+        found.add(format!("halted by {}: {}", halt.actor, halt.reason));
+    }
+    let Seen { up, down, unknown, paused, .. } = seen;
+    wire::Status {
+        probers: o.probers,
+        checks: wire::CheckCounts { up, down, unknown, paused },
+        alerts: o.alert_sum.counts,
+        held_alerts: o.alert_sum.first_held,
+        notifications: wire::NotificationCounts { undelivered: o.undelivered },
+        faults: wire::FaultCounts { active: o.faults },
+        runs: runs(total),
+        degraded: found.0.iter().map(|problem| problem.message.clone()).collect(),
+        problems: found.0,
+        ..status
+    }
 }
 
 #[cfg(test)]

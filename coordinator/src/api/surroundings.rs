@@ -9,9 +9,11 @@ use jiff::Timestamp;
 use probity_core::alerting::AlertSource;
 use probity_core::{State, checks, maintenance, pair_prefix, resource_key, slo};
 use probity_pages::surroundings::{Event, EventKind, Surroundings};
-use probity_proto::key;
 use probity_proto::v1::*;
+use probity_proto::{ResourceKind, key};
 use prost::Message;
+
+use super::convert::{time, timestamp};
 
 /// Maximum number of events of each kind. The newest ones are read.
 const EVENTS_MAX: usize = 100;
@@ -23,18 +25,12 @@ const CHECKS_MAX: usize = 200;
 /// may come later in that bucket.
 const EARLY_S: i64 = 30;
 
-pub(crate) fn timestamp(us: i64) -> Timestamp {
-    Timestamp::from_microsecond(us).unwrap_or_default()
-}
-
-fn optional(us: i64) -> Option<Timestamp> {
-    (us != 0).then(|| timestamp(us))
-}
-
 /// Returns what happened around a probe, such as alerts, game days and maintenance windows. The
 /// result is empty if the probe does not exist.
 pub(crate) fn of_probe(state: &State, namespace: &str, name: &str) -> Surroundings {
-    let Some(probe) = state.resources.get(&resource_key("Probe", namespace, name)) else {
+    let Some(probe) =
+        state.resources.get(&resource_key(ResourceKind::Probe.name(), namespace, name))
+    else {
         return Surroundings::default();
     };
     let mut events = game_days(state, probe);
@@ -92,8 +88,8 @@ fn game_days(state: &State, probe: &Resource) -> Vec<Event> {
         let GameDayPlan { namespace, name, .. } = day.plan.as_ref()?;
         Some(Event {
             kind: EventKind::GameDay,
-            from: optional(day.injected_at_us)?,
-            to: optional(day.ended_at_us).map(|end| optional(day.undone_at_us).unwrap_or(end)),
+            from: time(day.injected_at_us)?,
+            to: time(day.ended_at_us).map(|end| time(day.undone_at_us).unwrap_or(end)),
             name: format!("game day {name}"),
             path: format!("/gamedays/{namespace}/{name}"),
             ..Event::default()
@@ -147,7 +143,7 @@ fn add_incidents(state: &State, probe: &Resource, events: &mut Vec<Event>) {
 
 fn incident(episode: &EpisodeRecord) -> Event {
     let of_policy = episode.annotations.get("summary").filter(|_| episode.summary.is_empty());
-    let to = optional(episode.cooling_since_us).or(optional(episode.resolved_at_us));
+    let to = time(episode.cooling_since_us).or(time(episode.resolved_at_us));
     let summary = of_policy.unwrap_or(&episode.summary);
     // A summary is "problem: numbers (reason)". Drop the numbers, which are outdated by now.
     let name = match (summary.split_once(": "), summary.rsplit_once(" (")) {
@@ -156,11 +152,11 @@ fn incident(episode: &EpisodeRecord) -> Event {
     };
     Event {
         kind: if episode.began_at_us == 0 { EventKind::Warning } else { EventKind::Incident },
-        from: optional(episode.began_at_us).unwrap_or(timestamp(episode.fired_at_us)),
+        from: time(episode.began_at_us).unwrap_or(timestamp(episode.fired_at_us)),
         to,
         name: if to.is_some() { name.replacen(" is ", " was ", 1) } else { name },
         path: format!("/incidents/{}/{}", episode.namespace, episode.number),
-        fired_at: optional(episode.fired_at_us),
+        fired_at: time(episode.fired_at_us),
         acknowledged_at: episode.acknowledgement.as_ref().map(|taken| timestamp(taken.at_us)),
         ..Event::default()
     }
@@ -182,7 +178,7 @@ pub(crate) fn windows(
         .map(|(_, _, name, start_us, end_us)| Event {
             kind: EventKind::Maintenance,
             from: timestamp(start_us),
-            to: optional(end_us),
+            to: time(end_us),
             name: format!("maintenance {name}"),
             ..Event::default()
         })
@@ -192,9 +188,10 @@ pub(crate) fn windows(
 fn changes(state: &State, probe: &Resource) -> Vec<Event> {
     let services = ["service", "app"].into_iter().filter_map(|label| probe.labels.get(label));
     let mut subjects: Vec<String> = services.map(|name| format!("Service/{name}")).collect();
-    subjects.push(format!("Probe/{}", probe.name));
+    subjects.push(format!("{}/{}", ResourceKind::Probe, probe.name));
     for (slo, spec) in slo::of_probe(state, &probe.namespace, &probe.name) {
-        subjects.extend([format!("SLO/{}", slo.name), format!("Service/{}", spec.service)]);
+        subjects
+            .extend([format!("{}/{}", slo.kind, slo.name), format!("Service/{}", spec.service)]);
     }
     let of_namespace = state.annotations.iter().rev().filter(|a| a.namespace == probe.namespace);
     of_namespace
@@ -217,11 +214,15 @@ fn changes(state: &State, probe: &Resource) -> Vec<Event> {
 pub(crate) fn documents(state: &State, episode: &EpisodeRecord, probe: &str) -> Vec<String> {
     let namespace = &episode.namespace;
     let policy = slo::find(state, namespace, &episode.slo).map_or("", |(_, spec)| &spec.policy);
-    [("Probe", probe), ("SLO", &episode.slo), ("BurnRatePolicy", policy)]
-        .into_iter()
-        .filter_map(|(kind, name)| state.resources.get(&resource_key(kind, namespace, name)))
-        .map(|resource| resource.document_json.clone())
-        .collect()
+    [
+        (ResourceKind::Probe, probe),
+        (ResourceKind::Slo, &episode.slo),
+        (ResourceKind::BurnRatePolicy, policy),
+    ]
+    .into_iter()
+    .filter_map(|(kind, name)| state.resources.get(&resource_key(kind.name(), namespace, name)))
+    .map(|resource| resource.document_json.clone())
+    .collect()
 }
 
 /// Reads the `steps` annotation from a resource's JSON document. This annotation tells a person how

@@ -5,10 +5,12 @@
 //! In a large cluster, the web pages show the result of an earlier survey instead of waiting for a
 //! new one.
 
+use probity_api::Problem;
 use probity_core::State;
 use probity_core::account::AccountView;
 use probity_core::admission::Change;
 use probity_core::alerting::reach::{self, Answers};
+use probity_proto::ResourceKind;
 use probity_proto::v1::Resource;
 
 use super::alert_labels::AlertLabels;
@@ -23,7 +25,7 @@ use crate::node::{Live, ProposeError};
 pub(crate) struct Survey {
     /// Warnings about how alerts are routed to receivers. Examples are a `Route` resource that
     /// matches no alert, and an alert that reaches no receiver.
-    pub(super) routing: Vec<String>,
+    pub(super) routing: Vec<Problem>,
     pub(super) runs: AccountView,
 }
 
@@ -35,16 +37,16 @@ struct Routing {
 }
 
 /// Finds alerts that would reach no receiver, and `Route` resources that match no alert. Returns
-/// these problems as lines of text for [`Survey::routing`].
+/// these problems for [`Survey::routing`].
 pub(super) async fn routing_problems(
     node: &impl StateReader,
     scope: Scope,
-) -> Result<Vec<String>, ProposeError> {
+) -> Result<Vec<Problem>, ProposeError> {
     let answers = fold(node, |s| &s.outbox, Answers::default(), |all, _, _, row| all.add(row));
     let answers = answers.await?;
     let begin = |state: &State, _: &Live<'_>| Routing::begin(state, scope, answers);
     let mut routing = node.read_state("api::survey", begin).await?;
-    for kind in ["Probe", "Route", "SLO"] {
+    for kind in [ResourceKind::Probe, ResourceKind::Route, ResourceKind::Slo] {
         routing = fold_kind(node, kind, routing, Routing::see).await?;
     }
     let mut found = Found::default();

@@ -3,14 +3,14 @@
 
 use std::collections::BTreeSet;
 
+use probity_api::{Answer, Problem, Status};
 use probity_core::account::AccountView;
 use probity_core::alerting;
 use probity_core::verdict::{self, Finding};
 use probity_core::{State, assign, maintenance};
 use probity_proto::v1::*;
-use serde_json::Value;
 
-use super::as_of::AsOf;
+use super::as_of::as_of;
 use super::checks;
 use super::incremental::{IncrementalRead, StateReader, TimeSlice, fold, run, walk};
 use super::problems::TOLD;
@@ -21,19 +21,18 @@ use crate::node::{Live, ProposeError};
 
 /// Builds the response for `/api/v1/status`. The caller supplies the part that is slow to compute,
 /// usually by calling [`survey`].
-pub(super) async fn status(
+pub(crate) async fn status(
     node: &impl StateReader,
     scope: &Scope,
     survey: impl Future<Output = Result<Survey, ProposeError>>,
-) -> Result<(Value, AsOf), ProposeError> {
+) -> Result<Answer<Status>, ProposeError> {
     let of = scope.clone();
-    let look = move |state: &State, live: &Live<'_>| {
-        (status::head(state, live, &of), AsOf::now(state, live))
-    };
+    let look =
+        move |state: &State, live: &Live<'_>| (status::head(state, live, &of), as_of(state, live));
     let (head, as_of) = node.read_state("api::status::head", look).await?;
     let overview = run(node, Overview::new(scope.clone())).await?;
     let seen = run(node, Seen::new(scope.clone(), doubted_checks(node).await?)).await?;
-    Ok((status::to_json(head, overview, seen, survey.await?), as_of))
+    Ok(Answer { as_of, body: status::combine(head, overview, seen, survey.await?) })
 }
 
 /// Computes two parts of the cluster status: the problems with routing alerts to receivers, and the
@@ -110,8 +109,7 @@ impl Seen {
             Verdict::Down => {
                 self.down += 1;
                 if self.first_down.len() < TOLD {
-                    let covered = !alerting::is_unnotified(state, &check.namespace, &check.probe);
-                    self.first_down.push((check.check.clone(), covered));
+                    self.first_down.push(down(state, check));
                 }
             }
         }
@@ -134,12 +132,38 @@ impl Seen {
                 if let Finding::PathBroken { zones, probers } = finding {
                     self.broken += 1;
                     if self.first_broken.len() < TOLD {
-                        self.first_broken.push((check.check.clone(), zones, probers));
+                        self.first_broken.push(broken(check, &zones, &probers));
                     }
                 }
             }
         }
     }
+}
+
+fn of_probe(check: &CheckRecord, message: String) -> Problem {
+    Problem { probe: Some(format!("{}/{}", check.namespace, check.probe)), ..message.into() }
+}
+
+fn down(state: &State, check: &CheckRecord) -> Problem {
+    let name = &check.check;
+    let message = match alerting::is_unnotified(state, &check.namespace, &check.probe) {
+        false => format!("{name} is down"),
+        true => format!("{name} is down, and nobody is notified: {}", alerting::ADD_ALERT),
+    };
+    of_probe(check, message)
+}
+
+/// `zones` and `probers` are those that cannot reach the target.
+fn broken(check: &CheckRecord, zones: &[String], probers: &[String]) -> Problem {
+    let zones = match zones {
+        [] => String::new(),
+        _ => format!(" (all of zone {})", zones.join(", ")),
+    };
+    let (name, probers) = (&check.check, probers.join(", "));
+    let message = format!(
+        "{name} cannot be reached from {probers}{zones}, but is reachable from other probers"
+    );
+    of_probe(check, message)
 }
 
 /// Adds up the runs of all checks as of time `t`: how many were planned, good, bad, missed and so

@@ -212,7 +212,7 @@ impl Notifier {
             Receiver::Webhook(_) => {
                 let (name, namespace) = (delivery.episode.slo.clone(), namespace.clone());
                 let look =
-                    move |state: &State, _: &Live<'_>| api::slo_summary(state, &namespace, &name);
+                    move |state: &State, _: &Live<'_>| api::slo_status(state, &namespace, &name);
                 node.query(look).await.ok().flatten()
             }
             Receiver::Alertmanager(_)

@@ -50,7 +50,7 @@ impl OperatorService {
             let planned = plan.map_err(|problems| {
                 problems.iter().map(ToString::to_string).collect::<Vec<_>>().join("; ")
             })?;
-            let json = api::plan(&cluster, &planned.plan, &planned.candidates).to_string();
+            let json = api::plan_json(&cluster, &planned.plan, &planned.candidates);
             Ok::<_, String>((planned.plan, json))
         })
         .await?;

@@ -58,7 +58,7 @@ type Readings = HashMap<(String, Rights), Arc<watch::Sender<Latest>>>;
 /// message.
 pub(crate) fn read_reply(answer: &Answer) -> ReadReply {
     let as_of = &answer.as_of;
-    ReadReply { json: answer.json(), index: as_of.index, as_of_us: as_of.time_us }
+    ReadReply { json: answer.json(), index: as_of.index, as_of_us: as_of.time.as_microsecond() }
 }
 
 /// Encodes a reply as a gRPC message: a flag for compression, the length, and the message.

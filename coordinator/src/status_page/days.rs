@@ -7,8 +7,8 @@
 
 use jiff::tz::TimeZone;
 use jiff::{Timestamp, ToSpan};
+use probity_api::History;
 use probity_core::{State, checks};
-use probity_pages::history::History;
 use probity_pages::public::Day;
 use probity_proto::v1::{GameDayRecord, ProbeAccount};
 
@@ -111,7 +111,7 @@ fn outage_s(probe: &History, hour: usize, length_s: u64) -> Option<u64> {
 
 #[cfg(test)]
 mod tests {
-    use probity_pages::history::Series;
+    use probity_api::Series;
 
     use super::*;
 

@@ -9,47 +9,65 @@ use axum::extract::{Extension, Request, State};
 use axum::http::{HeaderMap, Method, StatusCode};
 use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
-use axum::routing::post;
+use axum::routing::{MethodRouter, post};
 use axum::{Json, Router};
+use probity_api::{
+    Changed, ErrorCode, NewAbort, NewAcknowledgement, NewAnnotation, NewHalt, NewNews, NewSilence,
+};
 use probity_proto::units::parse_duration;
 use probity_rpc::client::request_id;
 use probity_rpc::v1::operator_server::Operator;
 use probity_rpc::v1::*;
 use probity_server::listen::Link;
-use probity_server::web::error;
-use serde::Deserialize;
+use schemars::{JsonSchema, Schema, SchemaGenerator};
 use serde::de::DeserializeOwned;
-use serde_json::{Value, json};
 use tonic::{Code, Status};
 use tower_http::limit::RequestBodyLimitLayer;
 
 use super::cookies::credential;
-use super::login::{self, LOGIN, LOGOUT};
+use super::errors::error;
+use super::login;
 use super::shared::Shared;
 use crate::auth::Admitted;
 use crate::auth::forward::Sender;
 
 pub(super) const ANNOTATIONS: &str = "/api/v1/annotations";
-const ACKNOWLEDGEMENTS: &str = "/api/v1/acknowledgements";
 pub(super) const SILENCES: &str = "/api/v1/silences";
-const ABORTS: &str = "/api/v1/aborts";
-const HALTS: &str = "/api/v1/halts";
-const NEWS: &str = "/api/v1/news";
-/// The paths that accept POST.
-pub(super) const PATHS: [&str; 8] =
-    [ANNOTATIONS, ACKNOWLEDGEMENTS, SILENCES, ABORTS, HALTS, NEWS, LOGIN, LOGOUT];
 /// Size limit for a request body. It is enough for an annotation with the longest texts.
 const BODY_BYTES_MAX: usize = 16 * 1_024;
 
+/// A route for POST.
+pub(super) struct Post {
+    pub(super) path: &'static str,
+    pub(super) summary: &'static str,
+    /// The schema of the request's body.
+    pub(super) body: fn(&mut SchemaGenerator) -> Schema,
+    handler: MethodRouter<Shared>,
+}
+
+/// The routes, for the router and for the OpenAPI document.
+pub(super) fn all() -> [Post; 6] {
+    fn route<C: Change>(path: &'static str, summary: &'static str) -> Post {
+        Post {
+            path,
+            summary,
+            body: SchemaGenerator::subschema_for::<C>,
+            handler: post(handle::<C>),
+        }
+    }
+    [
+        route::<NewAnnotation>(ANNOTATIONS, "Announce a change, or add a note to an incident"),
+        route::<NewAcknowledgement>("/api/v1/acknowledgements", "Acknowledge an alert"),
+        route::<NewSilence>(SILENCES, "Silence alerts"),
+        route::<NewAbort>("/api/v1/aborts", "Abort a game day"),
+        route::<NewHalt>("/api/v1/halts", "Halt all faults"),
+        route::<NewNews>("/api/v1/news", "Publish news on the status page"),
+    ]
+}
+
 pub(super) fn router() -> Router<Shared> {
-    Router::new()
-        .route(ANNOTATIONS, post(handle::<Annotation>))
-        .route(ACKNOWLEDGEMENTS, post(handle::<Acknowledgement>))
-        .route(SILENCES, post(handle::<Silence>))
-        .route(ABORTS, post(handle::<Abort>))
-        .route(HALTS, post(handle::<Halt>))
-        .route(NEWS, post(handle::<News>))
-        .layer(RequestBodyLimitLayer::new(BODY_BYTES_MAX))
+    let add = |router: Router<Shared>, change: Post| router.route(change.path, change.handler);
+    all().into_iter().fold(Router::new(), add).layer(RequestBodyLimitLayer::new(BODY_BYTES_MAX))
 }
 
 /// Refuses a change if the browser says that a page of another origin has caused it.
@@ -57,7 +75,7 @@ pub(super) async fn refuse_foreign(request: Request, next: Next) -> Response {
     let site = request.headers().get("sec-fetch-site");
     if request.method() == Method::POST && site.is_some_and(|site| site != "same-origin") {
         let why = "a page of another site cannot change anything here".to_owned();
-        return error(StatusCode::FORBIDDEN, "forbidden", why);
+        return error(ErrorCode::Forbidden, why);
     }
     next.run(request).await
 }
@@ -65,7 +83,7 @@ pub(super) async fn refuse_foreign(request: Request, next: Next) -> Response {
 type Author = (Admitted, Sender);
 
 /// The body of a request that changes something.
-trait Change: DeserializeOwned {
+trait Change: DeserializeOwned + JsonSchema + Send + 'static {
     /// The equivalent method of the gRPC API. The sender needs the same roles as for that method.
     const METHOD: &str;
     /// The name of this kind of change, and an example body, for error messages.
@@ -73,7 +91,7 @@ trait Change: DeserializeOwned {
     /// The error message for a sender without a credential.
     const CREDENTIAL: &str = "a client certificate or a login at the identity provider is required";
 
-    fn make(self, on: &Shared, by: Author) -> impl Future<Output = Result<Value, Status>> + Send;
+    fn make(self, on: &Shared, by: Author) -> impl Future<Output = Result<Changed, Status>> + Send;
 }
 
 async fn handle<C: Change>(
@@ -97,7 +115,7 @@ async fn handle<C: Change>(
         Err(e) => {
             let (name, example) = C::EXAMPLE;
             let why = format!("invalid {name}: {e}; expected for example {example}");
-            return error(StatusCode::BAD_REQUEST, "bad_request", why);
+            return error(ErrorCode::BadRequest, why);
         }
     };
     match change.make(&shared, author).await {
@@ -118,79 +136,44 @@ macro_rules! on_leader {
     };
 }
 
-#[derive(Debug, Deserialize)]
-#[serde(deny_unknown_fields)]
-struct Annotation {
-    text: String,
-    #[serde(default)]
-    namespace: String,
-    #[serde(default, rename = "for")]
-    subject: String,
-    #[serde(default)]
-    url: String,
-    #[serde(default)]
-    rollback: String,
-    #[serde(default)]
-    author: String,
-}
-
-impl Change for Annotation {
+impl Change for NewAnnotation {
     const METHOD: &str = "Annotate";
     const EXAMPLE: (&str, &str) = ("annotation", r#"{"text": "v2"}"#);
     const CREDENTIAL: &str = "a client certificate is required, or a token \
         (`probity ca token --annotate NAME` makes one)";
 
-    async fn make(self, on: &Shared, by: Author) -> Result<Value, Status> {
-        let Annotation { text, namespace, subject, url, rollback, author } = self;
+    async fn make(self, on: &Shared, by: Author) -> Result<Changed, Status> {
+        let NewAnnotation { text, namespace, subject, url, rollback, author } = self;
         let request_id = request_id();
         let asked = AnnotateRequest { request_id, namespace, subject, text, url, rollback, author };
         let reply = on_leader!(on.annotate(asked, by)).await?;
-        Ok(json!({"name": reply.name, "namespace": reply.namespace}))
+        Ok(Changed {
+            name: Some(reply.name),
+            namespace: Some(reply.namespace),
+            ..Changed::default()
+        })
     }
 }
 
-#[derive(Debug, Deserialize)]
-#[serde(deny_unknown_fields)]
-struct Acknowledgement {
-    namespace: String,
-    /// The alert to acknowledge, as SLO/RULE or PROBE/RULE.
-    alert: String,
-}
-
-impl Change for Acknowledgement {
+impl Change for NewAcknowledgement {
     const METHOD: &str = "AcknowledgeAlert";
     const EXAMPLE: (&str, &str) =
         ("acknowledgement", r#"{"namespace": "shop", "alert": "SLO/RULE"}"#);
 
-    async fn make(self, on: &Shared, by: Author) -> Result<Value, Status> {
-        let (Acknowledgement { namespace, alert }, request_id) = (self, request_id());
+    async fn make(self, on: &Shared, by: Author) -> Result<Changed, Status> {
+        let (NewAcknowledgement { namespace, alert }, request_id) = (self, request_id());
         let asked = AcknowledgeAlertRequest { request_id, namespace, alert, ..Default::default() };
-        on_leader!(on.acknowledge_alert(asked, by)).await.map(|_| json!({}))
+        on_leader!(on.acknowledge_alert(asked, by)).await.map(|_| Changed::default())
     }
 }
 
-#[derive(Debug, Deserialize)]
-#[serde(deny_unknown_fields)]
-struct Silence {
-    namespace: String,
-    /// The name of the alert to silence. To silence all alerts of an SLO or a probe, give the name
-    /// of that SLO or probe instead.
-    alert: String,
-    /// The probe target to silence. If it is empty, all targets are silenced.
-    #[serde(default)]
-    target: String,
-    #[serde(rename = "for")]
-    length: String,
-    reason: String,
-}
-
-impl Change for Silence {
+impl Change for NewSilence {
     const METHOD: &str = "SilenceAlerts";
     const EXAMPLE: (&str, &str) =
         ("silence", r#"{"namespace": "shop", "alert": "SLO", "for": "1h", "reason": "known"}"#);
 
-    async fn make(self, on: &Shared, by: Author) -> Result<Value, Status> {
-        let Silence { namespace, alert, target, length, reason } = self;
+    async fn make(self, on: &Shared, by: Author) -> Result<Changed, Status> {
+        let NewSilence { namespace, alert, target, length, reason } = self;
         let duration_us =
             parse_duration(&length).map_err(|e| Status::invalid_argument(format!("for: {e}")))?;
         let message = format!("{alert} is silenced for {length}.");
@@ -206,86 +189,59 @@ impl Change for Silence {
             asked.r#match.insert("target".to_owned(), target);
         }
         let reply = on_leader!(on.silence_alerts(asked, by)).await?;
-        Ok(json!({"name": reply.id, "message": message}))
+        Ok(Changed { name: Some(reply.id), message: Some(message), ..Changed::default() })
     }
 }
 
-#[derive(Debug, Deserialize)]
-#[serde(deny_unknown_fields)]
-struct Abort {
-    namespace: String,
-    name: String,
-}
-
-impl Change for Abort {
+impl Change for NewAbort {
     const METHOD: &str = "AbortGameDay";
     const EXAMPLE: (&str, &str) = ("abort", r#"{"namespace": "shop", "name": "outage-1"}"#);
 
-    async fn make(self, on: &Shared, by: Author) -> Result<Value, Status> {
-        let (Abort { namespace, name }, reason) = (self, "on its web page".to_owned());
+    async fn make(self, on: &Shared, by: Author) -> Result<Changed, Status> {
+        let (NewAbort { namespace, name }, reason) = (self, "on its web page".to_owned());
         let asked = AbortGameDayRequest { request_id: request_id(), namespace, name, reason };
-        on_leader!(on.abort_game_day(asked, by)).await.map(|_| json!({}))
+        on_leader!(on.abort_game_day(asked, by)).await.map(|_| Changed::default())
     }
 }
 
-#[derive(Debug, Deserialize)]
-#[serde(deny_unknown_fields)]
-struct Halt {
-    reason: String,
-}
-
-impl Change for Halt {
+impl Change for NewHalt {
     const METHOD: &str = "Halt";
     const EXAMPLE: (&str, &str) = ("halt", r#"{"reason": "real incident"}"#);
 
-    async fn make(self, on: &Shared, (admitted, sender): Author) -> Result<Value, Status> {
+    async fn make(self, on: &Shared, (admitted, sender): Author) -> Result<Changed, Status> {
         let asked = HaltRequest { request_id: request_id(), reason: self.reason };
         let operator = on.operator.clone();
         // The halt is committed even if the browser does not wait for the answer.
         let halt = async move { operator.halt_as(&admitted, Some(sender), asked).await };
         if tokio::spawn(halt).await.map_err(|e| Status::internal(e.to_string()))??.committed {
-            return Ok(json!({}));
+            return Ok(Changed::default());
         }
         let warning =
             "This coordinator has accepted the halt, and commits it when it has a quorum.";
-        Ok(json!({"warning": warning}))
+        Ok(Changed { warning: Some(warning.to_owned()), ..Changed::default() })
     }
 }
 
-#[derive(Debug, Deserialize)]
-#[serde(deny_unknown_fields)]
-struct News {
-    namespace: String,
-    incident: u64,
-    #[serde(default)]
-    number: u64,
-    headline: String,
-    #[serde(default)]
-    text: String,
-}
-
-impl Change for News {
+impl Change for NewNews {
     const METHOD: &str = "PublishNews";
     const EXAMPLE: (&str, &str) =
         ("news", r#"{"namespace": "shop", "incident": 7, "headline": "We know the cause."}"#);
 
-    async fn make(self, on: &Shared, by: Author) -> Result<Value, Status> {
-        let News { namespace, incident, number, headline, text } = self;
+    async fn make(self, on: &Shared, by: Author) -> Result<Changed, Status> {
+        let NewNews { namespace, incident, number, headline, text } = self;
         let request_id = request_id();
         let asked = PublishNewsRequest { request_id, namespace, incident, number, headline, text };
-        on_leader!(on.publish_news(asked, by)).await.map(|_| json!({}))
+        on_leader!(on.publish_news(asked, by)).await.map(|_| Changed::default())
     }
 }
 
 fn refusal(status: &Status) -> Response {
-    let (http, code) = match status.code() {
-        Code::InvalidArgument | Code::FailedPrecondition => {
-            (StatusCode::BAD_REQUEST, "bad_request")
-        }
-        Code::NotFound => (StatusCode::NOT_FOUND, "not_found"),
-        Code::Unauthenticated => (StatusCode::UNAUTHORIZED, "unauthenticated"),
-        Code::PermissionDenied => (StatusCode::FORBIDDEN, "forbidden"),
-        _ => (StatusCode::SERVICE_UNAVAILABLE, "no_quorum"),
+    let code = match status.code() {
+        Code::InvalidArgument | Code::FailedPrecondition => ErrorCode::BadRequest,
+        Code::NotFound => ErrorCode::NotFound,
+        Code::Unauthenticated => ErrorCode::Unauthenticated,
+        Code::PermissionDenied => ErrorCode::Forbidden,
+        _ => ErrorCode::NoQuorum,
     };
-    error(http, code, status.message().to_owned())
+    error(code, status.message().to_owned())
 }

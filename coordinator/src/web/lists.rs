@@ -4,6 +4,7 @@
 use axum::Router;
 use axum::extract::{Path, Query};
 use axum::routing::get;
+use probity_api::ErrorCode;
 use probity_pages::{Fleet, ProbeList};
 use serde::Deserialize;
 
@@ -30,28 +31,28 @@ struct Filter {
 }
 
 page!(probes(reader, Query(filter) => Query<Filter>) {
-    let alerts = reader.read_all("alerts").await?;
+    let alerts = reader.all().await?;
     let _slot = api::slot(&reader.scope).await?;
     let list = api::probe_list(&reader.shared.node, &reader.scope, filter.q, filter.page).await?;
     Ok(probity_pages::probes(&reader.site, &ProbeList { alerts, ..list }))
 });
 
 page!(slos(reader, Query(filter) => Query<Filter>) {
-    let (slos, alerts) = (reader.read_all("slos").await?, reader.read_all("alerts").await?);
+    let (slos, alerts) = (reader.all().await?, reader.all().await?);
     Ok(probity_pages::slos(&reader.site, &slos, &alerts, &filter.q))
 });
 
 page!(incidents(reader, Query(filter) => Query<Filter>) {
-    let (episodes, alerts) = (reader.read_all("episodes").await?, reader.read_all("alerts").await?);
+    let (episodes, alerts) = (reader.all().await?, reader.all().await?);
     Ok(probity_pages::incidents(&reader.site, &episodes, &alerts, &filter.q))
 });
 
 page!(game_days(reader, Query(filter) => Query<Filter>) {
-    Ok(probity_pages::gamedays(&reader.site, &reader.read_all("gamedays").await?, &filter.q))
+    Ok(probity_pages::gamedays(&reader.site, &reader.all().await?, &filter.q))
 });
 
 page!(fleet(reader, Query(filter) => Query<Filter>) {
-    let (probers, members) = (reader.read_all("probers").await?, reader.read("members").await?);
+    let (probers, members) = (reader.all().await?, reader.list("").await?);
     let _slot = api::slot(&reader.scope).await?;
     let newest_runs = api::newest_runs(&reader.shared.node).await?;
     let fleet = Fleet { words: filter.q, probers, newest_runs, members };
@@ -64,6 +65,7 @@ page!(news(reader, Path((namespace, number)) => Path<(String, u64)>) {
     let config = operator.config.status_page.clone();
     let editor = status_page::editor(node, config, found.episode).await?;
     let message = "no service in statusPage of coordinator.yaml has the probe of this incident";
-    let editor = editor.ok_or(api::ViewError { code: "not_found", message: message.to_owned() })?;
+    let missing = api::ViewError { code: ErrorCode::NotFound, message: message.to_owned() };
+    let editor = editor.ok_or(missing)?;
     Ok(probity_pages::public::news_editor(&reader.site, &editor))
 });

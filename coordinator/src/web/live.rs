@@ -18,14 +18,15 @@ use axum::http::{HeaderName, Method, StatusCode, header, request};
 use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
 use flate2::Crc;
+use probity_api::ErrorCode;
 use probity_server::listen::Link;
-use probity_server::web::error;
 use tokio::sync::mpsc;
 use tokio::time::Instant;
 use tokio_stream::StreamExt;
 use tokio_stream::wrappers::ReceiverStream;
 
 use super::cookies::credential;
+use super::errors::error;
 use super::packed::{GZIP_HEADER, Packed, accepts, accepts_gzip, gzip_end};
 use super::shared::Shared;
 use super::viewers::{Drawing, STREAMS_MAX, Viewer};
@@ -72,7 +73,7 @@ pub(super) async fn deliver(
 fn stream(mut page: Page, link: Link) -> Response {
     let Ok(permit) = page.shared.viewers.streams.clone().try_acquire_owned() else {
         let why = format!("this coordinator has {STREAMS_MAX} live pages open: use another one");
-        return error(StatusCode::TOO_MANY_REQUESTS, "too_many_reads", why);
+        return error(ErrorCode::TooManyReads, why);
     };
     page.viewer.scope = page.viewer.scope.for_watches();
     let is_packed = accepts_gzip(&page.request.headers);

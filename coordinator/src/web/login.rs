@@ -12,15 +12,17 @@ use axum::routing::{get, post};
 use axum::{Json, Router};
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use probity_api::ErrorCode;
 use probity_pages::Login;
 use probity_server::listen::Link;
-use probity_server::web::{error, unauthenticated};
+use probity_server::web::unauthenticated;
 use serde::Deserialize;
 use serde_json::json;
 use tower_http::limit::RequestBodyLimitLayer;
 
 use super::assets::{ASSETS, document};
 use super::cookies::{cookie, credential, session, set_cookie, store_session};
+use super::errors::error;
 use super::packed::accepts;
 use super::shared::Shared;
 use crate::auth::openid::{Attempt, looks_like_jwt};
@@ -81,7 +83,7 @@ pub(super) fn refuse(request: &HeaderMap, why: &str) -> Response {
     if !request.contains_key("sec-fetch-site") {
         return unauthenticated(why);
     }
-    let refusal = error(StatusCode::UNAUTHORIZED, "unauthenticated", why.to_owned());
+    let refusal = error(ErrorCode::Unauthenticated, why.to_owned());
     ([(header::WWW_AUTHENTICATE, "Bearer")], refusal).into_response()
 }
 

@@ -16,11 +16,13 @@
 mod assets;
 mod changes;
 mod cookies;
+mod errors;
 mod lists;
 mod live;
 mod login;
 mod memo;
 mod metrics;
+mod openapi;
 mod packed;
 mod pages;
 mod past;
@@ -31,7 +33,7 @@ mod surveys;
 mod viewers;
 pub(crate) mod webhooks;
 
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 
 use axum::Router;
@@ -40,10 +42,11 @@ use axum::http::{StatusCode, Uri, header};
 use axum::middleware::{self, Next};
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
+use probity_api::ErrorCode;
 use probity_rpc::access::READ;
 use probity_server::connections::Connections;
 use probity_server::listen::Link;
-use probity_server::web::{Guard, error};
+use probity_server::web::Guard;
 use tower_http::limit::RequestBodyLimitLayer;
 use tower_http::timeout::TimeoutLayer;
 
@@ -51,12 +54,19 @@ use crate::api;
 use crate::auth::{Authorizer, outside_pages};
 use crate::operator::OperatorService;
 use crate::secrets::Secrets;
-use shared::{Shared, status_of};
+use errors::error;
+use shared::Shared;
 use viewers::Viewer;
 use webhooks::Webhooks;
 
 /// The body size limit for requests that only read. They need no body.
 const BODY_BYTES_MAX: usize = 1_024;
+
+/// The paths that accept POST.
+static WRITABLE: LazyLock<Vec<&str>> = LazyLock::new(|| {
+    let changes = changes::all().map(|change| change.path);
+    changes.into_iter().chain([login::LOGIN, login::LOGOUT]).collect()
+});
 
 /// Builds the router. `names` are additional host names of this server.
 pub(crate) fn router(
@@ -76,6 +86,7 @@ pub(crate) fn router(
         .route_layer(middleware::from_fn_with_state(shared.clone(), live::deliver))
         .route("/metrics", get(prometheus))
         .route("/api/v1/{*path}", get(api))
+        .route(openapi::PATH, get(openapi::serve))
         .route(changes::ANNOTATIONS, get(api))
         .route(changes::SILENCES, get(api))
         .layer(middleware::from_fn_with_state(shared.clone(), admit))
@@ -91,7 +102,7 @@ pub(crate) fn router(
         .merge(webhooks::router(webhooks))
         .layer(TimeoutLayer::with_status_code(StatusCode::GATEWAY_TIMEOUT, Duration::from_secs(10)))
         .with_state(shared);
-    Guard::new(names, true).with_writable(&changes::PATHS).except(webhooks::PATH).protect(routes)
+    Guard::new(names, true).with_writable(&WRITABLE).except(webhooks::PATH).protect(routes)
 }
 
 /// Admits requests with a valid credential.
@@ -117,8 +128,7 @@ async fn admit(
     {
         let place = if whole { " of the whole cluster" } else { "" };
         return error(
-            StatusCode::FORBIDDEN,
-            "forbidden",
+            ErrorCode::Forbidden,
             format!("{} may not read this: it needs viewer{place}", caller.described()),
         );
     }
@@ -139,8 +149,7 @@ async fn api(
     // If this is not possible, the reader gets an error.
     if !stale && shared.node.read_index().await.is_err() {
         return error(
-            StatusCode::SERVICE_UNAVAILABLE,
-            "no_quorum",
+            ErrorCode::NoQuorum,
             "no quorum now (add ?stale=true to read this member's last known state)".to_owned(),
         );
     }
@@ -150,12 +159,12 @@ async fn api(
             Err(refused) => refusal(refused),
         },
         Ok(Err(refused)) => refusal(refused),
-        Err(e) => error(StatusCode::SERVICE_UNAVAILABLE, "no_quorum", e.to_string()),
+        Err(e) => error(ErrorCode::NoQuorum, e.to_string()),
     }
 }
 
 fn refusal(refused: api::ViewError) -> Response {
-    error(status_of(&refused), refused.code, refused.message)
+    error(refused.code, refused.message)
 }
 
 async fn prometheus(
@@ -171,7 +180,7 @@ async fn prometheus(
             let text = scrape + &metrics::connections(&shared.connections);
             ([(header::CONTENT_TYPE, "text/plain; version=0.0.4")], text).into_response()
         }
-        Err(e) => error(StatusCode::SERVICE_UNAVAILABLE, "no_quorum", e.to_string()),
+        Err(e) => error(ErrorCode::NoQuorum, e.to_string()),
     }
 }
 
@@ -179,8 +188,6 @@ async fn prometheus(
 async fn ready(State(shared): State<Shared>) -> Response {
     match shared.node.leadership.borrow().leader {
         Some(_) => "ready\n".into_response(),
-        None => {
-            error(StatusCode::SERVICE_UNAVAILABLE, "no_quorum", "no leader is known".to_owned())
-        }
+        None => error(ErrorCode::NoQuorum, "no leader is known".to_owned()),
     }
 }

@@ -1,22 +1,23 @@
 //! Serves the web pages. Each page is made of a few answers of the read API, which
 //! [`probity_pages`] turns into HTML.
 
+use std::collections::BTreeSet;
+
 use axum::Router;
 use axum::extract::{Path, Query};
 use axum::routing::get;
+use probity_api::{Object, Probe, Slo};
 use probity_core::alerting::AlertSource;
-use probity_pages::view::{self, Object};
 use probity_pages::{FEW_PROBES, Grouping, Incident, Link, Overview, ProbePage, Search, SloPage};
 use probity_proto::v1::EpisodeRecord;
 use serde::Deserialize;
 
 use super::past::{HOUR_S, RangeQuery, period_between};
-use super::reader::{Reader, page, unreadable};
+use super::reader::{Reader, page};
 use super::shared::Shared;
 use super::viewers::Problem;
 use crate::api;
 use crate::api::history::Period;
-use crate::egress::encode;
 use crate::leader::links::Links;
 
 pub(super) fn router() -> Router<Shared> {
@@ -26,12 +27,6 @@ pub(super) fn router() -> Router<Shared> {
         .route("/slos/{namespace}/{name}", get(slo))
         .route("/incidents/{namespace}/{number}", get(incident))
         .route("/gamedays/{*name}", get(game_day))
-}
-
-/// The path of an object in the read API. The names are percent-encoded, because they come from the
-/// request's URL and can contain any text.
-fn path_of(kind: &str, namespace: &str, name: &str) -> String {
-    format!("{kind}/{}/{}", encode(namespace), encode(name))
 }
 
 /// The query parameters of the overview page.
@@ -65,11 +60,14 @@ async fn read_wall(reader: &Reader, asked: &SearchQuery) -> Result<(Search, api:
 
 page!(overview(reader, Query(asked) => Query<SearchQuery>) {
     let (search, found) = read_wall(&reader, &asked).await?;
-    let mut troubled = Vec::new();
-    for api::Troubled { namespace, name, checks, .. } in &found.troubled {
-        let query = if *checks > TARGETS_IN_DETAIL { "?checks=false" } else { "" };
+    let (mut troubled, mut unnotified) = (Vec::new(), BTreeSet::new());
+    for api::Troubled { namespace, name, checks, is_unnotified, .. } in &found.troubled {
+        let query = if *checks > TARGETS_IN_DETAIL { "checks=false" } else { "" };
         // A probe that was deleted meanwhile is left out.
-        troubled.extend(reader.probe(namespace, &format!("{name}{query}")).await.ok());
+        troubled.extend(reader.one(namespace, name, query).await.ok());
+        if *is_unnotified {
+            unnotified.insert((namespace.clone(), name.clone()));
+        }
     }
     let api::Wall { total, down, troubled_more, groups, trends, windows, .. } = found;
     Ok(probity_pages::overview(&reader.site, &Overview {
@@ -80,26 +78,27 @@ page!(overview(reader, Query(asked) => Query<SearchQuery>) {
         down,
         troubled,
         troubled_more,
+        unnotified,
         groups,
-        alerts: reader.read("alerts").await?,
-        slos: reader.read("slos").await?,
-        episodes: reader.read("episodes?limit=50").await?,
-        game_days: reader.read("gamedays?limit=20").await?,
-        changes: reader.read("annotations?limit=50").await?,
-        maintenances: reader.read("maintenances").await?,
+        alerts: reader.list("").await?,
+        slos: reader.list("").await?,
+        episodes: reader.list("limit=50").await?,
+        game_days: reader.list("limit=20").await?,
+        changes: reader.list("limit=50").await?,
+        maintenances: reader.list("").await?,
     }))
 });
 
 page!(probe(
     reader, Path((namespace, name)) => Path<(String, String)>, Query(asked) => Query<RangeQuery>
 ) {
-    let item = reader.read_value(&path_of("probes", &namespace, &name)).await?;
-    let definition = serde_saphyr::to_string(&item["spec"]).unwrap_or_default();
+    let probe: Object<Probe> = reader.one(&namespace, &name, "").await?;
+    let definition = serde_saphyr::to_string(&probe.spec).unwrap_or_default();
     let mut view = ProbePage {
-        probe: serde_json::from_value(item).map_err(|e| unreadable("probes", &e))?,
+        probe,
         definition,
-        slos: reader.read_shared(&format!("slos?namespace={namespace}")).await?,
-        alerts: reader.read_shared(&format!("alerts?namespace={namespace}")).await?,
+        slos: reader.shared_list(&format!("namespace={namespace}")).await?,
+        alerts: reader.shared_list(&format!("namespace={namespace}")).await?,
         around: reader.surroundings(&namespace, &name).await?,
         keeps_history: reader.keeps_history,
         ..ProbePage::default()
@@ -115,8 +114,8 @@ page!(probe(
 });
 
 page!(slo(reader, Path((namespace, name)) => Path<(String, String)>) {
-    let slo: Object<view::Slo> = reader.read(&path_of("slos", &namespace, &name)).await?;
-    let alerts = reader.read(&format!("alerts?namespace={namespace}")).await?;
+    let slo: Object<Slo> = reader.one(&namespace, &name, "").await?;
+    let alerts = reader.list(&format!("namespace={namespace}")).await?;
     let (mut spending, probe) = (reader.spending(&namespace, &name).await?, &slo.status.probe);
     let period = Period::newest(2 * spending.window_hours * HOUR_S, HOUR_S);
     api::spending::add_earlier(&mut spending, &reader.history(&namespace, probe, period).await?);
@@ -134,9 +133,9 @@ page!(incident(reader, Path((namespace, number)) => Path<(String, String)>) {
     let links = links.map(|(name, url)| Link { name: name.to_owned(), url: url.to_owned() });
     let view = Incident {
         links: links.chain(reader.news_link(&found.episode).await?).collect(),
-        episode: serde_json::from_value(found.item).map_err(|e| unreadable("episodes", &e))?,
-        held_by: serde_json::from_value(found.held_by).unwrap_or_default(),
-        notes: serde_json::from_value(found.notes).map_err(|e| unreadable("annotations", &e))?,
+        episode: found.item,
+        held_by: found.held_by,
+        notes: found.notes,
         ..about_probe(&reader, &found.episode).await?
     };
     Ok(probity_pages::incident(&reader.site, &view))
@@ -148,8 +147,7 @@ async fn about_probe(reader: &Reader, episode: &EpisodeRecord) -> Result<Inciden
     let (mut view, namespace) = (Incident::default(), &episode.namespace);
     let probe = match AlertSource::parse(&episode.slo) {
         AlertSource::Slo(name) => {
-            let path = format!("slos/{namespace}/{name}");
-            let Ok(slo) = reader.read::<Object<view::Slo>>(&path).await else { return Ok(view) };
+            let Ok(slo) = reader.one::<Slo>(namespace, name, "").await else { return Ok(view) };
             let (slo, _) = view.slo.insert((slo, reader.spending(namespace, name).await?));
             slo.status.probe.clone()
         }
@@ -158,7 +156,7 @@ async fn about_probe(reader: &Reader, episode: &EpisodeRecord) -> Result<Inciden
             return Ok(view);
         }
     };
-    view.probe = reader.probe(namespace, &probe).await.ok();
+    view.probe = reader.one(namespace, &probe, "").await.ok();
     view.around = reader.surroundings(namespace, &probe).await?;
     view.steps = reader.steps(episode, &probe).await?;
     if episode.resolved_at_us != 0 {
@@ -180,10 +178,10 @@ struct ReportQuery {
 
 page!(game_day(reader, Path(name) => Path<String>, Query(asked) => Query<ReportQuery>) {
     let (namespace, name) = name.split_once('/').unwrap_or(("default", &name));
-    let day = reader.read(&path_of("gamedays", namespace, name)).await?;
+    let day = reader.one(namespace, name, "").await?;
     if asked.report {
-        return Ok(probity_pages::gameday_report(&day, reader.site.status.as_of.time));
+        return Ok(probity_pages::gameday_report(&day, reader.site.as_of.time));
     }
-    let all = reader.read(&format!("gamedays?namespace={namespace}&limit=50")).await?;
+    let all = reader.list(&format!("namespace={namespace}&limit=50")).await?;
     Ok(probity_pages::gameday(&reader.site, &day, &all))
 });

@@ -4,16 +4,15 @@
 //! fetches its subject, such as a probe, through the read API. Only then does it call these
 //! functions.
 
+use probity_api::History;
 use probity_core::admission::Change;
 use probity_core::alerting::reach::{self, Answers};
 use probity_core::{State, checks, resource_key, slo};
-use probity_pages::history::History;
 use probity_pages::surroundings::{Spending, Surroundings};
 use probity_pages::{FEW_PROBES, Grouping, RANGES, Trend};
-use probity_proto::ResourceKind;
-use probity_proto::lower;
 use probity_proto::severity::is_urgent;
 use probity_proto::v1::EpisodeRecord;
+use probity_proto::{ResourceKind, lower};
 use serde::Deserialize;
 
 use super::reader::Reader;

@@ -6,18 +6,16 @@ use std::time::Duration;
 
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
-
-use probity_pages::view::{self, List, Object};
+use probity_api::{Answer, List, Object, Page, Status};
 use probity_pages::{Link, Site};
 use probity_proto::v1::EpisodeRecord;
-use serde::de::DeserializeOwned;
-use serde_json::Value;
 use tokio::time::Instant;
 
 use super::assets::{ASSETS, document};
-use super::shared::{Shared, status_of};
+use super::errors::status_of;
+use super::shared::Shared;
 use super::viewers::{Problem, Viewer};
-use crate::api::{self, Scope};
+use crate::api::{self, Item, Listed, PREFIX, Scope};
 use crate::egress::encode;
 use crate::node::Node;
 use crate::status_page;
@@ -45,7 +43,7 @@ pub(super) async fn is_live(node: &Node) -> bool {
 
 impl From<api::ViewError> for Problem {
     fn from(e: api::ViewError) -> Problem {
-        Problem { status: status_of(&e), message: e.message }
+        Problem { status: status_of(&e.code), message: e.message }
     }
 }
 
@@ -77,73 +75,81 @@ impl Reader {
         };
         let found = reader.shared.viewers.statuses.get(reader.scope.rights(), since, read).await;
         match found {
-            Ok((status, is_live)) => reader.site = Site { status, is_live, ..reader.site },
+            Ok((Answer { as_of, body: status }, is_live)) => {
+                reader.site = Site { status, as_of, is_live, ..reader.site };
+            }
             Err(problem) => return Err(reader.refuse(&problem)),
         }
         Ok(reader)
     }
 
-    async fn read_status(&self) -> Result<view::Status, Problem> {
-        let Shared { node, viewers, .. } = &self.shared;
+    async fn read_status(&self) -> Result<Answer<Status>, Problem> {
+        let (Shared { node, viewers, .. }, scope) = (&self.shared, &self.scope);
         let size = node.query(|state, _| state.resources.len() + state.checks.len()).await?;
-        if size <= SURVEYED_AT_ONCE_MAX {
-            return self.read("status").await;
-        }
-        let work = survey_later(node.clone(), self.scope.clone());
-        let survey = viewers.surveys.newest(self.scope.rights().clone(), Instant::now(), work);
-        let _slot = api::slot(&self.scope).await?;
-        parse("status", &api::status_with(node, &self.scope, survey).await?.json())
+        let earlier = (size > SURVEYED_AT_ONCE_MAX).then(|| {
+            let work = survey_later(node.clone(), scope.clone());
+            viewers.surveys.newest(scope.rights().clone(), Instant::now(), work)
+        });
+        let survey = async {
+            match earlier {
+                Some(survey) => Ok(survey),
+                None => api::survey(node, scope).await,
+            }
+        };
+        let _slot = api::slot(scope).await?;
+        Ok(api::status(node, scope, survey).await?)
     }
 
-    pub(super) async fn read_value(&self, path: &str) -> Result<Value, Problem> {
-        self.read(path).await
-    }
-
-    /// Reads an answer of the read API.
-    pub(super) async fn read<T: DeserializeOwned>(&self, path: &str) -> Result<T, Problem> {
-        parse(path, &self.read_json(path).await?)
-    }
-
-    /// Like `read`, but concurrent page requests share one answer if their viewers have the same
-    /// rights.
-    pub(super) async fn read_shared<T: DeserializeOwned>(&self, path: &str) -> Result<T, Problem> {
-        let key = (self.scope.rights().clone(), path.to_owned());
-        let read = async { Ok(self.read_json(path).await?.into()) };
-        parse(path, &self.shared.viewers.lists.get(&key, self.since, read).await?)
-    }
-
-    /// Queries `path` in the read API, and returns the JSON text.
-    ///
-    /// The future is large, and many handlers await it. The box hides its type, so its code is
-    /// compiled once instead of once per handler.
-    fn read_json(
+    /// Reads one object. `query` has parameters of the read API, such as `checks=false`.
+    pub(super) async fn one<S: Listed>(
         &self,
-        path: &str,
-    ) -> Pin<Box<dyn Future<Output = Result<String, Problem>> + Send + '_>> {
-        let path = format!("/api/v1/{path}");
-        let (node, size) = (&self.shared.node, api::PageSize::SMALL);
-        Box::pin(async move { Ok(api::answer(node, &path, &self.scope, size).await??.json()) })
+        namespace: &str,
+        name: &str,
+        query: &str,
+    ) -> Result<Object<S>, Problem> {
+        // The names come from the request's URL, and can contain any text.
+        let path = format!("{}/{}/{}?{query}", S::KIND.word(), encode(namespace), encode(name));
+        typed(self.read(path).await?).items.pop().ok_or_else(|| Problem {
+            status: StatusCode::NOT_FOUND,
+            message: format!("no status of {name:?} in namespace {namespace:?}"),
+        })
+    }
+
+    /// Reads one page of a list. `query` has parameters of the read API, such as `limit=50`.
+    pub(super) async fn list<S: Listed>(&self, query: &str) -> Result<List<S>, Problem> {
+        Ok(typed(self.read(format!("{}?{query}", S::KIND.word())).await?))
+    }
+
+    /// Like `list`, but concurrent page requests share one read if their viewers have the same
+    /// rights.
+    pub(super) async fn shared_list<S: Listed>(&self, query: &str) -> Result<List<S>, Problem> {
+        let path = format!("{}?{query}", S::KIND.word());
+        let key = (self.scope.rights().clone(), path.clone());
+        Ok(typed(self.shared.viewers.lists.get(&key, self.since, self.read(path)).await?))
     }
 
     /// Reads all objects of a kind.
-    pub(super) async fn read_all<S: DeserializeOwned>(
-        &self,
-        kind: &str,
-    ) -> Result<List<S>, Problem> {
-        #[derive(serde::Deserialize)]
-        struct Part<S> {
-            #[serde(default = "Vec::new")]
-            items: Vec<Object<S>>,
-            r#continue: Option<String>,
-        }
-        let (mut all, mut path) = (List::default(), kind.to_owned());
-        for _ in 0..LIST_PAGES_MAX {
-            let part: Part<S> = self.read(&path).await?;
-            all.items.extend(part.items);
-            let Some(next) = part.r#continue else { break };
-            path = format!("{kind}?continue={}", encode(&next));
+    pub(super) async fn all<S: Listed>(&self) -> Result<List<S>, Problem> {
+        let mut all = self.list("").await?;
+        for _ in 1..LIST_PAGES_MAX {
+            let Some(next) = &all.next else { break };
+            let page = self.list(&format!("continue={}", encode(next))).await?;
+            all.items.extend(page.items);
+            all.next = page.next;
         }
         Ok(all)
+    }
+
+    /// Reads the objects at `path` in the read API, which checks the viewer's rights.
+    ///
+    /// The future is large, and many handlers await it. The box hides its type, so its code is
+    /// compiled once instead of once per handler.
+    fn read(
+        &self,
+        path: String,
+    ) -> Pin<Box<dyn Future<Output = Result<Page<Item>, Problem>> + Send + '_>> {
+        let (node, path) = (&self.shared.node, format!("{PREFIX}{path}"));
+        Box::pin(async move { Ok(api::objects(node, &path, &self.scope).await??) })
     }
 
     /// Returns a link to the editor in which a person publishes updates about an incident. Returns
@@ -156,14 +162,6 @@ impl Reader {
         let editor = status_page::editor(&self.shared.node, config, episode.clone()).await?;
         let url = format!("/incidents/{}/{}/news", episode.namespace, episode.number);
         Ok(editor.map(|_| Link { name: "Tell users".to_owned(), url }))
-    }
-
-    pub(super) async fn probe(
-        &self,
-        namespace: &str,
-        name: &str,
-    ) -> Result<Object<view::Probe>, Problem> {
-        self.read(&format!("probes/{namespace}/{name}")).await
     }
 
     fn refuse(&self, problem: &Problem) -> Response {
@@ -186,14 +184,8 @@ async fn survey_later(node: Node, scope: Scope) -> Option<api::Survey> {
     api::survey(&node, &scope).await.ok()
 }
 
-fn parse<T: DeserializeOwned>(path: &str, json: &str) -> Result<T, Problem> {
-    serde_json::from_str(json).map_err(|e| unreadable(path, &e))
-}
-
-pub(super) fn unreadable(path: &str, e: &serde_json::Error) -> Problem {
-    let message =
-        format!("the page does not understand {path}: {e}; this is a bug, please report it");
-    Problem { status: StatusCode::INTERNAL_SERVER_ERROR, message }
+fn typed<S: Listed>(page: Page<Item>) -> List<S> {
+    Page { items: page.items.into_iter().filter_map(S::of).collect(), next: page.next }
 }
 
 /// Declares a page handler. The handler creates a `Reader`, runs `$body`, and responds with the

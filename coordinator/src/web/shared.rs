@@ -2,11 +2,9 @@
 
 use std::sync::Arc;
 
-use axum::http::StatusCode;
 use probity_server::connections::Connections;
 
 use super::viewers::Viewers;
-use crate::api;
 use crate::auth::Authorizer;
 use crate::node::Node;
 use crate::operator::OperatorService;
@@ -20,14 +18,4 @@ pub(super) struct Shared {
     pub(super) operator: OperatorService,
     pub(super) secrets: Secrets,
     pub(super) viewers: Arc<Viewers>,
-}
-
-/// The HTTP status of a refused read.
-pub(super) fn status_of(refused: &api::ViewError) -> StatusCode {
-    match refused.code {
-        "not_found" => StatusCode::NOT_FOUND,
-        "forbidden" => StatusCode::FORBIDDEN,
-        "too_many_reads" => StatusCode::TOO_MANY_REQUESTS,
-        _ => StatusCode::BAD_REQUEST,
-    }
 }

@@ -4,7 +4,8 @@
 use std::sync::{Arc, OnceLock};
 
 use axum::http::{HeaderMap, StatusCode};
-use probity_pages::{Namespaces, Permissions, Zone, view};
+use probity_api::{Answer, Page, Status};
+use probity_pages::{Namespaces, Permissions, Zone};
 use probity_rpc::access::{ANNOTATE, CHANGE, Caller, END_FAULTS};
 use tokio::sync::Semaphore;
 use tokio::time::Instant;
@@ -12,7 +13,7 @@ use tokio::time::Instant;
 use super::memo::Memo;
 use super::packed::Packed;
 use super::surveys::Surveys;
-use crate::api::{Rights, Scope, Survey};
+use crate::api::{Item, Rights, Scope, Survey};
 
 /// How many pages can get updates at the same time.
 pub(super) const STREAMS_MAX: usize = 1_000;
@@ -95,11 +96,11 @@ pub(super) struct Viewers {
     pub(super) pages: Memo<PageKey, Arc<Drawing>>,
     /// A cache of the cluster status that every page shows. The flag says whether a quorum has
     /// confirmed the status.
-    pub(super) statuses: Memo<Rights, Result<(view::Status, bool), Problem>>,
+    pub(super) statuses: Memo<Rights, Result<(Answer<Status>, bool), Problem>>,
     pub(super) surveys: Surveys<Rights, Survey>,
     /// A cache for the lists of SLOs and alerts. All probe pages in a namespace need the same
     /// lists. The key is the viewer's access rights and the API path.
-    pub(super) lists: Memo<(Rights, String), Result<Arc<str>, Problem>>,
+    pub(super) lists: Memo<(Rights, String), Result<Page<Item>, Problem>>,
     pub(super) streams: Arc<Semaphore>,
     pub(super) drawings: Semaphore,
     /// The common start time for the update intervals of all streams, so that their updates are due

@@ -13,9 +13,10 @@ use std::sync::Arc;
 use axum::Router;
 use axum::body::Bytes;
 use axum::extract::{Extension, Path, State};
-use axum::http::{HeaderMap, StatusCode};
+use axum::http::HeaderMap;
 use axum::response::{IntoResponse, Response};
 use axum::routing::post;
+use probity_api::ErrorCode;
 use probity_core::resource_key;
 use probity_proto::ResourceKind;
 use probity_proto::v1::receiver_spec::Receiver;
@@ -24,13 +25,14 @@ use probity_proto::v1::{ReceiverEvent, ReceiverEventKind};
 use probity_rpc::tls::hex;
 use probity_rpc::v1::ForwardReceiverEventRequest;
 use probity_server::listen::Link;
-use probity_server::web::{bearer, error};
+use probity_server::web::bearer;
 use ring::hmac;
 use serde_json::Value;
 use tokio::sync::Semaphore;
 use tonic::{Code, Status};
 use tower_http::limit::RequestBodyLimitLayer;
 
+use super::errors::error;
 use crate::auth::forward::Forward;
 use crate::leader::receiver_events;
 use crate::node::Node;
@@ -117,7 +119,7 @@ async fn receive(
     headers: HeaderMap,
     body: Bytes,
 ) -> Response {
-    let busy = |why: &str| error(StatusCode::SERVICE_UNAVAILABLE, "unavailable", why.to_owned());
+    let busy = |why: &str| error(ErrorCode::Unavailable, why.to_owned());
     let Ok(_slot) = webhooks.slots.try_acquire() else {
         return busy("too many webhooks at once: try again");
     };
@@ -135,7 +137,7 @@ async fn receive(
         return unauthenticated();
     }
     let Ok(body) = serde_json::from_slice::<Value>(&body) else {
-        return error(StatusCode::BAD_REQUEST, "bad_request", "the body is not JSON".to_owned());
+        return error(ErrorCode::BadRequest, "the body is not JSON".to_owned());
     };
     // Ignore other kinds of events, but answer with success: after errors, the service would stop
     // sending webhooks.
@@ -164,7 +166,7 @@ async fn receive(
 
 fn unauthenticated() -> Response {
     let why = "the request is not signed with the webhookSecret of this receiver";
-    error(StatusCode::UNAUTHORIZED, "unauthenticated", why.to_owned())
+    error(ErrorCode::Unauthenticated, why.to_owned())
 }
 
 /// A service that sends webhooks.

@@ -6,6 +6,7 @@
 
 mod answers;
 mod declared;
+mod openapi;
 mod system;
 
 use std::collections::BTreeSet;
@@ -84,7 +85,8 @@ const ROUNDS_MAX: usize = 8;
 const WRITING_ROUNDS: usize = 4;
 
 /// An answer leaves out empty fields, so no single answer shows all of them. The test goes on until
-/// each line of the snapshot has appeared once.
+/// each line of the snapshot has appeared once. At its end, the system has something of every
+/// kind, so the test also compares the answers with the OpenAPI document.
 #[test]
 fn routes_json_fields_and_metrics_stay() {
     let system = system::System::start();
@@ -110,4 +112,5 @@ fn routes_json_fields_and_metrics_stay() {
     snapshots.iter().zip(steady.iter().flatten()).for_each(|(file, lines)| file.add(lines));
     let losses = routes.losses(&offered) + &losses(&seen);
     assert!(losses.is_empty(), "{losses}");
+    openapi::assert_describes(&system, &offered);
 }

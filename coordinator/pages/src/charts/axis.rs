@@ -3,10 +3,10 @@
 
 use jiff::{Span, Timestamp};
 use maud::{Markup, html};
+use probity_api::History;
 
 use super::labels::{Label, labels};
 use super::plot::pc;
-use crate::history::History;
 use crate::surroundings::{Event, EventKind};
 use crate::times::{Now, date};
 use crate::words::{duration, text};

@@ -4,12 +4,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use maud::{Markup, html};
+use probity_api::HappeningKind::{
+    Delivered, Down, Firing, Injected, Recovered, Resolved, ToldResolved, Undone,
+};
+use probity_api::{BurnSample, Fault, FaultState, GameDay, Happening, HappeningKind, Lane};
 use probity_proto::reason::Class;
 
 use crate::charts::{Axis, Plot, lane, pc, readout, seconds};
-use crate::marks::class;
 use crate::times::{Now, clock};
-use crate::view::{BurnSample, Fault, GameDay, Happening, Lane};
 use crate::words::{count, duration, text, thousands};
 
 /// Limits the height of the chart in two ways:
@@ -29,18 +31,20 @@ pub(super) fn chart(day: &GameDay, now: Now<'_>) -> Markup {
     let newest = day.timeline.iter().map(|event| event.at).max().unwrap_or_default();
     let end = day.ended_at.unwrap_or(now.at).max(newest);
     let mut axis = Axis::new(seconds(day.started_at), seconds(end));
-    let zero = day.first("injected").map_or(day.started_at, |event| event.at);
+    let zero = day.first(Injected).map_or(day.started_at, |event| event.at);
     axis.zero = Some(seconds(zero));
     axis.add_mark(seconds(zero), "fault");
-    for (what, word) in [("delivered", "paged"), ("undone", "undone"), ("resolved", "resolved")] {
+    for (what, word) in [(Delivered, "paged"), (Undone, "undone"), (Resolved, "resolved")] {
+        let is_delivery = what == Delivered;
         let Some(at) = day.first(what).map(|event| seconds(event.at)) else { continue };
-        if what == "delivered" {
+        if is_delivery {
             axis.add_band(seconds(zero), at, "gameday");
         }
-        axis.add_mark(at, if what == "delivered" { "solid" } else { "fault" });
+        axis.add_mark(at, if is_delivery { "solid" } else { "fault" });
         axis.add_word(at, format!("{word} +{}", duration(at - seconds(zero))));
     }
-    let (alerts, probes): (Vec<&Lane>, Vec<&Lane>) = day.lanes.iter().partition(|l| l.limit > 0.0);
+    let (alerts, probes): (Vec<&Lane>, Vec<&Lane>) =
+        day.lanes.iter().flatten().partition(|l| l.limit > 0.0);
     let lanes = html! {
         @for one in day.faults.iter().take(ROWS_MAX) { (fault(&axis, one)) }
         @for probe in probes { (runs(&axis, probe)) (verdict(&axis, day, &probe.subject)) }
@@ -77,10 +81,10 @@ fn fault(axis: &Axis, fault: &Fault) -> Markup {
     let bar = fault.active_at.map(seconds).map(|from| (from, to, "made", duration(to - from)));
     let name =
         html! { b { "Fault" } " " small { (text(&fault.kind)) " on " (text(&fault.prober)) } };
-    let state = match fault.state.as_str() {
-        "undone" => "undone, verified".to_owned(),
-        "seen" => "active".to_owned(),
-        other => text(other),
+    let state = match &fault.state {
+        FaultState::Undone => "undone, verified".to_owned(),
+        FaultState::Seen => "active".to_owned(),
+        other => text(other.as_str()),
     };
     lane(&name, &bars(axis, "The time of the fault", bar.as_slice()), &html! { (state) })
 }
@@ -88,7 +92,7 @@ fn fault(axis: &Axis, fault: &Fault) -> Markup {
 /// Draws a row for each prober, with a short stroke for a good run and a tall one for a bad run.
 fn runs(axis: &Axis, probe: &Lane) -> Markup {
     let probers: BTreeSet<&str> = probe.runs.iter().map(|runs| runs.prober.as_str()).collect();
-    let of_class = |wanted| probe.runs.iter().filter(move |runs| class(&runs.reason) == wanted);
+    let of_class = |wanted| probe.runs.iter().filter(move |runs| runs.reason.class() == wanted);
     let strokes = |wanted: Class, length: u32| -> String {
         let mut places = BTreeSet::new();
         for runs in of_class(wanted) {
@@ -123,7 +127,12 @@ fn subject(event: &Happening) -> &str {
 
 /// The periods from a `begin` event to its `end` event, for the probe or alert `name`. Overlapping
 /// periods are merged, because a probe with several targets has these events for each target.
-fn periods(day: &GameDay, name: &str, [begin, end]: [&str; 2], until: f64) -> Vec<(f64, f64)> {
+fn periods(
+    day: &GameDay,
+    name: &str,
+    [begin, end]: [HappeningKind; 2],
+    until: f64,
+) -> Vec<(f64, f64)> {
     let mut events: Vec<&Happening> = day.timeline.iter().filter(|e| subject(e) == name).collect();
     events.sort_by_key(|event| event.at);
     let (mut found, mut open) = (Vec::new(), Vec::new());
@@ -146,7 +155,7 @@ fn total(periods: &[(f64, f64)]) -> String {
 }
 
 fn verdict(axis: &Axis, day: &GameDay, probe: &str) -> Markup {
-    let down = periods(day, probe, ["down", "recovered"], axis.to);
+    let down = periods(day, probe, [Down, Recovered], axis.to);
     let (mut all, mut up_since) = (Vec::new(), axis.from);
     for (from, to) in &down {
         all.push((up_since, *from, "up", "up".to_owned()));
@@ -188,9 +197,9 @@ fn burn_rate(axis: &Axis, alert: &Lane) -> Markup {
 }
 
 fn firing(axis: &Axis, day: &GameDay) -> Markup {
-    let fired = day.timeline.iter().filter(|event| event.what == "firing");
+    let fired = day.timeline.iter().filter(|event| event.what == Firing);
     let of_alert = |alert: &str| {
-        let times = periods(day, alert, ["firing", "resolved"], axis.to);
+        let times = periods(day, alert, [Firing, Resolved], axis.to);
         let all: Vec<Bar> = times.iter().map(|t| (t.0, t.1, "down", "firing".to_owned())).collect();
         let name = html! { b { "Alert" } " " small { (text(alert)) } };
         lane(&name, &bars(axis, "The alert fires", &all), &html! { (total(&times)) })
@@ -200,7 +209,7 @@ fn firing(axis: &Axis, day: &GameDay) -> Markup {
 
 fn deliveries(axis: &Axis, day: &GameDay) -> Markup {
     let mut receivers: BTreeMap<&str, Vec<f64>> = BTreeMap::new();
-    for event in day.timeline.iter().filter(|e| matches!(&*e.what, "delivered" | "told_resolved")) {
+    for event in day.timeline.iter().filter(|e| matches!(e.what, Delivered | ToldResolved)) {
         // The details are `ALERT to RECEIVER (STATUS)`.
         let receiver = event.detail.split(' ').nth(2).unwrap_or_default();
         receivers.entry(receiver).or_default().push(axis.x(seconds(event.at)));

@@ -4,14 +4,14 @@
 use std::collections::BTreeSet;
 
 use maud::{Markup, html};
+use probity_api::{GameDay, GameDayPhase, GameDayResult, List, Object};
 
 use super::table::{Columns, contains_words, filter};
-use crate::gameday::sentence;
+use crate::gameday::{is_judged, result, sentence};
 use crate::marks::{Mark, mark};
 use crate::shell::{Head, Section, Site, Tone, document, game_day_path};
 use crate::times::{Now, moment};
-use crate::view::{GameDay, List, Object};
-use crate::words::{capitalized, names, text};
+use crate::words::{capitalized, names, optional, text};
 
 const COLUMNS: Columns = Columns("of-game-days", &["Game day", "Result", "Answer", "Began", "By"]);
 
@@ -23,12 +23,11 @@ pub fn gamedays(site: &Site, days: &List<GameDay>, words: &str) -> String {
     let (mut running, mut failed, mut others) = (Vec::new(), Vec::new(), Vec::new());
     let mut judged = BTreeSet::new();
     for day in &days.items {
-        let result = day.status.result.as_str();
-        let is_newest = matches!(result, "passed" | "failed")
-            && judged.insert((&day.metadata.namespace, &day.status.scenario));
-        if day.status.phase != "ended" {
+        let is_newest = is_judged(&day.status)
+            && judged.insert((&day.metadata.namespace, &day.status.plan.scenario));
+        if day.status.phase != GameDayPhase::Ended {
             running.push(day);
-        } else if is_newest && result == "failed" {
+        } else if is_newest && day.status.result == Some(GameDayResult::Failed) {
             failed.push(day);
         } else {
             others.push(day);
@@ -37,13 +36,13 @@ pub fn gamedays(site: &Site, days: &List<GameDay>, words: &str) -> String {
     let answer = match (running.first(), others.first()) {
         (Some(day), _) => format!("{} is running.", capitalized(&text(&day.metadata.name))),
         _ if !failed.is_empty() => {
-            let scenarios = names(failed.iter().map(|day| day.status.scenario.as_str()));
+            let scenarios = names(failed.iter().map(|day| day.status.plan.scenario.as_str()));
             format!("{} failed the last time.", capitalized(&scenarios))
         }
-        (None, Some(day)) if day.status.result == "passed" => {
+        (None, Some(day)) if day.status.result == Some(GameDayResult::Passed) => {
             "The newest game day passed.".to_owned()
         }
-        (None, Some(day)) => format!("The newest game day was {}.", text(&day.status.result)),
+        (None, Some(day)) => format!("The newest game day was {}.", optional(&day.status.result)),
         (None, None) => "No game day has run yet.".to_owned(),
     };
     let tone = if failed.is_empty() { Tone::Fine } else { Tone::Finding };
@@ -55,9 +54,10 @@ pub fn gamedays(site: &Site, days: &List<GameDay>, words: &str) -> String {
     }
     let mut sections = [("Running", running), ("Failed the last time", failed), ("Ended", others)];
     for (_, days) in &mut sections {
-        days.retain(|Object { metadata, status }| {
-            let texts = [&metadata.namespace, &metadata.name, &status.result, &status.actor];
-            contains_words(&texts.map(String::as_str), words)
+        days.retain(|Object { metadata, status, .. }| {
+            let texts =
+                [metadata.namespace.as_str(), &metadata.name, result(status), &status.actor];
+            contains_words(&texts, words)
         });
     }
     let main = html! {
@@ -68,7 +68,7 @@ pub fn gamedays(site: &Site, days: &List<GameDay>, words: &str) -> String {
 }
 
 fn row(day: &Object<GameDay>, now: Now<'_>) -> Markup {
-    let Object { metadata, status } = day;
+    let Object { metadata, status, .. } = day;
     html! {
         tr {
             td {
@@ -77,8 +77,8 @@ fn row(day: &Object<GameDay>, now: Now<'_>) -> Markup {
                 }
                 " " small { (text(&metadata.namespace)) }
             }
-            td.top.warn-t[status.result == "failed"] {
-                (text(if status.result.is_empty() { "running" } else { &status.result }))
+            td.top.warn-t[status.result == Some(GameDayResult::Failed)] {
+                (text(result(status)))
             }
             td.wide { (sentence(status)) }
             td data-l="began" { (moment(status.started_at, now)) }

@@ -1,13 +1,13 @@
 //! The list of incidents. It shows which are open, and whether a person is handling them.
 
 use maud::{Markup, html};
+use probity_api::{Alert, Episode, List, Object};
 
 use super::table::{Columns, contains_words, filter};
 use crate::attention::Handling;
 use crate::marks::{Mark, mark};
 use crate::shell::{Head, Section, Site, Tone, document, incident_path};
 use crate::times::{Now, ago, moment};
-use crate::view::{Alert, Episode, List, Object};
 use crate::words::{between, text};
 
 const COLUMNS: Columns =
@@ -18,7 +18,10 @@ fn tone(episode: &Object<Episode>, alerts: &List<Alert>) -> Option<Tone> {
     if episode.status.resolved_at.is_some() {
         return None;
     }
-    let alert = alerts.items.iter().find(|alert| alert.status.episode == episode.metadata.name);
+    let alert = alerts
+        .items
+        .iter()
+        .find(|alert| alert.status.episode.as_ref() == Some(&episode.metadata.name));
     let held_by = alert.map_or(&[][..], |alert| &alert.status.held_by);
     Some(Handling::of_incident(&episode.status, held_by).tone())
 }
@@ -69,7 +72,7 @@ pub fn incidents(
 }
 
 fn row(episode: &Object<Episode>, state: Mark, now: Now<'_>) -> Markup {
-    let Object { metadata, status } = episode;
+    let Object { metadata, status, .. } = episode;
     html! {
         tr {
             td {

@@ -11,5 +11,5 @@ pub(crate) mod table;
 
 pub use game_days::gamedays;
 pub use incidents::incidents;
-pub use probes::{PROBES_PER_PAGE, ProbeList, ProbeRow, probes};
+pub use probes::{PROBES_PER_PAGE, ProbeList, ProbeRow, ProbeState, probes};
 pub use slos::slos;

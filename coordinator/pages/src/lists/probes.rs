@@ -2,16 +2,15 @@
 
 use jiff::Timestamp;
 use maud::{Markup, html};
+use probity_api::{Alert, List, Metadata, Outcome, Voter};
 use probity_proto::text::shorten;
 
 use super::table::{Columns, filter};
 use crate::attention::Handling;
-use crate::marks::{mark, ticks};
+use crate::marks::{Mark, mark, ticks};
 use crate::shell::{Head, Section, Site, Tone, document, probe_path};
 use crate::times::Now;
-use crate::troubled::state_mark;
-use crate::view::{Alert, List, Metadata, Voter};
-use crate::words::{between, capitalized, count, duration, text, thousands};
+use crate::words::{between, count, duration, optional, text, thousands};
 
 /// How many probes a page of the list has.
 pub const PROBES_PER_PAGE: usize = 100;
@@ -45,8 +44,8 @@ pub struct ProbeList {
 pub struct ProbeRow {
     /// The probe's name and namespace.
     pub metadata: Metadata,
-    /// `down`, `unknown`, `paused` or `up`.
-    pub state: &'static str,
+    /// The state of the probe.
+    pub state: ProbeState,
     /// When the current verdict began.
     pub since: Option<Timestamp>,
     /// `http`, `tcp` and so on.
@@ -59,6 +58,31 @@ pub struct ProbeRow {
     /// vote matches the target's verdict is preferred. `None` if none of the target's probers has
     /// reported yet.
     pub voter: Option<Voter>,
+}
+
+/// The state of a probe in the list. The variants are sorted from worst to best.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub enum ProbeState {
+    /// A target is down.
+    Down,
+    /// A target has no verdict.
+    #[default]
+    Unknown,
+    /// A maintenance pauses the probe.
+    Paused,
+    /// All targets are up.
+    Up,
+}
+
+impl ProbeState {
+    fn title_and_mark(self) -> (&'static str, Mark) {
+        match self {
+            ProbeState::Down => ("Down", Mark::Down),
+            ProbeState::Unknown => ("Unknown", Mark::Unknown),
+            ProbeState::Paused => ("Paused", Mark::Unknown),
+            ProbeState::Up => ("Up", Mark::Up),
+        }
+    }
 }
 
 /// Builds the list of probes.
@@ -81,7 +105,8 @@ pub fn probes(site: &Site, list: &ProbeList) -> String {
     let main = html! {
         (filter("probes", &list.words, list.total))
         @for rows in list.rows.chunk_by(|a, b| a.state == b.state) {
-            (COLUMNS.section(&capitalized(rows[0].state), rows, |probe| row(probe, site.now())))
+            @let (title, _) = rows[0].state.title_and_mark();
+            (COLUMNS.section(title, rows, |probe| row(probe, site.now())))
         }
         @if pages > 1 {
             form.pager {
@@ -101,7 +126,7 @@ fn row(probe: &ProbeRow, now: Now<'_>) -> Markup {
         tr {
             td {
                 a href=(probe_path(namespace, name)) data-row {
-                    (mark(state_mark(probe.state))) (text(name))
+                    (mark(probe.state.title_and_mark().1)) (text(name))
                 }
                 " " small { (text(namespace)) }
             }
@@ -113,8 +138,10 @@ fn row(probe: &ProbeRow, now: Now<'_>) -> Markup {
             td data-l="last run" {
                 @if let Some(voter) = &probe.voter {
                     @match voter.last_duration_seconds {
-                        Some(seconds) if voter.last_reason == "good" => (duration(seconds)),
-                        _ => (text(&voter.last_reason)),
+                        Some(seconds) if voter.last_reason == Some(Outcome::GOOD) => {
+                            (duration(seconds))
+                        }
+                        _ => (optional(&voter.last_reason)),
                     }
                 }
             }

@@ -1,12 +1,12 @@
 //! The list of SLOs: which budgets are in danger?
 
 use maud::{Markup, html};
+use probity_api::{Alert, AlertState, List, Object, Slo};
 
 use super::table::{Columns, contains_words, filter};
 use crate::marks::{Mark, mark};
 use crate::shell::{Head, Section, Site, document, probe_path, slo_path};
 use crate::slo::tone;
-use crate::view::{Alert, List, Object, Slo};
 use crate::words::{capitalized, duration, names, percent, text};
 
 const COLUMNS: Columns = Columns("of-slos", &["SLO", "Probe", "Objective", "Budget", "Left"]);
@@ -14,7 +14,7 @@ const COLUMNS: Columns = Columns("of-slos", &["SLO", "Probe", "Objective", "Budg
 /// The icon for an SLO. In order of priority: an alert fires, data is missing, the budget is spent,
 /// or all is fine.
 fn state(slo: &Slo) -> Mark {
-    if slo.rules.iter().any(|rule| rule.state == "firing") {
+    if slo.rules.iter().any(|rule| rule.state == AlertState::Firing) {
         Mark::Down
     } else if slo.no_data {
         Mark::Unknown
@@ -37,7 +37,7 @@ pub fn slos(site: &Site, slos: &List<Slo>, alerts: &List<Alert>, words: &str) ->
             code { "probity explain slo" }
         };
     }
-    all.retain(|Object { metadata, status }| {
+    all.retain(|Object { metadata, status, .. }| {
         contains_words(&[&metadata.namespace, &metadata.name, &status.probe], words)
     });
     let sections = [
@@ -74,7 +74,7 @@ fn sentence(all: &[&Object<Slo>]) -> String {
 }
 
 fn row(slo: &Object<Slo>) -> Markup {
-    let Object { metadata, status } = slo;
+    let Object { metadata, status, .. } = slo;
     let left = status.left().clamp(0.0, 1.0);
     html! {
         tr {

@@ -3,13 +3,13 @@
 //! from each zone.
 
 use maud::{Markup, html};
+use probity_api::{Durations, History, Series};
 use probity_core::history::PHASES;
 
 use crate::charts::{Axis, Plot, lane, readout, round_top, strip};
-use crate::history::{Durations, History, Series};
 use crate::surroundings::Event;
 use crate::times::{Now, moment};
-use crate::words::{count, duration, percent, text, thousands};
+use crate::words::{count, duration, percent, text, thousands, zone_name};
 
 /// The ranges that a viewer can choose: the key in the URL, the label, and the length in hours.
 pub const RANGES: [(&str, &str, usize); 5] = [
@@ -166,7 +166,7 @@ fn latency(zone: &Series, has_zones: bool) -> Markup {
     let lines = html! { @for (_, class, values) in all { (plot.line(values, class)) } };
     let name = html! {
         "Latency "
-        small { "of good runs" @if has_zones { " from " (zone.name()) ", the nearest zone" } }
+        small { "of good runs" @if has_zones { " from " (zone_name(zone)) ", the nearest zone" } }
     };
     let values = html! {
         span.outs { @for (name, _, values) in all { span { (newest(values)) " " (name) } } }
@@ -207,13 +207,13 @@ fn of_zone(zone: &Series) -> Markup {
     let height = |share: Option<f64>| Some(share.filter(|bad| *bad > 0.0)?.sqrt() * plot.top);
     let bad: Vec<Option<f64>> = zone.bad_shares().into_iter().map(height).collect();
     let paths = html! { (plot.area(&bad, "failed")) (plot.line(&zone.p95_seconds, "l1")) };
-    let label = format!("95th percentile and bad runs from {}", zone.name());
+    let label = format!("95th percentile and bad runs from {}", zone_name(zone));
     let value = html! {
         (newest(&zone.p95_seconds))
         @if let Some(usual) = usual { " " small { "usual " (duration(usual)) } }
     };
     let drawing = plot.draw(&label, &[(plot.top / 2.0, String::new())], &paths, &html! {});
-    lane(&html! { (zone.name()) " " small { "p95" } }, &drawing, &value)
+    lane(&html! { (zone_name(zone)) " " small { "p95" } }, &drawing, &value)
 }
 
 /// Renders a table that counts each zone's runs in `history`. The columns are good, bad, excused
@@ -230,7 +230,7 @@ pub(super) fn zone_counts(history: &History) -> Markup {
                     @for zone in &history.zones {
                         @let counts = [&zone.good, &zone.bad, &zone.excused, &zone.missed];
                         tr {
-                            td { (zone.name()) }
+                            td { (zone_name(zone)) }
                             @for (name, counts) in COLUMNS.into_iter().zip(counts) {
                                 td.num data-l=(name) { (thousands(counts.iter().sum())) }
                             }

@@ -2,12 +2,12 @@
 
 use jiff::{SignedDuration, Timestamp};
 use maud::{Markup, html};
+use probity_api::Slo;
 
 use crate::charts::{Axis, Label, Plot, labels, lane, pc, readout, seconds};
 use crate::failures::{cells, headers, link};
 use crate::surroundings::{Event, EventKind, Spending, Surroundings};
 use crate::times::{Now, moment};
-use crate::view::Slo;
 use crate::words::{count, duration, percent, thousands};
 
 /// The number of time steps that the budget chart uses for the past. The past covers one SLO

@@ -1,10 +1,10 @@
 //! A table of how soon each rule of an SLO would fire, for several shares of bad runs.
 
 use maud::{Markup, html};
+use probity_api::{Rule, Slo};
 use probity_proto::severity::is_urgent;
 
 use crate::charts::bar;
-use crate::view::{Rule, Slo};
 use crate::words::{duration, text};
 
 /// The shares of bad runs, in percent, that get a row in the table.
@@ -13,7 +13,7 @@ const PERCENTAGES: [f64; 8] = [100.0, 20.0, 5.0, 2.0, 1.0, 0.5, 0.2, 0.05];
 /// Returns the seconds until a rule fires if `share` of the runs fail from now on. Returns `None`
 /// if that share never makes it fire.
 fn fires_after(rule: &Rule, share: f64) -> Option<f64> {
-    let seconds = rule.full_outage_fires_after_seconds? / share;
+    let seconds = rule.full_outage_fires_after_seconds / share;
     (seconds <= rule.long_seconds * (1.0 + 1e-9)).then_some(seconds)
 }
 
@@ -68,7 +68,7 @@ mod tests {
 
     #[test]
     fn smaller_share_takes_longer_and_one_below_the_limit_never_fires() {
-        let full_outage_fires_after_seconds = Some(52.0);
+        let full_outage_fires_after_seconds = 52.0;
         let rule =
             Rule { long_seconds: 3_600.0, full_outage_fires_after_seconds, ..Rule::default() };
         let times = [1.0, 0.2, 0.01].map(|share| fires_after(&rule, share));

@@ -1,5 +1,7 @@
 //! Tests of how the pages draw histories, events and budgets.
 
+use probity_api::List;
+
 use super::samples::{self, of, site};
 use crate::*;
 
@@ -54,7 +56,7 @@ fn incident_offers_the_rollback_of_the_last_deploy_before_it_and_then_the_steps(
 fn report_has_the_chart_of_the_page_and_needs_no_other_file() {
     let day = of(samples::game_day());
     let report = gameday_report(&day, site().now().at);
-    for page in [&report, &gameday(&site(), &day, &view::List::default())] {
+    for page in [&report, &gameday(&site(), &day, &List::default())] {
         assert_has(page, &["d=\"M0 9v-8M50 9v-8M100 9v-8\"", "limit 14.4x", "up to 50x"]);
     }
     assert_has(&report, &[".axis {"]);

@@ -1,11 +1,12 @@
 //! Answers of the read API for tests, with every field that the pages read.
 
+use probity_api::{History, Object, Series};
+use schemars::JsonSchema;
+use schemars::generate::SchemaSettings;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
-use crate::history::{History, Series};
 use crate::surroundings::{Event, EventKind, Spending, Surroundings};
-use crate::view::Object;
 use crate::{Group, Incident, Overview, Site, SloPage, Trend};
 
 const NOW: &str = "2026-12-23T03:12:00Z";
@@ -25,8 +26,36 @@ const WORDS: [&str; 10] = [
     "lastReason",
 ];
 
-pub(super) fn of<T: DeserializeOwned>(sample: Value) -> T {
+/// Reads a sample. A sample can leave out the fields that no page reads.
+pub(super) fn of<T: DeserializeOwned + JsonSchema>(mut sample: Value) -> T {
+    let settings =
+        SchemaSettings::draft2020_12().with(|settings| settings.inline_subschemas = true);
+    complete(&mut sample, settings.into_generator().subschema_for::<T>().as_value());
     serde_json::from_value(sample).expect("a valid sample")
+}
+
+/// Adds an empty value for each field that `schema` requires and `sample` lacks.
+fn complete(sample: &mut Value, schema: &Value) {
+    if let Value::Array(items) = sample {
+        items.iter_mut().for_each(|item| complete(item, &schema["items"]));
+    }
+    let Value::Object(fields) = sample else { return };
+    for name in schema["required"].as_array().into_iter().flatten().filter_map(Value::as_str) {
+        let field = &schema["properties"][name];
+        fields.entry(name).or_insert_with(|| match field["type"].as_str() {
+            _ if field["format"] == "date-time" => json!(BEGAN),
+            Some("string") => json!(""),
+            Some("boolean") => json!(false),
+            Some("array") => json!([]),
+            Some("object") => json!({}),
+            _ => json!(0),
+        });
+    }
+    fields.iter_mut().for_each(|(name, value)| complete(value, &schema["properties"][name]));
+}
+
+fn time(text: &str) -> jiff::Timestamp {
+    text.parse().expect("a time")
 }
 
 /// Replaces every string in a sample with `text`, including label names. Timestamps are kept. With
@@ -51,7 +80,6 @@ pub(super) fn fill_with(sample: &mut Value, text: &str, keeps_words: bool) {
 
 pub(super) fn status() -> Value {
     json!({
-        "asOf": {"time": NOW, "ageSeconds": 0.4},
         "members": [{"reachable": true}],
         "probers": {"alive": 3, "sick": 0, "total": 3},
         "runs": {"planned": 4_318_207, "unexplained": 0},
@@ -61,9 +89,8 @@ pub(super) fn status() -> Value {
 }
 
 pub(super) fn site() -> Site {
-    let status = of(json!({"asOf": {"time": NOW, "ageSeconds": 0.4}}));
     Site {
-        status,
+        as_of: of(json!({"time": NOW, "ageSeconds": 0.4})),
         is_live: true,
         assets: ["/a.css".to_owned(), "/a.js".to_owned()],
         ..Site::default()
@@ -80,6 +107,7 @@ pub(super) fn probe(name: &str, verdict: &str) -> Value {
             "at": "2026-12-23T03:11:00Z", "durationSeconds": 0.02, "reason": "status_mismatch",
             "message": "status 502, want 200-299", "peer": "203.0.113.10:443", "traceId": "4bf9",
             "certificateExpiresAt": "2027-02-16T00:00:00Z", "path": "1 10.0.0.1 2ms, 2 *",
+            "httpStatus": 502,
             "phases": [{"name": "connect", "startSeconds": 0.0, "durationSeconds": 0.0142}],
         });
         json!({
@@ -196,7 +224,7 @@ pub(super) fn view(probes: &[(usize, &str)], alerts: &[&Value]) -> Overview {
 /// Returns sample background data for a probe: two deployments, an incident, a maintenance and a
 /// game day. Each of these events is called `name`.
 pub(super) fn around(name: &str) -> Surroundings {
-    let at = |time: &str| of(json!(format!("2026-12-23T{time}Z")));
+    let at = |clock: &str| time(&format!("2026-12-23T{clock}Z"));
     let event = |(kind, from, to): (EventKind, &str, Option<&str>)| Event {
         kind,
         from: at(from),
@@ -231,10 +259,10 @@ pub(super) fn history(zone: &str) -> History {
         bad: vec![0, 0, 0, 32],
         p50_seconds: durations.clone(),
         p95_seconds: durations.clone(),
-        phase_seconds: [("connect", durations.clone()), ("tls", durations)].into(),
+        phase_seconds: [("connect".into(), durations.clone()), ("tls".into(), durations)].into(),
         ..Series::default()
     };
-    let (from, zones) = (of(json!("2026-12-23T00:00:00Z")), vec![total.clone(); 2]);
+    let (from, zones) = (time("2026-12-23T00:00:00Z"), vec![total.clone(); 2]);
     History { from, step_seconds: 3_600, total, zones, ..History::default() }
 }
 
@@ -244,7 +272,7 @@ pub(super) fn trend(text: &str) -> Trend {
 }
 
 pub(super) fn slo_page(text: &str) -> SloPage {
-    let hours = vec![(of::<jiff::Timestamp>(json!(NOW)).as_second() / 3_600, 3)];
+    let hours = vec![(time(NOW).as_second() / 3_600, 3)];
     let spending = Spending { hours, window_hours: 720, share_of_run: 0.23, ..Spending::default() };
     SloPage {
         slo: of(slo("shop", "checkout")),

@@ -8,17 +8,17 @@ mod sums;
 
 use std::collections::BTreeMap;
 
+use probity_api::{Answer, History};
 use probity_core::history::Selection;
 use probity_core::{State, checks, resource_key};
-use probity_pages::history::History;
+use probity_proto::ResourceKind;
 use probity_proto::check::CheckName;
 use probity_replica::SegmentFiles;
-use serde_json::Value;
 
 pub(crate) use period::Period;
 use sums::Sums;
 
-use super::as_of::AsOf;
+use super::as_of::as_of;
 use super::error::{ViewError, not_found};
 use super::incremental::StateReader;
 use crate::node::{Live, ProposeError};
@@ -91,15 +91,14 @@ pub(super) async fn answer(
     node: &impl StateReader,
     of: HistoryOf,
     period: Period,
-) -> Result<Result<(Value, AsOf), ViewError>, ProposeError> {
-    let key = resource_key("Probe", &of.namespace, &of.probe);
-    let find = move |state: &State, live: &Live<'_>| {
-        state.resources.get(&key).map(|_| AsOf::now(state, live))
-    };
+) -> Result<Result<Answer<History>, ViewError>, ProposeError> {
+    let key = resource_key(ResourceKind::Probe.name(), &of.namespace, &of.probe);
+    let find =
+        move |state: &State, live: &Live<'_>| state.resources.get(&key).map(|_| as_of(state, live));
     let Some(as_of) = node.read_state("history", find).await? else {
         let HistoryOf { namespace, probe, .. } = of;
         return Ok(Err(not_found(format!("no probe {probe:?} in namespace {namespace:?}"))));
     };
-    let history = histories(node, vec![of], period).await?.pop();
-    node.run_blocking(move || Ok((serde_json::json!(history), as_of))).await
+    let body = histories(node, vec![of], period).await?.pop().unwrap_or_default();
+    Ok(Ok(Answer { as_of, body }))
 }

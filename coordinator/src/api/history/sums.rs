@@ -9,8 +9,8 @@
 
 use std::collections::BTreeMap;
 
+use probity_api::{Durations, History, Series};
 use probity_core::history::{Cell, Counts, PHASES, duration_us};
-use probity_pages::history::{Durations, History, Series};
 
 use super::period::Steps;
 
@@ -93,6 +93,6 @@ fn series(zone: String, steps: &[Step]) -> Series {
         p50_seconds: seconds(0),
         p95_seconds: seconds(1),
         p99_seconds: seconds(2),
-        phase_seconds: phases.map(|(name, column)| (name, seconds(column))).collect(),
+        phase_seconds: phases.map(|(name, column)| (name.to_owned(), seconds(column))).collect(),
     }
 }

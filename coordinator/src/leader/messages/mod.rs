@@ -41,7 +41,7 @@ pub(super) struct Message {
 pub(super) fn message(
     delivery: &Delivery,
     now_us: i64,
-    explain: Option<Value>,
+    explain: Option<probity_api::Slo>,
 ) -> Result<Message, String> {
     let texts = Texts::of(delivery, now_us);
     let (mut path, mut content_type) = (String::new(), "application/json");

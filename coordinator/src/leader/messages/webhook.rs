@@ -1,6 +1,7 @@
 //! Formats a notification for a webhook. The format is CloudEvents 1.0 in structured mode: the JSON
 //! body holds the whole event.
 
+use probity_api::Slo;
 use serde_json::{Value, json};
 
 use super::delivery::{Delivery, Event, Texts};
@@ -8,7 +9,7 @@ use crate::api::rfc3339;
 
 /// Builds the CloudEvent for a notification. Its id is derived from the episode and the episode's
 /// state, so a repeat has the same id.
-pub(super) fn cloud_event(delivery: &Delivery, texts: &Texts, explain: Option<Value>) -> Value {
+pub(super) fn cloud_event(delivery: &Delivery, texts: &Texts, explain: Option<Slo>) -> Value {
     let (episode, word) = (&delivery.episode, delivery.event().word());
     let mut data = json!({
         "status": word,
@@ -30,7 +31,7 @@ pub(super) fn cloud_event(delivery: &Delivery, texts: &Texts, explain: Option<Va
         }
     }
     if let Some(explain) = explain {
-        data["slo"] = explain;
+        data["slo"] = json!(explain);
     }
     json!({
         "specversion": "1.0",

@@ -1,0 +1,215 @@
+//! Converts game days, their plans and their faults to the objects of the read API.
+//!
+//! A plan lists the steps, with their durations and targets. A target is a host or a pod. Each
+//! target shows how the fault would be injected, or why the fault is refused.
+
+use std::collections::BTreeSet;
+
+use probity_api::{self as wire, Object};
+use probity_core::{State, gameday, lanes, path_key};
+use probity_proto::v1::*;
+use probity_scenario::Candidate;
+use serde_json::Value;
+
+use super::convert::{milli, seconds, seconds_u, text, time, timestamp, undo};
+use super::item::named;
+
+/// A game day's plan lists, for each step, all targets that get the fault. It also lists candidates
+/// that were not chosen, up to this many.
+const UNCHOSEN_MAX: usize = 100;
+/// The parameters that name what a fault disturbs.
+const OBJECTS: [&str; 6] = ["proxy", "to", "name", "process", "unit", "path"];
+
+fn target(candidate: &Candidate) -> wire::PlannedTarget {
+    wire::PlannedTarget {
+        name: candidate.name().to_string(),
+        chosen: candidate.is_chosen,
+        mechanism: candidate.mechanism.clone().ok(),
+        refusal: candidate.mechanism.clone().err(),
+    }
+}
+
+fn step(step: &PlannedStep, candidates: &[Candidate]) -> wire::PlannedStep {
+    let mut spec = step.faults.first().and_then(|f| f.spec.clone()).unwrap_or_default();
+    if candidates.iter().any(|candidate| candidate.pod.is_some()) {
+        // Each fault of the step has a different pod.
+        spec.params.remove("pod");
+    }
+    let mut listed: Vec<&Candidate> = candidates.iter().collect();
+    listed.sort_by_key(|candidate| (!candidate.is_chosen, candidate.mechanism.is_ok()));
+    listed.truncate(step.faults.len() + UNCHOSEN_MAX);
+    let hosts: BTreeSet<&String> = step.faults.iter().map(|f| &f.prober).collect();
+    wire::PlannedStep {
+        name: step.name.clone(),
+        undo: undo(spec.undo()),
+        fault: spec.kind,
+        object: OBJECTS.iter().find_map(|name| spec.params.get(*name)).cloned(),
+        params: spec.params,
+        after_seconds: seconds_u(step.after_us),
+        hold_seconds: seconds_u(step.hold_us),
+        hosts: hosts.into_iter().cloned().collect(),
+        targets_omitted: candidates.len() - listed.len(),
+        targets: listed.into_iter().map(target).collect(),
+    }
+}
+
+/// `candidates` lists the possible targets of each step. For a stored plan, it is empty.
+fn plan(cluster: &str, plan: &GameDayPlan, candidates: &[Vec<Candidate>]) -> wire::Plan {
+    let explain =
+        |(number, planned)| step(planned, candidates.get(number).map_or(&[], Vec::as_slice));
+    wire::Plan {
+        cluster: cluster.to_owned(),
+        namespace: plan.namespace.clone(),
+        scenario: plan.scenario.clone(),
+        parameters: plan.parameters.clone(),
+        seed: plan.seed,
+        max_duration_seconds: seconds_u(plan.max_duration_us),
+        steps: plan.steps.iter().enumerate().map(explain).collect(),
+    }
+}
+
+/// The JSON of a plan, for `gameday plan`. Unlike in a game day's status, a step without an object
+/// has `"object": null` here (rule R16).
+pub(crate) fn plan_json(cluster: &str, of: &GameDayPlan, candidates: &[Vec<Candidate>]) -> String {
+    let mut json = serde_json::to_value(plan(cluster, of, candidates)).unwrap_or_default();
+    for step in json["steps"].as_array_mut().into_iter().flatten().filter_map(Value::as_object_mut)
+    {
+        step.entry("object").or_insert(Value::Null);
+    }
+    json.to_string()
+}
+
+fn fault_status(f: &FaultRecord) -> wire::Fault {
+    let spec = f.spec.clone().unwrap_or_default();
+    wire::Fault {
+        id: f.id.clone(),
+        game_day: f.game_day.clone(),
+        prober: f.prober.clone(),
+        undo: undo(spec.undo()),
+        kind: spec.kind,
+        params: spec.params,
+        state: match f.state() {
+            FaultState::Wanted => wire::FaultState::Wanted,
+            FaultState::Active => wire::FaultState::Active,
+            FaultState::Seen => wire::FaultState::Seen,
+            FaultState::Undone => wire::FaultState::Undone,
+            FaultState::Refused => wire::FaultState::Refused,
+            FaultState::Unknown => wire::FaultState::Unknown,
+            FaultState::Unspecified => "unspecified".into(),
+        },
+        wanted: f.wanted,
+        detail: text(&f.detail),
+        fence: f.fence,
+        not_after: time(f.not_after_us),
+        active_at: time(f.active_at_us),
+        seen_at: time(f.seen_at_us),
+        ended_at: time(f.ended_at_us),
+        hold_seconds: seconds_u(f.hold_us),
+        in_force_seconds: (f.ended_at_us != 0).then(|| seconds_u(f.in_force_us)),
+    }
+}
+
+pub(super) fn fault(f: &FaultRecord) -> Object<wire::Fault> {
+    named("Fault", f.game_day.split('/').next().unwrap_or_default(), &f.id).with(fault_status(f))
+}
+
+/// A game day without its lanes.
+pub(super) fn game_day(state: &State, d: &GameDayRecord) -> Object<wire::GameDay> {
+    let stored = d.plan.clone().unwrap_or_default();
+    let key = path_key([&stored.namespace, &stored.name]);
+    let timeline = d.timeline.iter().map(|t| wire::Happening {
+        at: timestamp(t.at_us),
+        offset_seconds: seconds(t.at_us - d.started_at_us),
+        error_seconds: seconds_u(t.clock_error_us),
+        what: t.what.as_str().into(),
+        detail: t.detail.clone(),
+    });
+    let budgets = d.budgets.iter().map(|b| wire::BudgetSpent {
+        slo: b.slo.clone(),
+        start_ppm: b.start_ppm,
+        end_ppm: b.end_ppm,
+        bad: b.bad_end.saturating_sub(b.bad_start),
+    });
+    let faults = || state.faults.iter().filter(|f| f.game_day == key);
+    named("GameDay", &stored.namespace, &stored.name).with(wire::GameDay {
+        plan: plan(&state.meta().cluster_name, &stored, &[]),
+        phase: match d.phase() {
+            GameDayPhase::Steady => wire::GameDayPhase::Steady,
+            GameDayPhase::Steps => wire::GameDayPhase::Steps,
+            GameDayPhase::Undoing => wire::GameDayPhase::Undoing,
+            GameDayPhase::Settling => wire::GameDayPhase::Settling,
+            GameDayPhase::Ended => wire::GameDayPhase::Ended,
+            GameDayPhase::Unspecified => "unspecified".into(),
+        },
+        step: d.step,
+        result: match d.result() {
+            GameDayResult::None => None,
+            GameDayResult::Passed => Some(wire::GameDayResult::Passed),
+            GameDayResult::Failed => Some(wire::GameDayResult::Failed),
+            GameDayResult::Aborted => Some(wire::GameDayResult::Aborted),
+            GameDayResult::Inconclusive => Some(wire::GameDayResult::Inconclusive),
+        },
+        reason: text(&d.result_reason),
+        actor: d.actor.clone(),
+        started_at: timestamp(d.started_at_us),
+        injected_at: time(d.injected_at_us),
+        undone_at: time(d.undone_at_us),
+        ended_at: time(d.ended_at_us),
+        trace_id: text(&d.trace_id),
+        timeline: timeline.collect(),
+        measured: d.measured.iter().map(measured).collect(),
+        accounts: d.accounts.iter().filter_map(account).collect(),
+        budgets: budgets.collect(),
+        faults: faults().map(fault_status).collect(),
+        tested_ppm: gameday::tested_ppm(faults()),
+        lanes: None,
+    })
+}
+
+fn measured(m: &Measured) -> wire::Measured {
+    wire::Measured {
+        what: m.what.clone(),
+        ok: m.ok,
+        within_seconds: (m.within_us > 0).then(|| seconds_u(m.within_us)),
+        measured_seconds: m.text.is_empty().then(|| seconds(m.measured_us)),
+        error_seconds: m.text.is_empty().then(|| seconds_u(m.error_us)),
+        limit: text(&m.limit),
+        text: text(&m.text),
+        note: text(&m.note),
+    }
+}
+
+/// How many runs of a probe were planned, good, bad, missed and pending during a game day.
+fn account(a: &ProbeAccount) -> Option<wire::Account> {
+    let (start, end) = (a.start.as_ref()?, a.end.as_ref()?);
+    let growth = |of: fn(&Account) -> u64| of(end).saturating_sub(of(start));
+    let (planned, good, bad) = (growth(|a| a.planned), growth(|a| a.good), growth(|a| a.bad));
+    let missed = growth(|a| a.missed.values().sum());
+    let pending = planned.saturating_sub(good + bad + missed);
+    Some(wire::Account { probe: a.probe.clone(), planned, good, bad, missed, pending })
+}
+
+/// The chart data of a game day. A lane shows the runs of one probe, or the burn rates of one
+/// alert.
+pub(super) fn lanes(state: &State, day: &GameDayRecord) -> Vec<wire::Lane> {
+    let runs = |runs: &LaneRuns| wire::LaneRuns {
+        prober: runs.prober.clone(),
+        from: timestamp(runs.from_us),
+        interval_seconds: seconds_u(runs.interval_us),
+        count: runs.count,
+        reason: runs.reason().into(),
+    };
+    let burn = |sample: &BurnSample| wire::BurnSample {
+        at: timestamp(sample.at_us),
+        long: milli(sample.long_milli),
+        short: milli(sample.short_milli),
+    };
+    let lane = |lane: &GameDayLaneRecord| wire::Lane {
+        subject: lane.subject.clone(),
+        runs: lane.runs.iter().map(runs).collect(),
+        left_out: lane.dropped_slots,
+        burns: lane.burns.iter().map(burn).collect(),
+        limit: milli(lane.limit_milli),
+    };
+    day.plan.iter().flat_map(|plan| lanes::of_game_day(state, plan)).map(lane).collect()
+}

@@ -1,0 +1,122 @@
+//! The routes of the read API. The server finds a request's route in [`Route::all`], and the
+//! OpenAPI document lists the same routes. So the document cannot lack one.
+
+use probity_api::*;
+use probity_proto::ResourceKind;
+use schemars::{JsonSchema, Schema, SchemaGenerator};
+
+use super::error::{ViewError, not_found};
+use super::kind::Kind;
+
+/// The start of each route's path.
+pub(crate) const PREFIX: &str = "/api/v1/";
+
+/// A route for GET.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Route {
+    Status,
+    Overview,
+    History,
+    List(Kind),
+    One(Kind),
+}
+
+impl Route {
+    pub(crate) fn all() -> impl Iterator<Item = Route> {
+        let of_kinds = Kind::all().flat_map(|kind| [Route::List(kind), Route::One(kind)]);
+        let of_kinds = of_kinds.filter(|route| match route {
+            Route::One(kind) => !kind.names().is_empty(),
+            Route::Status | Route::Overview | Route::History | Route::List(_) => true,
+        });
+        [Route::Status, Route::Overview, Route::History].into_iter().chain(of_kinds)
+    }
+
+    /// Finds the route for the segments of a path: `word` is the first one after [`PREFIX`], and
+    /// `names` are the others.
+    pub(super) fn find(word: &str, names: &[String]) -> Result<Route, ViewError> {
+        let fits = |route: &Route| route.names().is_empty() == names.is_empty();
+        if let Some(route) = Route::all().filter(fits).find(|route| route.word() == word) {
+            return Ok(route);
+        }
+        if word == Route::History.word() {
+            return Err(not_found(HISTORY_EXPECTED));
+        }
+        let kind = Kind::parse(word)?;
+        Err(not_found(format!("{word} can only be read as a list: {PREFIX}{}", kind.word())))
+    }
+
+    /// The first segment of the path after [`PREFIX`].
+    pub(crate) fn word(self) -> &'static str {
+        match self {
+            Route::Status => "status",
+            Route::Overview => "overview",
+            Route::History => "history",
+            Route::List(kind) | Route::One(kind) => kind.word(),
+        }
+    }
+
+    /// The parameters that the further segments of the path stand for.
+    pub(crate) fn names(self) -> &'static [&'static str] {
+        match self {
+            Route::Status | Route::Overview | Route::List(_) => &[],
+            Route::History => &["namespace", "probe"],
+            Route::One(kind) => kind.names(),
+        }
+    }
+
+    pub(crate) fn summary(self) -> String {
+        match self {
+            Route::Status => "Get the status of the cluster".to_owned(),
+            Route::Overview => "Get a summary of the probes".to_owned(),
+            Route::History => "Get the history of a probe".to_owned(),
+            Route::List(kind) => format!("List {}", kind.word()),
+            Route::One(kind) => format!("Get one {}", kind.singular()),
+        }
+    }
+
+    /// The schema of a successful answer.
+    pub(crate) fn answer(self, schemas: &mut SchemaGenerator) -> Schema {
+        let kind = match self {
+            Route::Status => return schemas.subschema_for::<Answer<Status>>(),
+            Route::Overview => return schemas.subschema_for::<Answer<Overview>>(),
+            Route::History => return schemas.subschema_for::<Answer<History>>(),
+            Route::List(kind) | Route::One(kind) => kind,
+        };
+        let schema = match kind {
+            Kind::Resources(ResourceKind::Probe) => list_or_one::<ProbePart, OneProbe<ProbePart>>,
+            Kind::Resources(ResourceKind::Slo) => objects::<Slo>,
+            Kind::Resources(ResourceKind::Maintenance) => objects::<Maintenance>,
+            Kind::Resources(_) => list_or_one::<Document, Document>,
+            Kind::Probers => objects::<Prober>,
+            Kind::Members => objects::<Member>,
+            Kind::Alerts => objects::<Alert>,
+            Kind::Episodes => objects::<Episode>,
+            Kind::Silences => objects::<Silence>,
+            Kind::Undelivered => objects::<Undelivered>,
+            Kind::GameDays => objects::<GameDay>,
+            Kind::Faults => objects::<Fault>,
+            Kind::Events => objects::<Event>,
+            Kind::Audit => objects::<Audit>,
+            Kind::Annotations => objects::<Annotation>,
+            Kind::Tokens => objects::<Token>,
+            Kind::Revocations => objects::<Revocation>,
+        };
+        schema(self, schemas)
+    }
+}
+
+pub(super) const HISTORY_EXPECTED: &str = "expected /api/v1/history/NAMESPACE/PROBE";
+
+fn objects<S: JsonSchema>(route: Route, schemas: &mut SchemaGenerator) -> Schema {
+    list_or_one::<Object<S>, Object<S>>(route, schemas)
+}
+
+fn list_or_one<Item: JsonSchema, One: JsonSchema>(
+    route: Route,
+    schemas: &mut SchemaGenerator,
+) -> Schema {
+    match route.names() {
+        [] => schemas.subschema_for::<Answer<Page<Item>>>(),
+        _ => schemas.subschema_for::<Answer<One>>(),
+    }
+}

@@ -1,0 +1,69 @@
+//! Checks real answers against the OpenAPI document that the coordinator serves.
+
+use serde_json::{Value, json};
+
+use super::Lines;
+use super::system::{Site, System};
+
+const JSON: &str = "application/json";
+
+/// Asserts that the document has each route of the API that `routes` lists, and describes the
+/// answer of each of its own routes. The system must have had a game day.
+pub(super) fn assert_describes(system: &System, routes: &Lines) {
+    let document = system.get(Site::Coordinator, "/api/v1/openapi.json");
+    let paths = document["paths"].as_object().expect("paths");
+    for line in routes.iter().filter(|line| !line.contains(['?', '.'])) {
+        if let ["Coordinator", method, path] = line.split(' ').collect::<Vec<_>>()[..]
+            && path.starts_with("/api/")
+        {
+            assert!(document["paths"][path][method.to_lowercase()].is_object(), "{line}");
+        }
+    }
+    let check = |operation: &Value, method: &str, path: &str, body: &str, expected: u16| {
+        let (status, answer) = system.request(Site::Coordinator, method, path, body);
+        assert_eq!(status, expected, "{method} {path}: {answer}");
+        let responses = &operation["responses"];
+        let response = responses.get(status.to_string()).unwrap_or(&responses["default"]);
+        let schema = &response["content"][JSON]["schema"];
+        assert_valid(&document, schema, &serde_json::from_str(&answer).expect("JSON"), path);
+    };
+    for (template, item) in paths {
+        if let Some(get) = item.get("get") {
+            for path in examples(system, template) {
+                check(get, "GET", &path, "", 200);
+            }
+        }
+        if let Some(post) = item.get("post") {
+            check(post, "POST", template, "{}", 400);
+        }
+    }
+    let (path, body) = ("/api/v1/annotations", json!({"text": "v3", "for": "Probe/web"}));
+    let post = &paths[path]["post"];
+    assert_valid(&document, &post["requestBody"]["content"][JSON]["schema"], &body, path);
+    check(post, "POST", path, &body.to_string(), 201);
+}
+
+/// The paths for a template such as `/api/v1/probes/{namespace}/{name}`: one for each object.
+fn examples(system: &System, template: &str) -> Vec<String> {
+    let Some((start, _)) = template.split_once("/{") else { return vec![template.to_owned()] };
+    let list = system.get(Site::Coordinator, &start.replace("history", "probes"));
+    let objects = list["items"].as_array().expect(start).iter();
+    let path = |object: &Value| {
+        let names = ["namespace", "name"].map(|key| object["metadata"][key].as_str());
+        [Some(start)].into_iter().chain(names).flatten().collect::<Vec<_>>().join("/")
+    };
+    let paths: Vec<String> = objects.map(path).collect();
+    assert!(!paths.is_empty(), "the system has nothing for {template}");
+    paths
+}
+
+fn assert_valid(document: &Value, schema: &Value, value: &Value, path: &str) {
+    let reference = schema["$ref"].as_str().expect("a named schema");
+    let schema = json!({"$ref": reference, "components": document["components"]});
+    let options = jsonschema::draft202012::options().should_validate_formats(true);
+    let validator = options.build(&schema).expect("a valid schema");
+    let errors: Vec<String> =
+        validator.iter_errors(value).map(|e| format!("{}: {e}", e.instance_path())).collect();
+    assert!(errors.is_empty(), "{path}: {errors:#?}");
+    assert!(!validator.is_valid(&json!([])), "the schema for {path} accepts anything");
+}
