@@ -26,6 +26,7 @@ use probity_server::connections::{Connections, Owner};
 use probity_server::listen::{Link, incoming};
 use probity_server::web;
 use registry::Answer;
+pub use registry::METRICS;
 pub(crate) use registry::Registry;
 use tokio::net::TcpListener;
 use tokio::sync::{mpsc, oneshot};

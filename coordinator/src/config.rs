@@ -88,10 +88,9 @@ pub struct LinkConfig {
 }
 
 impl LinkConfig {
-    /// The host and port of `external_url`, as browsers send them in the `Host` header.
+    /// The host of `external_url`, as browsers send it in the `Host` header.
     pub(crate) fn host(&self) -> Option<String> {
-        let (_, rest) = self.external_url.split_once("://")?;
-        rest.split('/').next().map(str::to_owned)
+        url::Url::parse(&self.external_url).ok()?.host_str().map(str::to_owned)
     }
 }
 

@@ -5,12 +5,34 @@
 //! the results per target.
 
 use std::collections::BTreeMap;
-use std::fmt::Write;
 use std::sync::{Arc, Mutex};
 
 use probity_proto::check::CheckName;
 use probity_proto::reason::Class;
 use probity_proto::v1::Reason;
+use probity_server::metrics::{Histogram, Scrape};
+
+probity_server::metrics! {
+    /// The metrics that each prober exports.
+    pub const METRICS;
+    RUNS: Counter "probity_probe_runs_total" [prober, namespace, probe, outcome, reason]
+        "Finished runs by outcome and reason.";
+    DURATION: Histogram "probity_probe_duration_seconds" [prober, namespace, probe]
+        "Duration of runs that were not missed.";
+    LAG: Histogram "probity_prober_slot_lag_seconds" [prober] "How late the slots started.";
+    FAILED_ATTEMPTS: Counter "probity_prober_failed_attempts_total" [prober]
+        "Failed attempts that were followed by a retry.";
+    ASSIGNMENTS: Gauge "probity_prober_assignments" [prober] "Checks that this prober runs.";
+    CONNECTED: Gauge "probity_prober_connected" [prober]
+        "Whether the prober is connected to a coordinator.";
+    SPOOL_ROWS: Gauge "probity_prober_spool_rows" [prober]
+        "Rows in the spool that no coordinator has acknowledged.";
+    SPOOL_BYTES: Gauge "probity_prober_spool_bytes" [prober] "Size of the rows in the spool.";
+    DROPPED_SLOTS: Counter "probity_prober_dropped_slots_total" [prober]
+        "Slots whose outcome was dropped from the spool.";
+    BODY_BYTES: Gauge "probity_prober_body_bytes" [prober]
+        "Memory for response bodies, without the first 64 KiB of each.";
+}
 
 /// Upper bounds of the duration buckets, in microseconds. They cover 1 ms to 10 s, the usual
 /// time-outs of probes.
@@ -110,127 +132,36 @@ impl Health {
         // Copy the metrics, so that the thread that keeps the schedule does not wait for the lock
         // while the text is written.
         let Ok(shown) = self.0.lock().map(|shown| shown.clone()) else { return String::new() };
-        let mut out = String::new();
-        let mut metric = |name: &str, kind: &str, help: &str, samples: Vec<(String, u64)>| {
-            let _ = writeln!(out, "# HELP {name} {help}\n# TYPE {name} {kind}");
-            for (labels, value) in samples {
-                let _ = writeln!(out, "{name}{{prober={:?}{labels}}} {value}", shown.prober);
+        let (mut out, prober) = (Scrape::default(), shown.prober.as_str());
+        let mut counts = Vec::new();
+        for (probe, runs) in &shown.runs {
+            for (number, count) in &runs.reasons {
+                let reason = probity_proto::reason::from_number(*number);
+                counts.push((names(probe), reason.class().label(), reason.label(), *count));
             }
-        };
-        let runs = run_counts(&shown.runs);
-        metric("probity_probe_runs_total", "counter", "Finished runs by outcome and reason.", runs);
+        }
+        let counts = counts.iter().map(|((namespace, probe), outcome, reason, count)| {
+            ([prober, namespace, probe, outcome, reason], *count)
+        });
+        out.add(&RUNS, counts);
+        let durations = shown.runs.iter().map(|(probe, runs)| {
+            let ((namespace, probe), counts) = (names(probe), runs.buckets.to_vec());
+            let histogram = Histogram { bounds_us: &BUCKETS_US, counts, sum_us: runs.sum_us };
+            ([prober, namespace, probe], histogram)
+        });
+        out.add(&DURATION, durations);
+        let (counts, sum_us) = (shown.lag.to_vec(), shown.lag_sum_us);
+        out.add(&LAG, [([prober], Histogram { bounds_us: &LAG_BUCKETS_US, counts, sum_us })]);
         let (spool_rows, spool_bytes, dropped_slots) = shown.spool;
-        for (name, kind, help, value) in [
-            (
-                "probity_prober_failed_attempts_total",
-                "counter",
-                "Failed attempts that were followed by a retry.",
-                shown.failed_attempts,
-            ),
-            (
-                "probity_prober_assignments",
-                "gauge",
-                "Checks that this prober runs.",
-                shown.assignments as u64,
-            ),
-            (
-                "probity_prober_spool_rows",
-                "gauge",
-                "Rows in the spool that no coordinator has acknowledged.",
-                spool_rows,
-            ),
-            ("probity_prober_spool_bytes", "gauge", "Size of the rows in the spool.", spool_bytes),
-            (
-                "probity_prober_dropped_slots_total",
-                "counter",
-                "Slots whose outcome was dropped from the spool.",
-                dropped_slots,
-            ),
-            (
-                "probity_prober_body_bytes",
-                "gauge",
-                "Memory for response bodies, without the first 64 KiB of each.",
-                body_bytes,
-            ),
-            (
-                "probity_prober_connected",
-                "gauge",
-                "Whether the prober is connected to a coordinator.",
-                u64::from(shown.connected),
-            ),
-        ] {
-            metric(name, kind, help, vec![(String::new(), value)]);
-        }
-        durations(&shown, &mut out);
-        out
+        out.add(&FAILED_ATTEMPTS, [([prober], shown.failed_attempts)]);
+        out.add(&ASSIGNMENTS, [([prober], shown.assignments as f64)]);
+        out.add(&CONNECTED, [([prober], f64::from(shown.connected))]);
+        out.add(&SPOOL_ROWS, [([prober], spool_rows as f64)]);
+        out.add(&SPOOL_BYTES, [([prober], spool_bytes as f64)]);
+        out.add(&DROPPED_SLOTS, [([prober], dropped_slots)]);
+        out.add(&BODY_BYTES, [([prober], body_bytes as f64)]);
+        out.into_text()
     }
-}
-
-/// Returns the samples of `probity_probe_runs_total`. Each sample is a label string and a number of
-/// runs. The string holds the labels `namespace`, `probe`, `outcome` and `reason`. The caller puts
-/// the `prober` label in front.
-fn run_counts(runs: &BTreeMap<String, Runs>) -> Vec<(String, u64)> {
-    let mut samples = Vec::new();
-    for (name, probe_runs) in runs {
-        let (namespace, probe) = names(name);
-        for (reason, count) in &probe_runs.reasons {
-            let reason = probity_proto::reason::from_number(*reason);
-            let labels = format!(
-                ",namespace={namespace:?},probe={probe:?},outcome=\"{}\",reason=\"{}\"",
-                reason.class().label(),
-                reason.label()
-            );
-            samples.push((labels, *count));
-        }
-    }
-    samples
-}
-
-/// Writes two Prometheus histograms to `out`: how long runs took, and how late they started.
-fn durations(shown: &Shown, out: &mut String) {
-    let name = "probity_probe_duration_seconds";
-    let _ = writeln!(
-        out,
-        "# HELP {name} Duration of runs that were not missed.\n# TYPE {name} histogram"
-    );
-    for (probe, runs) in &shown.runs {
-        let (namespace, probe) = names(probe);
-        let labels = format!("prober={:?},namespace={namespace:?},probe={probe:?}", shown.prober);
-        histogram(out, name, &labels, &BUCKETS_US, &runs.buckets, runs.sum_us);
-    }
-    let name = "probity_prober_slot_lag_seconds";
-    let _ = writeln!(out, "# HELP {name} How late the slots started.\n# TYPE {name} histogram");
-    histogram(
-        out,
-        name,
-        &format!("prober={:?}", shown.prober),
-        &LAG_BUCKETS_US,
-        &shown.lag,
-        shown.lag_sum_us,
-    );
-}
-
-/// Writes one histogram series, in seconds. The last count is for values above all bounds.
-fn histogram(
-    out: &mut String,
-    name: &str,
-    labels: &str,
-    bounds_us: &[u64],
-    counts: &[u64],
-    sum_us: u64,
-) {
-    let mut total = 0;
-    let bounds =
-        bounds_us.iter().map(|us| (*us as f64 / 1e6).to_string()).chain(["+Inf".to_owned()]);
-    for (count, le) in counts.iter().zip(bounds) {
-        total += count;
-        let _ = writeln!(out, "{name}_bucket{{{labels},le=\"{le}\"}} {total}");
-    }
-    let _ = writeln!(
-        out,
-        "{name}_sum{{{labels}}} {}\n{name}_count{{{labels}}} {total}",
-        sum_us as f64 / 1e6
-    );
 }
 
 #[cfg(test)]
@@ -250,6 +181,8 @@ mod tests {
         let text = health.text(7);
         for line in [
             r#"probity_prober_body_bytes{prober="p"} 7"#,
+            r#"probity_prober_slot_lag_seconds_bucket{prober="p",le="0.00005"} 1"#,
+            r#"probity_prober_slot_lag_seconds_bucket{prober="p",le="0.0001"} 1"#,
             r#"probity_prober_slot_lag_seconds_bucket{prober="p",le="0.0002"} 2"#,
             r#"probity_prober_slot_lag_seconds_bucket{prober="p",le="1"} 3"#,
             r#"probity_prober_slot_lag_seconds_bucket{prober="p",le="+Inf"} 4"#,

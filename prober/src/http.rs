@@ -97,8 +97,9 @@ fn routes(health: Health, context: Arc<ProbeContext>, exporter: Option<Arc<Expor
         health.text(context.bodies.reserved_bytes())
             + &own.map_or(String::new(), |exporter| exporter.own_metrics())
     };
-    let metrics =
-        get(move || async move { ([(header::CONTENT_TYPE, "text/plain; version=0.0.4")], text()) });
+    let metrics = get(move || async move {
+        ([(header::CONTENT_TYPE, probity_server::metrics::CONTENT_TYPE)], text())
+    });
     let router = Router::new().route("/metrics", metrics);
     match exporter {
         Some(exporter) => router.merge(probe_router(exporter)),

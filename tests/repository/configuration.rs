@@ -5,7 +5,7 @@
 //! outdated.
 
 use std::fmt::Write;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 use probity_coordinator::{CoordinatorConfig, config as coordinator};
 use probity_host_faults as injector;
@@ -70,18 +70,8 @@ fn page_shows_every_key() {
         END.to_owned(),
     ]
     .concat();
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("docs/reference/configuration.md");
-    if std::env::var_os("PROBITY_WRITE").is_some() {
-        std::fs::write(&path, &page).expect("written");
-    }
 
-    let written = std::fs::read_to_string(&path).unwrap_or_default();
-
-    assert!(
-        written == page,
-        "docs/reference/configuration.md is outdated: \
-         run PROBITY_WRITE=1 cargo test --test repository configuration"
-    );
+    crate::generated::check("docs/reference/configuration.md", &page, "configuration");
 }
 
 fn file(dir: &tempfile::TempDir, text: &str) -> PathBuf {

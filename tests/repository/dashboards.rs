@@ -2,18 +2,17 @@
 //! itself.
 //!
 //! `PROBITY_WRITE=1 cargo test --test repository dashboards` writes the files. Without it the test
-//! fails if they are outdated. The metrics are read from the source files that declare them. A new
-//! metric therefore appears on the dashboard by itself, and an alert on a removed metric fails the
-//! test.
+//! fails if they are outdated. A new metric appears on the dashboard by itself, and an alert on a
+//! removed metric fails the test.
 
 use std::collections::BTreeMap;
 use std::fmt::Write;
-use std::path::{Path, PathBuf};
 
+use probity_coordinator::{LEADER_METRICS, MEMBER_METRICS};
+use probity_server::metrics::{Definition, MetricType};
 use serde_json::{Value, json};
 
-/// The source files that declare metrics, either as `"name", "kind", "help"` or as a histogram.
-const SOURCES: [&str; 2] = ["coordinator/src/web/metrics.rs", "prober/src/health.rs"];
+use crate::generated::check;
 
 /// The rows of the dashboard: a title, and the prefixes of its metrics. A metric belongs to the
 /// first row that matches.
@@ -93,53 +92,17 @@ const ALERTS: [(&str, &str, &str, &str, &str); 9] = [
     ),
 ];
 
-#[derive(Debug, Clone)]
-struct Metric {
-    kind: &'static str,
-    help: String,
-}
-
-fn root() -> PathBuf {
-    PathBuf::from(env!("CARGO_MANIFEST_DIR"))
-}
-
-/// Finds the metrics that the Rust files in `SOURCES` declare, and returns them by name.
-///
-/// To find the string literals, it splits each file at every `"` and takes every second part. This
-/// works because none of the literals contains an escaped quote.
-fn metrics() -> BTreeMap<String, Metric> {
-    let mut found = BTreeMap::new();
-    for source in SOURCES {
-        let text = std::fs::read_to_string(root().join(source))
-            .unwrap_or_else(|e| panic!("{source}: {e}"));
-        let text = text.split("#[cfg(test)]").next().unwrap_or_default();
-        let parts: Vec<&str> = text.split('"').collect();
-        for (i, part) in parts.iter().enumerate() {
-            let is_name = part.starts_with("probity_")
-                && part.chars().all(|c| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '_');
-            let (Some(next), Some(then)) = (parts.get(i + 2), parts.get(i + 4)) else { continue };
-            if !is_name {
-                continue;
-            }
-            let (kind, help) = match (*next, next.split_once("# HELP {name} ")) {
-                ("gauge", _) => ("gauge", (*then).to_owned()),
-                ("counter", _) => ("counter", (*then).to_owned()),
-                (next, Some((_, help))) if next.contains("# TYPE {name} histogram") => {
-                    ("histogram", help.split("\\n").next().unwrap_or_default().to_owned())
-                }
-                _ => continue,
-            };
-            found.insert((*part).to_owned(), Metric { kind, help });
-        }
-    }
-    found
+/// The metrics of coordinators and probers, by name.
+fn metrics() -> BTreeMap<&'static str, Definition> {
+    let all = [MEMBER_METRICS, LEADER_METRICS, probity_prober::METRICS].concat();
+    all.into_iter().map(|metric| (metric.name, metric)).collect()
 }
 
 /// The queries for a metric, each with a prefix for its legend.
-fn query(name: &str, kind: &str) -> Vec<(String, &'static str)> {
+fn query(name: &str, kind: MetricType) -> Vec<(String, &'static str)> {
     match kind {
-        "counter" => vec![(format!("rate({name}[$__rate_interval])"), "")],
-        "histogram" => ["0.5", "0.99"]
+        MetricType::Counter => vec![(format!("rate({name}[$__rate_interval])"), "")],
+        MetricType::Histogram => ["0.5", "0.99"]
             .map(|q| {
                 (
                     format!(
@@ -166,7 +129,7 @@ fn unit(name: &str) -> &'static str {
 
 /// Returns the queries for the Grafana panel that shows one metric. Grafana calls a panel's queries
 /// "targets".
-fn targets(name: &str, metric: &Metric, source: &Value) -> Vec<Value> {
+fn targets(name: &str, metric: &Definition, source: &Value) -> Vec<Value> {
     let mut targets = Vec::new();
     for ((expr, legend), id) in query(name, metric.kind).into_iter().zip('A'..) {
         let legend = if legend.is_empty() {
@@ -184,7 +147,7 @@ fn targets(name: &str, metric: &Metric, source: &Value) -> Vec<Value> {
     targets
 }
 
-fn dashboard(metrics: &BTreeMap<String, Metric>) -> Value {
+fn dashboard(metrics: &BTreeMap<&str, Definition>) -> Value {
     let source = json!({"type": "prometheus", "uid": "${datasource}"});
     let mut panels = Vec::new();
     let mut y = 0;
@@ -259,37 +222,11 @@ fn alerts() -> String {
     out
 }
 
-fn check(file: &str, wanted: &str) {
-    let path: &Path = &root().join("deploy/dashboards").join(file);
-    if std::env::var_os("PROBITY_WRITE").is_some() {
-        std::fs::create_dir_all(path.parent().expect("a parent directory"))
-            .expect("deploy/dashboards/ can be created");
-        std::fs::write(path, wanted).expect("it can be written");
-    }
-    let found = std::fs::read_to_string(path).unwrap_or_default();
-    assert!(
-        found == wanted,
-        "deploy/dashboards/{file} is outdated: \
-         run PROBITY_WRITE=1 cargo test --test repository dashboards"
-    );
-}
-
 #[test]
 fn dashboard_has_all_metrics() {
-    let metrics = metrics();
-    for (name, kind) in [
-        ("probity_raft_leader", "gauge"),
-        ("probity_runs_planned_total", "counter"),
-        ("probity_probe_duration_seconds", "histogram"),
-    ] {
-        assert_eq!(
-            metrics.get(name).map(|m| m.kind),
-            Some(kind),
-            "{name} is missing in the source files: {metrics:#?}"
-        );
-    }
-    let text = serde_json::to_string_pretty(&dashboard(&metrics)).expect("valid JSON");
-    check("probity.json", &format!("{text}\n"));
+    let text = serde_json::to_string_pretty(&dashboard(&metrics())).expect("valid JSON");
+
+    check("deploy/dashboards/probity.json", &format!("{text}\n"), "dashboards");
 }
 
 #[test]
@@ -306,5 +243,5 @@ fn alerts_use_existing_metrics() {
             );
         }
     }
-    check("alerts.yaml", &alerts());
+    check("deploy/dashboards/alerts.yaml", &alerts(), "dashboards");
 }

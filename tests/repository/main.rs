@@ -4,5 +4,7 @@ mod configuration;
 mod dashboards;
 mod dependencies;
 mod documents;
+mod generated;
+mod references;
 mod skips;
 mod tidy;

@@ -369,16 +369,8 @@ impl ManagedProxy {
     }
 
     /// The metric labels for one direction of the proxy.
-    pub(super) fn labels(&self, stream: Stream) -> String {
-        let escape =
-            |text: &str| text.replace('\\', r"\\").replace('"', "\\\"").replace('\n', "\\n");
-        format!(
-            "direction=\"{}\",listener=\"{}\",proxy=\"{}\",upstream=\"{}\"",
-            stream.name(),
-            escape(&self.listen),
-            escape(&self.name),
-            escape(&self.upstream)
-        )
+    pub(super) fn labels(&self, stream: Stream) -> [&str; 4] {
+        [stream.name(), &self.listen, &self.name, &self.upstream]
     }
 
     pub(super) fn output(&self) -> ProxyOutput<'_> {

@@ -1,10 +1,10 @@
 //! All proxies of a server, and the answers to requests about them. One task owns this state.
 
 use std::collections::BTreeMap;
-use std::fmt::Write;
 
 use axum::body::Bytes;
 use axum::http::{Method, StatusCode};
+use probity_server::metrics::{self, Scrape};
 use serde::Serialize;
 use serde_json::{Value, json};
 use tokio::time::Instant;
@@ -19,7 +19,14 @@ const PROXIES_MAX: usize = 1_000;
 /// The Toxiproxy version that this API implements. Some clients check it.
 const VERSION: &str = concat!("2.11.0+probity-", env!("CARGO_PKG_VERSION"));
 
-const METRICS_TYPE: &str = "text/plain; version=0.0.4; charset=utf-8";
+probity_server::metrics! {
+    /// The metrics of Toxiproxy's API.
+    pub const METRICS;
+    RECEIVED: Counter "toxiproxy_proxy_received_bytes_total" [direction, listener, proxy, upstream]
+        "Bytes that a proxy has received from the sender of a direction.";
+    SENT: Counter "toxiproxy_proxy_sent_bytes_total" [direction, listener, proxy, upstream]
+        "Bytes that a proxy has sent to the receiver of a direction.";
+}
 
 /// A request to the API.
 #[derive(Debug)]
@@ -114,7 +121,7 @@ impl Registry {
                 let version = json!({"version": VERSION}).to_string();
                 Ok(Answer::Text("application/json;charset=utf-8", version))
             }
-            ("GET", ["metrics"]) => Ok(Answer::Text(METRICS_TYPE, self.metrics())),
+            ("GET", ["metrics"]) => Ok(Answer::Text(metrics::CONTENT_TYPE, self.metrics())),
             ("GET", ["proxies"]) => {
                 let all = self.proxies.iter().map(|(name, proxy)| (name, proxy.output()));
                 ok(all.collect::<BTreeMap<_, _>>())
@@ -243,22 +250,13 @@ impl Registry {
     }
 
     fn metrics(&self) -> String {
-        let mut text = String::new();
-        for (metric, help) in [
-            ("received", "Bytes that a proxy has received from the sender of a direction."),
-            ("sent", "Bytes that a proxy has sent to the receiver of a direction."),
-        ] {
-            let name = format!("toxiproxy_proxy_{metric}_bytes_total");
-            let _ = writeln!(text, "# HELP {name} {help}\n# TYPE {name} counter");
-            for proxy in self.proxies.values() {
-                for stream in [Stream::Upstream, Stream::Downstream] {
-                    let traffic = proxy.traffic(stream);
-                    let bytes = if metric == "sent" { traffic.sent } else { traffic.received };
-                    let _ = writeln!(text, "{name}{{{}}} {bytes}", proxy.labels(stream));
-                }
-            }
-        }
-        text
+        let directions = self.proxies.values().flat_map(|proxy| {
+            [Stream::Upstream, Stream::Downstream].map(|s| (proxy.labels(s), proxy.traffic(s)))
+        });
+        let mut out = Scrape::default();
+        out.add(&RECEIVED, directions.clone().map(|(labels, bytes)| (labels, bytes.received)));
+        out.add(&SENT, directions.map(|(labels, bytes)| (labels, bytes.sent)));
+        out.into_text()
     }
 
     /// Returns the earliest time at which a toxic expires or a disabled proxy must be enabled

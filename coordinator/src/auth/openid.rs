@@ -149,8 +149,7 @@ impl OpenId {
         // The document is fetched and kept together with the keys.
         let _ = self.key("").await;
         let (keys, issuer) = (self.lock_keys(), &self.config.issuer);
-        let url = keys.discovery[name].as_str().and_then(|url| reqwest::Url::parse(url).ok());
-        let url = url.filter(|url| url.scheme() == "https" || issuer.starts_with("http://"));
+        let url = keys.discovery[name].as_str().and_then(|url| self.config.endpoint(url));
         url.ok_or_else(|| match &keys.failure {
             Some(why) => format!("cannot reach {issuer}: {why}"),
             None => format!("the discovery document of {issuer} has no https URL in {name}"),
@@ -248,8 +247,7 @@ impl OpenId {
             return Err(format!("its discovery document names issuer {}", discovery["issuer"]));
         }
         let uri = discovery["jwks_uri"].as_str().ok_or("its discovery document has no jwks_uri")?;
-        // An https issuer must not lead to keys in plain text.
-        if self.config.issuer.starts_with("https://") && !uri.starts_with("https://") {
+        if self.config.endpoint(uri).is_none() {
             return Err(format!("its jwks_uri {uri:?} is not an https URL"));
         }
         let document = self.document(uri).await?;

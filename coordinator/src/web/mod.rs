@@ -21,8 +21,7 @@ mod lists;
 mod live;
 mod login;
 mod memo;
-mod metrics;
-mod openapi;
+pub(crate) mod metrics;
 mod packed;
 mod pages;
 mod past;
@@ -175,10 +174,9 @@ async fn prometheus(
         Ok(slot) => slot,
         Err(refused) => return refusal(refused),
     };
-    match metrics::scrape(&shared.node).await {
-        Ok(scrape) => {
-            let text = scrape + &metrics::connections(&shared.connections);
-            ([(header::CONTENT_TYPE, "text/plain; version=0.0.4")], text).into_response()
+    match metrics::scrape(&shared.node, &shared.connections).await {
+        Ok(text) => {
+            ([(header::CONTENT_TYPE, probity_server::metrics::CONTENT_TYPE)], text).into_response()
         }
         Err(e) => error(ErrorCode::NoQuorum, e.to_string()),
     }

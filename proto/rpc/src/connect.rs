@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use hyper_util::rt::TokioIo;
 use rustls::pki_types::ServerName;
-use rustls::{CertificateError, ClientConfig};
+use rustls::{AlertDescription, CertificateError, ClientConfig};
 use tokio::io::{AsyncBufReadExt, AsyncRead, AsyncWrite, BufReader};
 use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
@@ -71,7 +71,7 @@ async fn dial(address: String, trust: Trust) -> Result<Connection, Failure> {
         )
         .into()),
         Ok(_) => Ok(TokioIo::new(Box::new(stream))),
-        Err(e) => Err(match explain_alert(&e.to_string()) {
+        Err(e) => Err(match tls_error(&e).and_then(explain_alert) {
             Some(text) => Untrusted(format!("{address}: {text}")).into(),
             None => e.into(),
         }),
@@ -92,16 +92,20 @@ async fn start_tls(
     })?;
     match TlsConnector::from(Arc::new(config)).connect(name, stream).await {
         Ok(stream) => Ok(stream),
-        Err(e) => match e.get_ref().and_then(|inner| inner.downcast_ref::<rustls::Error>()) {
+        Err(e) => match tls_error(&e) {
             Some(error) => Err(Untrusted(explain(address, error, authority)).into()),
             None => Err(e.into()),
         },
     }
 }
 
+fn tls_error(error: &std::io::Error) -> Option<&rustls::Error> {
+    error.get_ref()?.downcast_ref()
+}
+
 /// Translates a failed handshake into a message that says what to fix.
 fn explain(address: &str, error: &rustls::Error, authority: &str) -> String {
-    use rustls::Error::{AlertReceived, InvalidCertificate, InvalidMessage};
+    use rustls::Error::{InvalidCertificate, InvalidMessage};
     match error {
         InvalidCertificate(CertificateError::UnknownIssuer | CertificateError::BadSignature) => {
             format!("{address}: its certificate was not signed by {authority}")
@@ -121,36 +125,33 @@ fn explain(address: &str, error: &rustls::Error, authority: &str) -> String {
             "{address}: does not speak TLS; is this the gRPC port of a coordinator that has tls \
              set?"
         ),
-        AlertReceived(_) => match explain_alert(&error.to_string()) {
+        _ => match explain_alert(error) {
             Some(text) => format!("{address}: {text}"),
             None => format!("{address}: {error}"),
         },
-        other => format!("{address}: {other}"),
     }
 }
 
-/// Looks for a TLS alert in the error message `text`, and explains the alert in plain words.
-/// Returns `None` if it finds no alert that it knows.
-///
-/// In TLS 1.3, the server's alert arrives after the handshake, and is then only available as text
-/// inside another error.
-pub(crate) fn explain_alert(text: &str) -> Option<&'static str> {
-    let (_, alert) = text.split_once("received fatal alert: ")?;
-    Some(match alert.split_whitespace().next().unwrap_or_default() {
-        "UnknownCA" => {
+/// Explains the server's alert in plain words. Returns `None` for other errors and unknown alerts.
+fn explain_alert(error: &rustls::Error) -> Option<&'static str> {
+    let rustls::Error::AlertReceived(alert) = error else { return None };
+    Some(match alert {
+        AlertDescription::UnknownCA => {
             "the coordinator does not know the authority of our certificate; it may belong to \
              another cluster"
         }
-        "CertificateExpired" => {
+        AlertDescription::CertificateExpired => {
             "the coordinator rejected our certificate as expired; check both clocks too"
         }
-        "BadCertificate"
-        | "CertificateUnknown"
-        | "UnsupportedCertificate"
-        | "DecryptError"
-        | "CertificateRevoked"
-        | "AccessDenied" => "the coordinator rejected our certificate",
-        "NoApplicationProtocol" => "the port speaks TLS but not gRPC; it may be the HTTP port",
+        AlertDescription::BadCertificate
+        | AlertDescription::CertificateUnknown
+        | AlertDescription::UnsupportedCertificate
+        | AlertDescription::DecryptError
+        | AlertDescription::CertificateRevoked
+        | AlertDescription::AccessDenied => "the coordinator rejected our certificate",
+        AlertDescription::NoApplicationProtocol => {
+            "the port speaks TLS but not gRPC; it may be the HTTP port"
+        }
         _ => return None,
     })
 }

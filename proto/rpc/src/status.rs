@@ -1,8 +1,10 @@
 //! Inspects the gRPC status of a failed call to find out what went wrong with the connection.
 
+use std::io::{self, ErrorKind};
+
 use tonic::{Code, ConnectError, Status};
 
-use crate::connect::{self, Untrusted};
+use crate::connect::Untrusted;
 
 /// The innermost cause of a status, for example "Connection refused" instead of "transport error".
 pub fn cause(status: &Status) -> String {
@@ -12,20 +14,21 @@ pub fn cause(status: &Status) -> String {
         if let Some(untrusted) = error.downcast_ref::<Untrusted>() {
             return untrusted.to_string();
         }
+        // rustls reports this for a connection that ends without its `close_notify`.
+        if error.downcast_ref::<io::Error>().is_some_and(|e| e.kind() == ErrorKind::UnexpectedEof) {
+            return "the connection was closed".to_owned();
+        }
         text = error.to_string();
         inner = error.source();
     }
-    if text.contains("close_notify") {
-        return "the connection was closed".to_owned();
-    }
-    connect::explain_alert(&text).map_or(text, str::to_owned)
+    text
 }
 
 /// Whether one side rejected the other's certificate. A retry would not help then.
 pub fn is_certificate_error(status: &Status) -> bool {
     let mut inner = std::error::Error::source(status);
     while let Some(error) = inner {
-        if error.is::<Untrusted>() || connect::explain_alert(&error.to_string()).is_some() {
+        if error.is::<Untrusted>() {
             return true;
         }
         inner = error.source();

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use probity_rpc::access::Grant;
 use probity_rpc::config::SecretRef;
+use url::{Host, Url};
 
 /// The identity provider, and what its users may read.
 #[derive(Debug, Clone)]
@@ -28,6 +29,26 @@ impl OpenIdConfig {
     pub(crate) fn client_secret(&self) -> Option<&str> {
         Some(&self.login.as_ref()?.client_secret.as_ref()?.secret_ref)
     }
+
+    /// Parses a URL of the provider's discovery document. An https issuer must not lead to keys or
+    /// tokens in plain text.
+    pub(super) fn endpoint(&self, text: &str) -> Option<Url> {
+        let issuer = Url::parse(&self.issuer).ok()?;
+        Url::parse(text).ok().filter(|url| is_https(url) || !is_https(&issuer))
+    }
+}
+
+fn is_https(url: &Url) -> bool {
+    url.scheme() == "https"
+}
+
+fn is_local_http(url: &Url) -> bool {
+    url.scheme() == "http"
+        && url.host().is_some_and(|host| match host {
+            Host::Domain(name) => name == "localhost",
+            Host::Ipv4(ip) => ip.is_loopback(),
+            Host::Ipv6(ip) => ip.is_loopback(),
+        })
 }
 
 probity_rpc::config_object! {
@@ -63,12 +84,7 @@ probity_rpc::config_object! {
 impl OpenIdFile {
     /// Validates the file. Every mistake is added to `problems`.
     pub(crate) fn checked(self, problems: &mut Vec<String>) -> OpenIdConfig {
-        let loopback = self.issuer.strip_prefix("http://").is_some_and(|rest| {
-            probity_rpc::tls::is_loopback(rest.split('/').next().unwrap_or_default())
-        });
-        if reqwest::Url::parse(&self.issuer).is_err()
-            || !self.issuer.starts_with("https://") && !loopback
-        {
+        if !Url::parse(&self.issuer).is_ok_and(|url| is_https(&url) || is_local_http(&url)) {
             problems.push(format!("openid.issuer: {:?} is not an https URL", self.issuer));
         }
         if self.audience.is_empty() {
@@ -107,6 +123,19 @@ impl OpenIdFile {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn plain_text_needs_a_loopback_host() {
+        for (text, is_local) in [
+            ("http://localhost/realms/a", true),
+            ("http://[::1]", true),
+            ("http://127.0.0.2:8080", true),
+            ("http://localhost:80@id.example.com/", false),
+            ("http://localhost.example.com", false),
+        ] {
+            assert_eq!(is_local_http(&Url::parse(text).expect("a URL")), is_local, "{text}");
+        }
+    }
 
     #[test]
     fn all_mistakes_in_the_configuration_are_reported() {

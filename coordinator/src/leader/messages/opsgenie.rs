@@ -4,11 +4,15 @@
 
 use std::collections::BTreeMap;
 
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use probity_proto::text::{printable, shorten};
 use serde_json::{Value, json};
 
 use super::delivery::{Delivery, Event, Texts};
 use crate::leader::limits::*;
+
+/// The characters of an alias that are encoded in a URL path.
+const ENCODED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-');
 
 /// Returns the URL path of the Opsgenie API call for this notification. For example, a firing alert
 /// uses the call "create", and a resolved alert uses the call "close".
@@ -19,18 +23,8 @@ pub(super) fn path(delivery: &Delivery) -> String {
         Event::Unacknowledged => "unacknowledge",
         Event::Resolved => "close",
     };
-    let alias = encoded(&delivery.key(OPSGENIE_ALIAS_MAX));
+    let alias = utf8_percent_encode(&delivery.key(OPSGENIE_ALIAS_MAX), ENCODED).to_string();
     format!("/v2/alerts/{alias}/{action}?identifierType=alias")
-}
-
-/// Percent-encodes an alias so that it is safe in a URL path. An alias is the key by which Opsgenie
-/// identifies an alert.
-fn encoded(alias: &str) -> String {
-    let is_plain = |b: u8| b.is_ascii_alphanumeric() || b == b'-';
-    alias
-        .bytes()
-        .map(|b| if is_plain(b) { char::from(b).to_string() } else { format!("%{b:02X}") })
-        .collect()
 }
 
 pub(super) fn request(delivery: &Delivery, texts: &Texts) -> Value {

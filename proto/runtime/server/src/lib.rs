@@ -2,7 +2,8 @@
 //! and `probity blackbox`.
 //!
 //! This crate accepts connections within limits, and checks incoming HTTP requests. It decides how
-//! many file descriptors the connections may use. It also ends the process after any panic.
+//! many file descriptors the connections may use. It writes metrics for Prometheus, and ends the
+//! process after any panic.
 
 mod coalescing_stream;
 mod connection_table;
@@ -11,6 +12,7 @@ pub mod descriptors;
 pub mod grpc;
 mod handshakes;
 pub mod listen;
+pub mod metrics;
 pub mod panics;
 pub mod preflight;
 pub mod private_dir;
