@@ -1,10 +1,13 @@
-//! The CLI's connection to the coordinators. Requests that read data return JSON. Requests that
-//! change data carry an id, so that the cluster can recognise a retry and does not apply the change
-//! twice.
+//! The CLI's connection to the coordinators. Requests that change data carry an id, so that the
+//! cluster can recognise a retry and does not apply the change twice.
+//!
+//! Requests that read data return JSON. `-o json` and `-o yaml` print it whole, with the fields of
+//! a newer coordinator. All other code reads it through the types of [`probity_api`].
 
 use std::time::{Duration, Instant};
 
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
+use probity_api::AsOf;
 use probity_proto::text::printable;
 pub(crate) use probity_rpc::client::request_id;
 use probity_rpc::client::{
@@ -14,10 +17,13 @@ use probity_rpc::refusal::Refusal;
 use probity_rpc::tls::TlsFiles;
 use probity_rpc::v1::operator_client::OperatorClient;
 use probity_rpc::v1::{ReadReply, ReadRequest};
+use serde::de::DeserializeOwned;
 use serde_json::Value;
 use tonic::{Code, Status};
 
-use crate::output::print_err;
+use crate::args::Format;
+use crate::kind::Kind;
+use crate::output::{Line, print_err, print_json, print_lines, print_yaml};
 use crate::settings::Settings;
 use crate::{Fail, exit};
 
@@ -34,6 +40,8 @@ pub(crate) struct Api {
     /// Whether `--namespace` or `PROBITY_NAMESPACE` set the namespace. False if the namespace only
     /// comes from a context.
     pub(crate) namespace_given: bool,
+    /// The scheme of the web pages. A coordinator uses TLS on both of its ports, or on none.
+    pub(crate) web_scheme: &'static str,
     servers: String,
     stale: bool,
 }
@@ -58,6 +66,7 @@ impl Api {
             operator,
             namespace: settings.namespace.clone(),
             namespace_given: settings.namespace_given,
+            web_scheme: if settings.tls_dir.is_some() { "https" } else { "http" },
             servers: settings.server.join(", "),
             stale: settings.stale,
         })
@@ -78,6 +87,27 @@ impl Api {
         self.operator.call(call).await.map_err(|status| self.fail(&status))
     }
 
+    /// The path of one object in the read API.
+    pub(crate) fn item_path(&self, kind: Kind, name: &str) -> String {
+        // The name of an alert is slo/rule, and its slash must not be encoded.
+        let name = name.split('/').map(encode).collect::<Vec<_>>().join("/");
+        if kind.is_namespaced() {
+            format!("/api/v1/{}/{}/{name}", kind.plural(), encode(&self.namespace))
+        } else {
+            format!("/api/v1/{}/{name}", kind.plural())
+        }
+    }
+
+    /// The path and the query of a list of the objects in the current namespace.
+    pub(crate) fn list_path(&self, kind: Kind) -> String {
+        format!("/api/v1/{}?namespace={}", kind.plural(), encode(&self.namespace))
+    }
+
+    /// Like [`Api::read`], for an answer that is never printed as JSON.
+    pub(crate) async fn get<T: DeserializeOwned>(&mut self, path: &str) -> Result<T, Fail> {
+        parse(&self.read(path).await?)
+    }
+
     /// Fetches the JSON at the URL path `path`. If the result is paginated, fetches all pages and
     /// joins them.
     pub(crate) async fn read(&mut self, path: &str) -> Result<Value, Fail> {
@@ -91,7 +121,7 @@ impl Api {
             append(&mut value, more);
         }
         if self.stale {
-            print_err!("{}", staleness(&value["asOf"]));
+            print_err!("{}", staleness(&parse(&value["asOf"])?));
         }
         Ok(value)
     }
@@ -101,7 +131,7 @@ impl Api {
     pub(crate) async fn page(&mut self, path: &str) -> Result<Value, Fail> {
         let request = ReadRequest { path: path.to_owned(), stale: self.stale };
         let reply = self.operator.read(async |mut c| c.read(request.clone()).await).await;
-        parse(reply.map_err(|s| self.fail(&s))?)
+        json(reply.map_err(|s| self.fail(&s))?)
     }
 
     /// Watches a path: the result arrives again whenever it has changed.
@@ -179,6 +209,46 @@ impl Api {
     }
 }
 
+/// Reads an answer, or a part of one, into its type.
+pub(crate) fn parse<T: DeserializeOwned>(value: &Value) -> Result<T, Fail> {
+    T::deserialize(value).map_err(|e| {
+        Fail::no(format!(
+            "cannot read the coordinator's answer: {} (`probity version` may differ from the \
+             cluster's)",
+            printable(&e.to_string())
+        ))
+    })
+}
+
+/// Prints an answer in the format that the user asked for. `lines` formats it for people.
+pub(crate) fn print_answer<T: DeserializeOwned>(
+    format: Format,
+    value: &Value,
+    lines: impl FnOnce(&T) -> Vec<Line>,
+) -> Result<(), Fail> {
+    match format {
+        Format::Json => print_json(value),
+        Format::Yaml => print_yaml(value),
+        Format::Table | Format::Wide => print_lines(&lines(&parse(value)?)),
+    }
+    Ok(())
+}
+
+/// Returns the items if `value` is a list, and otherwise `value` itself as the only item.
+pub(crate) fn items(value: &Value) -> &[Value] {
+    value["items"].as_array().map_or(std::slice::from_ref(value), Vec::as_slice)
+}
+
+/// The items of a list, or `None` if `value` is one object.
+pub(crate) fn items_mut(value: &mut Value) -> Option<&mut Vec<Value>> {
+    value.get_mut("items")?.as_array_mut()
+}
+
+/// Whether another page follows this one.
+pub(crate) fn has_more(page: &Value) -> bool {
+    page["continue"].is_string()
+}
+
 /// Joins the pages of a paginated API result. `value` holds the pages so far, and `more` is the
 /// next page. A probe with many checks can be split across two pages. Its two parts are merged into
 /// one entry.
@@ -186,47 +256,34 @@ fn append(value: &mut Value, mut more: Value) {
     if let Some(next) = more.as_object_mut().and_then(|o| o.remove("continue")) {
         value["continue"] = next;
     }
-    let checks = |item: &mut Value| {
-        item["status"]["checks"].as_array_mut().map(std::mem::take).unwrap_or_default()
+    let (Some(all), Some(items)) = (items_mut(value), items_mut(&mut more)) else {
+        return move_checks(&mut more, value);
     };
-    let Some(items) = more["items"].as_array_mut() else {
-        let rest = checks(&mut more);
-        value["status"]["checks"]
-            .as_array_mut()
-            .into_iter()
-            .for_each(|all| all.extend(rest.iter().cloned()));
-        return;
-    };
-    let Some(all) = value["items"].as_array_mut() else { return };
+    let key = |item: &Value| ["namespace", "name"].map(|key| item["metadata"][key].clone());
     for mut item in items.drain(..) {
-        let of = |item: &Value| {
-            (item["metadata"]["namespace"].clone(), item["metadata"]["name"].clone())
-        };
-        match all.last_mut().filter(|last| of(last) == of(&item)) {
-            Some(last) => {
-                let rest = checks(&mut item);
-                last["status"]["checks"]
-                    .as_array_mut()
-                    .into_iter()
-                    .for_each(|all| all.extend(rest.iter().cloned()));
-            }
+        match all.last_mut().filter(|last| key(last) == key(&item)) {
+            Some(last) => move_checks(&mut item, last),
             None => all.push(item),
         }
     }
 }
 
+fn move_checks(from: &mut Value, to: &mut Value) {
+    let [from, to] = [from, to].map(|probe| probe.pointer_mut("/status/checks")?.as_array_mut());
+    if let (Some(from), Some(to)) = (from, to) {
+        to.append(from);
+    }
+}
+
 /// Returns a note that tells the user how old the result of a stale read may be.
-fn staleness(as_of: &Value) -> String {
-    let member = as_of["member"].as_str().unwrap_or("?");
-    let seconds = as_of["ageSeconds"].as_f64().unwrap_or_default();
+fn staleness(AsOf { member, age_seconds, index, .. }: &AsOf) -> String {
     format!(
-        "stale: the state of {member} as of {seconds:.1} s ago, at index {}; newer changes may be \
-         missing",
-        as_of["index"]
+        "stale: the state of {member} as of {age_seconds:.1} s ago, at index {index}; newer \
+         changes may be missing"
     )
 }
 
-fn parse(reply: ReadReply) -> Result<Value, Fail> {
+fn json(reply: ReadReply) -> Result<Value, Fail> {
     serde_json::from_str(&reply.json)
         .map_err(|e| Fail::no(format!("the coordinator's answer is not valid JSON: {e}")))
 }
@@ -240,7 +297,7 @@ impl Watch {
     /// The next result, or `None` when the coordinator went away.
     pub(crate) async fn next(&mut self) -> Option<Value> {
         let reply = self.stream.message().await.ok()??;
-        parse(reply).ok()
+        json(reply).ok()
     }
 }
 
@@ -285,6 +342,7 @@ mod tests {
             operator: Operator::new(Vec::new(), None, Duration::ZERO),
             namespace: String::new(),
             namespace_given: false,
+            web_scheme: "http",
             servers: "c1:7601".to_owned(),
             stale: false,
         };

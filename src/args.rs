@@ -128,10 +128,11 @@ pub(crate) enum Command {
     Validate(FilesArgs),
     /// List resources, and other objects such as alerts and members
     #[command(
-        after_help = "Examples:\n  probity get probes -w\n  probity get slos -A -o wide\n  probity \
-            get probe shop-http -o yaml\n\nKinds: probes slos burnratepolicies receivers routes \
-            maintenances scenarios probers members alerts episodes silences undelivered \
-            gamedays faults events audit annotations tokens revocations"
+        after_help = format!(
+            "Examples:\n  probity get probes -w\n  probity get slos -A -o wide\n  probity get \
+             probe shop-http -o yaml\n\nKinds: {}",
+            crate::kind::Kind::list(" ")
+        )
     )]
     Get(GetArgs),
     /// Show all details of one object

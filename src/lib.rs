@@ -6,7 +6,9 @@
 
 mod api;
 mod args;
+mod cells;
 mod cmd;
+mod kind;
 mod outcome;
 mod output;
 mod renewal;

@@ -1,4 +1,4 @@
-//! Prints results for people: tables, colours (on terminals only), times and durations.
+//! Prints results for people: tables, documents and colours (on terminals only).
 //!
 //! All output of the command goes through this module (`println!` is forbidden elsewhere), because
 //! most of it comes from outside: from targets, inventories and probers. Text becomes a [`Line`],
@@ -80,47 +80,7 @@ pub(crate) fn bar(columns: usize) -> Line {
 }
 
 /// A column of a table: its header, and how to make the cell of an item.
-#[derive(Debug, Clone, Copy)]
-pub(crate) struct Column {
-    header: &'static str,
-    content: Content,
-}
-
-/// Says how a table column gets its text from a JSON object. Each object fills one line of the
-/// table.
-#[derive(Debug, Clone, Copy)]
-enum Content {
-    /// Formats the value at this path, for example with [`cell`] or [`age`].
-    Field(fn(&Value, &str) -> String, &'static str),
-    /// Computes the cell's text with a function. The function receives the entire JSON object, so
-    /// it can combine several fields.
-    Computed(fn(&Value) -> String),
-}
-
-impl Column {
-    /// A column that shows one field. `format` is a function such as [`cell`], [`age`] or
-    /// [`duration`].
-    pub(crate) const fn field(
-        header: &'static str,
-        format: fn(&Value, &str) -> String,
-        path: &'static str,
-    ) -> Column {
-        Column { header, content: Content::Field(format, path) }
-    }
-
-    /// A column whose cells depend on several fields.
-    pub(crate) const fn computed(header: &'static str, format: fn(&Value) -> String) -> Column {
-        Column { header, content: Content::Computed(format) }
-    }
-
-    /// The cell of an item.
-    pub(crate) fn cell(&self, item: &Value) -> String {
-        match self.content {
-            Content::Field(format, path) => format(item, path),
-            Content::Computed(format) => format(item),
-        }
-    }
-}
+pub(crate) type Column<T> = (&'static str, fn(&T) -> String);
 
 /// A table with aligned columns. The last column is not padded.
 pub(crate) struct Table {
@@ -129,11 +89,14 @@ pub(crate) struct Table {
 
 impl Table {
     /// Creates a table with one row per item.
-    pub(crate) fn of<'v>(columns: &[Column], items: impl IntoIterator<Item = &'v Value>) -> Self {
-        let headers: Vec<&str> = columns.iter().map(|column| column.header).collect();
+    pub(crate) fn of<'a, T: 'a>(
+        columns: &[Column<T>],
+        items: impl IntoIterator<Item = &'a T>,
+    ) -> Self {
+        let headers: Vec<&str> = columns.iter().map(|(header, _)| *header).collect();
         let mut table = Table::new(&headers);
         for item in items {
-            table.row(columns.iter().map(|column| column.cell(item)));
+            table.row(columns.iter().map(|(_, cell)| cell(item)));
         }
         table
     }
@@ -284,182 +247,9 @@ pub(crate) fn print_result<L: Into<Line> + Clone>(
     }
 }
 
-/// Returns the value at a path of keys separated by dots, or null if a key is absent.
-pub(crate) fn at<'a>(value: &'a Value, path: &str) -> &'a Value {
-    path.split('.').fold(value, |v, key| &v[key])
-}
-
-/// The items of the list at a path. There are none if the list is absent.
-pub(crate) fn list<'v>(value: &'v Value, path: &str) -> impl Iterator<Item = &'v Value> + use<'v> {
-    at(value, path).as_array().into_iter().flatten()
-}
-
-/// The texts in the list at a path.
-pub(crate) fn texts<'v>(value: &'v Value, path: &str) -> Vec<&'v str> {
-    list(value, path).filter_map(Value::as_str).collect()
-}
-
-/// The text of a table cell: a dash if the value is absent.
-pub(crate) fn cell(value: &Value, path: &str) -> String {
-    match at(value, path) {
-        Value::Null => "-".to_owned(),
-        Value::String(s) if s.is_empty() => "-".to_owned(),
-        Value::String(s) => s.clone(),
-        Value::Bool(b) => if *b { "yes" } else { "no" }.to_owned(),
-        other => other.to_string(),
-    }
-}
-
-/// A duration for people: 1.2 ms, 3.4 s, 14m24s, 2d3h.
-pub(crate) fn seconds(s: f64) -> String {
-    let magnitude = s.abs();
-    if magnitude < 0.0005 {
-        format!("{:.0} us", s * 1e6)
-    } else if magnitude < 1.0 {
-        format!("{:.1} ms", s * 1e3)
-    } else if magnitude < 100.0 {
-        let text = format!("{s:.1}");
-        format!("{} s", text.strip_suffix(".0").unwrap_or(&text))
-    } else {
-        let mut rest = magnitude.round() as u64;
-        let mut parts = Vec::new();
-        for (unit, size) in [("d", 86_400), ("h", 3_600), ("m", 60), ("s", 1)] {
-            if rest >= size {
-                parts.push(format!("{}{unit}", rest / size));
-                rest %= size;
-            }
-        }
-        parts.truncate(2);
-        format!("{}{}", if s < 0.0 { "-" } else { "" }, parts.concat())
-    }
-}
-
-/// Reads a number of seconds from the JSON field `path`. Returns it as text, such as `14m24s`.
-pub(crate) fn duration(value: &Value, path: &str) -> String {
-    at(value, path).as_f64().map_or("-".to_owned(), seconds)
-}
-
-/// Reads a timestamp from the JSON field that `path` names. Returns the time that has passed since
-/// then, as text.
-pub(crate) fn age(value: &Value, path: &str) -> String {
-    let Some(text) = at(value, path).as_str() else { return "-".to_owned() };
-    let Ok(then) = text.parse::<jiff::Timestamp>() else { return text.to_owned() };
-    let passed = jiff::Timestamp::now().duration_since(then).as_secs_f64();
-    if passed < 1.0 { "now".to_owned() } else { seconds(passed.floor()) }
-}
-
-/// Reads a timestamp from the JSON field that `path` names, and formats it like `2 min ago`. A
-/// timestamp older than 30 days is shown as a date.
-pub(crate) fn ago(value: &Value, path: &str) -> String {
-    let Some(text) = at(value, path).as_str() else { return "-".to_owned() };
-    let Ok(then) = text.parse::<jiff::Timestamp>() else { return text.to_owned() };
-    time_ago(then, jiff::Timestamp::now())
-}
-
-/// Reads a deadline from the JSON field that `path` names. Returns the time that is left, as text.
-pub(crate) fn remaining(value: &Value, path: &str) -> String {
-    let Some(text) = at(value, path).as_str() else { return "-".to_owned() };
-    let Ok(then) = text.parse::<jiff::Timestamp>() else { return text.to_owned() };
-    let left = then.duration_since(jiff::Timestamp::now()).as_secs_f64();
-    seconds(left.ceil().max(0.0))
-}
-
-/// A time at least this old is shown as a date, and not as a number of days.
-const DATE_AGE_S: i64 = 30 * 86_400;
-
-fn time_ago(then: jiff::Timestamp, now: jiff::Timestamp) -> String {
-    let passed = now.duration_since(then).as_secs();
-    if !(0..DATE_AGE_S).contains(&passed) {
-        return date(then);
-    }
-    let units = [(86_400, "d"), (3_600, "h"), (60, "min"), (1, "s")];
-    match units.into_iter().find(|(size, _)| passed >= *size) {
-        Some((size, unit)) => format!("{} {unit} ago", passed / size),
-        None => "now".to_owned(),
-    }
-}
-
-/// A date in UTC.
-pub(crate) fn date(time: jiff::Timestamp) -> String {
-    time.strftime("%Y-%m-%d").to_string()
-}
-
-/// Reads a timestamp from the JSON field that `path` names, and formats it in UTC: `2026-12-17
-/// 06:12:40`. This format is used for future times, and for lists that people compare with logs.
-pub(crate) fn date_time(value: &Value, path: &str) -> String {
-    let Some(text) = at(value, path).as_str() else { return "-".to_owned() };
-    let Ok(time) = text.parse::<jiff::Timestamp>() else { return text.to_owned() };
-    time.strftime("%Y-%m-%d %H:%M:%S").to_string()
-}
-
-/// Reads a timestamp from the JSON field that `path` names. Returns `None` if the field is missing
-/// or invalid.
-pub(crate) fn time_at(value: &Value, path: &str) -> Option<jiff::Timestamp> {
-    at(value, path).as_str()?.parse().ok()
-}
-
-/// Reads a number from the JSON field that `path` names, and converts it from parts per million to
-/// a percentage. For example, 999000 becomes `99.9%`.
-pub(crate) fn percent(value: &Value, path: &str) -> String {
-    ppm_as_percent(at(value, path).as_f64().unwrap_or(0.0))
-}
-
-fn ppm_as_percent(ppm: f64) -> String {
-    let text = format!("{:.3}", ppm / 10_000.0);
-    format!("{}%", text.trim_end_matches('0').trim_end_matches('.'))
-}
-
-/// The `key=value` pairs of the object at a path, comma-separated.
-pub(crate) fn pairs(value: &Value, path: &str) -> String {
-    let Some(map) = at(value, path).as_object() else { return "-".to_owned() };
-    let text: Vec<String> = map
-        .iter()
-        .map(|(k, v)| format!("{k}={}", v.as_str().map_or(v.to_string(), str::to_owned)))
-        .collect();
-    if text.is_empty() { "-".to_owned() } else { text.join(",") }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn durations_are_formatted_for_people() {
-        let cases = [
-            (0.0000451, "45 us"),
-            (0.0012, "1.2 ms"),
-            (0.5, "500.0 ms"),
-            (8.64, "8.6 s"),
-            (30.0, "30 s"),
-            (864.0, "14m24s"),
-            (90_061.0, "1d1h"),
-        ];
-        for (value, text) in cases {
-            assert_eq!(seconds(value), text);
-        }
-        assert_eq!(ppm_as_percent(990_000.0), "99%");
-        assert_eq!(ppm_as_percent(999_500.0), "99.95%");
-        assert_eq!(ppm_as_percent(34_722.0), "3.472%");
-    }
-
-    #[test]
-    fn times_are_relative_or_dates() {
-        let now: jiff::Timestamp = "2026-12-17T06:12:40.116939Z".parse().expect("a time");
-        for (seconds, text) in [
-            (0, "now"),
-            (59, "59 s ago"),
-            (130, "2 min ago"),
-            (7_300, "2 h ago"),
-            (5 * 86_400, "5 d ago"),
-            (31 * 86_400, "2026-11-16"),
-            (-86_400, "2026-12-18"),
-        ] {
-            let then = now - jiff::SignedDuration::from_secs(seconds);
-            assert_eq!(time_ago(then, now), text);
-        }
-        let value = serde_json::json!({"at": now.to_string()});
-        assert_eq!(date_time(&value, "at"), "2026-12-17 06:12:40");
-    }
 
     #[test]
     fn columns_align() {

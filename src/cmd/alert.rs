@@ -3,36 +3,47 @@
 
 use std::process::ExitCode;
 
+use probity_api::{AlertReach, Object, ReceiverReach};
+use serde::Deserialize;
 use serde_json::Value;
 
-use super::kinds::{PROBES, SLOS};
-use crate::api::Api;
+use super::alert_cells::held_by;
+use crate::api::{Api, parse};
 use crate::args::Format;
-use crate::output::{Column, Line, Table, age, cell, list, pairs, print_result, texts};
+use crate::cells::{age, cell, optional, pairs};
+use crate::kind::Kind;
+use crate::output::{Column, Line, Table, print_result};
 use crate::{Fail, Outcome, exit};
 
 /// The columns of the table of receivers.
-const RECEIVER_COLUMNS: &[Column] = &[
-    Column::field("RECEIVER", cell, "name"),
-    Column::computed("LAST NOTIFICATION", last_answer),
-    Column::field("STATUS", cell, "lastStatus"),
-    Column::field("AGO", age, "lastAttemptAt"),
-    Column::field("ERROR", cell, "lastError"),
+const RECEIVER_COLUMNS: &[Column<ReceiverReach>] = &[
+    ("RECEIVER", |r| cell(&r.name)),
+    ("LAST NOTIFICATION", |r| last_answer(r).to_owned()),
+    ("STATUS", |r| optional(&r.last_status)),
+    ("AGO", |r| age(r.last_attempt_at)),
+    ("ERROR", |r| optional(&r.last_error)),
 ];
 
-fn last_answer(receiver: &Value) -> String {
-    let word = if receiver["exists"] == false {
+/// The alerts in the status of an SLO or a probe. They stay JSON, so that `-o json` prints one of
+/// them whole.
+#[derive(Deserialize)]
+struct Alerts {
+    #[serde(default)]
+    alerts: Vec<Value>,
+}
+
+fn last_answer(receiver: &ReceiverReach) -> &'static str {
+    if !receiver.exists {
         "does not exist"
-    } else if receiver["usable"] == false {
+    } else if !receiver.usable {
         "cannot be notified"
-    } else if receiver["lastAttemptAt"].is_null() {
+    } else if receiver.last_attempt_at.is_none() {
         "never notified"
-    } else if receiver["lastError"].is_null() {
+    } else if receiver.last_error.is_none() {
         "accepted"
     } else {
         "not accepted"
-    };
-    word.to_owned()
+    }
 }
 
 pub(super) async fn explain(api: &mut Api, name: &str, format: Format) -> Outcome {
@@ -45,24 +56,25 @@ pub(super) async fn explain(api: &mut Api, name: &str, format: Format) -> Outcom
         )));
     };
     let rule = if of_probe.is_some() { rule.rsplit('/').next().unwrap_or(rule) } else { rule };
-    let alert = find(api, of, rule, of_probe.is_some()).await?;
-    print_result(format, &alert, || lines(&format!("{of}/{rule}"), &alert));
-    let reaches = alert["reason"].is_null();
-    Ok(if reaches { ExitCode::SUCCESS } else { ExitCode::from(exit::NO) })
+    let value = find(api, of, rule, of_probe.is_some()).await?;
+    let alert: AlertReach = parse(&value)?;
+    print_result(format, &value, || lines(&format!("{of}/{rule}"), &alert));
+    Ok(if alert.reason.is_none() { ExitCode::SUCCESS } else { ExitCode::from(exit::NO) })
 }
 
 /// Looks up an alert rule by its name. The argument `of` names the SLO or probe that has the rule.
 async fn find(api: &mut Api, of: &str, rule: &str, only_probes: bool) -> Result<Value, Fail> {
     let (mut rules, mut missing) = (Vec::new(), None);
-    let kinds = if only_probes { &[PROBES][..] } else { &[SLOS, PROBES] };
+    let kinds = if only_probes { &[Kind::PROBE][..] } else { &[Kind::SLO, Kind::PROBE] };
     for kind in kinds {
-        match api.read(&kind.item_path(&api.namespace, of)).await {
-            Ok(value) => {
-                for alert in list(&value, "status.alerts") {
-                    if alert["rule"] == rule {
-                        return Ok(alert.clone());
+        match api.get::<Object<Alerts>>(&api.item_path(*kind, of)).await {
+            Ok(owner) => {
+                for value in owner.status.alerts {
+                    let alert: AlertReach = parse(&value)?;
+                    if alert.rule == rule {
+                        return Ok(value);
                     }
-                    rules.push(cell(alert, "rule"));
+                    rules.push(alert.rule);
                 }
             }
             // Only one of the kinds has to exist. The first error is reported if no rule is found.
@@ -76,25 +88,26 @@ async fn find(api: &mut Api, of: &str, rule: &str, only_probes: bool) -> Result<
     }
 }
 
-fn lines(name: &str, alert: &Value) -> Vec<Line> {
-    let routes = texts(alert, "routes").join(", ");
-    let mut lines: Vec<Line> = if alert["reason"].is_null() {
-        let receivers: Vec<String> = list(alert, "receivers").map(|r| cell(r, "name")).collect();
-        vec![format!("alert {name} notifies {}", receivers.join(", ")).into()]
-    } else {
-        vec![
-            format!("alert {name} cannot notify anybody: {}", cell(alert, "reason")).into(),
-            format!("  to fix it: {}", cell(alert, "fix")).into(),
-        ]
+fn lines(name: &str, alert: &AlertReach) -> Vec<Line> {
+    let routes = alert.routes.join(", ");
+    let mut lines: Vec<Line> = match &alert.reason {
+        None => {
+            let receivers: Vec<&str> = alert.receivers.iter().map(|r| r.name.as_str()).collect();
+            vec![format!("alert {name} notifies {}", receivers.join(", ")).into()]
+        }
+        Some(reason) => vec![
+            format!("alert {name} cannot notify anybody: {reason}").into(),
+            format!("  to fix it: {}", optional(&alert.fix)).into(),
+        ],
     };
-    if !alert["heldBy"].is_null() {
-        lines.push(format!("  held back now by {}", super::alert_cells::held_by(alert)).into());
+    if !alert.held_by.is_empty() {
+        lines.push(format!("  held back now by {}", held_by(&alert.held_by)).into());
     }
-    lines.push(format!("  labels: {}", pairs(alert, "labels")).into());
+    lines.push(format!("  labels: {}", pairs(&alert.labels)).into());
     lines.push(format!("  routes: {}", if routes.is_empty() { "none" } else { &routes }).into());
-    if list(alert, "receivers").next().is_some() {
+    if !alert.receivers.is_empty() {
         lines.push(Line::default());
-        let table = Table::of(RECEIVER_COLUMNS, list(alert, "receivers"));
+        let table = Table::of(RECEIVER_COLUMNS, &alert.receivers);
         lines.extend(table.lines().into_iter().map(Line::trimmed));
     }
     lines

@@ -13,9 +13,9 @@ use probity_rpc::v1::{ApplyReply, ApplyRequest, DeleteRequest, RemoveProberReque
 use serde_json::json;
 
 use super::files::read_files;
-use super::kinds::Kind;
 use crate::api::{Api, request_id};
 use crate::args::{ApplyArgs, DeleteArgs, ExplainArgs, FilesArgs, Format};
+use crate::kind::Kind;
 use crate::output::{Line, paint, print_err, print_json, print_lines, print_out, print_text};
 use crate::{Fail, Outcome, exit};
 
@@ -251,20 +251,20 @@ pub(super) async fn delete(api: &mut Api, args: DeleteArgs) -> Outcome {
         None => keys_of_files(&args.file, &api.namespace)?,
         Some(kind) => {
             let kind = Kind::parse(&kind)?;
-            if kind.plural == "probers" {
+            if kind == Kind::Prober {
                 for name in args.names {
                     remove_prober(api, name).await?;
                 }
                 return Ok(ExitCode::SUCCESS);
             }
-            let Some(document) = kind.document else {
-                let plural = kind.plural;
+            let Kind::Resource(resource) = kind else {
+                let plural = kind.plural();
                 return Err(Fail::misuse(format!(
                     "cannot delete {plural}: they are not resources"
                 )));
             };
             let key = |name| ResourceKey {
-                kind: document.to_owned(),
+                kind: resource.into(),
                 namespace: api.namespace.clone(),
                 name,
             };

@@ -4,17 +4,19 @@ use std::path::Path;
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
+use probity_api::{List, Member, MemberRole, Object, Upgrade};
 use probity_coordinator::CoordinatorConfig;
 use probity_coordinator::backup::{self, Writer};
 use probity_rpc::v1::{
     BackupRequest, InitClusterRequest, JoinMemberRequest, MembershipReply, RemoveMemberRequest,
     TransferLeaderRequest,
 };
-use serde_json::{Value, json};
+use serde_json::json;
 
-use crate::api::{Api, request_id};
+use crate::api::{Api, parse, print_answer, request_id};
 use crate::args::{ClusterCommand, Format, ServerArgs};
-use crate::output::{Column, Table, cell, list, print_json, print_out, print_result};
+use crate::cells::{cell, optional, yes_no};
+use crate::output::{Column, Table, print_json, print_out};
 use crate::{Fail, Outcome, exit};
 
 /// How long the command waits for a new member to catch up.
@@ -23,17 +25,17 @@ const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(300);
 const LAGGING_ENTRIES_MIN: u64 = 1_000;
 
 /// The columns of `cluster status`.
-const MEMBER_COLUMNS: &[Column] = &[
-    Column::field("MEMBER", cell, "metadata.name"),
-    Column::field("ID", cell, "status.id"),
-    Column::field("ADDRESS", cell, "status.address"),
-    Column::field("ROLE", cell, "status.role"),
-    Column::computed("LAG", |member| lag(&member["status"])),
+const MEMBER_COLUMNS: &[Column<Member>] = &[
+    ("MEMBER", |m| cell(&m.name)),
+    ("ID", |m| cell(&m.id)),
+    ("ADDRESS", |m| cell(&m.address)),
+    ("ROLE", |m| cell(&m.role)),
+    ("LAG", |m| optional(&lag(m))),
     // Only the leader knows this. With `--stale`, another member can answer, and the cell is then a
     // dash.
-    Column::field("ANSWERS", cell, "status.reachable"),
-    Column::field("VERSION", cell, "status.version"),
-    Column::computed("NOTE", |member| note(&member["status"])),
+    ("ANSWERS", |m| optional(&m.reachable.map(yes_no))),
+    ("VERSION", |m| cell(&m.version)),
+    ("NOTE", note),
 ];
 
 pub(super) async fn run(api: &mut Api, command: ClusterCommand, format: Format) -> Outcome {
@@ -110,11 +112,15 @@ async fn add(
     let mut last_lag = None;
     while Instant::now() < deadline {
         // Reads can fail during an election. The command continues to wait.
-        let members = api.read("/api/v1/members").await.unwrap_or_default();
+        let members: List<Member> = match api.read("/api/v1/members").await {
+            Ok(value) => parse(&value)?,
+            Err(_) => List::default(),
+        };
+        let mut members = members.items.iter().map(|m| &m.status);
         let id = format!("{:x}", member.id);
-        let settled = list(&members, "items").all(|m| m["status"]["leaving"] != true);
-        let found = list(&members, "items").find(|m| m["status"]["id"] == id.as_str());
-        if settled && found.is_some_and(|m| m["status"]["votes"] == true) {
+        let settled = members.clone().all(|m| !m.leaving);
+        let found = members.find(|m| m.id == id);
+        if settled && found.is_some_and(|m| m.votes) {
             // The leader already counts the new member as a voter, but a quorum may not know this
             // yet. The leader answers a repeated join request only when a quorum does. From then
             // on, an election does not need the replaced member.
@@ -127,10 +133,7 @@ async fn add(
             print_change("votes", &reply, format);
             return Ok(ExitCode::SUCCESS);
         }
-        // Before its first snapshot, a member has not confirmed any entries, so its lag is unknown.
-        let lag = found
-            .filter(|m| m["status"]["matchIndex"].as_u64() > Some(0))
-            .and_then(|m| m["status"]["lagEntries"].as_u64());
+        let lag = found.and_then(lag);
         if let Some(lag) = lag.filter(|l| Some(*l) != last_lag && format != Format::Json) {
             print_out!("  {lag} log entries behind");
             last_lag = Some(lag);
@@ -241,41 +244,40 @@ fn restore(path: &Path, server: &ServerArgs, format: Format) -> Outcome {
 
 async fn status(api: &mut Api, format: Format) -> Outcome {
     let members = api.read("/api/v1/members").await?;
-    print_result(format, &members, || Table::of(MEMBER_COLUMNS, list(&members, "items")).lines());
-    let well = |m: &Value| {
-        m["status"]["reachable"] == true
-            && m["status"]["lagEntries"].as_u64() < Some(LAGGING_ENTRIES_MIN)
-            && m["status"]["role"] != "unknown"
-            && m["status"]["stateProblem"].is_null()
+    print_answer(format, &members, |members: &List<Member>| {
+        Table::of(MEMBER_COLUMNS, members.items.iter().map(|m| &m.status)).lines()
+    })?;
+    let is_well = |Object { status: m, .. }: &Object<Member>| {
+        m.reachable == Some(true)
+            && m.lag_entries < Some(LAGGING_ENTRIES_MIN)
+            && m.role != MemberRole::Unknown
+            && m.state_problem.is_none()
     };
-    Ok(if list(&members, "items").all(well) { ExitCode::SUCCESS } else { ExitCode::from(exit::NO) })
+    let are_well = parse::<List<Member>>(&members)?.items.iter().all(is_well);
+    Ok(if are_well { ExitCode::SUCCESS } else { ExitCode::from(exit::NO) })
 }
 
 /// A note on the state of a member, for example that it is leaving. Empty for an ordinary member.
-fn note(member: &Value) -> String {
-    if let Some(problem) = member["condition"].as_str().or(member["stateProblem"].as_str()) {
-        return problem.to_owned();
+fn note(member: &Member) -> String {
+    if let Some(problem) = member.condition.as_ref().or(member.state_problem.as_ref()) {
+        return problem.clone();
     }
-    if member["leaving"] == true {
+    if member.leaving {
         return "leaves".to_owned();
     }
-    if let Some(id) = member["replaces"].as_str() {
+    if let Some(id) = &member.replaces {
         return format!("will replace {id}");
     }
-    let upgrade = match member["upgrade"].as_str() {
-        Some("done") => Some("upgraded"),
-        Some(_) => Some("not upgraded yet"),
-        None => None,
-    };
-    let notes: Vec<&str> = upgrade.into_iter().chain(member["cannotIssue"].as_str()).collect();
+    let upgrade = member.upgrade.as_ref().map(|upgrade| match upgrade {
+        Upgrade::Done => "upgraded",
+        Upgrade::Due | Upgrade::Other(_) => "not upgraded yet",
+    });
+    let notes: Vec<&str> = upgrade.into_iter().chain(member.cannot_issue.as_deref()).collect();
     notes.join("; ")
 }
 
 /// The number of log entries that a member lacks. Only the leader knows it, and only for members
-/// that have answered.
-pub(super) fn lag(member: &Value) -> String {
-    match member["matchIndex"].as_u64() {
-        Some(0) => "-".to_owned(),
-        _ => cell(member, "lagEntries"),
-    }
+/// that have confirmed an entry.
+pub(super) fn lag(member: &Member) -> Option<u64> {
+    member.lag_entries.filter(|_| member.match_index != Some(0))
 }

@@ -6,24 +6,10 @@ use probity_proto::names;
 use serde_json::{Value, json};
 
 use crate::args::{ContextAddArgs, ContextCommand, Format, Global};
-use crate::output::{Column, Table, cell, print_json, print_lines, print_out, texts};
+use crate::cells::{cell, optional};
+use crate::output::{Table, print_json, print_lines, print_out};
 use crate::settings::{Context, Contexts, checked_namespace};
 use crate::{Fail, Outcome};
-
-/// The columns of `context list`.
-const COLUMNS: &[Column] = &[
-    Column::computed("CURRENT", |c| if c["current"] == true { "*" } else { "" }.to_owned()),
-    Column::field("NAME", cell, "name"),
-    Column::computed("SERVER", servers),
-    Column::field("TLS DIR", cell, "tlsDir"),
-    Column::field("NAMESPACE", cell, "namespace"),
-    Column::computed("TOKEN", |c| if c["token"] == true { "yes" } else { "-" }.to_owned()),
-];
-
-fn servers(context: &Value) -> String {
-    let servers = texts(context, "server");
-    if servers.is_empty() { "-".to_owned() } else { servers.join(",") }
-}
 
 pub(super) fn run(command: ContextCommand, global: &Global) -> Outcome {
     match command {
@@ -62,7 +48,18 @@ fn list(global: &Global) -> Outcome {
         );
         return Ok(ExitCode::SUCCESS);
     }
-    print_lines(&Table::of(COLUMNS, &items).lines());
+    let mut table = Table::new(&["CURRENT", "NAME", "SERVER", "TLS DIR", "NAMESPACE", "TOKEN"]);
+    for (name, context) in &contexts.contexts {
+        table.row([
+            if Some(name) == current { "*" } else { "" }.to_owned(),
+            cell(name),
+            cell(context.server.join(",")),
+            optional(&context.tls_dir.as_ref().map(|dir| dir.display())),
+            optional(&context.namespace),
+            optional(&context.token.as_ref().map(|_| "yes")),
+        ]);
+    }
+    print_lines(&table.lines());
     Ok(ExitCode::SUCCESS)
 }
 

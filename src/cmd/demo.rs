@@ -11,13 +11,14 @@ use hyper_util::rt::TokioIo;
 use probity_chaos::ProxyConfig;
 use probity_chaos::proxy::ProxyAddress;
 use probity_rpc::v1::SourceFile;
-use serde_json::Value;
+use serde::Deserialize;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 use super::shop::Shop;
 use crate::Fail;
-use crate::output::{Line, cell, paint, print_lines, print_out};
+use crate::cells::{cell, optional};
+use crate::output::{Line, paint, print_lines, print_out};
 
 const RESOURCES: &str = include_str!("../../scenarios/demo.yaml");
 /// The name of the fault proxy in `scenarios/demo.yaml`.
@@ -171,20 +172,31 @@ async fn take_page(
         .await
         .map(|b| b.to_bytes())
         .unwrap_or_default();
-    let known = serde_json::from_slice::<Value>(&body).is_ok_and(|event| page(&event));
-    hyper::Response::builder().status(if known { 200 } else { 400 }).body(Empty::new())
+    let printed = serde_json::from_slice(&body).map(print_page);
+    hyper::Response::builder().status(if printed.is_ok() { 200 } else { 400 }).body(Empty::new())
 }
 
-/// Prints an alert from its CloudEvent. Returns false if the event is not an alert.
-fn page(event: &Value) -> bool {
-    let Some(status) = event["data"]["status"].as_str() else { return false };
-    let summary = cell(event, "data.annotations.summary");
-    let at = cell(event, "time");
-    let clock = at.split('T').nth(1).and_then(|t| t.get(..8)).unwrap_or("").to_owned();
-    let rest = format!("  {}  {summary}", cell(event, "subject"));
-    let word = paint(&status.to_uppercase());
+/// The parts of a webhook's CloudEvent that the pager prints.
+#[derive(Deserialize)]
+struct Page {
+    time: Option<jiff::Timestamp>,
+    #[serde(default)]
+    subject: String,
+    data: PageData,
+}
+
+#[derive(Deserialize)]
+struct PageData {
+    status: String,
+    #[serde(default)]
+    annotations: BTreeMap<String, String>,
+}
+
+fn print_page(Page { time, subject, data }: Page) {
+    let clock = time.map(|time| time.strftime("%H:%M:%S").to_string()).unwrap_or_default();
+    let rest = format!("  {}  {}", cell(subject), optional(&data.annotations.get("summary")));
+    let word = paint(&data.status.to_uppercase());
     print_lines(&[Line::from(format!("pager {clock}  ")).then(word).then(rest)]);
-    true
 }
 
 #[cfg(test)]

@@ -3,96 +3,95 @@
 
 use std::process::ExitCode;
 
-use serde_json::{Value, json};
-
-use super::kinds::Kind;
-use super::{gameday, slo};
-use crate::Outcome;
-use crate::api::{Api, encode};
-use crate::args::{Format, OneArgs};
-use crate::output::{
-    Column, Line, Table, age, cell, date_time, duration, list, pairs, print_json, print_lines,
-    print_yaml, texts,
+use probity_api::{
+    Capability, Check, Discovery, Event, Finding, FindingKind, List, Metadata, Object, Probe,
+    Prober, Runs, Voter,
 };
+use serde::Deserialize;
+use serde_json::Value;
+
+use super::{gameday, maintenance_cells, slo};
+use crate::Outcome;
+use crate::api::{Api, encode, parse};
+use crate::args::{Format, OneArgs};
+use crate::cells::{
+    age, cell, date_time, duration, joined, optional, pairs, time_since, written, yes_no,
+};
+use crate::kind::Kind;
+use crate::output::{Column, Line, Table, print_json, print_lines, print_yaml};
 
 /// How many recent events are shown at the end of a description.
 const EVENTS: usize = 10;
+/// The interval of a probe whose `spec` names none.
+const DEFAULT_INTERVAL: &str = "30s";
 
-const EVENT_COLUMNS: &[Column] = &[
-    Column::field("EVENT", cell, "status.kind"),
-    Column::field("AGO", age, "status.at"),
-    Column::field("MESSAGE", cell, "status.message"),
-];
+const EVENT_COLUMNS: &[Column<Event>] =
+    &[("EVENT", |e| cell(&e.kind)), ("AGO", |e| age(e.at)), ("MESSAGE", |e| cell(&e.message))];
 
 /// The columns of the table that lists a check's probers.
-const VOTER_COLUMNS: &[Column] = &[
-    Column::field("PROBER", cell, "prober"),
-    Column::field("ZONE", cell, "zone"),
-    Column::field("SAYS", cell, "voice"),
-    Column::field("LAST RUN", cell, "lastReason"),
-    Column::field("TOOK", duration, "lastDurationSeconds"),
-    Column::computed("NEWEST OUTCOMES", recent_outcomes),
+const VOTER_COLUMNS: &[Column<Voter>] = &[
+    ("PROBER", |v| cell(&v.prober)),
+    ("ZONE", |v| optional(&v.zone)),
+    ("SAYS", |v| cell(&v.voice)),
+    ("LAST RUN", |v| optional(&v.last_reason)),
+    ("TOOK", |v| duration(v.last_duration_seconds)),
+    // Oldest first, for example `14 good, 30 connection_reset, 16 good`.
+    ("NEWEST OUTCOMES", |v| {
+        joined(v.recent.iter().map(|runs| format!("{} {}", runs.count, runs.reason)), ", ")
+    }),
 ];
 
-const CAPABILITY_COLUMNS: &[Column] = &[
-    Column::field("CAPABILITY", cell, "name"),
-    Column::field("AVAILABLE", cell, "available"),
-    Column::field("UNDO", cell, "undo"),
-    Column::field("DETAIL", cell, "detail"),
+const CAPABILITY_COLUMNS: &[Column<Capability>] = &[
+    ("CAPABILITY", |c| cell(&c.name)),
+    ("AVAILABLE", |c| yes_no(c.available)),
+    ("UNDO", |c| optional(&c.undo)),
+    ("DETAIL", |c| optional(&c.detail)),
 ];
 
 pub(super) async fn describe(api: &mut Api, args: OneArgs, format: Format) -> Outcome {
     let kind = Kind::parse(&args.kind)?;
-    let value = api.read(&kind.item_path(&api.namespace, &args.name)).await?;
-    let description = match format {
-        Format::Json => {
+    let value = api.read(&api.item_path(kind, &args.name)).await?;
+    let (subject, mut lines) = match (format, kind) {
+        (Format::Json, _) => {
             print_json(&value);
             return Ok(ExitCode::SUCCESS);
         }
-        Format::Yaml => None,
-        Format::Table | Format::Wide => describe_item(kind, &value),
+        (Format::Table | Format::Wide, Kind::PROBE) => described(&parse(&value)?, probe),
+        (Format::Table | Format::Wide, Kind::SLO) => described(&parse(&value)?, slo::explanation),
+        (Format::Table | Format::Wide, Kind::Prober) => described(&parse(&value)?, prober),
+        (Format::Table | Format::Wide, Kind::GameDay) => {
+            described(&parse(&value)?, gameday::report_lines)
+        }
+        // The other kinds have no description.
+        _ => {
+            print_yaml(&value);
+            return Ok(ExitCode::SUCCESS);
+        }
     };
-    let Some(mut lines) = description else {
-        print_yaml(&value);
-        return Ok(ExitCode::SUCCESS);
-    };
-    let subject = format!("{}/{}", cell(&value, "kind"), cell(&value, "metadata.name"));
     let path =
         format!("/api/v1/events?namespace={}&for={}", encode(&api.namespace), encode(&subject));
-    lines.extend(events(&api.read(&path).await.unwrap_or_default()));
+    lines.extend(events(&api.get(&path).await.unwrap_or_default()));
     print_lines(&lines);
     Ok(ExitCode::SUCCESS)
 }
 
-/// The description of an object. `None` for kinds that are shown as YAML.
-fn describe_item(kind: Kind, item: &Value) -> Option<Vec<Line>> {
-    match kind.plural {
-        "probes" => Some(probe(item)),
-        "slos" => Some(slo::explanation(item)),
-        "probers" => Some(prober(item)),
-        "gamedays" => Some(gameday::report_lines(item)),
-        _ => None,
-    }
+/// Returns the subject of an object's events, such as `Probe/web`, and its description.
+fn described<S>(item: &Object<S>, lines: fn(&Object<S>) -> Vec<Line>) -> (String, Vec<Line>) {
+    (format!("{}/{}", item.kind, item.metadata.name), lines(item))
 }
 
-/// Formats an object's recent events as a table, in chronological order. `value` is the API's list
-/// of events. Returns no lines if that list is empty.
-fn events(value: &Value) -> Vec<Line> {
-    let items: Vec<&Value> = list(value, "items").collect();
+/// Formats an object's recent events as a table, in chronological order. Returns no lines if there
+/// are no events.
+fn events(List { items, .. }: &List<Event>) -> Vec<Line> {
     if items.is_empty() {
         return Vec::new();
     }
-    let newest = items.iter().skip(items.len().saturating_sub(EVENTS)).copied();
+    let newest = items.iter().skip(items.len().saturating_sub(EVENTS)).map(|e| &e.status);
     [vec![Line::default()], Table::of(EVENT_COLUMNS, newest).lines()].concat()
 }
 
-fn head(item: &Value, rows: &[(&str, String)]) -> Vec<Line> {
-    let namespace = cell(item, "metadata.namespace");
-    let name = if namespace == "-" {
-        cell(item, "metadata.name")
-    } else {
-        format!("{namespace}/{}", cell(item, "metadata.name"))
-    };
+fn head(Metadata { namespace, name, .. }: &Metadata, rows: &[(&str, String)]) -> Vec<Line> {
+    let name = if namespace.is_empty() { name.clone() } else { format!("{namespace}/{name}") };
     let mut table = Table::new(&["name", &name]);
     for (what, value) in rows {
         table.row([(*what).to_owned(), value.clone()]);
@@ -100,62 +99,58 @@ fn head(item: &Value, rows: &[(&str, String)]) -> Vec<Line> {
     table.lines()
 }
 
-fn account(runs: &Value) -> String {
-    let n = |path: &str| cell(runs, path);
-    let missed = pairs(runs, "missed");
-    let missed = if missed == "-" { String::new() } else { format!(" ({missed})") };
-    let total: u64 =
-        runs["missed"].as_object().map_or(0, |m| m.values().filter_map(Value::as_u64).sum());
-    let retried = runs["retried"]
-        .as_u64()
-        .filter(|n| *n > 0)
-        .map_or_else(String::new, |n| format!("; {n} good ones after a retry"));
+fn account(Runs { planned, good, bad, missed, pending, retried, .. }: &Runs) -> String {
+    let total: u64 = missed.values().sum();
+    let missed = if missed.is_empty() { String::new() } else { format!(" ({})", pairs(missed)) };
+    let retried =
+        if *retried > 0 { format!("; {retried} good ones after a retry") } else { String::new() };
     format!(
-        "{} planned = {} good + {} bad + {total} missed{missed} + {} pending{retried}",
-        n("planned"),
-        n("good"),
-        n("bad"),
-        n("pending")
+        "{planned} planned = {good} good + {bad} bad + {total} missed{missed} + {pending} \
+         pending{retried}"
     )
 }
 
-fn probe(item: &Value) -> Vec<Line> {
-    let status = &item["status"];
-    let spec = &item["spec"];
-    let every = if spec["interval"].is_null() {
-        probity_resources::DEFAULT_INTERVAL.to_owned()
-    } else {
-        cell(spec, "interval")
-    };
+/// The interval of a probe, as its author wrote it.
+pub(super) fn interval(probe: &Object<Probe>) -> String {
+    #[derive(Deserialize)]
+    struct Spec {
+        interval: Option<Value>,
+    }
+    let interval = probe.spec.as_ref().and_then(|spec| Spec::deserialize(spec).ok()?.interval);
+    interval.as_ref().map_or_else(|| DEFAULT_INTERVAL.to_owned(), written)
+}
+
+fn probe(item: &Object<Probe>) -> Vec<Line> {
+    let status = &item.status;
     let mut lines = head(
-        item,
+        &item.metadata,
         &[
-            ("kind", cell(status, "kind")),
-            ("target", cell(status, "target")),
-            ("every", every),
-            ("labels", pairs(item, "metadata.labels")),
-            ("verdict", format!("{} for {}", cell(status, "verdict"), age(status, "since"))),
-            ("runs", account(&status["runs"])),
+            ("kind", cell(&status.kind)),
+            ("target", cell(&status.target)),
+            ("every", interval(item)),
+            ("labels", pairs(item.metadata.labels.iter().flatten())),
+            ("verdict", format!("{} for {}", status.verdict, age(status.since))),
+            ("runs", account(&status.runs)),
         ],
     );
-    for running in list(status, "maintenance") {
-        let (name, end) = (cell(running, "name"), date_time(running, "end"));
-        let effects = super::maintenance_cells::effects(&json!({"spec": running}));
+    for m in &status.maintenance {
+        let effects = maintenance_cells::effects(&m.notifications, &m.budget, &m.probing);
+        let (name, end) = (&m.name, date_time(m.end));
         lines.push(format!("maintenance {name} until {end} UTC: {effects}").into());
     }
-    let found = discovery(&status["discovery"], &cell(item, "metadata.name"));
-    lines.extend(found.into_iter().map(Line::from));
-    lines.extend(texts(status, "silent").into_iter().map(Line::from));
-    for check in list(status, "checks") {
+    let found = status.discovery.iter().flat_map(|found| discovery(found, &item.metadata.name));
+    lines.extend(found.map(Line::from));
+    lines.extend(status.silent.iter().flatten().map(Line::from));
+    for check in status.checks.iter().flatten() {
         lines.push(Line::default());
-        let [name, target, verdict] = ["check", "target", "verdict"].map(|path| cell(check, path));
-        lines.push(format!("{name}  {target}  {verdict} for {}", age(check, "since")).into());
-        if let Some(why) = check["nobody"].as_str() {
+        let (name, target, verdict) = (&check.check, cell(&check.target), &check.verdict);
+        lines.push(format!("{name}  {target}  {verdict} for {}", age(check.since)).into());
+        if let Some(why) = &check.nobody {
             lines.push(format!("  no prober runs it: {why}").into());
             continue;
         }
-        lines.extend(list(check, "findings").map(|f| Line::from(finding(f)).indented()));
-        let probers = Table::of(VOTER_COLUMNS, list(check, "probers"));
+        lines.extend(check.findings.iter().map(|f| Line::from(finding(f)).indented()));
+        let probers = Table::of(VOTER_COLUMNS, &check.probers);
         lines.extend(probers.lines().into_iter().map(Line::indented));
         lines.extend(sample(check).into_iter().map(Line::from));
     }
@@ -163,39 +158,33 @@ fn probe(item: &Value) -> Vec<Line> {
 }
 
 /// Describes the state of a probe's target discovery: the number of targets, the last change, and
-/// any problem. Empty if the probe does not discover its targets.
-pub(super) fn discovery(discovery: &Value, probe: &str) -> Vec<String> {
-    if discovery["pending"] == true {
+/// any problem.
+pub(super) fn discovery(discovery: &Discovery, probe: &str) -> Vec<String> {
+    if discovery.pending {
         return vec!["targets  discovered: none yet".to_owned()];
     }
-    if !discovery.is_object() {
-        return Vec::new();
-    }
-    let changed = if discovery["changedAt"].is_null() {
-        "never changed".to_owned()
-    } else {
-        format!("changed {} ago", age(discovery, "changedAt").replace("now", "0 s"))
+    let changed = match discovery.changed_at {
+        Some(at) => format!("changed {} ago", time_since(at)),
+        None => "never changed".to_owned(),
     };
-    let mut lines = vec![format!("targets  {} discovered, {changed}", cell(discovery, "targets"))];
-    if let Some(error) = discovery["error"].as_str() {
+    let mut lines = vec![format!("targets  {} discovered, {changed}", discovery.targets)];
+    if let Some(error) = &discovery.error {
         lines.push(format!(
             "  discovery has been failing for {}, the current targets are kept: {error}",
-            age(discovery, "failingSince")
+            age(discovery.failing_since)
         ));
     }
-    if let Some(note) = discovery["note"].as_str() {
+    if let Some(note) = &discovery.note {
         lines.push(format!("  left out: {note}"));
     }
-    let held = &discovery["held"];
-    if held.is_object() {
-        let lost = texts(held, "lostFirst");
-        let more = held["lost"].as_u64().unwrap_or(0).saturating_sub(lost.len() as u64);
+    if let Some(held) = &discovery.held {
+        let more = held.lost.saturating_sub(held.lost_first.len());
         let more = if more > 0 { format!(" and {more} more") } else { String::new() };
         lines.push(format!(
             "  HELD for {}: {} targets were found, without {}{more}",
-            age(held, "since"),
-            cell(held, "targets"),
-            lost.join(", ")
+            age(held.since),
+            held.targets,
+            held.lost_first.join(", ")
         ));
         lines.push(format!(
             "  `probity targets accept {probe}` accepts the smaller set; otherwise the current \
@@ -206,120 +195,116 @@ pub(super) fn discovery(discovery: &Value, probe: &str) -> Vec<String> {
 }
 
 /// Formats a finding for people: the target is down, a path is broken, or a prober is sick.
-fn finding(finding: &Value) -> String {
-    let [probers, zones] = ["probers", "zones"].map(|key| texts(finding, key).join(", "));
-    match finding["what"].as_str() {
-        Some("target_down") => format!("target down: reported by {probers}"),
-        Some("path_broken") if zones.is_empty() => {
+fn finding(finding: &Finding) -> String {
+    let probers = finding.probers.join(", ");
+    let zones = finding.zones.as_deref().unwrap_or_default().join(", ");
+    match &finding.what {
+        FindingKind::TargetDown => format!("target down: reported by {probers}"),
+        FindingKind::PathBroken if zones.is_empty() => {
             format!("path broken: {probers} cannot reach it, others of the same zone can")
         }
-        Some("path_broken") => {
+        FindingKind::PathBroken => {
             format!("path broken: no prober in zone {zones} reaches it ({probers}), others do")
         }
-        _ => format!("prober sick: {probers} does not count: {}", cell(finding, "reason")),
+        FindingKind::ProberSick => {
+            format!("prober sick: {probers} does not count: {}", optional(&finding.reason))
+        }
+        FindingKind::Other(what) => format!("{what}: {probers}"),
     }
-}
-
-/// The recent runs, oldest first, for example `14 good, 30 connection_reset, 16 good`.
-fn recent_outcomes(prober: &Value) -> String {
-    let runs: Vec<String> = list(prober, "recent")
-        .map(|r| format!("{} {}", cell(r, "count"), cell(r, "reason")))
-        .collect();
-    if runs.is_empty() { "-".to_owned() } else { runs.join(", ") }
 }
 
 /// Describes one run of a check, with its phases. Among the runs that have details, it picks the
 /// newest failed run, or else the newest good run.
-fn sample(check: &Value) -> Vec<String> {
-    let details = list(check, "probers").flat_map(|p| list(p, "details").map(move |run| (p, run)));
-    let Some((prober, run)) = details.max_by_key(|(_, d)| {
-        (d["reason"] != "good", d["at"].as_str().unwrap_or_default().to_owned())
-    }) else {
-        return Vec::new();
-    };
+fn sample(check: &Check) -> Vec<String> {
+    let runs = check.probers.iter().flat_map(|p| p.details.iter().map(move |run| (&p.prober, run)));
+    let worst = runs.max_by_key(|(_, run)| (run.reason != probity_api::Outcome::GOOD, run.at));
+    let Some((prober, run)) = worst else { return Vec::new() };
     let mut lines = vec![format!(
-        "  a run: {} from {} to {}, {} in {}, trace {}",
-        age(run, "at").replace("now", "0 s") + " ago",
-        cell(prober, "prober"),
-        cell(run, "peer"),
-        cell(run, "reason"),
-        duration(run, "durationSeconds"),
-        cell(run, "traceId")
+        "  a run: {} ago from {prober} to {}, {} in {}, trace {}",
+        time_since(run.at),
+        optional(&run.peer),
+        run.reason,
+        duration(run.duration_seconds),
+        optional(&run.trace_id)
     )];
-    let phases: Vec<String> = list(run, "phases")
-        .map(|p| format!("{} {}", cell(p, "name"), duration(p, "durationSeconds")))
-        .collect();
-    if !phases.is_empty() {
-        lines.push(format!("    {}", phases.join(" + ")));
+    if !run.phases.is_empty() {
+        let phases =
+            run.phases.iter().map(|p| format!("{} {}", p.name, duration(p.duration_seconds)));
+        lines.push(format!("    {}", joined(phases, " + ")));
     }
-    if let Some(message) = run["message"].as_str().filter(|m| !m.is_empty()) {
-        lines.push(format!("    {message}"));
-    }
+    lines.extend(run.message.iter().map(|message| format!("    {message}")));
     lines
 }
 
-fn prober(item: &Value) -> Vec<Line> {
-    let status = &item["status"];
+fn prober(Object { metadata, status, .. }: &Object<Prober>) -> Vec<Line> {
+    let sick = match status.sick {
+        true => format!("for {}: {}", age(status.sick_since), optional(&status.sick_reason)),
+        false => "no".to_owned(),
+    };
+    let [rows, bytes, slots] =
+        [&status.spooled_rows, &status.spooled_bytes, &status.dropped_slots].map(optional);
     let mut lines = head(
-        item,
+        metadata,
         &[
-            ("alive", format!("{} for {}", cell(status, "alive"), age(status, "since"))),
-            (
-                "sick",
-                if status["sick"] == true {
-                    format!("for {}: {}", age(status, "sickSince"), cell(status, "sickReason"))
-                } else {
-                    "no".to_owned()
-                },
-            ),
-            ("last seen", format!("{} ago", duration(status, "lastHeartbeatSeconds"))),
-            ("labels", pairs(item, "metadata.labels")),
-            ("checks", cell(status, "checks")),
-            (
-                "spool",
-                format!(
-                    "{} rows, {} bytes, {} slots dropped",
-                    cell(status, "spooledRows"),
-                    cell(status, "spooledBytes"),
-                    cell(status, "droppedSlots")
-                ),
-            ),
-            ("version", cell(status, "version")),
+            ("alive", format!("{} for {}", yes_no(status.alive), age(status.since))),
+            ("sick", sick),
+            ("last seen", format!("{} ago", duration(status.last_heartbeat_seconds))),
+            ("labels", pairs(metadata.labels.iter().flatten())),
+            ("checks", cell(status.checks)),
+            ("spool", format!("{rows} rows, {bytes} bytes, {slots} slots dropped")),
+            ("version", cell(&status.version)),
         ],
     );
     lines.push(Line::default());
-    lines.extend(Table::of(CAPABILITY_COLUMNS, list(status, "capabilities")).lines());
-    for proxy in list(status, "proxies") {
-        let [name, listen, upstream] = ["name", "listen", "upstream"].map(|path| cell(proxy, path));
-        lines.push(format!("fault proxy {name}: {listen} -> {upstream}").into());
+    lines.extend(Table::of(CAPABILITY_COLUMNS, &status.capabilities).lines());
+    for p in &status.proxies {
+        lines.push(format!("fault proxy {}: {} -> {}", p.name, p.listen, p.upstream).into());
     }
     lines
 }
 
 #[cfg(test)]
 mod tests {
+    use probity_api::{Outcomes, Phase, Run};
+    use probity_proto::units::format_duration;
+    use probity_proto::v1::Reason;
+    use probity_proto::v1::resource::Spec;
+
     use super::*;
-    use serde_json::json;
 
     #[test]
     fn a_probe_shows_who_says_what_and_the_worst_newest_run() {
-        let run = |reason: &str, at: &str| {
-            json!({"at": at, "reason": reason, "peer": "10.0.0.1:80", "durationSeconds": 0.002,
-                "traceId": "t", "message": "refused",
-            "phases": [{"name": "resolve", "durationSeconds": 0.001}, {"name": "connect",
-                "durationSeconds": 0.001}]})
+        let phase =
+            |name: &str| Phase { name: name.into(), start_seconds: 0.0, duration_seconds: 0.001 };
+        let run = |reason: Reason, at: &str| Run {
+            at: at.parse().expect("a time"),
+            reason: reason.into(),
+            duration_seconds: 0.002,
+            phases: vec![phase("resolve"), phase("connect")],
+            ..Run::default()
         };
-        let item = json!({"metadata": {"namespace": "shop", "name": "web", "labels": {}},
-            "spec": {}, "status": {"kind": "tcp", "target": "h:80", "verdict": "down",
-            "runs": {"planned": 5, "good": 1, "bad": 2, "missed": {"prober_off": 1}, "pending": 1},
-            "checks": [{"check": "shop/web", "target": "h:80", "verdict": "down",
-                "probers": [{"prober": "a", "zone": "z", "voice": "down",
-                "lastReason": "connect_refused",
-                "recent": [{"count": 1, "reason": "good"}, {"count": 2,
-                    "reason": "connect_refused"}],
-                "details": [run("connect_refused", "2026-01-01T00:00:00Z"), run("good",
-                    "2026-01-02T00:00:00Z")]}]}]}});
-        let text = format!("{:?}", probe(&item));
+        let voter = Voter {
+            recent: vec![
+                Outcomes { count: 1, reason: Reason::Good.into() },
+                Outcomes { count: 2, reason: Reason::ConnectRefused.into() },
+            ],
+            details: vec![
+                run(Reason::ConnectRefused, "2026-01-01T00:00:00Z"),
+                run(Reason::Good, "2026-01-02T00:00:00Z"),
+            ],
+            ..Voter::default()
+        };
+        let missed = [("prober_off".to_owned(), 1)].into();
+        let status = Probe {
+            runs: Runs { planned: 5, good: 1, bad: 2, missed, pending: 1, ..Runs::default() },
+            checks: Some(vec![Check { probers: vec![voter], ..Check::default() }]),
+            ..Probe::default()
+        };
+        let metadata =
+            Metadata { namespace: "shop".into(), name: "web".into(), ..Metadata::default() };
+
+        let text = format!("{:?}", probe(&Object { metadata, status, ..Object::default() }));
+
         for words in [
             "shop/web",
             "5 planned = 1 good + 2 bad + 1 missed (prober_off=1) + 1 pending",
@@ -329,5 +314,17 @@ mod tests {
         ] {
             assert!(text.contains(words), "{words:?} is not in\n{text}");
         }
+    }
+
+    #[test]
+    fn default_interval_is_that_of_the_parser() {
+        let text = "{apiVersion: probity/v1, kind: Probe, metadata: {name: a}, \
+                    spec: {http: {url: 'http://a.test'}}}";
+        let file = probity_resources::SourceFile { name: "a".to_owned(), text: text.to_owned() };
+
+        let parsed = probity_resources::parse(&[file], "default");
+
+        let Some(Spec::Probe(spec)) = &parsed.resources[0].resource.spec else { panic!("a probe") };
+        assert_eq!(interval(&Object::default()), format_duration(spec.interval_us));
     }
 }

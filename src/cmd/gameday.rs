@@ -5,15 +5,20 @@ use std::io::{BufRead, IsTerminal};
 use std::process::ExitCode;
 use std::time::Duration;
 
+use probity_api::{
+    Account, GameDay, GameDayPhase, GameDayResult, Happening, HappeningKind, Measured, Object,
+    Plan, Status,
+};
 use probity_rpc::v1::{AbortGameDayRequest, StartGameDayRequest};
 use serde_json::Value;
 use tokio::signal::unix::{SignalKind, signal};
 
-use crate::api::{Api, Watch, request_id};
+use crate::api::{Api, Watch, parse, print_answer, request_id};
 use crate::args::{Format, GameDayRunArgs};
+use crate::cells::{cell, optional, seconds};
+use crate::kind::Kind;
 use crate::output::{
-    Column, Line, Table, at, cell, duration, list, paint, print_err, print_json, print_lines,
-    print_out, print_question, print_result, seconds, texts,
+    Column, Line, Table, paint, print_err, print_json, print_lines, print_out, print_question,
 };
 use crate::{Fail, Outcome, exit};
 
@@ -55,40 +60,38 @@ async fn planned(api: &mut Api, args: &GameDayRunArgs) -> Result<Value, Fail> {
 }
 
 pub(super) async fn plan(api: &mut Api, args: GameDayRunArgs, format: Format) -> Outcome {
-    let plan = planned(api, &args).await?;
-    print_result(format, &plan, || plan_lines(&plan));
+    print_answer(format, &planned(api, &args).await?, plan_lines)?;
     Ok(ExitCode::SUCCESS)
 }
 
 /// For each step, a line such as "demo: proxy.reset on shop-http, 30 s, 1 host (demo-a), undo
 /// automatic", and a line for each of its targets.
-fn plan_lines(plan: &Value) -> Vec<Line> {
-    let cluster = cell(plan, "cluster");
+fn plan_lines(plan: &Plan) -> Vec<Line> {
     let mut lines = Vec::new();
-    for step in list(plan, "steps") {
-        let hosts = texts(step, "hosts");
+    for step in &plan.steps {
         lines.push(Line::from(format!(
-            "{cluster}: {}{}, {}, {} host{} ({}), undo {}",
-            cell(step, "fault"),
-            step["object"].as_str().map(|object| format!(" on {object}")).unwrap_or_default(),
-            duration(step, "holdSeconds"),
-            hosts.len(),
-            if hosts.len() == 1 { "" } else { "s" },
-            hosts.join(", "),
-            cell(step, "undo"),
+            "{}: {}{}, {}, {} host{} ({}), undo {}",
+            cell(&plan.cluster),
+            cell(&step.fault),
+            step.object.as_ref().map(|object| format!(" on {object}")).unwrap_or_default(),
+            seconds(step.hold_seconds),
+            step.hosts.len(),
+            if step.hosts.len() == 1 { "" } else { "s" },
+            step.hosts.join(", "),
+            step.undo,
         )));
         let mut table = Table::new(&["TARGET", "FAULT", "HOW"]);
-        for target in list(step, "targets") {
-            let by = format!("by {}, undo {}", cell(target, "mechanism"), cell(step, "undo"));
-            let (fault, how) = match target["refusal"].as_str() {
-                Some(refusal) => ("would refuse", refusal.to_owned()),
-                None if target["chosen"] == true => ("gets it", by),
+        for target in &step.targets {
+            let by = format!("by {}, undo {}", optional(&target.mechanism), step.undo);
+            let (fault, how) = match &target.refusal {
+                Some(refusal) => ("would refuse", refusal.clone()),
+                None if target.chosen => ("gets it", by),
                 None => ("not chosen", by),
             };
-            table.row([cell(target, "name"), fault.to_owned(), how]);
+            table.row([cell(&target.name), fault.to_owned(), how]);
         }
         lines.extend(table.lines().into_iter().map(Line::indented));
-        if let Some(more @ 1..) = step["targetsOmitted"].as_u64() {
+        if let more @ 1.. = step.targets_omitted {
             lines.push(Line::from(format!("{more} more targets do not get the fault")).indented());
         }
     }
@@ -116,7 +119,7 @@ pub(super) async fn run(api: &mut Api, args: GameDayRunArgs, format: Format) -> 
     let quiet = format == Format::Json;
     let plan = planned(api, &args).await?;
     if !quiet {
-        print_lines(&plan_lines(&plan));
+        print_lines(&plan_lines(&parse(&plan)?));
     }
     if !args.yes && !confirm("run this plan?")? {
         return Err(Fail::no("not run"));
@@ -131,19 +134,19 @@ pub(super) async fn run(api: &mut Api, args: GameDayRunArgs, format: Format) -> 
         );
         return Ok(ExitCode::SUCCESS);
     }
-    let day = follow(api, &reply.name, quiet).await?;
+    let (value, day) = follow(api, &reply.name, quiet).await?;
     if quiet {
-        print_json(&day);
+        print_json(&value);
     } else {
-        print_lines(&verdict_lines(api, &day).await);
+        print_lines(&verdict_lines(api, &reply.name, &day).await);
     }
     Ok(exit_code(&day))
 }
 
 /// Prints the timeline as it grows, until the game day has ended. Ctrl-C aborts the game day and
-/// waits for its end.
-async fn follow(api: &mut Api, name: &str, quiet: bool) -> Result<Value, Fail> {
-    let path = super::kinds::GAME_DAYS.item_path(&api.namespace, name);
+/// waits for its end. Returns the last answer, and the status in it.
+async fn follow(api: &mut Api, name: &str, quiet: bool) -> Result<(Value, GameDay), Fail> {
+    let path = api.item_path(Kind::GameDay, name);
     let mut printed = 0;
     let mut aborted = false;
     // One signal stream for the whole loop, so that a Ctrl-C between two waits is not lost.
@@ -165,7 +168,7 @@ async fn follow(api: &mut Api, name: &str, quiet: bool) -> Result<Value, Fail> {
                 continue;
             }
         };
-        let Some(day) = reading else {
+        let Some(value) = reading else {
             // The game day continues during a failover, so the command tries again.
             tokio::time::sleep(Duration::from_millis(200)).await;
             stream = tokio::select! {
@@ -177,28 +180,29 @@ async fn follow(api: &mut Api, name: &str, quiet: bool) -> Result<Value, Fail> {
             };
             continue;
         };
-        let timeline = at(&day, "status.timeline").as_array().cloned().unwrap_or_default();
+        let day = parse::<Object<GameDay>>(&value).map_err(|f| not_followed(name, &f))?.status;
         if !quiet {
-            let lines: Vec<Line> = timeline.iter().skip(printed).map(timeline_line).collect();
-            print_lines(&lines);
+            print_lines(&day.timeline.iter().skip(printed).map(timeline_line).collect::<Vec<_>>());
         }
-        printed = timeline.len().max(printed);
-        if day["status"]["phase"] == "ended" {
-            return Ok(day);
+        printed = day.timeline.len().max(printed);
+        if day.phase == GameDayPhase::Ended {
+            return Ok((value, day));
         }
     }
 }
 
 /// Watches a game day. If this fails, the error tells the user that the game day continues.
 async fn watch(api: &mut Api, path: &str, name: &str) -> Result<Watch, Fail> {
-    api.watch_within(path, Some(RECONNECT_TIMEOUT)).await.map_err(|fail| {
-        let text = format!(
-            "{}; this command no longer follows {name}, but the game day continues: `probity \
-             gameday report {name}` shows it",
-            fail.message
-        );
-        Fail::new(fail.code, text)
-    })
+    api.watch_within(path, Some(RECONNECT_TIMEOUT)).await.map_err(|f| not_followed(name, &f))
+}
+
+fn not_followed(name: &str, fail: &Fail) -> Fail {
+    let text = format!(
+        "{}; this command no longer follows {name}, but the game day continues: `probity gameday \
+         report {name}` shows it",
+        fail.message
+    );
+    Fail::new(fail.code, text)
 }
 
 fn not_aborted(name: &str, fail: &Fail) -> Fail {
@@ -209,124 +213,102 @@ fn not_aborted(name: &str, fail: &Fail) -> Fail {
     Fail::new(fail.code, text)
 }
 
-fn timeline_line(entry: &Value) -> Line {
-    let offset = format!("+{:.1} s", entry["offsetSeconds"].as_f64().unwrap_or(0.0));
-    let what = cell(entry, "what");
-    let word = match what.as_str() {
-        "steady" => return format!("{offset:>8}  {}", cell(entry, "detail")).into(),
-        "injected" | "down" | "firing" | "undone" | "recovered" | "resolved" | "aborted" => {
-            what.to_uppercase()
-        }
-        other => other.replace('_', " "),
+fn timeline_line(entry: &Happening) -> Line {
+    use HappeningKind as What;
+    let offset = format!("+{:.1} s", entry.offset_seconds);
+    let word = match &entry.what {
+        What::Steady => return format!("{offset:>8}  {}", cell(&entry.detail)).into(),
+        What::Injected
+        | What::Down
+        | What::Firing
+        | What::Undone
+        | What::Recovered
+        | What::Resolved
+        | What::Aborted => entry.what.as_str().to_uppercase(),
+        // The smaller events are in lower case.
+        other => other.as_str().replace('_', " "),
     };
     let pad = " ".repeat(10usize.saturating_sub(word.len()));
-    let detail = format!("{pad} {}", cell(entry, "detail"));
+    let detail = format!("{pad} {}", cell(&entry.detail));
     Line::from(format!("{offset:>8}  ")).then(paint(&word)).then(detail)
 }
 
 /// The complete report of one game day.
-pub(super) fn report_lines(day: &Value) -> Vec<Line> {
-    let head =
-        format!("{} of scenario {}", cell(day, "metadata.name"), cell(day, "status.scenario"));
-    let mut lines = vec![Line::from(head)];
-    lines.extend(list(day, "status.timeline").map(timeline_line));
+pub(super) fn report_lines(Object { metadata, status: day, .. }: &Object<GameDay>) -> Vec<Line> {
+    let mut lines = vec![format!("{} of scenario {}", metadata.name, day.plan.scenario).into()];
+    lines.extend(day.timeline.iter().map(timeline_line));
     lines.extend(measured_lines(day));
     lines
 }
 
-fn measured_lines(day: &Value) -> Vec<Line> {
-    let status = &day["status"];
+fn measured_lines(day: &GameDay) -> Vec<Line> {
     let mut lines = vec![Line::default()];
-    if list(status, "measured").next().is_some() {
+    if !day.measured.is_empty() {
         // The expectations of an aborted game day are not evaluated.
-        let judged = matches!(status["result"].as_str(), Some("passed" | "failed"));
-        let columns = [
-            Column::field("EXPECTED", cell, "what"),
-            Column::computed("WITHIN", time_limit),
-            Column::computed("MEASURED", measured),
-            Column::field("", if judged { ok_or_failed } else { ok_or_dash }, "ok"),
-            Column::computed("", |m| m["note"].as_str().unwrap_or("").to_owned()),
+        let judgement: Column<Measured> =
+            if matches!(day.result, Some(GameDayResult::Passed | GameDayResult::Failed)) {
+                ("", |m| if m.ok { "ok" } else { "FAILED" }.to_owned())
+            } else {
+                ("", |m| if m.ok { "ok" } else { "-" }.to_owned())
+            };
+        let columns: [Column<Measured>; 5] = [
+            ("EXPECTED", |m| cell(&m.what)),
+            ("WITHIN", |m| m.within_seconds.map_or_else(|| optional(&m.limit), seconds)),
+            ("MEASURED", measured),
+            judgement,
+            ("", |m| m.note.clone().unwrap_or_default()),
         ];
-        let table = Table::of(&columns, list(status, "measured"));
-        lines.extend(table.lines().into_iter().map(Line::trimmed));
+        lines.extend(Table::of(&columns, &day.measured).lines().into_iter().map(Line::trimmed));
     }
-    let result = cell(status, "result").to_uppercase();
-    let reason = status["reason"]
-        .as_str()
-        .filter(|r| !r.is_empty())
-        .map(|r| format!("  {r}"))
-        .unwrap_or_default();
-    if status["phase"] == "ended" {
-        lines.push(paint(&result).then(reason));
+    if day.phase == GameDayPhase::Ended {
+        let reason = day.reason.as_ref().map(|reason| format!("  {reason}")).unwrap_or_default();
+        lines.push(paint(&optional(&day.result).to_uppercase()).then(reason));
     } else {
-        lines.push(format!("{}: still running", cell(status, "phase")).into());
+        lines.push(format!("{}: still running", day.phase).into());
     }
-    lines.extend(list(status, "accounts").map(|a| Line::from(account(a)).indented()));
+    lines.extend(day.accounts.iter().map(|a| Line::from(account(a)).indented()));
     lines
-}
-
-fn time_limit(measurement: &Value) -> String {
-    match measurement["withinSeconds"].as_f64() {
-        Some(s) => seconds(s),
-        None => cell(measurement, "limit"),
-    }
 }
 
 /// Formats one measurement of a game day report. A duration is followed by its uncertainty, if the
 /// uncertainty is at least 0.05 s. Some measurements hold a text instead, such as "did not fire".
 /// That text is returned unchanged.
-fn measured(measurement: &Value) -> String {
-    let Some(time) = measurement["measuredSeconds"].as_f64().map(seconds) else {
-        return cell(measurement, "text");
+fn measured(measurement: &Measured) -> String {
+    let Some(time) = measurement.measured_seconds.map(seconds) else {
+        return optional(&measurement.text);
     };
-    match measurement["errorSeconds"].as_f64() {
+    match measurement.error_seconds {
         Some(error) if error >= 0.05 => format!("{time} \u{b1}{error:.1}"),
         Some(_) | None => time,
     }
 }
 
-fn ok_or_failed(measurement: &Value, path: &str) -> String {
-    if measurement[path] == true { "ok" } else { "FAILED" }.to_owned()
-}
-
-fn ok_or_dash(measurement: &Value, path: &str) -> String {
-    if measurement[path] == true { "ok" } else { "-" }.to_owned()
-}
-
 /// A line with the run counts of a probe during a game day.
-fn account(runs: &Value) -> String {
-    let pending = match runs["pending"].as_u64() {
-        Some(n) if n > 0 => format!(" + {n} pending"),
-        Some(_) | None => String::new(),
-    };
-    let [probe, planned, good, bad, missed] =
-        ["probe", "planned", "good", "bad", "missed"].map(|path| cell(runs, path));
+fn account(Account { probe, planned, good, bad, missed, pending }: &Account) -> String {
+    let pending = if *pending > 0 { format!(" + {pending} pending") } else { String::new() };
     format!("{probe}: {planned} planned = {good} good + {bad} bad + {missed} missed{pending}")
 }
 
-async fn verdict_lines(api: &mut Api, day: &Value) -> Vec<Line> {
+async fn verdict_lines(api: &mut Api, name: &str, day: &GameDay) -> Vec<Line> {
     let mut lines = measured_lines(day);
     let namespace =
         if api.namespace == "default" { String::new() } else { format!("{}/", api.namespace) };
-    if let Ok(status) = api.read("/api/v1/status").await {
-        let leader = cell(&status, "leader.id");
-        let http = list(&status, "members")
-            .find(|m| cell(m, "id") == leader)
-            .map(|m| cell(m, "httpAddress"));
-        if let Some(address) = http.filter(|a| a != "-") {
-            let name = cell(day, "metadata.name");
-            lines.push(format!("report  http://{address}/gamedays/{namespace}{name}").into());
-        }
+    if let Ok(Status { leader: Some(leader), members, .. }) = api.get("/api/v1/status").await
+        && let Some(member) = members.iter().find(|member| member.id == leader.id)
+        && !member.http_address.is_empty()
+    {
+        let (scheme, address) = (api.web_scheme, &member.http_address);
+        lines.push(format!("report  {scheme}://{address}/gamedays/{namespace}{name}").into());
     }
     lines
 }
 
-fn exit_code(day: &Value) -> ExitCode {
-    match day["status"]["result"].as_str() {
-        Some("passed") => ExitCode::SUCCESS,
-        Some("aborted") => ExitCode::from(exit::ABORTED),
-        Some("inconclusive") => ExitCode::from(exit::INCONCLUSIVE),
-        _ => ExitCode::from(exit::NO),
+fn exit_code(day: &GameDay) -> ExitCode {
+    match day.result {
+        Some(GameDayResult::Passed) => ExitCode::SUCCESS,
+        Some(GameDayResult::Aborted) => ExitCode::from(exit::ABORTED),
+        Some(GameDayResult::Inconclusive) => ExitCode::from(exit::INCONCLUSIVE),
+        Some(GameDayResult::Failed | GameDayResult::Other(_)) | None => ExitCode::from(exit::NO),
     }
 }
 
@@ -336,15 +318,16 @@ pub(super) async fn report(
     html: Option<std::path::PathBuf>,
     format: Format,
 ) -> Outcome {
-    let day = api.read(&super::kinds::GAME_DAYS.item_path(&api.namespace, name)).await?;
+    let day = api.read(&api.item_path(Kind::GameDay, name)).await?;
     if let Some(path) = html {
         let view = serde_json::from_value(day.clone())
             .map_err(|e| Fail::no(format!("cannot read the game day: {e}")))?;
         std::fs::write(&path, probity_pages::gameday_report(&view, jiff::Timestamp::now()))
             .map_err(|e| Fail::no(format!("cannot write {}: {e}", path.display())))?;
     }
-    print_result(format, &day, || report_lines(&day));
-    Ok(if day["status"]["phase"] == "ended" { exit_code(&day) } else { ExitCode::SUCCESS })
+    print_answer(format, &day, report_lines)?;
+    let day = parse::<Object<GameDay>>(&day)?.status;
+    Ok(if day.phase == GameDayPhase::Ended { exit_code(&day) } else { ExitCode::SUCCESS })
 }
 
 async fn send_abort(api: &mut Api, name: &str, reason: String) -> Result<(), Fail> {
@@ -359,7 +342,7 @@ async fn send_abort(api: &mut Api, name: &str, reason: String) -> Result<(), Fai
 
 pub(super) async fn abort(api: &mut Api, name: &str, reason: String) -> Outcome {
     send_abort(api, name, reason).await?;
-    let day = follow(api, name, false).await?;
-    print_lines(&[format!("{name}: {}", cell(&day, "status.result"))]);
+    let (_, day) = follow(api, name, false).await?;
+    print_lines(&[format!("{name}: {}", optional(&day.result))]);
     Ok(ExitCode::SUCCESS)
 }

@@ -8,7 +8,8 @@ use serde_json::json;
 use crate::Outcome;
 use crate::api::{Api, request_id};
 use crate::args::{Format, HaltArgs};
-use crate::output::{print_json, print_out, seconds};
+use crate::cells::seconds;
+use crate::output::{print_json, print_out};
 
 pub(super) async fn run(api: &mut Api, args: HaltArgs, format: Format) -> Outcome {
     if args.command.is_some() {

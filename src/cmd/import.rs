@@ -6,6 +6,7 @@ use std::process::ExitCode;
 
 use probity_input::text;
 use probity_prober::blackbox::load;
+use probity_proto::ResourceKind;
 use probity_proto::units;
 use probity_resources::blackbox::{
     Authorization, Dns, Grpc, Http, Ip, Module, Prober, QueryResponse, Secret, Section, Tcp, Tls,
@@ -132,8 +133,8 @@ impl Import {
         spec.insert("targets".to_owned(), json!({"static": addresses}));
         spec.insert(key.to_owned(), options);
         json!({
-            "apiVersion": "probity/v1",
-            "kind": "Probe",
+            "apiVersion": ResourceKind::Probe.api_version(),
+            "kind": ResourceKind::Probe.name(),
             "metadata": {"name": self.name, "labels": {"imported-from": "blackbox"}},
             "spec": spec,
         })

@@ -4,15 +4,19 @@
 use std::process::ExitCode;
 
 use jiff::tz::TimeZone;
+use probity_api::{List, MaintenancePhase, Object};
+use probity_proto::ResourceKind;
 use probity_proto::names::Name;
 use probity_rpc::v1::{ApplyRequest, EndMaintenanceRequest, SourceFile};
-use serde_json::{Value, json};
+use serde_json::json;
 
 use super::apply;
-use super::kinds::{MAINTENANCES, PROBES, SLOS};
-use crate::api::{Api, encode, request_id};
+use super::maintenance_cells::Status;
+use super::tables::MAINTENANCES;
+use crate::api::{Api, encode, items, items_mut, parse, print_answer, request_id};
 use crate::args::{Format, MaintenanceCommand, MaintenanceStartArgs};
-use crate::output::{Line, Table, at, cell, list, print_out, print_result, time_at};
+use crate::kind::Kind;
+use crate::output::{Line, Table, print_out};
 use crate::{Fail, Outcome, exit};
 
 /// A new maintenance is named after its selector. The name uses at most this many characters of the
@@ -30,24 +34,21 @@ pub(super) async fn run(api: &mut Api, command: MaintenanceCommand, format: Form
     }
 }
 
-/// Reads all maintenances of the namespace, in the order in which `list` shows them.
-async fn read_all(api: &mut Api) -> Result<Value, Fail> {
-    let path = format!("/api/v1/{}?namespace={}", MAINTENANCES.plural, encode(&api.namespace));
-    let mut value = api.read(&path).await?;
-    if let Some(items) = value["items"].as_array_mut() {
-        items.sort_by_key(|item| {
-            let phase = ["running", "planned", "over"]
-                .iter()
-                .position(|phase| at(item, "status.phase") == phase);
-            let time = |path: &str| time_at(item, path).map_or(0, |time| time.as_second());
-            match phase {
-                Some(0) => (0, time("status.end")),
-                Some(1) => (1, time("status.start")),
-                _ => (2, -time("status.end")),
-            }
-        });
+/// Reads all maintenances of the namespace.
+async fn read_all(api: &mut Api) -> Result<Vec<Object<Status>>, Fail> {
+    Ok(api.get::<List<Status>>(&api.list_path(Kind::MAINTENANCE)).await?.items)
+}
+
+/// The place of a maintenance in `list`: the running ones, the planned ones, and then those that
+/// are over. In each group, the one that is nearest to now comes first.
+fn rank(status: &Status) -> (u8, i64) {
+    let Some(status) = status else { return (2, 0) };
+    let [start, end] = [status.start, status.end].map(|t| t.map_or(0, |time| time.as_second()));
+    match status.phase {
+        MaintenancePhase::Running => (0, end),
+        MaintenancePhase::Planned => (1, start),
+        MaintenancePhase::Over | MaintenancePhase::Other(_) => (2, -end),
     }
-    Ok(value)
 }
 
 async fn start(api: &mut Api, args: MaintenanceStartArgs) -> Outcome {
@@ -65,8 +66,8 @@ async fn start(api: &mut Api, args: MaintenanceStartArgs) -> Outcome {
         schedule["timeZone"] = zone.into();
     }
     let document = json!({
-        "apiVersion": "probity/v1",
-        "kind": "Maintenance",
+        "apiVersion": ResourceKind::Maintenance.api_version(),
+        "kind": ResourceKind::Maintenance.name(),
         "metadata": {"name": name},
         "spec": {
             "selector": selector,
@@ -94,19 +95,13 @@ async fn start(api: &mut Api, args: MaintenanceStartArgs) -> Outcome {
 /// would not notice a misspelled name until an alert pages them.
 async fn must_select(api: &mut Api, selector: &str) -> Result<(), Fail> {
     let mut found = selector == "*";
-    for kind in [PROBES, SLOS] {
+    for kind in [Kind::PROBE, Kind::SLO] {
         let path = match selector.contains('=') {
-            true => format!(
-                "/api/v1/{}?namespace={}&selector={}&checks=false",
-                kind.plural,
-                encode(&api.namespace),
-                encode(selector)
-            ),
-            false => format!("{}?checks=false", kind.item_path(&api.namespace, selector)),
+            true => format!("{}&selector={}&checks=false", api.list_path(kind), encode(selector)),
+            false => format!("{}?checks=false", api.item_path(kind, selector)),
         };
         match api.read(&path).await {
-            Ok(value) if selector.contains('=') => found |= list(&value, "items").next().is_some(),
-            Ok(_) => found = true,
+            Ok(value) => found |= !items(&value).is_empty(),
             Err(fail) if fail.code == exit::NO => {}
             Err(fail) => return Err(fail),
         }
@@ -123,14 +118,14 @@ async fn must_select(api: &mut Api, selector: &str) -> Result<(), Fail> {
 /// Returns an unused name for a new maintenance. The name is derived from `selector`, the text that
 /// chooses the affected probes and SLOs. For example, `app=shop` gives `app-shop`, or `app-shop-2`
 /// if that name is taken.
-fn free_name(maintenances: &Value, selector: &str) -> Result<String, Fail> {
+fn free_name(maintenances: &[Object<Status>], selector: &str) -> Result<String, Fail> {
     let word = |c: char| if c.is_ascii_alphanumeric() { c.to_ascii_lowercase() } else { '-' };
     let text: String = selector.chars().take(NAME_CHARS_MAX).map(word).collect();
     let base = match text.trim_matches('-') {
         "" => "all",
         base => base,
     };
-    let is_taken = |name: &str| list(maintenances, "items").any(|m| m["metadata"]["name"] == name);
+    let is_taken = |name: &str| maintenances.iter().any(|m| m.metadata.name == name);
     let numbered = (2..=SAME_NAME_MAX).map(|number| format!("{base}-{number}"));
     let name = std::iter::once(base.to_owned()).chain(numbered).find(|name| !is_taken(name));
     name.filter(|name| Name::parse(name).is_ok()).ok_or_else(|| {
@@ -150,9 +145,13 @@ async fn end(api: &mut Api, name: Option<String>) -> Outcome {
     Ok(ExitCode::SUCCESS)
 }
 
-fn only_running(maintenances: &Value, namespace: &str) -> Result<String, Fail> {
-    let running = list(maintenances, "items").filter(|m| m["status"]["phase"] == "running");
-    let names: Vec<String> = running.map(|m| cell(m, "metadata.name")).collect();
+fn only_running(maintenances: &[Object<Status>], namespace: &str) -> Result<String, Fail> {
+    let is_running = |m: &&Object<Status>| {
+        m.status.as_ref().is_some_and(|status| status.phase == MaintenancePhase::Running)
+    };
+    let mut running: Vec<_> = maintenances.iter().filter(is_running).collect();
+    running.sort_by_key(|m| rank(&m.status));
+    let names: Vec<String> = running.iter().map(|m| m.metadata.name.clone()).collect();
     match names.as_slice() {
         [] => Err(Fail::no(format!("no maintenance is running in namespace {namespace}"))),
         [name] => Ok(name.clone()),
@@ -161,14 +160,17 @@ fn only_running(maintenances: &Value, namespace: &str) -> Result<String, Fail> {
 }
 
 async fn show_list(api: &mut Api, format: Format) -> Outcome {
-    let value = read_all(api).await?;
-    print_result(format, &value, || {
-        let mut items = list(&value, "items").peekable();
-        if items.peek().is_none() {
+    let mut value = api.read(&api.list_path(Kind::MAINTENANCE)).await?;
+    // The JSON is sorted, so that all formats have the same order.
+    if let Some(items) = items_mut(&mut value) {
+        items.sort_by_cached_key(|item| parse(item).ok().map(|m: Object<Status>| rank(&m.status)));
+    }
+    print_answer(format, &value, |List { items, .. }: &List<Status>| {
+        if items.is_empty() {
             return vec![Line::from(format!("no maintenance in namespace {}", api.namespace))];
         }
         Table::of(MAINTENANCES.columns, items).lines()
-    });
+    })?;
     Ok(ExitCode::SUCCESS)
 }
 
@@ -178,8 +180,10 @@ mod tests {
 
     #[test]
     fn maintenance_is_named_after_its_selector() {
-        let taken =
-            json!({"items": [{"metadata": {"name": "web"}}, {"metadata": {"name": "web-2"}}]});
+        let taken = ["web", "web-2"].map(|name| Object {
+            metadata: probity_api::Metadata { name: name.to_owned(), ..Default::default() },
+            ..Object::default()
+        });
         for (selector, name) in [
             ("db", "db"),
             ("web", "web-3"),

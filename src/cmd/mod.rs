@@ -6,7 +6,8 @@ mod alert;
 mod alert_cells;
 mod annotate;
 mod apply;
-pub(crate) mod blackbox;
+pub(crate) mod audit_change;
+mod blackbox;
 mod ca;
 mod cluster;
 mod context;
@@ -19,7 +20,6 @@ mod get;
 mod halt;
 mod history;
 pub(crate) mod import;
-mod kinds;
 pub(crate) mod maintenance;
 mod maintenance_cells;
 pub(crate) mod probe;
@@ -30,6 +30,7 @@ mod shop;
 mod silence;
 mod slo;
 mod status;
+mod tables;
 mod targets;
 #[cfg(debug_assertions)]
 mod test_panic;
@@ -47,6 +48,7 @@ use crate::args::{
     AlertCommand, CaCommand, Cli, Command, Format, GameDayCommand, ImportCommand, ReceiverCommand,
     SloCommand, TargetsCommand,
 };
+use crate::kind::Kind;
 use crate::output::{print_out, print_text};
 use crate::renewal;
 use crate::settings::Settings;
@@ -116,18 +118,18 @@ async fn run_on_cluster(
         Command::Events(args) => get::events(api, args, format).await,
         Command::Audit(args) => get::audit(api, args, format).await,
         Command::Alert(AlertCommand::List(args)) => {
-            get::list(api, kinds::ALERTS, format, args.all_namespaces).await
+            get::list(api, Kind::Alert, format, args.all_namespaces).await
         }
-        Command::Alert(AlertCommand::History) => get::plain(api, kinds::EPISODES, format).await,
+        Command::Alert(AlertCommand::History) => get::plain(api, Kind::Episode, format).await,
         Command::Alert(AlertCommand::Undelivered(args)) => {
-            get::list(api, kinds::UNDELIVERED, format, args.all_namespaces).await
+            get::list(api, Kind::Undelivered, format, args.all_namespaces).await
         }
         Command::Alert(AlertCommand::Explain { name }) => alert::explain(api, &name, format).await,
         Command::Alert(AlertCommand::Ack { name, reason, undo }) => {
             silence::acknowledge(api, name, reason, undo).await
         }
         Command::Alert(AlertCommand::Silence(args)) => silence::add(api, args, format).await,
-        Command::Alert(AlertCommand::Silences) => get::plain(api, kinds::SILENCES, format).await,
+        Command::Alert(AlertCommand::Silences) => get::plain(api, Kind::Silence, format).await,
         Command::Alert(AlertCommand::Unsilence { ids }) => silence::end(api, ids).await,
         Command::Slo(SloCommand::Explain { name }) => slo::explain(api, &name, format).await,
         Command::GameDay(command) => run_game_day(api, command, format).await,
@@ -166,7 +168,7 @@ async fn run_game_day(api: &mut Api, command: GameDayCommand, format: Format) ->
     match command {
         GameDayCommand::Plan(args) => gameday::plan(api, args, format).await,
         GameDayCommand::Run(args) => gameday::run(api, args, format).await,
-        GameDayCommand::List => get::plain(api, kinds::GAME_DAYS, format).await,
+        GameDayCommand::List => get::plain(api, Kind::GameDay, format).await,
         GameDayCommand::Report { name, html } => gameday::report(api, &name, html, format).await,
         GameDayCommand::Abort { name, reason } => gameday::abort(api, &name, reason).await,
     }

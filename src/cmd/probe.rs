@@ -12,8 +12,9 @@ use probity_proto::v1::CheckSpec;
 use serde_json::{Value, json};
 
 use crate::args::ProbeArgs;
+use crate::cells::{date, seconds};
 use crate::exit;
-use crate::output::{Line, bar, date, paint, print_err, print_json, print_lines, seconds};
+use crate::output::{Line, bar, paint, print_err, print_json, print_lines};
 
 /// The width of the longest bar, in terminal columns.
 const BAR: u64 = 40;

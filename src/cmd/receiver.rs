@@ -7,7 +7,8 @@ use serde_json::json;
 
 use crate::api::{Api, request_id};
 use crate::args::Format;
-use crate::output::{print_result, seconds};
+use crate::cells::seconds;
+use crate::output::print_result;
 use crate::{Outcome, exit};
 
 pub(super) async fn test(api: &mut Api, name: String, format: Format) -> Outcome {

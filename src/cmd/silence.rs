@@ -2,13 +2,15 @@
 
 use std::process::ExitCode;
 
+use probity_api::{Object, Silence};
 use probity_proto::units;
 use probity_rpc::v1::{AcknowledgeAlertRequest, EndSilenceRequest, SilenceAlertsRequest};
 
-use super::kinds::SILENCES;
-use crate::api::{Api, request_id};
+use crate::api::{Api, print_answer, request_id};
 use crate::args::{Format, SilenceArgs};
-use crate::output::{pairs, print_out, print_result, remaining};
+use crate::cells::{pairs, remaining};
+use crate::kind::Kind;
+use crate::output::print_out;
 use crate::{Fail, Outcome};
 
 pub(super) async fn add(api: &mut Api, args: SilenceArgs, format: Format) -> Outcome {
@@ -24,14 +26,14 @@ pub(super) async fn add(api: &mut Api, args: SilenceArgs, format: Format) -> Out
         reason: args.reason,
     };
     let id = api.call(async |mut c| c.silence_alerts(request.clone()).await).await?.id;
-    let silence = api.read(&SILENCES.item_path(&api.namespace, &id)).await?;
-    print_result(format, &silence, || {
-        let (labels, left) = (pairs(&silence, "status.match"), remaining(&silence, "status.until"));
+    let silence = api.read(&api.item_path(Kind::Silence, &id)).await?;
+    print_answer(format, &silence, |Object { status, .. }: &Object<Silence>| {
+        let (labels, left) = (pairs(&status.r#match), remaining(status.until));
         vec![
-            format!("silence {id}: alerts with {labels} notify nobody for {left}"),
-            format!("`probity alert unsilence {id}` ends it"),
+            format!("silence {id}: alerts with {labels} notify nobody for {left}").into(),
+            format!("`probity alert unsilence {id}` ends it").into(),
         ]
-    });
+    })?;
     Ok(ExitCode::SUCCESS)
 }
 

@@ -3,87 +3,70 @@
 
 use std::process::ExitCode;
 
-use serde_json::Value;
+use probity_api::{Object, Rule, Slo, Window};
 
 use crate::Outcome;
-use crate::api::Api;
+use crate::api::{Api, print_answer};
 use crate::args::Format;
-use crate::output::{Column, Line, Table, cell, duration, list, percent, print_result, texts};
+use crate::cells::{cell, decimal, duration, percent};
+use crate::kind::Kind;
+use crate::output::{Column, Line, Table};
 
 /// The columns of the table of alert rules.
-const RULE_COLUMNS: &[Column] = &[
-    Column::field("RULE", cell, "name"),
-    Column::field("SEVERITY", cell, "severity"),
-    Column::field("BURN RATE", factor, "burnRate"),
-    Column::computed("LONG/SHORT", |rule| {
-        format!("{}/{}", duration(rule, "longSeconds"), duration(rule, "shortSeconds"))
-    }),
-    Column::computed("NOW", |rule| {
-        format!("{}/{}", factor(rule, "longBurn"), factor(rule, "shortBurn"))
-    }),
-    Column::field("STATE", cell, "state"),
-    Column::field("FULL OUTAGE ALERTS AFTER", duration, "fullOutageFiresAfterSeconds"),
-    Column::computed("BAD RUNS TO ALERT", |rule| {
-        if rule["oneFailureFires"] == true {
-            "1: a single bad run alerts".to_owned()
-        } else {
-            cell(rule, "failuresToFire")
-        }
+const RULE_COLUMNS: &[Column<Rule>] = &[
+    ("RULE", |r| cell(&r.name)),
+    ("SEVERITY", |r| cell(&r.severity)),
+    ("BURN RATE", |r| format!("{}x", decimal(r.burn_rate))),
+    ("LONG/SHORT", |r| format!("{}/{}", duration(r.long_seconds), duration(r.short_seconds))),
+    ("NOW", |r| format!("{}x/{}x", decimal(r.long_burn), decimal(r.short_burn))),
+    ("STATE", |r| cell(&r.state)),
+    ("FULL OUTAGE ALERTS AFTER", |r| duration(r.full_outage_fires_after_seconds)),
+    ("BAD RUNS TO ALERT", |r| match r.one_failure_fires {
+        true => "1: a single bad run alerts".to_owned(),
+        false => cell(r.failures_to_fire),
     }),
 ];
 
-fn factor(value: &Value, path: &str) -> String {
-    format!("{}x", cell(value, path))
-}
-
 pub(super) async fn explain(api: &mut Api, name: &str, format: Format) -> Outcome {
-    let value = api.read(&super::kinds::SLOS.item_path(&api.namespace, name)).await?;
-    print_result(format, &value, || explanation(&value));
+    print_answer(format, &api.read(&api.item_path(Kind::SLO, name)).await?, explanation)?;
     Ok(ExitCode::SUCCESS)
 }
 
-pub(super) fn headline(value: &Value) -> String {
-    let status = &value["status"];
+pub(super) fn headline(Object { metadata, status, .. }: &Object<Slo>) -> String {
     format!(
         "SLO {}: {} over {}, budget left {} ({})",
-        cell(value, "metadata.name"),
-        percent(status, "targetPpm"),
-        duration(status, "windowSeconds"),
-        duration(status, "budget.leftSeconds"),
-        percent(status, "budget.leftPpm"),
+        metadata.name,
+        percent(status.target_ppm),
+        duration(status.window_seconds),
+        duration(status.budget.left_seconds),
+        percent(status.budget.left_ppm),
     )
 }
 
-pub(super) fn explanation(value: &Value) -> Vec<Line> {
-    let status = &value["status"];
-    let window = |key: &str| cell(status, &format!("window.{key}"));
-    let excluded = match window("excluded").as_str() {
-        "0" | "-" => String::new(),
+pub(super) fn explanation(slo: &Object<Slo>) -> Vec<Line> {
+    let status = &slo.status;
+    let Window { planned, good, bad, missed, excluded } = status.window;
+    let excluded = match excluded {
+        0 => String::new(),
         count => format!(", {count} excluded by maintenance"),
     };
     let head = [
-        headline(value),
+        headline(slo),
         format!(
-            "  of probe {}: {} good, {} bad, {} missed{excluded} of {} planned in the window",
-            cell(status, "probe"),
-            window("good"),
-            window("bad"),
-            window("missed"),
-            window("planned")
+            "  of probe {}: {good} good, {bad} bad, {missed} missed{excluded} of {planned} planned \
+             in the window",
+            status.probe
         ),
-        format!(
-            "  the whole budget is {} of a full outage",
-            duration(status, "budget.totalSeconds")
-        ),
+        format!("  the whole budget is {} of a full outage", duration(status.budget.total_seconds)),
         String::new(),
     ];
     let mut lines: Vec<Line> = head.into_iter().map(Line::from).collect();
-    lines.extend(Table::of(RULE_COLUMNS, list(status, "rules")).lines());
-    if status["noData"] == true {
+    lines.extend(Table::of(RULE_COLUMNS, &status.rules).lines());
+    if status.no_data {
         lines.push(
             "no data: too many runs are missing; a firing alert stays until data returns".into(),
         );
     }
-    lines.extend(texts(status, "silent").into_iter().map(Line::from));
+    lines.extend(status.silent.iter().flatten().map(Line::from));
     lines
 }

@@ -2,107 +2,87 @@
 
 use std::process::ExitCode;
 
-use serde_json::Value;
+use probity_api::{AlertCounts, Answer, CheckCounts, Member, ProberCounts, Runs, Status};
 
+use super::alert_cells::held_by;
 use crate::Outcome;
-use crate::api::Api;
+use crate::api::{Api, parse, print_answer};
 use crate::args::Format;
-use crate::output::{
-    Column, Line, Table, ago, cell, duration, list, paint, print_result, remaining, texts,
-};
+use crate::cells::{ago, cell, duration, optional, remaining};
+use crate::output::{Column, Line, Table, paint};
 
 /// The columns of the table of cluster members.
-const MEMBER_COLUMNS: &[Column] = &[
-    Column::field("MEMBER", cell, "name"),
-    Column::field("ADDRESS", cell, "address"),
-    Column::field("ROLE", cell, "role"),
-    Column::computed("LAG", super::cluster::lag),
+const MEMBER_COLUMNS: &[Column<Member>] = &[
+    ("MEMBER", |m| cell(&m.name)),
+    ("ADDRESS", |m| cell(&m.address)),
+    ("ROLE", |m| cell(&m.role)),
+    ("LAG", |m| optional(&super::cluster::lag(m))),
 ];
 
 pub(super) async fn status(api: &mut Api, format: Format) -> Outcome {
     let value = api.read("/api/v1/status").await?;
-    print_result(format, &value, || lines(&value));
-    let degraded = list(&value, "degraded").next().is_some();
-    Ok(if degraded { ExitCode::from(crate::exit::NO) } else { ExitCode::SUCCESS })
+    print_answer(format, &value, lines)?;
+    let is_well = parse::<Status>(&value)?.degraded.is_empty();
+    Ok(if is_well { ExitCode::SUCCESS } else { ExitCode::from(crate::exit::NO) })
 }
 
-fn lines(value: &Value) -> Vec<Line> {
-    let mut lines = summary(value);
-    if value["members"].is_array() {
-        lines.push(Line::default());
-        lines.extend(Table::of(MEMBER_COLUMNS, list(value, "members")).lines());
-    }
+fn lines(Answer { as_of, body: status }: &Answer<Status>) -> Vec<Line> {
+    let mut lines = summary(status);
     lines.push(Line::default());
-    let age = duration(value, "asOf.ageSeconds");
-    let reasons = texts(value, "degraded");
-    if reasons.is_empty() {
+    lines.extend(Table::of(MEMBER_COLUMNS, &status.members).lines());
+    lines.push(Line::default());
+    let age = duration(as_of.age_seconds);
+    if status.degraded.is_empty() {
         lines.push(format!("all well, as of {age} ago").into());
     } else {
         lines.push(format!("degraded, as of {age} ago:").into());
-        lines.extend(reasons.into_iter().map(|reason| Line::from(reason).indented()));
+        lines.extend(status.degraded.iter().map(|reason| Line::from(reason).indented()));
     }
     lines
 }
 
 /// One line for each part of the cluster, and for each exceptional state.
-fn summary(value: &Value) -> Vec<Line> {
+fn summary(status: &Status) -> Vec<Line> {
+    let Status { cluster, term, index, .. } = status;
+    let (name, id) = (cell(&cluster.name), cell(&cluster.id));
+    let ProberCounts { alive, total, sick } = status.probers;
     let mut lines: Vec<Line> = vec![
-        format!(
-            "cluster   {} ({}), command version {}",
-            cell(value, "cluster.name"),
-            cell(value, "cluster.id"),
-            cell(value, "cluster.version")
-        )
-        .into(),
-        match value["leader"].as_object() {
-            Some(_) => format!(
-                "leader    {} ({}), term {}, index {}",
-                cell(value, "leader.name"),
-                cell(value, "leader.address"),
-                cell(value, "term"),
-                cell(value, "index")
-            )
-            .into(),
+        format!("cluster   {name} ({id}), command version {}", cluster.version).into(),
+        match &status.leader {
+            Some(leader) => {
+                let (name, address) = (cell(&leader.name), cell(&leader.address));
+                format!("leader    {name} ({address}), term {term}, index {index}").into()
+            }
             None => Line::from("leader    ").then(paint("unknown")),
         },
-        format!(
-            "probers   {} alive of {}, {} sick",
-            cell(value, "probers.alive"),
-            cell(value, "probers.total"),
-            cell(value, "probers.sick")
-        )
-        .into(),
-        checks_line(value).into(),
-        alerts(value).into(),
-        account_line(&value["runs"]).into(),
+        format!("probers   {alive} alive of {total}, {sick} sick").into(),
+        checks_line(&status.checks).into(),
+        alerts_line(&status.alerts).into(),
+        account_line(&status.runs).into(),
     ];
-    if value["halt"].is_object() {
-        let [reason, actor] = ["halt.reason", "halt.actor"].map(|path| cell(value, path));
-        let at = ago(value, "halt.at");
-        lines.push(format!("HALT      {reason} (by {actor}, {at})").into());
+    if let Some(halt) = &status.halt {
+        let (reason, actor) = (cell(&halt.reason), cell(&halt.actor));
+        lines.push(format!("HALT      {reason} (by {actor}, {})", ago(halt.at)).into());
     }
-    for held in list(value, "heldAlerts") {
-        let (alert, by) = (cell(held, "alert"), super::alert_cells::held_by(held));
-        lines.push(format!("held back {alert} by {by}").into());
+    for held in &status.held_alerts {
+        lines.push(format!("held back {} by {}", held.alert, held_by(&held.held_by)).into());
     }
-    for muted in list(value, "muted") {
-        let [namespace, of, by] = ["namespace", "of", "what"].map(|field| cell(muted, field));
-        let of =
-            if muted["of"].is_null() { "all alerts".to_owned() } else { format!("alerts of {of}") };
-        let left = remaining(muted, "until");
+    for muted in &status.muted {
+        let of = muted.of.as_ref().map_or("all alerts".to_owned(), |of| format!("alerts of {of}"));
+        let (namespace, by, left) = (&muted.namespace, &muted.what, remaining(muted.until));
         lines.push(format!("muted     {of} in {namespace}, by {by} (ends in {left})").into());
     }
-    for name in texts(value, "gameDays.running") {
+    for name in &status.game_days.running {
         lines.push(format!("game day  {name} is running").into());
     }
     lines
 }
 
 /// The alert counts. Acknowledged and held-back alerts also count as firing.
-fn alerts(value: &Value) -> String {
-    let of_firing: Vec<String> = [("acknowledged", "acknowledged"), ("held", "held back")]
+fn alerts_line(alerts: &AlertCounts) -> String {
+    let AlertCounts { firing, acknowledged, held, pending, cooling_down } = *alerts;
+    let of_firing: Vec<String> = [(acknowledged, "acknowledged"), (held, "held back")]
         .into_iter()
-        .filter_map(|(field, word)| Some((value["alerts"][field].as_u64()?, word)))
         .filter(|(count, _)| *count > 0)
         .map(|(count, word)| format!("{count} {word}"))
         .collect();
@@ -110,31 +90,21 @@ fn alerts(value: &Value) -> String {
         true => String::new(),
         false => format!(" ({})", of_firing.join(", ")),
     };
-    let [firing, cooling, pending] =
-        ["firing", "coolingDown", "pending"].map(|state| cell(&value["alerts"], state));
-    format!("alerts    {firing} firing{part}, {cooling} cooling down, {pending} pending")
+    format!("alerts    {firing} firing{part}, {cooling_down} cooling down, {pending} pending")
 }
 
-fn checks_line(value: &Value) -> String {
-    let [up, down, unknown, paused] =
-        ["up", "down", "unknown", "paused"].map(|verdict| cell(&value["checks"], verdict));
-    let paused = match paused.as_str() {
-        "0" | "-" => String::new(),
+fn checks_line(CheckCounts { up, down, unknown, paused }: &CheckCounts) -> String {
+    let paused = match paused {
+        0 => String::new(),
         count => format!(", {count} paused by maintenance"),
     };
     format!("checks    {up} up, {down} down, {unknown} unknown{paused}")
 }
 
-fn account_line(runs: &Value) -> String {
-    let missed: u64 =
-        runs["missed"].as_object().map_or(0, |m| m.values().filter_map(Value::as_u64).sum());
-    let unexplained = cell(runs, "unexplained");
+fn account_line(Runs { planned, good, bad, missed, pending, unexplained, .. }: &Runs) -> String {
+    let missed: u64 = missed.values().sum();
     format!(
-        "runs      {} planned = {} good + {} bad + {missed} missed + {} pending, {unexplained} \
-         unexplained",
-        cell(runs, "planned"),
-        cell(runs, "good"),
-        cell(runs, "bad"),
-        cell(runs, "pending"),
+        "runs      {planned} planned = {good} good + {bad} bad + {missed} missed + {pending} \
+         pending, {unexplained} unexplained"
     )
 }

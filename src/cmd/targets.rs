@@ -3,18 +3,18 @@
 
 use std::process::ExitCode;
 
+use probity_api::{Discovery, Object, Probe};
 use probity_rpc::v1::AcceptTargetsRequest;
 
 use crate::api::{Api, request_id};
+use crate::kind::Kind;
 use crate::output::{print_lines, print_out};
 use crate::{Fail, Outcome, exit};
 
 pub(super) async fn accept(api: &mut Api, probe: &str, yes: bool) -> Outcome {
-    let value = api
-        .read(&format!("{}?checks=false", super::kinds::PROBES.item_path(&api.namespace, probe)))
-        .await?;
-    let discovery = &value["status"]["discovery"];
-    let Some(revision) = discovery["held"]["revision"].as_u64() else {
+    let path = format!("{}?checks=false", api.item_path(Kind::PROBE, probe));
+    let Object { status, .. } = api.get::<Object<Probe>>(&path).await?;
+    let Some(discovery @ Discovery { held: Some(held), .. }) = &status.discovery else {
         return Err(Fail::no(format!(
             "no set of targets is held for probe {probe:?} in namespace {:?}",
             api.namespace
@@ -29,9 +29,9 @@ pub(super) async fn accept(api: &mut Api, probe: &str, yes: bool) -> Outcome {
         request_id: request_id(),
         namespace: api.namespace.clone(),
         probe: probe.to_owned(),
-        revision,
+        revision: held.revision,
     };
     api.call(async |mut c| c.accept_targets(request.clone()).await).await?;
-    print_out!("accepted: {} targets", discovery["held"]["targets"]);
+    print_out!("accepted: {} targets", held.targets);
     Ok(ExitCode::SUCCESS)
 }

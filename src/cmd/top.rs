@@ -6,10 +6,8 @@ use std::time::Duration;
 
 use probity_api::{self as wire, Answer, ProbeGroup, TroubledProbe};
 use probity_pages::{Digest, Group, Overview, Site, Tone, digest};
-use serde::de::DeserializeOwned;
-use serde_json::Value;
 
-use crate::api::{Api, encode};
+use crate::api::{Api, encode, parse};
 use crate::args::Format;
 use crate::output::{Line, OUTPUT_CLOSED, Table, print_lines, print_result};
 use crate::screen::Screen;
@@ -60,12 +58,8 @@ fn path(words: &str) -> String {
     format!("/api/v1/overview?q={}", encode(words))
 }
 
-fn parse<T: DeserializeOwned>(value: &Value) -> Result<T, Fail> {
-    T::deserialize(value).map_err(|e| Fail::of(exit::NO, &e))
-}
-
 async fn read(api: &mut Api, words: &str) -> Result<Vec<Line>, Fail> {
-    let wall: wire::Overview = parse(&api.page(&path(words)).await?)?;
+    let wall: probity_api::Overview = parse(&api.page(&path(words)).await?)?;
     let mut view = Overview {
         total: wall.total,
         down: wall.down,
@@ -76,7 +70,7 @@ async fn read(api: &mut Api, words: &str) -> Result<Vec<Line>, Fail> {
         ..Overview::default()
     };
     words.clone_into(&mut view.search.words);
-    for TroubledProbe { namespace, name, checks } in wall.troubled {
+    for probity_api::TroubledProbe { namespace, name, checks } in wall.troubled {
         let checks = checks <= TARGETS_IN_DETAIL;
         let path = format!("/api/v1/probes/{namespace}/{name}?checks={checks}&limit=1");
         match api.page(&path).await {
@@ -86,7 +80,7 @@ async fn read(api: &mut Api, words: &str) -> Result<Vec<Line>, Fail> {
             Err(_) => {}
         }
     }
-    for ProbeGroup { name, count, first } in wall.groups {
+    for probity_api::ProbeGroup { name, count, first } in wall.groups {
         view.groups.insert(name, Group { count, first, ..Group::default() });
     }
     let Answer { as_of, body: status } = parse(&api.page("/api/v1/status").await?)?;

@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
+use probity_api::{List, Object, Probe, Slo, Status, Verdict};
 use probity_coordinator::CoordinatorConfig;
 use probity_coordinator::config::LinkConfig;
 use probity_otel::Otel;
@@ -14,17 +15,18 @@ use probity_prober::config::SPOOL_AGE_MAX;
 use probity_prober::policy::AddressPolicy;
 use probity_prober::selfcheck::SelfCheckConfig;
 use probity_rpc::v1::{ApplyRequest, SourceFile};
-use serde_json::Value;
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 use super::demo::{Demo, Ports};
 use super::fault::injector::OwnInjector;
-use super::{apply, get, kinds, server, slo};
-use crate::api::{Api, request_id};
+use super::{apply, describe, get, server, slo};
+use crate::api::{Api, items, request_id};
 use crate::args::UpArgs;
-use crate::output::{OUTPUT_CLOSED, at, cell, duration, list, print_lines, print_out, seconds};
+use crate::cells::{decimal, seconds};
+use crate::kind::Kind;
+use crate::output::{OUTPUT_CLOSED, print_lines, print_out};
 use crate::settings::Settings;
 use crate::{Fail, Outcome, exit};
 
@@ -314,18 +316,18 @@ impl System {
 
     async fn first_screen(&self, api: &mut Api, started: Instant) {
         let Ok(probes) = api.read("/api/v1/probes?checks=false").await else { return };
-        print_lines(&get::table(kinds::PROBES, &probes));
-        let slos = api.read("/api/v1/slos").await.unwrap_or_default();
-        for item in list(&slos, "items") {
+        print_lines(&get::table(Kind::PROBE, &probes).unwrap_or_default());
+        let slos: List<Slo> = api.get("/api/v1/slos").await.unwrap_or_default();
+        for item in &slos.items {
             let mut lines = vec![String::new(), slo::headline(item)];
-            if let Some(rule) = list(item, "status.rules").next() {
+            if let Some(rule) = item.status.rules.first() {
                 let word = if self.args.demo { ": demo rules" } else { "" };
                 lines.push(format!(
                     "  a full outage pages after {} ({}x, {}/{}{word})",
-                    duration(rule, "fullOutageFiresAfterSeconds"),
-                    cell(rule, "burnRate"),
-                    window(rule, "longSeconds"),
-                    window(rule, "shortSeconds"),
+                    seconds(rule.full_outage_fires_after_seconds),
+                    decimal(rule.burn_rate),
+                    window(rule.long_seconds),
+                    window(rule.short_seconds),
                 ));
             }
             print_lines(&lines);
@@ -340,7 +342,7 @@ impl System {
             String::new(),
             format!("Ready in {}. In another terminal:", seconds(started.elapsed().as_secs_f64())),
         ];
-        if list(&probes, "items").next().is_none() {
+        if items(&probes).is_empty() {
             lines.push(format!(
                 "  {command} apply -f FILE{server}    # no probes yet; see {command} explain probe"
             ));
@@ -356,8 +358,8 @@ impl System {
 }
 
 /// Formats the window of a rule in the duration syntax of resources: "1m", not "60 s".
-fn window(rule: &Value, key: &str) -> String {
-    probity_proto::units::format_duration((rule[key].as_f64().unwrap_or(0.0) * 1e6) as u64)
+fn window(length_s: f64) -> String {
+    probity_proto::units::format_duration((length_s * 1e6) as u64)
 }
 
 /// The path of this program as the user typed it. Printed example commands start with this path, so
@@ -385,8 +387,8 @@ async fn apply_files(api: &mut Api, files: Vec<SourceFile>) -> Result<(), Fail> 
 async fn wait_for_probers(api: &mut Api) {
     let deadline = Instant::now() + VERDICTS_TIMEOUT;
     while Instant::now() < deadline {
-        if let Ok(status) = api.read("/api/v1/status").await
-            && at(&status, "probers.alive").as_u64() >= Some(ZONES.len() as u64)
+        if let Ok(status) = api.get::<Status>("/api/v1/status").await
+            && status.probers.alive >= ZONES.len() as u64
         {
             return;
         }
@@ -408,8 +410,8 @@ async fn wait_for_port(address: SocketAddr) -> Result<(), Fail> {
 async fn wait_until_probing(api: &mut Api) {
     let deadline = Instant::now() + VERDICTS_TIMEOUT;
     while Instant::now() < deadline {
-        if let Ok(probes) = api.read("/api/v1/probes?checks=false").await
-            && list(&probes, "items").all(settled)
+        if let Ok(probes) = api.get::<List<Probe>>("/api/v1/probes?checks=false").await
+            && probes.items.iter().all(settled)
         {
             return;
         }
@@ -424,17 +426,11 @@ async fn wait_until_probing(api: &mut Api) {
 ///   that is three runs each.)
 /// - The probe has missed a run, so its probers may be unable to run it.
 /// - The probe's interval is more than 3 s, so waiting would take too long.
-fn settled(probe: &Value) -> bool {
-    let status = &probe["status"];
-    let missed = at(status, "runs.missed")
-        .as_object()
-        .is_some_and(|m| m.values().any(|n| n.as_u64() > Some(0)));
-    let long = at(probe, "spec.interval")
-        .as_str()
-        .and_then(|t| probity_proto::units::parse_duration(t).ok())
-        .unwrap_or(30_000_000)
-        > 3_000_000;
-    let done =
-        ["good", "bad"].iter().any(|k| status["runs"][k].as_u64() >= Some(3 * ZONES.len() as u64));
-    missed || long || status["verdict"] != "unknown" && done
+fn settled(probe: &Object<Probe>) -> bool {
+    let Probe { runs, verdict, .. } = &probe.status;
+    let missed = runs.missed.values().any(|count| *count > 0);
+    let interval_us = probity_proto::units::parse_duration(&describe::interval(probe));
+    let short = interval_us.is_ok_and(|us| us <= 3_000_000);
+    let done = runs.good.max(runs.bad) >= 3 * ZONES.len() as u64;
+    missed || !short || *verdict != Verdict::Unknown && done
 }

@@ -16,7 +16,7 @@ pub(super) async fn watch(
     api: &mut Api,
     path: &str,
     format: Format,
-    lines: impl Fn(&Value) -> Vec<Line>,
+    lines: impl Fn(&Value) -> Result<Vec<Line>, Fail>,
 ) -> Outcome {
     // JSON is one long line, which a screen would cut.
     let mut screen = Screen::below_prompt().filter(|_| format != Format::Json);
@@ -32,7 +32,7 @@ pub(super) async fn watch(
             };
             continue;
         };
-        let now = lines(&value);
+        let now = lines(&value)?;
         if let Some(screen) = &mut screen {
             screen.show(now);
         } else {

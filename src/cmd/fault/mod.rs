@@ -12,11 +12,12 @@ use std::process::ExitCode;
 
 use probity_host_faults::{HostFiles, Record, State, run_worker, supported, try_pods};
 use probity_scenario::undo_word;
-use serde_json::{Value, json};
+use serde_json::json;
 
 use self::planning::{look, make_plan, plan_json, plan_lines};
 use crate::args::{FaultCommand, Format, Global};
-use crate::output::{Line, Table, print_out, print_result, seconds};
+use crate::cells::{seconds, yes_no};
+use crate::output::{Line, Table, print_out, print_result};
 use crate::{Fail, Outcome, exit};
 
 /// Runs the subcommand.
@@ -46,6 +47,7 @@ fn read_records(directory: &Path) -> Result<Vec<Record>, Fail> {
 
 fn list(records: &[Record], format: Format) -> Outcome {
     let mut items = Vec::new();
+    let mut table = Table::new(&["ID", "STATE", "ENDS IN", "FAULT"]);
     for record in records {
         let state =
             record.state().map_err(|e| Fail::no(format!("cannot inspect the host: {e}")))?;
@@ -62,16 +64,12 @@ fn list(records: &[Record], format: Format) -> Outcome {
             "state": state,
             "endsInSeconds": record.left().as_secs_f64(),
         }));
+        let left = seconds(record.left().as_secs_f64().ceil());
+        table.row([record.id.clone(), state.to_owned(), left, record.text.clone()]);
     }
     print_result(format, &json!({"items": items}), || {
         if items.is_empty() {
             return vec![Line::from("no faults on this host")];
-        }
-        let mut table = Table::new(&["ID", "STATE", "ENDS IN", "FAULT"]);
-        for (record, item) in records.iter().zip(&items) {
-            let state = item["state"].as_str().unwrap_or_default().to_owned();
-            let left = seconds(record.left().as_secs_f64().ceil());
-            table.row([record.id.clone(), state, left, record.text.clone()]);
         }
         table.lines()
     });
@@ -109,31 +107,25 @@ fn doctor(files: &HostFiles, format: Format) -> Outcome {
     let pods = try_pods(files);
     let (Ok(detail) | Err(detail)) = &pods;
     let pods_json = json!({"supported": pods.is_ok(), "detail": detail});
-    let item = |support: &probity_host_faults::Support| {
+    let mut items = Vec::new();
+    let mut table = Table::new(&["FAULT", "SUPPORTED", "UNDO", "BY"]);
+    for support in &found {
         let (is_supported, detail) = match &support.mechanism {
-            Ok(mechanism) => (true, (*mechanism).to_owned()),
-            Err(reason) => (false, reason.clone()),
+            Ok(mechanism) => (true, *mechanism),
+            Err(reason) => (false, reason.as_str()),
         };
-        json!({
-            "kind": support.kind.name,
+        let (kind, undo) = (support.kind.name, undo_word(support.kind.undo));
+        items.push(json!({
+            "kind": kind,
             "supported": is_supported,
-            "undo": undo_word(support.kind.undo),
+            "undo": undo,
             "detail": detail,
             "text": support.kind.text,
-        })
-    };
-    let items: Vec<Value> = found.iter().map(item).collect();
-    print_result(format, &json!({"items": items, "pods": pods_json}), || {
-        let mut table = Table::new(&["FAULT", "SUPPORTED", "UNDO", "BY"]);
-        for item in &items {
-            let text = |key: &str| item[key].as_str().unwrap_or_default().to_owned();
-            let is_supported = if item["supported"] == true { "yes" } else { "no" };
-            table.row([text("kind"), is_supported.to_owned(), text("undo"), text("detail")]);
-        }
-        let has_pods = if pods.is_ok() { "yes" } else { "no" };
-        table.row(["in pods", has_pods, "-", detail].map(str::to_owned));
-        table.lines()
-    });
+        }));
+        table.row([kind, &yes_no(is_supported), undo, detail].map(str::to_owned));
+    }
+    table.row(["in pods", &yes_no(pods.is_ok()), "-", detail].map(str::to_owned));
+    print_result(format, &json!({"items": items, "pods": pods_json}), || table.lines());
     let all = found.iter().all(|support| support.mechanism.is_ok());
     Ok(if all { ExitCode::SUCCESS } else { ExitCode::from(exit::NO) })
 }

@@ -16,7 +16,8 @@ use serde_json::{Value, json};
 use super::{control_path, watch};
 use crate::Fail;
 use crate::args::{FaultRunArgs, Global};
-use crate::output::{Line, seconds};
+use crate::cells::seconds;
+use crate::output::Line;
 
 /// Which process injects a fault.
 pub(super) enum Place {

@@ -19,7 +19,8 @@ use tokio::signal::unix::{SignalKind, signal};
 use super::planning::{Place, plan_json, plan_lines};
 use super::watch::Attempt;
 use crate::args::{FaultRunArgs, Format};
-use crate::output::{OUTPUT_CLOSED, print_json, print_lines, print_out, print_yaml, seconds};
+use crate::cells::seconds;
+use crate::output::{OUTPUT_CLOSED, print_json, print_lines, print_out, print_yaml};
 use crate::{Fail, Outcome, exit};
 
 /// How often the command renews the lease, and connects to the target of `--watch`.

@@ -11,7 +11,7 @@ use probity_scenario::host::Container;
 use serde_json::{Value, json};
 use surge_ping::{Client, Config, ICMP, PingIdentifier, PingSequence};
 
-use crate::output::seconds;
+use crate::cells::seconds;
 
 /// How long an attempt waits for an answer. The limit is needed because a fault can hold back all
 /// packets.
