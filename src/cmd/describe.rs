@@ -22,8 +22,6 @@ use crate::output::{Column, Line, Table, print_json, print_lines, print_yaml};
 
 /// How many recent events are shown at the end of a description.
 const EVENTS: usize = 10;
-/// The interval of a probe whose `spec` names none.
-const DEFAULT_INTERVAL: &str = "30s";
 
 const EVENT_COLUMNS: &[Column<Event>] =
     &[("EVENT", |e| cell(&e.kind)), ("AGO", |e| age(e.at)), ("MESSAGE", |e| cell(&e.message))];
@@ -117,7 +115,7 @@ pub(super) fn interval(probe: &Object<Probe>) -> String {
         interval: Option<Value>,
     }
     let interval = probe.spec.as_ref().and_then(|spec| Spec::deserialize(spec).ok()?.interval);
-    interval.as_ref().map_or_else(|| DEFAULT_INTERVAL.to_owned(), written)
+    interval.as_ref().map_or_else(|| probity_resources::DEFAULT_INTERVAL.to_owned(), written)
 }
 
 fn probe(item: &Object<Probe>) -> Vec<Line> {

@@ -59,7 +59,7 @@ fn path(words: &str) -> String {
 }
 
 async fn read(api: &mut Api, words: &str) -> Result<Vec<Line>, Fail> {
-    let wall: probity_api::Overview = parse(&api.page(&path(words)).await?)?;
+    let wall: wire::Overview = parse(&api.page(&path(words)).await?)?;
     let mut view = Overview {
         total: wall.total,
         down: wall.down,
@@ -70,7 +70,7 @@ async fn read(api: &mut Api, words: &str) -> Result<Vec<Line>, Fail> {
         ..Overview::default()
     };
     words.clone_into(&mut view.search.words);
-    for probity_api::TroubledProbe { namespace, name, checks } in wall.troubled {
+    for TroubledProbe { namespace, name, checks } in wall.troubled {
         let checks = checks <= TARGETS_IN_DETAIL;
         let path = format!("/api/v1/probes/{namespace}/{name}?checks={checks}&limit=1");
         match api.page(&path).await {
@@ -80,7 +80,7 @@ async fn read(api: &mut Api, words: &str) -> Result<Vec<Line>, Fail> {
             Err(_) => {}
         }
     }
-    for probity_api::ProbeGroup { name, count, first } in wall.groups {
+    for ProbeGroup { name, count, first } in wall.groups {
         view.groups.insert(name, Group { count, first, ..Group::default() });
     }
     let Answer { as_of, body: status } = parse(&api.page("/api/v1/status").await?)?;

@@ -10,6 +10,7 @@
 
 use std::ops::Range;
 
+use probity_proto::ResourceKind;
 use probity_proto::key;
 use probity_proto::v1::resource::Spec;
 use probity_proto::v1::*;
@@ -21,7 +22,7 @@ use crate::state::resource_change::{After, Change};
 use crate::state::{State, resource_key};
 
 /// The resource kind.
-pub(crate) const KIND: &str = "Maintenance";
+pub(crate) const KIND: &str = ResourceKind::Maintenance.name();
 /// Maximum number of `Maintenance` resources in the cluster.
 pub const CLUSTER_MAINTENANCES_MAX: usize = 2_000;
 /// The name that selects every probe and SLO of the namespace.
@@ -62,7 +63,7 @@ pub(crate) fn find<'a>(
 
 fn probe_of_slo<'a>(state: &'a State, slo: &Resource) -> Option<&'a Resource> {
     let Some(Spec::Slo(spec)) = &slo.spec else { return None };
-    find(state, "Probe", &slo.namespace, &spec.probe)
+    find(state, ResourceKind::Probe.name(), &slo.namespace, &spec.probe)
 }
 
 /// How many probes and SLOs a maintenance selects.
@@ -80,12 +81,14 @@ pub fn selected(state: &State, change: &Change<'_>, maintenance: &Resource) -> S
     let (after, namespace) = (After { state, change }, &maintenance.namespace);
     let of_kind = |kind: &str| after.with_prefix(&key::prefix(&[kind, namespace]));
     let selects_slo = |slo: &&Resource| match &slo.spec {
-        Some(Spec::Slo(of)) => selects_slo(spec, slo, after.get("Probe", namespace, &of.probe)),
+        Some(Spec::Slo(of)) => {
+            selects_slo(spec, slo, after.get(ResourceKind::Probe.name(), namespace, &of.probe))
+        }
         _ => false,
     };
     Selected {
-        probes: of_kind("Probe").filter(|probe| selects(spec, probe)).count(),
-        slos: of_kind("SLO").filter(selects_slo).count(),
+        probes: of_kind(ResourceKind::Probe.name()).filter(|probe| selects(spec, probe)).count(),
+        slos: of_kind(ResourceKind::Slo.name()).filter(selects_slo).count(),
     }
 }
 
@@ -144,7 +147,7 @@ pub fn pause_of<'a>(
 ) -> Option<&'a MaintenanceWindowRecord> {
     let mut pauses = running(state, namespace).filter(|(_, spec)| spec.pause_probing).peekable();
     pauses.peek()?;
-    let probe = find(state, "Probe", namespace, probe)?;
+    let probe = find(state, ResourceKind::Probe.name(), namespace, probe)?;
     let pauses = pauses.filter(|(_, spec)| selects(spec, probe)).map(|(window, _)| window);
     pauses.max_by_key(|window| window.end_us)
 }
@@ -157,9 +160,9 @@ pub fn hold<'a>(state: &'a State, episode: &EpisodeRecord) -> Option<&'a Mainten
         running(state, namespace).filter(|(_, spec)| spec.suppress_notifications).peekable();
     holds.peek()?;
     let object = match AlertSource::parse(&episode.slo) {
-        AlertSource::Slo(name) => find(state, "SLO", namespace, name)?,
+        AlertSource::Slo(name) => find(state, ResourceKind::Slo.name(), namespace, name)?,
         AlertSource::Targets(probe) | AlertSource::Probe { probe, .. } => {
-            find(state, "Probe", namespace, probe)?
+            find(state, ResourceKind::Probe.name(), namespace, probe)?
         }
         // Probers and members belong to no namespace, so no maintenance selects them.
         AlertSource::Prober(_) | AlertSource::Member(_) => return None,

@@ -200,7 +200,7 @@ pub(super) async fn receivers(node: &Node) -> Result<Vec<(ReceiverName, Receiver
             found.push(((resource.namespace.clone(), resource.name.clone()), receiver.clone()));
         }
     };
-    api::fold_kind(node, probity_proto::ResourceKind::Receiver, Vec::new(), add).await
+    api::fold_kind(node, ResourceKind::Receiver, Vec::new(), add).await
 }
 
 impl Endpoints {

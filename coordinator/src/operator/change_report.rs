@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use probity_core::admission::{AdmissionProblem, Change};
 use probity_core::maintenance::{self, Selected};
 use probity_core::{Key, Record, State, resource_key};
+use probity_proto::ResourceKind;
 use probity_proto::v1::resource::Spec;
 use probity_proto::v1::*;
 use probity_resources::{ParsedResource, Problem};
@@ -112,7 +113,7 @@ pub(super) fn slo_note(state: &State, change: &Change<'_>, resource: &Resource) 
     if slo.no_alerts {
         return Some(format!("SLO {}: no alerts, as asked", resource.name));
     }
-    let named = change.put("BurnRatePolicy", &resource.namespace, &slo.policy);
+    let named = change.put(ResourceKind::BurnRatePolicy.name(), &resource.namespace, &slo.policy);
     let policy = match named.and_then(|r| r.spec.as_ref()) {
         Some(Spec::BurnRatePolicy(policy)) => policy.clone(),
         _ => probity_core::slo::policy::of(state, &resource.namespace, slo)?,

@@ -163,7 +163,7 @@ async fn slos(node: &Node, out: &mut Scrape) -> Result<(), ProposeError> {
             all.push((r.namespace.clone(), r.name.clone(), explain));
         }
     };
-    let all = api::fold_kind(node, "SLO", Vec::new(), add).await?;
+    let all = api::fold_kind(node, ResourceKind::Slo, Vec::new(), add).await?;
     let slos = all.iter().map(|(namespace, name, e)| ([namespace.as_str(), name], e));
     out.add(&OBJECTIVE, slos.clone().map(|(slo, e)| (slo, f64::from(e.target_ppm) / 1e6)));
     out.add(&BUDGET_LEFT, slos.clone().map(|(slo, e)| (slo, 1.0 - e.spent_ppm as f64 / 1e6)));

@@ -22,6 +22,7 @@ mod live;
 mod login;
 mod memo;
 pub(crate) mod metrics;
+mod openapi;
 mod packed;
 mod pages;
 mod past;

@@ -21,8 +21,8 @@ pub struct Answer<T> {
     /// How current the answer is.
     pub as_of: AsOf,
     /// The fields that the path asks for.
-    #[serde(flatten, with = "Time")]
-    pub body: Timestamp,
+    #[serde(flatten)]
+    pub body: T,
 }
 
 /// Says how current an answer is.

@@ -111,8 +111,8 @@ pub enum ProbePart {
 #[schemars(rename = "OneProbe")]
 pub struct OneProbe<T> {
     /// The probe, or the next part of it.
-    #[serde(flatten, with = "Time")]
-    pub probe: Timestamp,
+    #[serde(flatten)]
+    pub probe: T,
     /// Present if the probe has more checks. Repeat the request with this value as the parameter
     /// `continue`.
     #[serde(rename = "continue", skip_serializing_if = "Option::is_none")]

@@ -120,7 +120,7 @@ fields! {
     struct GoodSourceFields {
         _source: () = inline(source),
         /// Which runs are good.
-        spec: Option<GoodFields> = object(as_written).required(),
+        spec: Option<GoodFields> = object(as_written::<GoodFields>).required(),
     }
 }
 
@@ -128,7 +128,7 @@ fields! {
     struct TotalSourceFields {
         _source: () = inline(source),
         /// Which runs count.
-        spec: Option<TotalFields> = object(as_written).required(),
+        spec: Option<TotalFields> = object(as_written::<TotalFields>).required(),
     }
 }
 

@@ -6,6 +6,7 @@
 
 use std::cmp::Reverse;
 
+use probity_proto::ResourceKind;
 use probity_proto::text::printable;
 use probity_proto::times::duration;
 use probity_proto::v1::*;
@@ -187,7 +188,8 @@ fn game_days(state: &State, subject: Subject<'_>, beginning: Beginning) -> Vec<S
 /// read the line only after the maintenance has ended.
 fn running_maintenance(state: &State, subject: Subject<'_>) -> Option<String> {
     let find = |kind, name| state.resources.get(&resource_key(kind, subject.namespace, name));
-    let object = find("SLO", subject.source).or_else(|| find("Probe", subject.probe))?;
+    let object = find(ResourceKind::Slo.name(), subject.source)
+        .or_else(|| find(ResourceKind::Probe.name(), subject.probe))?;
     let window = maintenance::running_for(state, object).next()?;
     let line = format!("Meanwhile: maintenance {} ran when this alert fired", window.maintenance);
     let reason = printable(&window.spec.as_ref()?.reason);

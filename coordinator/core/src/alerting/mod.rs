@@ -22,6 +22,7 @@ pub mod undelivered;
 mod unnotified;
 pub(crate) mod watched;
 
+use probity_proto::ResourceKind;
 use probity_proto::v1::{
     Command, ReceiverTestRecord, RefusalCode, Refused, ResourceKey, TestReceiver,
 };
@@ -42,7 +43,11 @@ pub(crate) fn record_test(
     command: &Command,
     op: &TestReceiver,
 ) -> Result<(), Refused> {
-    if state.resources.get(&resource_key("Receiver", &op.namespace, &op.name)).is_none() {
+    if state
+        .resources
+        .get(&resource_key(ResourceKind::Receiver.name(), &op.namespace, &op.name))
+        .is_none()
+    {
         let text = format!("receiver {} does not exist in namespace {}", op.name, op.namespace);
         return Err(refused(RefusalCode::NotFound, text));
     }
@@ -65,11 +70,11 @@ pub(crate) fn record_test(
 ///   they are notified of the alerts that are already firing.
 /// - If a `Receiver` resource has changed, its undelivered notifications are retried.
 pub(crate) fn on_resources_changed(state: &mut State, changed: &[&ResourceKey]) {
-    for key in changed.iter().filter(|key| key.kind == "Route") {
+    for key in changed.iter().filter(|key| key.kind == ResourceKind::Route) {
         outbox::follow_route(state, &key.namespace, &key.name);
     }
     // An urgent alert holds back others only if it has a receiver, so holds are checked again.
-    for key in changed.iter().filter(|key| key.kind == "Receiver") {
+    for key in changed.iter().filter(|key| key.kind == ResourceKind::Receiver) {
         undelivered::retry(state, &key.namespace, &key.name);
         // The result of the last test is outdated: a changed receiver can answer differently.
         state.receiver_tests.remove(&path_key([&key.namespace, &key.name]));

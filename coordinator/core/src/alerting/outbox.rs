@@ -9,6 +9,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use probity_proto::ResourceKind;
 use probity_proto::key;
 use probity_proto::v1::receiver_spec::Receiver;
 use probity_proto::v1::resource::Spec;
@@ -25,7 +26,7 @@ const FAILED_ATTEMPTS: u32 = 3;
 /// Adds the notifications for a new episode to the outbox, one per receiver. The receivers come
 /// from the `Route` resources that match the episode's labels.
 pub(crate) fn open(state: &mut State, episode: &EpisodeRecord) {
-    let prefix = key::prefix(&["Route", &episode.namespace]);
+    let prefix = key::prefix(&[ResourceKind::Route.name(), &episode.namespace]);
     let mut receivers = BTreeSet::new();
     for resource in state.resources.prefix(&prefix) {
         if let Some(Spec::Route(route)) = &resource.spec
@@ -42,7 +43,7 @@ pub(crate) fn open(state: &mut State, episode: &EpisodeRecord) {
 /// Adds the receivers of a new or changed route to the alerts that are already firing. Otherwise
 /// these receivers would never hear of an alert that fired before the route was applied.
 pub(super) fn follow_route(state: &mut State, namespace: &str, name: &str) {
-    let resource = state.resources.get(&resource_key("Route", namespace, name));
+    let resource = state.resources.get(&resource_key(ResourceKind::Route.name(), namespace, name));
     let Some(Spec::Route(route)) = resource.and_then(|r| r.spec.clone()) else { return };
     let prefix = key::prefix(&[namespace]);
     let firing = state.episodes.prefix(&prefix).filter(|e| e.resolved_at_us == 0);
@@ -116,7 +117,7 @@ pub(super) fn is_held(state: &State, episode: &str) -> bool {
 /// has failed fewer than `FAILED_ATTEMPTS` times in a row.
 pub(super) fn is_heard(state: &State, episode: &str) -> bool {
     state.outbox.prefix(&pair_prefix(episode)).any(|row| {
-        let receiver = resource_key("Receiver", &row.namespace, &row.receiver);
+        let receiver = resource_key(ResourceKind::Receiver.name(), &row.namespace, &row.receiver);
         is_accepted_or_promising(row)
             && (row.delivered_revision != 0 || state.resources.get(&receiver).is_some())
     })
@@ -199,7 +200,7 @@ fn send_notice(state: &mut State, key: &str, notice: Notice) {
 /// Whether the receiver of this outbox entry supports `notice`. A notice tells a receiver that an
 /// alert was acknowledged or unacknowledged.
 fn understands(state: &State, row: &OutboxRecord, notice: Notice) -> bool {
-    let key = resource_key("Receiver", &row.namespace, &row.receiver);
+    let key = resource_key(ResourceKind::Receiver.name(), &row.namespace, &row.receiver);
     let Some(Spec::Receiver(spec)) = state.resources.get(&key).and_then(|r| r.spec.as_ref()) else {
         return false;
     };

@@ -9,6 +9,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
+use probity_proto::ResourceKind;
 use probity_proto::v1::resource::Spec;
 use probity_proto::v1::*;
 use probity_proto::{key, severity};
@@ -232,7 +233,7 @@ fn of_slo(
     answers: &Answers,
 ) -> Vec<RuleReach> {
     let namespace = &resource.namespace;
-    let named = after.get("BurnRatePolicy", namespace, &spec.policy);
+    let named = after.get(ResourceKind::BurnRatePolicy.name(), namespace, &spec.policy);
     let Some(policy) = slo::policy::in_force(spec, named) else { return Vec::new() };
     let no_data = policy.no_data.as_ref().filter(|rule| rule.missing_ppm > 0);
     let rules = policy.rules.iter().map(|rule| (rule.name.as_str(), rule.severity_text()));
@@ -255,7 +256,7 @@ fn of_alert(
 ) -> RuleReach {
     let (mut routes, mut receivers) = (Vec::new(), BTreeMap::new());
     let mut has_routes = false;
-    for resource in after.with_prefix(&key::prefix(&["Route", namespace])) {
+    for resource in after.with_prefix(&key::prefix(&[ResourceKind::Route.name(), namespace])) {
         let Some(Spec::Route(route)) = &resource.spec else { continue };
         has_routes = true;
         if !outbox::matches(route, &labels) {
@@ -265,7 +266,7 @@ fn of_alert(
         for name in &route.receivers {
             receivers.entry(name.clone()).or_insert_with(|| ReceiverReach {
                 name: name.clone(),
-                exists: after.get("Receiver", namespace, name).is_some(),
+                exists: after.get(ResourceKind::Receiver.name(), namespace, name).is_some(),
                 last: answers.get(namespace, name).cloned(),
                 problem: problem_of(after.state, namespace, name),
             });
@@ -335,7 +336,7 @@ pub fn silent_rules(resource: &Resource, rules: &[RuleReach]) -> Vec<String> {
     }
     let line = |(obstacle, rules): (&Obstacle, Vec<&str>)| {
         let (noun, rules) = (if rules.len() == 1 { "alert" } else { "alerts" }, rules.join(", "));
-        let kind = if resource.kind == "Probe" { "probe" } else { &resource.kind };
+        let kind = if resource.kind == ResourceKind::Probe { "probe" } else { &resource.kind };
         format!("{noun} {rules} of {kind} {} cannot notify anybody: {obstacle}", resource.name)
     };
     by_reason.into_iter().map(line).collect()
@@ -389,8 +390,9 @@ pub fn dead_route(state: &State, change: &Change<'_>, resource: &Resource) -> Op
 /// namespace's burn rate policies and probes, plus the defaults `page` and `ticket`. Probity's
 /// built-in alerts need no extra entry, because they use a default.
 fn severities<'a>(after: &After<'a>, namespace: &str) -> impl Iterator<Item = &'a str> + use<'a> {
-    let policies = after.with_prefix(&key::prefix(&["BurnRatePolicy", namespace]));
-    let probes = after.with_prefix(&key::prefix(&["Probe", namespace]));
+    let policies =
+        after.with_prefix(&key::prefix(&[ResourceKind::BurnRatePolicy.name(), namespace]));
+    let probes = after.with_prefix(&key::prefix(&[ResourceKind::Probe.name(), namespace]));
     let of_resource = |resource: &'a Resource| -> Vec<&'a str> {
         match &resource.spec {
             Some(Spec::BurnRatePolicy(policy)) => {
@@ -408,7 +410,7 @@ fn severities<'a>(after: &After<'a>, namespace: &str) -> impl Iterator<Item = &'
 /// Returns a warning if the resource is a receiver that has not been notified or tested yet.
 pub fn untested_receiver(resource: &Resource, answers: &Answers) -> Option<String> {
     let (name, namespace) = (&resource.name, &resource.namespace);
-    (resource.kind == "Receiver" && answers.get(namespace, name).is_none()).then(|| {
+    (resource.kind == ResourceKind::Receiver && answers.get(namespace, name).is_none()).then(|| {
         format!(
             "receiver {name} was never notified: `probity receiver test {name} -n {namespace}` \
              shows whether it works"
@@ -422,7 +424,8 @@ pub fn untested_receiver(resource: &Resource, answers: &Answers) -> Option<Strin
 /// Never warns if the cluster has no `Route` resources, because such a cluster is not meant to send
 /// notifications.
 pub fn silent_prober_alerts(state: &State, answers: &Answers) -> Option<String> {
-    let has_routes = state.resources.prefix(&key::prefix(&["Route"])).next().is_some();
+    let has_routes =
+        state.resources.prefix(&key::prefix(&[ResourceKind::Route.name()])).next().is_some();
     if state.probers.is_empty() || !has_routes {
         return None;
     }
@@ -438,12 +441,12 @@ pub fn silent_prober_alerts(state: &State, answers: &Answers) -> Option<String> 
 pub fn unused_receiver(state: &State, change: &Change<'_>, resource: &Resource) -> Option<String> {
     let (name, namespace) = (&resource.name, &resource.namespace);
     let after = After { state, change };
-    let mut routes = after.with_prefix(&key::prefix(&["Route", namespace]));
+    let mut routes = after.with_prefix(&key::prefix(&[ResourceKind::Route.name(), namespace]));
     let names_it = |r: &Resource| match &r.spec {
         Some(Spec::Route(route)) => route.receivers.contains(name),
         _ => false,
     };
-    (resource.kind == "Receiver" && !routes.any(names_it)).then(|| {
+    (resource.kind == ResourceKind::Receiver && !routes.any(names_it)).then(|| {
         format!(
             "receiver {name} gets no alerts: no Route in namespace {namespace} names it; apply a \
              Route with `receivers: [{name}]`"
@@ -455,8 +458,8 @@ pub fn unused_receiver(state: &State, change: &Change<'_>, resource: &Resource) 
 pub(crate) fn obstacle_of(state: &State, namespace: &str, alert: &str) -> Option<Obstacle> {
     let (name, rule) = alert.split_once('/')?;
     let answers = Answers::of(state);
-    let resources =
-        ["SLO", "Probe"].map(|kind| state.resources.get(&resource_key(kind, namespace, name)));
+    let resources = [ResourceKind::Slo.name(), ResourceKind::Probe.name()]
+        .map(|kind| state.resources.get(&resource_key(kind, namespace, name)));
     let rules = resources.into_iter().flatten().flat_map(|resource| {
         of_resource(state, &Change::default(), resource, &answers).into_iter()
     });

@@ -3,6 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use probity_proto::ResourceKind;
 use probity_proto::v1::resource::Spec;
 use probity_proto::v1::*;
 use probity_proto::{key, severity};
@@ -93,7 +94,7 @@ pub(super) fn example_about_probers() -> (&'static str, BTreeMap<String, String>
 pub(crate) fn namespaces_to_page(state: &State, ticket: Ticket<'_>) -> Vec<String> {
     let Identity { source, rule, alert_name, .. } = ticket.identity();
     let mut routed = BTreeSet::new();
-    for resource in state.resources.prefix(&key::prefix(&["Route"])) {
+    for resource in state.resources.prefix(&key::prefix(&[ResourceKind::Route.name()])) {
         let mut labels = labels([("alertname", alert_name), source.label(), ("rule", rule)]);
         episodes::add_labels(&mut labels, &resource.namespace, ticket.severity());
         if let Some(Spec::Route(route)) = &resource.spec

@@ -7,6 +7,7 @@
 //! An alert may fire several times while a receiver is broken. When the receiver works again,
 //! people get only the newest state of that alert, not one message for each firing.
 
+use probity_proto::ResourceKind;
 use probity_proto::v1::receiver_spec::Receiver;
 use probity_proto::v1::resource::Spec;
 use probity_proto::v1::*;
@@ -24,7 +25,7 @@ pub fn is_undelivered(row: &OutboxRecord) -> bool {
 /// Whether a notification belongs in the list of undelivered notifications. It is left out if its
 /// receiver was deleted, because it will never be sent.
 pub fn is_listed(state: &State, row: &OutboxRecord) -> bool {
-    let receiver = || resource_key("Receiver", &row.namespace, &row.receiver);
+    let receiver = || resource_key(ResourceKind::Receiver.name(), &row.namespace, &row.receiver);
     is_undelivered(row) && state.resources.get(&receiver()).is_some()
 }
 
@@ -105,7 +106,8 @@ pub(super) fn replace_earlier(state: &mut State, key: &str) {
 }
 
 fn is_read_by_people(state: &State, namespace: &str, receiver: &str) -> bool {
-    let resource = state.resources.get(&resource_key("Receiver", namespace, receiver));
+    let resource =
+        state.resources.get(&resource_key(ResourceKind::Receiver.name(), namespace, receiver));
     let Some(Spec::Receiver(spec)) = resource.and_then(|resource| resource.spec.as_ref()) else {
         return false;
     };

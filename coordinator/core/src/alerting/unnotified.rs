@@ -3,6 +3,7 @@
 
 use std::collections::BTreeSet;
 
+use probity_proto::ResourceKind;
 use probity_proto::v1::resource::Spec;
 use probity_proto::v1::*;
 
@@ -19,7 +20,8 @@ const NAMED_MAX: usize = 2;
 /// Whether an outage of this probe would go unannounced. That is the case if neither the probe nor
 /// any of its SLOs has alerts configured.
 pub fn is_unnotified(state: &State, namespace: &str, probe: &str) -> bool {
-    let resource = state.resources.get(&crate::resource_key("Probe", namespace, probe));
+    let resource =
+        state.resources.get(&crate::resource_key(ResourceKind::Probe.name(), namespace, probe));
     let has_alerts = match resource.and_then(|resource| resource.spec.as_ref()) {
         Some(Spec::Probe(spec)) => !spec.alerts.is_empty(),
         _ => false,

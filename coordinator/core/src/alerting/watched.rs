@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use probity_proto::ResourceKind;
 use probity_proto::v1::expectation::Expect;
 use probity_proto::v1::*;
 
@@ -22,7 +23,11 @@ pub(crate) fn probes(state: &State, plan: &GameDayPlan) -> BTreeSet<String> {
     for name in slos(plan) {
         if let Some((_, spec)) = slo::find(state, &plan.namespace, &name) {
             probes.insert(spec.probe.clone());
-        } else if state.resources.get(&resource_key("Probe", &plan.namespace, &name)).is_some() {
+        } else if state
+            .resources
+            .get(&resource_key(ResourceKind::Probe.name(), &plan.namespace, &name))
+            .is_some()
+        {
             // The plan names an alert of this probe.
             probes.insert(name);
         }

@@ -8,6 +8,7 @@
 //! Production verifies 200 records per tick. Verifying a large state all at once would take as long
 //! as a leader election.
 
+use probity_proto::ResourceKind;
 use probity_proto::check::CheckName;
 use probity_proto::v1::resource::Spec;
 use probity_proto::v1::*;
@@ -255,7 +256,8 @@ fn check_has_probe(state: &State, c: &CheckRecord, found: &mut Found) {
     found.unless(name.to_string() == c.check, "R1", || {
         format!("check {:?} is stored under the name {:?}", name.to_string(), c.check)
     });
-    let probe = state.resources.get(&resource_key("Probe", &c.namespace, &c.probe));
+    let probe =
+        state.resources.get(&resource_key(ResourceKind::Probe.name(), &c.namespace, &c.probe));
     found.unless(probe.is_some(), "R1", || format!("check {:?} has no probe", c.check));
 }
 

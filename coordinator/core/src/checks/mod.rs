@@ -8,6 +8,7 @@ pub mod assign;
 pub mod verdict;
 pub mod votes;
 
+use probity_proto::ResourceKind;
 use probity_proto::check::CheckName;
 use probity_proto::v1::probe_alert::Condition;
 use probity_proto::v1::resource::Spec;
@@ -48,7 +49,9 @@ pub(crate) fn probe_of<'s>(state: &'s State, check: &str) -> Option<(&'s str, &'
 
 /// Returns the checks that a probe should have.
 pub(crate) fn wanted(state: &State, namespace: &str, probe: &str) -> Vec<CheckRecord> {
-    let Some(resource) = state.resources.get(&resource_key("Probe", namespace, probe)) else {
+    let Some(resource) =
+        state.resources.get(&resource_key(ResourceKind::Probe.name(), namespace, probe))
+    else {
         return Vec::new();
     };
     let Some(Spec::Probe(spec)) = &resource.spec else { return Vec::new() };
@@ -71,7 +74,9 @@ pub(crate) fn of_targets(
     probe: &str,
     targets: &[Target],
 ) -> Vec<CheckRecord> {
-    let Some(resource) = state.resources.get(&resource_key("Probe", namespace, probe)) else {
+    let Some(resource) =
+        state.resources.get(&resource_key(ResourceKind::Probe.name(), namespace, probe))
+    else {
         return Vec::new();
     };
     let Some(Spec::Probe(spec)) = &resource.spec else { return Vec::new() };

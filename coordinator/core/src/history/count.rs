@@ -6,6 +6,7 @@
 
 use std::ops::Range;
 
+use probity_proto::ResourceKind;
 use probity_proto::reason::Class;
 use probity_proto::slots::Schedule;
 use probity_proto::v1::*;
@@ -63,7 +64,7 @@ fn parts(state: &State, span: &SlotSpan<'_>) -> Vec<Part> {
         Class::Missed => vec![(slots(span), Counts { missed: 1, ..none })],
         Class::Bad => {
             let probe = checks::probe_of(state, &span.assignment.check)
-                .map(|(namespace, name)| resource_key("Probe", namespace, name))
+                .map(|(namespace, name)| resource_key(ResourceKind::Probe.name(), namespace, name))
                 .and_then(|key| state.resources.get(&key));
             let excused = probe.iter().flat_map(|p| maintenance::excluded_slots(state, p, span));
             let excused = excused.map(|slots| (slots, Counts { bad: -1, excused: 1, ..none }));

@@ -5,6 +5,7 @@
 //! is. If other changes are committed in the meantime, the checks run again when the change is
 //! applied. So two concurrent changes conflict only if they really contradict each other.
 
+use probity_proto::ResourceKind;
 use probity_proto::v1::resource::Spec;
 use probity_proto::v1::*;
 
@@ -59,7 +60,7 @@ pub fn put_problems(
 /// would need a scan of all SLOs.
 fn policy_problems(change: &Change<'_>, slo: &Resource) -> Vec<AdmissionProblem> {
     let Some(Spec::Slo(spec)) = &slo.spec else { return Vec::new() };
-    let policy = change.put("BurnRatePolicy", &slo.namespace, &spec.policy);
+    let policy = change.put(ResourceKind::BurnRatePolicy.name(), &slo.namespace, &spec.policy);
     let Some((policy, Some(Spec::BurnRatePolicy(rules)))) = policy.map(|p| (p, &p.spec)) else {
         return Vec::new();
     };
@@ -148,14 +149,18 @@ fn check(after: &After<'_>, resource: &Resource, found: &mut Vec<Found>) {
     match &resource.spec {
         Some(Spec::Slo(slo)) => {
             refer(
-                "Probe",
+                ResourceKind::Probe.name(),
                 &slo.probe,
                 "spec.indicator.spec.ratioMetric.good.metricSource.spec.probe",
             );
             let policy = if slo.policy.is_empty() {
                 None
             } else {
-                refer("BurnRatePolicy", &slo.policy, "spec.alertPolicies[0].alertPolicyRef")
+                refer(
+                    ResourceKind::BurnRatePolicy.name(),
+                    &slo.policy,
+                    "spec.alertPolicies[0].alertPolicyRef",
+                )
             };
             if slo.no_alerts {
                 return;
@@ -166,15 +171,15 @@ fn check(after: &After<'_>, resource: &Resource, found: &mut Vec<Found>) {
         }
         Some(Spec::Route(route)) => {
             for (i, receiver) in route.receivers.iter().enumerate() {
-                refer("Receiver", receiver, &format!("spec.receivers[{i}]"));
+                refer(ResourceKind::Receiver.name(), receiver, &format!("spec.receivers[{i}]"));
             }
         }
         Some(Spec::Scenario(scenario)) => {
             for (path, kind, name) in scenario_references(scenario) {
                 // Alerts belong to an SLO or to a probe.
                 let kind = match kind {
-                    "alert" if after.has_alerts(namespace, &name) => "Probe",
-                    "alert" => "SLO",
+                    "alert" if after.has_alerts(namespace, &name) => ResourceKind::Probe.name(),
+                    "alert" => ResourceKind::Slo.name(),
                     kind => kind,
                 };
                 refer(kind, &name, &path);
@@ -203,8 +208,8 @@ fn scenario_references(scenario: &ScenarioSpec) -> Vec<(String, &'static str, St
         [("steadyState", &scenario.steady_state), ("abortIf", &scenario.abort_if)]
     {
         for (i, condition) in conditions.iter().enumerate() {
-            add(format!("spec.{list}[{i}].probe"), "Probe", &condition.probe);
-            add(format!("spec.{list}[{i}].slo"), "SLO", &condition.slo);
+            add(format!("spec.{list}[{i}].probe"), ResourceKind::Probe.name(), &condition.probe);
+            add(format!("spec.{list}[{i}].slo"), ResourceKind::Slo.name(), &condition.slo);
             add(
                 format!("spec.{list}[{i}].alert"),
                 "alert",
@@ -220,10 +225,10 @@ fn scenario_references(scenario: &ScenarioSpec) -> Vec<(String, &'static str, St
                 e.alert.split('/').next().unwrap_or(""),
             ),
             Some(expectation::Expect::Verdict(e)) => {
-                add(format!("spec.expect[{i}].probe"), "Probe", &e.probe)
+                add(format!("spec.expect[{i}].probe"), ResourceKind::Probe.name(), &e.probe)
             }
             Some(expectation::Expect::Budget(e)) => {
-                add(format!("spec.expect[{i}].slo"), "SLO", &e.slo)
+                add(format!("spec.expect[{i}].slo"), ResourceKind::Slo.name(), &e.slo)
             }
             None => {}
         }

@@ -6,6 +6,7 @@
 
 use std::collections::BTreeSet;
 
+use probity_proto::ResourceKind;
 use probity_proto::check::CheckName;
 use probity_proto::v1::*;
 
@@ -30,7 +31,7 @@ pub(crate) fn sync(state: &mut State, fleet: &placement::Fleet, namespace: &str,
     for new in wanted {
         put(state, fleet, new);
     }
-    if state.resources.get(&resource_key("Probe", namespace, probe)).is_none() {
+    if state.resources.get(&resource_key(ResourceKind::Probe.name(), namespace, probe)).is_none() {
         forget_retired(state, namespace, probe);
     }
 }
@@ -111,7 +112,11 @@ fn remove(state: &mut State, check: &str) {
 /// Keeps a check's run counts after its target is removed, because the target may come back. If the
 /// whole probe is gone, the counts are added to the cluster's totals instead.
 fn retire(state: &mut State, record: CheckRecord) {
-    if state.resources.get(&resource_key("Probe", &record.namespace, &record.probe)).is_none() {
+    if state
+        .resources
+        .get(&resource_key(ResourceKind::Probe.name(), &record.namespace, &record.probe))
+        .is_none()
+    {
         record.closed.iter().for_each(|closed| closing::fold_closed(state, closed));
         return;
     }

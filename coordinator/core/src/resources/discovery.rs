@@ -10,6 +10,7 @@
 
 use std::collections::BTreeMap;
 
+use probity_proto::ResourceKind;
 use probity_proto::bugs::{self, Bug};
 use probity_proto::v1::resource::Spec;
 use probity_proto::v1::*;
@@ -42,7 +43,8 @@ fn with_discovery<'a>(
     namespace: &str,
     probe: &str,
 ) -> Option<(&'a Resource, &'a ProbeSpec)> {
-    let resource = state.resources.get(&resource_key("Probe", namespace, probe))?;
+    let resource =
+        state.resources.get(&resource_key(ResourceKind::Probe.name(), namespace, probe))?;
     match &resource.spec {
         Some(Spec::Probe(spec)) if spec.discovery.is_some() => Some((resource, spec)),
         _ => None,

@@ -8,6 +8,7 @@
 //! So earlier counts never change. A run that is reported late still gets the settings that applied
 //! when it was due.
 
+use probity_proto::ResourceKind;
 use probity_proto::key;
 use probity_proto::times::duration;
 use probity_proto::v1::*;
@@ -118,7 +119,7 @@ fn take_effect(state: &mut State, namespace: &str, specs: &[&MaintenanceSpec]) {
     if !specs.iter().any(|spec| spec.pause_probing) {
         return;
     }
-    let probes = state.resources.prefix(&key::prefix(&["Probe", namespace]));
+    let probes = state.resources.prefix(&key::prefix(&[ResourceKind::Probe.name(), namespace]));
     let names: Vec<String> = probes.filter(pauses).map(|probe| probe.name.clone()).collect();
     let fleet = placement::Fleet::of(state);
     for name in names {

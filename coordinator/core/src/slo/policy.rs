@@ -1,6 +1,7 @@
 //! The burn-rate rules of an SLO: those of its policy, or the defaults from the SRE workbook,
 //! chapter 5.
 
+use probity_proto::ResourceKind;
 use probity_proto::severity;
 use probity_proto::v1::resource::Spec;
 use probity_proto::v1::*;
@@ -49,7 +50,11 @@ pub(crate) fn bucket_width_us(rule: &BurnRateRule) -> u64 {
 
 /// The policy of an SLO; `None` if the SLO has alerts turned off.
 pub fn of(state: &State, namespace: &str, slo: &SloSpec) -> Option<BurnRatePolicySpec> {
-    let named = state.resources.get(&crate::resource_key("BurnRatePolicy", namespace, &slo.policy));
+    let named = state.resources.get(&crate::resource_key(
+        ResourceKind::BurnRatePolicy.name(),
+        namespace,
+        &slo.policy,
+    ));
     in_force(slo, named)
 }
 

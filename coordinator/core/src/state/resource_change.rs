@@ -6,6 +6,7 @@ use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::ops::Bound;
 
+use probity_proto::ResourceKind;
 use probity_proto::key;
 use probity_proto::v1::resource::Spec;
 use probity_proto::v1::*;
@@ -68,15 +69,17 @@ impl<'a> Change<'a> {
     /// deletes any resource, or writes a burn-rate policy. Resources that refer to the deleted
     /// resource or to the policy might become invalid.
     pub fn concerns_others(&self) -> bool {
-        !self.deletes.is_empty() || self.puts.iter().any(|r| r.kind == "BurnRatePolicy")
+        !self.deletes.is_empty() || self.puts.iter().any(|r| r.kind == ResourceKind::BurnRatePolicy)
     }
 
     /// Whether the change could leave existing alerts without a route to a receiver. This is true
     /// if it writes a route, deletes a route, or deletes a receiver. Only then does validation need
     /// to check the routing of all SLOs and probes.
     pub fn reroutes(&self) -> bool {
-        self.deletes.iter().any(|key| matches!(key.kind.as_str(), "Route" | "Receiver"))
-            || self.puts.iter().any(|r| r.kind == "Route")
+        self.deletes
+            .iter()
+            .any(|key| key.kind == ResourceKind::Route || key.kind == ResourceKind::Receiver)
+            || self.puts.iter().any(|r| r.kind == ResourceKind::Route)
     }
 
     /// Returns the new version of the named resource. Returns `None` if the change neither creates
@@ -153,13 +156,14 @@ impl<'a> After<'a> {
     /// A probe that the change deletes still counts. This lets the caller report "missing probe"
     /// rather than "missing SLO".
     pub(crate) fn has_alerts(&self, namespace: &str, name: &str) -> bool {
-        let deleted = self.state.resources.get(&resource_key("Probe", namespace, name));
-        let probe = self.get("Probe", namespace, name).or(deleted);
+        let deleted =
+            self.state.resources.get(&resource_key(ResourceKind::Probe.name(), namespace, name));
+        let probe = self.get(ResourceKind::Probe.name(), namespace, name).or(deleted);
         let has_alerts = probe.is_some_and(|probe| match &probe.spec {
             Some(Spec::Probe(spec)) => !spec.alerts.is_empty(),
             _ => false,
         });
-        has_alerts && self.get("SLO", namespace, name).is_none()
+        has_alerts && self.get(ResourceKind::Slo.name(), namespace, name).is_none()
     }
 
     pub(crate) fn names(&self, kind: &str, namespace: &str) -> String {

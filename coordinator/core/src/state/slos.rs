@@ -1,5 +1,6 @@
 //! Finds SLOs among the resources.
 
+use probity_proto::ResourceKind;
 use probity_proto::v1::resource::Spec;
 use probity_proto::v1::*;
 
@@ -30,7 +31,7 @@ pub fn find<'a>(
     namespace: &str,
     name: &str,
 ) -> Option<(&'a Resource, &'a SloSpec)> {
-    let resource = state.resources.get(&resource_key("SLO", namespace, name))?;
+    let resource = state.resources.get(&resource_key(ResourceKind::Slo.name(), namespace, name))?;
     match &resource.spec {
         Some(Spec::Slo(slo)) => Some((resource, slo)),
         _ => None,

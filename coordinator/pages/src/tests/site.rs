@@ -1,6 +1,5 @@
 //! Tests of the lists, the fleet, the login, the status page and the text for terminals.
 
-use probity_api::Maintenance;
 use serde_json::{Value, json};
 
 use super::samples::{self, fill_with, of, site};

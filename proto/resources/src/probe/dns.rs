@@ -164,7 +164,7 @@ fields! {
         /// Accepted response codes, by name or number.
         rcodes: Vec<String> = list(parsed(dns_types::rcode, "NXDOMAIN")).by_default("[NOERROR]"),
         /// Flags that the answer must have (true) or must not have (false).
-        flags: Option<FlagFields> = object(as_written),
+        flags: Option<FlagFields> = object(as_written::<FlagFields>),
         /// An older spelling of answer.minCount.
         min_answers: u32 = int(0..=1_000).or("0"),
         /// An older spelling of answer.contains.

@@ -83,7 +83,6 @@ pub(super) fn http(f: HttpFields, mistakes: &mut Mistakes) -> HttpCheck {
         compression: f.compression,
         max_body_bytes: f.max_body_bytes,
         max_decompressed_bytes: f.max_decompressed_bytes,
-        ..HttpCheck::default()
     }
 }
 

@@ -235,9 +235,7 @@ fn sequences() {
     );
     check(
         "target: http://a.test/\nhttp: {requests: [{}], method: GET}",
-        &[
-            "2:18: spec.http.requests: both method and requests are given (put it into the \
-             requests that need it)",
-        ],
+        &["2:18: spec.http.requests: both method and requests are given (put it into the \
+             requests that need it)"],
     );
 }

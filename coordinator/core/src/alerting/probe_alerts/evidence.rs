@@ -1,5 +1,6 @@
 //! Evaluates the conditions of a check's alerts against its data. This file changes no state.
 
+use probity_proto::ResourceKind;
 use probity_proto::check::CheckName;
 use probity_proto::v1::resource::Spec;
 use probity_proto::v1::*;
@@ -37,8 +38,9 @@ pub(super) enum Evidence {
 
 /// The alert rules of a check's probe.
 pub(super) fn rules_of<'a>(state: &'a State, check: &str) -> &'a [ProbeAlert] {
-    let probe = CheckName::parse(check)
-        .and_then(|name| state.resources.get(&resource_key("Probe", name.namespace, name.probe)));
+    let probe = CheckName::parse(check).and_then(|name| {
+        state.resources.get(&resource_key(ResourceKind::Probe.name(), name.namespace, name.probe))
+    });
     match probe.and_then(|resource| resource.spec.as_ref()) {
         Some(Spec::Probe(spec)) => &spec.alerts,
         _ => &[],

@@ -12,6 +12,7 @@ mod description;
 mod evidence;
 mod rules;
 
+use probity_proto::ResourceKind;
 use probity_proto::reason::Class;
 use probity_proto::v1::probe_alert::Condition;
 use probity_proto::v1::resource::Spec;
@@ -32,7 +33,8 @@ const EVALUATED_PER_COMMAND: usize = 500;
 
 /// The names of a probe's alerts. `None` if there is no such probe.
 pub(crate) fn rule_names(state: &State, namespace: &str, probe: &str) -> Option<Vec<String>> {
-    let resource = state.resources.get(&resource_key("Probe", namespace, probe))?;
+    let resource =
+        state.resources.get(&resource_key(ResourceKind::Probe.name(), namespace, probe))?;
     let Some(Spec::Probe(spec)) = &resource.spec else { return None };
     Some(spec.alerts.iter().map(|alert| alert.name.clone()).collect())
 }

@@ -5,6 +5,7 @@
 
 use std::collections::BTreeMap;
 
+use probity_proto::ResourceKind;
 use probity_proto::check::CheckName;
 use probity_proto::key;
 use probity_proto::v1::probe_alert::Condition;
@@ -154,7 +155,8 @@ pub(crate) fn labels_of(
 /// Predicts the time from the start of a full outage until a probe's alert fires. Returns `None` if
 /// the alert does not exist, or does not depend on outages.
 pub fn predicted_us(state: &State, namespace: &str, probe: &str, rule: &str) -> Option<u64> {
-    let resource = state.resources.get(&resource_key("Probe", namespace, probe))?;
+    let resource =
+        state.resources.get(&resource_key(ResourceKind::Probe.name(), namespace, probe))?;
     let Some(Spec::Probe(spec)) = &resource.spec else { return None };
     let rule = spec.alerts.iter().find(|alert| alert.name == rule)?;
     match rule.condition.as_ref()? {

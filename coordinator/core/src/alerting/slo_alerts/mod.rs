@@ -6,6 +6,7 @@ mod rules;
 
 use std::collections::BTreeSet;
 
+use probity_proto::ResourceKind;
 use probity_proto::v1::*;
 
 use crate::slo::{all, find, ledger};
@@ -24,7 +25,8 @@ pub(crate) fn on_resources_changed(state: &mut State, changed: &[&ResourceKey]) 
         let keys = changed.iter().filter(|key| key.kind == kind);
         keys.map(|key| (key.namespace.clone(), key.name.clone())).collect()
     };
-    let (mut slos, policies) = (of_kind("SLO"), of_kind("BurnRatePolicy"));
+    let (mut slos, policies) =
+        (of_kind(ResourceKind::Slo.name()), of_kind(ResourceKind::BurnRatePolicy.name()));
     if !policies.is_empty() {
         let of_policies = all(state)
             .filter(|(r, slo)| policies.contains(&(r.namespace.clone(), slo.policy.clone())))
@@ -42,7 +44,7 @@ pub(crate) fn on_resources_changed(state: &mut State, changed: &[&ResourceKey]) 
 /// Handles a deleted SLO. With `purge`, its ledger is removed at once. Otherwise the ledger stays
 /// for the length of the SLO's window, in case the SLO is created again.
 pub(crate) fn on_deleted(state: &mut State, old: &Resource, purge: bool) {
-    if old.kind != "SLO" {
+    if old.kind != ResourceKind::Slo {
         return;
     }
     let now = state.now();
