@@ -109,7 +109,7 @@ fields! {
         /// Any word that your routes use, such as critical.
         severity: String = severity().or(PAGE),
         /// How many times faster than allowed the budget must be spent.
-        burn_rate: Option<u64> = number(units::parse_milli, "14.4").required(),
+        burn_rate: Option<u64> = positive_number(units::parse_milli, "14.4", None).required(),
         /// The long window, such as 1h.
         long: Option<u64> = duration().required(),
         /// The short window. A twelfth of the long one is usual.

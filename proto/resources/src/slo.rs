@@ -184,8 +184,12 @@ fields! {
 }
 
 fn window_duration() -> Type<u64> {
-    let shape =
-        TextShape { format: Format::String, example: "28d", range: WINDOW_RANGE.to_owned() };
+    let shape = TextShape {
+        format: Format::String,
+        example: "28d",
+        range: WINDOW_RANGE.to_owned(),
+        ..TextShape::default()
+    };
     scalar(Shape::Text(shape), openslo_duration)
 }
 
@@ -213,10 +217,10 @@ fields! {
         /// A name for people.
         display_name: String = text(),
         /// The share of runs that must be good, such as 0.999.
-        target: Option<u32> = number(units::parse_ratio_ppm, "0.999"),
+        target: Option<u32> = positive_number(units::parse_ratio_ppm, "0.999", Some(1)),
         /// The same in percent, instead of target.
         target_percent: Option<u32> =
-            number(|text| units::parse_percent_ppm(&format!("{text}%")), "99.9"),
+            positive_number(target_percent, "99.9", Some(100)),
         _op: () = unsupported(),
         _value: () = unsupported(),
         _time_slice_target: () = unsupported(),
@@ -229,6 +233,10 @@ fields! {
 }
 
 /// Returns the name of an objective, and its target in parts per million.
+fn target_percent(text: &str) -> Result<u32, String> {
+    units::parse_percent_ppm(&format!("{text}%"))
+}
+
 fn objective(f: ObjectiveFields, mistakes: &mut Mistakes) -> (String, u32) {
     if f.target.is_some() {
         f.here.warn_unused(mistakes, &["targetPercent"], "beside target");

@@ -4,7 +4,7 @@
 //! gives the field many right and wrong values. It also tries each pair of a mapping's keys. The
 //! crate `jsonschema` and the parser judge each document.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use jsonschema::Validator;
 use probity_resources::{Parsed, SourceFile, json_schema, parse};
@@ -12,7 +12,18 @@ use serde_json::{Value, json};
 
 /// Mistakes that a JSON Schema cannot find, because they concern what is inside a text, or how
 /// several values relate. The schema may accept a document that has only these.
-const BEYOND_SCHEMA: &[&str] = &[];
+const BEYOND_SCHEMA: &[&str] = &[
+    // The target can stand in `target`, in `targets` or in the section of the kind.
+    "invalid URL \"\"",
+    "invalid address \"\"",
+    "the target is the server",
+    // Whether a condition is complete depends on a slash in its `alert`.
+    "is not a condition",
+    "without TLS, anyone on the path",
+    "but the run ends after",
+    "this maintenance changes nothing",
+    "the short window must be",
+];
 
 /// Values for required fields where the schema's examples do not fit together.
 fn seed(kind: &str) -> Value {
@@ -31,6 +42,10 @@ fn seed(kind: &str) -> Value {
             })
         }
         "Maintenance" => json!({"selector": {"names": ["a"]}, "schedule": {"duration": "1h"}}),
+        "Scenario" => json!({
+            "steps": [{"name": "a", "fault": "a", "target": "a", "for": "5m"}],
+            "expect": [{"alert": "web/fast", "fires": "never"}],
+        }),
         _ => json!({}),
     }
 }
@@ -40,6 +55,8 @@ struct Comparison {
     wrong: BTreeSet<String>,
     excuses_used: BTreeSet<&'static str>,
     documents: usize,
+    /// For each field, whether a valid document with it was found.
+    used: BTreeMap<String, bool>,
 }
 
 fn parsed(document: &Value) -> Parsed {
@@ -104,7 +121,7 @@ fn trials(schema: &Value, good: &Value) -> Vec<Value> {
     all.extend([json!("Off"), json!("? ?"), json!([]), json!({}), json!([good])]);
     all.extend(samples(schema).into_iter().filter(|value| !value.is_object()));
     all.extend(good.as_u64().map(|number| json!(format!("0x{number:x}"))));
-    for (limit, beyond) in [("minimum", -1), ("maximum", 1)] {
+    for (limit, beyond) in [("minimum", -1), ("maximum", 1), ("exclusiveMaximum", 1)] {
         all.extend(schema[limit].as_i64().into_iter().flat_map(|n| [json!(n), json!(n + beyond)]));
     }
     if let Some(item) = good.get(0) {
@@ -180,8 +197,10 @@ impl Comparison {
             let add = |c| all.iter().map(move |(key, value)| with(c, pointer, key, value));
             contexts = contexts.iter().flat_map(add).take(200).collect();
         }
-        let unused = untried.iter().map(|(key, _)| format!("no valid use of {pointer}/{key}"));
-        self.wrong.extend(unused);
+        for (key, _) in properties(schema) {
+            let field = format!("{}{pointer}/{key}", document["kind"]);
+            *self.used.entry(field).or_default() |= untried.iter().all(|(other, _)| *other != key);
+        }
         for (i, (key, value)) in accepted.iter().enumerate() {
             let one = with(document, pointer, key, value);
             for (key, value) in &accepted[i..] {
@@ -214,6 +233,7 @@ fn schema_and_parser_accept_the_same_documents() {
         wrong: BTreeSet::new(),
         excuses_used: BTreeSet::new(),
         documents: 0,
+        used: BTreeMap::new(),
     };
     for kind in schema["oneOf"].as_array().expect("the kinds") {
         let fields = &kind["properties"];
@@ -226,9 +246,19 @@ fn schema_and_parser_accept_the_same_documents() {
         for part in ["metadata", "spec"] {
             comparison.visit(&document, &format!("/{part}"), &fields[part]);
         }
+        // One key more or less does not turn one form of an expectation into another.
+        if let Some(expect) = fields["spec"]["properties"].get("expect") {
+            let verdict = json!({"probe": "web", "verdict": "up"});
+            for form in [verdict, json!({"slo": "web", "budgetSpent": "1%"})] {
+                let document = with(&document, "/spec", "expect", &json!([form]));
+                comparison.visit(&document, "/spec/expect/0", &expect["items"]);
+            }
+        }
     }
 
-    let wrong: Vec<String> = comparison.wrong.into_iter().collect();
+    let unused = comparison.used.iter().filter(|(_, is_used)| !**is_used);
+    let unused = unused.map(|(field, _)| format!("no valid use of {field}"));
+    let wrong: Vec<String> = comparison.wrong.into_iter().chain(unused).collect();
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));
     assert_eq!(comparison.excuses_used, BEYOND_SCHEMA.iter().copied().collect());
     assert!(comparison.documents > 10_000, "only {} documents", comparison.documents);

@@ -195,16 +195,19 @@ fn help_lists_exactly_the_supported_options() {
                 && !f.starts_with("tls.")
                 && !f.starts_with("trace.")
         });
-        // The documentation does not list the fields of these sections.
-        let wanted: BTreeSet<&String> = wanted
-            .filter(|f| {
-                !["expect.answer", "expect.authority", "expect.additional", "expect.flags"]
-                    .contains(&f.as_str())
-            })
-            .collect();
+        // The help lists the fields of the three sections once, and one of the flags.
+        let as_listed = |field: &String| match field.split('.').collect::<Vec<_>>()[..] {
+            ["metadata" | "headers" | "dialogue", ..] | ["expect", "flags", ..] => None,
+            ["expect", "answer" | "authority" | "additional", ref rest @ ..] => match rest {
+                [] | ["ttl"] => None,
+                rest => Some(format!(".{}", rest.join("."))),
+            },
+            _ => Some(field.clone()),
+        };
+        let wanted: BTreeSet<String> = wanted.filter_map(as_listed).collect();
         let there = &listed[scheme];
         for field in wanted {
-            assert!(there.contains(field), "the help does not mention {field} of {scheme}");
+            assert!(there.contains(&field), "the help does not mention {field} of {scheme}");
         }
         for field in there {
             let first = field.split('.').next().expect("a name");

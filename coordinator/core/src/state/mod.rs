@@ -247,7 +247,7 @@ state! {
     /// News items for the status page. Only the newest are kept.
     news: NewsRecord = 99, key |r| path_key([r.namespace.as_str(), &number_key(r.number)]);
     /// The windows of maintenances. A window stays here for some time after it has ended.
-    maintenance_windows: MaintenanceWindowRecord = 95, key |r| crate::state::window_index::key_of(r);
+    maintenance_windows: MaintenanceWindowRecord = 95, key |r| window_index::key_of(r);
     /// After the fleet changes, the coordinators go through all checks and move some to other
     /// probers. This table holds the progress of that work, in at most one record.
     passes: PlacementPassRecord = 72, key |_| Key::default();

@@ -17,7 +17,7 @@ pub(crate) fn scalar<T: PartialEq + 'static>(
 }
 
 fn text_shape(format: Format, example: &'static str, range: String) -> Shape {
-    Shape::Text(TextShape { format, example, range })
+    Shape::Text(TextShape { format, example, range, ..TextShape::default() })
 }
 
 /// A text in some format, of which `example` is a valid one.
@@ -45,12 +45,16 @@ pub(crate) fn string<T: PartialEq + 'static>(
     formatted(Format::String, example, parse)
 }
 
-/// A decimal number that `parse` checks.
-pub(crate) fn number<T: PartialEq + 'static>(
+/// A number that is read from its digits. It must be above 0, and below `below` if that is given.
+/// `parse` or the lowering function enforces this, with a message that explains why.
+pub(crate) fn positive_number<T: PartialEq + 'static>(
     parse: fn(&str) -> Result<T, String>,
     example: &'static str,
+    below: Option<u32>,
 ) -> Type<T> {
-    formatted(Format::Number, example, parse)
+    let range = below.map_or("above 0".to_owned(), |below| format!("above 0 and below {below}"));
+    let shape = TextShape { format: Format::Number, example, range, above: Some(0), below };
+    scalar(Shape::Text(shape), parse)
 }
 
 /// Any text.
@@ -84,7 +88,12 @@ pub(crate) fn int(range: RangeInclusive<u32>) -> Type<u32> {
 
 /// Microseconds.
 pub(crate) fn duration() -> Type<u64> {
-    formatted(Format::Duration, "1s", units::parse_duration)
+    duration_like("1s")
+}
+
+/// Microseconds, of which `example` is a usual number.
+pub(crate) fn duration_like(example: &'static str) -> Type<u64> {
+    formatted(Format::Duration, example, units::parse_duration)
 }
 
 /// Microseconds, between two durations.

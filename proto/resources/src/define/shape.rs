@@ -43,6 +43,9 @@ pub(crate) struct TextShape {
     pub(crate) example: &'static str,
     /// The limits in words, such as `10ms to 2s`.
     pub(crate) range: String,
+    /// A number must lie strictly between these.
+    pub(crate) above: Option<u32>,
+    pub(crate) below: Option<u32>,
 }
 
 /// How a text is spelled.

@@ -130,6 +130,11 @@ fn text(shape: &TextShape, types: &dyn Fn(&[&str]) -> Value) -> Value {
     if matches!(shape.format, Format::Name | Format::Number | Format::Size) {
         schema["minimum"] = json!(0);
     }
+    for (keyword, limit) in [("exclusiveMinimum", shape.above), ("exclusiveMaximum", shape.below)] {
+        if let Some(limit) = limit {
+            schema[keyword] = json!(limit);
+        }
+    }
     if !shape.example.is_empty() {
         schema["examples"] = json!([shape.example]);
     }
@@ -138,7 +143,7 @@ fn text(shape: &TextShape, types: &dyn Fn(&[&str]) -> Value) -> Value {
 
 /// The schema of a mapping. `keyword` and its `value` say what else may stand in its place.
 fn object(shape: &'static ObjectShape, pointer: &str, keyword: &str, value: Value) -> Value {
-    let entry = |f: &'static FieldShape| (f.key.to_owned(), field(f, pointer));
+    let entry = |f: &'static FieldShape| (f.key.to_owned(), field(f, shape, pointer));
     let mut properties: Map<String, Value> = shape.fields.iter().map(|f| entry(f)).collect();
     properties.extend(shape.ignored.iter().map(|key| (key.to_string(), json!({"readOnly": true}))));
     let required = shape.fields.iter().filter(|field| matches!(field.absent, Absent::Mistake));
@@ -158,9 +163,15 @@ fn object(shape: &'static ObjectShape, pointer: &str, keyword: &str, value: Valu
     schema
 }
 
-fn field(field: &'static FieldShape, parent: &str) -> Value {
+fn field(field: &'static FieldShape, object: &'static ObjectShape, parent: &str) -> Value {
     let pointer = format!("{parent}/properties/{}", field.key);
-    let mut schema = schema(&field.shape, &pointer, !matches!(field.absent, Absent::Mistake));
+    // Where a key counts even without a value, null is a value, and not a number or a boolean.
+    let counts_null =
+        |rule: &Rule| matches!(rule.counts, Counts::Written) && rule.keys.contains(&field.key);
+    let needs_value = matches!(field.absent, Absent::Mistake)
+        || matches!(field.shape, Shape::Boolean | Shape::Json(_))
+            && object.all_rules().any(counts_null);
+    let mut schema = schema(&field.shape, &pointer, !needs_value);
     let text = rows::with_limits(field.text, &field.shape);
     schema["description"] = json!(match (&field.shape, &field.absent, rows::default(field)) {
         (Shape::Refused, ..) => "Not supported here.".to_owned(),

@@ -22,9 +22,9 @@ fields! {
         /// Alerts when too many good runs take longer than this. It must be below the timeout.
         slower_than: Option<u64> = duration(),
         /// For slowerThan: the share of runs, in percent, that must not take longer.
-        percentile: u32 = number(percentile, "99.9").or("95"),
+        percentile: u32 = positive_number(percentile, "99.9", Some(100)).or("95"),
         /// For slowerThan: the time over which the runs are counted; at least two intervals.
-        r#for: Option<u64> = duration().by_default(format!(
+        r#for: Option<u64> = duration_like("10m").by_default(format!(
             "{}, or two intervals if that is longer",
             format_duration(DEFAULT_WINDOW_US)
         )),
