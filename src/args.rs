@@ -315,7 +315,7 @@ pub(crate) struct GetArgs {
     /// Include all namespaces
     #[arg(short = 'A', long)]
     pub(crate) all_namespaces: bool,
-    /// List only objects with these labels, such as team=shop,env=prod
+    /// List only resources or probers with these labels, such as team=shop,env=prod
     #[arg(short = 'l', long, value_name = "SELECTOR")]
     pub(crate) selector: Option<String>,
     /// Keep running, and show changes

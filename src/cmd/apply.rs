@@ -23,7 +23,9 @@ use crate::{Fail, Outcome, exit};
 pub(super) fn selector(text: &str) -> Result<BTreeMap<String, String>, Fail> {
     text.split(',')
         .map(|pair| match pair.split_once('=') {
-            Some((key, value)) if !key.is_empty() => Ok((key.to_owned(), value.to_owned())),
+            Some((key, value)) if !key.is_empty() && !key.ends_with('!') => {
+                Ok((key.to_owned(), value.to_owned()))
+            }
             _ => Err(Fail::misuse(format!("invalid label {pair:?}: expected key=value"))),
         })
         .collect()

@@ -44,6 +44,11 @@ fn path(api: &Api, kind: Kind, args: &GetArgs, format: Format) -> Result<String,
                 query.push(format!("namespace={}", encode(&api.namespace)));
             }
             if let Some(selector) = &args.selector {
+                if !matches!(kind, Kind::Resource(_) | Kind::Prober) {
+                    let plural = kind.plural();
+                    let message = format!("--selector filters resources and probers, not {plural}");
+                    return Err(Fail::misuse(message));
+                }
                 super::apply::selector(selector)?;
                 query.push(format!("selector={}", encode(selector)));
             }

@@ -83,8 +83,8 @@ fn subject(firing: &Firing<'_>) -> String {
 fn not_paging(view: &Overview, found: &Findings<'_>, now: Now<'_>) -> Rows {
     let mut rows = Rows::new();
     for Object { metadata: Metadata { namespace, name, .. }, status, .. } in &found.probes {
-        let (name, age) =
-            (format!("{namespace}/{name}"), between(status.since.unwrap_or_default(), now));
+        let name = format!("{namespace}/{name}");
+        let age = status.since.map_or_else(|| "-".to_owned(), |since| between(since, now));
         rows.push(vec![name, status.verdict.to_string(), age, what(status, now)]);
     }
     for ticket in found.other_tickets() {

@@ -139,8 +139,13 @@ fn head(view: &ProbePage, now: Now<'_>) -> Head {
         @if let Some(why) = &probe.nobody { "No prober runs it: " (text(why)) ". " }
         @if !probe.target.contains("://") { (text(&probe.kind)) " " }
         (text(&probe.target)) ", every "
-        (duration(view.around.interval_seconds)) " from "
-        (count(probe.prober_count as u64, "prober")) "."
+        (duration(view.around.interval_seconds))
+        // A prober counts once for each target that it checks.
+        @if probe.check_count > 1 {
+            ", for " (count(probe.check_count as u64, "target")) "."
+        } @else {
+            " from " (count(probe.prober_count as u64, "prober")) "."
+        }
     };
     head.actions = html! {
         p.act {
@@ -170,7 +175,7 @@ fn targets(probe: &Probe, now: Now<'_>) -> Markup {
                     @for check in checks.iter().take(SHOWN) {
                         tr {
                             td { (mark(check_mark(check))) (text(&check.target)) }
-                            td.nw { (between(check.since.unwrap_or_default(), now)) }
+                            td.nw { @if let Some(since) = check.since { (between(since, now)) } }
                             td {
                                 @if let Some((_, run)) = newest_bad(std::slice::from_ref(check)) {
                                     (reach(&probe.kind, run))

@@ -2,10 +2,12 @@
 
 use std::collections::BTreeMap;
 
+use jiff::Timestamp;
 use probity_core::admission::{AdmissionProblem, Change};
 use probity_core::maintenance::{self, Selected};
 use probity_core::{Key, Record, State, resource_key};
 use probity_proto::ResourceKind;
+use probity_proto::key;
 use probity_proto::v1::resource::Spec;
 use probity_proto::v1::*;
 use probity_resources::{ParsedResource, Problem};
@@ -148,4 +150,67 @@ pub(super) fn maintenance_note(
         false => counts.join(" and "),
     };
     format!("maintenance {}: {window}; selects {selects}", resource.name)
+}
+
+/// Describes the window of a one-off maintenance that is stored already. Without a `start`, that
+/// window began when the maintenance was created, and applying it again does not move it.
+pub(super) fn stored_window(state: &State, new: &Resource, now: Timestamp) -> Option<String> {
+    let stored = state.resources.get(&resource_key(&new.kind, &new.namespace, &new.name))?;
+    let (Some(Spec::Maintenance(old)), Some(Spec::Maintenance(spec))) = (&stored.spec, &new.spec)
+    else {
+        return None;
+    };
+    if !spec.cron.is_empty() {
+        return None;
+    }
+    let times = |spec: &MaintenanceSpec| (spec.start_us, spec.end_us, spec.duration_us);
+    let mut spec = spec.clone();
+    let windows = state.maintenance_windows.prefix(&key::prefix(&[&new.namespace, &new.name]));
+    match windows.last().filter(|_| old.cron.is_empty() && times(old) == times(&spec)) {
+        // `maintenance end` may have ended the window early.
+        Some(window) => (spec.start_us, spec.end_us) = (window.start_us, window.end_us),
+        None if spec.start_us == 0 => spec.start_us = stored.created_at_us,
+        None => {}
+    }
+    Some(crate::maintenance::describe(&spec, now))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const MINUTE_US: i64 = 60_000_000;
+
+    fn lasting(minutes: i64) -> Resource {
+        let duration_us = (minutes * MINUTE_US).unsigned_abs();
+        Resource {
+            kind: ResourceKind::Maintenance.into(),
+            namespace: "shop".to_owned(),
+            name: "move".to_owned(),
+            created_at_us: MINUTE_US,
+            spec: Some(Spec::Maintenance(MaintenanceSpec { duration_us, ..Default::default() })),
+            ..Resource::default()
+        }
+    }
+
+    #[test]
+    fn applying_a_maintenance_again_does_not_move_its_window() {
+        let now = Timestamp::from_microsecond(31 * MINUTE_US).expect("a time");
+        for (ends_at, applied, text) in [
+            (61, 60, "now, for 30 min: Thu 1970-01-01 00:01 to 01:01 UTC"),
+            (21, 60, "its window ended 10 min ago: Thu 1970-01-01 00:01 to 00:21 UTC"),
+            (61, 5, "its window ended 25 min ago: Thu 1970-01-01 00:01 to 00:06 UTC"),
+        ] {
+            let mut state = State::default();
+            state.resources.put(lasting(60));
+            state.maintenance_windows.put(MaintenanceWindowRecord {
+                namespace: "shop".to_owned(),
+                maintenance: "move".to_owned(),
+                start_us: MINUTE_US,
+                end_us: ends_at * MINUTE_US,
+                ..MaintenanceWindowRecord::default()
+            });
+            assert_eq!(stored_window(&state, &lasting(applied), now).as_deref(), Some(text));
+        }
+    }
 }

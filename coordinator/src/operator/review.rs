@@ -26,8 +26,8 @@ use probity_rpc::v1::*;
 use prost::Message;
 
 use super::change_report::{
-    Replaced, key_of, maintenance_note, placed, problem_message, slo_note, to_applied_change,
-    would_change,
+    Replaced, key_of, maintenance_note, placed, problem_message, slo_note, stored_window,
+    to_applied_change, would_change,
 };
 use crate::api::{self, TimeSlice};
 use crate::auth::Admitted;
@@ -313,8 +313,10 @@ impl Review {
     fn read_puts(&mut self, state: &State, turn: &mut TimeSlice) -> Option<Stage> {
         while let Some(new) = self.change.puts.get(self.next) {
             self.found.extend(admission::put_problems(state, &self.change, new));
-            let window = self.windows.get(&self.next);
-            let note = window.map(|w| maintenance_note(state, &self.change, new, w));
+            let note = self.windows.get(&self.next).map(|if_new| {
+                let stored = stored_window(state, new, Timestamp::now());
+                maintenance_note(state, &self.change, new, stored.as_ref().unwrap_or(if_new))
+            });
             if let Some(note) = note.or_else(|| slo_note(state, &self.change, new)) {
                 self.notes.insert(self.next, note);
             }

@@ -143,7 +143,7 @@ pub struct Delivery {
     /// When the receiver last accepted a notification. A newer one may still be waiting.
     #[serde(default, with = "OptionalTime", skip_serializing_if = "Option::is_none")]
     pub delivered_at: Option<Timestamp>,
-    /// The number of attempts to deliver the notification.
+    /// The number of failed attempts since the last delivery. 0 once it is delivered.
     pub attempts: u32,
     /// The status of the receiver's last answer, or 0 if there was none.
     pub last_status: u32,
@@ -193,7 +193,7 @@ pub struct Undelivered {
     /// Since when the notification is undelivered.
     #[serde(default, with = "OptionalTime", skip_serializing_if = "Option::is_none")]
     pub since: Option<Timestamp>,
-    /// The number of attempts.
+    /// The number of failed attempts.
     pub attempts: u32,
     /// When the leader last tried.
     #[serde(default, with = "OptionalTime", skip_serializing_if = "Option::is_none")]

@@ -94,6 +94,14 @@ fn every_field_has_a_meaning() {
 }
 
 #[test]
+fn plural_means_the_singular_unless_it_is_a_field_itself() {
+    for (asked, found) in [("probes", "probe"), ("probe.spec.targets", "probe.spec.targets")] {
+        let text = explain(asked).expect(asked).to_string();
+        assert_eq!(text.split_whitespace().next(), Some(found));
+    }
+}
+
+#[test]
 fn explain_shows_the_type_the_default_and_the_limits() {
     for (path, expected) in [
         (

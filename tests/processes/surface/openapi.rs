@@ -16,7 +16,8 @@ pub(super) fn assert_describes(system: &System, routes: &Lines) {
         if let ["Coordinator", method, path] = line.split(' ').collect::<Vec<_>>()[..]
             && path.starts_with("/api/")
         {
-            assert!(document["paths"][path][method.to_lowercase()].is_object(), "{line}");
+            let mut fitting = paths.iter().filter(|(template, _)| fits(template, path));
+            assert!(fitting.any(|(_, item)| item[method.to_lowercase()].is_object()), "{line}");
         }
     }
     let check = |operation: &Value, method: &str, path: &str, body: &str, expected: u16| {
@@ -41,6 +42,16 @@ pub(super) fn assert_describes(system: &System, routes: &Lines) {
     let post = &paths[path]["post"];
     assert_valid(&document, &post["requestBody"]["content"][JSON]["schema"], &body, path);
     check(post, "POST", path, &body.to_string(), 201);
+}
+
+/// Whether a path has the segments of a template, in which `{name}` stands for any segment.
+fn fits(template: &str, path: &str) -> bool {
+    let [wanted, found] = [template, path].map(|text| text.split('/').collect::<Vec<_>>());
+    wanted.len() == found.len()
+        && wanted
+            .iter()
+            .zip(found)
+            .all(|(wanted, found)| wanted.starts_with('{') || *wanted == found)
 }
 
 /// The paths for a template such as `/api/v1/probes/{namespace}/{name}`: one for each object.

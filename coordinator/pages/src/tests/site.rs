@@ -79,6 +79,14 @@ fn terminal_has_the_sentence_of_the_overview() {
 }
 
 #[test]
+fn terminal_gives_no_age_for_a_probe_that_never_had_a_verdict() {
+    let mut view = samples::view(&[(1, "unknown")], &[]);
+    view.troubled[0].status.since = None;
+    let text = digest(&site(), &view);
+    assert_eq!(text.tables[1].1[0][..3], ["shop/checkout", "unknown", "-"]);
+}
+
+#[test]
 fn hostile_text_does_nothing() {
     const HOSTILE: &str = "fault/\"'></textarea><img src=x>\u{202e}\u{1b}[2J";
     let bad = || HOSTILE.to_owned();

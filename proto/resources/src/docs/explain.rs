@@ -44,7 +44,13 @@ pub fn explain(path: &str) -> Option<FieldDoc> {
 /// table to search, so this function also works for the fields of a configuration file.
 pub fn explain_in(rows: &[FieldRow], path: &str) -> Option<FieldDoc> {
     let lowercase_path = path.trim_end_matches('.').to_ascii_lowercase();
-    let singular = lowercase_path.strip_suffix('s').unwrap_or(&lowercase_path).to_owned();
+    // A plural means the singular, unless it is a field itself, as `spec.targets` is.
+    let is_known = rows.iter().any(|(p, ..)| p.eq_ignore_ascii_case(&lowercase_path));
+    let singular = lowercase_path
+        .strip_suffix('s')
+        .filter(|_| !is_known)
+        .unwrap_or(&lowercase_path)
+        .to_owned();
     let exact = |p: &str| p.to_ascii_lowercase() == lowercase_path || p == singular;
     let prefix = format!("{lowercase_path}.");
     let children: Vec<_> = rows

@@ -33,7 +33,8 @@ fields! {
         form: Vec<Header> = text_map().map(pairs),
         /// Any YAML value, which is sent as JSON.
         json: String = json(JsonShape::Any).then(json_body),
-        /// A file in the prober's secrets directory, whose content is sent unchanged.
+        /// A file in the prober's secrets directory, whose content is sent without a final line
+        /// break, as all secrets are.
         body_file: String = secret(),
         /// Authentication.
         auth: Option<HttpAuth> = object(auth),
@@ -166,7 +167,7 @@ fields! {
         /// Size of the decoded body.
         size: (u64, u64) = object(body_size),
         /// Accepted HTTP versions.
-        version: Vec<String> = list(word(&["1.0", "1.1", "2", "3"])).by_default("any"),
+        version: Vec<String> = list(word(&["1.0", "1.1", "2", "3"])).by_default("every version"),
         _max_duration: () = refused("the time limit belongs to the probe", "set spec.maxDuration"),
     }
 }
