@@ -79,7 +79,9 @@ fn message_template() -> Type<String> {
 fields! {
     struct AlertmanagerFields {
         /// The URLs of all its replicas, without /api/v2/alerts.
-        urls: Vec<String> = list_of(1..=usize::MAX, "URLs", string(url_without_api, "http://alertmanager:9093")).required(),
+        urls: Vec<String> =
+            list_of(1..=usize::MAX, "URLs", string(url_without_api, "http://alertmanager:9093"))
+                .required(),
         /// Authentication.
         auth: Option<ReceiverAuth> = auth(),
         /// TLS options.

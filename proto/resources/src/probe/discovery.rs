@@ -228,7 +228,8 @@ fields! {
         /// each Ingress is a target.
         role: String = word(&["service", "ingress"]).required(),
         /// Kubernetes namespaces to list.
-        namespaces: Vec<String> = list_of(0..=LIST_MAX, "entries", name()).by_default("every namespace"),
+        namespaces: Vec<String> =
+            list_of(0..=LIST_MAX, "entries", name()).by_default("every namespace"),
         /// Kubernetes label selector, such as app=shop,tier!=test.
         selector: String = text(),
         /// URL of another API server; token and ca apply to this server.
