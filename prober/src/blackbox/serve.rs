@@ -150,17 +150,7 @@ fn target(given: &str) -> String {
     if !lower.starts_with("http%3a%2f%2f") && !lower.starts_with("https%3a%2f%2f") {
         return given.to_owned();
     }
-    let mut bytes = Vec::with_capacity(given.len());
-    let mut rest = given.as_bytes();
-    while let Some((first, after)) = rest.split_first() {
-        let byte = after
-            .get(..2)
-            .filter(|_| *first == b'%')
-            .and_then(|h| u8::from_str_radix(std::str::from_utf8(h).ok()?, 16).ok());
-        bytes.push(byte.unwrap_or(*first));
-        rest = if byte.is_some() { &after[2..] } else { after };
-    }
-    String::from_utf8_lossy(&bytes).into_owned()
+    percent_encoding::percent_decode_str(given).decode_utf8_lossy().into_owned()
 }
 
 fn host_conflict(module: &Module, hostname: &str) -> Option<String> {

@@ -201,11 +201,7 @@ async fn send_with_redirects(
 /// Percent-encodes the non-ASCII characters of a URL, as browsers and curl do. Such characters
 /// occur in the URLs of probes and in `Location` headers.
 pub(super) fn ascii_url(url: &[u8]) -> String {
-    let encode = |byte: &u8| match byte {
-        0..=0x7f => char::from(*byte).to_string(),
-        _ => format!("%{byte:02X}"),
-    };
-    url.iter().map(encode).collect()
+    percent_encoding::percent_encode(url, &percent_encoding::AsciiSet::EMPTY).to_string()
 }
 
 /// Returns the TLS options to use after the target redirects to another host. They omit the client
