@@ -1,7 +1,10 @@
 //! The search that a person enters on the dashboard's overview page. The search is stored in the
 //! URL, so that it can be shared as a link.
 
-use std::fmt::Write;
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
+
+/// The bytes that a search's address encodes.
+const ENCODED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_');
 
 /// How the healthy probes are grouped.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
@@ -75,16 +78,7 @@ impl Search {
         if !self.words.is_empty() {
             path.push_str("&q=");
         }
-        for byte in self.words.bytes() {
-            match byte {
-                b'a'..=b'z' | b'A'..=b'Z' | b'0'..=b'9' | b'-' | b'.' | b'_' => {
-                    path.push(byte.into());
-                }
-                _ => {
-                    let _ = write!(path, "%{byte:02X}");
-                }
-            }
-        }
+        path.extend(utf8_percent_encode(&self.words, ENCODED));
         path
     }
 }
