@@ -27,6 +27,21 @@ pub(super) fn frame(kind: u8, flags: u8, stream: u32, payload: &[u8]) -> Vec<u8>
     [&length[1..], &[kind, flags], &stream.to_be_bytes(), payload].concat()
 }
 
+/// Whether these are the first bytes of an HTTP/2 client that has not sent a request yet.
+pub(super) fn lacks_request(received: &[u8]) -> bool {
+    let Some(mut frames) = received.strip_prefix(b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n") else {
+        return false;
+    };
+    while let [a, b, c, kind, ..] = *frames {
+        if kind == HEADERS {
+            return false;
+        }
+        let length = u32::from_be_bytes([0, a, b, c]) as usize;
+        frames = frames.get(9 + length..).unwrap_or_default();
+    }
+    true
+}
+
 fn goaway(last: u32, code: u32) -> Vec<u8> {
     frame(GOAWAY, 0, 0, &[last.to_be_bytes(), code.to_be_bytes()].concat())
 }

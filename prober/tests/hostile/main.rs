@@ -225,8 +225,13 @@ async fn serve_endless_first(
     serve(move |stream, _| send_repeatedly(stream, head, repeated, pause)).await
 }
 
+/// Waits for data. From an HTTP/2 client it waits for the request, because frames for a stream that
+/// is not open yet would be a protocol error of their own.
 async fn read_some(stream: &mut TcpStream) {
-    let _ = stream.read(&mut [0; 4_096]).await;
+    let mut received = Vec::with_capacity(4_096);
+    while stream.read_buf(&mut received).await.is_ok_and(|n| n > 0)
+        && http2::lacks_request(&received)
+    {}
 }
 
 async fn send_repeatedly(
