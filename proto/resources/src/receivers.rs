@@ -7,7 +7,7 @@ use probity_proto::v1::*;
 use crate::credentials::{self, basic, secret};
 use crate::define::*;
 use crate::template;
-use crate::urls::service_url;
+use crate::urls::{http_url, service_url};
 
 /// Limit for the length of an e-mail address (RFC 5321).
 const ADDRESS_BYTES_MAX: usize = 254;
@@ -80,8 +80,7 @@ fields! {
     struct AlertmanagerFields {
         /// The URLs of all its replicas, without /api/v2/alerts.
         urls: Vec<String> =
-            list_of(1..=usize::MAX, "URLs", string(url_without_api, "http://alertmanager:9093"))
-                .required(),
+            list(service_url(url_without_api, "http://alertmanager:9093")).required(),
         /// Authentication.
         auth: Option<ReceiverAuth> = auth(),
         /// TLS options.
@@ -89,7 +88,11 @@ fields! {
     }
 }
 
-fn alertmanager(f: AlertmanagerFields, _: &mut Mistakes) -> Receiver {
+fn alertmanager(f: AlertmanagerFields, mistakes: &mut Mistakes) -> Receiver {
+    if f.urls.is_empty() && f.here.has("urls") {
+        let (path, place) = f.here.at().locate("urls");
+        mistakes.warn(&path, place, "is empty, so no alert is delivered", "add a URL");
+    }
     Receiver::Alertmanager(AlertmanagerReceiver { urls: f.urls, auth: f.auth, tls: f.tls })
 }
 
@@ -98,7 +101,7 @@ fields! {
         /// The integration key of the service.
         routing_key: String = secret().required(),
         /// Needed outside the US region: https://events.eu.pagerduty.com/v2/enqueue.
-        url: String = string(service_url, "https://events.eu.pagerduty.com/v2/enqueue"),
+        url: String = service_url(http_url, "https://events.eu.pagerduty.com/v2/enqueue"),
         /// With this secret, acknowledgements in PagerDuty come back to Probity.
         webhook_secret: String = secret(),
     }
@@ -117,7 +120,7 @@ fields! {
         /// The API key of the integration.
         api_key: String = secret().required(),
         /// Needed outside the US region: https://api.eu.opsgenie.com.
-        url: String = string(url_without_api, "https://api.eu.opsgenie.com"),
+        url: String = service_url(url_without_api, "https://api.eu.opsgenie.com"),
         /// With this secret, acknowledgements in Opsgenie come back to Probity.
         webhook_secret: String = secret(),
     }
@@ -193,7 +196,7 @@ fields! {
     struct WebhookFields {
         /// The URL, as a text or as {secretRef: NAME}.
         url: (String, String) = either(
-            string(service_url, "https://example.com/hook").map(|url| (url, String::new())),
+            service_url(http_url, "https://example.com/hook").map(|url| (url, String::new())),
             secret().map(|name| (String::new(), name)),
         )
         .required(),
@@ -248,7 +251,7 @@ fn tls(f: TlsFields, _: &mut Mistakes) -> ReceiverTls {
 /// Checks a base URL, to which Probity appends the path of the receiver's API. The URL may have a
 /// path prefix, such as the one set by Alertmanager's `--web.route-prefix`.
 fn url_without_api(text: &str) -> Result<String, String> {
-    let url = service_url(text)?;
+    let url = http_url(text)?;
     if let Some(at) = url.find(['?', '#']) {
         return Err(format!("{url:?} must end before {:?}", &url[at..]));
     }

@@ -2,6 +2,8 @@
 
 use url::Url;
 
+use crate::define::{Type, string};
+
 /// Checks the form of a URL that a prober requests. The crate `url` is too strict for these: it
 /// refuses hosts that a probe can use, such as a name in `hosts` that ends in a number.
 pub(crate) fn http_url(text: &str) -> Result<String, String> {
@@ -23,9 +25,18 @@ pub(crate) fn http_url(text: &str) -> Result<String, String> {
     Ok(text.to_owned())
 }
 
-/// Checks a URL that a coordinator requests, with the parser of the coordinator's HTTP client.
-pub(crate) fn service_url(text: &str) -> Result<String, String> {
-    let url = http_url(text)?;
-    Url::parse(&url).map_err(|error| format!("invalid URL {text:?}: {error}"))?;
-    Ok(url)
+/// A URL that a coordinator requests, which `check` reads. One that the coordinator's HTTP client
+/// cannot parse gets only a warning, because a stored resource can have it and be applied again.
+pub(crate) fn service_url(
+    check: fn(&str) -> Result<String, String>,
+    example: &'static str,
+) -> Type<String> {
+    string(check, example).then(|url, at, mistakes| {
+        if let Err(error) = Url::parse(&url) {
+            let (path, place) = at.locate("");
+            let message = format!("no request can be sent to this URL: {error}");
+            mistakes.warn(&path, place, &message, "correct the URL");
+        }
+        Some(url)
+    })
 }

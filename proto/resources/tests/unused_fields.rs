@@ -86,3 +86,16 @@ fn options_of_receivers() {
         ca: {secretRef: a}}";
     check("Receiver", &[(email, "implicit", "none", "email.ca: has no effect")]);
 }
+
+#[test]
+fn receiver_that_a_release_stored_but_that_cannot_work_gets_a_warning() {
+    for (spec, warning) in [
+        ("alertmanager: {urls: []}", "spec.alertmanager.urls: is empty, so no alert is delivered"),
+        (
+            "webhook: {url: 'http://pager:99999/'}",
+            "spec.webhook.url: no request can be sent to this URL: invalid port number",
+        ),
+    ] {
+        assert_eq!(warnings("Receiver", spec), [warning]);
+    }
+}

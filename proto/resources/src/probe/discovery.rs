@@ -13,7 +13,7 @@ use super::tls;
 use crate::credentials::{auth, secret};
 use crate::define::*;
 use crate::inventory::{TARGETS_MAX, is_label_name};
-use crate::urls::service_url;
+use crate::urls::{http_url, service_url};
 
 /// Limit for the names, files, namespaces or labels in one list.
 const LIST_MAX: usize = 100;
@@ -134,7 +134,7 @@ fn refresh() -> Type<u64> {
 fields! {
     struct HttpSdFields {
         /// URL of the list.
-        url: String = string(service_url, "https://inventory.example.com/targets").required(),
+        url: String = service_url(http_url, "https://inventory.example.com/targets").required(),
         /// How often the list is fetched.
         refresh: u64 = refresh().or("60s"),
         /// Authentication. The secrets are stored on the coordinators' hosts.
@@ -233,7 +233,7 @@ fields! {
         /// Kubernetes label selector, such as app=shop,tier!=test.
         selector: String = text(),
         /// URL of another API server; token and ca apply to this server.
-        api_server: String = string(service_url, "https://kubernetes.example.com:6443")
+        api_server: String = service_url(http_url, "https://kubernetes.example.com:6443")
             .by_default("the coordinator's own cluster"),
         /// A bearer token for apiServer.
         token: String = secret(),
