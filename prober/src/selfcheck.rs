@@ -27,8 +27,6 @@ use gateway::{Gateway, default_routes, read};
 const ATTEMPTS_MAX: u32 = 3;
 /// Minimum time between two self-checks, however many bad runs request one.
 const CHECK_GAP: Duration = Duration::from_millis(200);
-/// Number of name servers that are queried. The C library uses the same limit (resolv.conf(5)).
-const SERVERS_MAX: usize = 3;
 /// How many results can be queued for the driver.
 pub(crate) const RESULTS_MAX: usize = 4;
 
@@ -153,25 +151,25 @@ async fn check_once(config: &SelfCheckConfig, worked_before: &mut WorkedBefore) 
         None
     };
     let servers = if config.resolver {
-        name_servers(&std::fs::read_to_string("/etc/resolv.conf").unwrap_or_default())
+        probity_dns::servers_of_host().unwrap_or_default()
     } else {
         Vec::new()
     };
     let answered_by = first_success(servers.iter().map(async |server| {
-        let answers = server_answers(SocketAddr::new(*server, 53), config.timeout).await;
+        let answers = server_answers(*server, config.timeout).await;
         answers.then_some(*server)
     }))
     .await;
     // A name server on this host can answer from its cache, so only a remote one proves that the
     // network works.
-    let works_beyond = answered_by.is_some_and(|server| !server.is_loopback());
+    let works_beyond = answered_by.is_some_and(|server| !server.ip().is_loopback());
     if let Some(gateway) = worked_before.gateway.silent(ping, works_beyond).await {
         return Some(format!("the gateway {gateway} does not answer pings"));
     }
     if config.resolver {
         let answers = answered_by.is_some();
         if worked_before.resolver && !answers {
-            let names: Vec<String> = servers.iter().map(IpAddr::to_string).collect();
+            let names: Vec<String> = servers.iter().map(|s| s.ip().to_string()).collect();
             return Some(format!("none of the name servers {} answers", names.join(", ")));
         }
         worked_before.resolver |= answers;
@@ -212,13 +210,6 @@ fn default_route_is_up(root: &Path) -> bool {
     // Tunnels report the state "unknown", which counts as up.
     let state = |interface: &str| read(root, &format!("sys/class/net/{interface}/operstate"));
     default_routes(root).iter().any(|route| state(&route.interface).trim() != "down")
-}
-
-fn name_servers(resolv_conf: &str) -> Vec<IpAddr> {
-    let servers = resolv_conf
-        .lines()
-        .filter_map(|line| line.trim().strip_prefix("nameserver")?.trim().parse().ok());
-    servers.take(SERVERS_MAX).collect()
 }
 
 /// Whether a name server answers a query for the root's NS records (RFC 1035, section 4.1).
@@ -304,16 +295,6 @@ mod tests {
             "the kernel's own unreachable route does not count"
         );
         assert!(!has_default_route("", "", &[]));
-    }
-
-    #[test]
-    fn name_servers_are_parsed_as_in_the_c_library() {
-        let text = "# nameserver 9.9.9.9\nsearch example.com\nnameserver 10.0.0.2\n \
-            nameserver\t::1 \nnameserver nonsense\nnameserver 1.1.1.1\nnameserver 8.8.8.8\n";
-        assert_eq!(
-            name_servers(text).iter().map(IpAddr::to_string).collect::<Vec<_>>(),
-            ["10.0.0.2", "::1", "1.1.1.1"]
-        );
     }
 
     /// Starts a name server that answers with this code. It sends an invalid message before each

@@ -123,7 +123,8 @@ pub(super) fn render(request: &ProbeRequest<'_>, result: &RunResult, verdict: &V
 }
 
 fn peer(result: &RunResult) -> Option<IpAddr> {
-    result.peer.parse::<SocketAddr>().map(|a| a.ip()).or_else(|_| result.peer.parse()).ok()
+    let address = result.peer.parse::<SocketAddr>().ok();
+    address.or_else(|| crate::net::host_address(&result.peer)).map(|a| a.ip())
 }
 
 fn addresses(out: &mut Samples, result: &RunResult) {

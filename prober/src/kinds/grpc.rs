@@ -114,7 +114,9 @@ async fn call(
     attempt.phases.begin("request");
     let broken = |e: hyper::Error| super::http::failure(&e);
     let scheme = if check.tls.is_some() { "https" } else { "http" };
-    let uri: Uri = format!("{scheme}://{}{METHOD}", check.address).parse().map_err(|_| {
+    let (host, port) = net::host_port(&check.address)?;
+    let authority = probity_dns::Host::parse(host).with_port(port);
+    let uri: Uri = format!("{scheme}://{authority}{METHOD}").parse().map_err(|_| {
         Failure::new(
             Reason::Unsupported,
             format!("invalid address {:?} (want host:port)", check.address),

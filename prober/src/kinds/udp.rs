@@ -4,7 +4,6 @@
 use std::time::Duration;
 
 use probity_proto::v1::{Reason, UdpCheck};
-use std::net::SocketAddr;
 use tokio::time::timeout_at;
 
 use crate::net;
@@ -18,7 +17,7 @@ const TIMEOUT_MARGIN: Duration = Duration::from_millis(5);
 
 pub(crate) async fn run(attempt: &mut Attempt<'_>, check: &UdpCheck) -> Result<(), Failure> {
     let (host, port) = net::host_port(&check.address)?;
-    let peer = SocketAddr::new(attempt.one_address(host).await?, port);
+    let peer = attempt.one_address(host, port).await?;
     let expected = attempt.context.patterns.regex(&check.expect)?;
     attempt.phases.begin("first_byte");
     let datagrams = attempt.udp(peer).await?;

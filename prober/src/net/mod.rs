@@ -13,12 +13,12 @@ use std::time::Duration;
 
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
+use probity_dns::{Family, Host};
 use probity_proto::v1::{AddressFamily, NetOptions, Reason};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::{TcpSocket, TcpStream, UdpSocket};
 use tokio_rustls::client::TlsStream;
 
-use crate::net::resolve::Wanted;
 pub(crate) use crate::run::failure::{error_with_causes, io_reason};
 use crate::run::{Attempt, Failure, ProbeContext};
 
@@ -39,35 +39,53 @@ pub(crate) fn host_port(address: &str) -> Result<(&str, u16), Failure> {
         })
 }
 
+/// Changes the port of an address, and keeps its zone.
+pub(crate) fn with_port(mut address: SocketAddr, port: u16) -> SocketAddr {
+    address.set_port(port);
+    address
+}
+
+/// Writes an address without its port, but with its zone: `10.0.0.1` or `fe80::5%2`.
+pub(crate) fn host_text(address: SocketAddr) -> String {
+    match address {
+        SocketAddr::V6(v6) if v6.scope_id() != 0 => format!("{}%{}", v6.ip(), v6.scope_id()),
+        SocketAddr::V4(_) | SocketAddr::V6(_) => address.ip().to_string(),
+    }
+}
+
+/// Reads a host that is an address, such as the result of [`host_text`].
+pub(crate) fn host_address(text: &str) -> Option<SocketAddr> {
+    match Host::parse(text) {
+        Host::Address(ip, zone) => probity_dns::socket_address(ip, zone).ok(),
+        Host::Name(_) => None,
+    }
+}
+
 impl Attempt<'_> {
     /// Resolves a host. Returns the addresses that the policy allows, in the order in which to try
-    /// them.
-    pub(crate) async fn resolve(&mut self, host: &str) -> Result<Vec<IpAddr>, Failure> {
+    /// them. Their port is 0. They are socket addresses, because an IPv6 address can have a zone.
+    pub(crate) async fn resolve(&mut self, host: &str) -> Result<Vec<SocketAddr>, Failure> {
         self.phases.begin("resolve");
         self.resolver_allowed()?;
         let source: Option<IpAddr> = self.net.source_address.parse().ok();
         let wanted = match (self.family, source) {
-            (AddressFamily::V4, _) => Wanted::V4,
-            (AddressFamily::V6, _) => Wanted::V6,
+            (AddressFamily::V4, _) => Family::V4,
+            (AddressFamily::V6, _) => Family::V6,
             // The source address can only reach addresses of its own family.
             (_, Some(source)) => {
                 if source.is_ipv4() {
-                    Wanted::V4
+                    Family::V4
                 } else {
-                    Wanted::V6
+                    Family::V6
                 }
             }
-            _ => Wanted::Any,
+            _ => Family::Any,
         };
         let roots = self.context.tls.roots();
-        let mut found = self
-            .context
-            .resolvers
-            .lookup(host, wanted, self.net, roots)
-            .await
-            .map_err(|(reason, message)| Failure::new(reason, message))?;
-        let first = found.first().copied();
-        found.retain(|ip| self.context.policy.allows(*ip));
+        let resolvers = &self.context.resolvers;
+        let mut found = resolvers.lookup(host, wanted, self.net, roots, self.deadline).await?;
+        let first = found.first().map(SocketAddr::ip);
+        found.retain(|address| self.context.policy.allows(address.ip()));
         if let (true, Some(first)) = (found.is_empty(), first) {
             self.peer = first.to_string();
             self.allowed(first)?;
@@ -93,7 +111,7 @@ impl Attempt<'_> {
     /// Connects by TCP to the address that answers first.
     pub(crate) async fn connect(
         &mut self,
-        addresses: &[IpAddr],
+        addresses: &[SocketAddr],
         port: u16,
     ) -> Result<TcpStream, Failure> {
         let net = self.net;
@@ -104,14 +122,14 @@ impl Attempt<'_> {
     /// before has failed, or after a delay.
     pub(crate) async fn race<T, F: Future<Output = io::Result<T>>>(
         &mut self,
-        addresses: &[IpAddr],
+        addresses: &[SocketAddr],
         port: u16,
         open: impl Fn(SocketAddr) -> F,
     ) -> Result<T, Failure> {
         self.phases.begin("connect");
-        if let [ip] = *addresses {
+        if let [only] = *addresses {
             // Usually there is only one address, so no race is needed.
-            let address = SocketAddr::new(ip, port);
+            let address = with_port(only, port);
             self.peer = address.to_string();
             return match open(address).await {
                 Ok(opened) => {
@@ -126,9 +144,8 @@ impl Attempt<'_> {
         } else {
             Duration::from_micros(self.net.attempt_delay_us)
         };
-        self.peer =
-            addresses.first().map(|ip| SocketAddr::new(*ip, port).to_string()).unwrap_or_default();
-        let mut waiting = addresses.iter().map(|ip| SocketAddr::new(*ip, port));
+        self.peer = addresses.first().map(|a| with_port(*a, port).to_string()).unwrap_or_default();
+        let mut waiting = addresses.iter().map(|a| with_port(*a, port));
         let mut tries = FuturesUnordered::new();
         let mut last = Failure::new(Reason::ConnectError, "no address to connect to");
         loop {
@@ -163,16 +180,21 @@ impl Attempt<'_> {
     /// Picks one address of the host, because a protocol without connections cannot use Happy
     /// Eyeballs. Returns the first address that has a route (RFC 6724, section 6, rule 1). If none
     /// has a route, returns the first address.
-    pub(crate) async fn one_address(&mut self, host: &str) -> Result<IpAddr, Failure> {
+    pub(crate) async fn one_address(
+        &mut self,
+        host: &str,
+        port: u16,
+    ) -> Result<SocketAddr, Failure> {
         let addresses = self.resolve(host).await?;
         let first = addresses
             .first()
             .copied()
             .ok_or_else(|| Failure::new(Reason::DnsNoAddress, format!("{host} has no address")))?;
         if addresses.len() == 1 {
-            return Ok(first);
+            return Ok(with_port(first, port));
         }
-        Ok(addresses.into_iter().find(|ip| has_route(self.net, *ip)).unwrap_or(first))
+        let routed = addresses.into_iter().find(|address| has_route(self.net, *address));
+        Ok(with_port(routed.unwrap_or(first), port))
     }
 
     /// Opens a UDP socket to a peer, from the source that the probe names.
@@ -305,12 +327,12 @@ pub(crate) async fn udp_socket(net: &NetOptions, peer: SocketAddr) -> io::Result
 
 /// Whether this host has a route to an address. Connecting a UDP socket looks up the route and
 /// sends nothing.
-fn has_route(net: &NetOptions, ip: IpAddr) -> bool {
-    let peer = SocketAddr::new(ip, 9);
+fn has_route(net: &NetOptions, address: SocketAddr) -> bool {
+    let peer = with_port(address, 9);
     let connected = || {
         let socket =
             socket2::Socket::new(socket2::Domain::for_address(peer), socket2::Type::DGRAM, None)?;
-        bind(&socket, net, ip)?;
+        bind(&socket, net, peer.ip())?;
         socket.connect(&peer.into())
     };
     connected().is_ok()
@@ -347,12 +369,12 @@ pub(crate) fn bind(socket: &socket2::Socket, net: &NetOptions, peer: IpAddr) -> 
 }
 
 /// Alternates between the address families. IPv6 comes first unless the probe prefers IPv4.
-fn interleave(addresses: Vec<IpAddr>, family: AddressFamily) -> Vec<IpAddr> {
+fn interleave(addresses: Vec<SocketAddr>, family: AddressFamily) -> Vec<SocketAddr> {
     if let [_] = addresses.as_slice() {
         return addresses;
     }
     let v4_first = family == AddressFamily::PreferV4;
-    let (first, second): (Vec<IpAddr>, Vec<IpAddr>) =
+    let (first, second): (Vec<_>, Vec<_>) =
         addresses.into_iter().partition(|ip| ip.is_ipv4() == v4_first);
     let longest = first.len().max(second.len());
     (0..longest).flat_map(|i| [first.get(i), second.get(i)]).flatten().copied().collect()
@@ -364,8 +386,8 @@ mod tests {
 
     #[test]
     fn address_families_alternate() {
-        let ips = |texts: &[&str]| -> Vec<IpAddr> {
-            texts.iter().map(|t| t.parse().expect("an address")).collect()
+        let ips = |texts: &[&str]| -> Vec<SocketAddr> {
+            texts.iter().map(|t| SocketAddr::new(t.parse().expect("an address"), 0)).collect()
         };
         let found = ips(&["1.1.1.1", "1.1.1.2", "::1", "1.1.1.3"]);
         assert_eq!(

@@ -13,6 +13,7 @@ use std::net::IpAddr;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use probity_dns::Host;
 use probity_proto::v1::{HttpProxy, Reason};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
@@ -36,12 +37,13 @@ pub(crate) async fn connect(
 ) -> Result<TcpStream, Failure> {
     // The proxy resolves names. Only addresses and localhost can be checked against the address
     // policy here.
-    match host.trim_matches(['[', ']']).parse::<IpAddr>() {
-        Ok(ip) => attempt.allowed(ip)?,
-        Err(_) if host.eq_ignore_ascii_case("localhost") => {
+    let host = &Host::parse(host);
+    match host {
+        Host::Address(ip, _) => attempt.allowed(*ip)?,
+        Host::Name(name) if probity_dns::is_localhost(name) => {
             attempt.allowed(IpAddr::from([127, 0, 0, 1]))?
         }
-        Err(_) => {}
+        Host::Name(_) => {}
     }
     let password = if proxy.username.is_empty() {
         String::new()
@@ -98,7 +100,7 @@ async fn connect_by_http(
     attempt: &mut Attempt<'_>,
     proxy: &HttpProxy,
     address: &str,
-    host: &str,
+    host: &Host<'_>,
     port: u16,
     tunnel: bool,
     password: &str,
@@ -115,7 +117,8 @@ async fn connect_by_http(
             STANDARD.encode(format!("{}:{password}", proxy.username))
         )
     };
-    let request = format!("CONNECT {host}:{port} HTTP/1.1\r\nHost: {host}:{port}\r\n{auth}\r\n");
+    let target = host.with_port(port);
+    let request = format!("CONNECT {target} HTTP/1.1\r\nHost: {target}\r\n{auth}\r\n");
     stream.write_all(request.as_bytes()).await.map_err(io_error)?;
     let mut head = Vec::new();
     while !head.ends_with(b"\r\n\r\n") {
@@ -141,16 +144,16 @@ async fn connect_by_socks5(
     attempt: &mut Attempt<'_>,
     proxy: &HttpProxy,
     address: &str,
-    host: &str,
+    host: &Host<'_>,
     port: u16,
     password: &str,
 ) -> Result<TcpStream, Failure> {
     let mut stream = connect_to_proxy(attempt, address).await?;
     authenticate_by_socks5(&mut stream, &proxy.username, password).await?;
-    let target = match host.trim_matches(['[', ']']).parse::<IpAddr>() {
-        Ok(IpAddr::V4(v4)) => [&[1], &v4.octets()[..]].concat(),
-        Ok(IpAddr::V6(v6)) => [&[4], &v6.octets()[..]].concat(),
-        Err(_) => {
+    let target = match host {
+        Host::Address(IpAddr::V4(v4), _) => [&[1], &v4.octets()[..]].concat(),
+        Host::Address(IpAddr::V6(v6), _) => [&[4], &v6.octets()[..]].concat(),
+        Host::Name(host) => {
             let length = u8::try_from(host.len())
                 .map_err(|_| proxy_error("a host name may have at most 255 bytes"))?;
             [&[3, length], host.as_bytes()].concat()

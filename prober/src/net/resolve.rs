@@ -5,228 +5,136 @@
 //! Answers are never cached, so that a probe sees the current addresses. Connections for DNS over
 //! TLS and DNS over HTTPS stay open between runs.
 
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
+use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
-use std::time::Duration;
 
-use hickory_resolver::net::{DnsError, NetError};
-use hickory_resolver::proto::op::ResponseCode;
-use probity_dns::{Options, RData, RecordType, Resolver};
+use probity_dns::{Error, Family, Host, Resolver};
 use probity_proto::reason::Class;
 use probity_proto::v1::{NetOptions, Reason, ResolverServer, ResolverTransport};
+use tokio::time::Instant;
 
 use crate::cache::Cache;
+use crate::run::failure::{Failure, io_reason};
 
 /// Limits the cache of resolvers for probes that name their own DNS servers. The cache has two
 /// generations, each with up to this many resolvers. An evicted resolver is created again when a
 /// run needs it.
 const RESOLVERS_MAX: usize = 256;
-/// How many times a failed query is retried within a run.
-const RETRIES: usize = 1;
-/// How long a DNS lookup waits for its second answer, once the first has arrived (RFC 8305, section
-/// 3). A lookup expects two answers when it asks for both IPv4 and IPv6 addresses.
-const RESOLUTION_DELAY: Duration = Duration::from_millis(50);
-
-/// The wanted address family.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Wanted {
-    V4,
-    V6,
-    Any,
-}
 
 type Servers = (Vec<ResolverServer>, String);
 
-/// The DNS resolvers: one for this host, and a cache of resolvers for probes that name their own
-/// DNS servers.
+/// A cache of resolvers for probes that name their own DNS servers.
 #[derive(Debug)]
-pub(crate) struct Resolvers {
-    system: Result<Resolver, String>,
-    named: Cache<Servers, Arc<Resolver>>,
-}
+pub(crate) struct Resolvers(Cache<Servers, Arc<Resolver>>);
 
 impl Resolvers {
-    /// Creates the resolver from the configuration of the host.
-    pub(crate) fn system() -> Resolvers {
-        let system = Resolver::of_host(Options { retries: Some(RETRIES), ..Options::default() });
-        Resolvers { system, named: Cache::new(RESOLVERS_MAX) }
+    pub(crate) fn new() -> Resolvers {
+        Resolvers(Cache::new(RESOLVERS_MAX))
     }
 
-    /// Returns the addresses of a host. An IP address is returned as it is. A name is looked up in
-    /// the probe's `hosts` option first, then in DNS.
+    /// Returns the addresses of a host, each with its zone and with the port 0. A name is looked up
+    /// in the probe's `hosts` option first.
     pub(crate) async fn lookup(
         &self,
         host: &str,
-        wanted: Wanted,
+        family: Family,
         options: &NetOptions,
         roots: &rustls::RootCertStore,
-    ) -> Result<Vec<IpAddr>, (Reason, String)> {
-        let literal = host.trim_start_matches('[').trim_end_matches(']');
-        if let Ok(ip) = literal.parse() {
-            return keep_family(vec![ip], host, wanted);
+        deadline: Instant,
+    ) -> Result<Vec<SocketAddr>, Failure> {
+        let failed = |error: Error| Failure::new(reason(&error), format!("{host}: {error}"));
+        let (found, zone) = match Host::parse(host) {
+            Host::Address(ip, zone) => (vec![ip], zone),
+            Host::Name(name) => match given_address(options, &name)? {
+                Some(ip) => (vec![ip], None),
+                // As in curl, this name has both families, whatever the hosts file says.
+                None if name == "localhost" => (probity_dns::LOOPBACK.to_vec(), None),
+                None => {
+                    let named = self.named(options, roots)?;
+                    let of_host = Resolver::OF_HOST;
+                    let resolver = named.as_deref().unwrap_or(&of_host);
+                    let time = deadline.saturating_duration_since(Instant::now());
+                    (resolver.addresses(&name, family, time).await.map_err(failed)?, None)
+                }
+            },
+        };
+        let found = found.into_iter().filter_map(|ip| family.select(ip));
+        let found = found.map(|ip| probity_dns::socket_address(ip, zone).map_err(failed));
+        let found = found.collect::<Result<Vec<_>, _>>()?;
+        if found.is_empty() {
+            let family = if family == Family::V4 { "IPv4" } else { "IPv6" };
+            let message = format!("{host} has no {family} address");
+            return Err(Failure::new(Reason::DnsNoAddress, message));
         }
-        if let Some(given) = options.hosts.get(&literal.to_ascii_lowercase()) {
-            let ip = given.parse().map_err(|_| {
-                (Reason::DnsError, format!("invalid IP address {given:?} for the host {host}"))
-            })?;
-            return keep_family(vec![ip], host, wanted);
-        }
-        if literal.eq_ignore_ascii_case("localhost") {
-            return keep_family(
-                vec![Ipv6Addr::LOCALHOST.into(), Ipv4Addr::LOCALHOST.into()],
-                host,
-                wanted,
-            );
-        }
+        Ok(found)
+    }
+
+    /// The resolver of a probe that names its own servers.
+    fn named(
+        &self,
+        options: &NetOptions,
+        roots: &rustls::RootCertStore,
+    ) -> Result<Option<Arc<Resolver>>, Failure> {
         if options.resolver_servers.is_empty() {
-            let resolver = self.system.as_ref().map_err(|e| {
-                (Reason::DnsError, format!("this host has no usable resolver configuration: {e}"))
-            })?;
-            return query(resolver, host, wanted).await;
+            return Ok(None);
         }
         let key = (options.resolver_servers.clone(), options.resolver_ca_pem.clone());
-        let resolver = self
-            .named
-            .get_or_insert_with(&key, || named(&key, roots))
-            .map_err(|e| (Reason::DnsError, e))?;
-        query(&resolver, host, wanted).await
+        let resolver = self.0.get_or_insert_with(&key, || create(&key, roots));
+        resolver.map(Some).map_err(|e| Failure::new(Reason::DnsError, e))
     }
+}
+
+/// The address that the probe's `hosts` option gives to a name. The option may spell an
+/// international name in Unicode.
+fn given_address(options: &NetOptions, name: &str) -> Result<Option<IpAddr>, Failure> {
+    let given = options.hosts.get(name).or_else(|| {
+        let mut international = options.hosts.iter().filter(|(key, _)| !key.is_ascii());
+        international.find(|(key, _)| Host::parse(key).into_text() == name).map(|(_, ip)| ip)
+    });
+    let parse = |given: &String| {
+        let message = || format!("invalid IP address {given:?} for the host {name}");
+        given.parse().map_err(|_| Failure::new(Reason::DnsError, message()))
+    };
+    given.map(parse).transpose()
 }
 
 /// Creates a resolver that asks only the servers that the probe names.
-fn named(
+fn create(
     (servers, ca_pem): &Servers,
     roots: &rustls::RootCertStore,
 ) -> Result<Arc<Resolver>, String> {
-    // The probe wants the answers of its servers, even for names in the hosts file.
-    let mut options = Options { retries: Some(RETRIES), ignores_hosts_file: true, tls: None };
     let secure = |s: &ResolverServer| {
         matches!(s.transport(), ResolverTransport::Tls | ResolverTransport::Https)
     };
-    if servers.iter().any(secure) {
-        let mut roots = roots.clone();
-        crate::tls::add_pem(&mut roots, ca_pem).map_err(|e| format!("resolver.ca: {e}"))?;
-        let tls = rustls::ClientConfig::builder_with_provider(Arc::new(
-            rustls::crypto::ring::default_provider(),
-        ))
-        .with_safe_default_protocol_versions()
-        .map_err(|e| e.to_string())?
-        .with_root_certificates(roots)
-        .with_no_client_auth();
-        options.tls = Some(tls);
+    if !servers.iter().any(secure) {
+        return Resolver::of_servers(servers, None).map(Arc::new);
     }
-    Resolver::of_servers(servers, options).map(Arc::new)
+    let mut roots = roots.clone();
+    crate::tls::add_pem(&mut roots, ca_pem).map_err(|e| format!("resolver.ca: {e}"))?;
+    let tls = rustls::ClientConfig::builder_with_provider(Arc::new(
+        rustls::crypto::ring::default_provider(),
+    ))
+    .with_safe_default_protocol_versions()
+    .map_err(|e| e.to_string())?
+    .with_root_certificates(roots)
+    .with_no_client_auth();
+    Resolver::of_servers(servers, Some(&tls)).map(Arc::new)
 }
 
-/// Queries IPv4 and IPv6 addresses at the same time. After the first successful answer, it waits at
-/// most [`RESOLUTION_DELAY`] for the other.
-async fn query(
-    resolver: &Resolver,
-    host: &str,
-    wanted: Wanted,
-) -> Result<Vec<IpAddr>, (Reason, String)> {
-    let failed = |e: NetError| (reason(&e), format!("{host}: {e}"));
-    match wanted {
-        Wanted::V4 => return lookup_type(resolver, host, RecordType::A).await.map_err(failed),
-        Wanted::V6 => return lookup_type(resolver, host, RecordType::AAAA).await.map_err(failed),
-        Wanted::Any => {}
-    }
-    let v4 = lookup_type(resolver, host, RecordType::A);
-    let v6 = lookup_type(resolver, host, RecordType::AAAA);
-    tokio::pin!(v4);
-    tokio::pin!(v6);
-    let (v6, v4) = tokio::select! {
-        found = &mut v6 => match found {
-            Ok(found) => {
-                let other = tokio::time::timeout(RESOLUTION_DELAY, v4).await;
-                (Ok(found), other.unwrap_or(Ok(Vec::new())))
-            }
-            Err(e) => (Err(e), v4.await),
-        },
-        found = &mut v4 => match found {
-            Ok(found) => {
-                let other = tokio::time::timeout(RESOLUTION_DELAY, v6).await;
-                (other.unwrap_or(Ok(Vec::new())), Ok(found))
-            }
-            Err(e) => (v6.await, Err(e)),
-        },
-    };
-    match (v6, v4) {
-        (Ok(mut v6), Ok(v4)) => {
-            v6.extend(v4);
-            if v6.is_empty() {
-                Err((Reason::DnsNoAddress, format!("{host} has no address")))
-            } else {
-                Ok(v6)
-            }
-        }
-        (Ok(found), Err(_)) | (Err(_), Ok(found)) if !found.is_empty() => Ok(found),
-        (_, Err(e)) | (Err(e), _) => Err(failed(e)),
-    }
-}
-
-async fn lookup_type(
-    resolver: &Resolver,
-    host: &str,
-    record_type: RecordType,
-) -> Result<Vec<IpAddr>, NetError> {
-    let found = resolver.query(host, record_type).await?;
-    let ip = |data: &RData| match data {
-        RData::A(a) => Some(IpAddr::V4(a.0)),
-        RData::AAAA(aaaa) => Some(IpAddr::V6(aaaa.0)),
-        _ => None,
-    };
-    Ok(found.answers().iter().filter_map(|r| ip(&r.data)).collect())
-}
-
-fn keep_family(
-    addresses: Vec<IpAddr>,
-    host: &str,
-    wanted: Wanted,
-) -> Result<Vec<IpAddr>, (Reason, String)> {
-    let fits = |ip: &IpAddr| match wanted {
-        Wanted::V4 => ip.is_ipv4(),
-        Wanted::V6 => ip.is_ipv6(),
-        Wanted::Any => true,
-    };
-    let found: Vec<IpAddr> = addresses.into_iter().filter(fits).collect();
-    let family = if wanted == Wanted::V4 { "IPv4" } else { "IPv6" };
-    if found.is_empty() {
-        Err((Reason::DnsNoAddress, format!("{host} has no {family} address")))
-    } else {
-        Ok(found)
-    }
-}
-
-fn reason(error: &NetError) -> Reason {
+fn reason(error: &Error) -> Reason {
     match error {
-        NetError::Timeout => Reason::DnsTimeout,
-        e if e.is_nx_domain() => Reason::DnsNxdomain,
-        e if e.is_no_records_found() => match e {
-            NetError::Dns(DnsError::NoRecordsFound(none)) => {
-                code_reason(none.response_code).unwrap_or(Reason::DnsNoAddress)
-            }
-            _ => Reason::DnsNoAddress,
-        },
-        NetError::Dns(DnsError::ResponseCode(found)) => {
-            code_reason(*found).unwrap_or(Reason::DnsError)
-        }
+        Error::Timeout => Reason::DnsTimeout,
+        Error::NoSuchName => Reason::DnsNxdomain,
+        Error::NoRecords => Reason::DnsNoAddress,
+        Error::ServerFailure => Reason::DnsServfail,
+        Error::Refused => Reason::DnsRefused,
         // This host has no free descriptor, port or buffer. The DNS server did not fail.
-        NetError::Io(e) => match crate::run::failure::io_reason(e, Reason::DnsError) {
+        Error::Io(e) => match io_reason(e, Reason::DnsError) {
             reason if reason.class() == Class::Missed => reason,
             _ => Reason::DnsError,
         },
-        NetError::Busy => Reason::Overloaded,
-        _ => Reason::DnsError,
-    }
-}
-
-fn code_reason(code: ResponseCode) -> Option<Reason> {
-    match code {
-        ResponseCode::ServFail => Some(Reason::DnsServfail),
-        ResponseCode::Refused => Some(Reason::DnsRefused),
-        ResponseCode::NXDomain => Some(Reason::DnsNxdomain),
-        ResponseCode::NoError => None,
-        _ => Some(Reason::DnsError),
+        Error::UnknownZone(_) => Reason::ProberError,
+        Error::Busy => Reason::Overloaded,
+        Error::InvalidName | Error::Other(_) => Reason::DnsError,
     }
 }

@@ -73,7 +73,7 @@ impl ProbeContext {
     pub fn new(config: ContextConfig) -> ProbeContext {
         ProbeContext {
             policy: config.address_policy,
-            resolvers: Resolvers::system(),
+            resolvers: Resolvers::new(),
             secrets: Secrets::new(config.secrets_dir, config.secrets_need_allow, config.secrets)
                 .without(config.own_secrets),
             tls: tls::Tls::load(),

@@ -118,7 +118,7 @@ impl Attempt<'_> {
         let key = (options.clone(), alpn.iter().map(|p| p.to_vec()).collect(), identity);
         let made = tls.configs.get_or_insert_with(&key, || tls.build_config(&key))?;
         let name = if options.server_name.is_empty() { host } else { &options.server_name };
-        let name = name.trim_start_matches('[').trim_end_matches(']').to_owned();
+        let name = probity_dns::Host::parse(name).into_text().into_owned();
         let server_name = ServerName::try_from(name.clone()).map_err(|_| {
             Failure::new(Reason::TlsNameMismatch, format!("{name:?} is not a valid server name"))
         })?;

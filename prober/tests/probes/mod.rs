@@ -6,6 +6,7 @@ mod budget;
 mod frame;
 mod http;
 mod http3;
+mod names;
 mod overload;
 mod secrets;
 mod tcp;

@@ -17,7 +17,7 @@
 //! - HTTP framing, HTTP/2 and gRPC frames
 //! - QUIC and HTTP/3 (quinn and h3)
 //! - the HTTP client that queries Kubernetes
-//! - the DNS client that looks up SRV records
+//! - the DNS client for servers that a probe or a discovery names
 //!
 //! We do fuzz our own code that reads the libraries' results, partly through real sockets. For
 //! headers, bodies, redirects and expectations, HTTP/3 uses the same code as the other HTTP
@@ -93,6 +93,8 @@ macro_rules! entries {
 entries! {
     dns_message: "answers of DNS servers: prober/src/kinds/dns/answer.rs",
         probity_prober::fuzz::dns, entries::dns_seeds;
+    name_lookup: "hosts, /etc/hosts, /etc/resolv.conf, and answers of this host's DNS servers: \
+        proto/runtime/resolver", probity_dns::fuzz, entries::lookup_seeds;
     icmp_packet: "ICMP and ICMPv6 messages, and the packets that they quote: \
         prober/src/kinds/icmp/packet.rs", probity_prober::fuzz::icmp, entries::icmp_seeds;
     certificate: "certificates of servers: prober/src/tls/certificate.rs",

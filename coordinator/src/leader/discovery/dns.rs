@@ -1,25 +1,35 @@
 //! Discovers targets from SRV records (RFC 2782). A target is the name and the port of a record.
 //! Priority and weight are ignored, because every target is checked.
 
-use probity_dns::{Options, RData, RecordType, Resolver};
+use std::time::Duration;
+
+use probity_dns::{Host, RData, RecordType, Resolver};
 use probity_proto::v1::{DnsSrvDiscovery, ResolverServer};
 use probity_resources::discovery::{ADDRESS, Found, Inventory};
 
 use crate::egress::Policy;
 
 /// Queries the SRV records of all names in `srv`. If one query fails, the whole discovery fails,
-/// because a partial result would look as if the missing targets had been removed.
-pub(super) async fn query(policy: Policy, srv: &DnsSrvDiscovery) -> Result<Inventory, String> {
+/// because a partial result would look as if the missing targets had been removed. `time` is
+/// how long the caller waits for all queries.
+pub(super) async fn query(
+    policy: Policy,
+    srv: &DnsSrvDiscovery,
+    time: Duration,
+) -> Result<Inventory, String> {
     let resolver = resolver(policy, &srv.servers)?;
+    let time = time / srv.names.len().max(1) as u32;
     let mut found = Inventory::default();
     for name in &srv.names {
         // The final dot keeps the resolver from trying search domains.
-        let query = format!("{}.", name.trim_end_matches('.'));
-        let answer =
-            resolver.query(&query, RecordType::SRV).await.map_err(|e| format!("{name}: {e}"))?;
-        for record in answer.answers() {
-            let RData::SRV(srv) = &record.data else { continue };
-            let target = srv.target.to_string();
+        let query = format!("{}.", Host::parse(name).into_text().trim_end_matches('.'));
+        let answer = resolver
+            .records(&query, RecordType::SRV, time)
+            .await
+            .map_err(|e| format!("{name}: {e}"))?;
+        for record in &answer {
+            let RData::SRV(srv) = record else { continue };
+            let target = srv.target.to_ascii();
             // RFC 2782: this target means "The service is decidedly not available at this domain."
             if target == "." {
                 continue;
@@ -38,12 +48,8 @@ pub(super) async fn query(policy: Policy, srv: &DnsSrvDiscovery) -> Result<Inven
 }
 
 fn resolver(policy: Policy, servers: &[ResolverServer]) -> Result<Resolver, String> {
-    if servers.is_empty() {
-        return Resolver::of_host(Options::default())
-            .map_err(|e| format!("no resolver on this host: {e}"));
-    }
     for server in servers {
         policy.check(probity_dns::address_of(server)?.ip())?;
     }
-    Resolver::of_servers(servers, Options::default())
+    Resolver::of_servers(servers, None)
 }

@@ -52,7 +52,7 @@ async fn query_source(
     match source {
         Source::Http(http) => http::query(sources, http, refresh).await,
         Source::File(file) => file::query(sources, file).await,
-        Source::DnsSrv(srv) => dns::query(sources.policy, srv).await,
+        Source::DnsSrv(srv) => dns::query(sources.policy, srv, TIMEOUT).await,
         #[cfg(feature = "kubernetes")]
         Source::Kubernetes(kubernetes) => kubernetes::query(sources, kubernetes).await,
         #[cfg(not(feature = "kubernetes"))]

@@ -12,6 +12,7 @@ use std::net::{IpAddr, SocketAddr};
 
 use hickory_proto::op::{Edns, Message, Query};
 use hickory_proto::rr::{DNSClass, RData, RecordType};
+use probity_dns::Host;
 use probity_proto::v1::{DnsCheck, DnsExpect, DnsTransport, NetOptions, Reason, ResolverTransport};
 use probity_resources::record_type_number;
 
@@ -59,7 +60,7 @@ async fn select_server(attempt: &mut Attempt<'_>, check: &DnsCheck) -> Result<Se
 
 /// Resolves the server's host to an address that the address policy allows.
 async fn resolve_server(attempt: &mut Attempt<'_>, mut server: Server) -> Result<Server, Failure> {
-    server.address.set_ip(attempt.one_address(&server.host).await?);
+    server.address = attempt.one_address(&server.host, server.address.port()).await?;
     attempt.peer = server.address.to_string();
     Ok(server)
 }
@@ -77,27 +78,16 @@ fn default_resolver(net: &NetOptions, transport: DnsTransport) -> Result<Server,
         };
         return Ok(Server {
             transport,
-            host: address.ip().to_string(),
+            host: net::host_text(address),
             address,
             path: configured.path.clone(),
         });
     }
-    let no_resolver = |why: String| {
-        Failure::new(Reason::ProberError, format!("this host has no DNS resolver: {why}"))
-    };
-    let (config, _) = hickory_resolver::system_conf::read_system_conf()
-        .map_err(|e| no_resolver(e.to_string()))?;
-    let first = config
-        .name_servers()
-        .first()
-        .ok_or_else(|| no_resolver("/etc/resolv.conf lists none".to_owned()))?;
-    let port = first.connections.first().map_or(53, |c| c.port);
-    Ok(Server {
-        transport,
-        host: first.ip.to_string(),
-        address: SocketAddr::new(first.ip, port),
-        path: String::new(),
-    })
+    let servers = probity_dns::servers_of_host().map_err(|e| {
+        Failure::new(Reason::ProberError, format!("cannot read /etc/resolv.conf: {e}"))
+    })?;
+    let address = servers[0];
+    Ok(Server { transport, host: net::host_text(address), address, path: String::new() })
 }
 
 /// Splits `host:port`. Without a port, the default port of the transport applies. An IPv6 address
@@ -108,7 +98,7 @@ fn host_and_port(server: &str, transport: DnsTransport) -> (&str, u16) {
         DnsTransport::Tls => 853,
         DnsTransport::Https => 443,
     };
-    if server.parse::<IpAddr>().is_ok() {
+    if matches!(Host::parse(server), Host::Address(..)) {
         return (server, default);
     }
     net::host_port(server).unwrap_or((server, default))

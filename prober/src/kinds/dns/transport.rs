@@ -4,7 +4,7 @@
 //! hickory-proto encodes the messages. Hickory's client is not used, because it repeats queries and
 //! does not show how long the connection and the TLS handshake took.
 
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -13,6 +13,7 @@ use hickory_proto::rr::{Name, RData};
 use http_body_util::{BodyExt, Full, Limited};
 use hyper::body::Incoming;
 use hyper_util::rt::TokioIo;
+use probity_dns::Host;
 use probity_proto::v1::{DnsCheck, DnsTransport, Reason, TlsOptions};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::net::{TcpStream, UdpSocket};
@@ -44,7 +45,9 @@ pub(super) fn unsupported(message: String) -> Failure {
 
 /// Parses a DNS name from a probe as a fully qualified name.
 pub(super) fn name_of(text: &str) -> Result<Name, Failure> {
+    // `from_utf8` refuses an underscore inside a label, as in `shop_web_1`.
     let mut name = Name::from_utf8(text)
+        .or_else(|_| Name::from_ascii(Host::parse(text).into_text()))
         .map_err(|e| unsupported(format!("invalid DNS name {text:?}: {e}")))?;
     name.set_fqdn(true);
     Ok(name)
@@ -80,12 +83,12 @@ impl Attempt<'_> {
             }
             DnsTransport::Tcp => self.ask_tcp(server.address, &bytes, query).await,
             DnsTransport::Tls => {
-                let stream = self.connect(&[server.address.ip()], server.address.port()).await?;
+                let stream = self.connect(&[server.address], server.address.port()).await?;
                 let stream = self.tls(stream, &server.host, tls, &[]).await?;
                 self.ask_stream(stream, &bytes, query).await
             }
             DnsTransport::Https => {
-                let stream = self.connect(&[server.address.ip()], server.address.port()).await?;
+                let stream = self.connect(&[server.address], server.address.port()).await?;
                 let stream = self.tls(stream, &server.host, tls, ALPN_HTTPS).await?;
                 let (phases, work) = (&mut self.phases, &self.own_work.clock);
                 let (body, version) =
@@ -135,7 +138,7 @@ impl Attempt<'_> {
         bytes: &[u8],
         query: &Message,
     ) -> Result<Answer, Failure> {
-        let stream = self.connect(&[server.ip()], server.port()).await?;
+        let stream = self.connect(&[server], server.port()).await?;
         self.ask_stream(stream, bytes, query).await
     }
 
@@ -203,8 +206,12 @@ pub(super) async fn https(
     let wrong = |e: hyper::Error| Failure::new(Reason::ProtocolError, net::error_with_causes(&e));
     let path = if server.path.is_empty() { "/dns-query" } else { &server.path };
     let h2 = stream.get_ref().1.alpn_protocol() == Some(b"h2");
+    let host = match Host::parse(&server.host) {
+        Host::Address(IpAddr::V6(ip), _) => format!("[{ip}]"),
+        host @ (Host::Address(..) | Host::Name(_)) => host.into_text().into_owned(),
+    };
     // HTTP/2 has the host in the URI, HTTP/1.1 has it in a header.
-    let uri = if h2 { format!("https://{}{path}", server.host) } else { path.to_owned() };
+    let uri = if h2 { format!("https://{host}{path}") } else { path.to_owned() };
     let mut request = http::Request::post(&uri)
         .header(http::header::CONTENT_TYPE, "application/dns-message")
         .header(http::header::ACCEPT, "application/dns-message")
@@ -220,7 +227,7 @@ pub(super) async fn https(
                 .await?;
         return Ok((body, "2"));
     }
-    let host = http::HeaderValue::try_from(&server.host).map_err(|e| unsupported(e.to_string()))?;
+    let host = http::HeaderValue::try_from(host).map_err(|e| unsupported(e.to_string()))?;
     request.headers_mut().insert(http::header::HOST, host);
     let (mut sender, connection) =
         hyper::client::conn::http1::handshake(TokioIo::new(stream)).await.map_err(wrong)?;

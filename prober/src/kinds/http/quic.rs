@@ -15,7 +15,7 @@
 //!   megabytes per connection.
 
 use std::io::{self, IoSliceMut};
-use std::net::{IpAddr, SocketAddr};
+use std::net::SocketAddr;
 use std::pin::Pin;
 use std::sync::{Arc, LazyLock, Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Poll};
@@ -257,7 +257,7 @@ impl Attempt<'_> {
     /// checks the server's certificate.
     pub(super) async fn quic(
         &mut self,
-        addresses: &[IpAddr],
+        addresses: &[SocketAddr],
         port: u16,
         host: &str,
         options: &TlsOptions,

@@ -11,12 +11,13 @@ mod socket;
 mod stats;
 mod transport;
 
-use std::net::IpAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
 use probity_proto::v1::{IcmpCheck, NetOptions, Reason, TraceOptions};
 use tokio::time::{Instant, sleep_until, timeout_at};
 
+use crate::net;
 use crate::run::{Attempt, Failure, ProbeContext};
 use engine::Session;
 pub(crate) use engines::Sockets;
@@ -34,16 +35,17 @@ const TIMEOUT_MARGIN: Duration = Duration::from_millis(10);
 const PATH_TIME_MAX: Duration = Duration::from_secs(3);
 
 pub(crate) async fn run(attempt: &mut Attempt<'_>, check: &IcmpCheck) -> Result<(), Failure> {
-    let ip = attempt.one_address(&check.host).await?;
-    attempt.peer = ip.to_string();
+    let to = attempt.one_address(&check.host, 0).await?;
+    let ip = to.ip();
+    attempt.peer = net::host_text(to);
     if let Some(options) = check.trace.as_ref().filter(|t| t.alone) {
-        return run_trace(attempt, check, options, ip).await;
+        return run_trace(attempt, check, options, to).await;
     }
     let Some(engine) = attempt.context.icmp.get(ip.is_ipv6(), check.dont_fragment) else {
         return Err(Failure::new(Reason::NoPermission, PERMISSION_HINT));
     };
     attempt.fact("network.type", if ip.is_ipv4() { "ipv4" } else { "ipv6" });
-    let sending = sending(attempt.net, check, ip)?;
+    let sending = sending(attempt.net, check, to)?;
     attempt.phases.begin("rtt");
     let dropped_before = attempt.context.drops.mark();
     let mut session = engine.session(check.count.max(1) as usize);
@@ -92,13 +94,14 @@ async fn run_trace(
     attempt: &mut Attempt<'_>,
     check: &IcmpCheck,
     options: &TraceOptions,
-    ip: IpAddr,
+    to: SocketAddr,
 ) -> Result<(), Failure> {
-    let sending = sending(attempt.net, check, ip)?;
+    let ip = to.ip();
+    let sending = sending(attempt.net, check, to)?;
     attempt.phases.begin("path");
     let until = attempt.deadline.checked_sub(TIMEOUT_MARGIN).unwrap_or(attempt.deadline);
     let engine = attempt.context.icmp.get(ip.is_ipv6(), false).map(AsRef::as_ref);
-    attempt.path = path::trace(engine, attempt.net, ip, &sending, options, until).await?;
+    attempt.path = path::trace(engine, attempt.net, to, &sending, options, until).await?;
     match attempt.path.last() {
         Some(hop) if hop.target && hop.error.is_empty() => Ok(()),
         Some(hop) if !hop.error.is_empty() => {
@@ -117,10 +120,12 @@ pub(crate) async fn path_of_bad(
     check: &IcmpCheck,
     peer: &str,
 ) -> Vec<Hop> {
-    let (Some(options), Ok(ip)) = (&check.trace, peer.parse::<IpAddr>()) else { return Vec::new() };
-    let Ok(sending) = sending(net, check, ip) else { return Vec::new() };
-    let engine = context.icmp.get(ip.is_ipv6(), false).map(AsRef::as_ref);
-    path::trace(engine, net, ip, &sending, options, Instant::now() + PATH_TIME_MAX)
+    let (Some(options), Some(to)) = (&check.trace, net::host_address(peer)) else {
+        return Vec::new();
+    };
+    let Ok(sending) = sending(net, check, to) else { return Vec::new() };
+    let engine = context.icmp.get(to.is_ipv6(), false).map(AsRef::as_ref);
+    path::trace(engine, net, to, &sending, options, Instant::now() + PATH_TIME_MAX)
         .await
         .unwrap_or_default()
 }
@@ -130,7 +135,8 @@ pub(crate) fn path_text(path: &[Hop]) -> String {
     hop::text(path)
 }
 
-fn sending(net: &NetOptions, check: &IcmpCheck, ip: IpAddr) -> Result<PacketOptions, Failure> {
+fn sending(net: &NetOptions, check: &IcmpCheck, to: SocketAddr) -> Result<PacketOptions, Failure> {
+    let ip = to.ip();
     let source: Option<IpAddr> = net.source_address.parse().ok();
     if let Some(source) = source.filter(|s| s.is_ipv4() != ip.is_ipv4()) {
         return Err(Failure::new(
@@ -138,9 +144,10 @@ fn sending(net: &NetOptions, check: &IcmpCheck, ip: IpAddr) -> Result<PacketOpti
             format!("{ip} cannot be reached from {source}"),
         ));
     }
-    let interface = match net.source_interface.as_str() {
-        "" => 0,
-        name => nix::net::if_::if_nametoindex(name)
+    let interface = match (net.source_interface.as_str(), to) {
+        ("", SocketAddr::V4(_)) => 0,
+        ("", SocketAddr::V6(v6)) => v6.scope_id(),
+        (name, _) => nix::net::if_::if_nametoindex(name)
             .map_err(|e| Failure::new(Reason::ProberError, format!("interface {name:?}: {e}")))?,
     };
     Ok(PacketOptions {

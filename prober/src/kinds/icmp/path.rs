@@ -6,7 +6,7 @@
 //! router in turn. The trace ends when the target answers, when a router reports an error other
 //! than an exceeded TTL, or when no hop of a window answers.
 
-use std::net::IpAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
 use futures_util::StreamExt;
@@ -31,7 +31,7 @@ const PAYLOAD_BYTES: usize = 32;
 pub(super) async fn trace(
     engine: Option<&Engine>,
     net: &NetOptions,
-    to: IpAddr,
+    to: SocketAddr,
     sending: &PacketOptions,
     options: &TraceOptions,
     until: Instant,
@@ -49,7 +49,7 @@ pub(super) async fn trace(
             (first..=last).map(|ttl| Hop { ttl, ..Hop::default() }).collect();
         match (options.protocol(), engine) {
             (TraceProtocol::Icmp, Some(engine)) => {
-                trace_by_icmp(engine, to, sending, options, &mut window, end).await?
+                trace_by_icmp(engine, to.ip(), sending, options, &mut window, end).await?
             }
             (TraceProtocol::Icmp, None) => {
                 return Err(Failure::new(Reason::NoPermission, PERMISSION_HINT));
@@ -130,7 +130,7 @@ async fn trace_by_icmp(
 
 async fn trace_by_transport(
     net: &NetOptions,
-    to: IpAddr,
+    to: SocketAddr,
     options: &TraceOptions,
     window: &mut [Hop],
     end: Instant,
@@ -168,7 +168,7 @@ async fn trace_by_transport(
     }
     while let Ok(Some((i, heard))) = timeout_at(end, probes.next()).await {
         let heard = heard.map_err(|e| {
-            Failure::new(net::io_reason(&e, Reason::IcmpUnreachable), format!("{to}: {e}"))
+            Failure::new(net::io_reason(&e, Reason::IcmpUnreachable), format!("{}: {e}", to.ip()))
         })?;
         if let (Some(heard), Some(hop)) = (heard, window.get_mut(i)) {
             hop.heard(&heard);

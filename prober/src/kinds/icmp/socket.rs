@@ -184,7 +184,12 @@ impl IcmpSocket {
 
     /// Sends one packet without blocking.
     pub(crate) fn send(&self, bytes: &[u8], to: IpAddr, sending: &PacketOptions) -> io::Result<()> {
-        let to = SockaddrStorage::from(SocketAddr::new(to, 0));
+        let mut to = SocketAddr::new(to, 0);
+        if let SocketAddr::V6(v6) = &mut to {
+            // The kernel reads the zone only for a link-local address, which needs one.
+            v6.set_scope_id(sending.interface);
+        }
+        let to = SockaddrStorage::from(to);
         let bytes = [IoSlice::new(bytes)];
         let (ttl, tos, class) = (i32::from(sending.ttl), sending.tos, i32::from(sending.tos));
         if *sending == (PacketOptions { ttl: TTL, tos: 0, source: None, interface: 0 }) {

@@ -16,7 +16,7 @@ use tokio::net::{TcpSocket, UdpSocket};
 
 use super::hop::HopReply;
 use super::packet::{self, IcmpError};
-use crate::net::bind;
+use crate::net::{bind, with_port};
 
 /// The size of the buffer for the control messages of `recvmsg`. The buffer must hold one ICMP
 /// error and the address of the host that sent the error.
@@ -46,12 +46,13 @@ fn open(
 /// Sends a datagram to a port that is probably unused. The target then answers with an ICMP error.
 pub(super) async fn udp(
     net: &NetOptions,
-    to: IpAddr,
+    address: SocketAddr,
     port: u16,
     ttl: u32,
 ) -> io::Result<Option<HopReply>> {
+    let to = address.ip();
     let socket = UdpSocket::from_std(open(net, to, Type::DGRAM, Protocol::UDP, ttl)?.into())?;
-    socket.connect(SocketAddr::new(to, port)).await?;
+    socket.connect(with_port(address, port)).await?;
     let sent = Instant::now();
     socket.send(b"probity trace").await?;
     let answered = socket.recv(&mut [0; 64]).await;
@@ -71,16 +72,17 @@ pub(super) async fn udp(
 /// answers by accepting or refusing the connection.
 pub(super) async fn tcp(
     net: &NetOptions,
-    to: IpAddr,
+    address: SocketAddr,
     port: u16,
     ttl: u32,
 ) -> io::Result<Option<HopReply>> {
+    let to = address.ip();
     let socket = open(net, to, Type::STREAM, Protocol::TCP, ttl)?;
     // A second handle for the error queue, because connecting consumes the socket.
     let error_queue = socket.try_clone()?;
     let sent = Instant::now();
     let connected =
-        TcpSocket::from_std_stream(socket.into()).connect(SocketAddr::new(to, port)).await;
+        TcpSocket::from_std_stream(socket.into()).connect(with_port(address, port)).await;
     let rtt = sent.elapsed();
     match connected {
         Ok(_) => Ok(Some(HopReply { from: to, rtt, target: true, said: String::new() })),

@@ -1,101 +1,141 @@
-//! Looks up DNS records for probers and for the discovery of targets. Answers are never cached.
+//! Looks up names for probers and for the discovery of targets. Answers are never cached.
 //!
-//! hickory's resolver is generic, so each crate that calls it compiles its own copy, which takes
-//! about ten seconds. This crate has the only copy, behind functions that are not generic.
+//! This host's resolver gives the addresses that the GNU C library gives with `hosts: files dns`.
+//! `getaddrinfo` itself is not used: it blocks a thread, cannot be cancelled, and hides why a
+//! lookup failed. A lookup ends, and closes its sockets, when its future is dropped.
+//!
+//! The futures are boxed, so that only this crate compiles hickory's generic client.
 
-use std::net::SocketAddr;
-use std::pin::Pin;
-use std::sync::Arc;
+mod error;
+mod exchange;
+mod host;
+mod hosts_file;
+mod lookup;
+mod named_server;
+mod resolv_conf;
+#[cfg(test)]
+mod tests;
+mod watched_file;
 
-use hickory_resolver::config::{
-    ConnectionConfig, NameServerConfig, ProtocolConfig, ResolveHosts, ResolverConfig,
-};
-pub use hickory_resolver::lookup::Lookup;
-pub use hickory_resolver::net::NetError;
-use hickory_resolver::net::runtime::TokioRuntimeProvider;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
+use std::time::Duration;
+
+use futures_util::future::BoxFuture;
 pub use hickory_resolver::proto::rr::{RData, RecordType};
-use hickory_resolver::{ResolverBuilder, TokioResolver};
-use probity_proto::v1::{ResolverServer, ResolverTransport};
+use probity_proto::v1::ResolverServer;
 
-/// How a [`Resolver`] asks its servers.
-#[derive(Debug, Default)]
-pub struct Options {
-    /// How many times a failed query is retried. `None` keeps the host's or hickory's default.
-    pub retries: Option<usize>,
-    /// Whether to ask the servers even for names that are in the hosts file.
-    pub ignores_hosts_file: bool,
-    /// The configuration for DNS over TLS and over HTTPS.
-    pub tls: Option<rustls::ClientConfig>,
-}
+pub use crate::error::Error;
+pub use crate::host::{Family, Host, is_localhost, socket_address};
+use crate::hosts_file::HostsFile;
+use crate::lookup::{Lookup, Wanted};
+use crate::named_server::NamedServer;
+pub use crate::named_server::address_of;
+use crate::resolv_conf::{Environment, ResolvConf};
+use crate::watched_file::WatchedFile;
 
-/// A stub resolver. For DNS over TLS or HTTPS, it keeps its connections open between queries.
+/// The addresses of `localhost`.
+pub const LOOPBACK: [IpAddr; 2] =
+    [IpAddr::V6(Ipv6Addr::LOCALHOST), IpAddr::V4(Ipv4Addr::LOCALHOST)];
+
+static HOSTS_FILE: WatchedFile<HostsFile> = WatchedFile::new("/etc/hosts", HostsFile::parse);
+static RESOLV_CONF: WatchedFile<ResolvConf> = WatchedFile::new("/etc/resolv.conf", |text| {
+    ResolvConf::parse(text, &Environment::of_process())
+});
+
+/// A stub resolver.
 #[derive(Debug)]
-pub struct Resolver(TokioResolver);
-
-/// A query in progress.
-pub type Query<'a> = Pin<Box<dyn Future<Output = Result<Lookup, NetError>> + Send + 'a>>;
+pub struct Resolver {
+    /// Empty: this host's files and servers.
+    servers: Vec<NamedServer>,
+}
 
 impl Resolver {
-    /// Creates a resolver that asks the DNS servers from this host's configuration.
-    pub fn of_host(options: Options) -> Result<Resolver, String> {
-        Resolver::build(TokioResolver::builder_tokio().map_err(|e| e.to_string())?, options)
-    }
+    /// The resolver that follows this host's `/etc/hosts` and `/etc/resolv.conf`.
+    pub const OF_HOST: Resolver = Resolver { servers: Vec::new() };
 
-    /// A resolver that asks only the given servers.
-    pub fn of_servers(servers: &[ResolverServer], options: Options) -> Result<Resolver, String> {
-        let servers = servers.iter().map(name_server).collect::<Result<_, _>>()?;
-        let config = ResolverConfig::from_name_servers(servers);
-        let builder = TokioResolver::builder_with_config(config, TokioRuntimeProvider::default());
-        Resolver::build(builder, options)
-    }
-
-    fn build(
-        mut builder: ResolverBuilder<TokioRuntimeProvider>,
-        options: Options,
+    /// A resolver that asks only the given servers, or this host's if the list is empty. `tls`
+    /// configures DNS over TLS and over HTTPS.
+    pub fn of_servers(
+        servers: &[ResolverServer],
+        tls: Option<&rustls::ClientConfig>,
     ) -> Result<Resolver, String> {
-        let settings = builder.options_mut();
-        settings.cache_size = 0;
-        settings.attempts = options.retries.unwrap_or(settings.attempts);
-        if options.ignores_hosts_file {
-            settings.use_hosts_file = ResolveHosts::Never;
-        }
-        if let Some(tls) = options.tls {
-            builder = builder.with_tls_config(tls);
-        }
-        builder.build().map(Resolver).map_err(|e| e.to_string())
+        let servers = servers.iter().map(|server| NamedServer::new(server, tls));
+        Ok(Resolver { servers: servers.collect::<Result<_, _>>()? })
     }
 
-    /// Queries the records of a name. If the name does not end with a dot, the search domains
-    /// apply.
-    pub fn query<'a>(&'a self, name: &'a str, record_type: RecordType) -> Query<'a> {
-        Box::pin(self.0.lookup(name, record_type))
+    /// Returns at least one address of a [`Host::Name`]. `time` is how long the caller will wait.
+    pub fn addresses<'a>(
+        &'a self,
+        name: &'a str,
+        family: Family,
+        time: Duration,
+    ) -> BoxFuture<'a, Result<Vec<IpAddr>, Error>> {
+        Box::pin(async move {
+            let hosts = if self.servers.is_empty() { Some(HOSTS_FILE.get()?) } else { None };
+            let listed = |name: &str| hosts.as_ref()?.addresses(name, family);
+            if let Some(found) = listed(name) {
+                return Ok(found);
+            }
+            if is_localhost(name) {
+                return Ok(LOOPBACK.into_iter().filter_map(|ip| family.select(ip)).collect());
+            }
+            let wanted = match family {
+                Family::V4 => Wanted::One(RecordType::A),
+                Family::V6 => Wanted::One(RecordType::AAAA),
+                Family::Any => Wanted::Addresses,
+            };
+            match self.search(name, wanted, time).await {
+                Ok(found) => Ok(found.iter().filter_map(RData::ip_addr).collect()),
+                // In the hosts file, a final dot matters to the C library, but not to Go.
+                Err(error) => match name.strip_suffix('.') {
+                    Some(without_dot) => listed(without_dot).ok_or(error),
+                    None => listed(&format!("{name}.")).ok_or(error),
+                },
+            }
+        })
+    }
+
+    /// Returns at least one record of a [`Host::Name`]. If the name does not end with a dot, the
+    /// search domains apply. `time` is how long the caller will wait.
+    pub fn records<'a>(
+        &'a self,
+        name: &'a str,
+        record_type: RecordType,
+        time: Duration,
+    ) -> BoxFuture<'a, Result<Vec<RData>, Error>> {
+        self.search(name, Wanted::One(record_type), time)
+    }
+
+    fn search<'a>(
+        &'a self,
+        name: &'a str,
+        wanted: Wanted,
+        time: Duration,
+    ) -> BoxFuture<'a, Result<Vec<RData>, Error>> {
+        Box::pin(async move {
+            if self.servers.is_empty() {
+                let conf = RESOLV_CONF.get()?;
+                return Lookup::of_host(&conf, wanted, time).search(name).await;
+            }
+            Lookup::of_servers(&self.servers, wanted).search(name).await
+        })
     }
 }
 
-/// The address of a DNS server.
-pub fn address_of(server: &ResolverServer) -> Result<SocketAddr, String> {
-    let text = &server.address;
-    text.parse().map_err(|_| format!("invalid resolver address {text:?}: expected IP:port"))
+/// The DNS servers of this host, in their order. The list is never empty.
+pub fn servers_of_host() -> std::io::Result<Vec<SocketAddr>> {
+    Ok(RESOLV_CONF.get()?.servers.clone())
 }
 
-fn name_server(server: &ResolverServer) -> Result<NameServerConfig, String> {
-    let address = address_of(server)?;
-    let server_name: Arc<str> = match server.server_name.as_str() {
-        "" => address.ip().to_string().into(),
-        name => name.into(),
-    };
-    let protocols = match server.transport() {
-        ResolverTransport::Udp => vec![ProtocolConfig::Udp, ProtocolConfig::Tcp],
-        ResolverTransport::Tcp => vec![ProtocolConfig::Tcp],
-        ResolverTransport::Tls => vec![ProtocolConfig::Tls { server_name }],
-        ResolverTransport::Https => {
-            vec![ProtocolConfig::Https { server_name, path: server.path.as_str().into() }]
-        }
-    };
-    let connection = |protocol| {
-        let mut config = ConnectionConfig::new(protocol);
-        config.port = address.port();
-        config
-    };
-    Ok(NameServerConfig::new(address.ip(), true, protocols.into_iter().map(connection).collect()))
+/// Entry point for tests/fuzz: reads the bytes as a host, as each system file, and as the answer to
+/// a query for the IPv4 addresses of `shop.example` with the id 0x1234.
+#[doc(hidden)]
+pub fn fuzz(bytes: &[u8]) {
+    let text = String::from_utf8_lossy(bytes);
+    let _ = host::query_name(&Host::parse(&text).into_text());
+    let _ = (HostsFile::parse(&text), ResolvConf::parse(&text, &Environment::default()));
+    if let Ok(name) = host::query_name("shop.example") {
+        let question = hickory_resolver::proto::op::Query::query(name, RecordType::A);
+        let _ = exchange::read_reply(bytes, 0x1234, &question);
+    }
 }

@@ -40,6 +40,17 @@ pub(crate) fn dns_seeds() -> Vec<Vec<u8>> {
     ]
 }
 
+pub(crate) fn lookup_seeds() -> Vec<Vec<u8>> {
+    let files = texts(&[
+        "[fe80::5%lo]",
+        "0x7f.0.01",
+        "münchen.example.",
+        "127.0.0.1 localhost Shop.example # a comment\n::1\tlocalhost\r\n",
+        "nameserver 10.1\nnameserver fe80::1%lo\nsearch a.example .\noptions ndots:5 rotate\n",
+    ]);
+    [dns_seeds(), files].concat()
+}
+
 pub(crate) fn icmp_seeds() -> Vec<Vec<u8>> {
     let echo = b"\x00\x00\x00\x00\x12\x34\x00\x01aaaaaaaaaaaaaaaaaaaaaaaa12345678".to_vec();
     let inner = [
