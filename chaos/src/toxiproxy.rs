@@ -3,6 +3,7 @@
 //! One task owns all proxies, and answers one request after the other. Every fault must end (rule
 //! R5), but these clients do not use leases. So every toxic has a maximum age.
 
+mod go_json;
 mod kinds;
 mod managed_proxy;
 mod messages;
@@ -20,6 +21,7 @@ use axum::extract::{Extension, Request, State};
 use axum::http::{HeaderMap, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 pub(crate) use managed_proxy::{ManagedProxy, Settings};
+pub use messages::fuzz;
 use messages::{ApiError, ProxyInput};
 use probity_input::tree::Remaining;
 use probity_server::connections::{Connections, Owner};
@@ -95,10 +97,9 @@ impl Proxies {
     /// Creates the proxies of a configuration file, a list as in `POST /populate`, in JSON or YAML.
     /// Returns their number, and logs a warning for each key that has no effect.
     pub async fn populate(&mut self, text: &str) -> Result<usize, String> {
-        // JSON allows a key twice, such as "comment", but YAML does not.
-        let inputs: Option<Vec<ProxyInput>> =
-            probity_input::deserialize(text, Remaining::default())
-                .or_else(|broken| serde_json::from_str(text).map_err(|_| broken.to_string()))?;
+        let inputs: Option<Vec<ProxyInput>> = go_json::read(text.as_bytes()).or_else(|_| {
+            probity_input::deserialize(text, Remaining::default()).map_err(|e| e.to_string())
+        })?;
         let inputs = inputs.ok_or("the file is empty: expected a list of proxies")?;
         for input in &inputs {
             for problem in input.ignored_keys() {

@@ -3,10 +3,11 @@
 use std::collections::BTreeMap;
 
 use axum::http::StatusCode;
-use serde::de::IgnoredAny;
+use serde::de::{DeserializeOwned, IgnoredAny};
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
 
+use super::go_json;
 use super::kinds::{Attributes, ToxicKind, kind};
 use crate::proxy::{Effect, Stream};
 
@@ -36,12 +37,32 @@ impl ApiError {
 }
 
 /// Reads the body of a request.
-pub(super) fn read<'b, T: Deserialize<'b>>(body: &'b [u8]) -> Result<T, ApiError> {
-    serde_json::from_slice(body).map_err(ApiError::bad_body)
+pub(super) fn read<T: DeserializeOwned + Default>(body: &[u8]) -> Result<T, ApiError> {
+    go_json::read(body).map_err(ApiError::bad_body)
 }
 
-/// A new proxy, or a change of one. In a change, missing fields keep their values. Toxiproxy
-/// ignores the case of keys, so `Enabled` and `ENABLED` are read too.
+/// Entry point for tests/fuzz: reads the bytes as each kind of body.
+#[doc(hidden)]
+pub fn fuzz(body: &[u8]) {
+    let _ = (read::<ProxyChange>(body), read::<ProxyInput>(body), read::<Vec<ProxyInput>>(body));
+    if let Ok(toxic) = read(body).and_then(NamedToxic::new) {
+        let _ = read(body).and_then(|change| toxic.changed(change));
+    }
+}
+
+/// A change of a proxy. Missing fields keep their values. Other keys are ignored, because clients
+/// send back the whole proxy, including its toxics.
+#[derive(Debug, Default, Deserialize)]
+pub(super) struct ProxyChange {
+    pub(super) listen: Option<String>,
+    pub(super) upstream: Option<String>,
+    pub(super) enabled: Option<bool>,
+    /// Keeps serde from reading a list as the fields in their order.
+    #[serde(flatten)]
+    _other: BTreeMap<String, IgnoredAny>,
+}
+
+/// A new proxy. The aliases serve YAML files; [`go_json`] puts the keys of JSON in lower case.
 #[derive(Debug, Default, Deserialize)]
 #[serde(default)]
 pub(super) struct ProxyInput {
@@ -54,8 +75,7 @@ pub(super) struct ProxyInput {
     #[serde(alias = "Enabled", alias = "ENABLED")]
     pub(super) enabled: Option<bool>,
     /// The toxics to create together with a new proxy. (Toxiproxy itself needs a separate request
-    /// for each toxic.) An update ignores this field, because clients send back the whole proxy,
-    /// including its existing toxics.
+    /// for each toxic.)
     #[serde(alias = "Toxics", alias = "TOXICS")]
     pub(super) toxics: Option<Vec<ToxicInput>>,
     #[serde(flatten)]

@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 use tokio::time::Instant;
 
 use super::managed_proxy::{ManagedProxy, Settings};
-use super::messages::{ApiError, NamedToxic, ProxyInput, read};
+use super::messages::{ApiError, NamedToxic, ProxyChange, ProxyInput, read};
 use crate::proxy::{Proxy, Stream};
 
 /// Limit for the proxies of one server. A client that needs more has a bug, such as a test that
@@ -139,7 +139,7 @@ impl Registry {
             ("GET", ["proxies", name]) => ok(self.proxy(name)?.output()),
             ("POST" | "PATCH", ["proxies", name]) => {
                 let proxy = self.proxy(name)?;
-                let input: ProxyInput = read(body)?;
+                let input: ProxyChange = read(body)?;
                 proxy.change(input.listen, input.upstream, input.enabled).await?;
                 ok(proxy.output())
             }

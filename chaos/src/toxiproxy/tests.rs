@@ -120,6 +120,38 @@ async fn mistakes_are_explained() {
 }
 
 #[tokio::test]
+async fn bodies_are_read_as_go_reads_them() {
+    let mut api = Api::new();
+    api.create_db().await;
+    let toxic = r#"{"nAmE": "t", "tYPE": "latency"}"#;
+    assert_eq!(api.call("POST", "proxies/db/toxics", toxic).await.0, 200);
+    // Each change starts from the result of the one before. `None` stands for status 400.
+    for (body, latency_and_jitter) in [
+        (r#"{"aTTributes": {"LATENCY": 1}}"#, Some((1, 0))),
+        (r#"{"attributes": {"latency": 9, "Latency": 2}}"#, Some((2, 0))),
+        (r#"{"attributes": {"latency": 3, "latency": null}}"#, Some((3, 0))),
+        (r#"{"attributes": {"latency": 4}, "Attributeſ": {"jitter": 5}}"#, Some((4, 5))),
+        (r#"{"attributes": null, "toxicity": null}"#, Some((4, 5))),
+        ("null", Some((4, 5))),
+        (r#"{"attributes": {"latency": 6, "rate": "x"}}} and more"#, Some((6, 5))),
+        (r#"{"attributes": {"latency": 1.0}}"#, None),
+        (r#"{"attributes": {"latency": 1e3}}"#, None),
+        (r#"{"attributes": {"latency": "1"}}"#, None),
+        ("[]", None),
+        ("", None),
+    ] {
+        let (status, toxic) = api.call("PATCH", "proxies/db/toxics/t", body).await;
+        let expected = match latency_and_jitter {
+            Some((latency, jitter)) => (200, json!({"latency": latency, "jitter": jitter})),
+            None => (400, Value::Null),
+        };
+        assert_eq!((status, toxic["attributes"].clone()), expected, "{body}");
+    }
+    let change = r#"{"enabled": true, "eNabled": false, "toxics": {}}"#;
+    assert_eq!(api.call("POST", "proxies/db", change).await.1["enabled"], false);
+}
+
+#[tokio::test]
 async fn populate_keeps_proxies_that_did_not_change() {
     let mut api = Api::new();
     let listen = api.create_db().await;

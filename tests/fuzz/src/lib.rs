@@ -136,6 +136,8 @@ entries! {
         proto/rpc/src/tls.rs, pki.rs", entries::shown_certificate, entries::shown_seeds;
     read_path: "paths and queries of the read API: coordinator/src/api",
         probity_coordinator::fuzz::read_path, entries::path_seeds;
+    proxy_body: "JSON bodies of Toxiproxy's API: chaos/src/toxiproxy/go_json.rs",
+        probity_chaos::toxiproxy::fuzz, entries::proxy_seeds;
     peer_message: "messages of other members, on their way to raft: \
         coordinator/replica/src/convert.rs", probity_replica::fuzz::peer_message,
         entries::peer_seeds;

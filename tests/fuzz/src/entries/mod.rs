@@ -11,7 +11,7 @@ pub(crate) use message::{
 };
 pub(crate) use request::{
     credential_seeds, credentials, forwarded_seeds, jwt_seeds, kubernetes_seeds, path_seeds,
-    query_seeds, shown_certificate, shown_seeds,
+    proxy_seeds, query_seeds, shown_certificate, shown_seeds,
 };
 pub(crate) use target::{
     certificate_seeds, coding_seeds, dns_seeds, grpc_seeds, icmp_seeds, lookup_seeds, ocsp_seeds,

@@ -118,3 +118,11 @@ pub(crate) fn path_seeds() -> Vec<Vec<u8>> {
         "/api/v1/gamedays?limit=3&continue=17%20shop%2Foutage-1",
     ])
 }
+
+pub(crate) fn proxy_seeds() -> Vec<Vec<u8>> {
+    texts(&[
+        r#"[{"Name": "db", "listen": ":0", "UPSTREAM": "db:1", "toxics": [{"type": "timeout"}]}]"#,
+        r#"{"type": "latency", "attributes": {"latency": 1}, "Attributes": {"jitter": null}} x"#,
+        r#"{"type": "slicer", "stream": "upstream", "toxicity": 0.5, "attributes": {"delay": 9}}"#,
+    ])
+}
