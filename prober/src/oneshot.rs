@@ -49,6 +49,7 @@ pub fn parse_target(target: &str, options: &ProbeOptions) -> Result<CheckSpec, S
         net: Some(options.net.clone()),
         invert: options.invert,
         limits: options.limits.clone(),
+        fail_on: options.fail_on.clone(),
         ..CheckSpec::default()
     })
 }

@@ -32,6 +32,8 @@ pub struct ProbeOptions {
     pub invert: bool,
     /// Limits on the duration of phases.
     pub limits: Vec<PhaseLimit>,
+    /// The names of the oddities that make a run bad, or `any`.
+    pub fail_on: Vec<String>,
     /// Address family, source address, resolver and fixed addresses.
     pub net: NetOptions,
 }

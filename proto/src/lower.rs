@@ -99,6 +99,7 @@ pub fn check_spec(probe: &ProbeSpec, target: &Target) -> Result<CheckSpec, Lower
         invert: probe.invert,
         attempt_timeout_us: probe.attempt_timeout_us,
         limits: probe.limits.clone(),
+        fail_on: probe.fail_on.clone(),
     })
 }
 

@@ -111,6 +111,16 @@ pub(crate) struct ProbeArgs {
     /// as in connect=100ms; repeatable
     #[arg(long, value_parser = limit, value_name = "[PHASE=]DURATION")]
     max_duration: Vec<PhaseLimit>,
+    /// Count a run as bad if the server has one of these oddities, such as redirect-downgrade, or
+    /// any; repeatable
+    #[arg(
+        long,
+        value_parser = probity_resources::oddity::fail_on_item,
+        value_delimiter = ',',
+        conflicts_with = "invert",
+        value_name = "ODDITY,..."
+    )]
+    fail_on: Vec<String>,
     /// Number of runs, one per second
     #[arg(
         short = 'c',
@@ -144,6 +154,7 @@ impl ProbeArgs {
             retries: self.retries,
             invert: self.invert,
             limits: self.max_duration.clone(),
+            fail_on: self.fail_on.clone(),
             net: self.net.options(),
         };
         Ok((options, secrets))

@@ -8,7 +8,7 @@ use probity_prober::policy::AddressPolicy;
 use probity_prober::{ProbeContext, RunInfo, RunResult};
 use probity_proto::lower;
 use probity_proto::reason::Class;
-use probity_proto::v1::CheckSpec;
+use probity_proto::v1::{CheckSpec, Reason};
 use serde_json::{Value, json};
 
 use crate::args::ProbeArgs;
@@ -100,6 +100,11 @@ fn lines(check: &CheckSpec, result: &RunResult) -> Vec<Line> {
     }
     if let Some((_, found)) = result.facts.iter().find(|(name, _)| *name == "tls.verification") {
         lines.push(format!("  WARNING: the certificate was not verified ({found})").into());
+    }
+    // The message of a run that failed on an oddity already explains it.
+    if result.reason != Reason::Oddity {
+        let notes = result.oddities.iter().map(|odd| format!("  odd: {} ({odd})", odd.meaning()));
+        lines.extend(notes.map(Line::from));
     }
     for (i, failed) in result.failed.iter().enumerate() {
         let why = format!("{} {}", failed.reason.label(), failed.message);

@@ -7,6 +7,7 @@
 use std::collections::BTreeMap;
 use std::hash::Hasher;
 
+use probity_proto::v1::check_kind::Kind;
 use probity_proto::v1::*;
 use siphasher::sip::SipHasher13;
 
@@ -51,18 +52,45 @@ pub(crate) fn prober_count(placement: &Placement) -> usize {
 /// The capability for HTTP/3. An HTTP/3 check must require it, because a prober that does not know
 /// HTTP/3 would probe over TCP and report success.
 const HTTP3: &str = "probe/http3";
+/// The capability for the option `failOn`.
+const FAIL_ON: &str = "probe/fail-on";
+/// The capability for TLS 1.0 and 1.1.
+const OLD_TLS: &str = "probe/old-tls";
 /// Capabilities that a check may require. A probe option needs a capability here only if an older
 /// prober would silently ignore the option instead of rejecting the check.
-const NEEDED: [&str; 1] = [HTTP3];
+const NEEDED: [&str; 3] = [HTTP3, FAIL_ON, OLD_TLS];
 
-/// The capabilities that a prober must have to run a check.
+/// The capabilities that a prober must have to run a check. At command version 1 only [`HTTP3`]
+/// occurs, because the leader refuses the fields that need the others.
 pub(crate) fn needs(spec: &CheckSpec) -> Vec<String> {
-    match spec.kind.as_ref().and_then(|k| k.kind.as_ref()) {
-        Some(check_kind::Kind::Http(http)) if http.version() == HttpVersion::HttpVersion3 => {
-            vec![HTTP3.to_owned()]
-        }
-        _ => Vec::new(),
+    let kind = spec.kind.as_ref().and_then(|k| k.kind.as_ref());
+    let is_http3 =
+        matches!(kind, Some(Kind::Http(http)) if http.version() == HttpVersion::HttpVersion3);
+    let has_old_tls = kind.and_then(tls_options).is_some_and(|tls| tls.old_versions);
+    [(HTTP3, is_http3), (FAIL_ON, !spec.fail_on.is_empty()), (OLD_TLS, has_old_tls)]
+        .into_iter()
+        .filter(|(_, is_needed)| *is_needed)
+        .map(|(name, _)| name.to_owned())
+        .collect()
+}
+
+fn tls_options(kind: &Kind) -> Option<&TlsOptions> {
+    match kind {
+        Kind::Http(check) => check.tls.as_ref(),
+        Kind::Tcp(check) => check.tls.as_ref(),
+        Kind::Dns(check) => check.tls.as_ref(),
+        Kind::Tls(check) => check.options.as_ref(),
+        Kind::Websocket(check) => check.tls.as_ref(),
+        Kind::Grpc(check) => check.tls.as_ref(),
+        Kind::Icmp(_) | Kind::Udp(_) => None,
     }
+}
+
+/// Whether two lists of a prober's capabilities allow the same checks. Command version 1 compares
+/// only [`HTTP3`], as the last release does.
+pub(crate) fn allow_same_checks(a: &[Capability], b: &[Capability], has_version_2: bool) -> bool {
+    let (a, b) = (needed_capabilities(a), needed_capabilities(b));
+    if has_version_2 { a == b } else { a.contains(&HTTP3) == b.contains(&HTTP3) }
 }
 
 /// Returns the names of the prober's available capabilities that matter for placement. [`NEEDED`]
@@ -262,6 +290,26 @@ mod tests {
             |version| Placement { needs: needs(&spec(version)), ..Placement::default() };
         assert_eq!(choose("default/c", &placement(HttpVersion::HttpVersion3), &fleet), ["new"]);
         assert_eq!(choose("default/c", &placement(HttpVersion::Auto), &fleet).len(), 3);
+    }
+
+    #[test]
+    fn options_that_an_older_prober_would_ignore_need_a_capability() {
+        let fail_on = CheckSpec { fail_on: vec!["any".to_owned()], ..CheckSpec::default() };
+        assert_eq!(needs(&fail_on), [FAIL_ON]);
+        let tls = Some(TlsOptions { old_versions: true, ..TlsOptions::default() });
+        let kind = Some(Kind::Tcp(TcpCheck { tls, ..TcpCheck::default() }));
+        let both = CheckSpec { kind: Some(CheckKind { kind }), ..fail_on };
+        assert_eq!(needs(&both), [FAIL_ON, OLD_TLS]);
+    }
+
+    #[test]
+    fn capability_that_the_last_release_lacks_moves_checks_only_at_version_2() {
+        let with = |name: &str| {
+            [Capability { name: name.to_owned(), available: true, ..Capability::default() }]
+        };
+        assert!(allow_same_checks(&[], &with(FAIL_ON), false));
+        assert!(!allow_same_checks(&[], &with(FAIL_ON), true));
+        assert!(!allow_same_checks(&[], &with(HTTP3), false));
     }
 
     #[test]

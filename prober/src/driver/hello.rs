@@ -19,6 +19,7 @@ impl Driver {
         capabilities.extend(kinds.map(|kind| probe(kind, "")));
         capabilities.push(probe("http3", if cfg!(feature = "http3") { "" } else { NO_HTTP3 }));
         capabilities.push(probe("icmp", &self.context.ping_hint));
+        capabilities.push(probe("fail-on", ""));
         ProberHello {
             name: self.config.name.clone(),
             labels: self.config.labels.clone(),

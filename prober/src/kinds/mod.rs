@@ -11,6 +11,7 @@ mod tcp;
 mod udp;
 mod websocket;
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
@@ -27,7 +28,7 @@ pub use crate::run::body_budget::BODIES_BYTES_MAX;
 use crate::run::phases::Phases;
 use crate::run::stalls::Stalls;
 use crate::run::work::OwnWork;
-use crate::run::{Attempt, Failure, outcome_rules};
+use crate::run::{Attempt, Failure, oddities, outcome_rules};
 pub use crate::run::{ContextConfig, ProbeContext, RunInfo, RunResult};
 pub(crate) use grpc::CODES as GRPC_CODES;
 pub use icmp::Hop;
@@ -145,8 +146,10 @@ fn combine_families(mut v6: RunResult, mut v4: RunResult) -> RunResult {
             result.message = format!("{family}: {}", result.message);
         }
     }
-    let deciding = if v6.reason != Reason::Good { v6 } else { v4 };
-    RunResult { phases, duration, ..deciding }
+    let found = &v6.oddities | &v4.oddities;
+    let mut deciding = if v6.reason != Reason::Good { v6 } else { v4 };
+    oddities::set_fact(&mut deciding.facts, &found);
+    RunResult { phases, duration, oddities: found, ..deciding }
 }
 
 async fn attempt(
@@ -170,13 +173,14 @@ async fn attempt(
         phases: Phases::start(),
         peer: String::new(),
         facts: Vec::new(),
+        oddities: BTreeSet::new(),
         path: Vec::new(),
         own_work,
         hidden: scope.hidden.cloned().unwrap_or_default(),
         span: scope.span,
     };
     let kind = spec.kind.as_ref().and_then(|k| k.kind.as_ref());
-    let work = run_kind(&mut attempt, kind);
+    let work = run_kind(&mut attempt, kind, &spec.fail_on);
     let outcome = match stalls.watch(deadline, work).await {
         Some(outcome) => outcome,
         None => Err(attempt
@@ -200,8 +204,13 @@ async fn attempt(
     attempt.result(outcome, timed)
 }
 
-/// Runs a probe of one kind.
-async fn run_kind(attempt: &mut Attempt<'_>, kind: Option<&Kind>) -> Result<(), Failure> {
+/// Runs a probe of one kind. If the probe succeeds, an oddity in `fail_on` still fails it.
+async fn run_kind(
+    attempt: &mut Attempt<'_>,
+    kind: Option<&Kind>,
+    fail_on: &[String],
+) -> Result<(), Failure> {
+    oddities::check_known(fail_on)?;
     // Box each kind separately. Otherwise, every run would need the memory of the largest kind, and
     // moving it would cost more.
     match kind {
@@ -217,7 +226,8 @@ async fn run_kind(attempt: &mut Attempt<'_>, kind: Option<&Kind>) -> Result<(), 
             Reason::Unsupported,
             "this prober does not support this kind of probe",
         )),
-    }
+    }?;
+    oddities::apply_fail_on(fail_on, &attempt.oddities)
 }
 
 /// Whether a probe uses plain UDP. HTTP/3 does not count, because it has connections.

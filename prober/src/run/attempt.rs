@@ -1,15 +1,18 @@
 //! One attempt of a run. Each kind of probe adds what it finds to the attempt.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use probity_otel::SpanIds;
 use probity_proto::v1::{AddressFamily, NetOptions, Reason};
+use probity_resources::oddity::Oddity;
 use probity_rpc::redact::Redactor;
 use probity_session::Phase;
 use tokio::time::Instant;
 
 use super::context::ProbeContext;
 use super::failure::Failure;
+use super::oddities;
 use super::phases::Phases;
 use super::result::RunResult;
 use super::work::OwnWork;
@@ -38,6 +41,7 @@ pub(crate) struct Attempt<'c> {
     pub(crate) phases: Phases,
     pub(crate) peer: String,
     pub(crate) facts: Vec<(&'static str, String)>,
+    pub(crate) oddities: BTreeSet<Oddity>,
     pub(crate) path: Vec<Hop>,
     /// Counts the processor time that this attempt uses.
     pub(crate) own_work: OwnWork,
@@ -98,6 +102,7 @@ impl Attempt<'_> {
                 *fact = self.hidden.text(std::mem::take(fact));
             }
         }
+        oddities::set_fact(&mut self.facts, &self.oddities);
         RunResult {
             reason,
             duration,
@@ -106,9 +111,16 @@ impl Attempt<'_> {
             http_status,
             peer: self.peer,
             facts: self.facts,
+            oddities: self.oddities,
             path: self.path,
             ..RunResult::default()
         }
+    }
+
+    /// Notes something odd or weak about the server. The run stays good, unless the probe's
+    /// `failOn` names the oddity.
+    pub(crate) fn note(&mut self, oddity: Oddity) {
+        self.oddities.insert(oddity);
     }
 
     /// Adds a fact: a named value for the run's result and trace, such as a status code. It

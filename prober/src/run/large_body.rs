@@ -122,6 +122,7 @@ mod tests {
             phases: Phases::start(),
             peer: String::new(),
             facts: Vec::new(),
+            oddities: Default::default(),
             path: Vec::new(),
             own_work: Default::default(),
             hidden: Default::default(),

@@ -1,10 +1,12 @@
 //! The information that a run starts with, and the result that it produces.
 
+use std::collections::BTreeSet;
 use std::sync::OnceLock;
 use std::time::Duration;
 
 use probity_otel::Series;
 use probity_proto::v1::Reason;
+use probity_resources::oddity::Oddity;
 use probity_rpc::redact::Redactor;
 use probity_session::Phase;
 
@@ -58,6 +60,8 @@ pub struct RunResult {
     /// Named values that the run found, such as `http.response.status_code` and
     /// `tls.server.not_after`.
     pub facts: Vec<(&'static str, String)>,
+    /// What is odd or weak about the server. The fact `oddities` lists their names.
+    pub oddities: BTreeSet<Oddity>,
     /// When the attempt in this result began, measured from the start of the run. A run with
     /// retries has several attempts.
     pub offset: Duration,

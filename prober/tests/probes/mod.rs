@@ -7,6 +7,7 @@ mod frame;
 mod http;
 mod http3;
 mod names;
+mod oddities;
 mod overload;
 mod secrets;
 mod tcp;

@@ -19,6 +19,7 @@ pub mod json;
 mod kinds;
 mod maintenance;
 mod mistakes;
+pub mod oddity;
 mod patterns;
 mod probe;
 mod problem;

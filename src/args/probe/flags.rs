@@ -178,6 +178,7 @@ impl TlsArgs {
             min_days: self.min_days,
             pins: self.pin.clone(),
             require_staple: self.cert_status,
+            old_versions: false,
         };
         Ok((options, self.tls, self.starttls.clone().unwrap_or_default()))
     }

@@ -221,8 +221,11 @@ pub(crate) fn change(state: &mut State, op: &FleetChange) {
         let old = state.probers.get(&hello.name);
         let same = |p: &ProberRecord| {
             p.labels == hello.labels
-                && ranking::needed_capabilities(&p.capabilities)
-                    == ranking::needed_capabilities(&hello.capabilities)
+                && ranking::allow_same_checks(
+                    &p.capabilities,
+                    &hello.capabilities,
+                    state.has_version_2(),
+                )
         };
         relabelled |= old.is_some_and(|p| !same(p));
         if old.is_none_or(|p| !p.alive) {

@@ -24,7 +24,7 @@ use serde_json::Value;
 use crate::run::body_budget::FREE_BYTES;
 use crate::run::capture::Captures;
 use crate::run::patterns::{Patterns, to_utf8};
-use crate::run::{Attempt, Failure};
+use crate::run::{Attempt, Failure, Oddity};
 pub(super) use error::{HEAD_BYTES_MAX, failure};
 pub(crate) use pool::Pool;
 use request::Draft;
@@ -183,6 +183,9 @@ async fn send_with_redirects(
                 format!("redirect to {location:?}, which is not an HTTP URL"),
             )
         })?;
+        if uri.scheme_str() == Some("https") && next.starts_with("http://") {
+            attempt.note(Oddity::RedirectDowngrade);
+        }
         first_host.get_or_insert_with(|| host.to_owned());
         seen.push((draft.method.clone(), url, draft.cookie(&uri)));
         for value in draft.cookies.store(&uri, &answer.headers) {

@@ -60,9 +60,10 @@ pub(super) async fn token(
     let secret = attempt.secret(&credentials.client_secret_ref, &host).await?;
     let before = attempt.phases.alias(Some("auth"));
     let (peer, facts) = (attempt.peer.clone(), attempt.facts.clone());
+    let oddities = attempt.oddities.clone();
     let answered = fetch(attempt, shared, credentials, &secret).await;
     // Restore the peer and the facts: `fetch` has replaced them with those of the token server.
-    (attempt.peer, attempt.facts) = (peer, facts);
+    (attempt.peer, attempt.facts, attempt.oddities) = (peer, facts, oddities);
     attempt.phases.alias(before);
     let token = answered.map_err(|f| match f.reason as i32 {
         // Failures on this host, such as a forbidden address or a missing secret, keep their

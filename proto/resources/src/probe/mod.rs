@@ -29,6 +29,7 @@ use probity_proto::v1::*;
 
 use crate::define::shape::Shape;
 use crate::define::*;
+use crate::oddity::fail_on_item;
 use crate::read::At;
 
 use alerts::AlertFields;
@@ -73,6 +74,9 @@ fields! {
             duration().map(|max_us| vec![PhaseLimit { phase: "total".to_owned(), max_us }]),
             object(phase_limits),
         ),
+        /// Oddities that make a run bad, such as tls-old-cipher, or any. Other oddities only appear
+        /// in the facts of the run.
+        fail_on: Vec<String> = list_of(0..=128, "oddities", string(fail_on_item, "any")),
         net: Option<NetOptions> = inline(net::net),
         /// Selects the probers that run the probe.
         placement: Placement = object(placement::placement),
@@ -163,6 +167,7 @@ fn probe(f: ProbeFields, mistakes: &mut Mistakes) -> Option<ProbeSpec> {
         limits: f.max_duration,
         discovery,
         alerts: Vec::new(),
+        fail_on: f.fail_on,
     };
     spec.alerts = alerts::alerts(&f.alerts, &spec, mistakes);
     let kind = spec.kind.as_ref()?.kind.as_ref().filter(|_| here.keeps_rules)?;
@@ -202,6 +207,10 @@ fn check_options(spec: &ProbeSpec, kind: &Kind, here: &Here, mistakes: &mut Mist
     {
         let hint = "send fewer packets, send them faster, or set a longer timeout";
         here.mistake(mistakes, "icmp.packetInterval", message, hint);
+    }
+    if spec.invert && !spec.fail_on.is_empty() {
+        let message = "an inverted probe fails on every answer, so failOn has no effect";
+        here.mistake(mistakes, "failOn", message, "leave it out");
     }
     if let Some(what) = more_than_one_target(kind).filter(|_| spec.invert) {
         let message = format!(

@@ -71,6 +71,7 @@ fn lower_options(f: OptionFields, mistakes: &mut Mistakes) -> TlsOptions {
         min_days: f.min_days,
         pins: f.pins,
         require_staple: f.require_staple,
+        old_versions: false,
     }
 }
 

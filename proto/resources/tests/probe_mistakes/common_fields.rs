@@ -86,6 +86,22 @@ fn inverted_probes() {
 }
 
 #[test]
+fn oddities_to_fail_on() {
+    check("target: https://a.test/\nfailOn: any", &[]);
+    check("target: https://a.test/\nfailOn: [redirect-downgrade]", &[]);
+    check(
+        "target: https://a.test/\nfailOn: [redirect-downgrad]",
+        &["2:10: spec.failOn[0]: unknown oddity \"redirect-downgrad\": did you mean \
+           redirect-downgrade?"],
+    );
+    check(
+        "target: a:1\ntcp: {}\ninvert: true\nfailOn: any",
+        &["4:9: spec.failOn: an inverted probe fails on every answer, so failOn has no effect \
+           (leave it out)"],
+    );
+}
+
+#[test]
 fn limits_and_retries() {
     check(
         "target: a:1\ntcp: {}\nmaxDuration: 5",
