@@ -5,6 +5,7 @@ mod dashboards;
 mod dependencies;
 mod documents;
 mod generated;
+mod oddities;
 mod references;
 mod skips;
 mod tidy;
