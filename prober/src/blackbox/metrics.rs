@@ -225,9 +225,10 @@ fn http(out: &mut Samples, result: &RunResult, verdict: &Verdict) {
 /// Adds the TLS metrics whenever the server sent a certificate, even an untrusted one. So the
 /// metrics still show the expiry date of an expired certificate.
 fn tls(out: &mut Samples, result: &RunResult) {
-    let earliest = number(result, "tls.server.chain.not_after")
-        .or_else(|| number(result, "tls.server.not_after"));
-    if let Some(earliest) = earliest {
+    let leaf = number(result, "tls.server.not_after");
+    // As in blackbox_exporter, one metric is about all that the server sent, and the other about
+    // the verified chain.
+    if let Some(earliest) = number(result, "tls.server.sent.not_after").or(leaf) {
         out.gauge(
             "probe_ssl_earliest_cert_expiry",
             "Returns last SSL chain expiry in unixtime",
@@ -236,7 +237,7 @@ fn tls(out: &mut Samples, result: &RunResult) {
         out.gauge(
             "probe_ssl_last_chain_expiry_timestamp_seconds",
             "Returns last SSL chain expiry in timestamp",
-            earliest,
+            number(result, "tls.server.chain.not_after").unwrap_or(earliest),
         );
     }
     if let Some(fingerprint) = fact(result, "tls.server.hash.sha256") {

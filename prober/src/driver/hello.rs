@@ -5,6 +5,7 @@ use probity_proto::v1::*;
 
 use super::Driver;
 use crate::run::failure::NO_HTTP3;
+use crate::tls::NO_OPENSSL;
 
 impl Driver {
     pub(super) fn hello(&mut self) -> ProberHello {
@@ -20,6 +21,8 @@ impl Driver {
         capabilities.push(probe("http3", if cfg!(feature = "http3") { "" } else { NO_HTTP3 }));
         capabilities.push(probe("icmp", &self.context.ping_hint));
         capabilities.push(probe("fail-on", ""));
+        capabilities
+            .push(probe("old-tls", if cfg!(feature = "openssl") { "" } else { NO_OPENSSL }));
         ProberHello {
             name: self.config.name.clone(),
             labels: self.config.labels.clone(),

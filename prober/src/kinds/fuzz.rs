@@ -19,7 +19,7 @@ pub fn icmp(bytes: &[u8]) {
 
 /// Fuzzes the parser of server certificates.
 pub fn certificate(bytes: &[u8]) {
-    crate::tls::certificate::fuzz_certificate(bytes);
+    crate::tls::judge::fuzz(bytes);
 }
 
 /// Fuzzes the parser of stapled OCSP responses.

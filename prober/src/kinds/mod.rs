@@ -30,6 +30,7 @@ use crate::run::stalls::Stalls;
 use crate::run::work::OwnWork;
 use crate::run::{Attempt, Failure, oddities, outcome_rules};
 pub use crate::run::{ContextConfig, ProbeContext, RunInfo, RunResult};
+use crate::tls::{Effects, Fallback};
 pub(crate) use grpc::CODES as GRPC_CODES;
 pub use icmp::Hop;
 pub(crate) use tcp::line_dialogue::LABELS_FACT;
@@ -51,6 +52,7 @@ pub async fn run(context: &ProbeContext, spec: &CheckSpec, info: &RunInfo<'_>) -
     let start = Instant::now();
     let deadline = start + Duration::from_micros(spec.timeout_us);
     let scope = RunScope {
+        check: info.check,
         namespace: CheckName::parse(info.check).map_or("", |c| c.namespace),
         hidden: info.hidden,
         span: (ids, share_sampled),
@@ -110,6 +112,7 @@ fn sampled(trace_id: u128, ppm: u32) -> bool {
 /// Values that all attempts of a run share.
 #[derive(Clone, Copy)]
 struct RunScope<'r> {
+    check: &'r str,
     namespace: &'r str,
     hidden: Option<&'r Redactor>,
     span: (SpanIds, bool),
@@ -175,6 +178,7 @@ async fn attempt(
         facts: Vec::new(),
         oddities: BTreeSet::new(),
         path: Vec::new(),
+        fallback: Fallback::new(scope.check),
         own_work,
         hidden: scope.hidden.cloned().unwrap_or_default(),
         span: scope.span,
@@ -187,6 +191,7 @@ async fn attempt(
             .overloaded_by_waiting()
             .unwrap_or_else(|| timed_out(&attempt, spec, deadline - start))),
     };
+    attempt.abandon_tries();
     let timed = attempt.phases.finish();
     let answered = attempt.facts.iter().any(|(name, _)| *name == "dns.response_code");
     // Check for stalls before inverting the result: a time-out that this host caused does not show
@@ -211,6 +216,32 @@ async fn run_kind(
     fail_on: &[String],
 ) -> Result<(), Failure> {
     oddities::check_known(fail_on)?;
+    let mut tries = attempt.begin_tries(kind.map_or(Effects::None, effects));
+    loop {
+        let outcome = try_kind(attempt, kind).await;
+        if let Some(outcome) = tries.conclude(attempt, outcome) {
+            return outcome.and_then(|()| oddities::apply_fail_on(fail_on, &attempt.oddities));
+        }
+    }
+}
+
+/// What a probe may change on its target.
+fn effects(kind: &Kind) -> Effects {
+    use probity_proto::v1::web_socket_step::Step;
+    match kind {
+        Kind::Tcp(_) => Effects::Dialogue,
+        Kind::Websocket(check) => {
+            let mut steps = check.dialogue.iter().filter_map(|step| step.step.as_ref());
+            let sends = steps.any(|step| matches!(step, Step::Send(_) | Step::SendBinary(_)));
+            if sends { Effects::Request } else { Effects::None }
+        }
+        // An HTTP probe concludes the tries of each request itself, so it is never repeated whole.
+        Kind::Http(_) => Effects::Request,
+        Kind::Dns(_) | Kind::Tls(_) | Kind::Grpc(_) | Kind::Icmp(_) | Kind::Udp(_) => Effects::None,
+    }
+}
+
+async fn try_kind(attempt: &mut Attempt<'_>, kind: Option<&Kind>) -> Result<(), Failure> {
     // Box each kind separately. Otherwise, every run would need the memory of the largest kind, and
     // moving it would cost more.
     match kind {
@@ -226,8 +257,7 @@ async fn run_kind(
             Reason::Unsupported,
             "this prober does not support this kind of probe",
         )),
-    }?;
-    oddities::apply_fail_on(fail_on, &attempt.oddities)
+    }
 }
 
 /// Whether a probe uses plain UDP. HTTP/3 does not count, because it has connections.

@@ -17,10 +17,10 @@ use probity_dns::{Family, Host};
 use probity_proto::v1::{AddressFamily, NetOptions, Reason};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::{TcpSocket, TcpStream, UdpSocket};
-use tokio_rustls::client::TlsStream;
 
 pub(crate) use crate::run::failure::{error_with_causes, io_reason};
 use crate::run::{Attempt, Failure, ProbeContext};
+use crate::tls::TlsStream;
 
 /// How long an address is tried before the next one is tried in parallel (RFC 8305, section 5).
 const ATTEMPT_DELAY: Duration = Duration::from_millis(250);

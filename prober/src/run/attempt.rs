@@ -18,6 +18,7 @@ use super::result::RunResult;
 use super::work::OwnWork;
 use crate::kinds::icmp::Hop;
 use crate::secret::Purpose;
+use crate::tls::Fallback;
 
 /// Headers whose values are credentials.
 const SECRET_HEADERS: [&str; 5] =
@@ -43,6 +44,7 @@ pub(crate) struct Attempt<'c> {
     pub(crate) facts: Vec<(&'static str, String)>,
     pub(crate) oddities: BTreeSet<Oddity>,
     pub(crate) path: Vec<Hop>,
+    pub(crate) fallback: Fallback<'c>,
     /// Counts the processor time that this attempt uses.
     pub(crate) own_work: OwnWork,
     /// Hides the secrets of this attempt in its messages.

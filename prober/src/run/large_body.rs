@@ -124,6 +124,7 @@ mod tests {
             facts: Vec::new(),
             oddities: Default::default(),
             path: Vec::new(),
+            fallback: Default::default(),
             own_work: Default::default(),
             hidden: Default::default(),
             span: (SpanIds::root(), false),

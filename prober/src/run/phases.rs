@@ -21,6 +21,15 @@ pub(crate) struct Phases {
     waits: Duration,
 }
 
+/// A moment of a stopwatch, to which [`Phases::rewind`] returns.
+#[derive(Debug)]
+pub(crate) struct PhasesMark {
+    at: Instant,
+    start: Instant,
+    current: Option<(&'static str, Instant)>,
+    done: usize,
+}
+
 impl Phases {
     pub(crate) fn start() -> Phases {
         Phases {
@@ -67,6 +76,19 @@ impl Phases {
             *from += wait;
         }
         self.waits += wait;
+    }
+
+    pub(crate) fn mark(&self) -> PhasesMark {
+        let (start, current, done) = (self.start, self.current, self.done.len());
+        PhasesMark { at: Instant::now(), start, current, done }
+    }
+
+    /// Removes everything since `mark` from the timings, as if it had taken no time.
+    pub(crate) fn rewind(&mut self, mark: &PhasesMark) {
+        let lost = mark.at.elapsed();
+        self.start = mark.start + lost;
+        self.current = mark.current.map(|(name, from)| (name, from + lost));
+        self.done.truncate(mark.done);
     }
 
     /// Returns the sum of all durations that were passed to `exclude_wait`. This is the time that

@@ -1,10 +1,13 @@
 //! Reads the facts of a server's certificate chain: names, validity, issuers and key pins. The
 //! bytes come from outside, so no input may cause a panic.
 
-use base64::Engine;
-use base64::engine::general_purpose::STANDARD;
 use rustls::pki_types::CertificateDer;
-use x509_parser::prelude::{GeneralName, ParsedExtension, X509Certificate};
+use x509_parser::asn1_rs::BitString;
+use x509_parser::prelude::{
+    AlgorithmIdentifier, GeneralName, ParsedExtension, SubjectPublicKeyInfo, X509Certificate,
+};
+
+use super::der::Der;
 
 /// The search for issuers uses at most this many certificates of a chain. Finding one issuer costs
 /// a signature check for each candidate.
@@ -18,10 +21,39 @@ pub(crate) fn issuer_of<'c, 'd>(
     of: &X509Certificate<'_>,
     sent: &'c [X509Certificate<'d>],
 ) -> Option<&'c X509Certificate<'d>> {
-    sent.iter().find(|c| {
-        c.subject().as_raw() == of.issuer().as_raw()
-            && of.verify_signature(Some(c.public_key())).is_ok()
-    })
+    sent.iter().find(|c| c.subject().as_raw() == of.issuer().as_raw() && is_issued_by(of, c))
+}
+
+/// Whether `issuer` has signed a certificate.
+pub(super) fn is_issued_by(
+    certificate: &X509Certificate<'_>,
+    issuer: &X509Certificate<'_>,
+) -> bool {
+    is_signed(
+        issuer.public_key(),
+        &certificate.signature_algorithm,
+        &certificate.signature_value,
+        certificate.tbs_certificate.as_ref(),
+    )
+}
+
+/// Whether `signature` is a signature of `data` by `key`.
+pub(super) fn is_signed(
+    key: &SubjectPublicKeyInfo<'_>,
+    algorithm: &AlgorithmIdentifier<'_>,
+    signature: &BitString<'_>,
+    data: &[u8],
+) -> bool {
+    if x509_parser::verify::verify_signature(key, algorithm, signature, data).is_ok() {
+        return true;
+    }
+    #[cfg(feature = "openssl")]
+    {
+        let algorithm = algorithm.algorithm.to_id_string();
+        super::openssl::path::is_signed(key.raw, &algorithm, &signature.data, data)
+    }
+    #[cfg(not(feature = "openssl"))]
+    false
 }
 
 /// Facts of a chain as the server sent it. The first certificate is the server's own.
@@ -35,8 +67,8 @@ pub(crate) struct Chain {
     leaf_not_after_s: i64,
     not_before_s: i64,
     subjects: Vec<String>,
-    /// The earliest expiry in the chain.
-    pub(crate) not_after_us: i64,
+    /// The earliest expiry among all certificates that the server sent, even unused ones.
+    pub(crate) not_after_s: Option<i64>,
     /// The base64 SHA-256 hash of each certificate's public key (SPKI).
     ///
     /// Only the server's own certificate and its chain of issuers count. Unrelated certificates
@@ -50,11 +82,11 @@ pub(crate) struct Chain {
 impl Chain {
     /// Reads a chain. Certificates that cannot be parsed are skipped.
     pub(crate) fn read(chain: &[CertificateDer<'_>]) -> Chain {
-        let mut found = Chain { not_after_us: i64::MAX, ..Chain::default() };
+        let mut found = Chain::default();
         for (i, der) in chain.iter().enumerate() {
             let Ok((_, certificate)) = x509_parser::parse_x509_certificate(der) else { continue };
             let not_after_s = certificate.validity().not_after.timestamp();
-            found.not_after_us = found.not_after_us.min(not_after_s.saturating_mul(1_000_000));
+            found.not_after_s = Some(found.not_after_s.map_or(not_after_s, |s| s.min(not_after_s)));
             found.subjects.push(certificate.subject().to_string());
             if i == 0 {
                 found.leaf(&certificate, not_after_s);
@@ -68,8 +100,7 @@ impl Chain {
             .collect();
         let mut next = sent.first();
         while let Some(certificate) = next.filter(|_| found.pins.len() < sent.len()) {
-            let spki = ring::digest::digest(&ring::digest::SHA256, certificate.public_key().raw);
-            found.pins.push(STANDARD.encode(spki));
+            found.pins.push(super::link::pin(certificate));
             // A self-signed certificate ends the chain.
             next = issuer_of(certificate, &sent)
                 .filter(|c| c.subject().as_raw() != certificate.subject().as_raw());
@@ -102,9 +133,9 @@ impl Chain {
             names.iter().take(NAMES_SHOWN).map(String::as_str).collect::<Vec<_>>().join(" ");
     }
 
-    /// Describes the certificate chain as a list of names and values, such as the issuer and the
-    /// days until expiry. The list becomes part of the run's result.
-    pub(crate) fn facts(&self, now_us: i64) -> Vec<(&'static str, String)> {
+    /// Describes the certificate chain as a list of names and values, such as the issuer. The
+    /// list becomes part of the run's result.
+    pub(crate) fn facts(&self) -> Vec<(&'static str, String)> {
         let mut facts = vec![
             ("tls.server.subject", self.subject.clone()),
             ("tls.server.issuer", self.issuer.clone()),
@@ -113,19 +144,16 @@ impl Chain {
             ("tls.server.key", self.key.clone()),
             ("tls.server.not_before", self.not_before_s.to_string()),
             ("tls.server.not_after", self.leaf_not_after_s.to_string()),
-            (
-                "tls.server.days_left",
-                (self.not_after_us.saturating_sub(now_us)).div_euclid(86_400_000_000).to_string(),
-            ),
             ("tls.server.chain", self.subjects.join(" < ")),
         ];
+        facts.extend(self.not_after_s.map(|s| ("tls.server.sent.not_after", s.to_string())));
         facts.extend(self.blackbox_facts.iter().cloned());
         facts.extend(self.pins.first().map(|pin| ("tls.server.spki_sha256", pin.clone())));
         facts
     }
 }
 
-fn alternative_name(name: &GeneralName<'_>) -> Option<String> {
+pub(super) fn alternative_name(name: &GeneralName<'_>) -> Option<String> {
     match name {
         GeneralName::DNSName(dns) => Some((*dns).to_owned()),
         GeneralName::IPAddress(bytes) => {
@@ -139,45 +167,18 @@ fn alternative_name(name: &GeneralName<'_>) -> Option<String> {
     }
 }
 
-/// DER-encoded bytes, read element by element.
-#[derive(Clone, Copy)]
-pub(crate) struct Der<'b>(pub(crate) &'b [u8]);
-
-impl<'b> Der<'b> {
-    pub(crate) fn tag(self) -> Option<u8> {
-        self.0.first().copied()
+/// Returns the encoded public key (SPKI) of a certificate of any version.
+pub(super) fn public_key<'c>(certificate: &'c CertificateDer<'_>) -> Option<&'c [u8]> {
+    let mut fields = Der(certificate).inside(0x30)?.inside(0x30)?;
+    if let Some((_version, rest)) = fields.next(0xa0) {
+        fields = rest;
     }
-
-    /// Returns the content of the next element and the bytes that follow it. Returns `None` if the
-    /// element does not have this `tag`, or is malformed.
-    pub(crate) fn next(self, tag: u8) -> Option<(&'b [u8], Der<'b>)> {
-        let [found, first, rest @ ..] = self.0 else { return None };
-        if *found != tag {
-            return None;
-        }
-        let (length, rest) = match first {
-            0..=0x7f => (usize::from(*first), rest),
-            0x81..=0x84 => {
-                let digits = usize::from(first & 0x7f);
-                let (digits, rest) = rest.split_at_checked(digits)?;
-                (digits.iter().fold(0usize, |n, d| n << 8 | usize::from(*d)), rest)
-            }
-            _ => return None,
-        };
-        let (content, rest) = rest.split_at_checked(length)?;
-        Some((content, Der(rest)))
+    // The serial number, the signature algorithm, the issuer, the validity and the subject.
+    for tag in [0x02, 0x30, 0x30, 0x30, 0x30] {
+        fields = fields.next(tag)?.1;
     }
-
-    pub(crate) fn inside(self, tag: u8) -> Option<Der<'b>> {
-        self.next(tag).map(|(content, _)| Der(content))
-    }
-}
-
-/// Entry point for tests/fuzz.
-#[cfg(feature = "fuzz")]
-pub(crate) fn fuzz_certificate(bytes: &[u8]) {
-    let chain = Chain::read(&[CertificateDer::from(bytes), CertificateDer::from(bytes)]);
-    let _ = chain.facts(1_780_000_000_000_000);
+    let (_, rest) = fields.next(0x30)?;
+    Some(&fields.0[..fields.0.len() - rest.0.len()])
 }
 
 #[cfg(test)]
@@ -195,7 +196,9 @@ mod tests {
             for flip in [0x01, 0x80, 0xff] {
                 let mut bytes = whole.clone();
                 bytes[i] ^= flip;
-                let _ = Chain::read(&[CertificateDer::from(bytes)]).facts(0);
+                let der = CertificateDer::from(bytes);
+                let _ = (public_key(&der), crate::tls::link::Link::read(&der));
+                let _ = Chain::read(&[der]).facts();
             }
         }
     }

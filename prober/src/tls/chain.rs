@@ -25,15 +25,10 @@ const ATTRIBUTES: [(u64, &str); 9] = [
     (6, "C"),
 ];
 
-/// Describes a certificate chain as a list of names and values. The list has the chain's earliest
-/// expiry, and details of the server's certificate, such as its subject. The server's certificate
-/// must come first in `chain`.
+/// Describes the server's certificate as a list of names and values, such as its subject. The
+/// server's certificate must come first in `chain`.
 pub(crate) fn facts(chain: &[CertificateDer<'_>]) -> Vec<(&'static str, String)> {
     let mut found = Vec::new();
-    let ends = chain.iter().filter_map(|der| {
-        Some(x509_parser::parse_x509_certificate(der).ok()?.1.validity().not_after.timestamp())
-    });
-    found.extend(ends.min().map(|end| ("tls.server.chain.not_after", end.to_string())));
     let Some((der, (_, leaf))) =
         chain.first().and_then(|der| Some((der, x509_parser::parse_x509_certificate(der).ok()?)))
     else {

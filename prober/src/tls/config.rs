@@ -1,217 +1,163 @@
 //! The TLS configurations of probes. They are cached for each set of options. Sessions are never
 //! resumed, because every run must measure a full handshake.
-//!
-//! The verifier records what the server sends, so that a run can report the certificates even if
-//! they are not trusted.
 
-use std::cell::RefCell;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use probity_proto::v1::{Reason, TlsOptions};
-use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
-use rustls::client::{Resumption, WebPkiServerVerifier};
+use rustls::client::Resumption;
+use rustls::crypto::CryptoProvider;
 use rustls::pki_types::pem::PemObject;
-use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
-use rustls::{ClientConfig, DigitallySignedStruct, RootCertStore, SignatureScheme};
+use rustls::pki_types::{CertificateDer, PrivateKeyDer};
+use rustls::{ClientConfig, RootCertStore};
 
-use super::certificate;
+use super::authorities::Authorities;
+use super::choice::Choices;
+use super::judge::{Chains, Judge};
+use super::settings::{Identity, Settings, Version, unusable_identity};
+use super::verifier::{Demand, RecordingVerifier};
 use crate::cache::Cache;
 use crate::run::Failure;
 
 /// Limits the cache of TLS configurations. The cache holds up to this many recently used
 /// configurations, plus as many older ones. A configuration takes a few kilobytes.
 const CONFIGS_MAX: usize = 512;
-/// Limits the cache of parsed certificate chains. The cache holds up to this many recently used
+/// Limits the cache of verified certificate chains. The cache holds up to this many recently used
 /// chains, plus as many older ones.
 const CHAINS_MAX: usize = 2_048;
 
+/// The options of a probe, the protocols to offer, and the client's certificate and key in PEM.
 pub(super) type ConfigKey = (TlsOptions, Vec<Vec<u8>>, String);
 
-/// A rustls configuration and its verifier. The verifier is stored separately, because rustls has
-/// no way to get it from the configuration.
-#[derive(Debug, Clone)]
+/// The configuration of both libraries for one set of options.
+#[derive(Debug)]
 pub(super) struct TlsConfig {
-    pub(super) config: Arc<ClientConfig>,
-    #[cfg_attr(not(feature = "http3"), expect(dead_code, reason = "only QUIC needs it"))]
+    #[cfg_attr(
+        not(any(feature = "http3", feature = "openssl")),
+        expect(dead_code, reason = "rustls has its own copy")
+    )]
     pub(super) verifier: Arc<RecordingVerifier>,
+    pub(super) settings: Settings,
+    /// The error says why rustls cannot be used with these options.
+    pub(super) rustls: Result<Arc<ClientConfig>, Unfit>,
+    #[cfg(feature = "openssl")]
+    pub(super) openssl: super::openssl::context::LazyContext,
 }
 
-/// The certificate authorities that this host trusts, and the caches of TLS configurations and
-/// parsed certificate chains.
+/// Why rustls cannot be used with a probe's options.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Unfit {
+    Version,
+    Identity,
+}
+
+impl Unfit {
+    pub(super) fn failure(self) -> Failure {
+        match self {
+            Unfit::Version => Failure::new(Reason::Unsupported, "maxVersion is below TLS 1.2"),
+            Unfit::Identity => unusable_identity(
+                "contains a certificate and a key that do not match, or that are not supported",
+            ),
+        }
+    }
+}
+
+/// The certificate authorities that this host trusts, and what all TLS connections share.
 #[derive(Debug)]
 pub(crate) struct Tls {
-    pub(super) roots: RootCertStore,
-    pub(super) configs: Cache<ConfigKey, TlsConfig>,
-    pub(super) chains: Cache<Vec<CertificateDer<'static>>, Arc<certificate::Chain>>,
+    authorities: Arc<Authorities>,
+    configs: Cache<ConfigKey, Arc<TlsConfig>>,
+    chains: Arc<Chains>,
+    pub(super) choices: Choices,
 }
 
 impl Tls {
     /// Loads the system's authorities. If there are none, Mozilla's are used.
     pub(crate) fn load() -> Tls {
-        let mut roots = RootCertStore::empty();
-        roots.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
-        if roots.is_empty() {
-            roots.extend(webpki_roots::TLS_SERVER_ROOTS.iter().cloned());
+        Tls {
+            authorities: Arc::new(Authorities::of_host()),
+            configs: Cache::new(CONFIGS_MAX),
+            chains: Arc::new(Cache::new(CHAINS_MAX)),
+            choices: Choices::new(),
         }
-        Tls { roots, configs: Cache::new(CONFIGS_MAX), chains: Cache::new(CHAINS_MAX) }
     }
 
     pub(crate) fn roots(&self) -> &RootCertStore {
-        &self.roots
+        self.authorities.store()
     }
 
-    pub(super) fn build_config(
-        &self,
-        (options, alpn, identity): &ConfigKey,
-    ) -> Result<TlsConfig, Failure> {
-        let failed = |message: String| Failure::new(Reason::Unsupported, message);
-        let mut roots = self.roots.clone();
-        add_pem(&mut roots, &options.ca_pem).map_err(|e| failed(format!("tls.ca {e}")))?;
-        let provider = Arc::new(rustls::crypto::ring::default_provider());
-        let inner = WebPkiServerVerifier::builder_with_provider(Arc::new(roots), provider.clone())
-            .build()
-            .map_err(|e| failed(e.to_string()))?;
-        let tls13 = options.max_version != "1.2";
-        let tls12 = options.min_version != "1.3";
-        let versions: Vec<&rustls::SupportedProtocolVersion> =
-            [(tls13, &rustls::version::TLS13), (tls12, &rustls::version::TLS12)]
-                .into_iter()
-                .filter_map(|(wanted, v)| wanted.then_some(v))
-                .collect();
-        let verifier =
-            Arc::new(RecordingVerifier { inner, skip: options.skip_verify, recipient: None });
-        let builder = ClientConfig::builder_with_provider(provider)
-            .with_protocol_versions(&versions)
-            .map_err(|e| failed(e.to_string()))?
-            .dangerous()
-            .with_custom_certificate_verifier(verifier.clone());
-        let mut config = if identity.is_empty() {
-            builder.with_no_client_auth()
-        } else {
-            let unusable = |what: &str| {
-                Failure::new(
-                    Reason::SecretMissing,
-                    format!("the client certificate's secret {what}"),
-                )
-            };
-            let chain = CertificateDer::pem_slice_iter(identity.as_bytes())
-                .collect::<Result<Vec<_>, _>>()
-                .map_err(|_| unusable("is not valid PEM"))?;
-            let key = PrivateKeyDer::from_pem_slice(identity.as_bytes())
-                .map_err(|_| unusable("contains no private key"))?;
-            builder
-                .with_client_auth_cert(chain, key)
-                .map_err(|_| unusable("contains a certificate and a key that do not match"))?
+    pub(super) fn config(&self, key: &ConfigKey) -> Result<Arc<TlsConfig>, Failure> {
+        self.configs.get_or_insert_with(key, || self.build_config(key).map(Arc::new))
+    }
+
+    fn build_config(&self, (options, alpn, identity): &ConfigKey) -> Result<TlsConfig, Failure> {
+        let authorities = match options.ca_pem.as_str() {
+            "" => self.authorities.clone(),
+            pem => Arc::new(
+                (self.authorities.with_pem(pem))
+                    .map_err(|e| Failure::new(Reason::Unsupported, format!("tls.ca {e}")))?,
+            ),
         };
-        config.alpn_protocols = alpn.clone();
-        config.resumption = Resumption::disabled();
-        Ok(TlsConfig { config: Arc::new(config), verifier })
+        let provider = rustls::crypto::ring::default_provider();
+        let algorithms = provider.signature_verification_algorithms;
+        let verifier = Arc::new(RecordingVerifier {
+            judge: Judge { authorities, algorithms: algorithms.all, chains: self.chains.clone() },
+            demand: match (options.skip_verify, options.pins.is_empty()) {
+                (false, _) => Demand::Trust,
+                (true, false) => Demand::Key,
+                (true, true) => Demand::Nothing,
+            },
+            algorithms,
+            recipient: None,
+        });
+        let settings = Settings {
+            versions: Version::range(options)?,
+            alpn: alpn.clone(),
+            identity: read_identity(identity)?,
+        };
+        Ok(TlsConfig {
+            rustls: rustls_config(&settings, provider, verifier.clone()).map(Arc::new),
+            verifier,
+            settings,
+            #[cfg(feature = "openssl")]
+            openssl: Default::default(),
+        })
     }
 }
 
-/// Adds authorities in PEM format.
-pub(crate) fn add_pem(roots: &mut RootCertStore, pem: &str) -> Result<(), String> {
-    for cert in CertificateDer::pem_slice_iter(pem.as_bytes()) {
-        roots
-            .add(cert.map_err(|e| format!("is not valid PEM: {e}"))?)
-            .map_err(|e| e.to_string())?;
+fn read_identity(pem: &str) -> Result<Option<Identity>, Failure> {
+    if pem.is_empty() {
+        return Ok(None);
     }
-    Ok(())
+    let chain = CertificateDer::pem_slice_iter(pem.as_bytes())
+        .collect::<Result<Vec<_>, _>>()
+        .map_err(|_| unusable_identity("is not valid PEM"))?;
+    let key = PrivateKeyDer::from_pem_slice(pem.as_bytes())
+        .map_err(|_| unusable_identity("contains no private key"))?;
+    Ok(Some(Identity { chain, key }))
 }
 
-/// The certificates and the OCSP response that a server sent in a TLS handshake. Also says whether
-/// the certificates passed verification.
-#[derive(Debug)]
-pub(super) struct Seen {
-    pub(super) chain: Vec<CertificateDer<'static>>,
-    pub(super) ocsp: Vec<u8>,
-    pub(super) verified: Result<(), rustls::Error>,
-}
-
-thread_local! {
-    /// The server certificates that were last verified on this thread. The certificate verifier
-    /// stores them here, and the code that polls the TLS handshake takes them out.
-    ///
-    /// The verifier cannot keep the certificates in a field, because many handshakes share one
-    /// verifier.
-    pub(super) static LAST_SEEN: RefCell<Option<Seen>> = const { RefCell::new(None) };
-}
-
-/// Holds the certificates that a server sent on one connection. Any thread can read them. QUIC
-/// needs this, because its handshake may happen on a different thread from the run.
-#[derive(Debug, Clone, Default)]
-pub(crate) struct ServerIdentity(Arc<Mutex<Option<Seen>>>);
-
-impl ServerIdentity {
-    fn put(&self, seen: Seen) {
-        *self.0.lock().unwrap_or_else(PoisonError::into_inner) = Some(seen);
-    }
-
-    #[cfg(feature = "http3")]
-    pub(super) fn take(&self) -> Option<Seen> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).take()
-    }
-}
-
-/// Verifies a server's certificates. Also records the certificates and whether they passed, so that
-/// the run can report both. If `skip` is set, the handshake continues even after a failed
-/// verification.
-#[derive(Debug, Clone)]
-pub(super) struct RecordingVerifier {
-    pub(super) inner: Arc<WebPkiServerVerifier>,
-    pub(super) skip: bool,
-    /// Where the verifier stores the server's certificates. This field is set only for QUIC, where
-    /// each connection has its own verifier. With `None`, the certificates go to the thread-local
-    /// variable `LAST_SEEN`.
-    pub(super) recipient: Option<ServerIdentity>,
-}
-
-impl ServerCertVerifier for RecordingVerifier {
-    fn verify_server_cert(
-        &self,
-        end_entity: &CertificateDer<'_>,
-        intermediates: &[CertificateDer<'_>],
-        server_name: &ServerName<'_>,
-        ocsp: &[u8],
-        now: UnixTime,
-    ) -> Result<ServerCertVerified, rustls::Error> {
-        let verified =
-            self.inner.verify_server_cert(end_entity, intermediates, server_name, ocsp, now);
-        let chain = std::iter::once(end_entity)
-            .chain(intermediates)
-            .map(|c| c.clone().into_owned())
+fn rustls_config(
+    settings: &Settings,
+    provider: CryptoProvider,
+    verifier: Arc<RecordingVerifier>,
+) -> Result<ClientConfig, Unfit> {
+    let versions: Vec<&rustls::SupportedProtocolVersion> =
+        [(Version::Tls13, &rustls::version::TLS13), (Version::Tls12, &rustls::version::TLS12)]
+            .into_iter()
+            .filter_map(|(version, ours)| settings.versions.contains(&version).then_some(ours))
             .collect();
-        let seen = Seen {
-            chain,
-            ocsp: ocsp.to_vec(),
-            verified: verified.as_ref().map(drop).map_err(Clone::clone),
-        };
-        match &self.recipient {
-            Some(shown) => shown.put(seen),
-            None => LAST_SEEN.set(Some(seen)),
-        }
-        if self.skip { Ok(ServerCertVerified::assertion()) } else { verified }
-    }
-
-    fn verify_tls12_signature(
-        &self,
-        message: &[u8],
-        cert: &CertificateDer<'_>,
-        dss: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, rustls::Error> {
-        self.inner.verify_tls12_signature(message, cert, dss)
-    }
-
-    fn verify_tls13_signature(
-        &self,
-        message: &[u8],
-        cert: &CertificateDer<'_>,
-        dss: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, rustls::Error> {
-        self.inner.verify_tls13_signature(message, cert, dss)
-    }
-
-    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        self.inner.supported_verify_schemes()
-    }
+    let builder = ClientConfig::builder_with_provider(Arc::new(provider))
+        .with_protocol_versions(&versions)
+        .map_err(|_| Unfit::Version)?
+        .dangerous()
+        .with_custom_certificate_verifier(verifier);
+    let mut config = match &settings.identity {
+        None => builder.with_no_client_auth(),
+        Some(Identity { chain, key }) => builder
+            .with_client_auth_cert(chain.clone(), key.clone_key())
+            .map_err(|_| Unfit::Identity)?,
+    };
+    config.alpn_protocols = settings.alpn.clone();
+    config.resumption = Resumption::disabled();
+    Ok(config)
 }

@@ -13,9 +13,9 @@ use rustls::pki_types::CertificateDer;
 use x509_parser::prelude::{
     ASN1Time, AlgorithmIdentifier, FromDer, SubjectPublicKeyInfo, X509Certificate,
 };
-use x509_parser::verify::verify_signature;
 
-use super::certificate::{Der, issuer_of};
+use super::certificate::{is_issued_by, is_signed, issuer_of};
+use super::der::Der;
 
 /// Allowed difference between the responder's clock and ours, in seconds.
 const SKEW_S: i64 = 300;
@@ -259,13 +259,13 @@ fn may_sign(delegate: &X509Certificate<'_>, issuer: &X509Certificate<'_>, now_s:
     for_ocsp
         && valid
         && delegate.issuer().as_raw() == issuer.subject().as_raw()
-        && delegate.verify_signature(Some(issuer.public_key())).is_ok()
+        && is_issued_by(delegate, issuer)
 }
 
 fn signed_by(basic: &Basic<'_>, key: &SubjectPublicKeyInfo<'_>) -> bool {
     let Ok((_, algorithm)) = AlgorithmIdentifier::from_der(basic.algorithm) else { return false };
     let signature = x509_parser::asn1_rs::BitString::new(0, basic.signature);
-    verify_signature(key, &algorithm, &signature, basic.signed).is_ok()
+    is_signed(key, &algorithm, &signature, basic.signed)
 }
 
 /// Entry point for tests/fuzz.

@@ -6,15 +6,15 @@ use std::sync::Arc;
 use probity_proto::v1::TlsOptions;
 use rustls::ClientConfig;
 
-pub(crate) use super::config::ServerIdentity;
-use super::config::{RecordingVerifier, TlsConfig};
-use super::{check_certificate, tls_failure};
+use super::verifier::RecordingVerifier;
+pub(crate) use super::verifier::ServerIdentity;
 use crate::run::{Attempt, Failure};
 
 /// The TLS settings for the connections to one server.
 #[derive(Debug)]
 pub(crate) struct QuicTls {
-    made: TlsConfig,
+    config: Arc<ClientConfig>,
+    verifier: Arc<RecordingVerifier>,
     pub(crate) server_name: String,
 }
 
@@ -23,10 +23,10 @@ impl QuicTls {
     /// handshake records the server's certificates.
     pub(crate) fn connection_config(&self) -> (ClientConfig, ServerIdentity) {
         let shown = ServerIdentity::default();
-        let mut config = ClientConfig::clone(&self.made.config);
+        let mut config = ClientConfig::clone(&self.config);
         config.dangerous().set_certificate_verifier(Arc::new(RecordingVerifier {
             recipient: Some(shown.clone()),
-            ..RecordingVerifier::clone(&self.made.verifier)
+            ..RecordingVerifier::clone(&self.verifier)
         }));
         (config, shown)
     }
@@ -40,9 +40,10 @@ impl Attempt<'_> {
         options: &TlsOptions,
         alpn: &[&[u8]],
     ) -> Result<QuicTls, Failure> {
-        let identity = self.client_identity(host, options).await?;
-        let (made, server_name) = self.cached_config(host, options, alpn, identity)?;
-        Ok(QuicTls { made, server_name: server_name.to_str().into_owned() })
+        let server = self.tls_server(host, options, alpn).await?;
+        let (config, name) = server.for_rustls()?;
+        let verifier = server.config.verifier.clone();
+        Ok(QuicTls { config, verifier, server_name: name.to_str().into_owned() })
     }
 
     /// Checks the server's certificate after a QUIC handshake, and adds the certificate's details
@@ -54,20 +55,13 @@ impl Attempt<'_> {
         options: &TlsOptions,
         handshake: Result<T, Failure>,
     ) -> Result<T, Failure> {
-        let seen = shown.take();
-        let chain = seen.as_ref().map(|s| self.report_server(s, options));
-        match (seen.map(|s| s.verified), &handshake) {
-            // quinn only reports the TLS alert, so the verifier's error is used instead.
-            (Some(Err(e)), Err(_)) if !options.skip_verify => {
-                return Err(tls_failure(&std::io::Error::new(std::io::ErrorKind::InvalidData, e)));
-            }
-            _ => {}
-        }
+        // quinn only reports the TLS alert, so a refusal of the certificate comes first.
+        let reported = shown.get().map(|seen| self.report_server(seen, options)).transpose()?;
         let done = handshake?;
         // QUIC always uses TLS 1.3 (RFC 9001, section 4.2).
         self.fact("tls.protocol.version", "1.3");
-        if let Some((chain, stapled)) = chain {
-            check_certificate(options, &chain, &stapled)?;
+        if let Some(reported) = reported {
+            reported.check(options)?;
         }
         Ok(done)
     }

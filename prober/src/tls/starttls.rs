@@ -8,7 +8,7 @@ use probity_proto::v1::Reason;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
-use super::certificate::Der;
+use super::der::Der;
 use crate::net;
 use crate::run::{Attempt, Failure};
 

@@ -7,6 +7,7 @@ mod frame;
 mod http;
 mod http3;
 mod names;
+mod odd_tls;
 mod oddities;
 mod overload;
 mod secrets;

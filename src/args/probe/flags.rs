@@ -105,10 +105,10 @@ pub(super) struct TlsArgs {
     /// Host name to send as SNI and to verify in the certificate, instead of the target's host
     #[arg(long, value_name = "NAME", help_heading = TLS)]
     server_name: Option<String>,
-    /// Lowest TLS version to accept: 1.2 or 1.3
+    /// Lowest TLS version to accept: 1.0 to 1.3 [default: 1.2]
     #[arg(long, value_parser = TLS_VERSIONS.to_vec(), value_name = "VERSION", help_heading = TLS)]
     tls_min: Option<String>,
-    /// Highest TLS version to offer: 1.2 or 1.3
+    /// Highest TLS version to offer: 1.0 to 1.3
     #[arg(long, value_parser = TLS_VERSIONS.to_vec(), value_name = "VERSION", help_heading = TLS)]
     tls_max: Option<String>,
     /// Minimum remaining validity of every certificate in the chain, in days
@@ -167,6 +167,10 @@ impl TlsArgs {
             secrets.insert(name.to_owned(), read_pem(path)?);
             Ok(name.to_owned())
         };
+        let lowest = self.tls_min.as_deref().unwrap_or("1.2");
+        if let Some(max) = self.tls_max.as_deref().filter(|max| *max < lowest) {
+            return Err(format!("--tls-max {max} is below --tls-min, {lowest}"));
+        }
         let options = TlsOptions {
             server_name: self.server_name.clone().unwrap_or_default(),
             skip_verify: self.insecure,
@@ -178,7 +182,7 @@ impl TlsArgs {
             min_days: self.min_days,
             pins: self.pin.clone(),
             require_staple: self.cert_status,
-            old_versions: false,
+            old_versions: lowest < "1.2",
         };
         Ok((options, self.tls, self.starttls.clone().unwrap_or_default()))
     }

@@ -65,7 +65,8 @@ fn http_redirects_and_tls_are_reported() {
         ("http.redirects", "1"),
         ("http.response.body.size", "12"),
         ("http.response.header.last-modified", "1700000000"),
-        ("tls.server.not_after", "1800000000"),
+        ("tls.server.sent.not_after", "1800000000"),
+        ("tls.server.chain.not_after", "1900000000"),
         ("tls.protocol.version", "1.3"),
         ("tls.cipher", "TLS13_AES_128_GCM_SHA256"),
     ];
@@ -89,7 +90,7 @@ fn http_redirects_and_tls_are_reported() {
         "probe_ip_addr_hash 3668918509",
         "probe_ip_protocol 4",
         "probe_ssl_earliest_cert_expiry 1800000000",
-        "probe_ssl_last_chain_expiry_timestamp_seconds 1800000000",
+        "probe_ssl_last_chain_expiry_timestamp_seconds 1900000000",
         "probe_success 1",
         "probe_timeout_seconds 9.5",
         "probe_tls_cipher_info{cipher=\"TLS_AES_128_GCM_SHA256\"} 1",

@@ -18,12 +18,12 @@ use probity_proto::v1::{DnsCheck, DnsTransport, Reason, TlsOptions};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::net::{TcpStream, UdpSocket};
 use tokio::time::timeout_at;
-use tokio_rustls::client::TlsStream;
 
 use super::answer::{Answer, ReceivedMessage, read, text};
 use crate::net;
 use crate::run::work::WorkClock;
 use crate::run::{Attempt, Failure};
+use crate::tls::TlsStream;
 
 /// ALPN protocols for HTTPS, the preferred one first (RFC 8484, section 5.2).
 pub(super) const ALPN_HTTPS: &[&[u8]] = &[b"h2", b"http/1.1"];
@@ -205,7 +205,7 @@ pub(super) async fn https(
     on_phase("request");
     let wrong = |e: hyper::Error| Failure::new(Reason::ProtocolError, net::error_with_causes(&e));
     let path = if server.path.is_empty() { "/dns-query" } else { &server.path };
-    let h2 = stream.get_ref().1.alpn_protocol() == Some(b"h2");
+    let h2 = stream.is_http2();
     let host = match Host::parse(&server.host) {
         Host::Address(IpAddr::V6(ip), _) => format!("[{ip}]"),
         host @ (Host::Address(..) | Host::Name(_)) => host.into_text().into_owned(),

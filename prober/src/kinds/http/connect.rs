@@ -24,7 +24,8 @@ use super::step::{Answer, Shared, Step};
 use crate::net::TcpConnection;
 use crate::net::proxy;
 use crate::run::work::WorkClock;
-use crate::run::{Attempt, Failure};
+use crate::run::{Attempt, Failure, Oddity};
+use crate::tls::Effects;
 
 /// A new connection, before its first request.
 enum NewConnection {
@@ -73,6 +74,23 @@ pub(super) async fn exchange(
     draft: &mut Draft,
     step: Option<Step<'_>>,
 ) -> Result<Answer, Failure> {
+    let effects = if draft.method.is_safe() { Effects::None } else { Effects::Request };
+    let mut tries = attempt.begin_tries(effects);
+    loop {
+        let outcome = try_exchange(attempt, shared, uri, draft, step).await;
+        if let Some(outcome) = tries.conclude(attempt, outcome) {
+            return outcome;
+        }
+    }
+}
+
+async fn try_exchange(
+    attempt: &mut Attempt<'_>,
+    shared: Shared<'_>,
+    uri: &Uri,
+    draft: &mut Draft,
+    step: Option<Step<'_>>,
+) -> Result<Answer, Failure> {
     let endpoint = Endpoint::of(uri)?;
     attempt.fact("url.scheme", if endpoint.secure { "https" } else { "http" });
     let proxy = shared.check.proxy.as_ref();
@@ -97,6 +115,7 @@ pub(super) async fn exchange(
     if let Some(kept) = attempt.context.pool.take(&key) {
         attempt.peer.clone_from(&kept.peer);
         attempt.own_work.include(&kept.work);
+        attempt.oddities.extend(&kept.oddities);
         attempt.fact("http.connection.reused", "true");
         attempt.phases.begin("request");
         match exchange.send(attempt, kept.sender).await {
@@ -115,7 +134,14 @@ pub(super) async fn exchange(
             {
                 attempt.fact("http.connection.retried", f.reason.label());
             }
-            other => return exchange.return_to_pool(attempt, key, (kept.driver, kept.work), other),
+            other => {
+                return exchange.return_to_pool(
+                    attempt,
+                    key,
+                    (kept.driver, kept.work, kept.oddities),
+                    other,
+                );
+            }
         }
     }
     attempt.fact("http.connection.reused", "false");
@@ -124,7 +150,8 @@ pub(super) async fn exchange(
     let work = attempt.own_work.clock.clone();
     let (sender, driver) = spawn_driver(opened, &work).await?;
     let done = exchange.send(attempt, sender).await;
-    exchange.return_to_pool(attempt, key, (driver, work), done)
+    let oddities = attempt.fallback.oddities();
+    exchange.return_to_pool(attempt, key, (driver, work, oddities), done)
 }
 
 #[derive(Clone, Copy)]
@@ -231,7 +258,7 @@ impl Exchange<'_> {
         self,
         attempt: &mut Attempt<'_>,
         key: Vec<u8>,
-        (driver, work): (AbortOnDropHandle<()>, WorkClock),
+        (driver, work, oddities): (AbortOnDropHandle<()>, WorkClock, Vec<Oddity>),
         done: Result<(Answer, Option<Sender>), Error>,
     ) -> Result<Answer, Failure> {
         let (answer, sender) = done?;
@@ -242,6 +269,7 @@ impl Exchange<'_> {
                     sender,
                     driver,
                     work,
+                    oddities,
                     peer: attempt.peer.clone(),
                     since: Instant::now(),
                 },
@@ -343,7 +371,7 @@ async fn open_connection(
         HttpVersion::Auto | HttpVersion::HttpVersion3 => &[b"h2", b"http/1.1"],
     };
     let stream = attempt.tls(stream, endpoint.host, shared.tls, alpn).await?;
-    let h2 = stream.get_ref().1.alpn_protocol() == Some(b"h2");
+    let h2 = stream.is_http2();
     let wire = TcpConnection::Tls(Box::new(stream));
     match (version, h2) {
         (HttpVersion::HttpVersion2, false) => {

@@ -63,7 +63,7 @@ pub(in super::super) fn failure(error: &hyper::Error) -> Failure {
         if let Some(io) = e.downcast_ref::<std::io::Error>() {
             // A server that wants a client certificate reports that only after the handshake (TLS
             // 1.3).
-            if io.get_ref().is_some_and(|e| e.is::<rustls::Error>()) {
+            if crate::tls::is_tls_error(io) {
                 return Failure::new(Reason::TlsHandshake, io.to_string());
             }
             return Failure::new(io_reason(io, Reason::ProtocolError), io.to_string());

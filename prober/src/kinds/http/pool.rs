@@ -103,6 +103,8 @@ pub(super) struct PooledConnection {
     pub(super) driver: AbortOnDropHandle<()>,
     /// Counts the processor time of the connection's tasks.
     pub(super) work: WorkClock,
+    /// What was odd about the TLS handshake. Each run that uses the connection notes it.
+    pub(super) oddities: Vec<crate::run::Oddity>,
     pub(super) peer: String,
     pub(super) since: Instant,
 }

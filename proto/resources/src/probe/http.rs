@@ -93,7 +93,7 @@ fn fits_quic(f: &HttpFields, mistakes: &mut Mistakes) {
         let hint = "leave out the proxy, or set version to auto, 1.1 or 2";
         f.here.mistake(mistakes, "proxy", "HTTP/3 cannot use a proxy", hint);
     }
-    if f.tls.as_ref().is_some_and(|t| t.max_version == "1.2") {
+    if f.tls.as_ref().is_some_and(|t| !["", "1.3"].contains(&t.max_version.as_str())) {
         f.here.mistake(mistakes, "tls.maxVersion", "HTTP/3 needs TLS 1.3", "leave maxVersion out");
     }
 }

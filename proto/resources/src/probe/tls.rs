@@ -16,7 +16,7 @@ pub const MIN_DAYS_MAX: u32 = 3_650;
 /// The values of `starttls`.
 pub const STARTTLS: &[&str] = &["smtp", "imap", "pop3", "ftp", "ldap", "postgres"];
 /// The values of `minVersion` and `maxVersion`.
-pub const TLS_VERSIONS: &[&str] = &["1.2", "1.3"];
+pub const TLS_VERSIONS: &[&str] = &["1.0", "1.1", "1.2", "1.3"];
 
 fields! {
     struct OptionFields {
@@ -28,7 +28,7 @@ fields! {
         client_certificate: String = secret(),
         /// The client key in PEM, unless clientCertificate contains it.
         client_key: String = secret(),
-        /// Lowest TLS version to accept.
+        /// Lowest TLS version to accept. Below 1.2, the prober must be built with OpenSSL.
         min_version: String = word(TLS_VERSIONS).by_default("'1.2'"),
         /// Highest TLS version to offer.
         max_version: String = word(TLS_VERSIONS).by_default("'1.3'"),
@@ -56,8 +56,10 @@ pub(super) fn options() -> Type<TlsOptions> {
 }
 
 fn lower_options(f: OptionFields, mistakes: &mut Mistakes) -> TlsOptions {
-    if !f.max_version.is_empty() && f.max_version < f.min_version {
-        let message = format!("{} is below minVersion, {}", f.max_version, f.min_version);
+    let lowest = if f.min_version.is_empty() { "1.2" } else { &f.min_version };
+    let old_versions = lowest < "1.2";
+    if !f.max_version.is_empty() && f.max_version.as_str() < lowest {
+        let message = format!("{} is below minVersion, {lowest}", f.max_version);
         f.here.mistake(mistakes, "maxVersion", message, "");
     }
     TlsOptions {
@@ -71,7 +73,7 @@ fn lower_options(f: OptionFields, mistakes: &mut Mistakes) -> TlsOptions {
         min_days: f.min_days,
         pins: f.pins,
         require_staple: f.require_staple,
-        old_versions: false,
+        old_versions,
     }
 }
 

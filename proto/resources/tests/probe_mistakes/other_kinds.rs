@@ -9,7 +9,11 @@ fn tls_and_tcp() {
         "minVersion: '1.3', maxVersion: '1.2'",
         "2:38: spec.tls.maxVersion: 1.2 is below minVersion, 1.3",
     );
-    tls("minVersion: '1.0'", r#"2:19: spec.tls.minVersion: "1.0" is unknown (expected 1.2, 1.3)"#);
+    tls("maxVersion: '1.1'", "2:19: spec.tls.maxVersion: 1.1 is below minVersion, 1.2");
+    tls(
+        "minVersion: ssl3",
+        r#"2:19: spec.tls.minVersion: "ssl3" is unknown (expected 1.0, 1.1, 1.2, 1.3)"#,
+    );
     tls(
         "minDays: 9999",
         "2:16: spec.tls.minDays: \"9999\" is out of range (expected a whole number from 0 to 3650)",
