@@ -185,13 +185,13 @@ async fn attempt(
     };
     let kind = spec.kind.as_ref().and_then(|k| k.kind.as_ref());
     let work = run_kind(&mut attempt, kind, &spec.fail_on);
-    let outcome = match stalls.watch(deadline, work).await {
+    let mut outcome = match stalls.watch(deadline, work).await {
         Some(outcome) => outcome,
         None => Err(attempt
             .overloaded_by_waiting()
             .unwrap_or_else(|| timed_out(&attempt, spec, deadline - start))),
     };
-    attempt.abandon_tries();
+    attempt.abandon_tries(&mut outcome);
     let timed = attempt.phases.finish();
     let answered = attempt.facts.iter().any(|(name, _)| *name == "dns.response_code");
     // Check for stalls before inverting the result: a time-out that this host caused does not show

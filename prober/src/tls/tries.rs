@@ -51,12 +51,10 @@ impl Tries {
             return Some(outcome);
         };
         if let Some(events) = declined {
-            if !cfg!(feature = "openssl") {
-                failure.message += &format!(" (the server asked to renegotiate; {NO_OPENSSL})");
-            } else if events.may_repeat(fallback.effects) {
+            if cfg!(feature = "openssl") && events.may_repeat(fallback.effects) {
                 wants_retry = true;
             } else {
-                failure.message += " (the server asked to renegotiate, which the next run allows)";
+                explain_renegotiation(&mut failure);
             }
         }
         if wants_retry && self.count < TRIES_MAX {
@@ -69,6 +67,12 @@ impl Tries {
     }
 }
 
+/// Adds to a failure that rustls has declined to renegotiate.
+fn explain_renegotiation(failure: &mut Failure) {
+    let remedy = if cfg!(feature = "openssl") { "the next run allows that" } else { NO_OPENSSL };
+    failure.message += &format!(" (the server asked to renegotiate; {remedy})");
+}
+
 impl Attempt<'_> {
     /// Begins an exchange that may have to be repeated with OpenSSL.
     pub(crate) fn begin_tries(&mut self, effects: Effects) -> Tries {
@@ -77,8 +81,10 @@ impl Attempt<'_> {
     }
 
     /// Notes what happened on the connections of a try that has timed out.
-    pub(crate) fn abandon_tries(&mut self) {
-        self.note_tls_events();
+    pub(crate) fn abandon_tries(&mut self, outcome: &mut Result<(), Failure>) {
+        if let (Some(_), Err(failure)) = (self.note_tls_events(), outcome) {
+            explain_renegotiation(failure);
+        }
     }
 
     /// Notes what happened on the connections of a try, and remembers servers that renegotiate.

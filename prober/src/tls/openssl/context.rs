@@ -2,7 +2,7 @@
 //!
 //! By default it is what curl with OpenSSL 3 or Go offers. A probe whose `minVersion` is below 1.2
 //! also gets the weaker algorithms of that time. The lists are explicit, because OpenSSL's security
-//! levels would also refuse a client certificate that Go sends.
+//! levels would also refuse a client certificate that Go sends, and its defaults differ by host.
 
 use std::sync::OnceLock;
 
@@ -25,12 +25,16 @@ const OLD_CIPHERS: &str = "ECDHE:kRSA:ALL";
 /// Ciphers that lack a certificate or encryption.
 const NEVER_CIPHERS: &str = "!aNULL:!eNULL:!PSK:!SRP";
 const GROUPS: &str = "X25519:P-256:P-384:P-521:X448:X25519MLKEM768:SecP256r1MLKEM768:\
-    SecP384r1MLKEM1024:ffdhe2048:ffdhe3072:ffdhe4096:ffdhe6144:ffdhe8192";
+    SecP384r1MLKEM1024";
+/// As in curl, these are offered only with TLS 1.3. A server that sees them may refuse DHE with a
+/// group of its own (RFC 7919).
+const DHE_GROUPS: &str = "ffdhe2048:ffdhe3072:ffdhe4096:ffdhe6144:ffdhe8192";
 /// The signatures of a handshake, without SHA-1 (RFC 9155).
 const SIGNATURES: &str = "ecdsa_secp256r1_sha256:ecdsa_secp384r1_sha384:ecdsa_secp521r1_sha512:\
     ed25519:ed448:rsa_pss_rsae_sha256:rsa_pss_rsae_sha384:rsa_pss_rsae_sha512:rsa_pss_pss_sha256:\
     rsa_pss_pss_sha384:rsa_pss_pss_sha512:rsa_pkcs1_sha256:rsa_pkcs1_sha384:rsa_pkcs1_sha512:\
     ECDSA+SHA224:RSA+SHA224";
+const OLD_SIGNATURES: &str = "ECDSA+SHA1:RSA+SHA1";
 /// `SSL_OP_LEGACY_SERVER_CONNECT`: accepts servers that do not know RFC 5746, as Go and rustls do.
 const LEGACY_SERVER_CONNECT: SslOptions = SslOptions::from_bits_retain(0x4);
 
@@ -65,10 +69,12 @@ fn builder(settings: &Settings) -> Result<SslContextBuilder, ErrorStack> {
     builder.set_session_cache_mode(SslSessionCacheMode::OFF);
     builder.set_min_proto_version(Some(version(*settings.versions.start())))?;
     builder.set_max_proto_version(Some(version(*settings.versions.end())))?;
-    builder.set_groups_list(GROUPS)?;
-    if !settings.allows_old() {
-        builder.set_sigalgs_list(SIGNATURES)?;
-    }
+    let with = |usual: &str, further: &str, applies: bool| {
+        if applies { format!("{usual}:{further}") } else { usual.to_owned() }
+    };
+    let has_tls13 = settings.versions.contains(&Version::Tls13);
+    builder.set_groups_list(&with(GROUPS, DHE_GROUPS, has_tls13))?;
+    builder.set_sigalgs_list(&with(SIGNATURES, OLD_SIGNATURES, settings.allows_old()))?;
     let with_length = |protocol: &Vec<u8>| [&[protocol.len() as u8], &protocol[..]].concat();
     builder.set_alpn_protos(&settings.alpn.iter().flat_map(with_length).collect::<Vec<u8>>())?;
     Ok(builder)

@@ -35,6 +35,7 @@ fn with_group(own: &Certificate, ciphers: &str, prime: BigNum) -> SslContextBuil
     let mut settings = limited(own, SslVersion::TLS1_2, ciphers);
     let group = Dh::from_pqg(prime, None, BigNum::from_u32(2).unwrap()).unwrap();
     settings.set_tmp_dh(&group).unwrap();
+    settings.set_groups_list("P-256:ffdhe2048").unwrap();
     settings.set_options(SslOptions::CIPHER_SERVER_PREFERENCE);
     settings
 }
@@ -46,7 +47,7 @@ async fn old_and_rare_servers_are_reached_as_by_curl_or_go() {
     let tls10 = || limited(&own, SslVersion::TLS1, "ECDHE-RSA-AES128-SHA");
     let tls11 = || limited(&own, SslVersion::TLS1_1, "AES128-SHA");
     let short = |ciphers| with_group(&own, ciphers, BigNum::get_rfc2409_prime_1024().unwrap());
-    let long = with_group(&own, "DHE+AESGCM", BigNum::get_rfc3526_prime_2048().unwrap());
+    let long = || with_group(&own, "DHE+AESGCM", BigNum::get_rfc3526_prime_2048().unwrap());
     let group = |name| {
         let mut settings = settings(&[&own]);
         settings.set_groups_list(name).unwrap();
@@ -57,14 +58,17 @@ async fn old_and_rare_servers_are_reached_as_by_curl_or_go() {
         settings.set_sigalgs_list("RSA+SHA1").unwrap();
         settings
     };
+    // Only then does the server use its own group.
+    let (to_12, old_to_12) = ("maxVersion: '1.2'", "minVersion: '1.0', maxVersion: '1.2'");
     let only_11 = "minVersion: '1.1', maxVersion: '1.1'";
     for (case, settings, tls, reason, oddities) in [
         ("RSA key exchange", tls12(RSA_EXCHANGE), "", Good, "rsa-key-exchange"),
         ("CBC", tls12("ECDHE-RSA-AES128-SHA256"), "", Good, "old-cipher"),
-        ("DHE", long, "", Good, "dhe"),
-        ("short DHE", short("DHE+AESGCM"), "", TlsHandshake, ""),
-        ("short DHE, allowed", short("DHE+AESGCM"), OLD, Good, "dhe short-key"),
-        ("short DHE first", short("DHE+AESGCM:ECDHE-RSA-AES128-SHA"), "", Good, "old-cipher"),
+        ("DHE", long(), "", Good, "dhe"),
+        ("DHE, own group", long(), to_12, Good, "dhe"),
+        ("short DHE", short("DHE+AESGCM"), to_12, TlsHandshake, ""),
+        ("short DHE, allowed", short("DHE+AESGCM"), old_to_12, Good, "dhe short-key"),
+        ("short DHE first", short("DHE+AESGCM:ECDHE-RSA-AES128-SHA"), to_12, Good, "old-cipher"),
         ("P-521", group("P-521"), "", Good, "rare"),
         ("X448", group("X448"), "", Good, "rare"),
         ("ML-KEM", group("X25519MLKEM768"), "", Good, "rare"),
@@ -116,7 +120,7 @@ async fn earlier_request_is_not_repeated_when_a_later_one_needs_openssl() {
         |name, port| format!("{{name: {name}, method: POST, url: 'https://shop.test:{port}/'}}");
     let steps = format!("[{}, {}]", step("a", usual.port), step("b", old.port));
     let result = probe(&format!(
-        "hosts: {{shop.test: 127.0.0.1}}\ntimeout: 20s\nhttp: {{tls: {{{}}}, steps: {steps}}}",
+        "hosts: {{shop.test: 127.0.0.1}}\ntimeout: 20s\nhttp: {{tls: {{{}}}, requests: {steps}}}",
         own.as_ca()
     ))
     .await;

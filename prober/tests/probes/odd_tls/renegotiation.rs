@@ -50,7 +50,7 @@ impl Renegotiating {
                     count.fetch_add(1, Ordering::SeqCst);
                     owes_answer = true;
                     let _ = commands.write_all(b"r\n");
-                } else if line.contains("CONNECTION CLOSED") {
+                } else if line.contains("before SSL initialization") {
                     owes_answer = false;
                 } else if line.contains("write finished") && std::mem::take(&mut owes_answer) {
                     let _ = commands.write_all(ok("secure").as_bytes());
