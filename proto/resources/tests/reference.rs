@@ -112,7 +112,8 @@ fn explain_shows_the_type_the_default_and_the_limits() {
         (
             "Probe.spec.grpc.tls.minversion",
             "probe.spec.grpc.tls.minVersion  <string>  (default '1.2')\n  \
-             Lowest TLS version to accept. Values: 1.2, 1.3.",
+             Lowest TLS version to accept. Below 1.2, the prober must be built with OpenSSL. \
+             Values: 1.0, 1.1, 1.2, 1.3.",
         ),
         (
             "slo.spec.service",

@@ -23,6 +23,8 @@ const BEYOND_SCHEMA: &[&str] = &[
     "but the run ends after",
     "this maintenance changes nothing",
     "the short window must be",
+    "is below minVersion",
+    "so failOn has no effect",
 ];
 
 /// Values for required fields where the schema's examples do not fit together.
