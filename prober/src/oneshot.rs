@@ -1,9 +1,13 @@
 //! Converts a target of `probity probe`, as typed on the command line, into a check. Flags that the
-//! target's kind does not support are rejected.
+//! target's kind does not support are rejected. The command is more tolerant than a Probe in two
+//! ways, so this module also tells when a Probe would judge a run differently.
 
 use probity_proto::v1::check_kind::Kind;
 use probity_proto::v1::*;
+use probity_resources::{BODY_BYTES_DEFAULT, DECOMPRESSED_BYTES_DEFAULT};
 
+use crate::RunResult;
+use crate::kinds::http::url;
 pub use crate::probe_options::ProbeOptions;
 use crate::target_arg;
 
@@ -13,8 +17,9 @@ use crate::target_arg;
 /// `#`) and have the same names as in resources.
 pub fn parse_target(target: &str, options: &ProbeOptions) -> Result<CheckSpec, String> {
     let (scheme, rest) = scheme(target)?;
+    let scheme = &*scheme.to_ascii_lowercase();
     let kind = match scheme {
-        "http" | "https" => http(target, &format!("{scheme}://{rest}"), options)?,
+        "http" | "https" => http(&format!("{scheme}://{rest}"), options)?,
         "tcp" => {
             let (send, expect) = &options.exchange;
             Kind::Tcp(TcpCheck {
@@ -57,7 +62,7 @@ pub fn parse_target(target: &str, options: &ProbeOptions) -> Result<CheckSpec, S
 /// Splits a target into its scheme and the rest. If the scheme is missing, assumes `tcp` for a
 /// target of the form `host:port`, and `https` otherwise.
 fn scheme(target: &str) -> Result<(&str, &str), String> {
-    let (scheme, rest) = match target.split_once("://") {
+    let (scheme, rest) = match target.split_once("://").filter(|(s, _)| !s.contains(['/', '?'])) {
         Some(found) => found,
         None if target
             .rsplit_once(':')
@@ -67,7 +72,9 @@ fn scheme(target: &str) -> Result<(&str, &str), String> {
         }
         None => ("https", target),
     };
-    if rest.is_empty() || rest.contains(char::is_whitespace) {
+    // A space in the path of a URL is encoded, as in a browser.
+    let is_web = ["http", "https", "ws", "wss"].iter().any(|web| web.eq_ignore_ascii_case(scheme));
+    if rest.is_empty() || !is_web && rest.contains(char::is_whitespace) {
         return Err(format!("invalid target {target:?}: expected a URL, a host or host:port"));
     }
     Ok((scheme, rest))
@@ -156,16 +163,10 @@ fn speaks_tls(kind: &Kind) -> bool {
     }
 }
 
-fn http(target: &str, url: &str, options: &ProbeOptions) -> Result<Kind, String> {
-    if url.parse::<http::Uri>().ok().and_then(|u| u.host().map(str::len)).unwrap_or(0) == 0 {
-        return Err(format!("invalid URL {target:?}: expected http://host/path"));
-    }
-    let default = HttpCheck {
-        method: "GET".to_owned(),
-        max_body_bytes: 10 << 20,
-        max_decompressed_bytes: 100 << 20,
-        ..HttpCheck::default()
-    };
+fn http(url: &str, options: &ProbeOptions) -> Result<Kind, String> {
+    url::parse_http(url)?;
+    // A body that nothing reads has the same limits as in a Probe.
+    let factor = if options.body.is_empty() { 1 } else { 10 };
     let request = options.http.clone();
     let status = if options.status.is_empty() {
         vec![StatusRange { from: 200, to: 399 }]
@@ -174,7 +175,7 @@ fn http(target: &str, url: &str, options: &ProbeOptions) -> Result<Kind, String>
     };
     Ok(Kind::Http(HttpCheck {
         url: url.to_owned(),
-        method: if request.method.is_empty() { default.method } else { request.method },
+        method: if request.method.is_empty() { "GET".to_owned() } else { request.method },
         expect: Some(HttpExpect {
             status,
             body: options.body.clone(),
@@ -182,10 +183,62 @@ fn http(target: &str, url: &str, options: &ProbeOptions) -> Result<Kind, String>
             ..HttpExpect::default()
         }),
         tls: Some(options.tls.clone()),
-        max_body_bytes: default.max_body_bytes,
-        max_decompressed_bytes: default.max_decompressed_bytes,
+        max_body_bytes: factor * BODY_BYTES_DEFAULT,
+        max_decompressed_bytes: factor * DECOMPRESSED_BYTES_DEFAULT,
         ..request
     }))
+}
+
+/// What a Probe would say about a run that the command calls good.
+#[derive(Debug, PartialEq, Eq)]
+pub struct ProbeVerdict {
+    /// Why the Probe's run would be bad.
+    pub reason: Reason,
+    /// The message of that run.
+    pub message: String,
+    /// Which field makes the Probe agree with the command.
+    pub hint: String,
+}
+
+/// Returns the verdict of a Probe with the same options, if that differs from the command's.
+/// `has_status_flag` says whether the user has chosen the expected statuses.
+pub fn verdict_of_probe(
+    check: &CheckSpec,
+    has_status_flag: bool,
+    result: &RunResult,
+) -> Option<ProbeVerdict> {
+    let Some(Kind::Http(http)) = &check.kind.as_ref()?.kind else { return None };
+    if result.reason != Reason::Good || check.invert {
+        return None;
+    }
+    let number = |name: &str| -> Option<u64> {
+        result.facts.iter().find(|(known, _)| *known == name)?.1.parse().ok()
+    };
+    let status = number("http.response.status_code")?;
+    if status >= 300 && !has_status_flag {
+        let follow = if http.follow_redirects == 0 { "http.followRedirects, or " } else { "" };
+        return Some(ProbeVerdict {
+            reason: Reason::StatusMismatch,
+            message: format!("status {status}, want 200-299"),
+            hint: format!("set {follow}http.expect.status: [{status}]"),
+        });
+    }
+    if http.expect.as_ref()?.body.is_empty() {
+        return None;
+    }
+    let too_large = |fact, max, reason, field: &str| {
+        let size = number(fact).filter(|size| *size > max)?;
+        Some(ProbeVerdict {
+            reason,
+            message: format!("the body has {size} bytes, want at most {max}"),
+            hint: format!("set http.{field}: {}MiB", size.div_ceil(1 << 20)),
+        })
+    };
+    too_large("http.response.body.size", BODY_BYTES_DEFAULT, Reason::BodyTooLarge, "maxBodyBytes")
+        .or_else(|| {
+            let (max, reason) = (DECOMPRESSED_BYTES_DEFAULT, Reason::DecompressedTooLarge);
+            too_large("http.response.decoded.size", max, reason, "maxDecompressedBytes")
+        })
 }
 
 fn with_port(target: &str, rest: &str, default: Option<u16>) -> Result<String, String> {
@@ -211,6 +264,8 @@ mod tests {
             ("example.com", ("http", "https://example.com")),
             ("example.com:443", ("tcp", "example.com:443")),
             ("http://example.com/x", ("http", "http://example.com/x")),
+            ("HTTP://münchen.test/a b", ("http", "http://münchen.test/a b")),
+            ("example.com/?next=http://x", ("http", "https://example.com/?next=http://x")),
             ("dns://127.0.0.1:53/shop?type=aaaa", ("dns", "127.0.0.1:53 AAAA shop")),
             ("ping://10.0.0.1", ("icmp", "10.0.0.1")),
             ("tls://example.com", ("tls", "example.com:443")),
@@ -220,7 +275,9 @@ mod tests {
             let spec = parse_target(target, &ProbeOptions::default()).expect(target);
             assert_eq!(describe(&spec.kind.expect("a kind")), (kind, text.to_owned()));
         }
-        for wrong in ["", "ftp://x", "tcp://host", "dns://server", "https://"] {
+        for wrong in
+            ["", "ftp://x", "tcp://host", "dns://server", "https://", "a b", "http://h:99999"]
+        {
             assert!(parse_target(wrong, &ProbeOptions::default()).is_err(), "{wrong}");
         }
     }

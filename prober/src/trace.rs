@@ -12,6 +12,7 @@ use probity_proto::v1::check_kind::Kind;
 use probity_proto::v1::{CheckKind, CheckSpec, Reason};
 
 use crate::kinds::GRPC_CODES;
+use crate::kinds::http::url::{self, Endpoint};
 use crate::run::{ProbeContext, RunInfo, RunResult};
 
 /// The method that gRPC probes call.
@@ -258,11 +259,8 @@ fn server(address: &str) -> Vec<KeyValue> {
 
 fn url_attributes(url: &str) -> Vec<KeyValue> {
     let mut attributes = vec![KeyValue::new("url.full", url.to_owned())];
-    if let Ok(uri) = url.parse::<http::Uri>()
-        && let Some(host) = uri.host()
-    {
-        let is_secure = matches!(uri.scheme_str(), Some("https" | "wss"));
-        let port = uri.port_u16().unwrap_or(if is_secure { 443 } else { 80 });
+    if let Ok(uri) = url::parse(url) {
+        let Endpoint { host, port, .. } = Endpoint::of(&uri);
         attributes.extend(server(&format!("{host}:{port}")));
     }
     attributes

@@ -320,7 +320,7 @@ async fn invalid_websocket_upgrades_fail() {
     })
     .await;
     let result = probe(&format!("target: ws://{endless}/\nwebsocket: {{}}\ntimeout: 5s")).await;
-    assert_eq!(result.reason, Reason::ProtocolError, "{result:#?}");
+    assert_eq!(result.reason, Reason::HeadersTooLarge, "{result:#?}");
     // A server that sends one byte every 50 ms.
     let drip = serve(|mut stream, _| async move {
         read_request(&mut stream).await;

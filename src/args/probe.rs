@@ -160,6 +160,11 @@ impl ProbeArgs {
         Ok((options, secrets))
     }
 
+    /// Whether the user has chosen the HTTP statuses that are good.
+    pub(crate) fn has_status_flag(&self) -> bool {
+        !self.http.expect_status.is_empty()
+    }
+
     /// Returns the checks to run. The error contains all mistakes.
     pub(crate) fn checks(&self) -> Result<(Vec<CheckSpec>, Secrets), Vec<String>> {
         let (options, secrets) = self.options().map_err(|problem| vec![problem])?;

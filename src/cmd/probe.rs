@@ -4,6 +4,7 @@
 use std::process::ExitCode;
 
 use probity_prober::kinds::{ContextConfig, Hop, run_boxed as run_once};
+use probity_prober::oneshot::{ProbeVerdict, verdict_of_probe};
 use probity_prober::policy::AddressPolicy;
 use probity_prober::{ProbeContext, RunInfo, RunResult};
 use probity_proto::lower;
@@ -55,10 +56,26 @@ pub(crate) async fn run(args: ProbeArgs, as_json: bool) -> ExitCode {
         .await;
         for (check, result) in checks.iter().zip(&results) {
             all_good &= result.reason.class() == Class::Good;
+            let of_probe = verdict_of_probe(check, args.has_status_flag(), result);
             if as_json {
-                items.push(json(check, result));
+                let mut item = json(check, result);
+                if let Some(ProbeVerdict { reason, message, hint }) = of_probe {
+                    item["asProbe"] = json!({
+                        "outcome": reason.class().label(),
+                        "reason": reason.label(),
+                        "message": message,
+                        "hint": hint,
+                    });
+                }
+                items.push(item);
             } else {
                 print_lines(&lines(check, result));
+                if let Some(ProbeVerdict { reason, message, hint }) = of_probe {
+                    print_lines(&[
+                        format!("  a Probe would say bad {}: {message}", reason.label()),
+                        format!("  to make it agree, {hint}"),
+                    ]);
+                }
             }
         }
     }

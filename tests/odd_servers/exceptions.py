@@ -28,4 +28,20 @@ class Departure:
         return self.accepted_by == (curl_accepts, go_accepts)
 
 
-EXCEPTIONS = {}
+EXCEPTIONS = {
+    "header: a value of 1 MB": Departure(
+        ONLY_GO, Outcome.BAD, "a head is limited to 512 KiB, because thousands of runs share memory"
+    ),
+    "header: cut off": Departure(
+        ONLY_CURL, Outcome.BAD, "the server died within a line, so a part of the answer is missing"
+    ),
+    "http2: Connection header": Departure(
+        ONLY_GO, Outcome.BAD, "RFC 9113 tells clients to refuse it, and the crate h2 has no option"
+    ),
+    "http2: HEAD with a body": Departure(
+        ONLY_GO, Outcome.BAD, "RFC 9113 calls the answer malformed, and the crate h2 has no option"
+    ),
+    "url: dot segments": Departure(
+        ONLY_CURL, Outcome.BAD, "a valid URL is sent as written, so that a probe can test /a/../b"
+    ),
+}

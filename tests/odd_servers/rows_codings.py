@@ -59,6 +59,13 @@ ROWS = [
     odd("coding: a character set", coded(b"UTF-8", PAGE)),
     odd("coding: a character set, not asked", coded(b"UTF-8", PAGE), compressed=False),
     odd("coding: gzip twice", coded(b"gzip, gzip", gzip.compress(LONG_GZIP))),
+    odd(
+        "coding: gzip in a 204",
+        sends(b"HTTP/1.1 204 Empty\r\nContent-Encoding: gzip\r\n\r\n"),
+        status=204,
+        body=b"",
+        report=issue("aio-libs/aiohttp", 609),
+    ),
     odd("coding: gzip of an empty body", coded(b"gzip", b""), body=b""),
     odd(
         "coding: gzip in two members",

@@ -1,6 +1,6 @@
 """HTTP/2 over TLS. The servers write their frames themselves, and never decode a request."""
 
-from row import PAGE, broken, odd, plain
+from row import PAGE, broken, issue, odd, plain
 from servers import Fresh, Peer, Tls, answer, replies
 
 DATA, HEADERS, RST_STREAM, SETTINGS, PING, GOAWAY, CONTINUATION = 0, 1, 3, 4, 6, 7, 9
@@ -110,6 +110,7 @@ def length(count):
 
 BODY = frame(DATA, 0, PAGE)
 LAST = frame(DATA, END_STREAM, PAGE)
+NO_CONTENT = head((b":status", b"204"), length(5), flags=END_STREAM)
 
 ROWS = [
     plain("http2: ordinary", frames(page(length(len(PAGE))))),
@@ -151,6 +152,18 @@ ROWS = [
     broken("http2: reset in the body", frames(head(OK) + BODY + reset(INTERNAL_ERROR))),
     broken(
         "http2: reset without an error ends the body", frames(head(OK) + BODY + reset(NO_ERROR))
+    ),
+    broken(
+        "http2: reset without an error after the whole length",
+        frames(head(OK, length(len(PAGE))) + BODY + reset(NO_ERROR)),
+    ),
+    broken("http2: 204 with a length", frames(NO_CONTENT), status=204, body=b""),
+    broken(
+        "http2: HEAD with a body",
+        frames(page()),
+        method="HEAD",
+        body=b"",
+        report=issue("MarkusSintonen/pyreqwest", 19),
     ),
     broken("http2: closed in the body", frames(head(OK) + BODY, Peer.close)),
     broken("http2: GOAWAY with an error", frames(go_away(1, INTERNAL_ERROR), Peer.close)),

@@ -158,6 +158,11 @@ REDIRECTS = [
     plain_redirect(
         "redirect: location in a 201", sends(moved(b"/end", status=201)), status=201, body=b""
     ),
+    odd_redirect(
+        "redirect: empty body that claims gzip",
+        first_answer(moved(b"/end", b"Content-Encoding: gzip")),
+        compressed=True,
+    ),
     odd_redirect("redirect: 300", redirect(b"/end", b"/end", status=300)),
     odd_redirect(
         "redirect: body is cut off",

@@ -67,6 +67,26 @@ fn run_reports_its_reason_and_phases() {
     }
 }
 
+#[test]
+fn command_tells_when_a_probe_would_judge_differently() {
+    let moved = serve(b"HTTP/1.1 302 Found\r\nlocation: /a\r\ncontent-length: 0\r\n\r\n");
+    let head = b"HTTP/1.1 200 OK\r\ncontent-length: 1500000\r\n\r\n";
+    let large = serve([&head[..], &vec![b'a'; 1_500_000]].concat().leak());
+    let (moved, large) = (format!("http://{moved}/"), format!("http://{large}/"));
+    let cases: &[(&[&str], Option<&str>)] = &[
+        (&[&moved], Some("status_mismatch")),
+        (&[&moved, "--expect-status", "302"], None),
+        (&[&large], None),
+        (&[&large, "--expect-body", "a"], Some("body_too_large")),
+    ];
+    for (args, reason) in cases {
+        let (code, item) = probe(args);
+        assert_eq!((code, item["asProbe"]["reason"].as_str()), (0, *reason), "{args:?}: {item}");
+    }
+    let said = run(&["probe", &moved]);
+    assert!(said.out.contains("a Probe would say bad status_mismatch: status 302"), "{said:?}");
+}
+
 /// Pauses `probity probe` while it waits for the target's answer. The pause lasts longer than the
 /// time-out. The outcome must be "missed" rather than "bad", because the target did not cause the
 /// delay.
@@ -144,12 +164,12 @@ fn flags_of_curl_work() {
         (&[&url, "-d", "hello", "--expect-match", "^POST .*"], 0, "good"),
         (&[&url, "-d", &file, "--expect-body", "from a file"], 0, "good"),
         (
-            &[&url, "--json", "{\"a\": 1}", "--expect-body", "content-type: application/json"],
+            &[&url, "--json", "{\"a\": 1}", "--expect-body", "Content-Type: application/json"],
             0,
             "good",
         ),
         (&[&url, "-F", "a=b c", "--expect-body", "a=b+c"], 0, "good"),
-        (&[&url, "-X", "PUT", "-H", "X-B: two", "--expect-body", "x-b: two"], 0, "good"),
+        (&[&url, "-X", "PUT", "-H", "X-B: two", "--expect-body", "X-B: two"], 0, "good"),
         (&[&url, "-u", "me:pw", "--expect-body", "Basic bWU6cHc="], 0, "good"),
         (&[&url, "--expect-header", "x-a: one", "--expect-header", "x-a"], 0, "good"),
         (&[&url, "--expect-header", "x-b"], 1, "header_mismatch"),
@@ -157,9 +177,9 @@ fn flags_of_curl_work() {
         (&[&url, "--invert"], 1, "reachable"),
         (&[&url, "-6"], 1, "dns_no_address"),
         (&[&url, "--source", "127.0.0.5", "-4"], 0, "good"),
-        (&[&named, "--resolve", &given, "--expect-body", "host: shop.test"], 0, "good"),
+        (&[&named, "--resolve", &given, "--expect-body", "Host: shop.test"], 0, "good"),
         (
-            &[&url, "--compressed", "--expect-body", "accept-encoding: gzip, br, zstd, deflate"],
+            &[&url, "--compressed", "--expect-body", "Accept-Encoding: gzip, br, zstd, deflate"],
             0,
             "good",
         ),

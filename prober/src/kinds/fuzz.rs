@@ -32,6 +32,12 @@ pub fn content_coding(bytes: &[u8]) {
     kinds::http::fuzz_coding(bytes);
 }
 
+/// Fuzzes the parser of HTTP/1 answers. The first byte is the size of the pieces in which the
+/// answer arrives.
+pub fn http1_answer(bytes: &[u8]) {
+    kinds::http::fuzz_http1(bytes);
+}
+
 /// Fuzzes the parser of gRPC health responses.
 pub fn grpc(bytes: &[u8]) {
     kinds::grpc::fuzz(bytes);

@@ -1,18 +1,23 @@
-//! Probes a WebSocket server (RFC 6455). The prober opens the connection itself, upgrades it, and
-//! then follows the dialogue of the probe. The size of messages is limited.
+//! Probes a WebSocket server (RFC 6455). The prober opens the connection itself, upgrades it with
+//! the HTTP/1 client of probes, and then follows the dialogue of the probe. The size of messages is
+//! limited.
 
+use bytes::Bytes;
 use futures_util::{SinkExt, StreamExt};
-use http::{HeaderMap, Uri, header};
+use http::header::{self, HeaderName, HeaderValue};
+use http::{HeaderMap, Request, Response, StatusCode, Uri};
 use probity_proto::v1::web_socket_step::Step;
 use probity_proto::v1::{Reason, TlsOptions, WebSocketCheck};
 use tokio::io::{AsyncRead, AsyncWrite};
-use tokio_tungstenite::tungstenite::client::IntoClientRequest;
+use tokio_tungstenite::WebSocketStream;
 use tokio_tungstenite::tungstenite::error::{CapacityError, ProtocolError};
-use tokio_tungstenite::tungstenite::protocol::WebSocketConfig;
+use tokio_tungstenite::tungstenite::handshake::client::generate_key;
+use tokio_tungstenite::tungstenite::handshake::derive_accept_key;
+use tokio_tungstenite::tungstenite::protocol::{Role, WebSocketConfig};
 use tokio_tungstenite::tungstenite::{Error, Message};
-use tokio_tungstenite::{WebSocketStream, client_async_with_config};
 
-use super::http::ascii_url;
+use super::http::http1::{self, has_option, list_items};
+use super::http::url::{self, Endpoint};
 use crate::net;
 use crate::run::body_budget::Metered;
 use crate::run::failure::check_header_count;
@@ -31,22 +36,18 @@ const QUOTE_BYTES_MAX: usize = 80;
 
 pub(crate) async fn run(attempt: &mut Attempt<'_>, check: &WebSocketCheck) -> Result<(), Failure> {
     let wrong = |what: &str| Failure::new(Reason::Unsupported, format!("{:?} {what}", check.url));
-    let url = ascii_url(check.url.as_bytes());
-    let uri: Uri = url.parse().map_err(|_| wrong("is not a URL"))?;
-    let secure = match uri.scheme_str() {
-        Some("ws") => false,
-        Some("wss") => true,
-        _ => return Err(wrong("is neither ws:// nor wss://")),
-    };
-    let host = uri.host().ok_or_else(|| wrong("has no host"))?.to_owned();
-    let port = uri.port_u16().unwrap_or(if secure { 443 } else { 80 });
-    let request = request(attempt, check).await?;
-    let addresses = attempt.resolve(&host).await?;
-    let stream = attempt.connect(&addresses, port).await?;
-    if secure {
+    let uri = url::parse(&check.url).map_err(|why| wrong(&format!("is not a URL: {why}")))?;
+    if !matches!(uri.scheme_str(), Some("ws" | "wss")) {
+        return Err(wrong("is neither ws:// nor wss://"));
+    }
+    let endpoint = Endpoint::of(&uri);
+    let request = request(attempt, check, &uri).await?;
+    let addresses = attempt.resolve(&endpoint.host).await?;
+    let stream = attempt.connect(&addresses, endpoint.port).await?;
+    if endpoint.secure {
         let default = TlsOptions::default();
         let stream = attempt
-            .tls(stream, &host, check.tls.as_ref().unwrap_or(&default), &[b"http/1.1"])
+            .tls(stream, &endpoint.name(), check.tls.as_ref().unwrap_or(&default), &[b"http/1.1"])
             .await?;
         run_dialogue(attempt, check, stream, request).await
     } else {
@@ -57,36 +58,38 @@ pub(crate) async fn run(attempt: &mut Attempt<'_>, check: &WebSocketCheck) -> Re
 async fn request(
     attempt: &Attempt<'_>,
     check: &WebSocketCheck,
-) -> Result<http::Request<()>, Failure> {
+    uri: &Uri,
+) -> Result<Request<Bytes>, Failure> {
     check_header_count(check.headers.len() + check.secret_headers.len())?;
     let unsupported = |m: String| Failure::new(Reason::Unsupported, m);
-    let mut request = ascii_url(check.url.as_bytes())
-        .into_client_request()
+    let mut request = Request::get(url::path_and_query(uri))
+        .header(header::HOST, &*url::host_header(uri))
+        .header(header::CONNECTION, "Upgrade")
+        .header(header::UPGRADE, "websocket")
+        .header(header::SEC_WEBSOCKET_VERSION, "13")
+        .header(header::SEC_WEBSOCKET_KEY, generate_key())
+        .body(Bytes::new())
         .map_err(|e| unsupported(format!("{:?}: {e}", check.url)))?;
     let mut headers = HeaderMap::new();
     for pair in &check.headers {
         attempt.hide_header(&pair.name, &pair.value);
         let wrong = || unsupported(format!("header {:?} is not valid", pair.name));
         headers.append(
-            header::HeaderName::try_from(&pair.name).map_err(|_| wrong())?,
-            header::HeaderValue::try_from(&pair.value).map_err(|_| wrong())?,
+            HeaderName::try_from(&pair.name).map_err(|_| wrong())?,
+            HeaderValue::try_from(&pair.value).map_err(|_| wrong())?,
         );
     }
     attempt
-        .secret_headers(
-            &check.secret_headers,
-            request.uri().host().unwrap_or_default(),
-            &mut headers,
-        )
+        .secret_headers(&check.secret_headers, uri.host().unwrap_or_default(), &mut headers)
         .await?;
     if !check.subprotocols.is_empty() {
         let offered = check.subprotocols.join(", ");
         headers.insert(
             header::SEC_WEBSOCKET_PROTOCOL,
-            header::HeaderValue::try_from(offered).map_err(|e| unsupported(e.to_string()))?,
+            HeaderValue::try_from(offered).map_err(|e| unsupported(e.to_string()))?,
         );
     }
-    if let Ok(traceparent) = header::HeaderValue::try_from(attempt.traceparent()) {
+    if let Ok(traceparent) = HeaderValue::try_from(attempt.traceparent()) {
         headers.insert("traceparent", traceparent);
     }
     request.headers_mut().extend(headers);
@@ -97,22 +100,28 @@ async fn run_dialogue(
     attempt: &mut Attempt<'_>,
     check: &WebSocketCheck,
     stream: impl AsyncRead + AsyncWrite + Unpin,
-    request: http::Request<()>,
+    request: Request<Bytes>,
 ) -> Result<(), Failure> {
     attempt.phases.begin("first_byte");
+    let key = request.headers().get(header::SEC_WEBSOCKET_KEY).map(HeaderValue::as_bytes);
+    let accept_key = derive_accept_key(key.unwrap_or_default());
+    let names = check.headers.iter().map(|h| &h.name);
+    let spellings: Vec<String> =
+        names.chain(check.secret_headers.iter().map(|h| &h.name)).cloned().collect();
+    let offered = request.headers().get(header::SEC_WEBSOCKET_PROTOCOL).cloned();
+    let mut connection = http1::Connection::new(stream);
+    let response = connection.send(attempt, request, &spellings).await?;
+    check_upgrade(&response, &accept_key)?;
+    check_subprotocol(attempt, offered.as_ref(), response.headers())?;
+    let (stream, received) = connection.into_upgraded();
     let bound = usize::try_from(check.max_message_bytes).ok();
     let config = WebSocketConfig::default()
         .max_message_size(bound)
         .max_frame_size(bound)
         .read_buffer_size(READ_BYTES);
     let stream = Metered::new(stream, attempt.context.bodies.new_reservation());
-    let (mut socket, response) =
-        client_async_with_config(request, stream, Some(config)).await.map_err(|e| failure(&e))?;
-    if let Some(chosen) =
-        response.headers().get(header::SEC_WEBSOCKET_PROTOCOL).and_then(|v| v.to_str().ok())
-    {
-        attempt.fact("websocket.subprotocol", chosen);
-    }
+    let mut socket =
+        WebSocketStream::from_partially_read(stream, received, Role::Client, Some(config)).await;
     attempt.phases.begin("transfer");
     for step in check.dialogue.iter().filter_map(|s| s.step.as_ref()) {
         match step {
@@ -133,6 +142,48 @@ async fn run_dialogue(
     // Close the connection properly. The result does not matter.
     let _ = socket.close(None).await;
     Ok(())
+}
+
+/// Checks that the server has switched to WebSocket (RFC 6455, section 4.1).
+fn check_upgrade(response: &Response<()>, accept_key: &str) -> Result<(), Failure> {
+    if response.status() != StatusCode::SWITCHING_PROTOCOLS {
+        return Err(Failure::new(
+            Reason::WebsocketRefused,
+            format!("status {}, want 101 Switching Protocols", response.status().as_u16()),
+        ));
+    }
+    let headers = response.headers();
+    let missing =
+        if !list_items(headers, header::UPGRADE).any(|p| p.eq_ignore_ascii_case(b"websocket")) {
+            "Upgrade: websocket"
+        } else if !has_option(headers, b"upgrade") {
+            "Connection: Upgrade"
+        } else if headers.get(header::SEC_WEBSOCKET_ACCEPT).is_none_or(|key| key != accept_key) {
+            "the Sec-WebSocket-Accept that fits the request's key"
+        } else {
+            return Ok(());
+        };
+    Err(Failure::new(Reason::ProtocolError, format!("the answer lacks {missing}")))
+}
+
+/// Checks that the server has chosen one of the offered subprotocols, or none if there are none.
+fn check_subprotocol(
+    attempt: &mut Attempt<'_>,
+    offered: Option<&HeaderValue>,
+    headers: &HeaderMap,
+) -> Result<(), Failure> {
+    let text = |value: &HeaderValue| String::from_utf8_lossy(value.as_bytes()).into_owned();
+    let chosen = headers.get(header::SEC_WEBSOCKET_PROTOCOL).map(text);
+    let message = match (offered.map(text), chosen) {
+        (None, None) => return Ok(()),
+        (Some(offered), Some(chosen)) if offered.split(',').any(|one| one.trim() == chosen) => {
+            attempt.fact("websocket.subprotocol", chosen);
+            return Ok(());
+        }
+        (Some(offered), _) => format!("the server chose none of the subprotocols {offered}"),
+        (None, Some(_)) => "the server chose a subprotocol, but none was offered".to_owned(),
+    };
+    Err(Failure::new(Reason::HeaderMismatch, message))
 }
 
 async fn expect(
@@ -192,18 +243,10 @@ async fn next_message(
 
 fn failure(error: &Error) -> Failure {
     let reason = match error {
-        Error::Http(response) => {
-            return Failure::new(
-                Reason::WebsocketRefused,
-                format!("status {}, want 101 Switching Protocols", response.status().as_u16()),
-            );
-        }
         Error::Io(e) => net::io_reason(e, Reason::ConnectionReset),
         Error::ConnectionClosed
         | Error::AlreadyClosed
         | Error::Protocol(ProtocolError::ResetWithoutClosingHandshake) => Reason::ConnectionClosed,
-        Error::Protocol(ProtocolError::HandshakeIncomplete) => Reason::ConnectionClosed,
-        Error::Protocol(ProtocolError::SecWebSocketSubProtocolError(_)) => Reason::HeaderMismatch,
         Error::Capacity(CapacityError::MessageTooLong { .. }) => Reason::BodyTooLarge,
         _ => Reason::ProtocolError,
     };

@@ -11,7 +11,8 @@ const CHUNKED: &str = "HTTP/1.1 200 OK\r\ntransfer-encoding: chunked\r\n\r\n";
 async fn probe_endless(name: &str, head: &str, repeated: &[u8], reason: Reason, message: &str) {
     let bench = Bench::new().await;
     let server = serve_endless(head, repeated, NO_PAUSE).await;
-    let spec = format!("timeout: 20s\nhttp: {{url: 'http://{server}/', maxBodyBytes: 1MiB}}");
+    let read = "expect: {size: {min: 1}}";
+    let spec = format!("timeout: 20s\nhttp: {{url: 'http://{server}/', {read}}}");
     bench.probe(name, &spec, reason, message).await;
 }
 
@@ -85,17 +86,17 @@ async fn endless_sizes_of_chunks_end_with_a_reason() {
     )
     .await;
     probe_endless("the size of a chunk", CHUNKED, &[b'1'; 8_192], Reason::ProtocolError, "").await;
-    // Leading zeros are still a valid chunk size.
-    let bench = Bench::new().await;
-    let server = serve_endless(CHUNKED, [b'0'; 8_192], NO_PAUSE).await;
-    bench
-        .probe(
-            "zeros before the size of a chunk",
-            &format!("target: http://{server}/"),
-            Reason::TransferTimeout,
-            "in transfer",
-        )
+    let zeros = [b'0'; 8_192];
+    probe_endless("zeros before the size of a chunk", CHUNKED, &zeros, Reason::ProtocolError, "")
         .await;
+}
+
+#[tokio::test]
+async fn endless_body_that_nothing_reads_is_dropped_up_to_a_limit() {
+    let bench = Bench::new().await;
+    let server = serve_endless("HTTP/1.1 200 OK\r\n\r\n", vec![b'x'; 64 << 10], NO_PAUSE).await;
+    let spec = format!("timeout: 20s\ntarget: http://{server}/");
+    bench.probe("an unread body", &spec, Reason::BodyTooLarge, "more than 104857600 bytes").await;
 }
 
 #[tokio::test]

@@ -55,7 +55,7 @@ pub(super) fn after_settings(frames: &[Vec<u8>]) -> Vec<u8> {
 }
 
 fn spec(server: SocketAddr) -> String {
-    format!("http: {{url: 'http://{server}/', version: '2', maxBodyBytes: 1MiB}}")
+    format!("http: {{url: 'http://{server}/', version: '2', expect: {{size: {{min: 1}}}}}}")
 }
 
 /// Probes servers that send some frames once, and then repeat others endlessly.
@@ -213,7 +213,7 @@ async fn answers_that_are_too_large_end_with_a_reason() {
             "large headers",
             after_settings(&[
                 frame(HEADERS, 0, 1, OK),
-                frame(CONTINUATION, 0, 1, &HEADER.repeat(1_000)).repeat(4),
+                frame(CONTINUATION, 0, 1, &HEADER.repeat(1_000)).repeat(16),
                 frame(CONTINUATION, END_HEADERS, 1, &[]),
             ]),
             Reason::ProtocolError,

@@ -19,7 +19,7 @@ fn spec(authority: &Authority, server: SocketAddr) -> String {
     let url = format!("https://shop.test:{}/", server.port());
     format!(
         "hosts: {{shop.test: 127.0.0.1}}\ntimeout: 20s\nhttp:\n  version: 3\n  url: {url}\n  \
-         maxBodyBytes: 1MiB\n  tls:\n    ca: |\n      {ca}\n"
+         expect: {{size: {{min: 1}}}}\n  tls:\n    ca: |\n      {ca}\n"
     )
 }
 

@@ -296,8 +296,8 @@ async fn hostile_websocket_servers_end_with_a_reason() {
         .probe(
             "websocket: headers",
             &format!("timeout: 20s\ntarget: ws://{headers}/\nwebsocket: {{}}"),
-            Reason::ProtocolError,
-            "",
+            Reason::HeadersTooLarge,
+            "head",
         )
         .await;
     // After a valid upgrade, each case sends frames as in RFC 6455, section 5.2.

@@ -96,7 +96,7 @@ async fn endless_answers_are_limited() {
     let zero = Duration::ZERO;
     assert_http(
         serve_repeatedly("HTTP/1.1 200 OK\r\n\r\n", &[b'x'; 8_192], zero).await,
-        "timeout: 10s",
+        "timeout: 10s\nhttp: {expect: {size: {min: 1}}}",
         Reason::BodyTooLarge,
         "more than 1048576 bytes",
     )
@@ -157,9 +157,10 @@ async fn malformed_answers_have_their_own_reasons() {
         ("HTTP/1.1 200 OK\r\ntransfer-encoding: chunked\r\n\r\n5\r\nxx", Reason::ConnectionClosed),
         ("HTTP/1.1 200 OK\r\ncontent-length: 10\r\n\r\nshort", Reason::ConnectionClosed),
         (
-            "HTTP/1.1 200 OK\r\ncontent-length: 10\r\ncontent-length: 11\r\n\r\n",
-            Reason::ProtocolError,
+            "HTTP/1.1 200 OK\r\ncontent-length: 10\r\ncontent-length: 11\r\n\r\n0123456789",
+            Reason::ConnectionClosed,
         ),
+        ("HTTP/1.1 200 OK\r\ncontent-length: many\r\n\r\n", Reason::ProtocolError),
         ("HTTP/1.1 999999 OK\r\n\r\n", Reason::ProtocolError),
         ("SSH-2.0-OpenSSH_9.2\r\n", Reason::ProtocolError),
         ("\0\u{1}\u{2}\r\n\r\n", Reason::ProtocolError),

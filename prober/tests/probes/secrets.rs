@@ -46,7 +46,7 @@ async fn echo() -> SocketAddr {
         let request = read_request(&mut stream).await;
         let value = request
             .lines()
-            .find_map(|l| l.strip_prefix("authorization: "))
+            .find_map(|l| l.strip_prefix("Authorization: "))
             .unwrap_or_default()
             .to_owned();
         let bare = value.split_once(' ').map_or("", |(_, v)| v);
@@ -103,7 +103,7 @@ async fn fetched_token_and_captured_session_are_hidden() {
         } else if request.starts_with("GET /login") {
             (String::new(), format!("{{\"session\":\"{SESSION}\"}}"))
         } else {
-            let echo = format!("{} {}", line("authorization: "), line("x-session: "));
+            let echo = format!("{} {}", line("Authorization: "), line("x-session: "));
             (format!("x-echo: {echo}\r\n"), String::new())
         };
         let head = format!("HTTP/1.1 200 OK\r\n{headers}content-length: {}\r\n", body.len());

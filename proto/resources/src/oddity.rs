@@ -62,15 +62,18 @@ oddities! {
         "Content-Length or Transfer-Encoding is repeated, malformed or unusual";
     HttpChunk, "http-chunk", "other text follows the size of a chunk";
     HttpExtraBytes, "http-extra-bytes", "bytes follow the end of the body";
-    HttpContentCoding, "http-content-coding", "the body does not fit its Content-Encoding";
+    HttpContentCoding, "http-content-coding",
+        "Content-Encoding is unusual, or the body does not quite fit it";
     Http2Refused, "http2-refused",
         "the server offers HTTP/2, but requires HTTP/1.1 for the request";
+    Http2Retried, "http2-retried", "the server turns a request away unread, but takes it again";
     JsonByteOrderMark, "json-byte-order-mark", "a byte order mark precedes the JSON";
 
     // Redirects and URLs.
     RedirectDowngrade, "redirect-downgrade", "a redirect leads from https to http";
-    RedirectUnencoded, "redirect-unencoded",
-        "a Location has a space, a backslash or a byte that is not ASCII";
+    RedirectLocation, "redirect-location", "a Location is not a valid URL as it is written";
+    RedirectStatus, "redirect-status", "a redirect has a status other than 301-303, 307 or 308";
+    UrlUnencoded, "url-unencoded", "the probe's URL has a space, or a % that begins no escape";
 }
 
 /// The word in `failOn` that stands for all oddities.

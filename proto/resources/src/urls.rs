@@ -4,8 +4,19 @@ use url::Url;
 
 use crate::define::{Type, string};
 
-/// Checks the form of a URL that a prober requests. The crate `url` is too strict for these: it
-/// refuses hosts that a probe can use, such as a name in `hosts` that ends in a number.
+/// Checks the URL of a probe's request. The prober encodes spaces after the host.
+pub(crate) fn probe_url(text: &str) -> Result<(), String> {
+    let host_at = text.find("://").map_or(0, |at| at + "://".len());
+    let path = text[host_at..].find(['/', '?', '#']).map_or("", |at| &text[host_at + at..]);
+    let before = &text[..text.len() - path.len()];
+    if !path.contains(char::is_control) && http_url(before).is_ok() {
+        return Ok(());
+    }
+    http_url(text).map(drop)
+}
+
+/// Checks the form of a URL. The crate `url` is too strict for probes: it refuses hosts that a
+/// probe can use, such as a name in `hosts` that ends in a number.
 pub(crate) fn http_url(text: &str) -> Result<String, String> {
     let invalid = || format!("invalid URL {text:?}: expected http:// or https:// and a host");
     let split = text.split_once("://").filter(|(scheme, _)| matches!(*scheme, "http" | "https"));

@@ -14,7 +14,7 @@
 //! purpose:
 //!
 //! - TLS records
-//! - HTTP framing, HTTP/2 and gRPC frames
+//! - HTTP/1 requests to our servers, HTTP/2 and gRPC frames
 //! - QUIC and HTTP/3 (quinn and h3)
 //! - the HTTP client that queries Kubernetes
 //! - the DNS client for servers that a probe or a discovery names
@@ -101,8 +101,10 @@ entries! {
         probity_prober::fuzz::certificate, entries::certificate_seeds;
     ocsp: "stapled OCSP responses, and LDAP's reply to StartTLS (the same DER reader): \
         prober/src/tls/certificate.rs", probity_prober::fuzz::ocsp, entries::ocsp_seeds;
-    content_coding: "bodies in gzip, deflate, br and zstd: prober/src/kinds/http/body.rs",
+    content_coding: "bodies in gzip, deflate, br and zstd: prober/src/kinds/http/coding.rs",
         probity_prober::fuzz::content_coding, entries::coding_seeds, per_mille = 300;
+    http1_answer: "heads and bodies of HTTP/1 answers, whole and in pieces: \
+        prober/src/kinds/http/http1", probity_prober::fuzz::http1_answer, entries::http1_seeds;
     redirect: "redirects: the next URL, and the headers that are sent to it: \
         prober/src/kinds/http", probity_prober::fuzz::redirect, entries::redirect_seeds;
     blackbox_query: "queries of /probe and the scrape's time-out, as far as the check of each kind \

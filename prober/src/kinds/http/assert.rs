@@ -124,6 +124,11 @@ pub(crate) fn body(patterns: &Patterns, expect: &HttpExpect, body: &[u8]) -> Res
         .try_for_each(|assertion| check_body(patterns, assertion, body, &mut document))
 }
 
+/// Removes a byte order mark, which browsers ignore before JSON (RFC 8259, section 8.1).
+pub(super) fn without_bom(body: &[u8]) -> &[u8] {
+    body.strip_prefix("\u{feff}".as_bytes()).unwrap_or(body)
+}
+
 fn body_mismatch(message: String) -> Result<(), Failure> {
     Err(Failure::new(Reason::BodyMismatch, message))
 }
@@ -145,7 +150,7 @@ fn check_body(
         if let Some(document) = document {
             return Ok(std::mem::take(document));
         }
-        probity_resources::json::parse(body)
+        probity_resources::json::parse(without_bom(body))
             .map_err(|e| Failure::new(Reason::BodyMismatch, format!("the body is not JSON: {e}")))
     };
     match &assertion.assertion {

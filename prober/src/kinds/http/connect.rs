@@ -2,9 +2,8 @@
 //! if configured), does the TLS handshake, and speaks HTTP/1.1, 2 or 3.
 
 use bytes::Bytes;
-use futures_util::FutureExt;
 use http::{StatusCode, Uri};
-use hyper::client::conn::{http1, http2};
+use hyper::client::conn::http2;
 use hyper_util::rt::TokioIo;
 use probity_proto::v1::{HttpVersion, Reason};
 use prost::Message;
@@ -13,7 +12,8 @@ use tokio_util::task::AbortOnDropHandle;
 
 use super::assert;
 use super::body;
-use super::error::{Error, HEAD_BYTES_MAX, failure};
+use super::error::{Error, TCP_HEAD_BYTES_MAX, failure};
+use super::http1;
 #[cfg(feature = "http3")]
 use super::http3;
 use super::pool::{PooledConnection, Sender};
@@ -21,6 +21,7 @@ use super::pool::{PooledConnection, Sender};
 use super::quic::QuicConnection;
 use super::request::{Draft, basic};
 use super::step::{Answer, Shared, Step};
+use super::url::Endpoint;
 use crate::net::TcpConnection;
 use crate::net::proxy;
 use crate::run::work::WorkClock;
@@ -33,33 +34,6 @@ enum NewConnection {
     H2(TcpConnection),
     #[cfg(feature = "http3")]
     H3(QuicConnection),
-}
-
-/// The server that a URL names.
-struct Endpoint<'u> {
-    secure: bool,
-    host: &'u str,
-    port: u16,
-}
-
-impl<'u> Endpoint<'u> {
-    fn of(uri: &'u Uri) -> Result<Endpoint<'u>, Failure> {
-        let secure = match uri.scheme_str() {
-            Some("https") => true,
-            Some("http") => false,
-            _ => {
-                return Err(Failure::new(
-                    Reason::ProtocolError,
-                    format!("unsupported URL {uri} (want http:// or https://)"),
-                ));
-            }
-        };
-        Ok(Endpoint {
-            secure,
-            host: uri.host().unwrap_or_default(),
-            port: uri.port_u16().unwrap_or(if secure { 443 } else { 80 }),
-        })
-    }
 }
 
 /// Sends one request and returns its response. Fails if the response has a status that `step` does
@@ -91,7 +65,7 @@ async fn try_exchange(
     draft: &mut Draft,
     step: Option<Step<'_>>,
 ) -> Result<Answer, Failure> {
-    let endpoint = Endpoint::of(uri)?;
+    let endpoint = Endpoint::of(uri);
     attempt.fact("url.scheme", if endpoint.secure { "https" } else { "http" });
     let proxy = shared.check.proxy.as_ref();
     let to_proxy = !endpoint.secure && proxy.is_some_and(|p| p.url.starts_with("http://"));
@@ -101,57 +75,30 @@ async fn try_exchange(
             &attempt.secret(&proxy.password_secret_ref, proxy::host(proxy)).await?,
         )?);
     }
-    let version = match shared.check.version() {
+    let mut version = match shared.check.version() {
         // The request for an OAuth token uses the version that the token server prefers.
         HttpVersion::HttpVersion3 if step.is_none() => HttpVersion::Auto,
         version => version,
     };
     let exchange = Exchange { shared, uri, draft, step, to_proxy };
-    if !shared.check.reuse {
-        let opened = open_connection(attempt, shared, &endpoint, version).await?;
-        return exchange.send_once(attempt, opened).await;
-    }
-    let key = pool_key(attempt, shared, &endpoint, version);
-    if let Some(kept) = attempt.context.pool.take(&key) {
-        attempt.peer.clone_from(&kept.peer);
-        attempt.own_work.include(&kept.work);
-        attempt.oddities.extend(&kept.oddities);
-        attempt.fact("http.connection.reused", "true");
-        attempt.phases.begin("request");
-        match exchange.send(attempt, kept.sender).await {
-            // The server closed the connection before it got the request. That is not a failure of
-            // the target.
-            Err(Error::Unsent) => {}
-            // The server closed the connection while the request was on its way. A client that
-            // reuses connections must expect that (RFC 9110, section 9.2.2). Send the request again
-            // on a new connection, which shows whether the target fails. With HTTP/3, a stopped
-            // server causes `ConnectRefused` instead of a closed connection.
-            Err(Error::Unanswered(f))
-                if matches!(
-                    f.reason,
-                    Reason::ConnectionClosed | Reason::ConnectionReset | Reason::ConnectRefused
-                ) && draft.method.is_idempotent() =>
-            {
-                attempt.fact("http.connection.retried", f.reason.label());
+    let mut is_repeated = false;
+    loop {
+        match exchange.connect_and_send(attempt, &endpoint, version).await {
+            // IIS does this for paths that need a client certificate or Windows authentication.
+            Err(Error::Http1Required(_)) if version == HttpVersion::Auto => {
+                attempt.note(Oddity::Http2Refused);
+                version = HttpVersion::HttpVersion11;
             }
-            other => {
-                return exchange.return_to_pool(
-                    attempt,
-                    key,
-                    (kept.driver, kept.work, kept.oddities),
-                    other,
-                );
+            Err(Error::Unprocessed(_)) if !is_repeated => is_repeated = true,
+            done => {
+                let answer = done?;
+                if is_repeated {
+                    attempt.note(Oddity::Http2Retried);
+                }
+                return Ok(answer);
             }
         }
     }
-    attempt.fact("http.connection.reused", "false");
-    let opened = open_connection(attempt, shared, &endpoint, version).await?;
-    attempt.phases.begin("request");
-    let work = attempt.own_work.clock.clone();
-    let (sender, driver) = spawn_driver(opened, &work).await?;
-    let done = exchange.send(attempt, sender).await;
-    let oddities = attempt.fallback.oddities();
-    exchange.return_to_pool(attempt, key, (driver, work, oddities), done)
 }
 
 #[derive(Clone, Copy)]
@@ -165,42 +112,60 @@ struct Exchange<'x> {
 }
 
 impl Exchange<'_> {
-    /// Sends the request on a connection that is closed afterwards. An HTTP/1.1 connection is
-    /// polled inside this function, which avoids the cost of spawning a task.
-    async fn send_once(
+    /// Sends the request on a connection from the pool, or on a new one.
+    async fn connect_and_send(
         self,
         attempt: &mut Attempt<'_>,
-        opened: NewConnection,
-    ) -> Result<Answer, Failure> {
-        attempt.phases.begin("request");
-        let wire = match opened {
-            NewConnection::H1(wire) => wire,
-            opened => {
-                let (sender, _driver) = spawn_driver(opened, &attempt.own_work.clock).await?;
-                return Ok(self.send(attempt, sender).await?.0);
+        endpoint: &Endpoint<'_>,
+        version: HttpVersion,
+    ) -> Result<Answer, Error> {
+        let key =
+            self.shared.check.reuse.then(|| pool_key(attempt, self.shared, endpoint, version));
+        if let Some(kept) = key.as_ref().and_then(|key| attempt.context.pool.take(key)) {
+            attempt.peer.clone_from(&kept.peer);
+            attempt.own_work.include(&kept.work);
+            attempt.oddities.extend(&kept.oddities);
+            attempt.fact("http.connection.reused", "true");
+            attempt.phases.begin("request");
+            match self.send(attempt, kept.sender).await {
+                // The server closed the connection before it got the request. That is not a failure
+                // of the target.
+                Err(Error::Unsent) => {}
+                Err(Error::Unprocessed(f)) => {
+                    attempt.fact("http.connection.retried", f.reason.label());
+                }
+                // The server closed the connection while the request was on its way. A client that
+                // reuses connections must expect that (RFC 9110, section 9.2.2). Send the request
+                // again on a new connection, which shows whether the target fails. With HTTP/3, a
+                // stopped server causes `ConnectRefused` instead of a closed connection.
+                Err(Error::Unanswered(f))
+                    if matches!(
+                        f.reason,
+                        Reason::ConnectionClosed | Reason::ConnectionReset | Reason::ConnectRefused
+                    ) && self.draft.method.is_idempotent() =>
+                {
+                    attempt.fact("http.connection.retried", f.reason.label());
+                }
+                other => {
+                    return self.return_to_pool(
+                        attempt,
+                        key,
+                        (kept.driver, kept.work, kept.oddities),
+                        other,
+                    );
+                }
             }
-        };
-        let (sender, connection) =
-            h1().handshake(TokioIo::new(wire)).await.map_err(|e| failure(&e))?;
-        let work = self.send(attempt, Sender::H1(sender));
-        tokio::pin!(work);
-        tokio::pin!(connection);
-        let (done, ended) = tokio::select! {
-            // Poll the request first. Then the connection has something to send when it is polled.
-            biased;
-            done = &mut work => (done, None),
-            ended = &mut connection => ((&mut work).await, Some(ended)),
-        };
-        match (done, ended) {
-            // The connection's error is more specific. For example, a server that wants a client
-            // certificate reports that before it reads a request (TLS 1.3).
-            (Err(Error::Unsent), Some(Err(e))) => Err(failure(&e)),
-            (Err(Error::Unsent), None) => match connection.now_or_never() {
-                Some(Err(e)) => Err(failure(&e)),
-                _ => Err(Error::Unsent.into()),
-            },
-            (done, _) => Ok(done?.0),
         }
+        if key.is_some() {
+            attempt.fact("http.connection.reused", "false");
+        }
+        let opened = open_connection(attempt, self.shared, endpoint, version).await?;
+        attempt.phases.begin("request");
+        let work = attempt.own_work.clock.clone();
+        let (sender, driver) = start_http(opened, &work).await?;
+        let done = self.send(attempt, sender).await;
+        let oddities = attempt.fallback.oddities();
+        self.return_to_pool(attempt, key, (driver, work, oddities), done)
     }
 
     /// Sends the request. Returns the response, and the sender if its connection can be used again.
@@ -211,7 +176,7 @@ impl Exchange<'_> {
     ) -> Result<(Answer, Option<Sender>), Error> {
         let check = self.shared.check;
         let request = self.draft.request(self.uri, sender.version(), self.to_proxy, check.reuse)?;
-        let response = sender.send(attempt, request).await?;
+        let response = sender.send(attempt, request, &self.draft.spellings).await?;
         attempt.phases.begin("transfer");
         let (parts, incoming) = response.into_parts();
         attempt.fact("http.response.status_code", parts.status.as_str());
@@ -234,11 +199,7 @@ impl Exchange<'_> {
             body: Bytes::new(),
             held: None,
         };
-        let follows = self.step.is_some_and(|s| s.follow_redirects > 0);
-        if follows
-            && parts.status.is_redirection()
-            && answer.headers.contains_key(http::header::LOCATION)
-        {
+        if self.step.is_some_and(|step| step.location_to_follow(&answer).is_some()) {
             return Ok((answer, None));
         }
         if parts.status == StatusCode::UNAUTHORIZED {
@@ -248,21 +209,29 @@ impl Exchange<'_> {
         if let Some(expect) = self.step.and_then(|s| s.expect) {
             assert::status(expect, parts.status.as_u16())?;
         }
-        let (body, held) = body::read(attempt, check, &answer.headers, incoming).await?;
+        if answer.lacks_announced_body() {
+            let message = "the answer has status 204, but its content-length announces a body";
+            return Err(Failure::new(Reason::ProtocolError, message).into());
+        }
+        let is_read = self.step.is_none_or(Step::reads_body);
+        let (body, held) = body::read(attempt, check, is_read, &answer.headers, incoming).await?;
         (answer.body, answer.held) = (body, Some(held));
         Ok((answer, Some(sender)))
     }
 
-    /// Puts the connection into the pool if it can be used again.
+    /// Puts the connection into the pool if the probe reuses connections, and this one can be used
+    /// again.
     fn return_to_pool(
         self,
         attempt: &mut Attempt<'_>,
-        key: Vec<u8>,
-        (driver, work, oddities): (AbortOnDropHandle<()>, WorkClock, Vec<Oddity>),
+        key: Option<Vec<u8>>,
+        (driver, work, oddities): (Option<AbortOnDropHandle<()>>, WorkClock, Vec<Oddity>),
         done: Result<(Answer, Option<Sender>), Error>,
-    ) -> Result<Answer, Failure> {
+    ) -> Result<Answer, Error> {
         let (answer, sender) = done?;
-        if let Some(sender) = sender.filter(|s| !s.closed()) {
+        if let (Some(key), Some(mut sender)) = (key, sender)
+            && !sender.closed()
+        {
             attempt.context.pool.put(
                 key,
                 PooledConnection {
@@ -279,37 +248,28 @@ impl Exchange<'_> {
     }
 }
 
-/// Starts HTTP on a connection, and spawns a task that drives the connection. `work` counts the
-/// task's processor time.
-async fn spawn_driver(
+/// Starts HTTP on a connection. HTTP/2 and HTTP/3 need a task that drives the connection. `work`
+/// counts the task's processor time.
+async fn start_http(
     opened: NewConnection,
     work: &WorkClock,
-) -> Result<(Sender, AbortOnDropHandle<()>), Failure> {
-    let wire = match opened {
-        NewConnection::H1(wire) => wire,
+) -> Result<(Sender, Option<AbortOnDropHandle<()>>), Failure> {
+    match opened {
+        NewConnection::H1(wire) => Ok((Sender::H1(Box::new(http1::Connection::new(wire))), None)),
         NewConnection::H2(wire) => {
             let mut builder = http2::Builder::new(work.clone());
-            builder.max_header_list_size(HEAD_BYTES_MAX as u32);
+            builder.max_header_list_size(TCP_HEAD_BYTES_MAX as u32);
             let (sender, connection) =
                 builder.handshake(TokioIo::new(wire)).await.map_err(|e| failure(&e))?;
             let driver = work.spawn(async move { drop(connection.await) });
-            return Ok((Sender::H2(sender), AbortOnDropHandle::new(driver)));
+            Ok((Sender::H2(sender), Some(AbortOnDropHandle::new(driver))))
         }
         #[cfg(feature = "http3")]
         NewConnection::H3(quic) => {
             let (sender, driver) = http3::open(quic, work).await?;
-            return Ok((Sender::H3(sender), driver));
+            Ok((Sender::H3(sender), Some(driver)))
         }
-    };
-    let (sender, connection) = h1().handshake(TokioIo::new(wire)).await.map_err(|e| failure(&e))?;
-    let driver = work.spawn(async move { drop(connection.await) });
-    Ok((Sender::H1(sender), AbortOnDropHandle::new(driver)))
-}
-
-fn h1() -> http1::Builder {
-    let mut builder = http1::Builder::new();
-    builder.max_buf_size(HEAD_BYTES_MAX);
-    builder
+    }
 }
 
 #[cfg(feature = "http3")]
@@ -327,9 +287,9 @@ async fn open_quic(
             "HTTP/3 does not support a proxy, but the probe has one",
         ));
     }
-    let addresses = attempt.resolve(endpoint.host).await?;
+    let addresses = attempt.resolve(&endpoint.host).await?;
     attempt
-        .quic(&addresses, endpoint.port, endpoint.host, shared.tls, &[b"h3"])
+        .quic(&addresses, endpoint.port, &endpoint.name(), shared.tls, &[b"h3"])
         .await
         .map(NewConnection::H3)
 }
@@ -349,10 +309,10 @@ async fn open_connection(
     }
     let stream = match &shared.check.proxy {
         Some(proxy) => {
-            proxy::connect(attempt, proxy, endpoint.host, endpoint.port, endpoint.secure).await?
+            proxy::connect(attempt, proxy, &endpoint.name(), endpoint.port, endpoint.secure).await?
         }
         None => {
-            let addresses = attempt.resolve(endpoint.host).await?;
+            let addresses = attempt.resolve(&endpoint.host).await?;
             attempt.connect(&addresses, endpoint.port).await?
         }
     };
@@ -370,7 +330,7 @@ async fn open_connection(
         // HTTP/3 cannot occur here, because it was handled at the top of this function.
         HttpVersion::Auto | HttpVersion::HttpVersion3 => &[b"h2", b"http/1.1"],
     };
-    let stream = attempt.tls(stream, endpoint.host, shared.tls, alpn).await?;
+    let stream = attempt.tls(stream, &endpoint.name(), shared.tls, alpn).await?;
     let h2 = stream.is_http2();
     let wire = TcpConnection::Tls(Box::new(stream));
     match (version, h2) {
@@ -408,26 +368,4 @@ fn pool_key(
     }
     key.extend(shared.check.proxy.iter().flat_map(Message::encode_length_delimited_to_vec));
     key
-}
-
-#[cfg(test)]
-mod tests {
-    use super::super::pool::Body;
-    use super::*;
-
-    #[tokio::test]
-    async fn closed_connection_counts_as_unsent() {
-        let (near, _far) = tokio::io::duplex(1_024);
-        let (sender, connection) =
-            h1().handshake::<_, Body>(TokioIo::new(near)).await.expect("a connection");
-        drop(connection);
-        assert!(matches!(Sender::H1(sender).ready().await, Err(Error::Unsent)));
-        let (near, _far) = tokio::io::duplex(1_024);
-        let (sender, connection) = http2::Builder::new(WorkClock::default())
-            .handshake::<_, Body>(TokioIo::new(near))
-            .await
-            .expect("a connection");
-        drop(connection);
-        assert!(matches!(Sender::H2(sender).ready().await, Err(Error::Unsent)));
-    }
 }

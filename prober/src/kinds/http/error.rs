@@ -5,7 +5,9 @@ use probity_proto::v1::Reason;
 use crate::run::Failure;
 use crate::run::failure::io_reason;
 
-/// Maximum size of a response's head.
+/// Maximum size of a response's head in HTTP/1 and HTTP/2. curl stops at 300 KiB.
+pub(super) const TCP_HEAD_BYTES_MAX: usize = 512 << 10;
+/// Maximum size of a response's head in HTTP/3 and gRPC.
 pub(in super::super) const HEAD_BYTES_MAX: usize = 64 * 1024;
 
 /// The reason why there is no response.
@@ -14,7 +16,11 @@ pub(super) enum Error {
     Unsent,
     /// The request was sent, but no response head arrived.
     Unanswered(Failure),
-    /// Any failure that is neither `Unsent` nor `Unanswered`.
+    /// An HTTP/2 server has refused the request with `HTTP_1_1_REQUIRED`.
+    Http1Required(Failure),
+    /// An HTTP/2 server has said that it has not processed the request (RFC 9113, section 8.7).
+    Unprocessed(Failure),
+    /// Any other failure.
     Failed(Failure),
 }
 
@@ -31,9 +37,39 @@ impl From<Error> for Failure {
                 Reason::ConnectionClosed,
                 "the server closed the connection before the request was sent",
             ),
-            Error::Unanswered(failure) | Error::Failed(failure) => failure,
+            Error::Unanswered(failure)
+            | Error::Http1Required(failure)
+            | Error::Unprocessed(failure)
+            | Error::Failed(failure) => failure,
         }
     }
+}
+
+impl From<hyper::Error> for Error {
+    /// Converts the error of an HTTP/2 request that got no response.
+    fn from(error: hyper::Error) -> Error {
+        let cause = std::error::Error::source(&error).and_then(|e| e.downcast_ref::<h2::Error>());
+        let code = cause.filter(|cause| cause.is_remote()).and_then(h2::Error::reason);
+        match code {
+            Some(h2::Reason::HTTP_1_1_REQUIRED) => Error::Http1Required(failure(&error)),
+            Some(h2::Reason::REFUSED_STREAM) => Error::Unprocessed(failure(&error)),
+            // An orderly GOAWAY ends only the requests after the last one that the server took.
+            Some(h2::Reason::NO_ERROR) if cause.is_some_and(h2::Error::is_go_away) => {
+                Error::Unprocessed(failure(&error))
+            }
+            _ if error.is_canceled() => Error::Unsent,
+            _ => Error::Unanswered(failure(&error)),
+        }
+    }
+}
+
+/// Converts the error of a read or a write to a failure.
+pub(super) fn io_failure(io: &std::io::Error) -> Failure {
+    // A server that wants a client certificate reports that only after the handshake (TLS 1.3).
+    if crate::tls::is_tls_error(io) {
+        return Failure::new(Reason::TlsHandshake, io.to_string());
+    }
+    Failure::new(io_reason(io, Reason::ProtocolError), io.to_string())
 }
 
 /// Converts an HTTP/2 error to a failure if the server ended the exchange on purpose. A GOAWAY
@@ -61,24 +97,13 @@ pub(in super::super) fn failure(error: &hyper::Error) -> Failure {
     let mut text = error.to_string();
     while let Some(e) = cause {
         if let Some(io) = e.downcast_ref::<std::io::Error>() {
-            // A server that wants a client certificate reports that only after the handshake (TLS
-            // 1.3).
-            if crate::tls::is_tls_error(io) {
-                return Failure::new(Reason::TlsHandshake, io.to_string());
-            }
-            return Failure::new(io_reason(io, Reason::ProtocolError), io.to_string());
+            return io_failure(io);
         }
         if let Some(ended) = e.downcast_ref::<h2::Error>().and_then(ended_by_server) {
             return ended;
         }
         text = e.to_string();
         cause = e.source();
-    }
-    if error.is_parse_too_large() {
-        return Failure::new(
-            Reason::HeadersTooLarge,
-            format!("the answer's head has more than {HEAD_BYTES_MAX} bytes or 100 headers"),
-        );
     }
     let closed = error.is_incomplete_message() || error.is_closed() || error.is_canceled();
     Failure::new(if closed { Reason::ConnectionClosed } else { Reason::ProtocolError }, text)

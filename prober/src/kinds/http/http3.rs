@@ -9,7 +9,6 @@ use ::h3::error::{Code, StreamError};
 use bytes::{Buf, Bytes};
 use http::header::CONTENT_LENGTH;
 use http::{Method, Request, Response, StatusCode};
-use http_body_util::{BodyExt, Full};
 use probity_proto::v1::Reason;
 use tokio_util::task::AbortOnDropHandle;
 
@@ -65,7 +64,7 @@ impl Sender {
     pub(super) async fn send(
         &mut self,
         attempt: &mut Attempt<'_>,
-        request: Request<Full<Bytes>>,
+        request: Request<Bytes>,
     ) -> Result<Response<Body>, Error> {
         let line = self.quic.line.clone();
         tokio::select! {
@@ -81,10 +80,9 @@ impl Sender {
     async fn send_request(
         &mut self,
         attempt: &mut Attempt<'_>,
-        request: Request<Full<Bytes>>,
+        request: Request<Bytes>,
     ) -> Result<Response<Body>, Error> {
         let (mut parts, body) = request.into_parts();
-        let body = body.collect().await.map(|b| b.to_bytes()).unwrap_or_default();
         if !body.is_empty() || matches!(parts.method, Method::POST | Method::PUT | Method::PATCH) {
             parts.headers.entry(CONTENT_LENGTH).or_insert(body.len().into());
         }

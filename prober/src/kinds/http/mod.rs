@@ -1,11 +1,13 @@
-//! HTTP probes: one request, or several in order. They use hyper with a connector of their own, so
-//! that each phase can be measured.
+//! HTTP probes: one request, or several in order. They open their connections themselves, so that
+//! each phase can be measured.
 
 pub(crate) mod assert;
 mod body;
+mod coding;
 mod connect;
 mod cookies;
 mod error;
+pub(super) mod http1;
 #[cfg(feature = "http3")]
 mod http3;
 mod oauth;
@@ -15,10 +17,11 @@ mod quic;
 mod request;
 mod step;
 mod tokens;
+pub(crate) mod url;
 
 use bytes::Bytes;
-use http::{HeaderValue, Method, Uri, header};
-use probity_proto::v1::{Capture, HttpCheck, HttpExpect, Reason, TlsOptions};
+use http::{HeaderValue, Method, Uri};
+use probity_proto::v1::{Capture, HttpCheck, HttpExpect, Reason, TlsOptions, body_assertion};
 use serde_json::Value;
 
 use crate::run::body_budget::FREE_BYTES;
@@ -65,6 +68,9 @@ async fn run_step(
     let expect = step.expect.unwrap_or(&default);
     assert::version(expect, answer.version)?;
     assert::headers(&attempt.context.patterns, expect, &answer.headers)?;
+    if assert::without_bom(&answer.body).len() < answer.body.len() && reads_json(step, expect) {
+        attempt.note(Oddity::JsonByteOrderMark);
+    }
     let mut answer = check_body(attempt, expect, answer).await?;
     for capture in step.captures {
         let value;
@@ -73,6 +79,13 @@ async fn run_step(
         captures.store(&capture.name, value)?;
     }
     Ok(())
+}
+
+/// Whether an assertion or a capture parses the body as JSON.
+fn reads_json(step: Step<'_>, expect: &HttpExpect) -> bool {
+    use body_assertion::Assertion::{JsonPath, JsonSchema};
+    expect.body.iter().any(|a| matches!(a.assertion, Some(JsonPath(_) | JsonSchema(_))))
+        || step.captures.iter().any(|capture| !capture.json_path.is_empty())
 }
 
 /// Checks the response body against `expect`, and hands `answer` back if the body passes.
@@ -142,17 +155,16 @@ async fn send_with_redirects(
     step: Step<'_>,
     captures: &Captures,
 ) -> Result<Answer, Failure> {
-    let mut url = ascii_url(captures.text(step.url).as_bytes());
-    let parsed = |url: &str| {
-        url.parse::<Uri>()
-            .map_err(|_| Failure::new(Reason::ProtocolError, format!("invalid URL {url:?}")))
-    };
-    let mut uri = parsed(&url)?;
+    let text = captures.text(step.url);
+    let mut uri = url::parse_http(&text).map_err(|why| Failure::new(Reason::ProtocolError, why))?;
+    if url::is_unencoded(text.as_bytes()) {
+        attempt.note(Oddity::UrlUnencoded);
+    }
     let mut draft =
         Draft::new(attempt, shared, step, captures, uri.host().unwrap_or_default()).await?;
     // The requests so far, to detect loops. Each includes its cookies, because a page may redirect
     // to itself after it has set a cookie.
-    let mut seen: Vec<(Method, String, Option<HeaderValue>)> = Vec::new();
+    let mut seen: Vec<(Method, Uri, Option<HeaderValue>)> = Vec::new();
     let mut first_host: Option<String> = None;
     let mut other_host_tls: Option<TlsOptions> = None;
     loop {
@@ -165,9 +177,7 @@ async fn send_with_redirects(
             _ => shared,
         };
         let answer = connect::exchange(attempt, shared, &uri, &mut draft, Some(step)).await?;
-        let follows = answer.status.is_redirection() && step.follow_redirects > 0;
-        let location = answer.headers.get(header::LOCATION).filter(|_| follows);
-        let Some(location) = location.map(|l| ascii_url(l.as_bytes())) else {
+        let Some(location) = step.location_to_follow(&answer) else {
             attempt.fact("http.redirects", seen.len().to_string());
             return Ok(answer);
         };
@@ -177,34 +187,33 @@ async fn send_with_redirects(
                 format!("more than {} redirects", step.follow_redirects),
             ));
         }
-        let next = absolute(&uri, &location).ok_or_else(|| {
+        let next = url::resolve(&uri, location.as_bytes()).ok_or_else(|| {
             Failure::new(
                 Reason::ProtocolError,
                 format!("redirect to {location:?}, which is not an HTTP URL"),
             )
         })?;
-        if uri.scheme_str() == Some("https") && next.starts_with("http://") {
+        if uri.scheme_str() == Some("https") && next.scheme_str() == Some("http") {
             attempt.note(Oddity::RedirectDowngrade);
         }
+        if url::is_odd_location(location.as_bytes()) {
+            attempt.note(Oddity::RedirectLocation);
+        }
+        if !matches!(answer.status.as_u16(), 301..=303 | 307 | 308) {
+            attempt.note(Oddity::RedirectStatus);
+        }
         first_host.get_or_insert_with(|| host.to_owned());
-        seen.push((draft.method.clone(), url, draft.cookie(&uri)));
+        seen.push((draft.method.clone(), uri.clone(), draft.cookie(&uri)));
         for value in draft.cookies.store(&uri, &answer.headers) {
             hide_captured_value(attempt, &Value::String(value));
         }
         draft.redirected(answer.status, &uri, &next);
-        uri = parsed(&next)?;
-        url = next;
-        let request = (draft.method.clone(), url.clone(), draft.cookie(&uri));
+        uri = next;
+        let request = (draft.method.clone(), uri.clone(), draft.cookie(&uri));
         if seen.contains(&request) {
-            return Err(Failure::new(Reason::RedirectLoop, format!("redirected to {url} again")));
+            return Err(Failure::new(Reason::RedirectLoop, format!("redirected to {uri} again")));
         }
     }
-}
-
-/// Percent-encodes the non-ASCII characters of a URL, as browsers and curl do. Such characters
-/// occur in the URLs of probes and in `Location` headers.
-pub(super) fn ascii_url(url: &[u8]) -> String {
-    percent_encoding::percent_encode(url, &percent_encoding::AsciiSet::EMPTY).to_string()
 }
 
 /// Returns the TLS options to use after the target redirects to another host. They omit the client
@@ -227,7 +236,7 @@ fn capture(patterns: &Patterns, capture: &Capture, answer: &Answer) -> Result<Va
         )
     };
     let value = if !capture.json_path.is_empty() {
-        let document = probity_resources::json::parse(&answer.body)
+        let document = probity_resources::json::parse(assert::without_bom(&answer.body))
             .map_err(|e| missing(format!("the body is not JSON: {e}")))?;
         let path = patterns.path(&capture.json_path)?;
         path.query(&document)
@@ -263,58 +272,17 @@ fn capture(patterns: &Patterns, capture: &Capture, answer: &Answer) -> Result<Va
     })
 }
 
-/// Resolves a `Location` header against the URL of the response (RFC 3986, section 5). The fragment
-/// is removed.
-fn absolute(base: &Uri, location: &str) -> Option<String> {
-    let location = location.split('#').next().unwrap_or_default();
-    if location.starts_with("http://") || location.starts_with("https://") {
-        return Some(location.to_owned());
-    }
-    // The location has another scheme if a colon comes before any slash.
-    if location.split(['/', '?']).next().is_some_and(|first| first.contains(':')) {
-        return None;
-    }
-    let authority = base.authority()?;
-    let scheme = base.scheme_str()?;
-    if let Some(rest) = location.strip_prefix("//") {
-        return Some(format!("{scheme}://{rest}"));
-    }
-    let (path, query) = location.split_once('?').map_or((location, None), |(p, q)| (p, Some(q)));
-    let path = match path {
-        "" => base.path().to_owned(),
-        path if path.starts_with('/') => path.to_owned(),
-        path => format!("{}/{path}", base.path().rsplit_once('/').map_or("", |(d, _)| d)),
-    };
-    let query = query.map_or(String::new(), |q| format!("?{q}"));
-    Some(format!("{scheme}://{authority}{}{query}", without_dots(&path)))
-}
-
-/// Removes dot segments: `/a/b/../c` becomes `/a/c`.
-fn without_dots(path: &str) -> String {
-    let mut kept: Vec<&str> = Vec::new();
-    let mut segments = path.split('/').skip(1).peekable();
-    while let Some(segment) = segments.next() {
-        let last = segments.peek().is_none();
-        match segment {
-            ".." => {
-                kept.pop();
-                if last {
-                    kept.push("");
-                }
-            }
-            "." if last => kept.push(""),
-            "." => {}
-            segment => kept.push(segment),
-        }
-    }
-    format!("/{}", kept.join("/"))
-}
-
 /// Entry point for tests/fuzz: decompresses the bytes as a response body. The first byte selects
 /// the compression format.
 #[cfg(feature = "fuzz")]
 pub(crate) fn fuzz_coding(bytes: &[u8]) {
-    body::fuzz(bytes);
+    coding::fuzz(bytes);
+}
+
+/// Entry point for tests/fuzz: parses the bytes as an HTTP/1 answer.
+#[cfg(feature = "fuzz")]
+pub(crate) fn fuzz_http1(bytes: &[u8]) {
+    http1::fuzz(bytes);
 }
 
 /// Entry point for tests/fuzz. The input is a line with the requested URL, then the `Location`
@@ -323,44 +291,10 @@ pub(crate) fn fuzz_coding(bytes: &[u8]) {
 pub(crate) fn fuzz_redirect(bytes: &[u8]) {
     let text = String::from_utf8_lossy(bytes);
     let (base, location) = text.split_once('\n').unwrap_or(("https://a.test/b/c?d", &text));
-    let Some(base) = base
-        .parse::<Uri>()
-        .ok()
-        .filter(|u| u.host().is_some() && matches!(u.scheme_str(), Some("http" | "https")))
-    else {
-        return;
-    };
-    let Some(next) = absolute(&base, location) else { return };
-    assert!(
-        next.starts_with("http://") || next.starts_with("https://"),
-        "{next:?} is not an HTTP URL"
-    );
+    let Ok(base) = url::parse_http(base) else { return };
+    let Some(next) = url::resolve(&base, location.as_bytes()) else { return };
+    assert!(matches!(next.scheme_str(), Some("http" | "https")), "{next} is not an HTTP URL");
+    assert!(next.host().is_some_and(|host| !host.is_empty()), "{next} has no host");
     request::fuzz_redirected(&base, &next);
-    if let Ok(uri) = next.parse::<Uri>() {
-        // The next redirect is resolved against this URL, so it must resolve to itself.
-        assert_eq!(absolute(&base, &next).as_deref(), Some(next.as_str()));
-        let _ = absolute(&uri, location);
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn location_is_resolved_against_the_url_of_the_response() {
-        let base: Uri = "http://h:81/a/b?c".parse().expect("a URL");
-        for (location, url) in [
-            ("/x", "http://h:81/x"),
-            ("x", "http://h:81/a/x"),
-            ("../x/./y?q=..#f", "http://h:81/x/y?q=.."),
-            ("?d", "http://h:81/a/b?d"),
-            ("../../..", "http://h:81/"),
-            ("//o/x", "http://o/x"),
-            ("https://z/#top", "https://z/"),
-        ] {
-            assert_eq!(absolute(&base, location).as_deref(), Some(url), "{location}");
-        }
-        assert_eq!(absolute(&base, "ftp://x/"), None);
-    }
+    let _ = url::resolve(&next, location.as_bytes());
 }

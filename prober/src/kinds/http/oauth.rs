@@ -10,17 +10,16 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use http::Uri;
 use probity_proto::v1::{
     Header, HttpCheck, HttpExpect, OAuth2ClientCredentials, Reason, TlsOptions,
 };
 use serde::Deserialize;
 use tokio::time::Instant;
 
-use super::connect;
 use super::request::Draft;
 use super::step::{Shared, Step};
 use super::tokens::{Token, cache_key};
+use super::{assert, connect, url};
 use crate::run::capture::Captures;
 use crate::run::{Attempt, Failure};
 
@@ -51,13 +50,9 @@ pub(super) async fn token(
         attempt.hidden.add(&token.secret);
         return Ok(token.secret.clone());
     }
-    let host = credentials
-        .token_url
-        .parse::<Uri>()
-        .ok()
-        .and_then(|u| u.host().map(str::to_owned))
-        .unwrap_or_default();
-    let secret = attempt.secret(&credentials.client_secret_ref, &host).await?;
+    let uri = url::parse(&credentials.token_url).ok();
+    let host = uri.as_ref().and_then(http::Uri::host).unwrap_or_default();
+    let secret = attempt.secret(&credentials.client_secret_ref, host).await?;
     let before = attempt.phases.alias(Some("auth"));
     let (peer, facts) = (attempt.peer.clone(), attempt.facts.clone());
     let oddities = attempt.oddities.clone();
@@ -87,14 +82,14 @@ async fn fetch(
     secret: &str,
 ) -> Result<Token, Failure> {
     let wrong = |message: String| Failure::new(Reason::AuthError, message);
-    let uri: Uri = credentials.token_url.parse().map_err(|_| wrong("invalid URL".to_owned()))?;
+    let uri = url::parse_http(&credentials.token_url).map_err(wrong)?;
     let mut form =
         vec![Header { name: "grant_type".to_owned(), value: "client_credentials".to_owned() }];
     if !credentials.scopes.is_empty() {
         form.push(Header { name: "scope".to_owned(), value: credentials.scopes.join(" ") });
     }
     form.extend(credentials.parameters.iter().cloned());
-    let headers = [Header { name: "accept".to_owned(), value: "application/json".to_owned() }];
+    let headers = [Header { name: "Accept".to_owned(), value: "application/json".to_owned() }];
     let expect = HttpExpect::default();
     let step = Step {
         url: &credentials.token_url,
@@ -122,9 +117,10 @@ async fn fetch(
     if !answer.status.is_success() {
         return Err(wrong(format!("status {}", answer.status.as_u16())));
     }
-    let answer: Answer = serde_json::from_slice(&answer.body).map_err(|_| {
-        wrong("the answer is not a token response (RFC 6749, section 5.1)".to_owned())
-    })?;
+    let answer: Answer =
+        serde_json::from_slice(assert::without_bom(&answer.body)).map_err(|_| {
+            wrong("the answer is not a token response (RFC 6749, section 5.1)".to_owned())
+        })?;
     if answer.token_type.as_ref().is_some_and(|t| !t.eq_ignore_ascii_case("bearer")) {
         return Err(wrong("the token is not a bearer token".to_owned()));
     }

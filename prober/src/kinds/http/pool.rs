@@ -8,14 +8,16 @@ use std::time::Duration;
 use bytes::Bytes;
 use http::{Request, Response, Version};
 use http_body_util::Full;
-use hyper::client::conn::{http1, http2};
+use hyper::client::conn::http2;
 use tokio::time::Instant;
 use tokio_util::task::AbortOnDropHandle;
 
 use super::body::Received;
-use super::error::{Error, failure};
+use super::error::Error;
+use super::http1;
 #[cfg(feature = "http3")]
 use super::http3;
+use crate::net::TcpConnection;
 use crate::run::Attempt;
 use crate::run::work::WorkClock;
 
@@ -32,7 +34,7 @@ const IDLE_MAX: Duration = Duration::from_secs(55);
 pub(super) type Body = Full<Bytes>;
 
 pub(super) enum Sender {
-    H1(http1::SendRequest<Body>),
+    H1(Box<http1::Connection<TcpConnection>>),
     H2(http2::SendRequest<Body>),
     #[cfg(feature = "http3")]
     H3(http3::Sender),
@@ -48,7 +50,7 @@ impl Sender {
         }
     }
 
-    pub(super) fn closed(&self) -> bool {
+    pub(super) fn closed(&mut self) -> bool {
         match self {
             Sender::H1(sender) => sender.is_closed(),
             Sender::H2(sender) => sender.is_closed(),
@@ -57,50 +59,47 @@ impl Sender {
         }
     }
 
-    /// Waits until the connection can take a request. If the connection closes first, the server
-    /// has not seen the request. The caller can then safely retry, whatever the HTTP method.
-    pub(super) async fn ready(&mut self) -> Result<(), Error> {
-        let ready = match self {
-            Sender::H1(sender) => sender.ready().await,
-            Sender::H2(sender) => sender.ready().await,
-            #[cfg(feature = "http3")]
-            Sender::H3(_) => Ok(()),
-        };
-        ready.map_err(|_| Error::Unsent)
-    }
-
+    /// Sends a request. Over HTTP/1, header names that are in `spellings` are written as they are
+    /// there.
     pub(super) async fn send(
         &mut self,
         attempt: &mut Attempt<'_>,
-        request: Request<Body>,
-    ) -> Result<Response<Received>, Error> {
-        self.ready().await?;
-        // Start the phase before the request is handed over. Another thread may write the request
-        // and receive the response before this task continues.
-        if self.version() != Version::HTTP_3 {
-            attempt.phases.begin("first_byte");
-        }
-        let answered = match self {
-            Sender::H1(sender) => sender.send_request(request).await,
-            Sender::H2(sender) => sender.send_request(request).await,
+        request: Request<Bytes>,
+        spellings: &[String],
+    ) -> Result<Response<Received<'_>>, Error> {
+        match self {
+            Sender::H1(connection) => {
+                attempt.phases.begin("first_byte");
+                let head = connection.send(attempt, request, spellings).await;
+                Ok(head.map_err(Error::Unanswered)?.map(|()| Received::H1(connection)))
+            }
+            Sender::H2(sender) => {
+                wait_until_ready(sender).await?;
+                // Start the phase before the request is handed over. Another thread may write the
+                // request and receive the response before this task continues.
+                attempt.phases.begin("first_byte");
+                Ok(sender.send_request(request.map(Full::new)).await?.map(Received::H2))
+            }
             #[cfg(feature = "http3")]
             Sender::H3(sender) => {
                 let response = sender.send(attempt, request).await?;
-                return Ok(response.map(|body| Received::Quic(Box::new(body))));
+                Ok(response.map(|body| Received::H3(Box::new(body))))
             }
-        };
-        match answered {
-            Ok(response) => Ok(response.map(Received::Tcp)),
-            Err(e) if e.is_canceled() => Err(Error::Unsent),
-            Err(e) => Err(Error::Unanswered(failure(&e))),
         }
     }
+}
+
+/// Waits until the connection can take a request. If the connection closes first, the server has
+/// not seen the request. The caller can then safely retry, whatever the HTTP method.
+async fn wait_until_ready(sender: &mut http2::SendRequest<Body>) -> Result<(), Error> {
+    sender.ready().await.map_err(|_| Error::Unsent)
 }
 
 /// A pooled connection.
 pub(super) struct PooledConnection {
     pub(super) sender: Sender,
-    pub(super) driver: AbortOnDropHandle<()>,
+    /// The task that drives the connection. HTTP/1 needs none.
+    pub(super) driver: Option<AbortOnDropHandle<()>>,
     /// Counts the processor time of the connection's tasks.
     pub(super) work: WorkClock,
     /// What was odd about the TLS handshake. Each run that uses the connection notes it.
@@ -112,7 +111,20 @@ pub(super) struct PooledConnection {
 /// Open connections of probes with `reuse`. The key contains all settings that must be equal for
 /// two requests to share a connection.
 #[derive(Default)]
-pub(crate) struct Pool(Mutex<HashMap<Vec<u8>, Vec<PooledConnection>>>);
+pub(crate) struct Pool(Mutex<Connections>);
+
+#[derive(Default)]
+struct Connections {
+    by_key: HashMap<Vec<u8>, Vec<PooledConnection>>,
+    /// When closed and idle connections were last removed.
+    swept_at: Option<Instant>,
+}
+
+impl Connections {
+    fn is_full(&self) -> bool {
+        self.by_key.values().map(Vec::len).sum::<usize>() >= *POOLED_MAX
+    }
+}
 
 impl std::fmt::Debug for Pool {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
@@ -123,26 +135,45 @@ impl std::fmt::Debug for Pool {
 impl Pool {
     pub(super) fn take(&self, key: &[u8]) -> Option<PooledConnection> {
         let mut all = self.0.lock().ok()?;
-        let of_key = all.get_mut(key)?;
-        while let Some(kept) = of_key.pop() {
+        let of_key = all.by_key.get_mut(key)?;
+        while let Some(mut kept) = of_key.pop() {
             if !kept.sender.closed() && kept.since.elapsed() < IDLE_MAX {
                 return Some(kept);
             }
         }
-        all.remove(key);
+        all.by_key.remove(key);
         None
     }
 
     pub(super) fn put(&self, key: Vec<u8>, kept: PooledConnection) {
         let Ok(mut all) = self.0.lock() else { return };
-        if all.values().map(Vec::len).sum::<usize>() >= *POOLED_MAX {
-            all.retain(|_, of_key| {
-                of_key.retain(|k| !k.sender.closed() && k.since.elapsed() < IDLE_MAX);
+        if all.is_full() || all.swept_at.is_none_or(|at| at.elapsed() >= IDLE_MAX) {
+            all.by_key.retain(|_, of_key| {
+                of_key.retain_mut(|k| !k.sender.closed() && k.since.elapsed() < IDLE_MAX);
                 !of_key.is_empty()
             });
+            all.swept_at = Some(Instant::now());
         }
-        if all.values().map(Vec::len).sum::<usize>() < *POOLED_MAX {
-            all.entry(key).or_default().push(kept);
+        if !all.is_full() {
+            all.by_key.entry(key).or_default().push(kept);
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use hyper_util::rt::TokioIo;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn closed_connection_counts_as_unsent() {
+        let (near, _far) = tokio::io::duplex(1_024);
+        let (mut sender, connection) = http2::Builder::new(WorkClock::default())
+            .handshake::<_, Body>(TokioIo::new(near))
+            .await
+            .expect("a connection");
+        drop(connection);
+        assert!(matches!(wait_until_ready(&mut sender).await, Err(Error::Unsent)));
     }
 }

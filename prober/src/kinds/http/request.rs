@@ -1,31 +1,32 @@
 //! Builds HTTP requests: method, headers and body. After a redirect to another origin, this module
 //! removes the credentials from the request.
 
+use std::borrow::Cow;
+
+use ::url::form_urlencoded;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 use http::header::{self, HeaderName, HeaderValue};
 use http::{HeaderMap, Method, Request, StatusCode, Uri, Version};
-use http_body_util::Full;
-use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use probity_proto::v1::{Header, Reason, http_auth};
 
 use super::cookies::Cookies;
 use super::oauth;
 use super::step::{Shared, Step};
+use super::url::{self, Endpoint};
 use crate::run::capture::Captures;
 use crate::run::failure::check_header_count;
 use crate::run::{Attempt, Failure};
 use crate::secret::Purpose;
-
-/// Characters that application/x-www-form-urlencoded does not encode (WHATWG URL, section 5.1).
-const FORM: &AsciiSet = &NON_ALPHANUMERIC.remove(b'*').remove(b'-').remove(b'.').remove(b'_');
 
 /// An HTTP request before its connection is chosen. The final request is built later, because its
 /// form depends on the connection's HTTP version.
 pub(super) struct Draft {
     pub(super) method: Method,
     headers: HeaderMap,
+    /// The names of the probe's own headers, as the user wrote them.
+    pub(super) spellings: Vec<String>,
     body: Bytes,
     /// Whether the body was read from a secret on this host.
     secret_body: bool,
@@ -87,6 +88,7 @@ impl Draft {
         Ok(Draft {
             method,
             headers,
+            spellings: step.headers.iter().map(|h| h.name.clone()).collect(),
             body,
             secret_body: !step.body_secret_ref.is_empty(),
             cookies: Cookies::default(),
@@ -97,7 +99,7 @@ impl Draft {
     /// Adds the OAuth 2 client credentials as Basic authentication. The id and the secret are
     /// form-encoded first (RFC 6749, section 2.3.1).
     pub(super) fn authorize(&mut self, client_id: &str, secret: &str) -> Result<(), Failure> {
-        let encode = |t: &str| utf8_percent_encode(t, FORM).to_string().replace("%20", "+");
+        let encode = |t: &str| form_urlencoded::byte_serialize(t.as_bytes()).collect::<String>();
         self.headers.insert(header::AUTHORIZATION, basic(&encode(client_id), &encode(secret))?);
         Ok(())
     }
@@ -105,19 +107,18 @@ impl Draft {
     /// Adapts the request to a redirect (RFC 9110, section 15.4). A redirect to another origin
     /// removes the headers `Authorization`, `Cookie` and `Host`. It also removes the body if the
     /// body is a secret.
-    pub(super) fn redirected(&mut self, status: StatusCode, from: &Uri, to: &str) {
+    pub(super) fn redirected(&mut self, status: StatusCode, from: &Uri, to: &Uri) {
         let to_get = status == StatusCode::SEE_OTHER && self.method != Method::HEAD
             || matches!(status, StatusCode::MOVED_PERMANENTLY | StatusCode::FOUND)
                 && self.method == Method::POST;
         if to_get {
             self.method = Method::GET;
             self.body = Bytes::new();
-            self.headers.remove(header::CONTENT_TYPE);
+            for name in [header::CONTENT_TYPE, header::CONTENT_LENGTH] {
+                self.headers.remove(name);
+            }
         }
-        let origin = |uri: &Uri| {
-            (uri.scheme_str().map(str::to_owned), uri.authority().map(ToString::to_string))
-        };
-        if to.parse::<Uri>().ok().is_none_or(|to| origin(&to) != origin(from)) {
+        if !Endpoint::of(to).is_same_origin(&Endpoint::of(from)) {
             for name in [header::AUTHORIZATION, header::COOKIE, header::HOST] {
                 self.headers.remove(name);
             }
@@ -140,15 +141,10 @@ impl Draft {
         version: Version,
         to_proxy: bool,
         keep: bool,
-    ) -> Result<Request<Full<Bytes>>, Failure> {
+    ) -> Result<Request<Bytes>, Failure> {
         let given = self.headers.get(header::HOST).and_then(|h| h.to_str().ok());
-        let of_url = || {
-            uri.authority()
-                .map(|a| a.as_str().rsplit('@').next().unwrap_or_default())
-                .unwrap_or_default()
-        };
-        let authority = given.unwrap_or_else(of_url).to_owned();
-        let path = uri.path_and_query().map_or("/", |p| p.as_str());
+        let authority = given.map_or_else(|| url::host_header(uri), Cow::Borrowed);
+        let path = url::path_and_query(uri);
         let absolute = || format!("{}://{authority}{path}", uri.scheme_str().unwrap_or("http"));
         let wrong = |e: http::Error| {
             Failure::new(Reason::ProtocolError, format!("cannot build the request: {e}"))
@@ -156,14 +152,14 @@ impl Draft {
         // HTTP/2 and HTTP/3 have the host in the URL, not in a header.
         let framed = matches!(version, Version::HTTP_2 | Version::HTTP_3);
         let mut request = Request::builder().method(self.method.clone());
-        request = if framed || to_proxy {
-            request.uri(absolute())
-        } else {
-            request.uri(uri.path_and_query().cloned().map_or_else(Uri::default, Uri::from))
-        };
-        let mut request = request.body(Full::new(self.body.clone())).map_err(wrong)?;
+        request = if framed || to_proxy { request.uri(absolute()) } else { request.uri(&path) };
+        let mut request = request.body(self.body.clone()).map_err(wrong)?;
         let mut headers = self.headers.clone();
         headers.extend(self.cookie(uri).map(|cookie| (header::COOKIE, cookie)));
+        // Resources reject credentials in a URL, but a redirect or a manual run can have them.
+        if let Some((name, password)) = url::credentials(uri) {
+            headers.entry(header::AUTHORIZATION).or_insert(basic(&name, &password)?);
+        }
         if framed {
             *request.version_mut() = version;
             // RFC 9113, section 8.2.2; RFC 9114, section 4.2
@@ -217,10 +213,8 @@ async fn body(
 
 /// Encodes a form as application/x-www-form-urlencoded.
 pub(super) fn form(pairs: &[Header], text: impl Fn(&str) -> String) -> String {
-    let encode = |t: &str| utf8_percent_encode(t, FORM).to_string().replace("%20", "+");
-    let pairs: Vec<String> =
-        pairs.iter().map(|p| format!("{}={}", encode(&p.name), encode(&text(&p.value)))).collect();
-    pairs.join("&")
+    let pairs = pairs.iter().map(|pair| (&pair.name, text(&pair.value)));
+    form_urlencoded::Serializer::new(String::new()).extend_pairs(pairs).finish()
 }
 
 /// The value of an `Authorization: Basic` header (RFC 7617). Debug output does not show it.
@@ -266,32 +260,32 @@ async fn authorization(
 
 /// Entry point for tests/fuzz: checks that a redirect to another origin gets no credentials.
 #[cfg(feature = "fuzz")]
-pub(super) fn fuzz_redirected(from: &Uri, to: &str) {
+pub(super) fn fuzz_redirected(from: &Uri, to: &Uri) {
     let secret = [header::AUTHORIZATION, header::COOKIE, header::HOST];
     let headers =
         secret.iter().map(|name| (name.clone(), HeaderValue::from_static("secret"))).collect();
     let mut draft = Draft {
         method: Method::POST,
         headers,
+        spellings: Vec::new(),
         body: Bytes::from_static(b"secret"),
         secret_body: true,
         cookies: Cookies::default(),
         proxy_authorization: None,
     };
     draft.redirected(StatusCode::TEMPORARY_REDIRECT, from, to);
-    let Ok(uri) = to.parse::<Uri>() else {
-        assert!(
-            draft.headers.is_empty() && draft.body.is_empty(),
-            "{to:?} is not a URL, but gets secrets"
-        );
-        return;
+    let origin = |uri: &Uri| {
+        let port =
+            uri.port_u16().unwrap_or(if uri.scheme_str() == Some("https") { 443 } else { 80 });
+        let host = uri.host().unwrap_or_default().to_ascii_lowercase().replace("%25", "%");
+        (uri.scheme().cloned(), host, port)
     };
-    let same = uri.scheme() == from.scheme() && uri.authority() == from.authority();
+    let same = origin(to) == origin(from);
     assert!(
         same || draft.headers.is_empty() && draft.body.is_empty(),
         "{to} is another origin than {from}, but gets secrets"
     );
     for version in [Version::HTTP_11, Version::HTTP_2] {
-        let _ = draft.request(&uri, version, false, false);
+        let _ = draft.request(to, version, false, false);
     }
 }

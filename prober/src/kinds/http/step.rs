@@ -1,8 +1,8 @@
 //! One request of an HTTP probe, and its answer.
 
 use bytes::Bytes;
-use http::header::CONTENT_LENGTH;
-use http::{HeaderMap, StatusCode, Version};
+use http::header::{CONTENT_LENGTH, LOCATION};
+use http::{HeaderMap, HeaderValue, StatusCode, Version};
 use probity_proto::v1::{Capture, Header, HttpAuth, HttpCheck, HttpExpect, HttpStep, TlsOptions};
 
 use crate::run::body_budget::Reservation;
@@ -21,6 +21,22 @@ pub(super) struct Step<'c> {
     pub(super) expect: Option<&'c HttpExpect>,
     pub(super) follow_redirects: u32,
     pub(super) captures: &'c [Capture],
+}
+
+impl Step<'_> {
+    /// Whether an assertion or a capture looks at the body of the answer.
+    pub(super) fn reads_body(self) -> bool {
+        let is_asserted = |expect: &HttpExpect| {
+            !expect.body.is_empty() || expect.body_min_bytes > 0 || expect.body_max_bytes > 0
+        };
+        self.expect.is_some_and(is_asserted) || self.captures.iter().any(|c| c.header.is_empty())
+    }
+
+    /// The header `Location`, if the answer is a redirect and this request follows redirects.
+    pub(super) fn location_to_follow(self, answer: &Answer) -> Option<&HeaderValue> {
+        let follows = answer.status.is_redirection() && self.follow_redirects > 0;
+        answer.headers.get(LOCATION).filter(|location| follows && !location.is_empty())
+    }
 }
 
 /// Builds a `Step` from the fields that [`HttpCheck`] and [`HttpStep`] have in common.
@@ -67,10 +83,19 @@ pub(super) struct Answer {
     pub(super) version: Version,
     pub(super) headers: HeaderMap,
     /// The body, decompressed if the probe asks for that. Empty if the response is a redirect to
-    /// follow.
+    /// follow, or if the body is large and nothing reads it.
     pub(super) body: Bytes,
     /// The memory reservation of the body.
     pub(super) held: Option<Reservation>,
+}
+
+impl Answer {
+    /// Whether an HTTP/2 answer with status 204 announces a body. The crate `h2` accepts that, but
+    /// neither curl nor Go do.
+    pub(super) fn lacks_announced_body(&self) -> bool {
+        (self.version, self.status) == (Version::HTTP_2, StatusCode::NO_CONTENT)
+            && content_length(&self.headers).is_some_and(|length| length > 0)
+    }
 }
 
 /// The value of the `Content-Length` header, if it is present and valid.

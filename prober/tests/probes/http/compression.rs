@@ -68,16 +68,14 @@ async fn compressed_bodies_are_decoded_within_limits() {
     };
     let hello = "expect: {body: [{matches: ^hello$}]}";
     let mut cases = vec![(
-        get("/headers", "expect: {body: [{contains: 'accept-encoding: gzip, br, zstd, deflate'}]}"),
+        get("/headers", "expect: {body: [{contains: 'Accept-Encoding: gzip, br, zstd, deflate'}]}"),
         Reason::Good,
     )];
-    for path in ["/gzip", "/deflate", "/raw", "/br", "/zstd", "/twice", "/plain"] {
+    for path in ["/gzip", "/deflate", "/raw", "/br", "/zstd", "/twice", "/plain", "/odd"] {
         cases.push((get(path, hello), Reason::Good));
     }
     cases.push((get("/zstd-fine", "expect: {size: {min: 300000, max: 300000}}"), Reason::Good));
-    for path in ["/odd", "/broken"] {
-        cases.push((get(path, hello), Reason::ProtocolError));
-    }
+    cases.push((get("/broken", hello), Reason::ProtocolError));
     for path in ["/gzip-bomb", "/nested-bomb", "/zstd-bomb", "/zstd-window"] {
         cases.push((get(path, "maxDecompressedBytes: 1MiB"), Reason::DecompressedTooLarge));
     }

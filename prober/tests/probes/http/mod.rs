@@ -3,6 +3,7 @@
 mod compression;
 mod connections;
 mod expectations;
+mod odd_answers;
 mod proxies;
 mod redirects;
 mod requests;

@@ -53,7 +53,7 @@ async fn redirects_are_followed_within_limits() {
                 "/away",
                 &format!(
                     "{secret}method: POST\nbody: data\nexpect: {{body: [{{matches: \
-            '^POST /there'}}, {{contains: 'x-plain: yes'}}, {{contains: data}}, {{notContains: \
+            '^POST /there'}}, {{contains: 'X-Plain: yes'}}, {{contains: data}}, {{notContains: \
             secret}}, {{notContains: 'c=1'}}]}}"
                 ),
             ),
@@ -78,7 +78,7 @@ async fn cookies_of_a_redirect_are_sent_back() {
     let a = start_server(|request| {
         let has = |text: &str| request.contains(text);
         match request.split(' ').nth(1).unwrap_or_default() {
-            "/visit" if has("cookie: lang=de; seen=1\r\n") => ok_with(b"welcome", ""),
+            "/visit" if has("Cookie: lang=de; seen=1\r\n") => ok_with(b"welcome", ""),
             "/visit" => empty_answer("302 Found", "location: /visit\r\nset-cookie: seen=1\r\n"),
             // This server redirects forever, and sets the same cookie each time.
             _ => empty_answer("302 Found", "location: /loop\r\nset-cookie: seen=1\r\n"),

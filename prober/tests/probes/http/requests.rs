@@ -18,10 +18,10 @@ async fn requests_contain_the_configured_method_headers_and_body() {
                 "",
                 &[
                     "GET /p HTTP/1.1\r\n",
-                    &format!("host: {a}\r\n"),
-                    "user-agent: probity/",
+                    &format!("Host: {a}\r\n"),
+                    "User-Agent: probity/",
                     "traceparent: 00-",
-                    "connection: close",
+                    "Connection: close",
                 ],
             ),
             Reason::Good,
@@ -30,7 +30,7 @@ async fn requests_contain_the_configured_method_headers_and_body() {
             spec_expecting_body(
                 a,
                 "method: PUT\nbody: 'a b'\nheaders: {X-A: one, Host: other.test}",
-                &["PUT /p ", "x-a: one", "host: other.test", "\r\n\r\na b"],
+                &["PUT /p ", "X-A: one", "Host: other.test", "\r\n\r\na b"],
             ),
             Reason::Good,
         ),
@@ -40,7 +40,7 @@ async fn requests_contain_the_configured_method_headers_and_body() {
                 "form: {a: 'x y', b: 'ü&='}",
                 &[
                     "POST /p ",
-                    "content-type: application/x-www-form-urlencoded",
+                    "Content-Type: application/x-www-form-urlencoded",
                     "a=x+y&b=%C3%BC%26%3D",
                 ],
             ),
@@ -50,11 +50,11 @@ async fn requests_contain_the_configured_method_headers_and_body() {
             spec_expecting_body(
                 a,
                 "json: {n: 1, s: [true, null]}",
-                &["POST", "content-type: application/json", r#"{"n":1,"s":[true,null]}"#],
+                &["POST", "Content-Type: application/json", r#"{"n":1,"s":[true,null]}"#],
             ),
             Reason::Good,
         ),
-        (spec_expecting_body(a, "headers: {User-Agent: me}", &["user-agent: me"]), Reason::Good),
+        (spec_expecting_body(a, "headers: {User-Agent: me}", &["User-Agent: me"]), Reason::Good),
     ])
     .await;
 }
@@ -86,7 +86,7 @@ async fn later_requests_use_captured_values() {
     let secrets = tempfile::tempdir().expect("a directory");
     let a = start_server(|request| {
         let path = request.split(' ').nth(1).unwrap_or_default();
-        let authorised = request.contains("authorization: Bearer T-1");
+        let authorised = request.contains("Authorization: Bearer T-1");
         match path {
             "/login" if request.contains("user=me") => ok_with(
                 br#"{"token": "T-1", "user": {"id": 42}}"#,
@@ -94,7 +94,7 @@ async fn later_requests_use_captured_values() {
             ),
             "/basket/42"
                 if authorised
-                    && request.contains("cookie: session=abc")
+                    && request.contains("Cookie: session=abc")
                     && request.contains(r#"{"item":42,"note":"for T-1"}"#) =>
             {
                 empty_answer("201 Created", "location: /orders/77\r\n")

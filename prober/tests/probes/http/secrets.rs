@@ -29,7 +29,7 @@ async fn secrets_are_sent_but_never_reported() {
             spec_expecting_body(
                 a,
                 "auth: {bearer: {secretRef: token}}",
-                &["authorization: Bearer t0p\r\n"],
+                &["Authorization: Bearer t0p\r\n"],
             ),
             Reason::Good,
         ),
@@ -37,7 +37,7 @@ async fn secrets_are_sent_but_never_reported() {
             spec_expecting_body(
                 a,
                 "auth: {basic: {username: me, password: {secretRef: password}}}",
-                &[&format!("authorization: Basic {basic}\r\n")],
+                &[&format!("Authorization: Basic {basic}\r\n")],
             ),
             Reason::Good,
         ),
@@ -81,12 +81,12 @@ async fn secrets_are_sent_only_to_allowed_hosts_and_namespaces() {
             spec_expecting_body(
                 a,
                 &format!("auth: {{bearer: {{secretRef: {name}}}}}"),
-                &["authorization: Bearer t0p\r\n"],
+                &["Authorization: Bearer t0p\r\n"],
             ),
             spec_expecting_body(
                 a,
                 &format!("auth: {{basic: {{username: me, password: {{secretRef: {name}}}}}}}"),
-                &["authorization: Basic"],
+                &["Authorization: Basic"],
             ),
             spec_expecting_body(a, &format!("bodyFile: {{secretRef: {name}}}"), &["t0p"]),
         ]
@@ -155,7 +155,7 @@ async fn oauth2_tokens_are_cached_and_replaced_when_rejected() {
     let count = issued_tokens.clone();
     let issuer = start_server(move |request| {
         let basic = STANDARD.encode("me%40x:s+e");
-        let fine = request.contains(&format!("authorization: Basic {basic}"))
+        let fine = request.contains(&format!("Authorization: Basic {basic}"))
             && request.ends_with("grant_type=client_credentials&scope=a+b&audience=shop");
         if !fine {
             return empty_answer("401 Unauthorized", "");
@@ -171,9 +171,9 @@ async fn oauth2_tokens_are_cached_and_replaced_when_rejected() {
     // The server rejects the first token from its third use on.
     let used = Arc::new(AtomicUsize::new(0));
     let target = start_server(move |request| {
-        let first = request.contains("authorization: Bearer tok-0\r\n");
+        let first = request.contains("Authorization: Bearer tok-0\r\n");
         let revoked = first && used.fetch_add(1, Ordering::SeqCst) >= 2;
-        if revoked || !request.contains("authorization: Bearer tok-") {
+        if revoked || !request.contains("Authorization: Bearer tok-") {
             empty_answer("401 Unauthorized", "")
         } else {
             ok_with(b"fine", "")

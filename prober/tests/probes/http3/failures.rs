@@ -59,7 +59,8 @@ async fn misbehaving_servers_have_their_own_reasons() {
         while stream.send_data(Bytes::from_static(&[b'x'; 8_192])).await.is_ok() {}
     })
     .await;
-    assert_reason(&run(&authority, endless_body, "", "").await, Reason::BodyTooLarge);
+    let read = "expect: {size: {min: 1}}";
+    assert_reason(&run(&authority, endless_body, read, "").await, Reason::BodyTooLarge);
     let dripping = start_h3_server(config(), |_, mut stream: Stream| async move {
         let _ = stream.send_response(Response::new(())).await;
         while stream.send_data(Bytes::from_static(b"x")).await.is_ok() {

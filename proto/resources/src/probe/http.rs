@@ -24,6 +24,12 @@ pub const HTTP_VERSIONS: &[(&str, HttpVersion)] = &[
 pub const CODINGS: &[&str] = &["gzip", "br", "zstd", "deflate"];
 /// Limit for the size of a body, because each concurrent run can hold a whole body in memory.
 const BODY_MAX: &str = "100MiB";
+/// The highest `maxBodyBytes` and `maxDecompressedBytes`, as a number.
+pub const BODY_BYTES_MAX: u64 = 100 << 20;
+/// The default of `maxBodyBytes`.
+pub const BODY_BYTES_DEFAULT: u64 = 1 << 20;
+/// The default of `maxDecompressedBytes`.
+pub const DECOMPRESSED_BYTES_DEFAULT: u64 = 10 << 20;
 
 fields! {
     pub(super) struct HttpFields {
@@ -42,9 +48,11 @@ fields! {
         proxy: Option<HttpProxy> = object(proxy),
         /// Content codings to request and decode.
         compression: Vec<String> = list(word(CODINGS)),
-        /// Maximum size of the received body. A larger body is bad.
+        /// Maximum size of the received body. A larger body is bad. With the default, a body that
+        /// nothing reads may have 100MiB.
         max_body_bytes: u64 = size_up_to(BODY_MAX).or("1MiB"),
-        /// Maximum size of the decoded body. A larger body is bad.
+        /// Maximum size of the decoded body. A larger body is bad. With the default, a body that
+        /// nothing reads may be larger.
         max_decompressed_bytes: u64 = size_up_to(BODY_MAX).or("10MiB"),
         /// TLS options: how the server is verified.
         tls: Option<TlsOptions> = tls::options(),
@@ -197,4 +205,17 @@ fn captures() -> Type<Vec<Capture>> {
     };
     map_of(REQUESTS_MAX, Some(keys), object(as_written))
         .then(move |all, _, _| Some(all.into_iter().map(lower).collect()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn numbers_of_the_body_limits_are_those_of_the_fields() {
+        let usual = object(http).value_of("{}");
+        assert_eq!(usual.max_body_bytes, BODY_BYTES_DEFAULT);
+        assert_eq!(usual.max_decompressed_bytes, DECOMPRESSED_BYTES_DEFAULT);
+        assert_eq!(probity_proto::units::parse_bytes(BODY_MAX), Ok(BODY_BYTES_MAX));
+    }
 }

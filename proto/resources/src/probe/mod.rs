@@ -35,7 +35,10 @@ use crate::read::At;
 use alerts::AlertFields;
 pub use assertion::{json_path, regex};
 pub use dns_types::{rcode_name, record_type_name, record_type_number};
-pub use http::{CODINGS, HTTP_VERSIONS, proxy_url};
+pub use http::{
+    BODY_BYTES_DEFAULT, BODY_BYTES_MAX, CODINGS, DECOMPRESSED_BYTES_DEFAULT, HTTP_VERSIONS,
+    proxy_url,
+};
 pub use http_request::{REDIRECTS_MAX, status_range};
 pub use net::{FAMILIES, interface, resolver_server};
 use target_check::lowered;

@@ -6,7 +6,7 @@ use probity_proto::v1::check_kind::Kind;
 use probity_proto::v1::*;
 
 use super::http;
-use crate::urls::http_url;
+use crate::urls::probe_url;
 
 /// Creates the check of a discovered target. The error says why the target cannot be checked.
 pub fn target_check(spec: &ProbeSpec, target: &Target) -> Result<CheckSpec, String> {
@@ -24,7 +24,7 @@ pub fn target_check(spec: &ProbeSpec, target: &Target) -> Result<CheckSpec, Stri
 pub(super) fn lowered(spec: &CheckSpec) -> Result<(), String> {
     match spec.kind.as_ref().and_then(|k| k.kind.as_ref()) {
         Some(Kind::Http(check)) if check.steps.is_empty() => {
-            http_url(&check.url).and_then(|url| http::scheme_fits(check, &url))
+            probe_url(&check.url).and_then(|()| http::scheme_fits(check, &check.url))
         }
         // URLs that use a value captured by an earlier request are skipped, because they are only
         // known during a run.
@@ -33,7 +33,7 @@ pub(super) fn lowered(spec: &CheckSpec) -> Result<(), String> {
                 check.steps.iter().map(|s| &s.url).filter(|url| !url.contains("$(captures."));
             known
                 .into_iter()
-                .try_for_each(|url| http_url(url).and_then(|url| http::scheme_fits(check, &url)))
+                .try_for_each(|url| probe_url(url).and_then(|()| http::scheme_fits(check, url)))
         }
         Some(Kind::Tcp(check)) => host_port(&check.address),
         Some(Kind::Tls(check)) => host_port(&check.address),

@@ -109,12 +109,24 @@ pub(crate) fn grpc_seeds() -> Vec<Vec<u8>> {
     ]
 }
 
+pub(crate) fn http1_seeds() -> Vec<Vec<u8>> {
+    texts(&[
+        "\x01HTTP/1.1 200 OK\r\nContent-Length: 2\r\nA b: c\r\n d\r\nE: \x01\r\n\r\nok",
+        "\x03HTTP/1.1 100 Continue\r\n\r\nhttp/2  200\nContent-Length: +2, 2\n\nok",
+        "\x02HTTP/1.1 200 OK\r\nTransfer-Encoding: gzip, chunked\r\n\r\n\
+         2;a\r\nok\n0\r\nA: b\r\n\r\n",
+        "\x01HTTP/1.0 200 OK\r\nTransfer-Encoding: chunked\r\nContent-Length: 1\r\n\r\n1\nx\n0\n\n",
+        "\x05HTTP/1.0 200 OK\r\nA: b\r\n",
+    ])
+}
+
 pub(crate) fn redirect_seeds() -> Vec<Vec<u8>> {
     texts(&[
         "https://a.test/b/c?d\n../e#f",
         "http://a.test:81/\n//b.test/x",
         "https://a.test/\nhttps://a.test:443/?q=..",
         "http://[::1]:80/a\n?x",
+        "http://[fe80::1%25lo]/a b\n\\\\münchen.test/%2e%2e/ x",
         "https://me@a.test/x\nftp://b/",
         "https://a.test/\nhttps://u:p@a.test/",
     ])
