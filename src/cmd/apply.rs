@@ -105,6 +105,8 @@ struct Shape {
     count: usize,
     /// The problems within single resources. References between resources are not checked.
     problems: Vec<probity_resources::Problem>,
+    /// Targets that can never work. A cluster refuses them only in a new or changed probe.
+    unusable: Vec<probity_resources::Problem>,
     /// One line of text per maintenance in the files. Each line describes the current or next
     /// maintenance window, or says that the window has ended. Warnings follow.
     notes: Vec<String>,
@@ -133,7 +135,8 @@ fn check_files(files: &[SourceFile], namespace: &str) -> Shape {
             );
         }
     }
-    Shape { count: parsed.resources.len(), problems, notes }
+    let unusable = parsed.resources.iter().flat_map(|r| r.unusable_targets()).collect();
+    Shape { count: parsed.resources.len(), problems, unusable, notes }
 }
 
 /// Prints all problems of a reply, and fails if there are any.
@@ -211,7 +214,9 @@ pub(super) fn print_notes(reply: &ApplyReply) {
 }
 
 pub(super) fn validate(namespace: &str, args: FilesArgs, format: Format) -> Outcome {
-    let Shape { count, problems, notes } = check_files(&read_files(&args.file)?, namespace);
+    let Shape { count, mut problems, unusable, notes } =
+        check_files(&read_files(&args.file)?, namespace);
+    problems.extend(unusable);
     if format == Format::Json {
         let list: Vec<_> = problems
             .iter()

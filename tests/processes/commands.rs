@@ -68,6 +68,18 @@ fn standard_input_that_is_too_large_is_rejected_instead_of_cut() {
 }
 
 #[test]
+fn validate_refuses_a_target_that_can_never_work() {
+    let mut file = tempfile::NamedTempFile::new().expect("a file");
+    write!(file, "{}", RESOURCES.replacen("127.0.0.1", "${HOST}", 1)).expect("writes");
+
+    let ended = probity(&["validate", "-f"]).arg(file.path()).output().expect("it runs");
+
+    let said = String::from_utf8_lossy(&[ended.stdout, ended.stderr].concat()).into_owned();
+    assert!(said.contains(r#"spec.target: "http://${HOST}:9/" can never be reached"#), "{said}");
+    assert!(!ended.status.success());
+}
+
+#[test]
 fn printed_resource_can_be_applied_and_files_can_be_deleted() {
     let dir = tempfile::tempdir().expect("a directory");
     let group = Group::start_in(dir.path(), 1, Vec::new());

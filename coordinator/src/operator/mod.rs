@@ -7,6 +7,7 @@ mod alerts;
 mod annotate;
 mod change_report;
 mod changes;
+mod file_problems;
 mod form_cluster;
 mod from_pages;
 mod game_days;
@@ -16,6 +17,7 @@ mod reads;
 mod receiver_test;
 pub(crate) mod review;
 mod service;
+mod unusable_targets;
 mod watch_body;
 mod watches;
 

@@ -29,6 +29,8 @@ use super::change_report::{
     Replaced, key_of, maintenance_note, placed, problem_message, slo_note, stored_window,
     to_applied_change, would_change,
 };
+use super::file_problems::problems_of_file;
+use super::unusable_targets::UnusableTargets;
 use crate::api::{self, TimeSlice};
 use crate::auth::Admitted;
 use crate::maintenance;
@@ -78,6 +80,7 @@ pub(crate) struct Review {
     /// Problems that were found by checking only the files, not the state.
     file_problems: Vec<Problem>,
     file_warnings: Vec<Problem>,
+    unusable: UnusableTargets,
     change: Change<'static>,
     /// The command to propose. So far it contains only the resources to create or update. The
     /// resources to delete are added when the review ends.
@@ -146,6 +149,7 @@ impl Review {
             sources: Vec::new(),
             file_problems: Vec::new(),
             file_warnings: Vec::new(),
+            unusable: UnusableTargets::default(),
             placements: puts.iter().enumerate().flat_map(placements).collect(),
             deletes: deletes.len(),
             change: Change::new(puts, deletes),
@@ -190,6 +194,7 @@ impl Review {
         });
         let mut file_problems = parsed.problems;
         parsed.resources.iter().for_each(|p| problems_of_file(p, &mut file_problems));
+        let unusable = UnusableTargets::of(&parsed.resources);
         let puts = parsed.resources.iter_mut().map(|p| std::mem::take(&mut p.resource)).collect();
         Ok(Box::new(Review {
             dry_run: asked.dry_run,
@@ -197,6 +202,7 @@ impl Review {
             prune,
             file_problems,
             file_warnings: parsed.warnings,
+            unusable,
             windows,
             sources: parsed.resources,
             ..Review::new(admitted, &asked.request_id, false, puts, Vec::new())?
@@ -231,6 +237,7 @@ impl Review {
         self.old.clear();
         self.notes.clear();
         self.silent.clear();
+        self.unusable.start_again();
         self.unnotified = Unnotified::default();
     }
 
@@ -313,6 +320,7 @@ impl Review {
     fn read_puts(&mut self, state: &State, turn: &mut TimeSlice) -> Option<Stage> {
         while let Some(new) = self.change.puts.get(self.next) {
             self.found.extend(admission::put_problems(state, &self.change, new));
+            self.found.extend(self.unusable.review(state, self.next, new));
             let note = self.windows.get(&self.next).map(|if_new| {
                 let stored = stored_window(state, new, Timestamp::now());
                 maintenance_note(state, &self.change, new, stored.as_ref().unwrap_or(if_new))
@@ -410,7 +418,8 @@ impl Review {
     /// Builds the reply. This can take long, so do not call it on a thread that others wait for.
     pub(crate) fn reply(self) -> ApplyReply {
         let notes = self.notes.into_values().chain(self.silent).chain(self.unnotified.note());
-        let warnings = self.file_warnings.iter().map(|warning| format!("warning: {warning}"));
+        let warnings = self.file_warnings.iter().chain(self.unusable.warnings());
+        let warnings = warnings.map(|warning| format!("warning: {warning}"));
         let notes = notes.chain(warnings).collect();
         if self.applied {
             return ApplyReply { changes: self.changes, problems: Vec::new(), notes };
@@ -436,30 +445,6 @@ impl Review {
             }));
         }
         ApplyReply { changes, problems: problems.iter().map(problem_message).collect(), notes }
-    }
-}
-
-/// Validates a resource on its own, without reading the cluster's state. Adds a problem for each
-/// feature that this build lacks, and for each error within a scenario.
-fn problems_of_file(resource: &ParsedResource, problems: &mut Vec<Problem>) {
-    #[cfg(not(feature = "kubernetes"))]
-    if let Some(Spec::Probe(ProbeSpec {
-        discovery: Some(Discovery { source: Some(discovery::Source::Kubernetes(_)), .. }),
-        ..
-    })) = &resource.resource.spec
-    {
-        problems.push(resource.problem(
-            "spec.targets.kubernetes",
-            crate::leader::discovery::NO_KUBERNETES,
-            "",
-        ));
-    }
-    if let Some(Spec::Scenario(spec)) = &resource.resource.spec {
-        problems.extend(
-            probity_scenario::validate(spec)
-                .into_iter()
-                .map(|p| resource.problem(&p.path, p.message, p.hint)),
-        );
     }
 }
 

@@ -47,9 +47,11 @@ pub use stored_document::current_form;
 
 use probity_input::{Node, Value, tree};
 use probity_proto::v1::Resource;
+use probity_proto::v1::resource::Spec;
 use probity_proto::{API_VERSION, OPENSLO_VERSION, ResourceKind, key, names};
 
 use mistakes::Mistakes;
+use probe::unusable_targets::{self, Origin, Unusable};
 use read::At;
 use stored_document::SERVER_KEYS;
 
@@ -94,6 +96,23 @@ impl ParsedResource {
             message: message.into(),
             hint: hint.into(),
         }
+    }
+
+    /// Returns the first targets of a probe that can never work. They are not among the problems
+    /// of [`parse`], because a stored probe can have them and be applied again.
+    pub fn unusable_targets(&self) -> Vec<Problem> {
+        let Some(Spec::Probe(probe)) = &self.resource.spec else { return Vec::new() };
+        let list = self.tree.get("spec").and_then(|spec| spec.get("targets"));
+        let is_list = list.is_some_and(|list| !list.is_null());
+        let problem = |Unusable { origin, message, hint }| {
+            let path = match origin {
+                Origin::Target(i) if is_list => format!("spec.targets.static[{i}]"),
+                Origin::Target(_) => "spec.target".to_owned(),
+                Origin::Field(path) => format!("spec.{path}"),
+            };
+            self.problem(&path, message, hint)
+        };
+        unusable_targets::find(probe).into_iter().map(problem).collect()
     }
 }
 

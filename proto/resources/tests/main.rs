@@ -8,4 +8,5 @@ mod receiver_mistakes;
 mod reference;
 mod schema;
 mod spellings;
+mod unusable_targets;
 mod unused_fields;

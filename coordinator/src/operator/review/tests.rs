@@ -124,3 +124,29 @@ fn diff_ignores_the_form_in_which_the_first_release_stored_a_resource() {
     assert_eq!(changed.action, "configured");
     assert!(changed.diff.contains("6m") && !changed.diff.contains("namespace"), "{changed:?}");
 }
+
+#[test]
+fn target_that_can_never_work_is_refused_unless_its_probe_is_stored_unchanged() {
+    let probe = |interval: &str| {
+        format!(
+            "apiVersion: probity/v1\nkind: Probe\nmetadata: {{name: a}}\nspec:\n  interval: \
+             {interval}\n  target: https://${{HOST}}/\n"
+        )
+    };
+    let apply = |state: &State, text: &str| {
+        let begun = Review::of_apply(parsed(text), ApplyRequest::default(), &Admitted::local());
+        let (_, proposed, reply) = review(state, begun.expect("it has its bounds"));
+        (proposed, reply)
+    };
+    let mut stored = State::new();
+    stored.resources.put(parsed(&probe("30s")).resources.remove(0).resource);
+
+    for (state, interval) in [(&State::new(), "30s"), (&stored, "20s")] {
+        let (proposed, reply) = apply(state, &probe(interval));
+        let places: Vec<_> = reply.problems.iter().map(|p| (p.line, p.path.as_str())).collect();
+        assert_eq!((proposed, places), (false, vec![(6, "spec.target")]), "{reply:?}");
+    }
+    let (proposed, reply) = apply(&stored, &probe("30s"));
+    let warning = "warning: a.yaml:6:3: spec.target: \"https://${HOST}/\" can never be reached";
+    assert!(proposed && reply.notes.iter().any(|note| note.starts_with(warning)), "{reply:?}");
+}

@@ -17,6 +17,7 @@ mod target_check;
 mod tcp;
 mod tls;
 mod udp;
+pub(crate) mod unusable_targets;
 mod websocket;
 
 use std::sync::LazyLock;
