@@ -14,8 +14,8 @@ pub(crate) use request::{
     proxy_seeds, query_seeds, shown_certificate, shown_seeds,
 };
 pub(crate) use target::{
-    certificate_seeds, coding_seeds, dns_seeds, grpc_seeds, icmp_seeds, lookup_seeds, ocsp_seeds,
-    redirect_seeds,
+    certificate_seeds, coding_seeds, dns_seeds, grpc_seeds, http1_seeds, icmp_seeds, lookup_seeds,
+    ocsp_seeds, redirect_seeds,
 };
 pub(crate) use text::{
     blackbox, blackbox_seeds, discovery, discovery_seeds, resource_seeds, resources, target,
