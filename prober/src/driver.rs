@@ -324,6 +324,7 @@ impl Driver {
     /// to the coordinator.
     async fn process_due(&mut self) {
         let now = self.now();
+        self.runs.follow(&self.session);
         let slots = self.session.due(now);
         if !slots.is_empty() {
             self.runs.start(slots, now);

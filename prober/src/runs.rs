@@ -4,12 +4,11 @@
 //! milliseconds later.
 
 use std::io;
-use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
-use probity_otel::Series;
 use probity_proto::v1::{AssignmentSpec, CheckSpec, FailedAttempt, Reason};
-use probity_session::{RunDone, SlotStart};
+use probity_session::{RunDone, Session, SlotStart};
 use prost::DecodeError;
 use tokio_util::task::TaskTracker;
 use tokio_util::task::task_tracker::TaskTrackerToken;
@@ -18,6 +17,7 @@ use crate::cache::Cache;
 use crate::health::Health;
 use crate::kinds;
 use crate::run::{ProbeContext, RunInfo, RunResult};
+use crate::run_metrics;
 use crate::run_threads::{Lanes, Scheduled};
 
 /// Maximum number of concurrent runs. Further slots count as missed(overloaded). They are not
@@ -46,8 +46,6 @@ struct Prepared {
     /// The encoded assignment from which this check was decoded.
     packed: Arc<[u8]>,
     spec: AssignmentSpec,
-    /// The metric series that counts good runs of the check.
-    good: OnceLock<Series>,
 }
 
 /// The outcome of a finished run.
@@ -82,11 +80,7 @@ impl Shared {
         {
             return Ok(kept);
         }
-        let prepared = Arc::new(Prepared {
-            packed: slot.packed.clone(),
-            spec: slot.spec()?,
-            good: OnceLock::new(),
-        });
+        let prepared = Arc::new(Prepared { packed: slot.packed.clone(), spec: slot.spec()? });
         if prepared.spec.interval_us <= KEPT_INTERVAL_MAX_US {
             self.prepared.put(slot.assignment, prepared.clone());
         } else {
@@ -94,6 +88,23 @@ impl Shared {
             self.prepared.remove(&slot.assignment);
         }
         Ok(prepared)
+    }
+
+    /// Counts a run that never started in the metrics for OpenTelemetry.
+    fn export_missed(&self, spec: &AssignmentSpec, reason: Reason) {
+        let (Some(metrics), Some(check)) = (self.context.otel.metrics(), &spec.spec) else {
+            return;
+        };
+        let info = RunInfo {
+            check: &spec.check,
+            prober: &self.prober,
+            assignment: Some(spec.id),
+            ..RunInfo::default()
+        };
+        let mut run =
+            run_metrics::describe(check, &info, &RunResult { reason, ..RunResult::default() });
+        run.lag_us = None;
+        metrics.record(run);
     }
 }
 
@@ -110,6 +121,8 @@ pub(crate) struct Runs {
     lanes: Lanes<Start>,
     tasks: TaskTracker,
     active: usize,
+    /// The revision and the number of the assignments that the exported metrics know.
+    followed: Option<(u64, usize)>,
 }
 
 impl Runs {
@@ -130,7 +143,17 @@ impl Runs {
             lanes: Lanes::spawn()?,
             tasks: TaskTracker::new(),
             active: 0,
+            followed: None,
         })
+    }
+
+    /// Tells the exported metrics about changed assignments, so that removed checks leave them.
+    pub(crate) fn follow(&mut self, session: &Session) {
+        let Some(metrics) = self.shared.context.otel.metrics() else { return };
+        let present = (session.revision(), session.assignments());
+        if self.followed.replace(present) != Some(present) {
+            metrics.set_assignments(session.assignment_ids().collect());
+        }
     }
 
     /// Whether any run is active or has an outcome to collect.
@@ -198,6 +221,7 @@ impl Start {
     fn missed(self, reason: Reason, message: String) {
         if let Ok(prepared) = self.report.shared.prepare(&self.slot) {
             self.report.shared.health.count(&prepared.spec.check, reason, 0);
+            self.report.shared.export_missed(&prepared.spec, reason);
         }
         self.report.send(RunDone { reason, message, ..RunDone::default() });
     }
@@ -257,7 +281,7 @@ async fn run(
         trace_ppm: spec.trace_ppm,
         started_at_us,
         lag_us,
-        good: Some(&prepared.good),
+        assignment: Some(spec.id),
         hidden: None,
     };
     let default = CheckSpec::default();

@@ -9,11 +9,12 @@ use probity_proto::check::CheckName;
 use probity_proto::lower;
 use probity_proto::reason::Class;
 use probity_proto::v1::check_kind::Kind;
-use probity_proto::v1::{CheckKind, CheckSpec, Reason};
+use probity_proto::v1::{CheckKind, CheckSpec};
 
 use crate::kinds::GRPC_CODES;
 use crate::kinds::http::url::{self, Endpoint};
 use crate::run::{ProbeContext, RunInfo, RunResult};
+use crate::run_metrics;
 
 /// The method that gRPC probes call.
 const GRPC_METHOD: &str = "grpc.health.v1.Health/Check";
@@ -27,11 +28,13 @@ pub(crate) fn export(
     share_sampled: bool,
 ) {
     let otel = &context.otel;
+    if let Some(metrics) = otel.metrics() {
+        metrics.record(run_metrics::describe(spec, info, result));
+    }
     if !otel.enabled() {
         return;
     }
     let class = result.reason.class();
-    record_metrics(otel, spec, info, result);
     if class == Class::Missed || class == Class::Good && !share_sampled {
         return;
     }
@@ -106,36 +109,6 @@ fn run_attributes(
         attributes.push(KeyValue::new("error.type", result.reason.label()));
     }
     attributes
-}
-
-/// Records a finished run in the metrics. Most runs are good, so each check caches the metric
-/// series for its good runs.
-fn record_metrics(otel: &Otel, spec: &CheckSpec, info: &RunInfo<'_>, result: &RunResult) {
-    otel.record_lag(info.lag_us as f64 / 1e6);
-    let seconds = result.duration.as_secs_f64();
-    match info.good.filter(|_| result.reason == Reason::Good) {
-        Some(series) => series
-            .get_or_init(|| otel.series(&metric_labels(spec, info, result.reason)))
-            .count(seconds),
-        None => otel.count(
-            &metric_labels(spec, info, result.reason),
-            (result.reason.class() != Class::Missed).then_some(seconds),
-        ),
-    }
-}
-
-fn metric_labels(spec: &CheckSpec, info: &RunInfo<'_>, reason: Reason) -> Vec<KeyValue> {
-    let kind = spec.kind.as_ref().map_or("unknown", |kind| lower::describe(kind).0);
-    let mut labels = vec![
-        KeyValue::new("probity.check", info.check.to_owned()),
-        KeyValue::new("probity.prober", info.prober.to_owned()),
-        KeyValue::new("probity.kind", kind),
-        KeyValue::new("probity.outcome", reason.class().label()),
-    ];
-    if reason != Reason::Good {
-        labels.push(KeyValue::new("error.type", reason.label()));
-    }
-    labels
 }
 
 fn start_us(info: &RunInfo<'_>, attempt: &RunResult) -> i64 {
@@ -363,17 +336,5 @@ mod tests {
         for (name, value, attribute) in cases {
             assert_eq!(texts(&[fact_attribute(name, value)]), [attribute]);
         }
-    }
-
-    #[test]
-    fn only_failures_have_an_error_type() {
-        let info = RunInfo::default();
-        let has_error = |reason| {
-            let labels = metric_labels(&CheckSpec::default(), &info, reason);
-            labels.iter().any(|label| label.key.as_str() == "error.type")
-        };
-
-        assert!(!has_error(Reason::Good));
-        assert!(has_error(Reason::ConnectRefused));
     }
 }

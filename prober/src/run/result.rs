@@ -1,10 +1,8 @@
 //! The information that a run starts with, and the result that it produces.
 
 use std::collections::BTreeSet;
-use std::sync::OnceLock;
 use std::time::Duration;
 
-use probity_otel::Series;
 use probity_proto::v1::Reason;
 use probity_resources::oddity::Oddity;
 use probity_rpc::redact::Redactor;
@@ -32,9 +30,8 @@ pub struct RunInfo<'r> {
     pub started_at_us: i64,
     /// How long after its planned time the run started.
     pub lag_us: u64,
-    /// Caches the handle of the metric that counts this check's good runs, so that later runs need
-    /// not look it up. `None` if the caller keeps no state between runs.
-    pub good: Option<&'r OnceLock<Series>>,
+    /// The assignment of a scheduled run.
+    pub assignment: Option<u64>,
     /// Extra secret values to hide in the run's messages. The secrets that the run reads itself are
     /// always hidden.
     pub hidden: Option<&'r Redactor>,

@@ -1,16 +1,23 @@
 //! Creates the exporters that the environment variables configure.
 //!
-//! The OpenTelemetry SDK for Rust ignores some variables of the specification, so this module reads
-//! them: `OTEL_SDK_DISABLED`, `OTEL_TRACES_EXPORTER`, `OTEL_METRICS_EXPORTER` and
-//! `OTEL_EXPORTER_OTLP_CERTIFICATE`. It also passes the host's certificate authorities to the gRPC
-//! client. Without them, the client would trust no collector.
+//! Each `OTEL_EXPORTER_OTLP_` variable has a form for one signal, which wins over the shared form.
+//! The OpenTelemetry SDK for Rust reads those for the endpoint, headers, compression, timeout and
+//! temporality. This module reads the rest: what turns a signal on, its protocol, and certificates.
+//! It also passes the host's certificate authorities to the gRPC client, which knows none.
 
-use std::env;
 use std::time::Duration;
 
-use opentelemetry_otlp::tonic_types::transport::{Certificate, ClientTlsConfig};
-use opentelemetry_otlp::{MetricExporter, SpanExporter, WithHttpConfig, WithTonicConfig};
+use opentelemetry_otlp::tonic_types::transport::{Certificate, ClientTlsConfig, Identity};
+use opentelemetry_otlp::{
+    MetricExporter, Protocol, SpanExporter, WithExportConfig, WithHttpConfig, WithTonicConfig,
+};
 use rustls::RootCertStore;
+use rustls::pki_types::pem::PemObject;
+use rustls::pki_types::{CertificateDer, PrivateKeyDer};
+use rustls::sign::CertifiedKey;
+
+/// How long the HTTP client waits for the collector, unless `OTEL_EXPORTER_OTLP_TIMEOUT` is set.
+const TIMEOUT_DEFAULT: Duration = Duration::from_secs(10);
 
 /// The exporters could not be created.
 #[derive(Debug, thiserror::Error)]
@@ -20,29 +27,56 @@ use rustls::RootCertStore;
 )]
 pub struct OtelError(#[source] Box<dyn std::error::Error + Send + Sync>);
 
-fn boxed(e: impl std::error::Error + Send + Sync + 'static) -> OtelError {
-    OtelError(Box::new(e))
+impl OtelError {
+    pub(crate) fn new(cause: impl Into<Box<dyn std::error::Error + Send + Sync>>) -> OtelError {
+        OtelError(cause.into())
+    }
 }
 
-/// How long the HTTP exporter waits for the collector, unless `OTEL_EXPORTER_OTLP_TIMEOUT` is set.
-const TIMEOUT_DEFAULT: Duration = Duration::from_secs(10);
+/// The name and the value of an environment variable.
+pub(crate) type Variable = (String, String);
 
-fn value(name: &str) -> Option<String> {
-    env::var(name).ok().filter(|value| !value.is_empty())
+/// Reads an environment variable. An empty one counts as not set.
+pub(crate) fn variable(name: &str) -> Option<Variable> {
+    let value = std::env::var(name).ok().filter(|value| !value.is_empty())?;
+    Some((name.to_owned(), value))
 }
 
-/// Whether the environment has an endpoint for spans, and does not turn OpenTelemetry off.
-pub fn is_configured() -> bool {
-    let is_disabled = value("OTEL_SDK_DISABLED").is_some_and(|v| v.eq_ignore_ascii_case("true"));
-    let endpoints = ["OTEL_EXPORTER_OTLP_ENDPOINT", "OTEL_EXPORTER_OTLP_TRACES_ENDPOINT"];
-    !is_disabled && endpoints.iter().any(|name| value(name).is_some())
+/// Reads a positive number of milliseconds. Any other value gives a warning and `None`.
+pub(crate) fn duration(variable: Option<Variable>, warnings: &mut Vec<String>) -> Option<Duration> {
+    let (name, value) = variable?;
+    let ms = value.parse().ok().filter(|ms| *ms > 0);
+    if ms.is_none() {
+        warnings.push(format!("{name}={value} is ignored: expected milliseconds, such as 5000"));
+    }
+    ms.map(Duration::from_millis)
 }
 
-/// A kind of telemetry data, as named in the environment variables.
+/// A kind of telemetry data.
 #[derive(Debug, Clone, Copy)]
-enum Signal {
+pub(crate) enum Signal {
     Traces,
     Metrics,
+}
+
+/// How a signal reaches its collector.
+enum Transport {
+    /// With the options for an endpoint that uses TLS.
+    Grpc(Option<Box<ClientTlsConfig>>),
+    Http(reqwest::blocking::Client),
+}
+
+/// The PEM files of a signal. The type has no `Debug`, because it holds a private key.
+struct Certificates {
+    /// The certificates that verify the collector. `None`: the authorities of the host.
+    authorities: Option<Vec<u8>>,
+    client: Option<ClientCertificate>,
+}
+
+/// The PEM files with which Probity identifies itself to the collector.
+struct ClientCertificate {
+    chain: Vec<u8>,
+    key: Vec<u8>,
 }
 
 impl Signal {
@@ -53,106 +87,165 @@ impl Signal {
         }
     }
 
-    /// Whether the signal is exported. Setting `OTEL_TRACES_EXPORTER` or `OTEL_METRICS_EXPORTER` to
-    /// `none` turns that signal off.
-    fn is_on(self) -> bool {
-        value(&format!("OTEL_{}_EXPORTER", self.word())).is_none_or(|v| v.trim() != "none")
+    /// Whether the signal has an endpoint, and is not turned off.
+    pub(crate) fn is_on(self) -> bool {
+        let is = |name: &str, word| {
+            variable(name).is_some_and(|(_, value)| value.trim().eq_ignore_ascii_case(word))
+        };
+        self.setting("ENDPOINT").is_some()
+            && !is("OTEL_SDK_DISABLED", "true")
+            && !is(&format!("OTEL_{}_EXPORTER", self.word()), "none")
     }
 
-    /// Reads an OTLP setting from this signal's environment variable. Falls back to the variable
-    /// that all signals share.
-    fn setting(self, name: &str) -> Option<String> {
-        value(&format!("OTEL_EXPORTER_OTLP_{}_{name}", self.word()))
-            .or_else(|| value(&format!("OTEL_EXPORTER_OTLP_{name}")))
+    fn setting(self, name: &str) -> Option<Variable> {
+        variable(&format!("OTEL_EXPORTER_OTLP_{}_{name}", self.word()))
+            .or_else(|| variable(&format!("OTEL_EXPORTER_OTLP_{name}")))
     }
 
-    /// Reads the CA certificates (PEM) that verify the collector. `None` means that the host's
-    /// certificate authorities are used.
-    fn certificate(self) -> Result<Option<Vec<u8>>, OtelError> {
-        let Some(path) = self.setting("CERTIFICATE") else { return Ok(None) };
-        let read = std::fs::read(&path);
-        read.map(Some).map_err(|e| {
-            let text = format!("cannot read {path:?} (OTEL_EXPORTER_OTLP_CERTIFICATE): {e}");
-            boxed(std::io::Error::new(e.kind(), text))
-        })
-    }
-
-    /// The TLS options for gRPC. `None` if the endpoint uses plain text.
-    fn grpc_tls(self) -> Result<Option<ClientTlsConfig>, OtelError> {
-        if !self.setting("ENDPOINT").is_some_and(|url| url.starts_with("https:")) {
+    /// Returns `None` if the signal is off. `warnings` gets the values that have no effect.
+    fn transport(self, warnings: &mut Vec<String>) -> Result<Option<Transport>, OtelError> {
+        if !self.is_on() {
             return Ok(None);
         }
-        let tls = ClientTlsConfig::new();
-        Ok(Some(match self.certificate()? {
-            Some(pem) => tls.ca_certificate(Certificate::from_pem(pem)),
-            None => {
-                let mut roots = RootCertStore::empty();
-                roots.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
-                tls.trust_anchors(roots.roots)
-            }
-        }))
+        // The SDK's own warning is lost, because logging starts later.
+        if let Some((name, value)) = self.setting("COMPRESSION")
+            && !["gzip", "none"].iter().any(|word| value.eq_ignore_ascii_case(word))
+        {
+            warnings.push(format!("{name}={value} is ignored: expected gzip or none"));
+        }
+        let timeout = duration(self.setting("TIMEOUT"), warnings).unwrap_or(TIMEOUT_DEFAULT);
+        if self.uses_http(warnings) {
+            return Ok(Some(Transport::Http(self.certificates(warnings)?.http_client(timeout)?)));
+        }
+        if self.is_plain_grpc() {
+            return Ok(Some(Transport::Grpc(None)));
+        }
+        Ok(Some(Transport::Grpc(Some(Box::new(self.certificates(warnings)?.grpc_tls())))))
     }
 
-    /// An HTTP client that trusts the configured certificate authorities. `None` if none are
-    /// configured; the exporter then uses its default client.
-    fn http_client(self) -> Result<Option<reqwest::blocking::Client>, OtelError> {
-        let Some(pem) = self.certificate()? else { return Ok(None) };
-        let timeout = self.setting("TIMEOUT").and_then(|text| text.parse().ok());
-        let client = reqwest::blocking::Client::builder()
-            .timeout(timeout.map_or(TIMEOUT_DEFAULT, Duration::from_millis))
-            .tls_certs_only(reqwest::Certificate::from_pem_bundle(&pem).map_err(boxed)?);
-        client.build().map(Some).map_err(boxed)
+    /// Whether the gRPC endpoint works without TLS. Its scheme wins over the variable `INSECURE`.
+    fn is_plain_grpc(self) -> bool {
+        let (_, url) = self.setting("ENDPOINT").unwrap_or_default();
+        match url.split_once("://") {
+            Some((scheme, _)) => !scheme.eq_ignore_ascii_case("https"),
+            None => self.setting("INSECURE").is_some_and(|(_, v)| v.eq_ignore_ascii_case("true")),
+        }
     }
-}
 
-/// The span exporter and the metric exporter. Each is `None` if its export is turned off.
-pub(crate) type Exporters = (Option<SpanExporter>, Option<MetricExporter>);
+    fn uses_http(self, warnings: &mut Vec<String>) -> bool {
+        let Some((name, value)) = self.setting("PROTOCOL") else { return false };
+        let given = value.trim().to_ascii_lowercase();
+        let uses_http = given.starts_with("http/");
+        let used = if uses_http { "http/protobuf" } else { "grpc" };
+        if given != used {
+            let expected = "expected grpc or http/protobuf";
+            warnings.push(format!("{name}={value} is read as {used}: {expected}"));
+        }
+        uses_http
+    }
 
-/// Creates the exporters. Call it on a tokio runtime.
-pub(crate) fn create() -> Result<Exporters, OtelError> {
-    if value("OTEL_EXPORTER_OTLP_PROTOCOL").is_some_and(|p| p.starts_with("http/")) {
-        // The blocking HTTP client must not be created on a thread of the runtime.
-        return std::thread::spawn(over_http).join().unwrap_or_else(|_| {
-            Err(boxed(std::io::Error::other("the HTTP exporter could not be created")))
+    fn certificates(self, warnings: &mut Vec<String>) -> Result<Certificates, OtelError> {
+        let authorities = self.file("CERTIFICATE").map_err(OtelError::new)?;
+        // The collector may not ask for a client certificate, so the process starts without it.
+        let client = self.client_certificate().unwrap_or_else(|problem| {
+            warnings.push(format!("no client certificate is sent: {problem}"));
+            None
         });
+        Ok(Certificates { authorities, client })
     }
-    over_grpc()
+
+    fn client_certificate(self) -> Result<Option<ClientCertificate>, String> {
+        let both = "OTEL_EXPORTER_OTLP_CLIENT_CERTIFICATE and OTEL_EXPORTER_OTLP_CLIENT_KEY";
+        let client = match (self.file("CLIENT_CERTIFICATE")?, self.file("CLIENT_KEY")?) {
+            (Some(chain), Some(key)) => ClientCertificate { chain, key },
+            (None, None) => return Ok(None),
+            (Some(_), None) | (None, Some(_)) => return Err(format!("expected both {both}")),
+        };
+        if !client.is_usable() {
+            return Err(format!("expected a certificate and its unencrypted key as PEM in {both}"));
+        }
+        Ok(Some(client))
+    }
+
+    fn file(self, name: &str) -> Result<Option<Vec<u8>>, String> {
+        let Some((name, path)) = self.setting(name) else { return Ok(None) };
+        std::fs::read(&path).map(Some).map_err(|e| format!("cannot read {path:?} ({name}): {e}"))
+    }
 }
 
-fn over_http() -> Result<Exporters, OtelError> {
-    let (mut spans, mut metrics) = (None, None);
-    if Signal::Traces.is_on() {
-        let mut builder = SpanExporter::builder().with_http();
-        if let Some(client) = Signal::Traces.http_client()? {
-            builder = builder.with_http_client(client);
-        }
-        spans = Some(builder.build().map_err(boxed)?);
+impl ClientCertificate {
+    /// Whether both files can be parsed, and the key belongs to the certificate.
+    fn is_usable(&self) -> bool {
+        let chain: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(&self.chain).collect();
+        let (Ok(chain), Ok(key)) = (chain, PrivateKeyDer::from_pem_slice(&self.key)) else {
+            return false;
+        };
+        CertifiedKey::from_der(chain, key, &rustls::crypto::ring::default_provider()).is_ok()
     }
-    if Signal::Metrics.is_on() {
-        let mut builder = MetricExporter::builder().with_http();
-        if let Some(client) = Signal::Metrics.http_client()? {
-            builder = builder.with_http_client(client);
-        }
-        metrics = Some(builder.build().map_err(boxed)?);
-    }
-    Ok((spans, metrics))
 }
 
-fn over_grpc() -> Result<Exporters, OtelError> {
-    let (mut spans, mut metrics) = (None, None);
-    if Signal::Traces.is_on() {
-        let mut builder = SpanExporter::builder().with_tonic();
-        if let Some(tls) = Signal::Traces.grpc_tls()? {
-            builder = builder.with_tls_config(tls);
+fn host_authorities() -> RootCertStore {
+    let mut roots = RootCertStore::empty();
+    roots.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
+    roots
+}
+
+impl Certificates {
+    fn grpc_tls(self) -> ClientTlsConfig {
+        let mut tls = ClientTlsConfig::new();
+        if let Some(ClientCertificate { chain, key }) = self.client {
+            tls = tls.identity(Identity::from_pem(chain, key));
         }
-        spans = Some(builder.build().map_err(boxed)?);
-    }
-    if Signal::Metrics.is_on() {
-        let mut builder = MetricExporter::builder().with_tonic();
-        if let Some(tls) = Signal::Metrics.grpc_tls()? {
-            builder = builder.with_tls_config(tls);
+        if let Some(pem) = self.authorities {
+            return tls.ca_certificate(Certificate::from_pem(pem));
         }
-        metrics = Some(builder.build().map_err(boxed)?);
+        tls.trust_anchors(host_authorities().roots)
     }
-    Ok((spans, metrics))
+
+    fn http_client(self, timeout: Duration) -> Result<reqwest::blocking::Client, OtelError> {
+        let mut client = reqwest::blocking::Client::builder().timeout(timeout);
+        if let Some(pem) = self.authorities {
+            let authorities =
+                reqwest::Certificate::from_pem_bundle(&pem).map_err(OtelError::new)?;
+            client = client.tls_certs_only(authorities);
+        } else if host_authorities().is_empty() {
+            // Otherwise reqwest refuses to create a client, even for a collector without TLS.
+            client = client.tls_certs_only([]);
+        }
+        if let Some(ClientCertificate { chain, key }) = self.client {
+            let identity = reqwest::Identity::from_pem(&[chain, key].join(&b'\n'));
+            client = client.identity(identity.map_err(OtelError::new)?);
+        }
+        // The blocking client must not be created on a thread of the runtime.
+        let built = std::thread::spawn(|| client.build()).join();
+        built.map_err(|_| OtelError::new("cannot create the HTTP client"))?.map_err(OtelError::new)
+    }
+}
+
+/// Builds an exporter of a type. The SDK's builders for spans and metrics share no trait.
+macro_rules! build {
+    ($exporter:ty, $transport:expr) => {
+        match $transport {
+            Transport::Grpc(None) => <$exporter>::builder().with_tonic().build(),
+            Transport::Grpc(Some(tls)) => {
+                <$exporter>::builder().with_tonic().with_tls_config(*tls).build()
+            }
+            Transport::Http(client) => {
+                let builder = <$exporter>::builder().with_http();
+                builder.with_protocol(Protocol::HttpBinary).with_http_client(client).build()
+            }
+        }
+    };
+}
+
+/// Creates the exporter of spans, unless they are off. Call it on a tokio runtime.
+pub(crate) fn of_spans(warnings: &mut Vec<String>) -> Result<Option<SpanExporter>, OtelError> {
+    let Some(transport) = Signal::Traces.transport(warnings)? else { return Ok(None) };
+    build!(SpanExporter, transport).map(Some).map_err(OtelError::new)
+}
+
+/// Creates the exporter of metrics, unless they are off. Call it on a tokio runtime.
+pub(crate) fn of_metrics(warnings: &mut Vec<String>) -> Result<Option<MetricExporter>, OtelError> {
+    let Some(transport) = Signal::Metrics.transport(warnings)? else { return Ok(None) };
+    build!(MetricExporter, transport).map(Some).map_err(OtelError::new)
 }

@@ -22,7 +22,7 @@ use opentelemetry::trace::{SpanContext, Status, TraceContextExt, TracerProvider}
 use opentelemetry::{Context, InstrumentationScope};
 use opentelemetry_sdk::error::OTelSdkResult;
 use opentelemetry_sdk::propagation::TraceContextPropagator;
-use opentelemetry_sdk::trace::{SdkTracerProvider, SpanData, SpanProcessor};
+use opentelemetry_sdk::trace::{BatchSpanProcessor, SdkTracerProvider, SpanData, SpanProcessor};
 use tracing::Subscriber;
 use tracing::level_filters::LevelFilter;
 use tracing_opentelemetry::OpenTelemetrySpanExt;
@@ -32,7 +32,7 @@ use tracing_subscriber::layer::SubscriberExt;
 use tracing_subscriber::util::SubscriberInitExt;
 use tracing_subscriber::{Layer, Registry, registry};
 
-use crate::{Inner, Otel, SpanIds, traceparent};
+use crate::{Otel, SpanIds, traceparent};
 
 /// The `tracing` target of the spans that record Probity's own work.
 pub const WORK: &str = "probity::work";
@@ -42,13 +42,13 @@ pub const TRACEPARENT: &str = "traceparent";
 /// A span processor that adds finished spans to the export queue. It never flushes the queue,
 /// because the queue belongs to [`Otel`]. [`Otel::export`] also adds spans to this queue.
 #[derive(Debug)]
-struct Queue(Arc<Inner>);
+struct Queue(Arc<BatchSpanProcessor>);
 
 impl SpanProcessor for Queue {
     fn on_start(&self, _: &mut opentelemetry_sdk::trace::Span, _: &Context) {}
 
     fn on_end(&self, span: SpanData) {
-        self.0.spans.on_end(span);
+        self.0.on_end(span);
     }
 
     fn force_flush(&self) -> OTelSdkResult {
@@ -72,6 +72,9 @@ impl Otel {
             .with_target(false)
             .with_ansi(std::io::stderr().is_terminal() && std::env::var_os("NO_COLOR").is_none());
         let _ = self.subscriber(format, filter).try_init();
+        for problem in self.warnings.iter() {
+            tracing::warn!(problem, "unsupported OpenTelemetry setting");
+        }
     }
 
     /// Creates a `tracing` subscriber that passes log messages to `log`. The subscriber also
@@ -91,7 +94,7 @@ impl Otel {
     }
 
     fn layer(&self) -> Option<Box<dyn Layer<Registry> + Send + Sync>> {
-        let queue = Queue(self.inner.clone()?);
+        let queue = Queue(self.spans.clone()?);
         let provider = SdkTracerProvider::builder().with_span_processor(queue).build();
         let scope = InstrumentationScope::builder("probity")
             .with_version(env!("CARGO_PKG_VERSION"))
@@ -161,7 +164,6 @@ mod tests {
     use tracing_subscriber::fmt;
 
     use super::*;
-    use crate::{Instruments, Resource, tests::Exported};
 
     /// Remembers the exported spans.
     #[derive(Debug, Clone, Default)]
@@ -189,10 +191,8 @@ mod tests {
     fn spans_join_the_work_of_another_process() {
         let _only = ONLY_SUBSCRIBER.lock().unwrap_or_else(PoisonError::into_inner);
         let exported = Spans::default();
-        let metrics =
-            Instruments::new(Some(Exported::default()), Resource::builder_empty().build());
         let spans = BatchSpanProcessor::builder(exported.clone()).build();
-        let otel = Otel { inner: Some(Arc::new(Inner { spans, metrics })) };
+        let otel = Otel { spans: Some(Arc::new(spans)), ..Otel::default() };
         let remote = SpanIds::root();
 
         let header = tracing::subscriber::with_default(subscriber(&otel), || {
@@ -204,7 +204,7 @@ mod tests {
             fail(&request, "gRPC status 9");
             header_of(&request)
         });
-        otel.inner.as_ref().expect("it is on").spans.force_flush().expect("exported");
+        otel.spans.as_ref().expect("it is on").force_flush().expect("exported");
 
         let spans = exported.0.lock().unwrap_or_else(PoisonError::into_inner).clone();
         let names: Vec<&str> = spans.iter().map(|s| s.name.as_ref()).collect();

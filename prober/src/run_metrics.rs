@@ -1,0 +1,83 @@
+//! Describes runs for the metrics that are exported to OpenTelemetry.
+
+use probity_otel::{Measured, Run};
+use probity_proto::lower;
+use probity_proto::reason::Class;
+use probity_proto::v1::check_kind::Kind;
+use probity_proto::v1::{CheckSpec, Reason};
+
+use crate::run::{RunInfo, RunResult};
+
+/// Describes a run.
+pub(crate) fn describe<'r>(spec: &CheckSpec, info: &RunInfo<'r>, result: &RunResult) -> Run<'r> {
+    let kind = spec.kind.as_ref();
+    let is_http = kind.is_some_and(|kind| matches!(kind.kind, Some(Kind::Http(_))));
+    let class = result.reason.class();
+    Run {
+        assignment: info.assignment,
+        check: info.check,
+        prober: info.prober,
+        kind: kind.map_or("unknown", |kind| lower::describe(kind).0),
+        outcome: class.label(),
+        reason: (result.reason != Reason::Good).then(|| result.reason.label()),
+        lag_us: Some(info.lag_us),
+        measured: (class != Class::Missed).then(|| measure(result, is_http)),
+    }
+}
+
+fn measure(result: &RunResult, is_http: bool) -> Measured {
+    let fact = |wanted| result.facts.iter().find(|(name, _)| *name == wanted).map(|(_, v)| v);
+    let status = fact("http.response.status_code").and_then(|code| code.parse().ok());
+    let expiry = fact("tls.server.chain.not_after").or_else(|| fact("tls.server.not_after"));
+    // A redirect repeats phases.
+    let mut phases_us: Vec<(&str, u64)> = Vec::with_capacity(result.phases.len());
+    for phase in &result.phases {
+        match phases_us.iter_mut().find(|(name, _)| *name == phase.name) {
+            Some((_, us)) => *us += phase.duration_us,
+            None => phases_us.push((phase.name, phase.duration_us)),
+        }
+    }
+    Measured {
+        duration_us: result.duration.as_micros() as u64,
+        phases_us,
+        http_status: status.or(is_http.then_some(0)),
+        certificate_expires_s: expiry.and_then(|seconds| seconds.parse().ok()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use probity_session::Phase;
+
+    use super::*;
+
+    #[test]
+    fn only_failures_have_an_error_type_and_missed_runs_measure_nothing() {
+        for (reason, label, is_measured) in [
+            (Reason::Good, None, true),
+            (Reason::ConnectRefused, Some("connect_refused"), true),
+            (Reason::Overloaded, Some("overloaded"), false),
+        ] {
+            let result = RunResult { reason, ..RunResult::default() };
+            let run = describe(&CheckSpec::default(), &RunInfo::default(), &result);
+            assert_eq!((run.reason.as_deref(), run.measured.is_some()), (label, is_measured));
+        }
+    }
+
+    #[test]
+    fn facts_and_phases_become_gauges() {
+        let phase = |name, duration_us| Phase { name, start_us: 0, duration_us };
+        let result = RunResult {
+            phases: vec![phase("connect", 1), phase("tls", 2), phase("connect", 4)],
+            facts: vec![("tls.server.chain.not_after", "1800000000".to_owned())],
+            ..RunResult::default()
+        };
+
+        let measured = measure(&result, true);
+
+        assert_eq!(measured.phases_us, [("connect", 5), ("tls", 2)]);
+        assert_eq!(measured.certificate_expires_s, Some(1_800_000_000));
+        assert_eq!(measured.http_status, Some(0));
+        assert_eq!(measure(&result, false).http_status, None);
+    }
+}

@@ -1,0 +1,69 @@
+//! The gauges that describe the last run of each check. They keep no state in the SDK: each export
+//! fills new providers, so a value that no longer holds is never sent.
+
+use std::sync::Arc;
+
+use opentelemetry::KeyValue;
+use opentelemetry::metrics::Gauge;
+
+use super::provider::{Origin, POINTS_MAX, Provider};
+
+/// What a run measured.
+#[derive(Debug, Clone, Default)]
+pub struct Measured {
+    /// The duration of the run.
+    pub duration_us: u64,
+    /// The duration of each phase. Each name appears once.
+    pub phases_us: Vec<(&'static str, u64)>,
+    /// The status of an HTTP probe's answer, or 0 without an answer.
+    pub http_status: Option<u16>,
+    /// The Unix time at which the server's chain of certificates expires.
+    pub certificate_expires_s: Option<i64>,
+}
+
+pub(super) fn seconds(us: u64) -> f64 {
+    us as f64 / 1e6
+}
+
+/// Takes the gauges of one request from `runs`, which has the labels of each check and its last
+/// run. Returns `None` if no run is left.
+pub(super) fn next_request(
+    origin: &Origin,
+    runs: &mut impl Iterator<Item = (Vec<KeyValue>, Measured)>,
+) -> Option<Arc<Provider>> {
+    let first = runs.next()?;
+    let provider = Provider::new(origin);
+    let meter = provider.meter();
+    let phase: Gauge<f64> = meter
+        .f64_gauge("probity.run.phase.duration")
+        .with_unit("s")
+        .with_description("How long each phase of the last run took.")
+        .build();
+    let status = meter
+        .i64_gauge("probity.http.status_code")
+        .with_description("The HTTP status of the last run, or 0 without an answer.")
+        .build();
+    let expiry = meter
+        .i64_gauge("probity.certificate.expiry")
+        .with_unit("s")
+        .with_description("The earliest expiry in the last run's certificate chain, in Unix time.")
+        .build();
+    let mut points = 0;
+    for (labels, run) in std::iter::once(first).chain(runs) {
+        for (name, us) in &run.phases_us {
+            let name = [KeyValue::new("probity.phase", *name)];
+            phase.record(seconds(*us), &[&labels[..], &name].concat());
+        }
+        if let Some(code) = run.http_status {
+            status.record(code.into(), &labels);
+        }
+        if let Some(time) = run.certificate_expires_s {
+            expiry.record(time, &labels);
+        }
+        points += run.phases_us.len() + 2;
+        if points >= POINTS_MAX {
+            break;
+        }
+    }
+    Some(provider)
+}

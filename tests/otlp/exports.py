@@ -1,0 +1,280 @@
+#!/usr/bin/env python3
+"""Runs `probity up` with each kind of OTEL_ variable, against receivers made of PyPI's grpcio,
+opentelemetry-proto and Python's ssl. PROBITY names the binary."""
+
+import contextlib
+import gzip
+import http.server
+import json
+import os
+import socket
+import ssl
+import subprocess
+import tempfile
+import threading
+import time
+import unittest
+from concurrent import futures
+from pathlib import Path
+
+import grpc
+from opentelemetry.proto.collector.metrics.v1 import metrics_service_pb2 as metrics_pb
+from opentelemetry.proto.collector.trace.v1 import trace_service_pb2 as trace_pb
+
+PROBITY = os.environ.get("PROBITY", Path(__file__).parents[2] / "target/debug/probity")
+PATIENCE_S = 120
+FILES = Path()
+
+
+def setUpModule():
+    global FILES
+    FILES = Path(unittest.enterModuleContext(tempfile.TemporaryDirectory()))
+    new = "openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes"
+    leaf = "-CA ca.crt -CAkey ca.key -addext basicConstraints=CA:FALSE"
+    leaf += " -addext subjectAltName=IP:127.0.0.1"
+    for name, days, more in [("ca", 9, ""), ("server", 5, leaf), ("client", 5, leaf)]:
+        command = f"{new} -subj /CN={name} -days {days} -keyout {name}.key -out {name}.crt {more}"
+        subprocess.run(command.split(), cwd=FILES, check=True, capture_output=True)
+
+
+def free_port():
+    with socket.create_server(("127.0.0.1", 0)) as listener:
+        return listener.getsockname()[1]
+
+
+class Receiver:
+    """Keeps the last point of each series, and the names of spans."""
+
+    def __init__(self):
+        self.points, self.spans, self.requests = {}, set(), set()
+
+    def take_metrics(self, body):
+        request = metrics_pb.ExportMetricsServiceRequest.FromString(body)
+        scopes = (scope for part in request.resource_metrics for scope in part.scope_metrics)
+        for metric in (metric for scope in scopes for metric in scope.metrics):
+            for point in getattr(metric, metric.WhichOneof("data")).data_points:
+                labels = frozenset((a.key, a.value.string_value) for a in point.attributes)
+                self.points[metric.name, labels] = point
+
+    def take_spans(self, body):
+        request = trace_pb.ExportTraceServiceRequest.FromString(body)
+        scopes = (scope for part in request.resource_spans for scope in part.scope_spans)
+        self.spans |= {span.name for scope in scopes for span in scope.spans}
+
+    def series(self, metric):
+        points = self.points.copy().items()
+        return [(dict(labels), point) for (name, labels), point in points if name == metric]
+
+
+class GrpcReceiver(Receiver):
+    """Has gRPC's default limit of 4 MiB. With TLS, it needs a client certificate and gzip."""
+
+    def __init__(self, test, is_secure):
+        super().__init__()
+        # A set of bits: 1 is for no compression, and 4 for gzip.
+        options = [("grpc.compression_enabled_algorithms_bitset", 5 if is_secure else 1)]
+        server = grpc.server(futures.ThreadPoolExecutor(2), options=options)
+        server.add_generic_rpc_handlers(
+            [
+                self.service("metrics.v1.MetricsService", self.take_metrics),
+                self.service("trace.v1.TraceService", self.take_spans),
+            ]
+        )
+        if is_secure:
+            names = ["server.key", "server.crt", "ca.crt"]
+            key, chain, authority = ((FILES / name).read_bytes() for name in names)
+            credentials = grpc.ssl_server_credentials([(key, chain)], authority, True)
+            self.port = server.add_secure_port("127.0.0.1:0", credentials)
+        else:
+            self.port = server.add_insecure_port("127.0.0.1:0")
+        server.start()
+        test.addCleanup(server.stop, 0)
+
+    def service(self, name, take):
+        def export(body, context):
+            self.requests.add((name, dict(context.invocation_metadata()).get("tenant")))
+            take(body)
+            return b""
+
+        methods = {"Export": grpc.unary_unary_rpc_method_handler(export)}
+        return grpc.method_handlers_generic_handler(
+            f"opentelemetry.proto.collector.{name}", methods
+        )
+
+
+class Handler(http.server.BaseHTTPRequestHandler):
+    def do_GET(self):
+        self.send_response(204)
+        self.end_headers()
+
+    def do_POST(self):
+        receiver, coding = self.server.receiver, self.headers["content-encoding"]
+        body = self.rfile.read(int(self.headers["content-length"]))
+        receiver.requests.add((self.path, self.headers["tenant"], coding))
+        take = receiver.take_metrics if "metrics" in self.path else receiver.take_spans
+        take(gzip.decompress(body) if coding == "gzip" else body)
+        self.send_response(200)
+        self.send_header("content-length", "0")
+        self.end_headers()
+
+    def log_message(self, *_):
+        pass
+
+
+class HttpReceiver(Receiver):
+    def __init__(self, test, client_certificate=ssl.CERT_REQUIRED, scheme="https"):
+        super().__init__()
+        context = ssl.create_default_context(ssl.Purpose.CLIENT_AUTH, cafile=FILES / "ca.crt")
+        context.load_cert_chain(FILES / "server.crt", FILES / "server.key")
+        context.verify_mode = client_certificate
+        server = http.server.ThreadingHTTPServer(("127.0.0.1", 0), Handler)
+        if scheme == "https":
+            server.socket = context.wrap_socket(server.socket, server_side=True)
+        server.receiver, self.url = self, f"{scheme}://127.0.0.1:{server.server_port}"
+        threading.Thread(target=server.serve_forever, args=[0.05], daemon=True).start()
+        test.addCleanup(server.server_close)
+        test.addCleanup(server.shutdown)
+
+
+def mutual_tls(signal=""):
+    return {
+        f"{signal}CERTIFICATE": FILES / "ca.crt",
+        f"{signal}CLIENT_CERTIFICATE": FILES / "client.crt",
+        f"{signal}CLIENT_KEY": FILES / "client.key",
+    }
+
+
+class Exports(unittest.TestCase):
+    def up(self, variables, spec=None, environment=None):
+        """Starts a system with one probe, which fails by default. `variables` lack their prefix."""
+        spec = spec or {"target": f"http://127.0.0.1:{free_port()}/"}
+        probe = {"apiVersion": "probity/v1", "kind": "Probe", "metadata": {"name": "shop"}}
+        folder = Path(self.enterContext(tempfile.TemporaryDirectory()))
+        (folder / "probe.json").write_text(json.dumps(probe | {"spec": {"interval": "1s"} | spec}))
+        variables = {f"OTEL_EXPORTER_OTLP_{k}": str(v) for k, v in variables.items()}
+        environment = variables | (environment or {})
+        environment |= {"HOME": str(folder), "OTEL_BSP_SCHEDULE_DELAY": "100"}
+        environment["OTEL_METRIC_EXPORT_INTERVAL"] = "6000" if "targets" in spec else "200"
+        ports = ["--http-port", str(free_port()), "--grpc-port", str(free_port())]
+        self.log = folder / "log"
+        with self.log.open("w") as log:
+            command = [PROBITY, "up", "-f", "probe.json", *ports]
+            up = subprocess.Popen(command, cwd=folder, env=environment, stdout=log, stderr=log)
+        self.process = self.enterContext(up)
+        self.addCleanup(up.terminate)
+
+    def wait_for(self, condition):
+        deadline = time.monotonic() + PATIENCE_S
+        while not condition():
+            if self.process.poll() is not None or time.monotonic() > deadline:
+                self.fail(self.log.read_text()[-3000:])
+            time.sleep(0.1)
+
+    def test_full_outage_exports_every_bad_point(self):
+        receiver, url = GrpcReceiver(self, is_secure=False), f"http://127.0.0.1:{free_port()}/"
+        # One prober runs all checks. With these names, its points have more than 4 MiB.
+        targets = [{"address": url, "key": f"{i:0300}"} for i in range(2200)]
+        spec = {"targets": {"static": targets}, "http": {"url": "$(target.address)"}}
+        spec |= {"interval": "15s", "placement": {"selector": {"matchLabels": {"zone": "a"}}}}
+        self.up({"METRICS_ENDPOINT": f"http://127.0.0.1:{receiver.port}"}, spec)
+
+        def count_bad(metric):
+            return sum(s.get("probity.outcome") == "bad" for s, _ in receiver.series(metric))
+
+        self.wait_for(lambda: count_bad("probity.runs") >= 2200)
+        self.wait_for(lambda: count_bad("probity.run.duration") >= 2200)
+        self.wait_for(lambda: len(receiver.series("probity.http.status_code")) == 2200)
+        points = receiver.points.copy().values()
+        self.assertGreater(sum(point.ByteSize() for point in points), 4 << 20)
+        self.assertEqual(receiver.spans, set())
+
+    def test_shared_variables_give_gzip_and_a_client_certificate_over_http(self):
+        receiver = HttpReceiver(self)
+        variables = {"ENDPOINT": f"{receiver.url}/otlp", "PROTOCOL": "http/protobuf"}
+        self.up(variables | {"COMPRESSION": "gzip", "HEADERS": "tenant=a%20b"} | mutual_tls())
+
+        self.wait_for(lambda: "GET" in receiver.spans and receiver.series("probity.runs"))
+        expected = {("/otlp/v1/metrics", "a b", "gzip"), ("/otlp/v1/traces", "a b", "gzip")}
+        self.assertEqual(receiver.requests, expected)
+
+    def test_variables_of_one_signal_win(self):
+        for by_grpc, by_http in [("METRICS_", "TRACES_"), ("TRACES_", "METRICS_")]:
+            with self.subTest(by_grpc), contextlib.ExitStack() as stack:
+                stack.callback(self.doCleanups)
+                self.check_two_transports(by_grpc, by_http)
+
+    def check_two_transports(self, by_grpc, by_http):
+        one, other = GrpcReceiver(self, is_secure=True), HttpReceiver(self, ssl.CERT_NONE)
+        path = f"/own/{by_http.lower()}"
+        variables = {
+            "ENDPOINT": f"127.0.0.1:{one.port}",
+            "COMPRESSION": "gzip",
+            "HEADERS": "tenant=shared",
+            f"{by_http}ENDPOINT": other.url + path,
+            f"{by_http}PROTOCOL": "http/protobuf",
+            f"{by_http}COMPRESSION": "none",
+            f"{by_http}HEADERS": "tenant=own",
+            f"{by_http}CERTIFICATE": FILES / "ca.crt",
+        }
+        self.up(variables | mutual_tls(by_grpc))
+
+        self.wait_for(lambda: one.requests and other.requests)
+        service = "metrics.v1.MetricsService" if by_grpc == "METRICS_" else "trace.v1.TraceService"
+        self.assertEqual(one.requests, {(service, "shared")})
+        self.assertEqual(other.requests, {(path, "own", None)})
+
+    def test_grpc_is_compressed(self):
+        receiver = GrpcReceiver(self, is_secure=False)
+        self.up({"METRICS_ENDPOINT": f"http://127.0.0.1:{receiver.port}", "COMPRESSION": "gzip"})
+
+        # The receiver's refusal is the only sign of gzip that grpcio shows.
+        self.wait_for(lambda: "Unimplemented" in self.log.read_text())
+        self.assertEqual(receiver.requests, set())
+
+    def test_plain_grpc_reads_no_certificates(self):
+        receiver = GrpcReceiver(self, is_secure=False)
+        variables = {"ENDPOINT": f"127.0.0.1:{receiver.port}", "INSECURE": "true"}
+        self.up(variables | {"CERTIFICATE": FILES / "missing.crt"})
+
+        self.wait_for(lambda: "GET" in receiver.spans and receiver.series("probity.runs"))
+
+    def test_plain_http_needs_no_authorities_on_the_host(self):
+        receiver = HttpReceiver(self, scheme="http")
+        variables = {"ENDPOINT": receiver.url, "PROTOCOL": "http/protobuf"}
+        empty = self.enterContext(tempfile.TemporaryDirectory())
+        self.up(variables, environment={"SSL_CERT_FILE": os.devnull, "SSL_CERT_DIR": empty})
+
+        self.wait_for(lambda: "GET" in receiver.spans and receiver.series("probity.runs"))
+
+    def test_unusable_client_certificate_gives_a_warning(self):
+        receiver = HttpReceiver(self, ssl.CERT_NONE)
+        variables = {"ENDPOINT": receiver.url, "PROTOCOL": "http/protobuf"} | mutual_tls()
+        variables["METRICS_CLIENT_KEY"] = FILES / "server.key"
+        variables["TRACES_CLIENT_KEY"] = FILES / "missing.key"
+        self.up(variables)
+
+        self.wait_for(lambda: "GET" in receiver.spans and receiver.series("probity.runs"))
+        for warning in ["expected a certificate and its unencrypted key", "missing.key"]:
+            self.assertIn(warning, self.log.read_text())
+
+    def test_gauges_arrive_and_values_without_effect_give_warnings(self):
+        receiver = HttpReceiver(self, ssl.CERT_NONE)
+        variables = {"ENDPOINT": receiver.url, "PROTOCOL": "http/json", "COMPRESSION": "lz4"}
+        variables |= {"CERTIFICATE": FILES / "ca.crt", "CLIENT_KEY": FILES / "client.key"}
+        tls = {"ca": (FILES / "ca.crt").read_text()}
+        self.up(variables, {"target": receiver.url, "http": {"tls": tls}})
+
+        self.wait_for(lambda: receiver.series("probity.certificate.expiry"))
+        command = ["openssl", "x509", "-enddate", "-noout", "-in", FILES / "server.crt"]
+        end = subprocess.check_output(command, text=True).strip().removeprefix("notAfter=")
+        expiry = receiver.series("probity.certificate.expiry")[0][1].as_int
+        self.assertEqual(expiry, ssl.cert_time_to_seconds(end))
+        self.wait_for(lambda: receiver.series("probity.http.status_code")[0][1].as_int == 204)
+        phases = {s["probity.phase"] for s, _ in receiver.series("probity.run.phase.duration")}
+        self.assertLessEqual({"connect", "tls", "first_byte"}, phases)
+        for warning in ["http/json is read as", "lz4 is ignored", "no client certificate is sent"]:
+            self.assertIn(warning, self.log.read_text())
+
+
+if __name__ == "__main__":
+    unittest.main()
