@@ -46,6 +46,8 @@ impl Budget {
     /// slow.
     pub const PATTERNS: Budget =
         Budget { time: Duration::from_secs(5), memory: 32 << 20, ..Budget::LINEAR };
+    /// A higher limit on memory, for decoders whose input chooses a window of up to 16 MiB.
+    pub const WINDOW: Budget = Budget { memory: 32 << 20, ..Budget::LINEAR };
     /// Generous limits on time and memory, for parsers that can expand a tiny input into a large
     /// result. Examples are formats with aliases, references or compression. These parsers limit
     /// the expansion to a fixed size.

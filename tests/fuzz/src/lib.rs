@@ -102,7 +102,8 @@ entries! {
     ocsp: "stapled OCSP responses, and LDAP's reply to StartTLS (the same DER reader): \
         prober/src/tls/certificate.rs", probity_prober::fuzz::ocsp, entries::ocsp_seeds;
     content_coding: "bodies in gzip, deflate, br and zstd: prober/src/kinds/http/coding.rs",
-        probity_prober::fuzz::content_coding, entries::coding_seeds, per_mille = 300;
+        probity_prober::fuzz::content_coding, entries::coding_seeds, per_mille = 300,
+        budget = Budget::WINDOW;
     http1_answer: "heads and bodies of HTTP/1 answers, whole and in pieces: \
         prober/src/kinds/http/http1", probity_prober::fuzz::http1_answer, entries::http1_seeds;
     redirect: "redirects: the next URL, and the headers that are sent to it: \

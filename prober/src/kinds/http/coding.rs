@@ -18,6 +18,8 @@ const CODINGS_MAX: usize = 3;
 const CHUNK_BYTES: u64 = 64 << 10;
 /// The largest window that zstd may use over HTTP (RFC 9659).
 const ZSTD_WINDOW_MAX: u64 = 8 << 20;
+/// The first byte of a brotli variant whose window can have 1 GiB. RFC 7932 does not allow it.
+const BROTLI_LARGE_WINDOW: u8 = 0x11;
 const GZIP_MAGIC: &[u8] = &[0x1f, 0x8b];
 
 /// A decoded body.
@@ -222,6 +224,9 @@ fn decode_one(
         _ if is_zlib => out.read_all(&mut ZlibDecoder::new(bytes))?,
         // RFC 9110 requires a zlib header, but some servers omit it.
         "deflate" => out.read_all(&mut DeflateDecoder::new(bytes))?,
+        "br" if bytes.first() == Some(&BROTLI_LARGE_WINDOW) => {
+            return Err(invalid(coding, &"it asks for a large window (RFC 7932, section 9.1)"));
+        }
         "br" => out.read_all(&mut brotli_decompressor::Decompressor::new(bytes, 4_096))?,
         "zstd" => {
             let mut rest = bytes;
@@ -292,6 +297,14 @@ mod tests {
         assert_eq!(zstd_window(&frame(&[0x00, 0xff])), Some((1 << 41) + (1 << 38) * 7));
         assert_eq!(zstd_window(&frame(&[0xe0, 0, 0, 0, 0, 1, 0, 0, 0])), Some(1 << 32));
         assert_eq!(zstd_window(b"\x28\xb5"), None);
+    }
+
+    #[test]
+    fn brotli_with_a_large_window_is_refused() {
+        let reason = |bytes| decode_one("br", bytes, 99, &mut |_| Ok(())).err().map(|f| f.reason);
+        // Both are empty streams. The second declares a window of 1 GiB.
+        assert_eq!(reason(&[0x3f]), None);
+        assert_eq!(reason(&[0x11, 0xde]), Some(Reason::ProtocolError));
     }
 
     #[test]
