@@ -10,7 +10,7 @@ pub enum Error {
     /// The text cannot be a name in DNS, so no server was asked.
     #[error(
         "invalid host name: expected at most 253 letters, digits, - and _, with a dot after at \
-         most 63 of them"
+         most 63 of them, and no - at the start"
     )]
     InvalidName,
     /// The zone of an IPv6 address is not an interface of this host.

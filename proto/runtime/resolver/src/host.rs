@@ -121,10 +121,11 @@ fn parse_v4(text: &str) -> Option<Ipv4Addr> {
     u32::try_from(address).ok().map(Ipv4Addr::from)
 }
 
-/// Converts a name for a query. Unlike hickory's parser, this allows `_` and `-` in every place.
+/// Converts a name for a query. Unlike hickory's parser, this allows `_` and `-` in every place,
+/// except that a name cannot start with `-`. The C library has the same rule.
 pub(crate) fn query_name(name: &str) -> Result<Name, Error> {
     let is_allowed = |b: u8| b.is_ascii_alphanumeric() || b"-_.*".contains(&b);
-    if !name.bytes().all(is_allowed) {
+    if name.starts_with('-') || !name.bytes().all(is_allowed) {
         return Err(Error::InvalidName);
     }
     let labels = name.strip_suffix('.').unwrap_or(name).split('.').map(str::as_bytes);

@@ -27,6 +27,8 @@ const DNS_CASES: &[(&str, &str, &str)] = &[
     ("", "alias.test", "10.1.0.1"),
     ("", "shop_web_1.test", "10.1.0.1"),
     ("", "dash-.test", "10.1.0.1"),
+    ("", "www.-dash.test", "10.1.0.1"),
+    ("", "-dash.test", ""),
     ("", "münchen.test", "10.1.0.1"),
     ("", "www.invalid", "10.1.0.1"),
     ("", "large.test", "10.1.0.1"),
@@ -165,7 +167,7 @@ fn getent(host: &str, family: Family) -> String {
         Family::Any => "ahosts",
     };
     let mut getent = Command::new("getent");
-    getent.args([database, host]).env("LC_ALL", "C.UTF-8").env("RESOLV_MULTI", "on");
+    getent.args([database, "--", host]).env("LC_ALL", "C.UTF-8").env("RESOLV_MULTI", "on");
     let output = String::from_utf8(getent.output().expect("getent runs").stdout).expect("text");
     sorted(output.lines().filter_map(|line| line.split(' ').next()).map(str::to_owned))
 }

@@ -107,6 +107,7 @@ fn hosts_of(
             (Some(1), None)
         }
         "xn--mnchen-3ya.test" | "db" | "www.invalid" | "256.1" => (Some(1), None),
+        "www.-dash.test" | "-dash.test" => (Some(1), None),
         "www.test.a.test" | "db.a.test" => (Some(2), None),
         "db.b.test" | "only.b.test" | "six.b.test" | "empty.b.test" => (Some(3), None),
         "both.test" | "late4.test" => (Some(1), Some(1)),
