@@ -18,7 +18,7 @@ use std::path::PathBuf;
 use clap::{Args, Parser, Subcommand, ValueEnum};
 
 pub(crate) use alert::{AlertCommand, SilenceArgs};
-pub(crate) use blackbox::{BlackboxArgs, BlackboxImportArgs, Level};
+pub(crate) use blackbox::{BlackboxArgs, BlackboxImportArgs, Level, LogFormat};
 pub(crate) use ca::{CaCommand, CaEnrolArgs, CaInitArgs, CaRevokeArgs, CaSignArgs, CaTokenArgs};
 pub(crate) use cluster::ClusterCommand;
 pub(crate) use fault::{FaultCommand, FaultRunArgs, InjectorArgs};

@@ -1,5 +1,6 @@
 //! Arguments of `probity blackbox` and `probity import blackbox`.
 
+use std::ffi::OsString;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 
@@ -19,14 +20,31 @@ pub(crate) struct BlackboxArgs {
     /// Check the configuration and exit
     #[arg(long = "config.check")]
     pub(crate) config_check: bool,
-    /// Address to listen on, for example :9115 or 127.0.0.1:9115; can be repeated
-    #[arg(
-        long = "web.listen-address",
-        default_value = ":9115",
-        value_parser = listen_address,
-        value_name = "ADDR"
-    )]
-    pub(crate) listen: Vec<SocketAddr>,
+    /// Reload the configuration file when it has changed
+    #[arg(long = "config.enable-auto-reload")]
+    pub(crate) auto_reload: bool,
+    #[arg(long = "no-config.enable-auto-reload", hide = true, overrides_with = "auto_reload")]
+    no_auto_reload: bool,
+    /// How often --config.enable-auto-reload looks at the file
+    #[arg(long = "config.auto-reload-interval", default_value_t = 30, value_name = "SECONDS")]
+    pub(crate) auto_reload_interval: u32,
+    /// Address to listen on, for example :9115 or localhost:9115; can be repeated
+    #[arg(long = "web.listen-address", default_value = ":9115", value_name = "ADDR")]
+    pub(crate) listen: Vec<String>,
+    /// Listen on the sockets that systemd passes, instead of --web.listen-address
+    #[arg(long = "web.systemd-socket")]
+    pub(crate) systemd_socket: bool,
+    #[arg(long = "no-web.systemd-socket", hide = true, overrides_with = "systemd_socket")]
+    no_systemd_socket: bool,
+    /// File with TLS and passwords, in the format of Prometheus' exporters
+    #[arg(long = "web.config.file", value_name = "FILE")]
+    pub(crate) web_config_file: Option<OsString>,
+    /// URL at which people reach the exporter, for example through a reverse proxy
+    #[arg(long = "web.external-url", value_name = "URL")]
+    pub(crate) external_url: Option<String>,
+    /// Path below which the exporter serves; by default the path of --web.external-url
+    #[arg(long = "web.route-prefix", value_name = "PATH")]
+    pub(crate) route_prefix: Option<String>,
     /// Seconds to subtract from the timeout that Prometheus asks for
     #[arg(long, default_value_t = 0.5, value_name = "SECONDS")]
     pub(crate) timeout_offset: f64,
@@ -34,8 +52,20 @@ pub(crate) struct BlackboxArgs {
     #[arg(long = "history.limit", default_value_t = 100, value_name = "N")]
     pub(crate) history_limit: usize,
     /// Lowest level that is logged
-    #[arg(long = "log.level", value_enum, default_value_t = Level::Info)]
+    #[arg(long = "log.level", value_enum, ignore_case = true, default_value_t = Level::Info)]
     pub(crate) log_level: Level,
+    /// Lowest level for lines about single probes: a failure is an error, a success is debug
+    #[arg(long = "log.prober", default_value = "info", value_name = "LEVEL")]
+    pub(crate) log_prober: String,
+    /// Format of log lines
+    #[arg(long = "log.format", value_enum, default_value_t = LogFormat::Logfmt)]
+    pub(crate) log_format: LogFormat,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
+pub(crate) enum LogFormat {
+    Logfmt,
+    Json,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]

@@ -1,15 +1,17 @@
 //! The command `import`: converts the configuration of another tool to resources. Options that
 //! cannot be converted are listed in the output and on standard error.
 
+mod http;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::process::ExitCode;
 
 use probity_input::text;
-use probity_prober::blackbox::load;
+use probity_prober::blackbox::{grpc_address, http_url, load};
 use probity_proto::ResourceKind;
 use probity_proto::units;
 use probity_resources::blackbox::{
-    Authorization, Dns, Grpc, Http, Ip, Module, Prober, QueryResponse, Secret, Section, Tcp, Tls,
+    Dns, Expect, Grpc, Ip, Module, Prober, QueryResponse, Secret, Section, Tcp, Tls, Websocket,
 };
 use serde_json::{Map, Value, json};
 
@@ -28,13 +30,13 @@ pub(super) fn blackbox(args: BlackboxImportArgs) -> Outcome {
         )));
     }
     let mut taken = BTreeSet::new();
-    let mut lines = Vec::new();
+    let (mut lines, mut has_document) = (Vec::new(), false);
     for (name, module) in &config.modules {
         let targets: Vec<&str> =
             args.targets.iter().filter(|(m, _)| m == name).map(|(_, t)| t.as_str()).collect();
         let mut import = Import { name: resource_name(name, &mut taken), notes: Vec::new() };
         let document = import.probe(module, &targets, args.interval);
-        if !lines.is_empty() {
+        if document.is_some() && std::mem::replace(&mut has_document, true) {
             lines.push("---".to_owned());
         }
         lines.push(format!("# From module {name} of {}.", args.file.display()));
@@ -42,7 +44,9 @@ pub(super) fn blackbox(args: BlackboxImportArgs) -> Outcome {
             print_err!("{name}: {note}");
             lines.push(format!("# {note}"));
         }
-        lines.extend(yaml_text(&document).trim_end().split('\n').map(str::to_owned));
+        if let Some(document) = document {
+            lines.extend(yaml_text(&document).trim_end().split('\n').map(str::to_owned));
+        }
     }
     print_lines(&lines);
     Ok(ExitCode::SUCCESS)
@@ -50,8 +54,6 @@ pub(super) fn blackbox(args: BlackboxImportArgs) -> Outcome {
 
 /// Limit for the size of a `ca_file`, which is copied into the probe.
 const CA_BYTES_MAX: u64 = 4 << 20;
-/// Headers whose values are secret.
-const SECRET_HEADERS: [&str; 4] = ["authorization", "proxy-authorization", "cookie", "x-api-key"];
 
 /// Converts the name of a module to a unique resource name: lower case, with hyphens.
 fn resource_name(module: &str, taken: &mut BTreeSet<String>) -> String {
@@ -81,7 +83,12 @@ impl Import {
         self.notes.push(text.into());
     }
 
-    fn probe(&mut self, module: &Module, targets: &[&str], interval_us: u64) -> Value {
+    /// Returns `None` if no Probe can stand for the module.
+    fn probe(&mut self, module: &Module, targets: &[&str], interval_us: u64) -> Option<Value> {
+        if let Some(problem) = module.problems.first() {
+            self.note(format!("not converted: {problem}"));
+            return None;
+        }
         let mut spec = Map::new();
         spec.insert("interval".to_owned(), units::format_duration(interval_us).into());
         let own_us = if module.timeout_us == 0 { 10_000_000 } else { module.timeout_us };
@@ -92,7 +99,12 @@ impl Import {
         spec.insert("timeout".to_owned(), units::format_duration(own_us.min(interval_us)).into());
         let (key, options, ip, source) = match &module.prober {
             Prober::Http(http) => ("http", self.http(http), http.ip, ""),
-            Prober::Tcp(tcp) => ("tcp", self.tcp(tcp), tcp.ip, tcp.source_address.as_str()),
+            Prober::Tcp(tcp) => ("tcp", self.tcp(tcp)?, tcp.ip, tcp.source_address.as_str()),
+            Prober::Websocket(socket) => ("websocket", self.websocket(socket)?, socket.ip, ""),
+            Prober::Unix(_) => {
+                self.note("not converted: a Probe cannot use a Unix socket");
+                return None;
+            }
             Prober::Dns(dns) => ("dns", self.dns(dns), dns.ip, dns.source_address.as_str()),
             Prober::Icmp(icmp) => {
                 let payload_bytes = icmp.payload_bytes.clamp(16, 9_000);
@@ -121,23 +133,15 @@ impl Import {
                 prometheus.yml",
             );
         }
-        let scheme = if key == "http" { "http://" } else { "" };
-        let port = if matches!(key, "tcp" | "grpc") { ":443" } else { "" };
-        let addresses: Vec<Value> = match targets {
-            [] => vec![json!({"address": format!("{scheme}target.invalid{port}")})],
-            targets => {
-                let prefix = |target: &str| if target.contains("://") { "" } else { scheme };
-                targets.iter().map(|t| json!({"address": format!("{}{t}", prefix(t))})).collect()
-            }
-        };
+        let addresses = addresses(&module.prober, targets);
         spec.insert("targets".to_owned(), json!({"static": addresses}));
         spec.insert(key.to_owned(), options);
-        json!({
+        Some(json!({
             "apiVersion": ResourceKind::Probe.api_version(),
             "kind": ResourceKind::Probe.name(),
             "metadata": {"name": self.name, "labels": {"imported-from": "blackbox"}},
             "spec": spec,
-        })
+        }))
     }
 
     /// Returns a reference to a new secret, and notes how to create the secret.
@@ -183,125 +187,6 @@ impl Import {
             None => {}
         }
         Value::Object(found)
-    }
-
-    fn http(&mut self, http: &Http) -> Value {
-        let mut found = json!({"method": http.method.to_uppercase()});
-        self.http_headers(http, &mut found);
-        if let Some(Secret::Given(url)) = &http.proxy_url {
-            match url.split_once('@') {
-                None => found["proxy"] = json!({"url": url}),
-                Some(_) => self.note(
-                    "not converted: proxy_url, which contains a name and a \
-                    password (use http.proxy: {url, username, password: {secretRef}})",
-                ),
-            }
-        }
-        match &http.body {
-            Some(Secret::Given(body)) => found["body"] = body.as_str().into(),
-            Some(Secret::File(path)) => self.note(format!("not converted: body_file {path:?}")),
-            None => {}
-        }
-        if let Some(auth) = self.http_auth(http) {
-            found["auth"] = auth;
-        }
-        let tls = self.tls(&http.tls);
-        if tls.as_object().is_some_and(|t| !t.is_empty()) {
-            found["tls"] = tls;
-        }
-        if http.follow_redirects {
-            found["followRedirects"] = 10.into();
-        }
-        if http.body_size_limit > 0 {
-            found["maxBodyBytes"] = http.body_size_limit.to_string().into();
-        }
-        if http.enable_http3 {
-            found["version"] = "3".into();
-        } else if !http.enable_http2 {
-            found["version"] = "1.1".into();
-        }
-        if !http.compression.is_empty() && http.compression != "identity" {
-            found["compression"] = json!([http.compression]);
-        }
-        self.note_http_assertions(http);
-        found["expect"] = expect(http);
-        found
-    }
-
-    /// Copies the HTTP request headers of a blackbox_exporter module into `found`, the JSON of the
-    /// new probe. Skips any header that may hold a secret, and adds a note for the user instead.
-    fn http_headers(&mut self, http: &Http, found: &mut Value) {
-        let secret = |name: &str| SECRET_HEADERS.iter().any(|s| s.eq_ignore_ascii_case(name));
-        let headers: BTreeMap<&String, &String> =
-            http.headers.iter().filter(|(name, _)| !secret(name)).collect();
-        if !headers.is_empty() {
-            found["headers"] = json!(headers);
-        }
-        for name in http.headers.keys().filter(|name| secret(name)) {
-            self.note(format!(
-                "not converted: header {name:?}, which may be a secret (http.auth \
-                sends one by secretRef)"
-            ));
-        }
-        for (name, value) in &http.http_headers {
-            match value {
-                Secret::Given(value) if !secret(name) && found["headers"][name].is_null() => {
-                    found["headers"][name] = value.as_str().into()
-                }
-                Secret::Given(_) | Secret::File(_) => {
-                    self.note(format!("not converted: a value of http_headers {name:?}"))
-                }
-            }
-        }
-    }
-
-    fn http_auth(&mut self, http: &Http) -> Option<Value> {
-        match http.authorization.as_ref()? {
-            Authorization::Basic { username, password: Some(password) } => {
-                let password = self.secret("password", password);
-                Some(json!({"basic": {"username": username, "password": password}}))
-            }
-            Authorization::Scheme { scheme, credentials } if scheme == "Bearer" => {
-                Some(json!({"bearer": self.secret("token", credentials)}))
-            }
-            Authorization::OAuth2(oauth2) => {
-                let secret = oauth2.client_secret.clone().unwrap_or(Secret::Given(String::new()));
-                let secret = self.secret("client-secret", &secret);
-                Some(json!({"oauth2": {
-                    "tokenUrl": oauth2.token_url,
-                    "clientId": oauth2.client_id,
-                    "clientSecret": secret,
-                    "scopes": oauth2.scopes,
-                    "parameters": oauth2.endpoint_params,
-                }}))
-            }
-            Authorization::Basic { password: None, .. } => {
-                self.note("not converted: basic_auth without a password");
-                None
-            }
-            Authorization::Scheme { scheme, .. } => {
-                self.note(format!("not converted: authorization of type {scheme:?}"));
-                None
-            }
-        }
-    }
-
-    /// Adds a note for each HTTP assertion that cannot be converted, because resources have no
-    /// equivalent.
-    fn note_http_assertions(&mut self, http: &Http) {
-        for (wanted, key) in
-            [(http.fail_if_ssl, "fail_if_ssl"), (http.fail_if_not_ssl, "fail_if_not_ssl")]
-        {
-            if wanted {
-                self.note(format!("not converted: {key}"));
-            }
-        }
-        for m in http.fail_if_header_not_matches.iter().filter(|m| m.allow_missing) {
-            self.note(format!(
-                "not converted: fail_if_header_not_matches of {:?}, which may be missing",
-                m.header
-            ));
-        }
     }
 
     fn dns(&mut self, dns: &Dns) -> Value {
@@ -355,74 +240,81 @@ impl Import {
         found
     }
 
-    fn tcp(&mut self, tcp: &Tcp) -> Value {
-        let mut found = Map::new();
-        if tcp.tls || tcp.query_response.iter().any(|q| q.starttls) {
-            found.insert("tls".to_owned(), self.tls(&tcp.tls_config));
-        }
-        if !tcp.query_response.is_empty() {
-            let step = |q: &QueryResponse| {
-                let fields = [("expect", &q.expect), ("send", &q.send)]
-                    .into_iter()
-                    .filter(|(_, text)| !text.is_empty());
-                let fields = fields.map(|(key, text)| (key.to_owned(), text.as_str().into()));
-                fields
-                    .chain(q.starttls.then(|| ("startTls".to_owned(), true.into())))
-                    .collect::<Map<String, Value>>()
+    /// Returns the `expect` and the `send` of each step, unless the dialogue is binary.
+    fn texts<'q>(&mut self, steps: &'q [QueryResponse]) -> Option<Vec<(&'q str, &'q str)>> {
+        let texts = |step: &'q QueryResponse| {
+            let expect = match &step.expect {
+                Some(Expect::Line(pattern)) => pattern.as_str(),
+                Some(Expect::Bytes(_)) => return None,
+                None => "",
             };
-            if tcp.query_response.iter().any(|q| !q.labels.is_empty()) {
-                self.note("not converted: labels of probe_expect_info");
-            }
-            found.insert(
-                "lines".to_owned(),
-                tcp.query_response
-                    .iter()
-                    .map(step)
-                    .filter(|s| !s.is_empty())
-                    .collect::<Vec<_>>()
-                    .into(),
-            );
+            Some((expect, str::from_utf8(&step.send).ok()?))
+        };
+        let all: Option<Vec<_>> = steps.iter().map(texts).collect();
+        if all.is_none() {
+            self.note("not converted: query_response with expect_bytes or binary data");
         }
-        Value::Object(found)
+        all
+    }
+
+    fn tcp(&mut self, tcp: &Tcp) -> Option<Value> {
+        let texts = self.texts(&tcp.query_response)?;
+        let mut found = json!({});
+        if tcp.tls || tcp.query_response.iter().any(|q| q.starttls) {
+            found["tls"] = self.tls(&tcp.tls_config);
+        }
+        if tcp.query_response.iter().any(|q| !q.labels.is_empty()) {
+            self.note("not converted: labels of probe_expect_info");
+        }
+        let line = |(step, (expect, send)): (&QueryResponse, (&str, &str))| {
+            let fields = [("expect", expect), ("send", send)].into_iter();
+            let fields = fields.filter(|(_, text)| !text.is_empty());
+            let fields = fields.map(|(key, text)| (key.to_owned(), text.into()));
+            fields.chain(step.starttls.then(|| ("startTls".to_owned(), true.into()))).collect()
+        };
+        let mut lines: Vec<Map<_, _>> = tcp.query_response.iter().zip(texts).map(line).collect();
+        lines.retain(|line| !line.is_empty());
+        if !lines.is_empty() {
+            found["lines"] = lines.into();
+        }
+        Some(found)
+    }
+
+    fn websocket(&mut self, socket: &Websocket) -> Option<Value> {
+        let texts = self.texts(&socket.query_response)?;
+        if texts.iter().any(|(expect, _)| !expect.is_empty()) {
+            self.note("expect skips messages that do not match, and send gets no capture groups");
+        }
+        let mut found = json!({});
+        self.http_headers(&BTreeMap::new(), &socket.headers, &mut found);
+        if socket.authorization.is_some() {
+            self.note("not converted: the credentials in http_config (use secretHeaders)");
+        }
+        if socket.tls != Tls::default() {
+            found["tls"] = self.tls(&socket.tls);
+        }
+        let steps =
+            texts.into_iter().flat_map(|(expect, send)| [("expect", expect), ("send", send)]);
+        let steps = steps.filter(|(_, text)| !text.is_empty());
+        found["dialogue"] = steps.map(|(key, text)| json!({key: text})).collect();
+        Some(found)
     }
 }
 
-fn expect(http: &Http) -> Value {
-    let mut found = Map::new();
-    if !http.valid_status_codes.is_empty() {
-        let codes: Vec<String> = http.valid_status_codes.iter().map(u32::to_string).collect();
-        found.insert("status".to_owned(), codes.into());
-    }
-    if !http.valid_http_versions.is_empty() {
-        found.insert("version".to_owned(), http.valid_http_versions.clone().into());
-    }
-    let unwanted = http.fail_if_body_matches.iter().map(|p| json!({"notMatches": p}));
-    let body: Vec<Value> = unwanted
-        .chain(http.fail_if_body_not_matches.iter().map(|p| json!({"matches": p})))
-        .collect();
-    if !body.is_empty() {
-        found.insert("body".to_owned(), body.into());
-    }
-    let must_be_there = http
-        .fail_if_header_matches
-        .iter()
-        .filter(|m| !m.allow_missing)
-        .map(|m| json!({"name": m.header, "present": true}));
-    let unwanted = http
-        .fail_if_header_matches
-        .iter()
-        .map(|m| json!({"name": m.header, "notMatches": m.pattern}));
-    // Resources cannot express a rule for a header that is allowed to be missing.
-    let wanted = http
-        .fail_if_header_not_matches
-        .iter()
-        .filter(|m| !m.allow_missing)
-        .map(|m| json!({"name": m.header, "matches": m.pattern}));
-    let headers: Vec<Value> = must_be_there.chain(unwanted).chain(wanted).collect();
-    if !headers.is_empty() {
-        found.insert("headers".to_owned(), headers.into());
-    }
-    Value::Object(found)
+/// The targets of a probe. Without any, it gets a placeholder.
+fn addresses(prober: &Prober, targets: &[&str]) -> Vec<Value> {
+    let address = |target: Option<&str>| {
+        let host = target.unwrap_or("target.invalid");
+        match prober {
+            Prober::Http(http) => http_url(host, http.enable_http3),
+            Prober::Grpc(grpc) => grpc_address(host, grpc.tls),
+            Prober::Tcp(_) => target.unwrap_or("target.invalid:443").to_owned(),
+            Prober::Websocket(_) => target.unwrap_or("wss://target.invalid").to_owned(),
+            Prober::Dns(_) | Prober::Icmp(_) | Prober::Unix(_) => host.to_owned(),
+        }
+    };
+    let given = targets.iter().copied().map(Some).chain(targets.is_empty().then_some(None));
+    given.map(|target| json!({"address": address(target)})).collect()
 }
 
 /// The value of the probe option `family`. With a source address it is `any`, because that address
@@ -438,62 +330,4 @@ fn family(ip: Ip, has_source: bool) -> &'static str {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-    use probity_resources::blackbox::parse as parse_blackbox;
-    use probity_resources::{SourceFile, parse};
-
-    #[test]
-    fn imported_resources_are_valid() {
-        let text = "modules:\n  http_2xx: {prober: http, timeout: 5s, http: {method: POST, \
-            headers: {X-A: b}, valid_status_codes: [200], body: x, basic_auth: {username: u, \
-            password: hush}, fail_if_body_matches_regexp: ['{\"x'], fail_if_header_not_matches: \
-            [{header: A, regexp: b}], fail_if_ssl: true, tls_config: {insecure_skip_verify: true, \
-            min_version: TLS12}, body_size_limit: 1MB}}\n  HTTP-2xx: {prober: http, http: \
-            {preferred_ip_protocol: ip4, ip_protocol_fallback: false, no_follow_redirects: \
-            true}}\n  pop3s: {prober: tcp, tcp: {query_response: [{expect: '^+OK ([a-z]+)$', send: \
-            'HI ${1}'}, {send: QUIT}, {expect: bye}], tls: true, source_ip_address: 10.0.0.1, \
-            tls_config: {cert: hush, key: hush}}}\n  dns: {prober: dns, dns: {query_name: \
-            example.com, valid_rcodes: [NXDOMAIN]}}\n  icmp: {prober: icmp, timeout: 2m, icmp: \
-            {ttl: 5}}\n  z: {prober: grpc, grpc: {service: s, tls: true, metadata: {a: [b]}}}\n";
-        let config =
-            parse_blackbox(&SourceFile { name: "b.yml".to_owned(), text: text.to_owned() })
-                .expect("it is fine");
-        let mut taken = BTreeSet::new();
-        let mut notes = Vec::new();
-        let mut documents = Vec::new();
-        for (name, module) in &config.modules {
-            let mut import = Import { name: resource_name(name, &mut taken), notes: Vec::new() };
-            for targets in [&[][..], &["10.0.0.1:80"]] {
-                let document = import.probe(module, targets, 30_000_000);
-                documents.push(
-                    serde_saphyr::to_string(&document)
-                        .expect("it can be written")
-                        .replace("imported-from", &format!("t{}", targets.len())),
-                );
-            }
-            notes.extend(import.notes);
-        }
-        for which in [0, 1] {
-            let text: Vec<String> = documents.iter().skip(which).step_by(2).cloned().collect();
-            let parsed = parse(
-                &[SourceFile { name: "p.yaml".to_owned(), text: text.join("---\n") }],
-                "default",
-            );
-            let problems: Vec<String> = parsed.problems.iter().map(ToString::to_string).collect();
-            assert!(problems.is_empty(), "{problems:#?}\n{}", text.join("---\n"));
-            let names: Vec<&str> =
-                parsed.resources.iter().map(|r| r.resource.name.as_str()).collect();
-            assert_eq!(names, ["http-2xx", "dns", "http-2xx-2", "icmp", "pop3s", "z"]);
-        }
-        assert!(notes.iter().any(|n| n.starts_with("timeout 2m became 30s")), "{notes:?}");
-        assert!(notes.iter().any(|n| n == "not converted: fail_if_ssl"), "{notes:?}");
-        assert!(
-            documents
-                .iter()
-                .any(|d| d.contains("lines:") && d.contains("HI ${1}") && d.contains("QUIT")),
-            "{documents:#?}"
-        );
-        assert!(!documents.join("").contains("hush") && !notes.join("").contains("hush"));
-    }
-}
+mod tests;

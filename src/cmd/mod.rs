@@ -8,6 +8,7 @@ mod annotate;
 mod apply;
 pub(crate) mod audit_change;
 mod blackbox;
+mod blackbox_log;
 mod ca;
 mod cluster;
 mod context;

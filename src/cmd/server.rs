@@ -52,6 +52,11 @@ pub(super) fn stop_on_signal() -> CancellationToken {
 pub(super) fn begin(log_level: &str, otel: &Otel) {
     // `LogWriter` hides secrets, because libraries log whole requests.
     otel.start_logging(BoxMakeWriter::new(|| LogWriter(std::io::stderr())), log_level);
+    begin_after_logging();
+}
+
+/// The rest of [`begin`], for a server with a log format of its own.
+pub(super) fn begin_after_logging() {
     panics::end_the_process();
     descriptors::raise_limit();
     #[cfg(debug_assertions)]

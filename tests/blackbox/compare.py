@@ -14,7 +14,7 @@ BLACKBOX, PROBITY, HTTP, TLS, TCP, DNS, DEAD = sys.argv[1:8]
 # Measured, so never equal.
 TIMES = re.compile(r"^probe_(\w+_)?duration_seconds|^probe_dns_lookup_time_seconds|^probe_icmp_duration_seconds")
 # What newer versions than Debian's have, and Probity too.
-NEWER = {"probe_timeout_seconds", "probe_tls_cipher_info"}
+NEWER = {"probe_timeout_seconds", "probe_tls_cipher_info", "probe_failed_due_to_bytes"}
 
 CASES = [
     ("http_2xx", HTTP), ("http_2xx", f"http://{HTTP}/redirect"), ("http_2xx", f"http://{HTTP}/missing"), ("http_2xx", DEAD),
@@ -34,17 +34,8 @@ BETTER = {
 }
 # Values that differ on purpose, by module.
 DIFFERS = {
-    # Blackbox counts what it read before it gave up.
-    "http_small": {"probe_http_uncompressed_body_length"},
-    # A redirect that is not followed is none here, and its body is read.
-    "http_no_follow": {"probe_http_redirects", "probe_http_uncompressed_body_length"},
-    "http_302": {"probe_http_redirects", "probe_http_uncompressed_body_length"},
-    # Headers are judged before the body is read.
-    "http_header_missing": {"probe_http_uncompressed_body_length"},
     # Without verification there is no verified chain: Go says the year 1.
     "http_ssl": {"probe_ssl_last_chain_expiry_timestamp_seconds"},
-    # Whether TLS was used, of a request whose handshake failed.
-    "http_tls_untrusted": {"probe_http_ssl"},
 }
 # Series of blackbox's that say nothing: without TLS a certificate expires in the year 1.
 EMPTY = {"grpc_plain": {"probe_ssl_earliest_cert_expiry"}}

@@ -5,6 +5,7 @@ mod acknowledgements;
 mod annotations;
 mod back_pressure;
 mod bad_input;
+mod blackbox;
 mod cluster;
 mod commands;
 #[path = "../common/mod.rs"]

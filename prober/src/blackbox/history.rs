@@ -20,7 +20,6 @@ pub(super) struct Record {
     pub(super) timeout_us: u64,
     pub(super) started_at_us: i64,
     pub(super) success: bool,
-    pub(super) why_not: String,
     pub(super) shown: Arc<Value>,
     pub(super) metrics: Bytes,
     pub(super) result: RunResult,
@@ -67,13 +66,13 @@ impl History {
         self.recent.iter().chain(&self.failed).find(|r| r.id == id).cloned()
     }
 
-    /// Returns the newest record with the given module and target.
+    /// Returns the newest record with the given target and module. An empty module means any.
     pub(super) fn newest(&self, module: &str, target: &str) -> Option<Arc<Record>> {
         self.recent
             .iter()
             .rev()
             .chain(self.failed.iter().rev())
-            .find(|r| r.module == module && r.target == target)
+            .find(|r| (module.is_empty() || r.module == module) && r.target == target)
             .cloned()
     }
 }
@@ -123,7 +122,11 @@ impl Record {
                 end_us,
                 "error",
                 "Probe failed",
-                format!("{duration} reason={} err={:?}", self.result.reason.label(), self.why_not),
+                format!(
+                    "{duration} reason={} err={:?}",
+                    self.result.reason.label(),
+                    self.result.message
+                ),
             );
         }
         let module = serde_saphyr::to_string(&*self.shown).unwrap_or_default();
@@ -147,7 +150,6 @@ mod tests {
             timeout_us: 1,
             started_at_us: 0,
             success,
-            why_not: String::new(),
             shown: Arc::default(),
             metrics: Bytes::new(),
             result: RunResult::default(),

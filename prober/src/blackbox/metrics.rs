@@ -2,13 +2,14 @@
 //! blackbox_exporter. As in blackbox_exporter, a phase that the run did not reach has the value 0.
 
 use std::fmt::Write;
-use std::net::{IpAddr, SocketAddr};
+use std::net::IpAddr;
 
-use probity_resources::blackbox::Prober;
+use probity_proto::v1::Reason;
+use probity_resources::blackbox::{Http, Prober};
+use probity_session::Phase;
 
+use super::findings::{Address, Findings, Rule, fact, peer_address};
 use super::module::ProbeRequest;
-use super::verdict::{Verdict, fact};
-use crate::kinds::LABELS_FACT;
 use crate::run::RunResult;
 
 /// One Prometheus metric: its name, its help text and its samples. A sample consists of formatted
@@ -32,10 +33,19 @@ impl Samples {
         self.0.push((name, help, samples.into_iter().collect()));
     }
 
+    fn blame(&mut self, name: &'static str, findings: &Findings, rule: Rule) {
+        let help = match rule {
+            Rule::Regex => "Indicates if probe failed due to regex",
+            Rule::Bytes => "Indicates if probe failed due to bytes",
+            Rule::Cel => "Indicates if probe failed due to CEL expression not matching",
+        };
+        self.gauge(name, help, flag(findings.failed_rule == Some(rule)));
+    }
+
     fn text(mut self) -> String {
         self.0.sort_unstable_by_key(|(name, ..)| *name);
         let mut out = String::with_capacity(2_048);
-        for (name, help, samples) in self.0 {
+        for (name, help, samples) in self.0.into_iter().filter(|metric| !metric.2.is_empty()) {
             let _ = writeln!(out, "# HELP {name} {help}\n# TYPE {name} gauge");
             for (labels, value) in samples {
                 let _ = writeln!(out, "{name}{labels} {value}");
@@ -55,14 +65,45 @@ fn labels(pairs: &[(&str, &str)]) -> String {
 }
 
 /// Total seconds of all phases with one of these names.
-fn phase(result: &RunResult, names: &[&str]) -> f64 {
-    result.phases.iter().filter(|p| names.contains(&p.name)).map(|p| p.duration_us).sum::<u64>()
-        as f64
+fn seconds(phases: &[Phase], names: &[&str]) -> f64 {
+    phases.iter().filter(|p| names.contains(&p.name)).map(|p| p.duration_us).sum::<u64>() as f64
         / 1e6
 }
 
-fn phases(result: &RunResult, of: &[(&str, &[&str])]) -> Vec<(String, f64)> {
-    of.iter().map(|(word, names)| (labels(&[("phase", word)]), phase(result, names))).collect()
+/// The phases that were completed by the last beginning of the phase `name`.
+fn before<'r>(result: &'r RunResult, name: &str) -> &'r [Phase] {
+    &result.phases[..result.phases.iter().rposition(|p| p.name == name).unwrap_or(0)]
+}
+
+/// One sample for each phase that has a value.
+fn phases<const N: usize>(all: [(&str, Option<f64>); N]) -> Vec<(String, f64)> {
+    all.iter().filter_map(|(word, value)| Some((labels(&[("phase", word)]), (*value)?))).collect()
+}
+
+/// How far the lookup of the target came. Without an address, most series are absent.
+#[derive(Clone, Copy, PartialEq)]
+enum Lookup {
+    /// The target or the module is invalid, or has no address, or a proxy looks it up.
+    None,
+    Failed,
+    Found(IpAddr),
+}
+
+impl Lookup {
+    fn of(result: &RunResult, findings: &Findings) -> Lookup {
+        match findings.address {
+            Address::Target(address) => Lookup::Found(address),
+            Address::Peer if result.phases.iter().any(|p| p.name == "resolve") => {
+                peer_address(&result.peer).map_or(Lookup::Failed, Lookup::Found)
+            }
+            Address::Peer | Address::Unknown => Lookup::None,
+        }
+    }
+
+    /// The seconds of the lookup, if it found an address.
+    fn found_after(self, result: &RunResult) -> Option<f64> {
+        matches!(self, Lookup::Found(_)).then(|| seconds(&result.phases, &["resolve"]))
+    }
 }
 
 fn number(result: &RunResult, name: &str) -> Option<f64> {
@@ -73,12 +114,16 @@ fn flag(on: bool) -> f64 {
     f64::from(u8::from(on))
 }
 
-pub(super) fn render(request: &ProbeRequest<'_>, result: &RunResult, verdict: &Verdict) -> String {
+pub(super) fn render(
+    request: &ProbeRequest<'_>,
+    result: &RunResult,
+    findings: &Findings,
+) -> String {
     let mut out = Samples(Vec::with_capacity(20));
     out.gauge(
         "probe_success",
         "Displays whether or not the probe was a success",
-        flag(verdict.success),
+        flag(result.reason == Reason::Good),
     );
     out.gauge(
         "probe_duration_seconds",
@@ -87,52 +132,87 @@ pub(super) fn render(request: &ProbeRequest<'_>, result: &RunResult, verdict: &V
     );
     out.gauge(
         "probe_timeout_seconds",
-        "Returns the timeout of the probe in seconds",
+        "Returns how long the probe timeout is in seconds",
         request.timeout_us as f64 / 1e6,
     );
-    addresses(&mut out, result);
+    let lookup = Lookup::of(result, findings);
+    addresses(&mut out, result, lookup);
     match &request.module.prober {
-        Prober::Http(_) => http(&mut out, result, verdict),
-        Prober::Tcp(_) => {
-            out.gauge(
-                "probe_failed_due_to_regex",
-                "Indicates if probe failed due to regex",
-                flag(verdict.failed_due_to_regex),
-            );
-            let labels_json = fact(result, LABELS_FACT).and_then(|json| {
-                serde_json::from_str::<std::collections::BTreeMap<String, String>>(json).ok()
-            });
-            if let Some(labels_json) = labels_json {
-                let pairs: Vec<(&str, &str)> = labels_json
-                    .iter()
-                    .map(|(name, value)| (name.as_str(), value.as_str()))
-                    .collect();
-                out.labelled(
-                    "probe_expect_info",
-                    "Explicit content matched",
-                    [(labels(&pairs), 1.0)],
-                );
-            }
-            tls(&mut out, result);
+        Prober::Http(module) => {
+            http_phases(&mut out, result, findings, lookup);
+            http(&mut out, result, findings, module);
         }
-        Prober::Dns(dns) => self::dns(&mut out, result, dns.query_type.eq_ignore_ascii_case("SOA")),
-        Prober::Icmp(_) => icmp(&mut out, result),
-        Prober::Grpc(grpc) => self::grpc(&mut out, result, grpc.tls),
+        Prober::Tcp(_) => {
+            // blackbox_exporter 0.23 has this series even without a connection.
+            if !findings.is_connected {
+                out.blame("probe_failed_due_to_regex", findings, Rule::Regex);
+            }
+            dialogue(&mut out, result, findings);
+        }
+        Prober::Unix(_) => dialogue(&mut out, result, findings),
+        Prober::Websocket(module) => {
+            let has_dialogue = findings.is_connected && !module.query_response.is_empty();
+            websocket(&mut out, result, findings, lookup, has_dialogue);
+        }
+        Prober::Dns(module) => {
+            dns(&mut out, result, lookup, module.query_type.eq_ignore_ascii_case("SOA"));
+        }
+        Prober::Icmp(_) => icmp(&mut out, result, lookup),
+        Prober::Grpc(module) => grpc(&mut out, result, lookup, module.tls),
     }
     out.text()
 }
 
-fn peer(result: &RunResult) -> Option<IpAddr> {
-    let address = result.peer.parse::<SocketAddr>().ok();
-    address.or_else(|| crate::net::host_address(&result.peer)).map(|a| a.ip())
+fn dialogue(out: &mut Samples, result: &RunResult, findings: &Findings) {
+    if findings.is_connected {
+        out.blame("probe_failed_due_to_regex", findings, Rule::Regex);
+        out.blame("probe_failed_due_to_bytes", findings, Rule::Bytes);
+    }
+    let pairs: Vec<_> = findings.labels.iter().map(|(n, v)| (n.as_str(), v.as_str())).collect();
+    let info = (!pairs.is_empty()).then(|| (labels(&pairs), 1.0));
+    out.labelled("probe_expect_info", "Explicit content matched", info);
+    tls(out, result);
 }
 
-fn addresses(out: &mut Samples, result: &RunResult) {
-    let ip = peer(result);
+fn websocket(
+    out: &mut Samples,
+    result: &RunResult,
+    findings: &Findings,
+    lookup: Lookup,
+    has_dialogue: bool,
+) {
+    let of = |names: &[&str]| seconds(&result.phases, names);
+    let resolve = lookup.found_after(result);
+    let is_connected = result.phases.iter().any(|p| matches!(p.name, "tls" | "first_byte"));
+    let handshake = if is_connected { &["tls", "request", "first_byte"][..] } else { &["connect"] };
+    let all = phases([
+        ("connect", is_connected.then(|| of(&["connect"]))),
+        ("processing", resolve.map(|_| of(handshake))),
+        ("resolve", resolve),
+        ("transfer", has_dialogue.then(|| of(&["transfer"]))),
+    ]);
+    out.labelled("probe_websocket_duration_seconds", "Duration of websocket request by phase", all);
+    let status = number(result, "http.response.status_code").unwrap_or(0.0);
+    out.gauge("probe_websocket_status_code", "Response HTTP status code", status);
+    out.gauge(
+        "probe_websocket_connection_upgraded",
+        "Indicates if the websocket connection was successfully upgraded",
+        flag(findings.is_connected),
+    );
+    out.blame("probe_websocket_failed_due_to_regex", findings, Rule::Regex);
+}
+
+fn addresses(out: &mut Samples, result: &RunResult, lookup: Lookup) {
+    let ip = match lookup {
+        Lookup::None => return,
+        Lookup::Failed => None,
+        Lookup::Found(address) => Some(address.to_canonical()),
+    };
+    let first = result.phases.iter().find(|phase| phase.name == "resolve");
     out.gauge(
         "probe_dns_lookup_time_seconds",
         "Returns the time taken for probe dns lookup in seconds",
-        phase(result, &["resolve"]),
+        first.map_or(0.0, |phase| phase.duration_us as f64 / 1e6),
     );
     let protocol = ip.map_or(0.0, |ip| if ip.is_ipv4() { 4.0 } else { 6.0 });
     out.gauge("probe_ip_protocol", "Specifies whether probe ip protocol is IP4 or IP6", protocol);
@@ -153,40 +233,50 @@ fn fnv1a(bytes: &[u8]) -> u32 {
     bytes.iter().fold(0x811c_9dc5, |hash, byte| (hash ^ u32::from(*byte)).wrapping_mul(0x0100_0193))
 }
 
-fn http(out: &mut Samples, result: &RunResult, verdict: &Verdict) {
-    let of = [
-        ("connect", &["connect", "proxy"][..]),
-        ("processing", &["request", "first_byte"]),
-        ("resolve", &["resolve"]),
-        ("tls", &["tls"]),
-        ("transfer", &["transfer"]),
-    ];
-    out.labelled(
-        "probe_http_duration_seconds",
-        "Duration of http request by phase, summed over all redirects",
-        phases(result, &of),
-    );
-    // Go reports a length of -1 if the server does not send one.
-    let unknown_length =
-        if fact(result, "http.response.status_code").is_some() { -1.0 } else { 0.0 };
-    let length = number(result, "http.response.header.content-length").unwrap_or(unknown_length);
+/// Connecting counts once its request is sent, and waiting counts once its answer has begun.
+fn http_phases(out: &mut Samples, result: &RunResult, findings: &Findings, lookup: Lookup) {
+    let has_begun = matches!(lookup, Lookup::Found(_)) || findings.address == Address::Unknown;
+    let of = |phases: &[Phase], names: &[&str]| has_begun.then(|| seconds(phases, names));
+    let has_resolve = lookup != Lookup::None || findings.redirects > 0;
+    // Only the body of the last answer counts as transfer.
+    let has_answer = fact(result, "http.response.status_code").is_some();
+    let last_answer =
+        if has_answer { &result.phases[before(result, "transfer").len()..] } else { &[] };
+    let all = phases([
+        ("connect", of(before(result, "request"), &["connect", "proxy"])),
+        ("processing", of(before(result, "transfer"), &["request", "first_byte"])),
+        ("resolve", has_resolve.then(|| seconds(&result.phases, &["resolve"]))),
+        ("tls", of(before(result, "request"), &["tls"])),
+        ("transfer", of(last_answer, &["transfer"])),
+    ]);
+    let help = "Duration of http request by phase, summed over all redirects";
+    out.labelled("probe_http_duration_seconds", help, all);
+}
+
+fn http(out: &mut Samples, result: &RunResult, findings: &Findings, module: &Http) {
+    let status = fact(result, "http.response.status_code");
+    let length = match status {
+        None => 0.0,
+        Some("204" | "304") if module.method != "HEAD" => 0.0,
+        // Go reports a length of -1 if the server does not send one.
+        Some(_) => number(result, "http.response.header.content-length").unwrap_or(-1.0),
+    };
     out.gauge("probe_http_content_length", "Length of http content response", length);
-    let decoded = number(result, "http.response.decoded.size")
+    let decoded = findings
+        .body_bytes
+        .map(|bytes| bytes as f64)
+        .or_else(|| number(result, "http.response.decoded.size"))
         .or_else(|| number(result, "http.response.body.size"));
     out.gauge(
         "probe_http_uncompressed_body_length",
         "Length of uncompressed response body",
         decoded.unwrap_or(0.0),
     );
-    out.gauge(
-        "probe_http_redirects",
-        "The number of redirects",
-        number(result, "http.redirects").unwrap_or(0.0),
-    );
+    out.gauge("probe_http_redirects", "The number of redirects", findings.redirects.into());
     out.gauge(
         "probe_http_ssl",
         "Indicates if SSL was used for the final redirect",
-        flag(fact(result, "url.scheme") == Some("https")),
+        flag(status.is_some() && fact(result, "url.scheme") == Some("https")),
     );
     out.gauge(
         "probe_http_status_code",
@@ -198,11 +288,10 @@ fn http(out: &mut Samples, result: &RunResult, verdict: &Verdict) {
         "Returns the version of HTTP of the probe response",
         number(result, "network.protocol.version").unwrap_or(0.0),
     );
-    out.gauge(
-        "probe_failed_due_to_regex",
-        "Indicates if probe failed due to regex",
-        flag(verdict.failed_due_to_regex),
-    );
+    out.blame("probe_failed_due_to_regex", findings, Rule::Regex);
+    if module.has_cel() {
+        out.blame("probe_failed_due_to_cel", findings, Rule::Cel);
+    }
     if let Some(at) = number(result, "http.response.header.last-modified") {
         out.gauge(
             "probe_http_last_modified_timestamp_seconds",
@@ -265,17 +354,13 @@ fn tls(out: &mut Samples, result: &RunResult) {
     }
 }
 
-fn dns(out: &mut Samples, result: &RunResult, soa: bool) {
-    let of = [
-        ("connect", &["connect", "tls"][..]),
-        ("request", &["request", "first_byte", "transfer"]),
-        ("resolve", &["resolve"]),
-    ];
-    out.labelled(
-        "probe_dns_duration_seconds",
-        "Duration of DNS request by phase",
-        phases(result, &of),
-    );
+fn dns(out: &mut Samples, result: &RunResult, lookup: Lookup, soa: bool) {
+    let all = phases([
+        ("connect", Some(seconds(&result.phases, &["connect", "tls"]))),
+        ("request", Some(seconds(&result.phases, &["request", "first_byte", "transfer"]))),
+        ("resolve", lookup.found_after(result).or(Some(0.0))),
+    ]);
+    out.labelled("probe_dns_duration_seconds", "Duration of DNS request by phase", all);
     for (name, help, of) in [
         (
             "probe_dns_answer_rrs",
@@ -301,19 +386,20 @@ fn dns(out: &mut Samples, result: &RunResult, soa: bool) {
         "Displays whether or not the query was executed successfully",
         flag(answered),
     );
-    if let Some(serial) = number(result, "dns.soa_serial").filter(|_| soa) {
+    if soa && answered {
+        let serial = number(result, "dns.soa_serial").unwrap_or(0.0);
         out.gauge("probe_dns_serial", "Returns the serial number of the zone", serial);
     }
 }
 
-fn icmp(out: &mut Samples, result: &RunResult) {
+fn icmp(out: &mut Samples, result: &RunResult, lookup: Lookup) {
     let measured = number(result, "icmp.rtt_mean_ns")
         .map(|ns| ns / 1e9)
         .or_else(|| number(result, "icmp.rtt_mean_us").map(|us| us / 1e6));
     let samples = [
-        ("resolve", phase(result, &["resolve"])),
+        ("resolve", lookup.found_after(result).unwrap_or(0.0)),
         ("rtt", measured.unwrap_or(0.0)),
-        ("setup", phase(result, &["connect"])),
+        ("setup", seconds(&result.phases, &["connect"])),
     ];
     out.labelled(
         "probe_icmp_duration_seconds",
@@ -328,21 +414,18 @@ fn icmp(out: &mut Samples, result: &RunResult) {
 /// The states of `grpc.health.v1.HealthCheckResponse`. Each has a series of its own.
 const SERVING_STATUSES: [&str; 4] = ["UNKNOWN", "SERVING", "NOT_SERVING", "SERVICE_UNKNOWN"];
 
-fn grpc(out: &mut Samples, result: &RunResult, secure: bool) {
-    let of = [
-        ("check", &["connect", "tls", "request", "first_byte", "transfer"][..]),
-        ("resolve", &["resolve"]),
-    ];
-    out.labelled(
-        "probe_grpc_duration_seconds",
-        "Duration of gRPC request by phase",
-        phases(result, &of),
-    );
-    let answered = fact(result, "rpc.grpc.status_code").is_some();
+fn grpc(out: &mut Samples, result: &RunResult, lookup: Lookup, secure: bool) {
+    let resolve = lookup.found_after(result);
+    let check = ["connect", "tls", "request", "first_byte", "transfer"];
+    let all = phases([
+        ("check", resolve.map(|_| seconds(&result.phases, &check))),
+        ("resolve", resolve.or(Some(0.0))),
+    ]);
+    out.labelled("probe_grpc_duration_seconds", "Duration of gRPC request by phase", all);
     out.gauge(
         "probe_grpc_ssl",
         "Indicates if SSL was used for the connection",
-        flag(answered && secure),
+        flag(secure && fact(result, "rpc.grpc.status_code") == Some("0")),
     );
     // Without an answer, report the code that a gRPC client would return: 4 (DEADLINE_EXCEEDED)
     // after a timeout, otherwise 14 (UNAVAILABLE).
@@ -350,8 +433,11 @@ fn grpc(out: &mut Samples, result: &RunResult, secure: bool) {
     out.gauge(
         "probe_grpc_status_code",
         "Response gRPC status code",
-        number(result, "rpc.grpc.status_code").unwrap_or(unanswered),
+        resolve.map_or(0.0, |_| number(result, "rpc.grpc.status_code").unwrap_or(unanswered)),
     );
+    if resolve.is_none() {
+        return;
+    }
     let found = fact(result, "grpc.health.status");
     let each = SERVING_STATUSES
         .map(|word| (labels(&[("serving_status", word)]), flag(found == Some(word))));

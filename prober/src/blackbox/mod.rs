@@ -2,42 +2,55 @@
 //! same paths and exports the same metrics, but runs probes like the rest of the prober.
 //!
 //! docs/how-to/blackbox.md lists where its behaviour differs. A module that asks for something that
-//! Probity does not support is rejected when the file is read, never ignored. Results are not sent
-//! to coordinators.
+//! Probity does not support fails each of its probes, and says why. Results are not sent to
+//! coordinators.
 
+mod cel;
+mod config;
+mod findings;
+#[cfg(feature = "fuzz")]
+mod fuzz_entries;
 mod history;
 mod metrics;
 mod module;
+mod pattern;
+mod probe;
+mod procedures;
+mod proxy;
 mod serve;
-mod verdict;
+mod target;
+mod web;
 
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, RwLock};
-use std::time::{SystemTime, UNIX_EPOCH};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use probity_proto::v1::Reason;
-use probity_resources::blackbox::{Config, parse};
-use probity_resources::{Problem, SourceFile};
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::Semaphore;
 use tokio_util::sync::CancellationToken;
 
-use crate::kinds;
-use crate::run::{ProbeContext, RunInfo, RunResult};
+use crate::run::{ProbeContext, RunResult};
+use config::Loaded;
 use history::{History, Record};
 use module::ProbeRequest;
 
+pub use config::load;
+#[cfg(feature = "fuzz")]
+pub(crate) use fuzz_entries::{fuzz_cel, fuzz_texts};
 #[cfg(feature = "fuzz")]
 pub(crate) use serve::fuzz;
 pub(crate) use serve::probe_router;
-pub use serve::{router, serve};
+pub use serve::router;
+pub use target::{grpc_address, http_url};
+pub use web::{Web, WebOptions};
 
+/// The target of the log lines about single probes.
+pub const PROBE_LOG: &str = "blackbox_probe";
 /// Maximum number of concurrent probes. Prometheus scrapes each target only once per interval, so
 /// normal use stays below this limit.
 const PROBES_MAX: usize = 4_096;
-/// Maximum size of the configuration. A real one has a few kilobytes.
-const CONFIG_BYTES_MAX: u64 = 16 << 20;
 
 /// Options of the exporter.
 #[derive(Debug, Clone)]
@@ -50,23 +63,15 @@ pub struct Options {
     /// How many recent runs the web pages `/` and `/logs` show. The exporter also keeps up to this
     /// many older runs that failed.
     pub history_limit: usize,
+    /// Whether the result of each probe is logged, with the target [`PROBE_LOG`].
+    pub logs_probes: bool,
 }
 
 impl Options {
     /// Options with the defaults of blackbox_exporter.
     pub fn new(config_file: PathBuf) -> Options {
-        Options { config_file, timeout_offset_us: 500_000, history_limit: 100 }
+        Options { config_file, timeout_offset_us: 500_000, history_limit: 100, logs_probes: false }
     }
-}
-
-/// Reads a configuration file. The error has one line per problem.
-pub fn load(path: &std::path::Path) -> Result<Config, String> {
-    let text = probity_input::text::read_file(path, CONFIG_BYTES_MAX)
-        .map_err(|e| format!("cannot read {}: {e}", path.display()))?;
-    parse(&SourceFile { name: path.display().to_string(), text }).map_err(|problems| {
-        let lines: Vec<String> = problems.iter().map(Problem::to_string).collect();
-        lines.join("\n")
-    })
 }
 
 /// The exporter, with its current configuration and recent probes.
@@ -74,7 +79,7 @@ pub fn load(path: &std::path::Path) -> Result<Config, String> {
 pub struct Exporter {
     options: Options,
     context: Arc<ProbeContext>,
-    config: RwLock<Arc<Config>>,
+    config: RwLock<Arc<Loaded>>,
     reloaded: Mutex<ReloadStatus>,
     history: Mutex<History>,
     unknown_modules: AtomicU64,
@@ -95,7 +100,8 @@ fn now_s() -> f64 {
 impl Exporter {
     /// Creates an exporter and reads its configuration.
     pub fn new(options: Options, context: Arc<ProbeContext>) -> Result<Exporter, String> {
-        let config = load(&options.config_file)?;
+        let config = Loaded::read(&options.config_file)?;
+        config.log_problems();
         Ok(Exporter {
             history: Mutex::new(History::new(options.history_limit)),
             options,
@@ -109,7 +115,7 @@ impl Exporter {
 
     /// Reads the configuration again. If it has a problem, the old one stays active.
     pub fn reload(&self) -> Result<(), String> {
-        let loaded = load(&self.options.config_file);
+        let loaded = Loaded::read(&self.options.config_file);
         if let Ok(mut reloaded) = self.reloaded.lock() {
             reloaded.successful = loaded.is_ok();
             if loaded.is_ok() {
@@ -119,6 +125,7 @@ impl Exporter {
         let config = loaded.inspect_err(|e| {
             tracing::error!("could not reload the blackbox configuration, keeping the old one: {e}")
         })?;
+        config.log_problems();
         if let Ok(mut current) = self.config.write() {
             *current = Arc::new(config);
         }
@@ -127,40 +134,36 @@ impl Exporter {
         Ok(())
     }
 
-    fn config(&self) -> Arc<Config> {
+    /// Reloads the configuration if the file differs from it, or if the last reload failed.
+    fn reload_if_changed(&self) {
+        let is_same = config::read_text(&self.options.config_file)
+            .is_ok_and(|text| text == self.config().text);
+        if !is_same || !self.reloaded.lock().is_ok_and(|last| last.successful) {
+            // `reload` logs the error.
+            let _ = self.reload();
+        }
+    }
+
+    fn config(&self) -> Arc<Loaded> {
         self.config.read().map(|c| c.clone()).unwrap_or_default()
     }
 
-    async fn probe(&self, asked: &ProbeRequest<'_>) -> Record {
+    async fn probe(&self, loaded: &Loaded, asked: &ProbeRequest<'_>) -> Record {
         let started_at = SystemTime::now();
         let started_at_us =
             started_at.duration_since(UNIX_EPOCH).unwrap_or_default().as_micros() as i64;
-        let result = match module::build_check(self.context.secrets(), asked).await {
-            Ok(spec) => {
-                let check = format!("blackbox/{}", asked.name);
-                let hidden = module::secret_redactor(&asked.module.prober, &spec);
-                let info = RunInfo {
-                    check: &check,
-                    started_at_us,
-                    hidden: Some(&hidden),
-                    ..RunInfo::default()
-                };
-                kinds::run(&self.context, &spec, &info).await
-            }
-            Err(message) => {
-                RunResult { reason: Reason::ProberError, message, ..RunResult::default() }
-            }
-        };
-        let verdict = verdict::judge_run(&asked.module.prober, &result);
-        let metrics = metrics::render(asked, &result, &verdict);
+        let (result, findings) = probe::run(&self.context, loaded, asked, started_at_us).await;
+        if self.options.logs_probes {
+            log_probe(asked, &result);
+        }
+        let metrics = metrics::render(asked, &result, &findings);
         Record {
             id: 0,
             module: asked.name.to_owned(),
             target: asked.target.to_owned(),
             timeout_us: asked.timeout_us,
             started_at_us,
-            success: verdict.success,
-            why_not: verdict.why_not,
+            success: result.reason == Reason::Good,
             shown: asked.module.shown.clone(),
             metrics: metrics.into(),
             result,
@@ -204,4 +207,29 @@ pub async fn reload_on_hangup(exporter: Arc<Exporter>, stop: CancellationToken) 
         // `reload` has logged the error.
         let _ = tokio::task::spawn_blocking(move || exporter.reload()).await;
     }
+}
+
+/// Looks at the configuration file once per `interval`, and reloads it if it has changed.
+pub async fn reload_on_change(
+    exporter: Arc<Exporter>,
+    interval: Duration,
+    stop: CancellationToken,
+) {
+    while stop.run_until_cancelled(tokio::time::sleep(interval)).await.is_some() {
+        let exporter = exporter.clone();
+        let _ = tokio::task::spawn_blocking(move || exporter.reload_if_changed()).await;
+    }
+}
+
+fn log_probe(asked: &ProbeRequest<'_>, result: &RunResult) {
+    let (module, target) = (asked.name, asked.target);
+    let duration_seconds = result.duration.as_secs_f64();
+    if result.reason == Reason::Good {
+        tracing::debug!(target: PROBE_LOG, module, target, duration_seconds, "Probe succeeded");
+        return;
+    }
+    let (reason, err) = (result.reason.label(), result.message.as_str());
+    tracing::error!(
+        target: PROBE_LOG, module, target, duration_seconds, reason, err, "Probe failed"
+    );
 }

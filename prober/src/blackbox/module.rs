@@ -1,20 +1,24 @@
 //! Translates a module of `blackbox.yml` and a target into a check. Secrets of a module get
-//! temporary names, because checks refer to secrets by name.
+//! temporary names, because checks refer to secrets by name. The check has no dialogue and no rules
+//! for HTTP answers: `procedures` applies those.
 
+use base64::prelude::{BASE64_STANDARD, Engine};
+use bytes::Bytes;
 use probity_proto::v1::check_kind::Kind;
 use probity_proto::v1::*;
+use probity_resources::BODY_BYTES_DEFAULT;
 use probity_resources::blackbox::{
-    Authorization, Dns, Grpc, Http, Icmp, Ip, Module, OAuth2, Prober, QueryResponse, Secret,
-    Section, Tcp, Tls,
+    Authorization, Body, Dns, Grpc, Http, Icmp, Ip, Module, OAuth2, Prober, Secret, Section, Tcp,
+    Tls, Websocket,
 };
 use probity_rpc::redact::Redactor;
+use tokio::io::AsyncReadExt;
 
+use super::target;
 use crate::secret::Secrets;
 
-/// The redirect limit of blackbox_exporter, which is that of Go's HTTP client.
-const REDIRECTS_MAX: u32 = 10;
-/// The body size limit for modules without `body_size_limit`.
-const BODY_BYTES_MAX: u64 = 64 << 20;
+/// The limit for a WebSocket message, and for a body that a module without `body_size_limit` reads.
+pub(super) const BODY_BYTES_MAX: u64 = 64 << 20;
 /// Maximum size of a file with a secret or a body.
 const FILE_BYTES_MAX: u64 = 1 << 20;
 
@@ -36,16 +40,21 @@ pub(super) async fn build_check(
 ) -> Result<CheckSpec, String> {
     let (kind, ip, source) = match &asked.module.prober {
         Prober::Http(module) => (Kind::Http(http(secrets, module, asked).await?), module.ip, ""),
-        Prober::Tcp(module) => (
-            Kind::Tcp(tcp(secrets, module, asked).await?),
-            module.ip,
-            module.source_address.as_str(),
-        ),
-        Prober::Dns(module) => (
-            Kind::Dns(dns(secrets, module, asked).await?),
-            module.ip,
-            module.source_address.as_str(),
-        ),
+        Prober::Tcp(module) => {
+            let address = target::with_port_number(asked.target).await;
+            let check = tcp(secrets, module, address, asked.hostname).await?;
+            (Kind::Tcp(check), module.ip, module.source_address.as_str())
+        }
+        Prober::Unix(module) => {
+            (Kind::Tcp(tcp(secrets, module, asked.target.to_owned(), "").await?), module.ip, "")
+        }
+        Prober::Websocket(module) => {
+            (Kind::Websocket(websocket(secrets, module, asked).await?), module.ip, "")
+        }
+        Prober::Dns(module) => {
+            let check = dns(secrets, module, asked).await?;
+            (Kind::Dns(check), module.ip, module.source_address.as_str())
+        }
         Prober::Icmp(module) => {
             (Kind::Icmp(icmp(module, asked)), module.ip, module.source_address.as_str())
         }
@@ -64,24 +73,19 @@ pub(super) async fn build_check(
     })
 }
 
-/// Returns a redactor for a module in `blackbox.yml`. The redactor hides two kinds of secrets:
-///
-/// - the values of secret headers
-/// - a request body that comes from a file
-///
-/// Most secrets are looked up by name during a run, and are hidden automatically. These two kinds
-/// are copied into `spec` as plain text, so they need this redactor.
+/// Returns a redactor for the values of a module's secret headers, which `spec` has as plain text.
+/// Other secrets are looked up by name during a run, and are hidden automatically.
 pub(super) fn secret_redactor(module: &Prober, spec: &CheckSpec) -> Redactor {
     let redactor = Redactor::default();
-    let kind = spec.kind.as_ref().and_then(|k| k.kind.as_ref());
-    if let (Prober::Http(module), Some(Kind::Http(check))) = (module, kind) {
-        let secret = |name: &str| module.http_headers.iter().any(|(secret, _)| secret == name);
-        let headers = check.headers.iter().filter(|h| secret(&h.name));
-        headers.for_each(|h| redactor.add(&h.value));
-        if let Some(Secret::File(_)) = module.body {
-            redactor.add(&check.body);
+    let (secret, all) = match (module, spec.kind.as_ref().and_then(|k| k.kind.as_ref())) {
+        (Prober::Http(module), Some(Kind::Http(check))) => (&module.http_headers, &check.headers),
+        (Prober::Websocket(module), Some(Kind::Websocket(check))) => {
+            (&module.headers, &check.headers)
         }
-    }
+        _ => return redactor,
+    };
+    let is_secret = |h: &&Header| secret.iter().any(|(name, _)| name.eq_ignore_ascii_case(&h.name));
+    all.iter().filter(is_secret).for_each(|header| redactor.add(&header.value));
     redactor
 }
 
@@ -100,31 +104,46 @@ fn family(ip: Ip) -> AddressFamily {
 
 /// Reads a secret. The error names its file, never its content.
 async fn read_secret(secret: &Secret) -> Result<String, String> {
-    read_value(secret, |bytes| probity_input::text::decode(bytes).ok()).await
-}
-
-/// Reads a request body. It keeps a byte order mark.
-async fn read_body(body: &Secret) -> Result<String, String> {
-    read_value(body, |bytes| String::from_utf8(bytes).ok()).await
-}
-
-async fn read_value(
-    secret: &Secret,
-    decode: fn(Vec<u8>) -> Option<String>,
-) -> Result<String, String> {
-    let path = match secret {
-        Secret::Given(value) => return Ok(value.clone()),
-        Secret::File(path) => path,
-    };
-    let unreadable = |e: &dyn std::fmt::Display| format!("cannot read {path:?}: {e}");
-    let size = tokio::fs::metadata(path).await.map_err(|e| unreadable(&e.kind()))?.len();
-    if size > FILE_BYTES_MAX {
-        return Err(unreadable(&format!(
-            "it has {size} bytes, but at most {FILE_BYTES_MAX} are allowed"
-        )));
+    match secret {
+        Secret::Given(value) => Ok(value.clone()),
+        Secret::File(path) => probity_input::text::decode(read_file(path).await?)
+            .map_err(|_| format!("cannot read {path:?}: it is not valid UTF-8")),
     }
-    let bytes = tokio::fs::read(path).await.map_err(|e| unreadable(&e.kind()))?;
-    decode(bytes).ok_or_else(|| unreadable(&"it is not valid UTF-8"))
+}
+
+/// Reads a secret that may be missing, without the white space around it.
+async fn read_trimmed(secret: Option<&Secret>) -> Result<String, String> {
+    let Some(secret) = secret else { return Ok(String::new()) };
+    Ok(read_secret(secret).await?.trim().to_owned())
+}
+
+async fn read_file(path: &str) -> Result<Vec<u8>, String> {
+    let unreadable = |e: std::io::Error| format!("cannot read {path:?}: {}", e.kind());
+    let file = tokio::fs::File::open(path).await.map_err(unreadable)?;
+    let mut bytes = Vec::new();
+    file.take(FILE_BYTES_MAX + 1).read_to_end(&mut bytes).await.map_err(unreadable)?;
+    if bytes.len() as u64 > FILE_BYTES_MAX {
+        return Err(format!("cannot read {path:?}: it has more than {FILE_BYTES_MAX} bytes"));
+    }
+    Ok(bytes)
+}
+
+/// The body of a module's request.
+pub(super) async fn body(module: &Http) -> Result<Bytes, String> {
+    Ok(match &module.body {
+        Some(Body::Given(bytes)) => Bytes::copy_from_slice(bytes),
+        Some(Body::File(path)) => read_file(path).await?.into(),
+        None => Bytes::new(),
+    })
+}
+
+/// The TLS options for the server of OAuth tokens. Its default authority is that of the module.
+pub(super) async fn token_tls(secrets: &Secrets, module: &Http) -> Result<TlsOptions, String> {
+    let Some(Authorization::OAuth2(oauth2)) = &module.authorization else {
+        return Ok(TlsOptions::default());
+    };
+    let ca = oauth2.tls.ca.clone().or_else(|| module.tls.ca.clone());
+    tls(secrets, &Tls { ca, ..oauth2.tls.clone() }, "").await
 }
 
 /// Gives a secret of the module a temporary name, by which a run can read it. Returns an empty name
@@ -157,16 +176,6 @@ async fn tls(secrets: &Secrets, tls: &Tls, server_name: &str) -> Result<TlsOptio
     })
 }
 
-/// The URL of a target. Prepends `http://` unless the target starts with `http://` or `https://`.
-pub(super) fn url(target: &str) -> String {
-    let lower = target.to_ascii_lowercase();
-    if lower.starts_with("http://") || lower.starts_with("https://") {
-        target.to_owned()
-    } else {
-        format!("http://{target}")
-    }
-}
-
 async fn http(
     secrets: &Secrets,
     module: &Http,
@@ -175,30 +184,28 @@ async fn http(
     let headers = http_headers(module, asked).await?;
     let host = headers.iter().find(|h| h.name.eq_ignore_ascii_case("host"));
     let server_name = without_port(host.map_or("", |h| &h.value));
-    let max_body_bytes =
-        if module.body_size_limit == 0 { BODY_BYTES_MAX } else { module.body_size_limit };
-    let body = match &module.body {
-        Some(body) => read_body(body).await?,
-        None => String::new(),
+    let is_compressed = !module.compression.is_empty();
+    let max_body_bytes = match module.body_size_limit {
+        limit if limit > 0 && !is_compressed => Some(limit),
+        _ if is_compressed || module.has_body_patterns() || module.has_cel() => {
+            Some(BODY_BYTES_MAX.max(module.body_size_limit))
+        }
+        // The run only counts such a body.
+        _ => None,
     };
     Ok(HttpCheck {
-        url: url(asked.target),
+        url: target::http_url(asked.target, module.enable_http3),
         method: module.method.clone(),
-        body,
-        expect: Some(http_expect(module)),
+        expect: Some(HttpExpect {
+            // Every status passes here, because the metrics need the body of a wrong answer too.
+            status: vec![StatusRange { from: 100, to: 999 }],
+            body_max_bytes: max_body_bytes.unwrap_or(0),
+            ..HttpExpect::default()
+        }),
         tls: Some(tls(secrets, &module.tls, server_name).await?),
         headers,
-        follow_redirects: if module.follow_redirects { REDIRECTS_MAX } else { 0 },
-        max_body_bytes,
-        max_decompressed_bytes: max_body_bytes,
-        compression: Some(module.compression.clone())
-            .filter(|c| !c.is_empty() && c != "identity")
-            .into_iter()
-            .collect(),
-        proxy: match &module.proxy_url {
-            Some(url) => Some(proxy(secrets, &read_secret(url).await?)),
-            None => None,
-        },
+        max_body_bytes: max_body_bytes.unwrap_or(BODY_BYTES_DEFAULT),
+        max_decompressed_bytes: max_body_bytes.unwrap_or(BODY_BYTES_MAX),
         auth: match &module.authorization {
             Some(Authorization::OAuth2(oauth2)) => Some(HttpAuth {
                 auth: Some(http_auth::Auth::Oauth2(credentials(secrets, oauth2).await?)),
@@ -219,78 +226,45 @@ fn header(name: &str, value: &str) -> Header {
     Header { name: name.to_owned(), value: value.to_owned() }
 }
 
+/// A header whose name has the case that Go sends, as in `X-Api-Key`.
+fn go_header(name: &str, value: &str) -> Header {
+    let mut name = name.to_ascii_lowercase();
+    let starts: Vec<usize> = name.match_indices('-').map(|(at, _)| at + 1).chain([0]).collect();
+    for at in starts {
+        if let Some(first) = name.get_mut(at..=at) {
+            first.make_ascii_uppercase();
+        }
+    }
+    Header { name, value: value.to_owned() }
+}
+
 /// The headers of a request. If the module sets no `Host` header, the `hostname` parameter supplies
 /// it.
 async fn http_headers(module: &Http, asked: &ProbeRequest<'_>) -> Result<Vec<Header>, String> {
     let mut headers: Vec<Header> =
-        module.headers.iter().map(|(name, value)| header(name, value)).collect();
-    for (name, secret) in &module.http_headers {
-        headers.push(header(name, read_secret(secret).await?.trim()));
-    }
-    let has_host = headers.iter().any(|h| h.name.eq_ignore_ascii_case("host"));
-    if !has_host && !asked.hostname.is_empty() {
+        module.headers.iter().map(|(name, value)| go_header(name, value)).collect();
+    add_secret_headers(&mut headers, &module.http_headers, module.authorization.as_ref()).await?;
+    if !headers.iter().any(|h| h.name == "Host") && !asked.hostname.is_empty() {
         headers.push(header("Host", asked.hostname));
-    }
-    if let Some(value) = authorization(module).await? {
-        headers.push(header("Authorization", &value));
     }
     Ok(headers)
 }
 
-fn http_expect(module: &Http) -> HttpExpect {
-    use body_assertion::Assertion as Body;
-    use header_assertion::Assertion as Head;
-    let unwanted = module.fail_if_body_matches.iter().cloned().map(Body::NotMatches);
-    let wanted = module.fail_if_body_not_matches.iter().cloned().map(Body::Matches);
-    let body = unwanted
-        .chain(wanted)
-        .map(|assertion| BodyAssertion { assertion: Some(assertion) })
-        .collect();
-    let header = |name: &str, assertion| HeaderAssertion {
-        name: name.to_owned(),
-        assertion: Some(assertion),
-    };
-    let present = module
-        .fail_if_header_matches
-        .iter()
-        .filter(|m| !m.allow_missing)
-        .map(|m| header(&m.header, Head::Present(true)));
-    let unwanted = module
-        .fail_if_header_matches
-        .iter()
-        .map(|m| header(&m.header, Head::NotMatches(m.pattern.clone())));
-    let wanted = module.fail_if_header_not_matches.iter().map(|m| {
-        let pattern = m.pattern.clone();
-        let assertion =
-            if m.allow_missing { Head::MatchesIfPresent(pattern) } else { Head::Matches(pattern) };
-        header(&m.header, assertion)
-    });
-    HttpExpect {
-        // Every status passes here. The verdict checks it afterwards.
-        status: vec![StatusRange { from: 100, to: 999 }],
-        body,
-        headers: present.chain(unwanted).chain(wanted).collect(),
-        versions: module.valid_http_versions.clone(),
-        ..HttpExpect::default()
+/// Adds headers that can come from files. The credentials yield to a header `Authorization`.
+async fn add_secret_headers(
+    headers: &mut Vec<Header>,
+    secret: &[(String, Secret)],
+    credentials: Option<&Authorization>,
+) -> Result<(), String> {
+    for (name, value) in secret {
+        headers.push(go_header(name, &read_trimmed(Some(value)).await?));
     }
-}
-
-/// Parses the URL of a proxy, which may contain a user name and a password.
-fn proxy(secrets: &Secrets, url: &str) -> HttpProxy {
-    let (scheme, rest) = url.split_once("://").unwrap_or(("http", url));
-    let (user, address) = rest.rsplit_once('@').unwrap_or(("", rest));
-    let (name, password) = user.split_once(':').unwrap_or((user, ""));
-    let decoded =
-        |text: &str| percent_encoding::percent_decode_str(text).decode_utf8_lossy().into_owned();
-    HttpProxy {
-        url: format!("{scheme}://{address}"),
-        username: decoded(name),
-        password_secret_ref: if name.is_empty() {
-            String::new()
-        } else {
-            secrets.store_temporarily(&decoded(password))
-        },
+    if !headers.iter().any(|h| h.name == "Authorization")
+        && let Some(value) = authorization(credentials).await?
+    {
+        headers.push(header("Authorization", &value));
     }
+    Ok(())
 }
 
 async fn credentials(
@@ -321,24 +295,17 @@ fn without_port(host: &str) -> &str {
     }
 }
 
-async fn authorization(module: &Http) -> Result<Option<String>, String> {
-    use base64::Engine;
-    Ok(match &module.authorization {
+async fn authorization(credentials: Option<&Authorization>) -> Result<Option<String>, String> {
+    Ok(match credentials {
         // The run fetches the token.
         None | Some(Authorization::OAuth2(_)) => None,
         Some(Authorization::Basic { username, password }) => {
-            let password = match password {
-                Some(password) => read_secret(password).await?,
-                None => String::new(),
-            };
-            Some(format!(
-                "Basic {}",
-                base64::engine::general_purpose::STANDARD
-                    .encode(format!("{username}:{}", password.trim()))
-            ))
+            let username = read_trimmed(username.as_ref()).await?;
+            let password = read_trimmed(password.as_ref()).await?;
+            Some(format!("Basic {}", BASE64_STANDARD.encode(format!("{username}:{password}"))))
         }
         Some(Authorization::Scheme { scheme, credentials }) => {
-            Some(format!("{scheme} {}", read_secret(credentials).await?.trim()))
+            Some(format!("{scheme} {}", read_trimmed(Some(credentials)).await?))
         }
     })
 }
@@ -346,24 +313,32 @@ async fn authorization(module: &Http) -> Result<Option<String>, String> {
 async fn tcp(
     secrets: &Secrets,
     module: &Tcp,
-    asked: &ProbeRequest<'_>,
+    address: String,
+    server_name: &str,
 ) -> Result<TcpCheck, String> {
-    let step = |q: &QueryResponse| LineStep {
-        expect: q.expect.clone(),
-        send: q.send.clone(),
-        start_tls: q.starttls,
-        labels: q.labels.iter().map(|(name, value)| header(name, value)).collect(),
-    };
     let secure = module.tls || module.query_response.iter().any(|q| q.starttls);
-    Ok(TcpCheck {
-        address: asked.target.to_owned(),
-        tls: if secure {
-            Some(tls(secrets, &module.tls_config, asked.hostname).await?)
-        } else {
-            None
-        },
-        lines: module.query_response.iter().map(step).collect(),
-        ..TcpCheck::default()
+    let tls =
+        if secure { Some(tls(secrets, &module.tls_config, server_name).await?) } else { None };
+    Ok(TcpCheck { address, tls, ..TcpCheck::default() })
+}
+
+async fn websocket(
+    secrets: &Secrets,
+    module: &Websocket,
+    asked: &ProbeRequest<'_>,
+) -> Result<WebSocketCheck, String> {
+    let mut headers = Vec::new();
+    add_secret_headers(&mut headers, &module.headers, module.authorization.as_ref()).await?;
+    // These steps only tell the run that it must not repeat the dialogue.
+    let sent = module.query_response.iter().filter(|step| !step.send.is_empty());
+    let sent = sent.map(|step| web_socket_step::Step::SendBinary(step.send.clone()));
+    Ok(WebSocketCheck {
+        url: asked.target.to_owned(),
+        headers,
+        tls: Some(tls(secrets, &module.tls, "").await?),
+        dialogue: sent.map(|step| WebSocketStep { step: Some(step) }).collect(),
+        max_message_bytes: BODY_BYTES_MAX,
+        ..WebSocketCheck::default()
     })
 }
 
@@ -378,7 +353,7 @@ async fn dns(
         _ => DnsTransport::Udp,
     };
     Ok(DnsCheck {
-        server: asked.target.to_owned(),
+        server: target::with_port_number(asked.target).await,
         name: module.query_name.clone(),
         record_type: module.query_type.clone(),
         transport: transport as i32,
@@ -417,7 +392,7 @@ async fn grpc(
     asked: &ProbeRequest<'_>,
 ) -> Result<GrpcCheck, String> {
     Ok(GrpcCheck {
-        address: asked.target.to_owned(),
+        address: target::grpc_address(asked.target, module.tls),
         service: module.service.clone(),
         tls: if module.tls { Some(tls(secrets, &module.tls_config, "").await?) } else { None },
         metadata: module.metadata.iter().map(|(name, value)| header(name, value)).collect(),

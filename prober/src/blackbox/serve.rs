@@ -1,26 +1,20 @@
 //! Serves the HTTP paths of blackbox_exporter: `/probe`, `/logs`, `/config`, `/-/reload`,
 //! `/-/healthy` and the index page.
 
-use std::collections::HashMap;
+use std::borrow::Cow;
 use std::fmt::Write;
 use std::sync::Arc;
 
 use axum::Router;
-use axum::extract::{Extension, Query, Request, State};
+use axum::extract::{RawQuery, State};
 use axum::http::{HeaderMap, StatusCode, header};
-use axum::middleware::{self, Next};
 use axum::response::{Html, IntoResponse, Response};
 use axum::routing::{get, post};
-use futures_util::future::BoxFuture;
 use probity_resources::blackbox::{Module, Prober};
-use probity_server::connections::{Connections, Owner};
-use probity_server::listen::{Link, incoming};
-use probity_server::web;
-use tokio::net::TcpListener;
-use tokio_util::sync::CancellationToken;
 
 use super::Exporter;
 use super::module::ProbeRequest;
+use super::target;
 
 /// The header in which Prometheus sends its scrape time-out.
 const TIMEOUT_HEADER: &str = "x-prometheus-scrape-timeout-seconds";
@@ -39,31 +33,11 @@ pub fn router(exporter: Arc<Exporter>) -> Router {
     )
 }
 
-/// Serves all paths without authentication, as blackbox_exporter does. `connections` limits the
-/// number of connections.
-pub fn serve(
-    listener: TcpListener,
-    exporter: Arc<Exporter>,
-    connections: Arc<Connections>,
-    stop: CancellationToken,
-) -> BoxFuture<'static, ()> {
-    let router = router(exporter).layer(middleware::from_fn(keep_used));
-    web::serve(incoming(listener, None, connections, stop.clone()), router, stop)
-}
-
-/// Marks the request's connection as authenticated, although this server never asks for
-/// credentials. When the server has too many connections, it closes the unauthenticated ones first.
-/// So the mark protects connections that are in use.
-async fn keep_used(Extension(link): Extension<Link>, request: Request, next: Next) -> Response {
-    link.on_admitted(|| Owner::Anybody);
-    next.run(request).await
-}
-
 /// Returns the exporter's HTTP routes, without `/metrics`. A prober adds these routes to its own
 /// HTTP server, which already has `/metrics`.
 pub(crate) fn probe_router(exporter: Arc<Exporter>) -> Router {
     Router::new()
-        .route("/probe", get(probe))
+        .route("/probe", get(probe).post(probe))
         .route("/logs", get(logs))
         .route("/config", get(config))
         .route("/-/reload", post(reload).put(reload).fallback(only_post))
@@ -72,17 +46,22 @@ pub(crate) fn probe_router(exporter: Arc<Exporter>) -> Router {
         .with_state(exporter)
 }
 
-type Parameters = Query<HashMap<String, String>>;
+/// The value of a query parameter, or the empty text. As in Go, the first of several counts.
+fn parameter<'q>(query: &'q Option<String>, name: &str) -> Cow<'q, str> {
+    let mut pairs = url::form_urlencoded::parse(query.as_deref().unwrap_or_default().as_bytes());
+    pairs.find(|(key, _)| key == name).map(|(_, value)| value).unwrap_or_default()
+}
 
 async fn probe(
     State(exporter): State<Arc<Exporter>>,
-    Query(parameters): Parameters,
+    RawQuery(query): RawQuery,
     headers: HeaderMap,
 ) -> Response {
-    let text = |name: &str| parameters.get(name).map_or("", String::as_str);
-    let name = if text("module").is_empty() { "http_2xx" } else { text("module") };
-    let config = exporter.config();
-    let Some(module) = config.modules.get(name) else {
+    let text = |name: &str| parameter(&query, name);
+    let (name, hostname) = (text("module"), text("hostname"));
+    let (name, hostname) = (if name.is_empty() { "http_2xx" } else { &name }, &*hostname);
+    let loaded = exporter.config();
+    let Some(module) = loaded.config.modules.get(name) else {
         exporter.count_unknown();
         return (StatusCode::BAD_REQUEST, format!("Unknown module {name:?}\n")).into_response();
     };
@@ -94,11 +73,10 @@ async fn probe(
         Ok(timeout_us) => timeout_us,
         Err(message) => return (StatusCode::INTERNAL_SERVER_ERROR, message).into_response(),
     };
-    let target = target(text("target"));
+    let target = target::decoded(&text("target"));
     if target.is_empty() {
         return (StatusCode::BAD_REQUEST, "Target parameter is missing\n").into_response();
     }
-    let hostname = text("hostname");
     if let Some(message) = host_conflict(module, hostname) {
         return (StatusCode::BAD_REQUEST, message).into_response();
     }
@@ -106,7 +84,7 @@ async fn probe(
         return (StatusCode::SERVICE_UNAVAILABLE, "too many concurrent probes\n").into_response();
     };
     let asked = ProbeRequest { name, module, target: &target, hostname, timeout_us };
-    let record = exporter.remember(exporter.probe(&asked).await);
+    let record = exporter.remember(exporter.probe(&loaded, &asked).await);
     if text("debug") == "true" {
         return ([(header::CONTENT_TYPE, "text/plain")], record.report()).into_response();
     }
@@ -122,7 +100,7 @@ fn timeout_us(module: &Module, header: Option<&[u8]>, offset_us: u64) -> Result<
         )
     };
     let seconds = match header {
-        None => 0.0,
+        None | Some([]) => 0.0,
         Some(bytes) => {
             let text = String::from_utf8_lossy(bytes);
             text.parse::<f64>()
@@ -142,17 +120,6 @@ fn timeout_us(module: &Module, header: Option<&[u8]>, offset_us: u64) -> Result<
     })
 }
 
-/// Returns the target that a `/probe` request asks for. If the client has percent-encoded a URL
-/// twice, the value still looks like `http%3A%2F%2F...`, and is decoded once more. Any other value
-/// stays unchanged, including a `+` in it.
-fn target(given: &str) -> String {
-    let lower = given.to_ascii_lowercase();
-    if !lower.starts_with("http%3a%2f%2f") && !lower.starts_with("https%3a%2f%2f") {
-        return given.to_owned();
-    }
-    percent_encoding::percent_decode_str(given).decode_utf8_lossy().into_owned()
-}
-
 fn host_conflict(module: &Module, hostname: &str) -> Option<String> {
     let Prober::Http(http) = &module.prober else { return None };
     let (_, host) = http.headers.iter().find(|(name, _)| name.eq_ignore_ascii_case("host"))?;
@@ -164,22 +131,17 @@ fn host_conflict(module: &Module, hostname: &str) -> Option<String> {
     })
 }
 
-async fn logs(State(exporter): State<Arc<Exporter>>, Query(parameters): Parameters) -> Response {
+async fn logs(State(exporter): State<Arc<Exporter>>, RawQuery(query): RawQuery) -> Response {
     let plain = [(header::CONTENT_TYPE, "text/plain")];
     let not_found = |what: &'static str| (StatusCode::NOT_FOUND, what).into_response();
     let Ok(history) = exporter.history.lock() else { return not_found("no history\n") };
-    let found = match parameters.get("id") {
-        Some(id) => match id.parse() {
-            Ok(id) => history.by_id(id),
-            Err(_) => return (StatusCode::BAD_REQUEST, "Invalid probe id\n").into_response(),
-        },
-        None => {
-            let text = |name: &str| parameters.get(name).map_or("", String::as_str);
-            if text("target").is_empty() || text("module").is_empty() {
-                return (StatusCode::BAD_REQUEST, "want the parameter id, or target and module\n")
-                    .into_response();
-            }
-            history.newest(text("module"), text("target"))
+    let [id, target, module] = ["id", "target", "module"].map(|name| parameter(&query, name));
+    let found = match (id.parse(), target.is_empty()) {
+        (Ok(id), true) if module.is_empty() => history.by_id(id),
+        (Err(_), false) => history.newest(&module, &target),
+        _ => {
+            let expected = "expected the parameter id, or target with an optional module\n";
+            return (StatusCode::BAD_REQUEST, expected).into_response();
         }
     };
     drop(history);
@@ -192,6 +154,7 @@ async fn logs(State(exporter): State<Arc<Exporter>>, Query(parameters): Paramete
 async fn config(State(exporter): State<Arc<Exporter>>) -> Response {
     let config = exporter.config();
     let modules: serde_json::Map<_, _> = config
+        .config
         .modules
         .iter()
         .map(|(name, m)| (name.clone(), serde_json::Value::clone(&m.shown)))
@@ -257,7 +220,7 @@ pub(crate) fn fuzz(bytes: &[u8]) {
         http_2xx: {prober: http, http: {headers: {Host: a.test}}}\n  plain: {prober: http}\n  \
         tcp: {prober: tcp, tcp: {tls: true}}\n  \
         icmp: {prober: icmp}\n  dns: {prober: dns, dns: {query_name: a.test}}\n  \
-        grpc: {prober: grpc, timeout: 5s}\n";
+        grpc: {prober: grpc, timeout: 5s}\n  unix: {prober: unix}\n  ws: {prober: websocket}\n";
     thread_local! {
         static RIG: (blackbox::Config, tokio::runtime::Runtime) = {
             let file = SourceFile { name: "blackbox.yml".to_owned(), text: MODULES.to_owned() };
@@ -269,12 +232,9 @@ pub(crate) fn fuzz(bytes: &[u8]) {
         .iter()
         .position(|b| *b == b'\n')
         .map_or((&b""[..], bytes), |at| (&bytes[..at], &bytes[at + 1..]));
-    let Ok(uri) = format!("/probe?{}", String::from_utf8_lossy(query)).parse() else { return };
-    let Ok(Query(parameters)) = Query::<HashMap<String, String>>::try_from_uri(&uri) else {
-        return;
-    };
-    let text = |name: &str| parameters.get(name).map_or("", String::as_str);
-    let (target, hostname) = (target(text("target")), text("hostname"));
+    let query = Some(String::from_utf8_lossy(query).into_owned());
+    let target = target::decoded(&parameter(&query, "target"));
+    let hostname = &*parameter(&query, "hostname");
     let secrets = crate::secret::Secrets::new(None, false, std::collections::BTreeMap::new());
     RIG.with(|(config, runtime)| {
         for (name, module) in &config.modules {
@@ -297,12 +257,15 @@ mod tests {
             timeout_us,
             prober: Prober::Tcp(Box::default()),
             shown: Arc::default(),
+            place: Default::default(),
+            problems: Vec::new(),
         };
         for (own, header, offset_us, us) in [
             (0, None, 500_000, 119_500_000),
             (0, Some("10"), 500_000, 9_500_000),
             (5_000_000, Some("10"), 500_000, 5_000_000),
             (15_000_000, Some("10.5"), 500_000, 10_000_000),
+            (0, Some(""), 0, 120_000_000),
             (0, Some("0"), 0, 120_000_000),
             (0, Some("0.3"), 500_000, 300_000),
             (5_000_000, Some("0.3"), 500_000, 300_000),
@@ -313,20 +276,8 @@ mod tests {
                 "{own} {header:?}"
             );
         }
-        for wrong in ["x", "-1", "NaN", "inf", ""] {
+        for wrong in ["x", "-1", "NaN", "inf"] {
             assert!(timeout_us(&module(0), Some(wrong.as_bytes()), 0).is_err(), "{wrong}");
-        }
-    }
-
-    #[test]
-    fn only_a_doubly_encoded_url_is_decoded() {
-        for (given, wanted) in [
-            ("a+b", "a+b"),
-            ("http://x/a%20b", "http://x/a%20b"),
-            ("http%3A%2F%2Fx%2Fa%20b", "http://x/a b"),
-            ("https%3a%2f%2fx%2", "https://x%2"),
-        ] {
-            assert_eq!(target(given), wanted);
         }
     }
 

@@ -53,3 +53,13 @@ pub fn redirect(bytes: &[u8]) {
 pub fn blackbox_query(bytes: &[u8]) {
     crate::blackbox::fuzz(bytes);
 }
+
+/// Fuzzes the exporter's web configuration, `no_proxy`, and the templates of `query_response`.
+pub fn blackbox_texts(bytes: &[u8]) {
+    crate::blackbox::fuzz_texts(bytes);
+}
+
+/// Fuzzes the CEL expressions of blackbox modules.
+pub fn blackbox_cel(bytes: &[u8]) {
+    crate::blackbox::fuzz_cel(bytes);
+}

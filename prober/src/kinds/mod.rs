@@ -9,7 +9,7 @@ pub(crate) mod http;
 pub(crate) mod icmp;
 mod tcp;
 mod udp;
-mod websocket;
+pub(crate) mod websocket;
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -28,12 +28,11 @@ pub use crate::run::body_budget::BODIES_BYTES_MAX;
 use crate::run::phases::Phases;
 use crate::run::stalls::Stalls;
 use crate::run::work::OwnWork;
-use crate::run::{Attempt, Failure, oddities, outcome_rules};
+use crate::run::{Attempt, Failure, Procedure, oddities, outcome_rules};
 pub use crate::run::{ContextConfig, ProbeContext, RunInfo, RunResult};
 use crate::tls::{Effects, Fallback};
 pub(crate) use grpc::CODES as GRPC_CODES;
 pub use icmp::Hop;
-pub(crate) use tcp::line_dialogue::LABELS_FACT;
 
 /// Like [`run`], for other crates. Boxing the future keeps those crates from compiling the code of
 /// all probe kinds again.
@@ -47,6 +46,16 @@ pub fn run_boxed<'a>(
 
 /// Runs a check once, with its retries and within its time-out.
 pub async fn run(context: &ProbeContext, spec: &CheckSpec, info: &RunInfo<'_>) -> RunResult {
+    run_with(context, spec, info, None).await
+}
+
+/// Like [`run`]. A `procedure` does the work of each attempt, in place of the check's kind.
+pub(crate) async fn run_with(
+    context: &ProbeContext,
+    spec: &CheckSpec,
+    info: &RunInfo<'_>,
+    procedure: Option<&dyn Procedure>,
+) -> RunResult {
     let ids = SpanIds::root();
     let share_sampled = sampled(ids.trace, info.trace_ppm);
     let start = Instant::now();
@@ -56,6 +65,7 @@ pub async fn run(context: &ProbeContext, spec: &CheckSpec, info: &RunInfo<'_>) -
         namespace: CheckName::parse(info.check).map_or("", |c| c.namespace),
         hidden: info.hidden,
         span: (ids, share_sampled),
+        procedure,
     };
     let mut failed: Vec<RunResult> = Vec::new();
     let mut result = loop {
@@ -116,6 +126,7 @@ struct RunScope<'r> {
     namespace: &'r str,
     hidden: Option<&'r Redactor>,
     span: (SpanIds, bool),
+    procedure: Option<&'r dyn Procedure>,
 }
 
 /// Tests the target once, without retries. If the probe asks for both IPv6 and IPv4, this function
@@ -184,7 +195,7 @@ async fn attempt(
         span: scope.span,
     };
     let kind = spec.kind.as_ref().and_then(|k| k.kind.as_ref());
-    let work = run_kind(&mut attempt, kind, &spec.fail_on);
+    let work = run_kind(&mut attempt, kind, scope.procedure, &spec.fail_on);
     let mut outcome = match stalls.watch(deadline, work).await {
         Some(outcome) => outcome,
         None => Err(attempt
@@ -213,12 +224,16 @@ async fn attempt(
 async fn run_kind(
     attempt: &mut Attempt<'_>,
     kind: Option<&Kind>,
+    procedure: Option<&dyn Procedure>,
     fail_on: &[String],
 ) -> Result<(), Failure> {
     oddities::check_known(fail_on)?;
     let mut tries = attempt.begin_tries(kind.map_or(Effects::None, effects));
     loop {
-        let outcome = try_kind(attempt, kind).await;
+        let outcome = match procedure {
+            Some(procedure) => procedure.run(attempt).await,
+            None => try_kind(attempt, kind).await,
+        };
         if let Some(outcome) = tries.conclude(attempt, outcome) {
             return outcome.and_then(|()| oddities::apply_fail_on(fail_on, &attempt.oddities));
         }

@@ -8,7 +8,6 @@ use http::header::{self, HeaderName, HeaderValue};
 use http::{HeaderMap, Request, Response, StatusCode, Uri};
 use probity_proto::v1::web_socket_step::Step;
 use probity_proto::v1::{Reason, TlsOptions, WebSocketCheck};
-use tokio::io::{AsyncRead, AsyncWrite};
 use tokio_tungstenite::WebSocketStream;
 use tokio_tungstenite::tungstenite::error::{CapacityError, ProtocolError};
 use tokio_tungstenite::tungstenite::handshake::client::generate_key;
@@ -18,7 +17,7 @@ use tokio_tungstenite::tungstenite::{Error, Message};
 
 use super::http::http1::{self, has_option, list_items};
 use super::http::url::{self, Endpoint};
-use crate::net;
+use crate::net::{self, TcpConnection};
 use crate::run::body_budget::Metered;
 use crate::run::failure::check_header_count;
 use crate::run::{Attempt, Failure};
@@ -34,7 +33,46 @@ const CONTROL_HEADER_BYTES: usize = 2;
 /// How many bytes of an unexpected message are quoted in the run's facts.
 const QUOTE_BYTES_MAX: usize = 80;
 
+type Socket = WebSocketStream<Metered<TcpConnection>>;
+
+/// A connection after its handshake.
+pub(crate) struct Opened {
+    pub(crate) socket: Socket,
+    /// The subprotocols that the request offered.
+    offered: Option<HeaderValue>,
+    /// The headers of the answer.
+    headers: HeaderMap,
+}
+
 pub(crate) async fn run(attempt: &mut Attempt<'_>, check: &WebSocketCheck) -> Result<(), Failure> {
+    let Opened { mut socket, offered, headers } = open(attempt, check).await?;
+    check_subprotocol(attempt, offered.as_ref(), &headers)?;
+    for step in check.dialogue.iter().filter_map(|s| s.step.as_ref()) {
+        match step {
+            Step::Send(text) => socket.send(Message::text(text)).await.map_err(|e| failure(&e))?,
+            Step::SendBinary(bytes) => {
+                socket.send(Message::binary(bytes.clone())).await.map_err(|e| failure(&e))?
+            }
+            Step::Ping(_) => {
+                socket.send(Message::Ping(PING.into())).await.map_err(|e| failure(&e))?;
+                while !matches!(
+                    next_message(&mut socket).await?,
+                    Message::Pong(data) if data[..] == *PING
+                ) {}
+            }
+            Step::Expect(pattern) => expect(attempt, &mut socket, pattern).await?,
+        }
+    }
+    // Close the connection properly. The result does not matter.
+    let _ = socket.close(None).await;
+    Ok(())
+}
+
+/// Connects to the server, and upgrades the connection.
+pub(crate) async fn open(
+    attempt: &mut Attempt<'_>,
+    check: &WebSocketCheck,
+) -> Result<Opened, Failure> {
     let wrong = |what: &str| Failure::new(Reason::Unsupported, format!("{:?} {what}", check.url));
     let uri = url::parse(&check.url).map_err(|why| wrong(&format!("is not a URL: {why}")))?;
     if !matches!(uri.scheme_str(), Some("ws" | "wss")) {
@@ -49,9 +87,9 @@ pub(crate) async fn run(attempt: &mut Attempt<'_>, check: &WebSocketCheck) -> Re
         let stream = attempt
             .tls(stream, &endpoint.name(), check.tls.as_ref().unwrap_or(&default), &[b"http/1.1"])
             .await?;
-        run_dialogue(attempt, check, stream, request).await
+        upgrade(attempt, check, TcpConnection::Tls(Box::new(stream)), request).await
     } else {
-        run_dialogue(attempt, check, stream, request).await
+        upgrade(attempt, check, TcpConnection::Plain(stream), request).await
     }
 }
 
@@ -96,12 +134,12 @@ async fn request(
     Ok(request)
 }
 
-async fn run_dialogue(
+async fn upgrade(
     attempt: &mut Attempt<'_>,
     check: &WebSocketCheck,
-    stream: impl AsyncRead + AsyncWrite + Unpin,
+    stream: TcpConnection,
     request: Request<Bytes>,
-) -> Result<(), Failure> {
+) -> Result<Opened, Failure> {
     attempt.phases.begin("first_byte");
     let key = request.headers().get(header::SEC_WEBSOCKET_KEY).map(HeaderValue::as_bytes);
     let accept_key = derive_accept_key(key.unwrap_or_default());
@@ -111,8 +149,8 @@ async fn run_dialogue(
     let offered = request.headers().get(header::SEC_WEBSOCKET_PROTOCOL).cloned();
     let mut connection = http1::Connection::new(stream);
     let response = connection.send(attempt, request, &spellings).await?;
+    attempt.fact("http.response.status_code", response.status().as_str());
     check_upgrade(&response, &accept_key)?;
-    check_subprotocol(attempt, offered.as_ref(), response.headers())?;
     let (stream, received) = connection.into_upgraded();
     let bound = usize::try_from(check.max_message_bytes).ok();
     let config = WebSocketConfig::default()
@@ -120,28 +158,10 @@ async fn run_dialogue(
         .max_frame_size(bound)
         .read_buffer_size(READ_BYTES);
     let stream = Metered::new(stream, attempt.context.bodies.new_reservation());
-    let mut socket =
+    let socket =
         WebSocketStream::from_partially_read(stream, received, Role::Client, Some(config)).await;
     attempt.phases.begin("transfer");
-    for step in check.dialogue.iter().filter_map(|s| s.step.as_ref()) {
-        match step {
-            Step::Send(text) => socket.send(Message::text(text)).await.map_err(|e| failure(&e))?,
-            Step::SendBinary(bytes) => {
-                socket.send(Message::binary(bytes.clone())).await.map_err(|e| failure(&e))?
-            }
-            Step::Ping(_) => {
-                socket.send(Message::Ping(PING.into())).await.map_err(|e| failure(&e))?;
-                while !matches!(
-                    next_message(&mut socket).await?,
-                    Message::Pong(data) if data[..] == *PING
-                ) {}
-            }
-            Step::Expect(pattern) => expect(attempt, &mut socket, pattern).await?,
-        }
-    }
-    // Close the connection properly. The result does not matter.
-    let _ = socket.close(None).await;
-    Ok(())
+    Ok(Opened { socket, offered, headers: response.into_parts().0.headers })
 }
 
 /// Checks that the server has switched to WebSocket (RFC 6455, section 4.1).
@@ -188,17 +208,13 @@ fn check_subprotocol(
 
 async fn expect(
     attempt: &mut Attempt<'_>,
-    socket: &mut WebSocketStream<Metered<impl AsyncRead + AsyncWrite + Unpin>>,
+    socket: &mut Socket,
     pattern: &str,
 ) -> Result<(), Failure> {
     let expected = attempt.context.patterns.regex(pattern)?;
     let mut mismatches = 0u64;
     loop {
-        let message = next_message(socket).await?;
-        if !matches!(message, Message::Text(_) | Message::Binary(_)) {
-            continue;
-        }
-        let bytes = message.into_data();
+        let bytes = next_data(socket).await?;
         if expected.is_match(&bytes) {
             return Ok(());
         }
@@ -210,9 +226,17 @@ async fn expect(
     }
 }
 
-async fn next_message(
-    socket: &mut WebSocketStream<Metered<impl AsyncRead + AsyncWrite + Unpin>>,
-) -> Result<Message, Failure> {
+/// Reads the next text or binary message.
+pub(crate) async fn next_data(socket: &mut Socket) -> Result<Bytes, Failure> {
+    loop {
+        let message = next_message(socket).await?;
+        if matches!(message, Message::Text(_) | Message::Binary(_)) {
+            return Ok(message.into_data());
+        }
+    }
+}
+
+async fn next_message(socket: &mut Socket) -> Result<Message, Failure> {
     let heard = socket.next().await;
     let connection = socket.get_mut();
     match &heard {
@@ -241,7 +265,7 @@ async fn next_message(
     }
 }
 
-fn failure(error: &Error) -> Failure {
+pub(crate) fn failure(error: &Error) -> Failure {
     let reason = match error {
         Error::Io(e) => net::io_reason(e, Reason::ConnectionReset),
         Error::ConnectionClosed

@@ -14,7 +14,7 @@ use std::net::IpAddr;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use probity_dns::Host;
-use probity_proto::v1::{HttpProxy, Reason};
+use probity_proto::v1::{Header, HttpProxy, Reason};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
@@ -24,16 +24,31 @@ use crate::run::{Attempt, Failure};
 /// Size limit of the proxy's answer to CONNECT.
 const HEAD_BYTES_MAX: usize = 16 * 1024;
 
+/// Options of blackbox modules for the way from a proxy to the target.
+#[derive(Debug, Default)]
+pub(crate) struct Tunnel {
+    /// The proxy gets this address in place of the target's name.
+    pub(crate) address: Option<IpAddr>,
+    /// Valid headers for the CONNECT request.
+    pub(crate) headers: Vec<Header>,
+}
+
+impl Tunnel {
+    pub(crate) fn host(&self) -> Option<String> {
+        self.address.map(|ip| if ip.is_ipv6() { format!("[{ip}]") } else { ip.to_string() })
+    }
+}
+
 /// Connects to the target through the proxy.
 ///
-/// With an HTTP proxy, `tunnel` can be false. The returned connection then ends at the proxy. The
-/// caller must put the target's whole URL into each request, so that the proxy can forward it.
+/// With an HTTP proxy, `tunnel` has the further headers of CONNECT. If it is `None`, the connection
+/// ends at the proxy. The caller must then put the target's whole URL into each request.
 pub(crate) async fn connect(
     attempt: &mut Attempt<'_>,
     proxy: &HttpProxy,
     host: &str,
     port: u16,
-    tunnel: bool,
+    tunnel: Option<&[Header]>,
 ) -> Result<TcpStream, Failure> {
     // The proxy resolves names. Only addresses and localhost can be checked against the address
     // policy here.
@@ -102,13 +117,12 @@ async fn connect_by_http(
     address: &str,
     host: &Host<'_>,
     port: u16,
-    tunnel: bool,
+    tunnel: Option<&[Header]>,
     password: &str,
 ) -> Result<TcpStream, Failure> {
     let mut stream = connect_to_proxy(attempt, address).await?;
-    if !tunnel {
-        return Ok(stream);
-    }
+    let Some(headers) = tunnel else { return Ok(stream) };
+    let further: String = headers.iter().map(|h| format!("{}: {}\r\n", h.name, h.value)).collect();
     let auth = if proxy.username.is_empty() {
         String::new()
     } else {
@@ -118,7 +132,7 @@ async fn connect_by_http(
         )
     };
     let target = host.with_port(port);
-    let request = format!("CONNECT {target} HTTP/1.1\r\nHost: {target}\r\n{auth}\r\n");
+    let request = format!("CONNECT {target} HTTP/1.1\r\nHost: {target}\r\n{auth}{further}\r\n");
     stream.write_all(request.as_bytes()).await.map_err(io_error)?;
     let mut head = Vec::new();
     while !head.ends_with(b"\r\n\r\n") {

@@ -31,14 +31,18 @@ pub(crate) async fn start_exporter() -> TestExporter {
 }
 
 pub(crate) async fn start_exporter_with(text: &str) -> TestExporter {
+    start_exporter_under(AddressPolicy::Anywhere, text).await
+}
+
+pub(crate) async fn start_exporter_under(
+    address_policy: AddressPolicy,
+    text: &str,
+) -> TestExporter {
     let _ = rustls::crypto::ring::default_provider().install_default();
     let dir = tempfile::tempdir().expect("a directory");
     let config = dir.path().join("blackbox.yml");
     std::fs::write(&config, text).expect("it can be written");
-    let context = ProbeContext::new(ContextConfig {
-        address_policy: AddressPolicy::Anywhere,
-        ..ContextConfig::default()
-    });
+    let context = ProbeContext::new(ContextConfig { address_policy, ..ContextConfig::default() });
     let exporter = Exporter::new(Options::new(config.clone()), Arc::new(context))
         .expect("the configuration is fine");
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
@@ -134,5 +138,25 @@ pub(crate) async fn start_banner_server() -> SocketAddr {
 pub(crate) fn assert_lines(text: &str, expected: &[&str]) {
     for line in expected {
         assert!(text.lines().any(|l| l == *line), "{line} is not in\n{text}");
+    }
+}
+
+/// Probes each target with a module of its own. A case has the module's options, the target, and
+/// the expected series without `probe_`, as in `success 1, no ip_`.
+pub(crate) async fn assert_probes(prober: &str, cases: &[(&str, String, &str)]) {
+    let module = |(i, (options, ..)): (usize, &(&str, String, &str))| {
+        format!("  m{i}: {{prober: {prober}, timeout: 60s, {prober}: {{{options}}}}}\n")
+    };
+    let modules: String = cases.iter().enumerate().map(module).collect();
+    let served = start_exporter_with(&format!("modules:\n{modules}")).await;
+    for (i, (options, target, expected)) in cases.iter().enumerate() {
+        let report = served.probe(&format!("m{i}&debug=true"), target).await;
+        for series in expected.split(", ") {
+            let holds = match series.strip_prefix("no ") {
+                Some(absent) => !report.contains(&format!("\nprobe_{absent}")),
+                None => report.contains(&format!("\nprobe_{series}\n")),
+            };
+            assert!(holds, "{options} on {target}: expected {series} in\n{report}");
+        }
     }
 }

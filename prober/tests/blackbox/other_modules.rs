@@ -161,16 +161,16 @@ async fn dns_validation_matches_whole_records() {
     let cases = [
         ("fail_if_matches_regexp", r"A\t10\.0\.0\.2$", 0),
         ("fail_if_matches_regexp", "192", 1),
-        ("fail_if_all_match_regexp", r"A\t10\.", 0),
-        ("fail_if_all_match_regexp", r"0\.2$", 1),
-        ("fail_if_not_matches_regexp", r"^shop\.example\.\t300\tIN\tA\t10", 1),
+        ("fail_if_all_match_regexp", r"A\t10\.", 1),
+        ("fail_if_all_match_regexp", r"0\.2$", 0),
+        ("fail_if_not_matches_regexp", r"^Shop\.example\.\t300\tIN\tA\t10", 1),
         ("fail_if_not_matches_regexp", r"0\.2$", 0),
         ("fail_if_none_matches_regexp", r"0\.2$", 1),
         ("fail_if_none_matches_regexp", "192", 0),
     ];
     let module = |(i, (key, pattern, _)): (usize, &(&str, &str, u8))| {
         format!(
-            "  m{i}: {{prober: dns, dns: {{query_name: shop.example, query_type: A, \
+            "  m{i}: {{prober: dns, dns: {{query_name: Shop.example, query_type: A, \
              validate_answer_rrs: {{{key}: ['{pattern}']}}}}}}\n"
         )
     };

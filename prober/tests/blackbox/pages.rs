@@ -1,6 +1,6 @@
 //! Tests of the exporter's web pages, its error responses, and the loading of its configuration.
 
-use super::exporter::{assert_lines, start_exporter, start_shop};
+use super::exporter::{assert_lines, start_exporter, start_exporter_with, start_shop};
 
 #[tokio::test]
 async fn invalid_requests_get_an_error_status() {
@@ -12,6 +12,9 @@ async fn invalid_requests_get_an_error_status() {
         ("/probe?module=http_2xx&target=x", "x-prometheus-scrape-timeout-seconds: soon\r\n", 500),
         ("/logs", "", 400),
         ("/logs?id=x", "", 400),
+        ("/logs?id=7&target=x", "", 400),
+        ("/logs?target=x", "", 404),
+        ("/probe?module=host&module=nope", "", 400),
         ("/logs?id=7", "", 404),
         ("/-/reload", "", 405),
         ("/-/healthy", "", 200),
@@ -70,4 +73,20 @@ async fn invalid_configuration_is_not_loaded() {
     assert_eq!(served.request("POST", "/-/reload", "").await.0, 200);
     assert_lines(&served.probe("other", &shop).await, &["probe_success 1"]);
     assert_eq!(served.request("GET", "/probe?module=http_2xx&target=x", "").await.0, 400);
+}
+
+#[tokio::test]
+async fn module_that_cannot_run_fails_alone_and_says_why() {
+    let text = "modules:\n  fine: {prober: http}\n  \
+        late: {prober: http, http: {fail_if_body_json_matches_cel: duration(body.t) == null}}\n";
+    let (served, shop) = (start_exporter_with(text).await, start_shop().await.to_string());
+    assert_lines(&served.probe("fine", &shop).await, &["probe_success 1"]);
+    let report = served.probe("late&debug=true", &shop).await;
+    assert_lines(&report, &["probe_success 0"]);
+    let why = "3:62: modules.late.http.fail_if_body_json_matches_cel: the CEL function duration";
+    assert!(report.contains(why), "{report}");
+
+    std::fs::write(&served.config, text.replace("duration(body.t)", "bdy")).expect("a file");
+    let (status, why) = served.request("POST", "/-/reload", "").await;
+    assert!(status == 500 && why.contains("unknown CEL variable \"bdy\""), "{status} {why}");
 }

@@ -3,6 +3,7 @@
 use std::fmt;
 use std::sync::Arc;
 
+use base64::prelude::{BASE64_STANDARD, Engine};
 use serde::{Serialize, Serializer};
 use smallvec::SmallVec;
 
@@ -34,6 +35,21 @@ pub enum Value {
     Sequence(Vec<Node>),
     /// Entries in the order written, then those of merge keys. Keys are unique.
     Mapping(Vec<Entry>),
+}
+
+/// Bytes that are not UTF-8 are a mapping from this key to their base64 form. So a reader that
+/// expects text refuses them.
+const BINARY_KEY: &str = "!!binary";
+
+impl Value {
+    pub(crate) fn binary(base64: String, place: Place) -> Value {
+        let encoded = Node::new(Value::Scalar(base64, true), place);
+        Value::Mapping(vec![(BINARY_KEY.to_owned(), place, encoded)])
+    }
+}
+
+pub(crate) fn decode_base64(text: &str) -> Option<Vec<u8>> {
+    BASE64_STANDARD.decode(text.split_whitespace().collect::<String>()).ok()
 }
 
 /// The error for a text that is not valid YAML, is too large, or does not have the expected form.
@@ -76,6 +92,7 @@ impl Node {
             Value::Scalar(..) if self.is_blank() => "empty",
             Value::Scalar(..) => "a single value",
             Value::Sequence(_) => "a list",
+            Value::Mapping(_) if self.get(BINARY_KEY).is_some() => "binary data",
             Value::Mapping(_) => "a mapping",
         }
     }
@@ -101,6 +118,14 @@ impl Node {
     pub fn text(&self) -> Option<&str> {
         let Value::Scalar(text, _) = &*self.value else { return None };
         Some(if self.is_blank() { "" } else { text })
+    }
+
+    /// The bytes of a scalar, or of a `!!binary` value.
+    pub fn bytes(&self) -> Option<Vec<u8>> {
+        match self.get(BINARY_KEY) {
+            Some(encoded) => decode_base64(encoded.text()?),
+            None => self.text().map(|text| text.as_bytes().to_vec()),
+        }
     }
 
     /// The value under a key of a mapping.

@@ -8,11 +8,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use base64::prelude::{BASE64_STANDARD, Engine};
 use granit_parser::{Event, Parser, ScalarStyle, ScanError, Span, Tag};
 use smallvec::SmallVec;
 
-use crate::node::{Broken, Entry, Node, Place, Value};
+use crate::node::{Broken, Entry, Node, Place, Value, decode_base64};
 
 /// Limit for the number of YAML values in one file. Values that an alias repeats count again.
 const FILE_VALUES_MAX: usize = 200_000;
@@ -40,13 +39,20 @@ pub struct Remaining {
     repeated_bytes: usize,
     aliases: usize,
     aliases_max: usize,
+    /// Whether a `!!binary` value may hold bytes that are not UTF-8.
+    any_bytes: bool,
 }
 
 impl Remaining {
     /// The usual allowances, with a lower limit for the number of aliases.
     pub fn with_aliases_max(aliases_max: usize) -> Remaining {
         let repeated_bytes = REPEATED_BYTES_MAX;
-        Remaining { values: VALUES_MAX, repeated_bytes, aliases: 0, aliases_max }
+        Remaining { values: VALUES_MAX, repeated_bytes, aliases: 0, aliases_max, any_bytes: false }
+    }
+
+    /// Also accepts `!!binary` values that are not UTF-8. Only [`Node::bytes`] can read them.
+    pub fn with_any_bytes(self) -> Remaining {
+        Remaining { any_bytes: true, ..self }
     }
 }
 
@@ -147,8 +153,13 @@ impl<'i, I: Iterator<Item = Result<(Event<'i>, Span), ScanError>>> Builder<'_, I
             Event::Alias(id) => return self.alias(id, place, depth),
             Event::Scalar(text, style, anchor, tag) => {
                 let size = Size { values: 1, bytes: text.len(), levels: 0 };
-                let (text, quoted) = scalar(text.into_owned(), style, tag.as_deref(), place)?;
-                (Value::Scalar(text, quoted), size, anchor)
+                let value = if self.room.any_bytes && is_not_text(&text, tag.as_deref()) {
+                    Value::binary(text.into_owned(), place)
+                } else {
+                    let (text, quoted) = scalar(text.into_owned(), style, tag.as_deref(), place)?;
+                    Value::Scalar(text, quoted)
+                };
+                (value, size, anchor)
             }
             Event::SequenceStart(_, anchor, tag) => {
                 check_tag(tag.as_deref(), "seq", place)?;
@@ -346,14 +357,19 @@ fn scalar(
         Some("bool" | "int" | "float" | "merge") => Ok((text, false)),
         Some("null") => Ok((String::new(), false)),
         Some("binary") => {
-            let bytes = BASE64_STANDARD.decode(text.split_whitespace().collect::<String>());
-            let text = bytes.ok().and_then(|bytes| String::from_utf8(bytes).ok());
+            let text = decode_base64(&text).and_then(|bytes| String::from_utf8(bytes).ok());
             let invalid = || Broken::at(place, "invalid !!binary: expected UTF-8 text in base64");
             Ok((text.ok_or_else(invalid)?, true))
         }
         _ if tag.original() == "!" => Ok((text, true)),
         _ => Err(unknown_tag(tag, place)),
     }
+}
+
+/// Whether a scalar is a valid `!!binary` value whose bytes are not UTF-8.
+fn is_not_text(text: &str, tag: Option<&Tag>) -> bool {
+    tag.is_some_and(|tag| tag.suffix_in_namespace(STANDARD_TAGS).as_deref() == Some("binary"))
+        && decode_base64(text).is_some_and(|bytes| std::str::from_utf8(&bytes).is_err())
 }
 
 /// Checks that a list or a mapping has no tag, or the standard tag with this name.

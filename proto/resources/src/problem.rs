@@ -3,7 +3,7 @@
 use std::fmt;
 
 /// A problem in a file.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Problem {
     /// Name of the file.
     pub file: String,

@@ -6,7 +6,6 @@ use std::ops::RangeInclusive;
 
 use probity_input::{Node, Place, Value, scalar};
 use probity_proto::names::{LABELS_MAX, Name};
-use probity_proto::units;
 use smallvec::SmallVec;
 
 use super::mistakes::Mistakes;
@@ -215,20 +214,8 @@ impl<'t> At<'t> {
 
     /// Reads a regular expression in the regex crate's syntax.
     pub(super) fn regex(&self, mistakes: &mut Mistakes) -> Option<String> {
-        self.translated_regex(mistakes, |text| Ok(text.to_owned()))
-    }
-
-    /// Reads a regular expression that may be in a foreign syntax, such as Go's syntax in a
-    /// blackbox_exporter configuration. Converts it to the regex crate's syntax with `translate`,
-    /// and checks that the result compiles.
-    pub(super) fn translated_regex(
-        &self,
-        mistakes: &mut Mistakes,
-        translate: impl Fn(&str) -> Result<String, String>,
-    ) -> Option<String> {
         let text = self.required_scalar(mistakes)?;
-        let checked = translate(text)
-            .and_then(|pattern| mistakes.patterns.check(&pattern, text).map(|()| pattern));
+        let checked = mistakes.patterns.check(text, text).map(|()| text.to_owned());
         checked.map_err(|message| mistakes.add(&self.path, self.place(), message, "")).ok()
     }
 
@@ -296,16 +283,8 @@ impl<'t> Fields<'t> {
         found
     }
 
-    pub(super) fn text(&mut self, key: &'static str, mistakes: &mut Mistakes) -> Option<String> {
-        self.get(key)?.text(mistakes)
-    }
-
     pub(super) fn need_text(&mut self, key: &'static str, mistakes: &mut Mistakes) -> String {
         self.required(key, mistakes).and_then(|at| at.text(mistakes)).unwrap_or_default()
-    }
-
-    pub(super) fn duration(&mut self, key: &'static str, mistakes: &mut Mistakes) -> Option<u64> {
-        self.get(key)?.parsed(mistakes, units::parse_duration)
     }
 
     pub(super) fn int(
@@ -366,20 +345,6 @@ impl<'t> Fields<'t> {
                 None => format!("known here: {}", self.known.join(", ")),
             };
             mistakes.add(&self.path_of(key), *place, format!("unknown key {key:?}"), hint);
-        }
-    }
-
-    /// Reports keys that belong to the format but are not supported by this version.
-    pub(super) fn not_yet(&mut self, keys: &[&'static str], mistakes: &mut Mistakes) {
-        for key in keys {
-            if let Some(at) = self.get(key) {
-                mistakes.add(
-                    &at.path,
-                    at.place(),
-                    format!("{key} is not supported by this version"),
-                    "",
-                );
-            }
         }
     }
 }

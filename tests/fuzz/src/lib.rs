@@ -110,6 +110,12 @@ entries! {
         prober/src/kinds/http", probity_prober::fuzz::redirect, entries::redirect_seeds;
     blackbox_query: "queries of /probe and the scrape's time-out, as far as the check of each kind \
         of module: prober/src/blackbox", probity_prober::fuzz::blackbox_query, entries::query_seeds;
+    blackbox_texts: "web configurations, no_proxy, and templates with capture groups: \
+        prober/src/blackbox", probity_prober::fuzz::blackbox_texts, entries::exporter_text_seeds,
+        per_mille = 100, budget = Budget::PATTERNS;
+    blackbox_cel: "CEL expressions, compiled and evaluated: prober/src/blackbox/cel",
+        probity_prober::fuzz::blackbox_cel, entries::cel_seeds, per_mille = 100,
+        budget = Budget::EXPANDS;
     grpc_health: "answers of gRPC health: prober/src/kinds/grpc.rs", probity_prober::fuzz::grpc,
         entries::grpc_seeds;
     server_answers: "whole answers over real connections: HTTP, HTTP/2, proxies, token servers, \

@@ -1,14 +1,16 @@
 use std::time::Duration;
 
-use probity_proto::v1::Reason;
-use probity_resources::blackbox::{Dns, Http, Icmp, Ip, Module, Section, Tls};
-use probity_session::Phase;
+use probity_resources::blackbox::{Dns, Icmp, Ip, Module, Section, Tls};
 
 use super::*;
-use crate::blackbox::verdict;
 
 fn render_of(prober: Prober, result: &RunResult) -> String {
-    let module = Module { timeout_us: 0, prober, shown: std::sync::Arc::default() };
+    render_with(prober, result, &Findings::default())
+}
+
+fn render_with(prober: Prober, result: &RunResult, findings: &Findings) -> String {
+    let (shown, place) = Default::default();
+    let module = Module { timeout_us: 0, prober, shown, place, problems: Vec::new() };
     let asked = ProbeRequest {
         name: "m",
         module: &module,
@@ -16,7 +18,7 @@ fn render_of(prober: Prober, result: &RunResult) -> String {
         hostname: "",
         timeout_us: 9_500_000,
     };
-    render(&asked, result, &verdict::judge_run(&module.prober, result))
+    render(&asked, result, findings)
 }
 
 /// The lines that are not comments.
@@ -62,7 +64,6 @@ fn http_redirects_and_tls_are_reported() {
         ("url.scheme", "https"),
         ("http.response.status_code", "200"),
         ("network.protocol.version", "1.1"),
-        ("http.redirects", "1"),
         ("http.response.body.size", "12"),
         ("http.response.header.last-modified", "1700000000"),
         ("tls.server.sent.not_after", "1800000000"),
@@ -70,9 +71,11 @@ fn http_redirects_and_tls_are_reported() {
         ("tls.protocol.version", "1.3"),
         ("tls.cipher", "TLS13_AES_128_GCM_SHA256"),
     ];
-    let text = render_of(Prober::Http(Box::default()), &result(Reason::Good, &phases, &facts));
+    let findings = Findings { redirects: 1, ..Findings::default() };
+    let result = result(Reason::Good, &phases, &facts);
+    let text = render_with(Prober::Http(Box::default()), &result, &findings);
     let expected = [
-        "probe_dns_lookup_time_seconds 0.00002",
+        "probe_dns_lookup_time_seconds 0.00001",
         "probe_duration_seconds 0.000775",
         "probe_failed_due_to_regex 0",
         "probe_http_content_length -1",
@@ -80,7 +83,7 @@ fn http_redirects_and_tls_are_reported() {
         "probe_http_duration_seconds{phase=\"processing\"} 0.000205",
         "probe_http_duration_seconds{phase=\"resolve\"} 0.00002",
         "probe_http_duration_seconds{phase=\"tls\"} 0.0005",
-        "probe_http_duration_seconds{phase=\"transfer\"} 0.00001",
+        "probe_http_duration_seconds{phase=\"transfer\"} 0.000009",
         "probe_http_last_modified_timestamp_seconds 1700000000",
         "probe_http_redirects 1",
         "probe_http_ssl 1",
@@ -111,6 +114,9 @@ fn expired_certificate_still_reports_its_expiry() {
         "probe_success 0",
         "probe_ssl_earliest_cert_expiry 1000000000",
         "probe_http_duration_seconds{phase=\"transfer\"} 0",
+        "probe_http_duration_seconds{phase=\"connect\"} 0",
+        "probe_http_duration_seconds{phase=\"tls\"} 0",
+        "probe_http_ssl 0",
         "probe_http_status_code 0",
     ] {
         assert!(found.contains(&expected), "{expected} is not in {found:#?}");
@@ -118,13 +124,30 @@ fn expired_certificate_still_reports_its_expiry() {
 }
 
 #[test]
-fn body_mismatch_is_reported_as_regex_failure() {
-    let http = Http { fail_if_body_matches: vec!["x".to_owned()], ..Http::default() };
-    let text = render_of(
-        Prober::Http(Box::new(http)),
-        &result(Reason::BodyMismatch, &[], &[("http.response.status_code", "200")]),
-    );
-    assert!(samples(&text).contains(&"probe_failed_due_to_regex 1"));
+fn failed_lookup_leaves_out_the_later_series() {
+    let failed = result(Reason::DnsNxdomain, &[("resolve", 7)], &[]);
+    let failed = RunResult { peer: String::new(), ..failed };
+    for (prober, part, expected) in [
+        (
+            Prober::Http(Box::default()),
+            "{",
+            &["probe_http_duration_seconds{phase=\"resolve\"} 0.000007"][..],
+        ),
+        (
+            Prober::Grpc(Default::default()),
+            "{",
+            &["probe_grpc_duration_seconds{phase=\"resolve\"} 0"],
+        ),
+        (Prober::Grpc(Default::default()), "status", &["probe_grpc_status_code 0"]),
+        (Prober::Websocket(Box::default()), "{", &[]),
+        (Prober::Tcp(Box::default()), "failed_due", &["probe_failed_due_to_regex 0"]),
+        (Prober::Unix(Box::default()), "failed_due", &[]),
+        (Prober::Tcp(Box::default()), "protocol", &["probe_ip_protocol 0"]),
+    ] {
+        let text = render_of(prober, &failed);
+        let found: Vec<&str> = samples(&text).into_iter().filter(|s| s.contains(part)).collect();
+        assert_eq!(found, expected);
+    }
 }
 
 #[test]

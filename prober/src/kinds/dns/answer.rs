@@ -110,7 +110,10 @@ pub(super) fn fuzz(bytes: &[u8]) {
         let _ = alias_loop(&name, &answer.message.answers);
         let sections =
             [&answer.message.answers, &answer.message.authorities, &answer.message.additionals];
-        sections.into_iter().flatten().for_each(|r| drop(text(r)));
+        sections
+            .into_iter()
+            .flatten()
+            .for_each(|r| drop((text(r), super::record_text::record_text(r))));
     }
 }
 

@@ -7,6 +7,7 @@ use probity_proto::v1::{DnsExpect, DnsSectionExpect, Reason, RecordPatterns};
 use probity_resources::rcode_name;
 
 use super::answer::{Answer, alias_loop, text};
+use super::record_text::record_text;
 use crate::run::Failure;
 use crate::run::patterns::Patterns;
 
@@ -123,7 +124,6 @@ fn check_section(
     expect: &DnsSectionExpect,
 ) -> Result<(), Failure> {
     let needs_texts = expect.equals_given
-        || expect.records.is_some()
         || [&expect.contains, &expect.equals, &expect.matches, &expect.not_matches]
             .iter()
             .any(|wanted| !wanted.is_empty());
@@ -197,7 +197,7 @@ impl Section<'_> {
             }
         }
         if let Some(whole) = &expect.records
-            && let Some(mismatch) = whole_records(patterns, self.records, texts, whole)?
+            && let Some(mismatch) = whole_records(patterns, self.records, whole)?
         {
             return answer_mismatch(format!("{mismatch}{place}"));
         }
@@ -228,13 +228,9 @@ fn answer_mismatch(message: String) -> Result<(), Failure> {
 fn whole_records(
     cache: &Patterns,
     records: &[Record],
-    texts: &[String],
     patterns: &RecordPatterns,
 ) -> Result<Option<String>, Failure> {
-    let line = |(r, data): (&Record, &String)| {
-        format!("{}\t{}\t{}\t{}\t{data}", r.name, r.ttl, r.dns_class, r.record_type())
-    };
-    let lines: Vec<String> = records.iter().zip(texts).map(line).collect();
+    let lines: Vec<String> = records.iter().map(record_text).collect();
     let compile = |patterns: &[String]| {
         patterns
             .iter()
@@ -255,12 +251,11 @@ fn whole_records(
             None => {}
         }
     }
-    let all = compile(&patterns.fail_if_all_match)?;
-    if !all.is_empty()
-        && !lines.is_empty()
-        && lines.iter().all(|l| all.iter().all(|(_, r)| r.is_match(l.as_bytes())))
-    {
-        return Ok(Some(format!("all records match {:?}", patterns.fail_if_all_match)));
+    // Despite its name, this rule of blackbox_exporter fails unless all records match.
+    for (pattern, regex) in compile(&patterns.fail_if_all_match)? {
+        if let Some(found) = lines.iter().find(|l| !regex.is_match(l.as_bytes())) {
+            return Ok(Some(format!("{found:?} does not match {pattern:?}")));
+        }
     }
     let none = compile(&patterns.fail_if_none_matches)?;
     if !none.is_empty() && !lines.iter().any(|l| none.iter().any(|(_, r)| r.is_match(l.as_bytes())))

@@ -6,12 +6,13 @@ mod anchored;
 mod answer;
 mod dnssec;
 mod expect;
+mod record_text;
 mod transport;
 
 use std::net::{IpAddr, SocketAddr};
 
 use hickory_proto::op::{Edns, Message, Query};
-use hickory_proto::rr::{DNSClass, RData, RecordType};
+use hickory_proto::rr::{DNSClass, Name, RData, RecordType};
 use probity_dns::Host;
 use probity_proto::v1::{DnsCheck, DnsExpect, DnsTransport, NetOptions, Reason, ResolverTransport};
 use probity_resources::record_type_number;
@@ -104,10 +105,23 @@ fn host_and_port(server: &str, transport: DnsTransport) -> (&str, u16) {
     net::host_port(server).unwrap_or((server, default))
 }
 
+/// The name to ask for. Patterns for whole records see the name as the server repeats it, so with
+/// such patterns it keeps its capital letters.
+fn query_name(check: &DnsCheck) -> Result<Name, Failure> {
+    let sections = check.expect.iter().flat_map(|e| [&e.answer, &e.authority, &e.additional]);
+    if sections.flatten().any(|section| section.records.is_some())
+        && let Ok(mut written) = Name::from_ascii(&check.name)
+    {
+        written.set_fqdn(true);
+        return Ok(written);
+    }
+    name_of(&check.name)
+}
+
 fn query(check: &DnsCheck, transport: DnsTransport) -> Result<Message, Failure> {
     let number = record_type_number(&check.record_type)
         .ok_or_else(|| unsupported(format!("unknown record type {:?}", check.record_type)))?;
-    let mut question = Query::query(name_of(&check.name)?, RecordType::from(number));
+    let mut question = Query::query(query_name(check)?, RecordType::from(number));
     if check.class != 0 {
         question.set_query_class(DNSClass::from(check.class as u16));
     }

@@ -96,6 +96,8 @@ pub(super) async fn read(
         if size > max {
             return Err(too_large());
         }
+        // A body that fails later still has this size.
+        attempt.fact("http.response.body.size", size.to_string());
         if size.max(announced) > kept_max {
             (first, rest) = (Bytes::new(), Vec::new());
             held.release_all();
@@ -110,7 +112,9 @@ pub(super) async fn read(
             rest.extend_from_slice(&data);
         }
     }
-    attempt.fact("http.response.body.size", size.to_string());
+    if size == 0 {
+        attempt.fact("http.response.body.size", "0");
+    }
     let bytes = if rest.is_empty() { first } else { Bytes::from(rest) };
     let mut codings = if check.compression.is_empty() {
         Vec::new()

@@ -23,7 +23,7 @@ use super::request::{Draft, basic};
 use super::step::{Answer, Shared, Step};
 use super::url::Endpoint;
 use crate::net::TcpConnection;
-use crate::net::proxy;
+use crate::net::proxy::{self, Tunnel};
 use crate::run::work::WorkClock;
 use crate::run::{Attempt, Failure, Oddity};
 use crate::tls::Effects;
@@ -309,7 +309,10 @@ async fn open_connection(
     }
     let stream = match &shared.check.proxy {
         Some(proxy) => {
-            proxy::connect(attempt, proxy, &endpoint.name(), endpoint.port, endpoint.secure).await?
+            let host = shared.tunnel.and_then(Tunnel::host).map_or(endpoint.name(), Into::into);
+            let headers = shared.tunnel.map_or(&[][..], |tunnel| &tunnel.headers);
+            let tunnel = endpoint.secure.then_some(headers);
+            proxy::connect(attempt, proxy, &host, endpoint.port, tunnel).await?
         }
         None => {
             let addresses = attempt.resolve(&endpoint.host).await?;

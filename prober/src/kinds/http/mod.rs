@@ -3,6 +3,7 @@
 
 pub(crate) mod assert;
 mod body;
+pub(crate) mod client;
 mod coding;
 mod connect;
 mod cookies;
@@ -31,7 +32,8 @@ use crate::run::{Attempt, Failure, Oddity};
 pub(super) use error::{HEAD_BYTES_MAX, failure};
 pub(crate) use pool::Pool;
 use request::Draft;
-use step::{Answer, Shared, Step};
+pub(crate) use step::Answer;
+use step::{Shared, Step, tls_for_another_host};
 pub(crate) use tokens::Tokens;
 
 /// The largest body that is checked on the run's own thread. Larger ones use another thread.
@@ -43,7 +45,7 @@ const CAPTURED_SECRET_BYTES_MIN: usize = 8;
 
 pub(crate) async fn run(attempt: &mut Attempt<'_>, check: &HttpCheck) -> Result<(), Failure> {
     let default = TlsOptions::default();
-    let shared = Shared { check, tls: check.tls.as_ref().unwrap_or(&default) };
+    let shared = Shared::of(check, check.tls.as_ref().unwrap_or(&default));
     let mut captures = Captures::default();
     if check.steps.is_empty() {
         return run_step(attempt, shared, check.into(), &mut captures).await;
@@ -213,18 +215,6 @@ async fn send_with_redirects(
         if seen.contains(&request) {
             return Err(Failure::new(Reason::RedirectLoop, format!("redirected to {uri} again")));
         }
-    }
-}
-
-/// Returns the TLS options to use after the target redirects to another host. They omit the client
-/// certificate, the expected server name and the pins, which apply only to the target.
-fn tls_for_another_host(tls: &TlsOptions) -> TlsOptions {
-    TlsOptions {
-        server_name: String::new(),
-        client_certificate_secret_ref: String::new(),
-        client_key_secret_ref: String::new(),
-        pins: Vec::new(),
-        ..tls.clone()
     }
 }
 

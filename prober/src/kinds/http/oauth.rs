@@ -88,6 +88,7 @@ async fn fetch(
     if !credentials.scopes.is_empty() {
         form.push(Header { name: "scope".to_owned(), value: credentials.scopes.join(" ") });
     }
+    form.retain(|default| credentials.parameters.iter().all(|own| own.name != default.name));
     form.extend(credentials.parameters.iter().cloned());
     let headers = [Header { name: "Accept".to_owned(), value: "application/json".to_owned() }];
     let expect = HttpExpect::default();
@@ -107,7 +108,7 @@ async fn fetch(
         max_body_bytes: ANSWER_BYTES_MAX,
         ..HttpCheck::default()
     };
-    let shared = Shared { check: &check, tls: &tls };
+    let shared = Shared { check: &check, tls: shared.token_tls.unwrap_or(&tls), ..shared };
     let mut draft =
         Draft::new(attempt, shared, step, &Captures::default(), uri.host().unwrap_or_default())
             .await?;

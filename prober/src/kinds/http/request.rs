@@ -24,10 +24,10 @@ use crate::secret::Purpose;
 /// form depends on the connection's HTTP version.
 pub(super) struct Draft {
     pub(super) method: Method,
-    headers: HeaderMap,
+    pub(super) headers: HeaderMap,
     /// The names of the probe's own headers, as the user wrote them.
     pub(super) spellings: Vec<String>,
-    body: Bytes,
+    pub(super) body: Bytes,
     /// Whether the body was read from a secret on this host.
     secret_body: bool,
     /// The cookies that redirects have set.

@@ -5,6 +5,7 @@ use http::header::{CONTENT_LENGTH, LOCATION};
 use http::{HeaderMap, HeaderValue, StatusCode, Version};
 use probity_proto::v1::{Capture, Header, HttpAuth, HttpCheck, HttpExpect, HttpStep, TlsOptions};
 
+use crate::net::proxy::Tunnel;
 use crate::run::body_budget::Reservation;
 
 /// One request of a probe: either its only request, or one of its `steps`.
@@ -20,6 +21,8 @@ pub(super) struct Step<'c> {
     pub(super) auth: Option<&'c HttpAuth>,
     pub(super) expect: Option<&'c HttpExpect>,
     pub(super) follow_redirects: u32,
+    /// Whether only the statuses 301 to 303, 307 and 308 are followed, as by Go's client.
+    pub(super) follows_only_common: bool,
     pub(super) captures: &'c [Capture],
 }
 
@@ -34,7 +37,9 @@ impl Step<'_> {
 
     /// The header `Location`, if the answer is a redirect and this request follows redirects.
     pub(super) fn location_to_follow(self, answer: &Answer) -> Option<&HeaderValue> {
-        let follows = answer.status.is_redirection() && self.follow_redirects > 0;
+        let follows = answer.status.is_redirection()
+            && self.follow_redirects > 0
+            && (!self.follows_only_common || answer.is_common_redirect());
         answer.headers.get(LOCATION).filter(|location| follows && !location.is_empty())
     }
 }
@@ -53,6 +58,7 @@ macro_rules! step_of {
             auth: $request.auth.as_ref(),
             expect: $request.expect.as_ref(),
             follow_redirects: $request.follow_redirects,
+            follows_only_common: false,
             captures: $captures,
         }
     };
@@ -75,21 +81,48 @@ impl<'c> From<&'c HttpStep> for Step<'c> {
 pub(super) struct Shared<'c> {
     pub(super) check: &'c HttpCheck,
     pub(super) tls: &'c TlsOptions,
+    /// TLS options for the server of OAuth tokens, if it has its own.
+    pub(super) token_tls: Option<&'c TlsOptions>,
+    pub(super) tunnel: Option<&'c Tunnel>,
+}
+
+impl<'c> Shared<'c> {
+    pub(super) fn of(check: &'c HttpCheck, tls: &'c TlsOptions) -> Shared<'c> {
+        Shared { check, tls, token_tls: None, tunnel: None }
+    }
+}
+
+/// Returns the TLS options to use after the target redirects to another host. They omit the client
+/// certificate, the expected server name and the pins, which apply only to the target.
+pub(super) fn tls_for_another_host(tls: &TlsOptions) -> TlsOptions {
+    TlsOptions {
+        server_name: String::new(),
+        client_certificate_secret_ref: String::new(),
+        client_key_secret_ref: String::new(),
+        pins: Vec::new(),
+        ..tls.clone()
+    }
 }
 
 /// An HTTP response.
-pub(super) struct Answer {
-    pub(super) status: StatusCode,
-    pub(super) version: Version,
-    pub(super) headers: HeaderMap,
+pub(crate) struct Answer {
+    pub(crate) status: StatusCode,
+    pub(crate) version: Version,
+    pub(crate) headers: HeaderMap,
     /// The body, decompressed if the probe asks for that. Empty if the response is a redirect to
     /// follow, or if the body is large and nothing reads it.
-    pub(super) body: Bytes,
+    pub(crate) body: Bytes,
     /// The memory reservation of the body.
-    pub(super) held: Option<Reservation>,
+    pub(crate) held: Option<Reservation>,
 }
 
 impl Answer {
+    /// Whether this is a redirect that every client follows.
+    pub(crate) fn is_common_redirect(&self) -> bool {
+        matches!(self.status.as_u16(), 301..=303 | 307 | 308)
+            && self.headers.get(LOCATION).is_some_and(|location| !location.is_empty())
+    }
+
     /// Whether an HTTP/2 answer with status 204 announces a body. The crate `h2` accepts that, but
     /// neither curl nor Go do.
     pub(super) fn lacks_announced_body(&self) -> bool {

@@ -2,8 +2,6 @@
 //! matched against one received line at a time. So `^` and `$` match the start and the end of a
 //! line, and a capture group never spans two lines.
 
-use std::collections::BTreeMap;
-
 use probity_proto::v1::{LineStep, Reason, TlsOptions};
 use regex::bytes::{Captures, Regex};
 use tokio::io::{AsyncBufReadExt, AsyncRead, AsyncReadExt, AsyncWriteExt, BufReader};
@@ -16,11 +14,6 @@ use crate::run::{Attempt, Failure};
 const LINE_BYTES_MAX: usize = 64 * 1_024;
 /// How many lines one step reads at most while it looks for a match.
 const LINES_MAX: usize = 10_000;
-/// Size limit of a label's value. A label is meant to hold short text, such as a version or a name.
-const LABEL_BYTES_MAX: usize = 1_024;
-/// The key under which a run's result stores the labels that the dialogue captured. The value is a
-/// JSON object with the labels of all steps.
-pub(crate) const LABELS_FACT: &str = "tcp.expect.labels";
 
 pub(super) async fn converse(
     attempt: &mut Attempt<'_>,
@@ -33,7 +26,6 @@ pub(super) async fn converse(
         Failure::new(net::io_reason(&e, Reason::ConnectionReset), e.to_string())
     };
     let mut stream = BufReader::new(wire);
-    let mut labels: BTreeMap<&str, String> = BTreeMap::new();
     for step in steps {
         let mut send = step.send.as_bytes().to_vec();
         if !step.expect.is_empty() {
@@ -42,15 +34,6 @@ pub(super) async fn converse(
             let line = read_matching_line(&mut stream, &pattern).await?;
             if let Some(groups) = pattern.captures(&line) {
                 send = expand_template(&groups, &step.send);
-                labels.extend(
-                    step.labels
-                        .iter()
-                        .map(|label| (label.name.as_str(), label_value(&groups, &label.value))),
-                );
-                // Reported now, so that the labels are available even if a later step fails.
-                if !labels.is_empty() {
-                    attempt.fact(LABELS_FACT, serde_json::to_string(&labels).unwrap_or_default());
-                }
             }
         }
         if !send.is_empty() {
@@ -70,12 +53,6 @@ fn expand_template(groups: &Captures<'_>, template: &str) -> Vec<u8> {
     let mut out = Vec::new();
     groups.expand(template.as_bytes(), &mut out);
     out
-}
-
-fn label_value(groups: &Captures<'_>, template: &str) -> String {
-    let mut value = expand_template(groups, template);
-    value.truncate(LABEL_BYTES_MAX);
-    String::from_utf8_lossy(&value).into_owned()
 }
 
 /// Starts TLS on the connection. Fails the run if the buffer still has unread data, because an

@@ -1,7 +1,7 @@
 //! TCP probes: connect, then optionally STARTTLS, TLS and a dialogue. Also contains `tls` probes
 //! (the "certificate watch"), which connect in the same way but have no dialogue.
 
-pub(super) mod line_dialogue;
+mod line_dialogue;
 
 use probity_proto::v1::{Reason, TcpCheck, TcpStep, TlsCheck, TlsOptions, tcp_step::Step};
 use serde_json::Value;

@@ -1,12 +1,16 @@
-//! Reads `http:` of a blackbox module.
+//! Reads `http:` and `websocket:` of a blackbox module.
 
 use std::collections::BTreeMap;
 
+use probity_input::scalar;
 use probity_proto::units;
 
-use super::super::mistakes::Mistakes;
+use super::super::Problem;
 use super::super::read::{At, Fields};
-use super::values::{Ip, Secret, Tls, ip, patterns, secret, texts, tls};
+use super::client::{Authorization, Proxy, authorization, headers, proxy};
+use super::net::{QueryResponse, query_response};
+use super::report::Report;
+use super::values::{Ip, Secret, Tls, bytes, given, ip, items, quantity, text, texts, tls};
 
 /// The options of `http:`.
 #[derive(Debug, Clone)]
@@ -21,11 +25,13 @@ pub struct Http {
     pub headers: BTreeMap<String, String>,
     /// Further request headers, which can have several values and can be secret.
     pub http_headers: Vec<(String, Secret)>,
-    /// URL of the proxy: http:// or socks5://. It can contain a user name and a password.
-    pub proxy_url: Option<Secret>,
+    /// The proxy.
+    pub proxy: Option<Proxy>,
+    /// Whether only the proxy resolves the target's name.
+    pub skip_resolve_phase_with_proxy: bool,
     /// Limit for the body, in bytes. 0: only the prober's own limit applies.
     pub body_size_limit: u64,
-    /// The expected compression of the response body: gzip, br, deflate, identity, or empty.
+    /// The expected compression of the response body: gzip, br, deflate, or empty.
     pub compression: String,
     /// Whether redirects are followed.
     pub follow_redirects: bool,
@@ -41,6 +47,10 @@ pub struct Http {
     pub fail_if_header_matches: Vec<HeaderMatch>,
     /// The run is bad unless all of these rules match the response headers.
     pub fail_if_header_not_matches: Vec<HeaderMatch>,
+    /// The run is bad if this is true for the body.
+    pub fail_if_json_matches: Option<Expression>,
+    /// The run is bad unless this is true for the body.
+    pub fail_if_json_not_matches: Option<Expression>,
     /// TLS options.
     pub tls: Tls,
     /// The credentials of the request.
@@ -52,7 +62,7 @@ pub struct Http {
     /// Preference for IPv4 or IPv6.
     pub ip: Ip,
     /// The request body.
-    pub body: Option<Secret>,
+    pub body: Option<Body>,
 }
 
 /// A rule for a response header.
@@ -66,41 +76,34 @@ pub struct HeaderMatch {
     pub allow_missing: bool,
 }
 
-/// The credentials of a request.
-#[derive(Debug, Clone)]
-pub enum Authorization {
-    /// Basic authentication (RFC 7617).
-    Basic {
-        /// The user name.
-        username: String,
-        /// The password. `None`: empty.
-        password: Option<Secret>,
-    },
-    /// OAuth 2 client credentials (RFC 6749, section 4.4).
-    OAuth2(OAuth2),
-    /// An `Authorization` header that consists of a configured scheme and its credentials, such as
-    /// `Bearer <token>`.
-    Scheme {
-        /// The first word of the header's value, usually `Bearer`.
-        scheme: String,
-        /// The text after the scheme, such as a token.
-        credentials: Secret,
-    },
+/// The body of a request.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Body {
+    /// `body`
+    Given(Vec<u8>),
+    /// `body_file`
+    File(String),
 }
 
-/// The options of `oauth2`.
+/// An expression in CEL, the Common Expression Language. The prober compiles it.
 #[derive(Debug, Clone)]
-pub struct OAuth2 {
-    /// The client's id.
-    pub client_id: String,
-    /// The client's secret.
-    pub client_secret: Option<Secret>,
-    /// The requested scopes.
-    pub scopes: Vec<String>,
-    /// URL of the token endpoint.
-    pub token_url: String,
-    /// Further parameters of the token request.
-    pub endpoint_params: BTreeMap<String, String>,
+pub struct Expression {
+    /// The expression as written.
+    pub text: String,
+    /// Its place in the file, without a message.
+    pub place: Problem,
+}
+
+impl Http {
+    /// Whether a regular expression reads the body.
+    pub fn has_body_patterns(&self) -> bool {
+        !self.fail_if_body_matches.is_empty() || !self.fail_if_body_not_matches.is_empty()
+    }
+
+    /// Whether a CEL expression reads the body.
+    pub fn has_cel(&self) -> bool {
+        self.fail_if_json_matches.is_some() || self.fail_if_json_not_matches.is_some()
+    }
 }
 
 impl Default for Http {
@@ -111,7 +114,8 @@ impl Default for Http {
             method: "GET".to_owned(),
             headers: BTreeMap::new(),
             http_headers: Vec::new(),
-            proxy_url: None,
+            proxy: None,
+            skip_resolve_phase_with_proxy: false,
             body_size_limit: 0,
             compression: String::new(),
             follow_redirects: true,
@@ -121,6 +125,8 @@ impl Default for Http {
             fail_if_body_not_matches: Vec::new(),
             fail_if_header_matches: Vec::new(),
             fail_if_header_not_matches: Vec::new(),
+            fail_if_json_matches: None,
+            fail_if_json_not_matches: None,
             tls: Tls::default(),
             authorization: None,
             enable_http2: true,
@@ -131,231 +137,157 @@ impl Default for Http {
     }
 }
 
-/// Options of blackbox_exporter that this version does not support.
-const NOT_YET: [&str; 5] = [
-    "fail_if_body_json_matches_cel",
-    "fail_if_body_json_not_matches_cel",
-    "no_proxy",
-    "proxy_from_environment",
-    "proxy_connect_header",
-];
-
-pub(super) fn http(f: &mut Fields<'_>, used: bool, mistakes: &mut Mistakes) -> Http {
-    if used {
-        f.not_yet(&NOT_YET, mistakes);
-    } else {
-        NOT_YET.iter().for_each(|key| drop(f.get(key)));
-    }
-    let default = Http::default();
-    let codes = f.get("valid_status_codes").map(|at| at.items(mistakes)).unwrap_or_default();
+pub(super) fn http(f: &mut Fields<'_>, r: &mut Report) -> Http {
+    let codes = items(f, "valid_status_codes", r);
     let code = |text: &str| {
-        text.parse::<u32>()
-            .ok()
-            .filter(|n| (100..=999).contains(n))
+        scalar::whole_number(text)
+            .and_then(|n| u32::try_from(n).ok())
             .ok_or_else(|| format!("invalid HTTP status {text:?}"))
     };
-    let versions = f.get("valid_http_versions").map(|at| at.items(mistakes)).unwrap_or_default();
-    let codings = [
-        ("gzip", "gzip"),
-        ("br", "br"),
-        ("deflate", "deflate"),
-        ("identity", "identity"),
-        ("", ""),
-    ];
-    let compression = f.choice("compression", &codings, mistakes).unwrap_or_default().to_owned();
-    let follow = f.flag("follow_redirects", mistakes);
+    let follow = f.flag("follow_redirects", &mut r.file);
     // This option is deprecated, but overrides `follow_redirects`.
-    let no_follow = f.flag("no_follow_redirects", mistakes);
-    let headers = f.map("headers", mistakes);
-    let enable_http3 = f.flag("enable_http3", mistakes).unwrap_or(false);
-    if used && enable_http3 && f.has("proxy_url") {
-        mistakes.add(
-            &f.path_of("proxy_url"),
-            f.place(),
-            "HTTP/3 cannot use a proxy",
-            "keep one of enable_http3 and proxy_url",
-        );
-    }
-    Http {
-        valid_status_codes: codes.iter().filter_map(|at| at.parsed(mistakes, code)).collect(),
-        valid_http_versions: versions
-            .iter()
-            .filter_map(|at| at.parsed(mistakes, version))
-            .collect(),
-        method: f.text("method", mistakes).filter(|m| !m.is_empty()).unwrap_or(default.method),
-        authorization: authorization(f, mistakes),
-        http_headers: http_headers(f, mistakes),
-        proxy_url: proxy(f, mistakes),
-        headers,
-        body_size_limit: f
-            .get("body_size_limit")
-            .and_then(|at| at.parsed(mistakes, size))
-            .unwrap_or(0),
-        compression,
+    let no_follow = f.flag("no_follow_redirects", &mut r.file);
+    let mut flag = |key| f.flag(key, &mut r.file);
+    let switches = Http {
         follow_redirects: no_follow.map_or(follow.unwrap_or(true), |no| !no),
-        fail_if_ssl: f.flag("fail_if_ssl", mistakes).unwrap_or(false),
-        fail_if_not_ssl: f.flag("fail_if_not_ssl", mistakes).unwrap_or(false),
-        fail_if_body_matches: patterns(f, "fail_if_body_matches_regexp", mistakes),
-        fail_if_body_not_matches: patterns(f, "fail_if_body_not_matches_regexp", mistakes),
-        fail_if_header_matches: header_matches(f, "fail_if_header_matches", mistakes),
-        fail_if_header_not_matches: header_matches(f, "fail_if_header_not_matches", mistakes),
-        tls: tls(f, mistakes),
-        enable_http2: f.flag("enable_http2", mistakes).unwrap_or(true),
-        enable_http3,
-        ip: ip(f, mistakes),
-        body: secret(f, "body", "body_file", mistakes),
-    }
-}
-
-fn version(text: &str) -> Result<String, String> {
-    let known = [
-        ("HTTP/1.0", "1.0"),
-        ("HTTP/1.1", "1.1"),
-        ("HTTP/2.0", "2"),
-        ("HTTP/2", "2"),
-        ("HTTP/3.0", "3"),
-        ("HTTP/3", "3"),
-    ];
-    known.iter().find(|(word, _)| *word == text).map(|(_, v)| (*v).to_owned()).ok_or_else(|| {
-        format!("invalid HTTP version {text:?}: expected HTTP/1.0, HTTP/1.1, HTTP/2.0 or HTTP/3.0")
-    })
-}
-
-/// Reads `http_headers: {NAME: {values: [...], secrets: [...], files: [...]}}`.
-fn http_headers(f: &mut Fields<'_>, mistakes: &mut Mistakes) -> Vec<(String, Secret)> {
-    f.get("http_headers");
-    let mut found = Vec::new();
-    for (name, at) in f.checked_children("http_headers", mistakes) {
-        let Some(mut h) = at.fields(mistakes) else { continue };
-        let given =
-            [texts(&mut h, "values", mistakes), texts(&mut h, "secrets", mistakes)].concat();
-        found.extend(given.into_iter().map(|value| (name.clone(), Secret::Given(value))));
-        found.extend(
-            texts(&mut h, "files", mistakes)
-                .into_iter()
-                .map(|path| (name.clone(), Secret::File(path))),
-        );
-        h.finish(mistakes);
-    }
-    found
-}
-
-/// Reads `proxy_url`. `skip_resolve_phase_with_proxy` is accepted but has no effect, because the
-/// proxy always resolves the names.
-fn proxy(f: &mut Fields<'_>, mistakes: &mut Mistakes) -> Option<Secret> {
-    f.flag("skip_resolve_phase_with_proxy", mistakes);
-    let url = f.get("proxy_url")?.parsed(mistakes, |text| {
-        let known = text.starts_with("http://") || text.starts_with("socks5://");
-        if known {
-            Ok(text.trim_end_matches('/').to_owned())
-        } else {
-            Err("is not a proxy URL (expected http://host:port or socks5://host:port)".to_owned())
-        }
-    })?;
-    Some(Secret::Given(url))
-}
-
-fn oauth2(f: &mut Fields<'_>, mistakes: &mut Mistakes) -> Option<OAuth2> {
-    let mut o = f.get("oauth2").and_then(|at| at.fields(mistakes))?;
-    o.not_yet(
-        &[
-            "client_secret_ref",
-            "tls_config",
-            "proxy_url",
-            "no_proxy",
-            "proxy_from_environment",
-            "proxy_connect_header",
-        ],
-        mistakes,
-    );
-    let found = OAuth2 {
-        client_id: o.need_text("client_id", mistakes),
-        client_secret: secret(&mut o, "client_secret", "client_secret_file", mistakes),
-        scopes: texts(&mut o, "scopes", mistakes),
-        token_url: o.need_text("token_url", mistakes),
-        endpoint_params: o.map("endpoint_params", mistakes),
+        skip_resolve_phase_with_proxy: flag("skip_resolve_phase_with_proxy").unwrap_or(false),
+        fail_if_ssl: flag("fail_if_ssl").unwrap_or(false),
+        fail_if_not_ssl: flag("fail_if_not_ssl").unwrap_or(false),
+        enable_http2: flag("enable_http2").unwrap_or(true),
+        enable_http3: flag("enable_http3").unwrap_or(false),
+        ..Http::default()
     };
-    o.finish(mistakes);
-    Some(found)
+    let http = Http {
+        valid_status_codes: codes.iter().filter_map(|at| at.parsed(&mut r.file, code)).collect(),
+        valid_http_versions: texts(f, "valid_http_versions", r).into_iter().map(version).collect(),
+        method: text(f, "method", r).unwrap_or_else(|| "GET".to_owned()),
+        authorization: authorization(f, r),
+        headers: f.map("headers", &mut r.file),
+        http_headers: headers(f, "http_headers", r),
+        proxy: proxy(f, r),
+        body_size_limit: given(f, "body_size_limit")
+            .and_then(|at| at.parsed(&mut r.file, size))
+            .unwrap_or(0),
+        compression: given(f, "compression")
+            .and_then(|at| at.parsed(&mut r.module, compression))
+            .unwrap_or_default(),
+        fail_if_body_matches: patterns(f, "fail_if_body_matches_regexp", r),
+        fail_if_body_not_matches: patterns(f, "fail_if_body_not_matches_regexp", r),
+        fail_if_header_matches: header_matches(f, "fail_if_header_matches", r),
+        fail_if_header_not_matches: header_matches(f, "fail_if_header_not_matches", r),
+        fail_if_json_matches: expression(f, "fail_if_body_json_matches_cel", r),
+        fail_if_json_not_matches: expression(f, "fail_if_body_json_not_matches_cel", r),
+        tls: tls(f, r),
+        ip: ip(f, r),
+        body: body(f, r),
+        ..switches
+    };
+    if http.enable_http3 && http.proxy.is_some() {
+        let hint = "keep one of enable_http3 and the proxy";
+        r.module.add(&f.path_of("proxy_url"), f.place(), "HTTP/3 cannot use a proxy", hint);
+    }
+    http
 }
 
-fn header_matches(
-    f: &mut Fields<'_>,
-    key: &'static str,
-    mistakes: &mut Mistakes,
-) -> Vec<HeaderMatch> {
-    let items = f.get(key).map(|at| at.items(mistakes)).unwrap_or_default();
-    items.iter().filter_map(|at| header_match(at, mistakes)).collect()
+/// Converts `HTTP/2.0` to `2`. Any text is allowed; an unknown one matches no response.
+fn version(text: String) -> String {
+    match text.as_str() {
+        "HTTP/1.0" => "1.0".to_owned(),
+        "HTTP/1.1" => "1.1".to_owned(),
+        "HTTP/2.0" | "HTTP/2" => "2".to_owned(),
+        "HTTP/3.0" | "HTTP/3" => "3".to_owned(),
+        _ => format!("{text:?}"),
+    }
 }
 
-fn header_match(at: &At<'_>, mistakes: &mut Mistakes) -> Option<HeaderMatch> {
-    let mut f = at.fields(mistakes)?;
-    let header = f.need_text("header", mistakes);
-    let pattern = f
-        .required("regexp", mistakes)
-        .and_then(|at| at.translated_regex(mistakes, super::regexp::translated));
-    let allow_missing = f.flag("allow_missing", mistakes).unwrap_or(false);
-    f.finish(mistakes);
+fn compression(text: &str) -> Result<String, String> {
+    match text.to_ascii_lowercase().as_str() {
+        "identity" => Ok(String::new()),
+        known @ ("gzip" | "br" | "deflate") => Ok(known.to_owned()),
+        _ => Err(format!("{text:?} is unknown (expected gzip, br, deflate, identity)")),
+    }
+}
+
+fn body(f: &mut Fields<'_>, r: &mut Report) -> Option<Body> {
+    let (given, file) = (bytes(f, "body", r), text(f, "body_file", r));
+    if given.is_some() && file.is_some() {
+        let place = f.node().place_of("body_file");
+        r.file.add(&f.path_of("body_file"), place, "both body and body_file are given", "keep one");
+    }
+    given.map(Body::Given).or(file.map(Body::File))
+}
+
+fn expression(f: &mut Fields<'_>, key: &'static str, r: &mut Report) -> Option<Expression> {
+    let at = f.get(key)?;
+    Some(Expression { text: at.text(&mut r.file)?, place: r.place_of(&at) })
+}
+
+fn patterns(f: &mut Fields<'_>, key: &'static str, r: &mut Report) -> Vec<String> {
+    items(f, key, r).iter().filter_map(|at| r.pattern(at)).collect()
+}
+
+fn header_matches(f: &mut Fields<'_>, key: &'static str, r: &mut Report) -> Vec<HeaderMatch> {
+    items(f, key, r).iter().filter_map(|at| header_match(at, r)).collect()
+}
+
+fn header_match(at: &At<'_>, r: &mut Report) -> Option<HeaderMatch> {
+    let mut f = at.fields(&mut r.file)?;
+    let header = f.need_text("header", &mut r.file);
+    let pattern = f.required("regexp", &mut r.file).and_then(|at| r.pattern(&at));
+    let allow_missing = f.flag("allow_missing", &mut r.file).unwrap_or(false);
+    f.finish(&mut r.file);
     Some(HeaderMatch { header, pattern: pattern?, allow_missing })
-}
-
-fn authorization(f: &mut Fields<'_>, mistakes: &mut Mistakes) -> Option<Authorization> {
-    let mut found: Vec<Authorization> = Vec::new();
-    if let Some(mut basic) = f.get("basic_auth").and_then(|at| at.fields(mistakes)) {
-        basic.not_yet(&["username_file", "username_ref", "password_ref"], mistakes);
-        let username = basic.text("username", mistakes).unwrap_or_default();
-        let password = secret(&mut basic, "password", "password_file", mistakes);
-        basic.finish(mistakes);
-        found.push(Authorization::Basic { username, password });
-    }
-    if let Some(mut scheme) = f.get("authorization").and_then(|at| at.fields(mistakes)) {
-        scheme.not_yet(&["credentials_ref"], mistakes);
-        let word = scheme.text("type", mistakes).unwrap_or_else(|| "Bearer".to_owned());
-        if word.trim().eq_ignore_ascii_case("basic") {
-            mistakes.add(
-                &scheme.path_of("type"),
-                scheme.place(),
-                "authorization does not support Basic",
-                "use basic_auth",
-            );
-        }
-        let credentials = secret(&mut scheme, "credentials", "credentials_file", mistakes);
-        scheme.finish(mistakes);
-        found.extend(credentials.map(|credentials| Authorization::Scheme {
-            scheme: word.trim().to_owned(),
-            credentials,
-        }));
-    }
-    if let Some(token) = f.text("bearer_token", mistakes) {
-        found.push(Authorization::Scheme {
-            scheme: "Bearer".to_owned(),
-            credentials: Secret::Given(token),
-        });
-    }
-    if let Some(at) = f.get("bearer_token_file") {
-        found.extend(at.text(mistakes).map(|path| Authorization::Scheme {
-            scheme: "Bearer".to_owned(),
-            credentials: Secret::File(path),
-        }));
-    }
-    found.extend(oauth2(f, mistakes).map(Authorization::OAuth2));
-    if found.len() > 1 {
-        mistakes.add(
-            &f.path,
-            f.place(),
-            "more than one authentication method is set",
-            "one of basic_auth, authorization, oauth2, bearer_token, bearer_token_file",
-        );
-    }
-    found.pop()
 }
 
 /// Parses a size such as `10MB`. As in blackbox_exporter, K, M and G are powers of 1024, with or
 /// without an `i`.
 fn size(text: &str) -> Result<u64, String> {
+    let power = |n: i32| 1024f64.powi(n);
+    let known = [("B", 0), ("KB", 1), ("MB", 2), ("GB", 3), ("TB", 4), ("PB", 5), ("EB", 6)];
+    if let Some(bytes) = quantity(&text.replace("iB", "B"), &known.map(|(u, n)| (u, power(n)))) {
+        return Ok(bytes);
+    }
     if text.bytes().all(|b| b.is_ascii_digit()) {
         return Err(format!("{text:?} has no unit (expected for example 512KB, 10MB)"));
     }
-    let text = text.replace("KB", "KiB").replace("MB", "MiB").replace("GB", "GiB");
-    units::parse_bytes(&text)
+    units::parse_bytes(&text.replace("KB", "KiB").replace("MB", "MiB").replace("GB", "GiB"))
+}
+
+/// The options of `websocket:`.
+#[derive(Debug, Clone, Default)]
+pub struct Websocket {
+    /// Preference for IPv4 or IPv6.
+    pub ip: Ip,
+    /// Headers of the handshake.
+    pub headers: Vec<(String, Secret)>,
+    /// The credentials of the handshake.
+    pub authorization: Option<Authorization>,
+    /// TLS options.
+    pub tls: Tls,
+    /// The conversation with the server. Each `expect` reads one message.
+    pub query_response: Vec<QueryResponse>,
+}
+
+pub(super) fn websocket(f: &mut Fields<'_>, r: &mut Report) -> Websocket {
+    let mut found = Websocket {
+        ip: ip(f, r),
+        headers: headers(f, "headers", r),
+        query_response: query_response(f, r),
+        ..Websocket::default()
+    };
+    if let Some(mut client) = f.get("http_config").and_then(|at| at.fields(&mut r.file)) {
+        found.tls = tls(&mut client, r);
+        found.authorization = authorization(&mut client, r);
+        if let Some(Authorization::OAuth2(_)) = found.authorization {
+            let hint = "use basic_auth or authorization";
+            r.module.add(&client.path_of("oauth2"), client.place(), "is not supported here", hint);
+        }
+        // blackbox_exporter validates the remaining options, but they do not apply to a WebSocket.
+        proxy(&mut client, r);
+        headers(&mut client, "http_headers", r);
+        client.flag("follow_redirects", &mut r.file);
+        client.flag("enable_http2", &mut r.file);
+        client.finish(&mut r.file);
+    }
+    found
 }

@@ -1,13 +1,15 @@
 //! Reads `blackbox.yml`, the configuration of prometheus/blackbox_exporter (see its
 //! CONFIGURATION.md).
 //!
-//! All options are known by name. An option that is unknown or not supported is rejected with its
-//! position, never ignored. This module only checks the form and fills in defaults. The prober
-//! applies the options to a run.
+//! All options are known by name, and none is ignored. A mistake that blackbox_exporter refuses
+//! makes the file invalid. Any other problem makes only its module fail: see [`Module::problems`].
+//! The prober applies the options to a run.
 
+mod client;
 mod http;
 mod net;
 mod regexp;
+mod report;
 mod values;
 
 use std::collections::BTreeMap;
@@ -16,23 +18,25 @@ use std::sync::Arc;
 use probity_input::{Node, tree};
 use serde_json::Value;
 
-use super::mistakes::Mistakes;
 use super::read::{At, Fields};
 use super::{Problem, SourceFile};
+use report::Report;
 
-pub use http::{Authorization, HeaderMatch, Http, OAuth2};
-pub use net::{Dns, Grpc, Icmp, QueryResponse, Section, Tcp};
+pub use client::{Authorization, OAuth2, Proxy, ProxySource, ProxyUrl, proxy_url};
+pub use http::{Body, Expression, HeaderMatch, Http, Websocket};
+pub use net::{Dns, Expect, Grpc, Icmp, QueryResponse, Section, Tcp};
 pub use regexp::from_go;
-pub use values::{Ip, Secret, Tls};
+pub use values::{Ip, Secret, Tls, duration};
 
 /// Limit for the modules of one file.
 const MODULES_MAX: usize = 10_000;
 /// Keys whose values are secret, wherever they appear.
-const SECRET_KEYS: [&str; 8] = [
+const SECRET_KEYS: [&str; 9] = [
     "password",
     "bearer_token",
     "credentials",
     "client_secret",
+    "client_certificate_key",
     "key",
     "secrets",
     "proxy_connect_header",
@@ -55,6 +59,10 @@ pub struct Module {
     pub prober: Prober,
     /// The module's configuration as written, with its secrets hidden so that it can be displayed.
     pub shown: Arc<Value>,
+    /// Its place in the file, without a message.
+    pub place: Problem,
+    /// Why this module cannot run. With any problem, each of its probes fails.
+    pub problems: Vec<Problem>,
 }
 
 /// The type of probe that a module runs, with its options.
@@ -64,6 +72,10 @@ pub enum Prober {
     Http(Box<Http>),
     /// `tcp`
     Tcp(Box<Tcp>),
+    /// `unix`, which has the dialogue and the TLS options of `tcp`
+    Unix(Box<Tcp>),
+    /// `websocket`
+    Websocket(Box<Websocket>),
     /// `dns`
     Dns(Box<Dns>),
     /// `icmp`
@@ -78,6 +90,8 @@ impl Prober {
         match self {
             Prober::Http(_) => "http",
             Prober::Tcp(_) => "tcp",
+            Prober::Unix(_) => "unix",
+            Prober::Websocket(_) => "websocket",
             Prober::Dns(_) => "dns",
             Prober::Icmp(_) => "icmp",
             Prober::Grpc(_) => "grpc",
@@ -87,94 +101,81 @@ impl Prober {
 
 /// Parses a file. The error contains all problems.
 pub fn parse(file: &SourceFile) -> Result<Config, Vec<Problem>> {
-    let mut mistakes = Mistakes::default();
-    mistakes.null_is_empty = true;
-    mistakes.begin(&file.name);
-    let config = match tree::parse(&file.text, &mut tree::Remaining::default()) {
-        Ok(documents) => config(&documents, &mut mistakes),
-        Err(broken) => {
-            mistakes.broken(broken);
-            Config::default()
-        }
-    };
-    if mistakes.is_empty() { Ok(config) } else { Err(mistakes.into_problems()) }
-}
-
-fn config(documents: &[Node], mistakes: &mut Mistakes) -> Config {
+    let mut report = Report::new(&file.name);
     let mut config = Config::default();
-    if let [_, second, ..] = documents {
-        let place = (second.line, second.column);
-        mistakes.add("", place, "unexpected second YAML document", "keep only one document");
+    match tree::parse(&file.text, &mut tree::Remaining::default().with_any_bytes()) {
+        // blackbox_exporter reads only the first document.
+        Ok(documents) => config.modules = modules(documents.first(), &mut report),
+        Err(broken) => report.file.broken(broken),
     }
-    let Some(top) = documents.first() else { return config };
-    if let Some(mut fields) = (At { path: String::new(), node: top }).fields(mistakes) {
-        let modules = fields
-            .get("modules")
-            .map(|_| fields.checked_children("modules", mistakes))
-            .unwrap_or_default();
-        if modules.len() > MODULES_MAX {
-            mistakes.add(
-                "modules",
-                top.place_of("modules"),
-                format!("{} modules", modules.len()),
-                format!("expected at most {MODULES_MAX}"),
-            );
-        }
-        for (name, at) in modules.into_iter().take(MODULES_MAX) {
-            if let Some(module) =
-                at.fields(mistakes).and_then(|f| module(f, hidden(&at.node.json()), mistakes))
-            {
-                config.modules.insert(name, module);
-            }
-        }
-        fields.finish(mistakes);
-    }
-    config
+    if report.file.is_empty() { Ok(config) } else { Err(report.file.into_problems()) }
 }
 
-fn module(mut f: Fields<'_>, shown: Value, mistakes: &mut Mistakes) -> Option<Module> {
-    let words =
-        [("http", "http"), ("tcp", "tcp"), ("dns", "dns"), ("icmp", "icmp"), ("grpc", "grpc")];
-    let word = match f.has("prober") {
-        true => f.choice("prober", &words, mistakes),
-        false => {
-            f.required("prober", mistakes);
-            None
+fn modules(top: Option<&Node>, r: &mut Report) -> BTreeMap<String, Module> {
+    let top = top.and_then(|node| At { path: String::new(), node }.fields(&mut r.file));
+    let Some(mut top) = top else { return BTreeMap::new() };
+    top.get("modules");
+    let entries = top.checked_children("modules", &mut r.file);
+    if entries.len() > MODULES_MAX {
+        r.file.add(
+            "modules",
+            top.node().place_of("modules"),
+            format!("{} modules", entries.len()),
+            format!("expected at most {MODULES_MAX}"),
+        );
+    }
+    let mut modules = BTreeMap::new();
+    for (name, at) in entries.into_iter().take(MODULES_MAX).filter(|(_, at)| !at.node.is_null()) {
+        if let Some(module) = at.fields(&mut r.file).and_then(|f| module(f, r)) {
+            modules.insert(name, module);
         }
+    }
+    top.finish(&mut r.file);
+    modules
+}
+
+/// Reads the section of one type of probe.
+type ReadSection = fn(&mut Fields<'_>, &mut Report) -> Prober;
+
+const SECTIONS: [(&str, ReadSection); 7] = [
+    ("http", |f, r| Prober::Http(Box::new(http::http(f, r)))),
+    ("tcp", |f, r| Prober::Tcp(Box::new(net::tcp(f, r)))),
+    ("dns", |f, r| Prober::Dns(Box::new(net::dns(f, r)))),
+    ("icmp", |f, r| Prober::Icmp(net::icmp(f, r))),
+    ("grpc", |f, r| Prober::Grpc(net::grpc(f, r))),
+    ("unix", |f, r| Prober::Unix(Box::new(net::unix(f, r)))),
+    ("websocket", |f, r| Prober::Websocket(Box::new(http::websocket(f, r)))),
+];
+
+fn module(mut f: Fields<'_>, r: &mut Report) -> Option<Module> {
+    let word = if f.has("prober") {
+        f.choice("prober", &SECTIONS.map(|(word, _)| (word, word)), &mut r.file)
+    } else {
+        f.required("prober", &mut r.file);
+        None
     };
-    let timeout_us = f.duration("timeout", mistakes).unwrap_or(0);
+    let timeout_us = f.get("timeout").and_then(|at| at.parsed(&mut r.file, values::duration));
+    let shown = Arc::new(hidden(&f.node().json()));
+    let empty = Node::new(probity_input::Value::Mapping(Vec::new()), f.place());
+    let place = r.place_of(&At { path: f.path.clone(), node: f.node() });
+    let mut selected = None;
     // As in blackbox_exporter, all sections are validated, including those that `prober:` does not
     // select.
-    let http = section(&mut f, "http", word, mistakes, http::http);
-    let tcp = section(&mut f, "tcp", word, mistakes, net::tcp);
-    let dns = section(&mut f, "dns", word, mistakes, net::dns);
-    let icmp = section(&mut f, "icmp", word, mistakes, net::icmp);
-    let grpc = section(&mut f, "grpc", word, mistakes, net::grpc);
-    if word == Some("dns") && dns.is_none() {
-        mistakes.add(&f.path_of("dns.query_name"), f.place(), "is missing", "");
+    for (key, read) in SECTIONS {
+        let is_selected = word == Some(key);
+        let default = is_selected.then(|| At { path: f.path_of(key), node: &empty });
+        let section = f.get(key).or(default).and_then(|at| at.fields(&mut r.file));
+        let Some(mut section) = section else { continue };
+        let prober = read(&mut section, r);
+        section.finish(&mut r.file);
+        let problems = r.take_module_problems();
+        if is_selected {
+            selected = Some((prober, problems));
+        }
     }
-    f.finish(mistakes);
-    let prober = match word? {
-        "http" => Prober::Http(Box::new(http.unwrap_or_default())),
-        "tcp" => Prober::Tcp(Box::new(tcp.unwrap_or_default())),
-        "dns" => Prober::Dns(Box::new(dns?)),
-        "icmp" => Prober::Icmp(icmp.unwrap_or_default()),
-        _ => Prober::Grpc(grpc.unwrap_or_default()),
-    };
-    Some(Module { timeout_us, prober, shown: Arc::new(shown) })
-}
-
-fn section<T>(
-    f: &mut Fields<'_>,
-    key: &'static str,
-    used: Option<&str>,
-    mistakes: &mut Mistakes,
-    read: fn(&mut Fields<'_>, bool, &mut Mistakes) -> T,
-) -> Option<T> {
-    let mut fields = f.get(key)?.fields(mistakes)?;
-    let section = read(&mut fields, used == Some(key), mistakes);
-    fields.finish(mistakes);
-    Some(section)
+    f.finish(&mut r.file);
+    let (prober, problems) = selected?;
+    Some(Module { timeout_us: timeout_us.unwrap_or(0), prober, shown, place, problems })
 }
 
 /// Returns a copy in which secret values are hidden.

@@ -1,10 +1,12 @@
-//! Reads `tcp:`, `dns:`, `icmp:` and `grpc:` of a blackbox module.
+//! Reads `tcp:`, `unix:`, `dns:`, `icmp:` and `grpc:` of a blackbox module.
 
-use super::super::mistakes::Mistakes;
 use super::super::read::{At, Fields};
-use super::values::{Ip, Tls, ip, patterns, source, texts, tls};
+use super::super::record_type_number;
+use super::client::lists;
+use super::report::Report;
+use super::values::{Ip, Tls, bytes, given, ip, items, source, text, texts, tls};
 
-/// The options of `tcp:`.
+/// The options of `tcp:`, or of `unix:`.
 #[derive(Debug, Clone, Default)]
 pub struct Tcp {
     /// Preference for IPv4 or IPv6.
@@ -22,11 +24,11 @@ pub struct Tcp {
 /// A step of a conversation: wait for a line, then send one.
 #[derive(Debug, Clone, Default)]
 pub struct QueryResponse {
-    /// Regular expression for a line. Empty: do not wait for a line.
-    pub expect: String,
-    /// The text to send, without the line ending. It can refer to the capture groups of `expect`,
-    /// such as `${1}`.
-    pub send: String,
+    /// What the step waits for.
+    pub expect: Option<Expect>,
+    /// The bytes to send, without the line ending. They can refer to the capture groups of
+    /// `expect`, such as `${1}`.
+    pub send: Vec<u8>,
     /// Whether TLS starts after this step.
     pub starttls: bool,
     /// Labels of the metric `probe_expect_info`. Their values can refer to the capture groups of
@@ -34,53 +36,47 @@ pub struct QueryResponse {
     pub labels: Vec<(String, String)>,
 }
 
-pub(super) fn tcp(f: &mut Fields<'_>, used: bool, mistakes: &mut Mistakes) -> Tcp {
-    let items = f.get("query_response").map(|at| at.items(mistakes)).unwrap_or_default();
-    let query_response: Vec<QueryResponse> =
-        items.iter().filter_map(|at| step(at, used, mistakes)).collect();
-    let tls_at_once = f.flag("tls", mistakes).unwrap_or(false);
-    if tls_at_once && query_response.iter().any(|step| step.starttls) {
-        mistakes.add(
-            &f.path_of("tls"),
-            f.place(),
-            "both tls and a step with starttls are given",
-            "keep one",
-        );
-    }
-    Tcp {
-        ip: ip(f, mistakes),
-        source_address: source(f, mistakes),
-        tls: tls_at_once,
-        tls_config: tls(f, mistakes),
-        query_response,
-    }
+/// What a step of a conversation waits for.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Expect {
+    /// `expect`: a line that matches this regular expression.
+    Line(String),
+    /// `expect_bytes`: exactly these bytes.
+    Bytes(Vec<u8>),
 }
 
-fn step(at: &At<'_>, used: bool, mistakes: &mut Mistakes) -> Option<QueryResponse> {
-    let mut f = at.fields(mistakes)?;
-    if used {
-        f.not_yet(&["expect_bytes"], mistakes);
-    } else {
-        let _ = f.get("expect_bytes");
+pub(super) fn tcp(f: &mut Fields<'_>, r: &mut Report) -> Tcp {
+    Tcp { ip: ip(f, r), source_address: source(f, r), ..unix(f, r) }
+}
+
+pub(super) fn unix(f: &mut Fields<'_>, r: &mut Report) -> Tcp {
+    let query_response = query_response(f, r);
+    let tls_at_once = f.flag("tls", &mut r.file).unwrap_or(false);
+    if query_response.iter().filter(|step| step.starttls).count() + usize::from(tls_at_once) > 1 {
+        let hint = "keep one of tls and the steps with starttls";
+        r.module.add(&f.path, f.place(), "TLS starts more than once", hint);
+    }
+    Tcp { tls: tls_at_once, tls_config: tls(f, r), query_response, ..Tcp::default() }
+}
+
+pub(super) fn query_response(f: &mut Fields<'_>, r: &mut Report) -> Vec<QueryResponse> {
+    items(f, "query_response", r).iter().filter_map(|at| step(at, r)).collect()
+}
+
+fn step(at: &At<'_>, r: &mut Report) -> Option<QueryResponse> {
+    let mut f = at.fields(&mut r.file)?;
+    let line = f.get("expect").and_then(|at| r.pattern(&at));
+    let exact = bytes(&mut f, "expect_bytes", r);
+    if line.is_some() && exact.is_some() {
+        r.file.add(&f.path, f.place(), "both expect and expect_bytes are given", "keep one");
     }
     let step = QueryResponse {
-        expect: f
-            .get("expect")
-            .and_then(|at| at.translated_regex(mistakes, super::regexp::translated))
-            .unwrap_or_default(),
-        send: f.text("send", mistakes).unwrap_or_default(),
-        starttls: f.flag("starttls", mistakes).unwrap_or(false),
-        labels: f.get("labels").map(|at| labels(&at, mistakes)).unwrap_or_default(),
+        expect: line.map(Expect::Line).or(exact.map(Expect::Bytes)),
+        send: bytes(&mut f, "send", r).unwrap_or_default(),
+        starttls: f.flag("starttls", &mut r.file).unwrap_or(false),
+        labels: f.get("labels").map(|at| labels(&at, r)).unwrap_or_default(),
     };
-    if !step.labels.is_empty() && step.expect.is_empty() {
-        mistakes.add(
-            &f.path_of("labels"),
-            f.place(),
-            "a step with labels needs expect",
-            "label values come from the line that expect matches",
-        );
-    }
-    f.finish(mistakes);
+    f.finish(&mut r.file);
     Some(step)
 }
 
@@ -88,37 +84,26 @@ fn step(at: &At<'_>, used: bool, mistakes: &mut Mistakes) -> Option<QueryRespons
 const LABELS_MAX: usize = 100;
 
 /// Reads the `labels` of a `query_response` step: `[{name, value}]`.
-fn labels(at: &At<'_>, mistakes: &mut Mistakes) -> Vec<(String, String)> {
+fn labels(at: &At<'_>, r: &mut Report) -> Vec<(String, String)> {
     let mut found: Vec<(String, String)> = Vec::new();
-    for item in at.items_up_to(LABELS_MAX, "labels", mistakes) {
-        let Some(mut f) = item.fields(mistakes) else { continue };
-        let name = f
-            .required("name", mistakes)
-            .and_then(|at| at.parsed(mistakes, label_name))
-            .unwrap_or_default();
-        if found.iter().any(|(known, _)| *known == name) {
-            mistakes.add(
-                &item.path,
-                item.place(),
-                format!("{name:?} is given twice"),
-                "a label has one value",
-            );
+    for item in at.items_up_to(LABELS_MAX, "labels", &mut r.module) {
+        let Some(mut f) = item.fields(&mut r.file) else { continue };
+        let name = label_name(&text(&mut f, "name", r).unwrap_or_default());
+        if name.is_empty() {
+            r.unsupported(&item, "has no name", "");
+        } else if found.iter().any(|(known, _)| *known == name) {
+            r.unsupported(&item, &format!("{name:?} is given twice"), "a label has one value");
         }
-        let value = f.text("value", mistakes).unwrap_or_default();
-        f.finish(mistakes);
-        found.push((name, value));
+        found.push((name, text(&mut f, "value", r).unwrap_or_default()));
+        f.finish(&mut r.file);
     }
     found
 }
 
-fn label_name(text: &str) -> Result<String, String> {
-    let good =
-        |(i, c): (usize, char)| c == '_' || c.is_ascii_alphabetic() || i > 0 && c.is_ascii_digit();
-    if !text.is_empty() && text.char_indices().all(good) {
-        Ok(text.to_owned())
-    } else {
-        Err(format!("invalid label name {text:?}: expected [a-zA-Z_][a-zA-Z0-9_]*"))
-    }
+/// Replaces the characters that Prometheus' text format does not allow, as Go's client does.
+fn label_name(text: &str) -> String {
+    let is_valid = |i: usize, c: char| c.is_ascii_alphabetic() || i > 0 && c.is_ascii_digit();
+    text.char_indices().map(|(i, c)| if is_valid(i, c) { c } else { '_' }).collect()
 }
 
 /// The options of `dns:`.
@@ -158,8 +143,8 @@ pub struct Dns {
 pub struct Section {
     /// The run is bad if a record matches one of these.
     pub fail_if_matches: Vec<String>,
-    /// Regular expressions. The run is bad if every record matches every expression. A section
-    /// without records passes this rule.
+    /// Regular expressions. Despite the name, the run is bad unless every record matches every
+    /// expression. A section without records passes this rule.
     pub fail_if_all_match: Vec<String>,
     /// Regular expressions that every record must match. A single mismatch makes the run bad. So
     /// does a section without records.
@@ -170,68 +155,74 @@ pub struct Section {
 }
 
 fn record_type(text: &str) -> Result<String, String> {
-    if super::super::record_type_number(text).is_some() {
-        Ok(text.to_owned())
-    } else {
-        Err(format!("invalid DNS record type {text:?}"))
+    match record_type_number(text) {
+        Some(_) => Ok(text.to_owned()),
+        None => Err(format!("invalid DNS record type {text:?}")),
     }
 }
 
-fn section(f: &mut Fields<'_>, key: &'static str, mistakes: &mut Mistakes) -> Section {
-    let Some(mut s) = f.get(key).and_then(|at| at.fields(mistakes)) else {
+fn query_type(f: &mut Fields<'_>, r: &mut Report) -> Option<String> {
+    let at = given(f, "query_type")?;
+    if let Some("AXFR" | "IXFR" | "OPT" | "TKEY" | "TSIG" | "None" | "Reserved") = at.scalar() {
+        r.unsupported(&at, "this record type cannot be probed", "");
+        return None;
+    }
+    at.parsed(&mut r.file, record_type)
+}
+
+/// Converts the names of response codes in Go's DNS library to the usual ones.
+fn rcode(name: String) -> String {
+    match name.as_str() {
+        "NOTIMPL" => "NOTIMP".to_owned(),
+        "BADSIG" => "BADVERS".to_owned(),
+        _ => name,
+    }
+}
+
+fn section(f: &mut Fields<'_>, key: &'static str, r: &mut Report) -> Section {
+    let Some(mut s) = f.get(key).and_then(|at| at.fields(&mut r.file)) else {
         return Section::default();
     };
+    let mut patterns =
+        |key| items(&mut s, key, r).iter().filter_map(|at| r.late_pattern(at)).collect();
     let found = Section {
-        fail_if_matches: patterns(&mut s, "fail_if_matches_regexp", mistakes),
-        fail_if_all_match: patterns(&mut s, "fail_if_all_match_regexp", mistakes),
-        fail_if_not_matches: patterns(&mut s, "fail_if_not_matches_regexp", mistakes),
-        fail_if_none_matches: patterns(&mut s, "fail_if_none_matches_regexp", mistakes),
+        fail_if_matches: patterns("fail_if_matches_regexp"),
+        fail_if_all_match: patterns("fail_if_all_match_regexp"),
+        fail_if_not_matches: patterns("fail_if_not_matches_regexp"),
+        fail_if_none_matches: patterns("fail_if_none_matches_regexp"),
     };
-    s.finish(mistakes);
+    s.finish(&mut r.file);
     found
 }
 
-pub(super) fn dns(f: &mut Fields<'_>, used: bool, mistakes: &mut Mistakes) -> Dns {
-    let tcp =
-        f.choice("transport_protocol", &[("udp", false), ("tcp", true)], mistakes).unwrap_or(false);
-    let over_tls = f.get("dns_over_tls");
-    let dns_over_tls = over_tls.as_ref().and_then(|at| at.flag(mistakes)).unwrap_or(false);
-    if let Some(at) = over_tls.filter(|_| dns_over_tls && !tcp) {
-        mistakes.add(
-            &at.path,
-            at.place(),
-            "DNS over TLS requires TCP",
-            "set transport_protocol: tcp",
-        );
+pub(super) fn dns(f: &mut Fields<'_>, r: &mut Report) -> Dns {
+    let transports = [("udp", false), ("tcp", true), ("", false)];
+    let tcp = f.choice("transport_protocol", &transports, &mut r.module).unwrap_or(false);
+    let over_tls = f.get("dns_over_tls").filter(|at| at.flag(&mut r.file) == Some(true));
+    if let Some(at) = over_tls.as_ref().filter(|_| !tcp) {
+        r.unsupported(at, "DNS over TLS requires TCP", "set transport_protocol: tcp");
+    }
+    // The classes of RFC 1035, section 3.2.4, and RFC 2136, section 1.3.
+    let classes =
+        [("IN", 1), ("CS", 2), ("CH", 3), ("HS", 4), ("NONE", 254), ("ANY", 255), ("", 1)];
+    let query_name = text(f, "query_name", r);
+    if query_name.is_none() {
+        r.module.add(&f.path_of("query_name"), f.place(), "is missing", "");
     }
     Dns {
-        ip: ip(f, mistakes),
-        source_address: source(f, mistakes),
+        ip: ip(f, r),
+        source_address: source(f, r),
         tcp,
-        dns_over_tls,
-        tls_config: tls(f, mistakes),
-        recursion_desired: f.flag("recursion_desired", mistakes).unwrap_or(true),
-        // The classes of RFC 1035, section 3.2.4, and RFC 2136, section 1.3.
-        query_class: f
-            .choice(
-                "query_class",
-                &[("IN", 1), ("CH", 3), ("HS", 4), ("NONE", 254), ("ANY", 255)],
-                mistakes,
-            )
-            .unwrap_or(1),
-        query_name: if used {
-            f.need_text("query_name", mistakes)
-        } else {
-            f.text("query_name", mistakes).unwrap_or_default()
-        },
-        query_type: f
-            .get("query_type")
-            .and_then(|at| at.parsed(mistakes, record_type))
-            .unwrap_or_else(|| "ANY".to_owned()),
-        valid_rcodes: texts(f, "valid_rcodes", mistakes),
-        answer: section(f, "validate_answer_rrs", mistakes),
-        authority: section(f, "validate_authority_rrs", mistakes),
-        additional: section(f, "validate_additional_rrs", mistakes),
+        dns_over_tls: over_tls.is_some(),
+        tls_config: tls(f, r),
+        recursion_desired: f.flag("recursion_desired", &mut r.file).unwrap_or(true),
+        query_class: f.choice("query_class", &classes, &mut r.file).unwrap_or(1),
+        query_name: query_name.unwrap_or_default(),
+        query_type: query_type(f, r).unwrap_or_else(|| "ANY".to_owned()),
+        valid_rcodes: texts(f, "valid_rcodes", r).into_iter().map(rcode).collect(),
+        answer: section(f, "validate_answer_rrs", r),
+        authority: section(f, "validate_authority_rrs", r),
+        additional: section(f, "validate_additional_rrs", r),
     }
 }
 
@@ -267,14 +258,14 @@ impl Default for Icmp {
     }
 }
 
-pub(super) fn icmp(f: &mut Fields<'_>, _used: bool, mistakes: &mut Mistakes) -> Icmp {
-    let payload = f.int("payload_size", 0..=PAYLOAD_BYTES_MAX, mistakes).unwrap_or(0) as u32;
+pub(super) fn icmp(f: &mut Fields<'_>, r: &mut Report) -> Icmp {
+    let payload = f.int("payload_size", 0..=PAYLOAD_BYTES_MAX, &mut r.module).unwrap_or(0) as u32;
     // In blackbox_exporter, 0 means the system's default. Here, both 0 and no value mean 64.
-    let ttl = f.int("ttl", 0..=255, mistakes).map_or(64, |ttl| ttl as u32);
+    let ttl = f.int("ttl", 0..=255, &mut r.file).map_or(64, |ttl| ttl as u32);
     Icmp {
-        ip: ip(f, mistakes),
-        source_address: source(f, mistakes),
-        dont_fragment: f.flag("dont_fragment", mistakes).unwrap_or(false),
+        ip: ip(f, r),
+        source_address: source(f, r),
+        dont_fragment: f.flag("dont_fragment", &mut r.file).unwrap_or(false),
         payload_bytes: if payload == 0 { PAYLOAD_BYTES } else { payload },
         ttl: if ttl == 0 { 64 } else { ttl },
     }
@@ -295,32 +286,12 @@ pub struct Grpc {
     pub tls_config: Tls,
 }
 
-pub(super) fn grpc(f: &mut Fields<'_>, _used: bool, mistakes: &mut Mistakes) -> Grpc {
+pub(super) fn grpc(f: &mut Fields<'_>, r: &mut Report) -> Grpc {
     Grpc {
-        ip: ip(f, mistakes),
-        service: f.text("service", mistakes).unwrap_or_default(),
-        metadata: metadata(f, mistakes),
-        tls: f.flag("tls", mistakes).unwrap_or(false),
-        tls_config: tls(f, mistakes),
+        ip: ip(f, r),
+        service: text(f, "service", r).unwrap_or_default(),
+        metadata: lists(f, "metadata", r),
+        tls: f.flag("tls", &mut r.file).unwrap_or(false),
+        tls_config: tls(f, r),
     }
-}
-
-/// Reads metadata: names, each with one value or a list of values.
-fn metadata(f: &mut Fields<'_>, mistakes: &mut Mistakes) -> Vec<(String, String)> {
-    let Some(at) = f.get("metadata") else { return Vec::new() };
-    if !at.is_mapping() {
-        mistakes.add(
-            &at.path,
-            at.place(),
-            "is not a mapping",
-            "expected for example {name: [value]}",
-        );
-    }
-    let children = f.children("metadata");
-    let mut pairs = Vec::new();
-    for (name, at) in children {
-        let values = if at.scalar().is_some() { vec![at] } else { at.items(mistakes) };
-        pairs.extend(values.iter().filter_map(|at| Some((name.clone(), at.text(mistakes)?))));
-    }
-    pairs
 }

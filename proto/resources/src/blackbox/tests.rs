@@ -51,25 +51,53 @@ fn http_options_are_read() {
     assert_eq!(http.fail_if_body_matches, ["\\{\"a\""]);
     assert!(!http.fail_if_header_not_matches[0].allow_missing);
     assert_eq!(http.ip, Ip { v4: true, fallback: false });
-    assert_eq!(http.body, Some(Secret::Given("hello".to_owned())));
+    assert_eq!(http.body, Some(Body::Given(b"hello".to_vec())));
     let debug_text = format!("{http:?}");
     assert!(!debug_text.contains("\"p\""), "the debug output contains a secret: {debug_text}");
 }
 
 #[test]
-fn http3_does_not_support_a_proxy() {
+fn http3_is_read() {
     let Prober::Http(http) = parse_module(
         "    prober: http\n    http: {enable_http3: true, valid_http_versions: [HTTP/3.0]}",
     ) else {
         panic!("not http")
     };
     assert!(http.enable_http3 && http.valid_http_versions == ["3"]);
-    let found = read(
-        "modules:\n  m: {prober: http, http: {enable_http3: true, proxy_url: 'http://p:1'}}\n",
-    )
-    .expect_err("there is a proxy");
-    assert_eq!(found.len(), 1, "{found:?}");
-    assert!(found[0].contains("modules.m.http.proxy_url: HTTP/3 cannot use a proxy"), "{found:?}");
+}
+
+#[test]
+fn module_that_cannot_run_fails_alone() {
+    let long = format!("http, http: {{fail_if_body_matches_regexp: [{}]}}", "a".repeat(5_000));
+    for (options, problem) in [
+        ("http, http: {enable_http3: true, proxy_url: 'http://p:1'}", "HTTP/3 cannot use a proxy"),
+        ("http, http: {proxy_url: 'https://p:1'}", "a proxy URL with https: is not supported"),
+        ("http, http: {compression: zip}", "m.http.compression: \"zip\" is unknown"),
+        ("http, http: {basic_auth: {password_ref: a}}", "there is no secret manager"),
+        (&long, "m.http.fail_if_body_matches_regexp[0]"),
+        ("dns", "m.dns.query_name: is missing"),
+        ("dns, dns: {query_name: a, query_type: AXFR}", "cannot be probed"),
+        ("dns, dns: {query_name: a, dns_over_tls: true}", "DNS over TLS requires TCP"),
+        ("tcp, tcp: {source_ip_address: eth0}", "invalid IP address \"eth0\""),
+    ] {
+        let text = format!("modules:\n  m: {{prober: {options}}}\n  other: {{prober: tcp}}\n");
+        let modules = read(&text).expect(options).modules;
+        let found: Vec<String> = modules["m"].problems.iter().map(ToString::to_string).collect();
+        assert!(found.len() == 1 && found[0].contains(problem), "{options}: {found:?}");
+        assert_eq!(modules["other"].problems, []);
+    }
+}
+
+#[test]
+fn values_that_blackbox_exporter_tolerates_are_read() {
+    let text = "modules:\n  m:\n    prober: tcp\n    timeout: 1.5s500000000ns\n    tcp:\n      \
+        preferred_ip_protocol: ipv4\n      source_ip_address: ''\n      tls_config:\n      \
+        query_response: [null, {send: !!binary AP8=}, {expect_bytes: !!binary /g==}]\n";
+    let module = &read(text).expect("valid").modules["m"];
+    let Prober::Tcp(tcp) = &module.prober else { panic!("not tcp") };
+    assert_eq!((module.timeout_us, tcp.ip.v4), (2_000_000, true));
+    assert_eq!(tcp.query_response[0].send, [0, 255]);
+    assert_eq!(tcp.query_response[1].expect, Some(Expect::Bytes(vec![254])));
 }
 
 #[test]
@@ -85,8 +113,8 @@ fn all_mistakes_are_reported_with_their_position() {
     let text = "modules:\n  a:\n    prober: htp\n  b:\n    prober: http\n    timeout: 5\n    \
         http:\n      metod: GET\n      valid_status_codes: [abc]\n      \
         fail_if_body_matches_regexp: ['(']\n      body_size_limit: 7\n      \
-        fail_if_body_json_matches_cel: x\n      basic_auth: {password: a, password_file: b}\n  c: \
-        {prober: dns}\n  d: {prober: icmp, icmp: {ttl: 256}}\nmodule: {}\n";
+        fail_if_body_json_matches_cel: [x]\n      basic_auth: {password: a, password_file: b}\n  \
+        c: {prober: dns}\n  d: {prober: icmp, icmp: {ttl: 256}}\nmodule: {}\n";
     let found = read(text).expect_err("the file has mistakes");
     for wanted in [
         "b.yml:3:13: modules.a.prober: \"htp\" is unknown",
@@ -96,10 +124,8 @@ fn all_mistakes_are_reported_with_their_position() {
         "b.yml:10:37: modules.b.http.fail_if_body_matches_regexp[0]: invalid regular expression \
          \"(\"",
         "b.yml:11:24: modules.b.http.body_size_limit: \"7\" has no unit",
-        "b.yml:12:38: modules.b.http.fail_if_body_json_matches_cel: fail_if_body_json_matches_cel \
-         is not supported by this version",
+        "b.yml:12:38: modules.b.http.fail_if_body_json_matches_cel: ",
         "modules.b.http.basic_auth.password_file: both password and password_file are given",
-        "modules.c.dns.query_name: is missing",
         "modules.d.icmp.ttl: \"256\" is out of range",
         "b.yml:16:1: module: unknown key \"module\" (did you mean \"modules\"?)",
     ] {
@@ -136,6 +162,6 @@ fn dns_and_tcp_options_are_read() {
     ) else {
         panic!("not tcp")
     };
-    assert_eq!(tcp.query_response[0].expect, "^+OK");
+    assert_eq!(tcp.query_response[0].expect, Some(Expect::Line("^+OK".to_owned())));
     assert!(tcp.tls && tcp.source_address == "10.0.0.1");
 }

@@ -94,9 +94,19 @@ impl Link {
     }
 }
 
-/// The TLS configuration of a server. The files are read again if they change.
+/// The TLS configuration of a server.
 #[derive(Debug)]
-pub struct ServerTls {
+pub struct ServerTls(Arc<dyn TlsSource>);
+
+/// Where a server gets its TLS configuration from.
+pub trait TlsSource: std::fmt::Debug + Send + Sync {
+    /// The configuration for the next handshake.
+    fn current(&self) -> Arc<rustls::ServerConfig>;
+}
+
+/// The TLS files of a cluster's member. They are read again if they change.
+#[derive(Debug)]
+struct MemberTls {
     files: TlsFiles,
     protocols: &'static [&'static str],
     loaded: Mutex<(Stamp, Arc<rustls::ServerConfig>)>,
@@ -110,9 +120,16 @@ impl ServerTls {
     ) -> Result<ServerTls, TlsError> {
         let stamp = files.stamp();
         let config = Arc::new(files.server(protocols)?);
-        Ok(ServerTls { files, protocols, loaded: Mutex::new((stamp, config)) })
+        Ok(ServerTls(Arc::new(MemberTls { files, protocols, loaded: Mutex::new((stamp, config)) })))
     }
 
+    /// For a server whose certificate does not come from the cluster.
+    pub fn from_source(source: Arc<dyn TlsSource>) -> ServerTls {
+        ServerTls(source)
+    }
+}
+
+impl TlsSource for MemberTls {
     /// Returns the TLS configuration, and reloads it if the files have changed. If the new files
     /// are not usable, logs one warning and keeps the last usable configuration.
     fn current(&self) -> Arc<rustls::ServerConfig> {
@@ -397,7 +414,7 @@ async fn handshake(tls: &ServerTls, stream: TcpStream) -> io::Result<TlsStream<T
     if tokio::time::timeout(FIRST_BYTE_TIMEOUT, stream.peek(&mut [0])).await?? == 0 {
         return Err(io::ErrorKind::UnexpectedEof.into());
     }
-    tokio::time::timeout_at(deadline, TlsAcceptor::from(tls.current()).accept(stream)).await?
+    tokio::time::timeout_at(deadline, TlsAcceptor::from(tls.0.current()).accept(stream)).await?
 }
 
 #[cfg(test)]
@@ -461,7 +478,7 @@ mod tests {
             ServerConfig::builder().with_no_client_auth().with_cert_resolver(Arc::new(resolver));
         let files = TlsFiles::new("absent");
         let loaded = Mutex::new((files.stamp(), Arc::new(config)));
-        let tls = ServerTls { files, protocols: &[], loaded };
+        let tls = ServerTls(Arc::new(MemberTls { files, protocols: &[], loaded }));
         let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
         let address = listener.local_addr().expect("its address");
         let stop = CancellationToken::new();

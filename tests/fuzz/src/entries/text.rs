@@ -123,7 +123,30 @@ pub(crate) fn blackbox_seeds() -> Vec<Vec<u8>> {
          validate_answer_rrs: {fail_if_matches_regexp: ['.*127.0.0.1']}}}\n  d: {prober: icmp, \
          icmp: {preferred_ip_protocol: ip4}}\n  e: {prober: grpc, grpc: {service: s, tls: \
          true}}\n",
+        "modules:\n  f: {prober: unix, unix: {query_response: [{send: !!binary AP8=}, \
+         {expect_bytes: S}]}}\n  g: {prober: websocket, websocket: {headers: {A: b}}}\n  h: \
+         {prober: http, timeout: 1m0.5s, http: {proxy_url: 'socks5://u:p@a:1', no_proxy: b, \
+         body_size_limit: 1.5MB}}\n",
         r"^[[:alpha:]]+\Q.\E(?P<x>\pL{2,5})\z",
+    ])
+}
+
+pub(crate) fn exporter_text_seeds() -> Vec<Vec<u8>> {
+    texts(&[
+        "tls_server_config: {cert_file: a, min_version: TLS12, curve_preferences: [X25519]}\n\
+         http_server_config: {headers: {X-Frame-Options: deny}}\nrate_limit: {interval: 1s}",
+        "basic_auth_users: {a: $2y$04$abcdefghijklmnopqrstuu5cldSTjqTa.nw4QeJC5.F6G/ueChgIa}",
+        "*.b.test:443, 10.0.0.0/8,[::1]:80",
+        "https://a.test/b/",
+        "$1 ${n} $$ ${",
+    ])
+}
+
+pub(crate) fn cel_seeds() -> Vec<Vec<u8>> {
+    texts(&[
+        "body.s.startsWith('q') && body.n + 1.0 > 2 || !has(body.m.b)",
+        "body.l.filter(x, x != null).map(x, {'k': [x]}).exists(y, size(y) == 1)",
+        "body['s'].matches('^q\\\\w') ? int(body.n) % 2 == 0 : b'a' in [bytes(body.s)]",
     ])
 }
 

@@ -1,0 +1,119 @@
+//! Reads the parameter `target` in the spellings that blackbox_exporter accepts.
+
+use std::net::Ipv6Addr;
+
+use tokio::io::AsyncReadExt;
+
+/// Limit for the part of `/etc/services` that is read. The file of Red Hat has 700 kB.
+const SERVICES_BYTES_MAX: u64 = 2 << 20;
+/// The services that Go knows without `/etc/services`, in the format of that file.
+const BUILT_IN_SERVICES: &str = "ftp 21/tcp\nssh 22/tcp\ntelnet 23/tcp\nsmtp 25/tcp\n\
+    domain 53/udp\ngopher 70/tcp\nhttp 80/tcp\npop3 110/tcp\nimap2 143/tcp\nimap3 220/tcp\n\
+    https 443/tcp\nsubmissions 465/tcp\nftps 990/tcp\nimaps 993/tcp\npop3s 995/tcp";
+
+/// Decodes a target that the client has percent-encoded twice, such as `http%3A%2F%2Fshop`. A
+/// target with a plain `:` or `/` stays unchanged, including its `+` and `%2F`.
+pub(super) fn decoded(given: &str) -> String {
+    if given.contains([':', '/']) {
+        return given.to_owned();
+    }
+    percent_encoding::percent_decode_str(given).decode_utf8_lossy().into_owned()
+}
+
+fn without_scheme(target: &str) -> Option<&str> {
+    let (scheme, rest) = target.split_once("://")?;
+    ["http", "https"].iter().any(|known| known.eq_ignore_ascii_case(scheme)).then_some(rest)
+}
+
+/// The URL of an HTTP target. The default scheme is `http`, but HTTP/3 always uses `https`.
+pub fn http_url(target: &str, is_http3: bool) -> String {
+    match without_scheme(target) {
+        rest if is_http3 => format!("https://{}", rest.unwrap_or(target)),
+        Some(_) => target.to_owned(),
+        None => format!("http://{target}"),
+    }
+}
+
+/// The `host:port` of a gRPC target, which can be a URL and can lack its port.
+pub fn grpc_address(target: &str, has_tls: bool) -> String {
+    let rest = without_scheme(target).unwrap_or(target);
+    let host = rest.split(['/', '?', '#']).next().unwrap_or_default();
+    let port = if has_tls { 443 } else { 80 };
+    match host.rsplit_once(':') {
+        _ if host.parse::<Ipv6Addr>().is_ok() => format!("[{host}]:{port}"),
+        Some((_, "")) => format!("{host}{port}"),
+        Some(_) if !host.ends_with(']') => host.to_owned(),
+        Some(_) | None => format!("{host}:{port}"),
+    }
+}
+
+/// Replaces the name of a service by its port, as in `mail:smtp`.
+pub(super) async fn with_port_number(target: &str) -> String {
+    let is_name = |port: &str| port.starts_with(|c: char| c.is_ascii_alphabetic());
+    let split = target
+        .rsplit_once(':')
+        .filter(|(host, port)| is_name(port) && (host.ends_with(']') || !host.contains(':')));
+    let Some((host, service)) = split else { return target.to_owned() };
+    let mut services = Vec::new();
+    if let Ok(file) = tokio::fs::File::open("/etc/services").await {
+        // Without the file, only the built-in services are known.
+        let _ = file.take(SERVICES_BYTES_MAX).read_to_end(&mut services).await;
+    }
+    port_of(service, &String::from_utf8_lossy(&services))
+        .or_else(|| port_of(service, BUILT_IN_SERVICES))
+        .map_or_else(|| target.to_owned(), |port| format!("{host}:{port}"))
+}
+
+fn port_of(service: &str, services: &str) -> Option<u16> {
+    services.lines().find_map(|line| {
+        let mut words = line.split('#').next()?.split_whitespace();
+        let (name, (port, protocol)) = (words.next()?, words.next()?.split_once('/')?);
+        let is_named = words.chain([name]).any(|name| name.eq_ignore_ascii_case(service));
+        port.parse().ok().filter(|_| is_named && matches!(protocol, "tcp" | "udp"))
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_doubly_encoded_target_is_decoded() {
+        for (given, wanted) in [
+            ("a+b", "a+b"),
+            ("http://x/a%20b", "http://x/a%20b"),
+            ("http%3A%2F%2Fx%2Fa%20b", "http://x/a b"),
+            ("https%3a%2f%2fx%2", "https://x%2"),
+            ("db%3A5432", "db:5432"),
+            ("fe80::1%10", "fe80::1%10"),
+        ] {
+            assert_eq!(decoded(given), wanted);
+        }
+    }
+
+    #[test]
+    fn schemes_and_ports_have_defaults() {
+        assert_eq!(http_url("shop/?to=http://x", false), "http://shop/?to=http://x");
+        assert_eq!(http_url("HTTPS://shop", false), "HTTPS://shop");
+        assert_eq!(http_url("http://shop:8", true), "https://shop:8");
+        for (target, has_tls, address) in [
+            ("api", false, "api:80"),
+            ("api:", true, "api:443"),
+            ("https://api:8/path", false, "api:8"),
+            ("[::1]", true, "[::1]:443"),
+            ("[::1]:8", true, "[::1]:8"),
+        ] {
+            assert_eq!(grpc_address(target, has_tls), address);
+        }
+    }
+
+    #[tokio::test]
+    async fn port_can_be_the_name_of_a_service() {
+        assert_eq!(port_of("WWW", "# www 1/tcp\nhttp\t80/tcp www # web"), Some(80));
+        for (target, address) in
+            [("mail:smtp", "mail:25"), ("[::1]:ssh", "[::1]:22"), ("::a", "::a"), ("a:zz", "a:zz")]
+        {
+            assert_eq!(with_port_number(target).await, address);
+        }
+    }
+}
