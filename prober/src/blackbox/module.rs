@@ -8,8 +8,8 @@ use probity_proto::v1::check_kind::Kind;
 use probity_proto::v1::*;
 use probity_resources::BODY_BYTES_DEFAULT;
 use probity_resources::blackbox::{
-    Authorization, Body, Dns, Grpc, Http, Icmp, Ip, Module, OAuth2, Prober, Secret, Section, Tcp,
-    Tls, Websocket,
+    Authorization, Body, Dns, Grpc, HeaderValue, Http, Icmp, Ip, Module, OAuth2, Prober, Secret,
+    Section, Tcp, Tls, Websocket,
 };
 use probity_rpc::redact::Redactor;
 use tokio::io::AsyncReadExt;
@@ -253,11 +253,15 @@ async fn http_headers(module: &Http, asked: &ProbeRequest<'_>) -> Result<Vec<Hea
 /// Adds headers that can come from files. The credentials yield to a header `Authorization`.
 async fn add_secret_headers(
     headers: &mut Vec<Header>,
-    secret: &[(String, Secret)],
+    further: &[(String, HeaderValue)],
     credentials: Option<&Authorization>,
 ) -> Result<(), String> {
-    for (name, value) in secret {
-        headers.push(go_header(name, &read_trimmed(Some(value)).await?));
+    for (name, value) in further {
+        let value = match value {
+            HeaderValue::Plain(value) => value.trim().to_owned(),
+            HeaderValue::Secret(secret) => read_trimmed(Some(secret)).await?,
+        };
+        headers.push(go_header(name, &value));
     }
     if !headers.iter().any(|h| h.name == "Authorization")
         && let Some(value) = authorization(credentials).await?

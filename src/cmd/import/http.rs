@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use probity_resources::blackbox::{
-    Authorization, Body, Http, Proxy, ProxySource, Secret, Tls, proxy_url,
+    Authorization, Body, HeaderValue, Http, Proxy, ProxySource, Secret, Tls, proxy_url,
 };
 use serde_json::{Map, Value, json};
 
@@ -80,7 +80,7 @@ impl Import {
     pub(super) fn http_headers(
         &mut self,
         plain: &BTreeMap<String, String>,
-        further: &[(String, Secret)],
+        further: &[(String, HeaderValue)],
         found: &mut Value,
     ) {
         let secret = |name: &str| SECRET_HEADERS.iter().any(|s| s.eq_ignore_ascii_case(name));
@@ -97,10 +97,10 @@ impl Import {
         }
         for (name, value) in further {
             match value {
-                Secret::Given(value) if !secret(name) && found["headers"][name].is_null() => {
+                HeaderValue::Plain(value) if !secret(name) && found["headers"][name].is_null() => {
                     found["headers"][name] = value.as_str().into()
                 }
-                Secret::Given(_) | Secret::File(_) => {
+                HeaderValue::Plain(_) | HeaderValue::Secret(_) => {
                     self.note(format!("not converted: a value of http_headers {name:?}"))
                 }
             }

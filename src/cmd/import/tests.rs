@@ -10,7 +10,8 @@ fn imported_resources_are_valid() {
         headers: {X-A: b}, valid_status_codes: [200], body: x, basic_auth: {username: u, \
         password: hush}, fail_if_body_matches_regexp: ['{\"x'], fail_if_header_not_matches: \
         [{header: A, regexp: b}], fail_if_ssl: true, tls_config: {insecure_skip_verify: true, \
-        min_version: TLS12}, body_size_limit: 1MB}}\n  HTTP-2xx: {prober: http, http: \
+        min_version: TLS12}, http_headers: {X-B: {secrets: [hush]}}, \
+        body_size_limit: 1MB}}\n  HTTP-2xx: {prober: http, http: \
         {preferred_ip_protocol: ip4, ip_protocol_fallback: false, no_follow_redirects: \
         true}}\n  pop3s: {prober: tcp, tcp: {query_response: [{expect: '^+OK ([a-z]+)$', send: \
         'HI ${1}'}, {send: QUIT}, {expect: bye}], tls: true, source_ip_address: 10.0.0.1, \
@@ -63,7 +64,7 @@ fn what_a_probe_cannot_do_is_named() {
         cel: {prober: http, http: {fail_if_body_json_matches_cel: body.a, \
         proxy_from_environment: true}}\n  \
         ws: {prober: websocket, websocket: {query_response: [{expect: a, send: b}], \
-        headers: {X-A: b}}}\n";
+        headers: {X-A: {values: [b]}}}}\n";
     let file = |text: String| SourceFile { name: "a.yml".to_owned(), text };
     let config = parse_blackbox(&file(text.to_owned())).expect("valid");
     for (name, is_probe, note) in [

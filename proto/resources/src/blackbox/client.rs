@@ -157,22 +157,32 @@ fn children<'t>(f: &mut Fields<'t>, key: &'static str, r: &mut Report) -> Vec<(S
     children
 }
 
+/// One value of a header.
+#[derive(Debug, Clone)]
+pub enum HeaderValue {
+    /// An item of `values`.
+    Plain(String),
+    /// An item of `secrets` or `files`.
+    Secret(Secret),
+}
+
 /// Reads `{NAME: {values: [...], secrets: [...], files: [...]}}`, or `{NAME: VALUE}`.
 pub(super) fn headers(
     f: &mut Fields<'_>,
     key: &'static str,
     r: &mut Report,
-) -> Vec<(String, Secret)> {
+) -> Vec<(String, HeaderValue)> {
     let mut found = Vec::new();
     for (name, at) in children(f, key, r) {
         if let Some(value) = at.scalar() {
-            found.push((name, Secret::Given(value.to_owned())));
+            found.push((name, HeaderValue::Plain(value.to_owned())));
             continue;
         }
         let Some(mut h) = at.fields(&mut r.file) else { continue };
-        let given = [texts(&mut h, "values", r), texts(&mut h, "secrets", r)].concat();
+        let plain = texts(&mut h, "values", r).into_iter().map(HeaderValue::Plain);
+        let given = texts(&mut h, "secrets", r).into_iter().map(Secret::Given);
         let files = texts(&mut h, "files", r).into_iter().map(Secret::File);
-        let values = given.into_iter().map(Secret::Given).chain(files);
+        let values = plain.chain(given.chain(files).map(HeaderValue::Secret));
         found.extend(values.map(|value| (name.clone(), value)));
         h.finish(&mut r.file);
     }

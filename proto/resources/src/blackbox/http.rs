@@ -7,10 +7,10 @@ use probity_proto::units;
 
 use super::super::Problem;
 use super::super::read::{At, Fields};
-use super::client::{Authorization, Proxy, authorization, headers, proxy};
+use super::client::{Authorization, HeaderValue, Proxy, authorization, headers, proxy};
 use super::net::{QueryResponse, query_response};
 use super::report::Report;
-use super::values::{Ip, Secret, Tls, bytes, given, ip, items, quantity, text, texts, tls};
+use super::values::{Ip, Tls, bytes, given, ip, items, quantity, text, texts, tls};
 
 /// The options of `http:`.
 #[derive(Debug, Clone)]
@@ -24,7 +24,7 @@ pub struct Http {
     /// Request headers, sorted by name.
     pub headers: BTreeMap<String, String>,
     /// Further request headers, which can have several values and can be secret.
-    pub http_headers: Vec<(String, Secret)>,
+    pub http_headers: Vec<(String, HeaderValue)>,
     /// The proxy.
     pub proxy: Option<Proxy>,
     /// Whether only the proxy resolves the target's name.
@@ -259,7 +259,7 @@ pub struct Websocket {
     /// Preference for IPv4 or IPv6.
     pub ip: Ip,
     /// Headers of the handshake.
-    pub headers: Vec<(String, Secret)>,
+    pub headers: Vec<(String, HeaderValue)>,
     /// The credentials of the handshake.
     pub authorization: Option<Authorization>,
     /// TLS options.

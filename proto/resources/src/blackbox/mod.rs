@@ -22,7 +22,7 @@ use super::read::{At, Fields};
 use super::{Problem, SourceFile};
 use report::Report;
 
-pub use client::{Authorization, OAuth2, Proxy, ProxySource, ProxyUrl, proxy_url};
+pub use client::{Authorization, HeaderValue, OAuth2, Proxy, ProxySource, ProxyUrl, proxy_url};
 pub use http::{Body, Expression, HeaderMatch, Http, Websocket};
 pub use net::{Dns, Expect, Grpc, Icmp, QueryResponse, Section, Tcp};
 pub use regexp::from_go;
