@@ -32,6 +32,21 @@ impl Drop for Knot {
 
 const ZONES: [&str; 4] = ["example", "shop.example", "plain.example", "broken.example"];
 
+/// Further records of every zone.
+const RECORDS: &str = r#"*.apps A 192.0.2.2
+*.links CNAME www
+alias CNAME www
+second CNAME alias
+dangling CNAME nobody
+away CNAME www.elsewhere.test.
+old DNAME apps
+data TXT "a b" "c\"d"
+data HTTPS 1 . alpn=h2,h3 port=443
+data TLSA 3 1 1 ab12cd34
+data LOC 52 2 23 N 4 53 32 E -2m 1m 10000m 10m
+data PTR My\032Printer
+"#;
+
 fn keymgr(config: &Path, arguments: &[&str]) -> String {
     let ran =
         Command::new("keymgr").arg("-c").arg(config).args(arguments).output().expect("keymgr runs");
@@ -47,11 +62,13 @@ fn configuration(dir: &Path, port: u16) -> String {
     );
     text.push_str(
         "policy:\n  - id: signed\n    algorithm: ecdsap256sha256\n    manual: on\n    \
-        nsec3: on\nzone:\n",
+        nsec3: on\n  - id: nsec\n    algorithm: ecdsap256sha256\n    manual: on\nzone:\n",
     );
     for zone in ZONES {
         let signing = if zone == "plain.example" {
             ""
+        } else if zone == "example" {
+            "    dnssec-signing: on\n    dnssec-policy: nsec\n"
         } else {
             "    dnssec-signing: on\n    dnssec-policy: signed\n"
         };
@@ -80,7 +97,7 @@ fn write_zones(dir: &Path, config: &Path) {
         };
         let text = format!(
             "$TTL 300\n{zone}. SOA ns.example. host.example. 1 3600 600 86400 300\n{zone}. NS \
-             ns.example.\nwww.{zone}. A 192.0.2.1\n{more}"
+             ns.example.\nwww.{zone}. A 192.0.2.1\n{more}$ORIGIN {zone}.\n{RECORDS}"
         );
         std::fs::write(dir.join(format!("{zone}.zone")), text).expect("a file");
     }
@@ -183,5 +200,65 @@ async fn zones_signed_by_knot_are_validated() {
             "{name} {more}: {}",
             result.message
         );
+    }
+}
+
+/// `delv` and Unbound validate all these answers, with NSEC and with NSEC3.
+#[tokio::test]
+async fn aliases_and_wildcards_are_validated() {
+    let Some(knot) = Knot::start() else { return };
+    knot.wait_until_ready().await;
+    let spec = |name: &str, kind: &str, anchor: &str| {
+        format!(
+            "target: {}\ntimeout: 20s\ndns:\n  name: {name}\n  type: {kind}\n  dnssec: {{anchors: \
+             ['{anchor}']}}\n  expect: {{rcodes: [NOERROR, NXDOMAIN]}}",
+            knot.address
+        )
+    };
+    for zone in ["example", "shop.example"] {
+        for (name, kind) in [
+            ("a.apps", "A"),
+            ("a.b.apps", "A"),
+            ("a.apps", "MX"),
+            ("a.links", "A"),
+            ("second", "A"),
+            ("second", "AAAA"),
+            ("second", "CNAME"),
+            ("dangling", "A"),
+            ("away", "A"),
+            ("a.old", "A"),
+        ] {
+            let result = probe(&spec(&format!("{name}.{zone}"), kind, &knot.anchor)).await;
+            assert_eq!(result.reason, Reason::Good, "{name}.{zone} {kind}: {}", result.message);
+        }
+    }
+    for name in ["a.apps", "second", "a.old"] {
+        let result = probe(&spec(&format!("{name}.broken.example"), "A", &knot.anchor)).await;
+        assert_reason(&result, Reason::DnssecBogus);
+    }
+    let ed448 = knot.anchor.replace(" 3 13 ", " 3 16 ");
+    assert_reason(&probe(&spec("www.example", "A", &ed448)).await, Reason::Unsupported);
+}
+
+#[tokio::test]
+async fn records_can_be_expected_as_dig_prints_them() {
+    let Some(knot) = Knot::start() else { return };
+    knot.wait_until_ready().await;
+    for (kind, printed, other) in [
+        ("TXT", r#""a b" "c\"d""#, r#""A b" "c\"d""#),
+        ("HTTPS", r#"1 . alpn="h2,h3" port=443"#, r#"1 . alpn="h2" port=443"#),
+        ("TLSA", "3 1 1 AB12 CD34", "3 1 1A B12CD34"),
+        ("LOC", "52 2 23.000 N 4 53 32.000 E -2.00m 1m 10000m 10m", "52 2 23.000 N"),
+        ("PTR", r"My\032Printer.example.", "MyPrinter.example."),
+    ] {
+        for (wanted, reason) in [(printed, Reason::Good), (other, Reason::DnsAnswerMismatch)] {
+            let spec = format!(
+                "target: {}\ndns:\n  name: data.example\n  type: {kind}\n  expect: {{answer: \
+                 {{equals: ['{wanted}']}}}}",
+                knot.address
+            );
+            let result = probe(&spec).await;
+            assert_eq!(result.reason, reason, "{wanted}: {}", result.message);
+        }
     }
 }

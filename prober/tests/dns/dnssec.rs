@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use hickory_proto::dnssec::crypto::Ed25519SigningKey;
-use hickory_proto::dnssec::rdata::{DNSKEY, DNSSECRData, RRSIG};
+use hickory_proto::dnssec::rdata::{DNSKEY, DNSSECRData, NSEC, RRSIG};
 use hickory_proto::dnssec::{DnssecSigner, SigningKey};
 use hickory_proto::op::Message;
 use hickory_proto::rr::rdata::A;
@@ -230,4 +230,39 @@ async fn dnssec_keys_are_queried_over_the_transport_of_the_probe() {
         );
     }
     assert!(query_count.load(Ordering::SeqCst) >= 6, "the keys must be queried over HTTPS too");
+}
+
+#[tokio::test]
+async fn answer_from_a_wildcard_needs_the_proof_that_no_closer_name_exists() {
+    let zone = Arc::new(SignedZone::new());
+    // Columns: the owner and the next name of the NSEC record; its type; the expected reason.
+    for (owner, next, kind, reason) in [
+        ("*.example.", "z.example.", RecordType::A, Reason::Good),
+        ("a.example.", "example.", RecordType::A, Reason::Good),
+        ("*.example.", "a.example.", RecordType::A, Reason::DnssecBogus),
+        ("*.example.", "z.shop.example.", RecordType::A, Reason::DnssecBogus),
+        ("shop.example.", "z.example.", RecordType::A, Reason::DnssecBogus),
+        ("shop.example.", "z.example.", RecordType::NS, Reason::DnssecBogus),
+    ] {
+        let signer = zone.clone();
+        let server = start_udp_server(move |q| {
+            if q.queries[0].query_type() != RecordType::A {
+                return encode(&signer.answer(q));
+            }
+            let (mut answer, mut proof) = (answer_to(q), answer_to(q));
+            signer.sign(&mut answer, name("*.example."), RData::A(A(Ipv4Addr::LOCALHOST)));
+            answer.answers.iter_mut().for_each(|r| r.name = q.queries[0].name().clone());
+            let nsec = RData::DNSSEC(DNSSECRData::NSEC(NSEC::new(name(next), [kind])));
+            signer.sign(&mut proof, name(owner), nsec);
+            answer.authorities = proof.answers;
+            encode(&answer)
+        })
+        .await;
+        let anchor = zone.anchor();
+        let spec = format!(
+            "target: {server}\ndns: {{name: a.shop.example, dnssec: {{anchors: ['{anchor}']}}}}"
+        );
+        let result = probe(&spec).await;
+        assert_eq!(result.reason, reason, "{owner} {next}: {}", result.message);
+    }
 }

@@ -8,19 +8,21 @@ use futures_util::{Stream, StreamExt, stream};
 use hickory_proto::dnssec::{Algorithm, Proof, PublicKeyBuf, TrustAnchors};
 use hickory_proto::op::{DnsRequest, DnsRequestOptions, DnsResponse, Message, Query};
 use hickory_proto::rr::{LowerName, Name, Record, RecordType};
-use hickory_resolver::net::NetError;
 use hickory_resolver::net::dnssec::DnssecDnsHandle;
 use hickory_resolver::net::runtime::TokioRuntimeProvider;
 use hickory_resolver::net::xfer::DnsHandle;
+use hickory_resolver::net::{DnsError, NetError};
 use probity_proto::v1::{
     DnsCheck, DnsTransport, DnssecAnchor, DnssecValidation, NetOptions, Reason,
 };
+use probity_resources::record_type_name;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite};
 
 use super::anchored::proven_keys;
 use super::answer::{Answer, ReceivedMessage, read};
+use super::links;
 use super::transport::{
-    ALPN_HTTPS, Server, exchange_udp, https, name_of, receive_framed, send_framed,
+    ALPN_HTTPS, Server, exchange_udp, https, name_of, receive_framed, send_framed, unsupported,
 };
 use crate::net;
 use crate::run::work::WorkClock;
@@ -112,6 +114,7 @@ pub(super) async fn validate(
     server: &Server,
     check: &DnsCheck,
     query: &Message,
+    answer: &Message,
     validation: &DnssecValidation,
 ) -> Result<(), Failure> {
     let options = check.tls.clone().unwrap_or_default();
@@ -126,35 +129,68 @@ pub(super) async fn validate(
         tls,
         work: attempt.own_work.clock.clone(),
     };
-    let Some(question) = query.queries.first().cloned() else { return Ok(()) };
-    let anchors = with_zone_keys(&querier, &validation.anchors, question.name()).await?;
+    let Some(first) = query.queries.first() else { return Ok(()) };
+    let questions = links::questions(first, answer)
+        .ok_or_else(|| bogus(&format!("it has more than {} aliases", links::ALIASES_MAX)))?;
+    let anchors = with_zone_keys(&querier, &validation.anchors, &questions).await?;
     let handle = DnssecDnsHandle::with_trust_anchor(querier, Arc::new(anchors));
-    let bogus = |error: String| {
-        Failure::new(Reason::DnssecBogus, format!("the answer cannot be validated: {error}"))
-    };
-    let response = match handle.lookup(question, DnsRequestOptions::default()).next().await {
+    let mut proofs = Vec::new();
+    for question in questions {
+        proofs.push(weakest_record(&handle, question).await?);
+    }
+    let weakest = proofs.into_iter().min_by_key(|(proof, _)| trust_rank(*proof));
+    let (proof, record_name) = weakest.unwrap_or((Proof::Indeterminate, String::new()));
+    attempt.fact("dns.dnssec", proof.to_string().to_lowercase());
+    match proof {
+        Proof::Secure => Ok(()),
+        Proof::Bogus => Err(bogus(&format!("the signatures of {record_name} are invalid"))),
+        Proof::Insecure | Proof::Indeterminate => Err(Failure::new(
+            Reason::DnssecInsecure,
+            format!(
+                "{record_name} is not signed by a chain from the trust anchor, or only with an \
+                 algorithm that the prober lacks, such as Ed448"
+            ),
+        )),
+    }
+}
+
+fn bogus(why: &str) -> Failure {
+    Failure::new(Reason::DnssecBogus, format!("the answer cannot be validated: {why}"))
+}
+
+/// Validates the answer to one question. Returns the proof, name and type of its weakest record.
+async fn weakest_record(
+    handle: &DnssecDnsHandle<Querier>,
+    question: Query,
+) -> Result<(Proof, String), Failure> {
+    let response = match handle.lookup(question.clone(), DnsRequestOptions::default()).next().await
+    {
+        Some(Ok(response))
+            if links::is_nsec_wildcard(&question, &response)
+                && !links::is_proven_wildcard(&question, &response) =>
+        {
+            return Err(bogus("it comes from a wildcard, although a closer name may exist"));
+        }
         Some(Ok(response)) => response,
-        Some(Err(e)) => return Err(bogus(e.to_string())),
-        None => return Err(bogus("no answer".to_owned())),
+        Some(Err(NetError::Dns(DnsError::Nsec { response, .. })))
+            if links::is_proven_wildcard(&question, &response) =>
+        {
+            *response
+        }
+        Some(Err(NetError::Dns(DnsError::Nsec { proof: Proof::Insecure, .. }))) => {
+            let message = "the NSEC3 records prove nothing: they have more than 100 iterations, or \
+                           opt out (RFC 9276)";
+            return Err(Failure::new(Reason::DnssecInsecure, message));
+        }
+        Some(Err(e)) => return Err(bogus(&e.to_string())),
+        None => return Err(bogus("no answer")),
     };
     let records =
         if response.answers.is_empty() { &response.authorities } else { &response.answers };
-    let worst = records
-        .iter()
-        .filter(|r| r.record_type() != RecordType::RRSIG)
-        .min_by_key(|r| trust_rank(r.proof));
-    let proof = worst.map_or(Proof::Indeterminate, |r| r.proof);
-    attempt.fact("dns.dnssec", proof.to_string().to_lowercase());
-    let record_name =
-        worst.map(|r: &Record| format!("{} {}", r.name, r.record_type())).unwrap_or_default();
-    match proof {
-        Proof::Secure => Ok(()),
-        Proof::Bogus => Err(bogus(format!("the signatures of {record_name} are invalid"))),
-        Proof::Insecure | Proof::Indeterminate => Err(Failure::new(
-            Reason::DnssecInsecure,
-            format!("{record_name} is not signed by a chain from the trust anchor"),
-        )),
-    }
+    let signed = records.iter().filter(|r| r.record_type() != RecordType::RRSIG);
+    let name = |r: &Record| format!("{} {}", r.name, record_type_name(r.record_type().into()));
+    let weakest = signed.min_by_key(|r| trust_rank(r.proof));
+    Ok(weakest.map_or((Proof::Indeterminate, question.name().to_string()), |r| (r.proof, name(r))))
 }
 
 fn trust_rank(proof: Proof) -> u8 {
@@ -170,7 +206,7 @@ fn trust_rank(proof: Proof) -> u8 {
 async fn with_zone_keys(
     querier: &Querier,
     configured: &[DnssecAnchor],
-    name: &Name,
+    questions: &[Query],
 ) -> Result<TrustAnchors, Failure> {
     let mut anchors = anchors(configured)?;
     let mut zones = configured
@@ -180,7 +216,8 @@ async fn with_zone_keys(
     zones.sort();
     zones.dedup();
     // The root has no parent, so the validator needs no extra keys there.
-    for zone in zones.into_iter().filter(|zone| !zone.is_root() && zone.zone_of(name)) {
+    zones.retain(|zone| !zone.is_root() && questions.iter().any(|q| zone.zone_of(q.name())));
+    for zone in zones {
         let query = Query::query(zone.clone(), RecordType::DNSKEY);
         let mut options = DnsRequestOptions::default();
         (options.use_edns, options.edns_set_dnssec_ok) = (true, true);
@@ -205,11 +242,18 @@ fn anchors(configured: &[DnssecAnchor]) -> Result<TrustAnchors, Failure> {
         return Ok(TrustAnchors::default());
     }
     let mut anchors = TrustAnchors::empty();
+    let algorithm = |anchor: &DnssecAnchor| Algorithm::from_u8(anchor.algorithm as u8);
     for anchor in configured {
-        let key = PublicKeyBuf::new(
-            anchor.public_key.clone(),
-            Algorithm::from_u8(anchor.algorithm as u8),
-        );
+        if !algorithm(anchor).is_supported() {
+            if configured.iter().any(|a| a.zone == anchor.zone && algorithm(a).is_supported()) {
+                continue;
+            }
+            let (number, zone) = (anchor.algorithm, &anchor.zone);
+            return Err(unsupported(format!(
+                "the trust anchor of {zone} has algorithm {number}, which this prober lacks"
+            )));
+        }
+        let key = PublicKeyBuf::new(anchor.public_key.clone(), algorithm(anchor));
         anchors.insert_with_name(&key, LowerName::from(name_of(&anchor.zone)?));
     }
     Ok(anchors)

@@ -101,7 +101,7 @@ fn check_rcode(found: &str, expect: &DnsExpect) -> Result<(), Failure> {
 /// Compares record data. Except in TXT records, upper and lower case and a final dot make no
 /// difference.
 fn is_same_data(record: &Record, found: &str, wanted: &str) -> bool {
-    if found == wanted {
+    if found == wanted || super::dig::is_data_of(record, wanted) {
         return true;
     }
     !matches!(record.record_type(), RecordType::TXT)

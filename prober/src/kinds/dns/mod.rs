@@ -4,8 +4,10 @@
 
 mod anchored;
 mod answer;
+mod dig;
 mod dnssec;
 mod expect;
+mod links;
 mod record_text;
 mod transport;
 
@@ -31,7 +33,7 @@ pub(crate) async fn run(attempt: &mut Attempt<'_>, check: &DnsCheck) -> Result<(
     expect::check_answer(&attempt.context.patterns, &answer, &query, expect)?;
     if let Some(validation) = &check.validate {
         attempt.phases.begin("validate");
-        dnssec::validate(attempt, &server, check, &query, validation).await?;
+        dnssec::validate(attempt, &server, check, &query, &answer.message, validation).await?;
     }
     if !expect.same_serial_as.is_empty() {
         check_same_serial(attempt, check, &server, expect).await?;
