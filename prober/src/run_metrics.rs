@@ -28,7 +28,6 @@ pub(crate) fn describe<'r>(spec: &CheckSpec, info: &RunInfo<'r>, result: &RunRes
 fn measure(result: &RunResult, is_http: bool) -> Measured {
     let fact = |wanted| result.facts.iter().find(|(name, _)| *name == wanted).map(|(_, v)| v);
     let status = fact("http.response.status_code").and_then(|code| code.parse().ok());
-    let expiry = fact("tls.server.chain.not_after").or_else(|| fact("tls.server.not_after"));
     // A redirect repeats phases.
     let mut phases_us: Vec<(&str, u64)> = Vec::with_capacity(result.phases.len());
     for phase in &result.phases {
@@ -41,7 +40,7 @@ fn measure(result: &RunResult, is_http: bool) -> Measured {
         duration_us: result.duration.as_micros() as u64,
         phases_us,
         http_status: status.or(is_http.then_some(0)),
-        certificate_expires_s: expiry.and_then(|seconds| seconds.parse().ok()),
+        certificate_expires_s: result.certificate_expires_s,
     }
 }
 
@@ -69,7 +68,7 @@ mod tests {
         let phase = |name, duration_us| Phase { name, start_us: 0, duration_us };
         let result = RunResult {
             phases: vec![phase("connect", 1), phase("tls", 2), phase("connect", 4)],
-            facts: vec![("tls.server.chain.not_after", "1800000000".to_owned())],
+            certificate_expires_s: Some(1_800_000_000),
             ..RunResult::default()
         };
 

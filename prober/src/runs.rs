@@ -286,12 +286,11 @@ async fn run(
     };
     let default = CheckSpec::default();
     let result = kinds::run(&shared.context, spec.spec.as_ref().unwrap_or(&default), &info).await;
-    let expiry = result.facts.iter().find(|(name, _)| *name == "tls.server.chain.not_after");
     let path = result.facts.iter().find(|(name, _)| *name == "icmp.path");
     RunDone {
         http_status: result.http_status,
         path: path.map(|(_, hops)| hops.clone()).unwrap_or_default(),
-        certificate_expires_s: expiry.and_then(|(_, s)| s.parse().ok()).unwrap_or(0),
+        certificate_expires_s: result.certificate_expires_s.unwrap_or(0),
         reason: result.reason,
         started_at_us,
         duration_us: result.duration.as_micros() as u64,

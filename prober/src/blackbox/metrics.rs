@@ -428,8 +428,16 @@ fn grpc(out: &mut Samples, result: &RunResult, lookup: Lookup, secure: bool) {
         flag(secure && fact(result, "rpc.grpc.status_code") == Some("0")),
     );
     // Without an answer, report the code that a gRPC client would return: 4 (DEADLINE_EXCEEDED)
-    // after a timeout, otherwise 14 (UNAVAILABLE).
-    let unanswered = if result.reason.label().ends_with("_timeout") { 4.0 } else { 14.0 };
+    // after a timeout, otherwise 14 (UNAVAILABLE). gRPC defines a code for each HTTP status too.
+    let unanswered = match result.http_status {
+        0 if result.reason.label().ends_with("_timeout") => 4.0,
+        0 | 429 | 502..=504 => 14.0,
+        400 => 13.0,
+        401 => 16.0,
+        403 => 7.0,
+        404 => 12.0,
+        _ => 2.0,
+    };
     out.gauge(
         "probe_grpc_status_code",
         "Response gRPC status code",

@@ -156,12 +156,12 @@ async fn call(
             Ok::<_, Failure>((head, body.to_bytes(), trailers))
         };
         tokio::pin!(exchange);
-        tokio::pin!(connection);
         tokio::select! {
             biased;
             done = &mut exchange => done?,
             // The connection was closed, but the response may have arrived before.
-            _ = &mut connection => exchange.await?,
+            // Dropping the connection ends a request that it has not taken.
+            ended = connection => exchange.await.map_err(|f| ended.err().map_or(f, broken))?,
         }
     };
     if head.status != http::StatusCode::OK {

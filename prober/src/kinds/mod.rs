@@ -161,9 +161,11 @@ fn combine_families(mut v6: RunResult, mut v4: RunResult) -> RunResult {
         }
     }
     let found = &v6.oddities | &v4.oddities;
+    let expiries = v6.certificate_expires_s.into_iter().chain(v4.certificate_expires_s);
+    let certificate_expires_s = expiries.min();
     let mut deciding = if v6.reason != Reason::Good { v6 } else { v4 };
     oddities::set_fact(&mut deciding.facts, &found);
-    RunResult { phases, duration, oddities: found, ..deciding }
+    RunResult { phases, duration, oddities: found, certificate_expires_s, ..deciding }
 }
 
 async fn attempt(
@@ -188,6 +190,7 @@ async fn attempt(
         peer: String::new(),
         facts: Vec::new(),
         oddities: BTreeSet::new(),
+        certificate_expires_s: None,
         path: Vec::new(),
         fallback: Fallback::new(scope.check),
         own_work,
@@ -204,7 +207,7 @@ async fn attempt(
     };
     attempt.abandon_tries(&mut outcome);
     let timed = attempt.phases.finish();
-    let answered = attempt.facts.iter().any(|(name, _)| *name == "dns.response_code");
+    let answered = attempt.known("dns.response_code").is_some();
     // Check for stalls before inverting the result: a time-out that this host caused does not show
     // that the target is unreachable.
     let outcome = outcome_rules::apply_invert(
@@ -300,6 +303,10 @@ fn timed_out(attempt: &Attempt<'_>, spec: &CheckSpec, whole: Duration) -> Failur
         .into_iter()
         .find(|us| us.abs_diff(whole_us) <= us / 10)
         .unwrap_or(whole_us);
+    if let Some(sent) = attempt.known(tcp::UNMATCHED) {
+        let asked = probity_proto::units::format_duration(asked);
+        return Failure::new(reason, format!("no match within {asked}: the server sent {sent:?}"));
+    }
     let over_quic = reason == Reason::ConnectTimeout
         && attempt.facts.contains(&("network.transport", "quic".to_owned()));
     let hint = if over_quic {

@@ -43,6 +43,8 @@ pub(crate) struct Attempt<'c> {
     pub(crate) peer: String,
     pub(crate) facts: Vec<(&'static str, String)>,
     pub(crate) oddities: BTreeSet<Oddity>,
+    /// The earliest expiry among the chains of all connections so far, in Unix time.
+    pub(crate) certificate_expires_s: Option<i64>,
     pub(crate) path: Vec<Hop>,
     pub(crate) fallback: Fallback<'c>,
     /// Counts the processor time that this attempt uses.
@@ -114,6 +116,7 @@ impl Attempt<'_> {
             peer: self.peer,
             facts: self.facts,
             oddities: self.oddities,
+            certificate_expires_s: self.certificate_expires_s,
             path: self.path,
             ..RunResult::default()
         }
@@ -123,6 +126,16 @@ impl Attempt<'_> {
     /// `failOn` names the oddity.
     pub(crate) fn note(&mut self, oddity: Oddity) {
         self.oddities.insert(oddity);
+    }
+
+    /// Notes when the chain of a connection expires.
+    pub(crate) fn note_expiry(&mut self, expires_s: Option<i64>) {
+        self.certificate_expires_s = self.certificate_expires_s.into_iter().chain(expires_s).min();
+    }
+
+    /// The value of a fact.
+    pub(crate) fn known(&self, name: &str) -> Option<&str> {
+        self.facts.iter().find(|(known, _)| *known == name).map(|(_, value)| value.as_str())
     }
 
     /// Adds a fact: a named value for the run's result and trace, such as a status code. It

@@ -123,6 +123,7 @@ mod tests {
             peer: String::new(),
             facts: Vec::new(),
             oddities: Default::default(),
+            certificate_expires_s: None,
             path: Vec::new(),
             fallback: Default::default(),
             own_work: Default::default(),

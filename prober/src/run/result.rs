@@ -59,6 +59,8 @@ pub struct RunResult {
     pub facts: Vec<(&'static str, String)>,
     /// What is odd or weak about the server. The fact `oddities` lists their names.
     pub oddities: BTreeSet<Oddity>,
+    /// The earliest expiry among the chains of all its connections, in Unix time.
+    pub certificate_expires_s: Option<i64>,
     /// When the attempt in this result began, measured from the start of the run. A run with
     /// retries has several attempts.
     pub offset: Duration,

@@ -115,10 +115,8 @@ impl Chain {
         self.serial = certificate.raw_serial_as_string();
         self.leaf_not_after_s = not_after_s;
         self.not_before_s = certificate.validity().not_before.timestamp();
-        self.key = certificate
-            .public_key()
-            .parsed()
-            .map_or_else(|_| "unknown".to_owned(), |key| format!("{} bits", key.key_size()));
+        self.key = super::link::key_bits(certificate)
+            .map_or_else(|| "unknown".to_owned(), |bits| format!("{bits} bits"));
         let names: Vec<String> = certificate
             .extensions()
             .iter()

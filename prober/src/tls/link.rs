@@ -8,8 +8,8 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use rustls::pki_types::CertificateDer;
 use x509_parser::oid_registry as oid;
-use x509_parser::prelude::{X509Certificate, X509Version};
-use x509_parser::public_key::PublicKey;
+use x509_parser::prelude::{FromDer, X509Certificate, X509Version};
+use x509_parser::public_key::{PublicKey, RSAPublicKey};
 
 /// RSA keys and Diffie-Hellman groups below this size are short. rustls refuses them.
 pub(super) const USUAL_KEY_BITS_MIN: usize = 2_048;
@@ -102,11 +102,32 @@ pub(super) fn pin(certificate: &X509Certificate<'_>) -> String {
     STANDARD.encode(ring::digest::digest(&ring::digest::SHA256, certificate.public_key().raw))
 }
 
+fn modulus_bits(rsa: &RSAPublicKey<'_>) -> usize {
+    let digits = &rsa.modulus[rsa.modulus.iter().take_while(|b| **b == 0).count()..];
+    digits.len() * 8 - digits.first().map_or(0, |b| b.leading_zeros() as usize)
+}
+
+/// The size of a certificate's public key, if its type is known.
+pub(super) fn key_bits(certificate: &X509Certificate<'_>) -> Option<usize> {
+    let info = certificate.public_key();
+    let (algorithm, bytes) = (&info.algorithm.algorithm, &info.subject_public_key.data);
+    if [oid::OID_PKCS1_RSAENCRYPTION, oid::OID_PKCS1_RSASSAPSS].contains(algorithm) {
+        return RSAPublicKey::from_der(bytes).ok().map(|(_, rsa)| modulus_bits(&rsa));
+    }
+    if [oid::OID_SIG_ED25519, oid::OID_SIG_ED448].contains(algorithm) {
+        return Some(bytes.len() * 8);
+    }
+    let curve = info.algorithm.parameters.as_ref().and_then(|p| p.as_oid().ok());
+    if curve == Some(oid::OID_NIST_EC_P521) {
+        return Some(521);
+    }
+    info.parsed().ok().map(|key| key.key_size()).filter(|bits| *bits > 0)
+}
+
 fn key(certificate: &X509Certificate<'_>) -> Key {
     let info = certificate.public_key();
     if let Ok(PublicKey::RSA(rsa)) = info.parsed() {
-        let digits = &rsa.modulus[rsa.modulus.iter().take_while(|b| **b == 0).count()..];
-        let bits = digits.len() * 8 - digits.first().map_or(0, |b| b.leading_zeros() as usize);
+        let bits = modulus_bits(&rsa);
         return match bits {
             ..USUAL_KEY_BITS_MIN => Key::Short(bits),
             USUAL_KEY_BITS_MIN..=8_192 => Key::Usual,

@@ -36,6 +36,7 @@ impl Attempt<'_> {
         for (name, value) in examined.chain.facts() {
             self.fact(name, value);
         }
+        self.note_expiry(examined.not_after_s());
         if let Some(not_after_s) = examined.not_after_s() {
             self.fact("tls.server.chain.not_after", not_after_s.to_string());
             self.fact("tls.server.days_left", left_s(not_after_s).div_euclid(DAY_S).to_string());

@@ -12,11 +12,13 @@ use rustls::pki_types::{CertificateDer, SignatureVerificationAlgorithm, UnixTime
 use webpki::{EndEntityCert, Error, KeyUsage, VerifiedPath};
 
 use super::authorities::Authorities;
-use super::link::{Key, Link, USUAL_KEY_BITS_MIN};
+use super::link::{Key, Link};
 use super::refusal::Refusal;
 
 /// The shortest RSA key of a certificate that is trusted itself. Go refuses shorter ones.
 const OWN_KEY_BITS_MIN: usize = 1_024;
+/// The shortest RSA key in a longer chain. curl rounds its strength up to that of 2048 bits.
+const KEY_BITS_MIN: usize = 1_963;
 
 /// The signature algorithms that webpki may use.
 pub(super) type Algorithms = &'static [&'static dyn SignatureVerificationAlgorithm];
@@ -174,7 +176,7 @@ fn ask_openssl(_: &Authorities, _: &[CertificateDer<'_>], error: &Error, _: i64)
 
 /// Checks the dates and the permissions of each certificate on a path, whose signatures are valid.
 fn check_path(path: &[Link], now_s: i64) -> Result<(), Refusal> {
-    let bits_min = if path.len() == 1 { OWN_KEY_BITS_MIN } else { USUAL_KEY_BITS_MIN };
+    let bits_min = if path.len() == 1 { OWN_KEY_BITS_MIN } else { KEY_BITS_MIN };
     for (depth, link) in path.iter().enumerate() {
         check_dates(link, now_s)?;
         let refuse = |why: &str| Err(Refusal::untrusted(format!("{:?} {why}", link.subject)));

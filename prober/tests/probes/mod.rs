@@ -10,6 +10,7 @@ mod names;
 mod odd_tls;
 mod oddities;
 mod overload;
+mod reasons;
 mod secrets;
 mod tcp;
 mod tls;

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use http::uri::Authority;
 use probity_resources::blackbox::{
     Authorization, Body, HeaderValue, Http, Proxy, ProxySource, Secret, Tls, proxy_url,
 };
@@ -30,7 +31,14 @@ impl Import {
         if let Some(auth) = self.http_auth(http) {
             found["auth"] = auth;
         }
-        let tls = self.tls(&http.tls);
+        let mut tls = self.tls(&http.tls);
+        // blackbox_exporter expects the name of the header `Host` in the certificate.
+        let host = http.headers.iter().find(|(name, _)| name.eq_ignore_ascii_case("host"));
+        if let Some(host) = host.and_then(|(_, host)| host.parse::<Authority>().ok())
+            && tls["serverName"].is_null()
+        {
+            tls["serverName"] = host.host().into();
+        }
         if tls.as_object().is_some_and(|t| !t.is_empty()) {
             found["tls"] = tls;
         }
@@ -47,6 +55,10 @@ impl Import {
         }
         if !http.compression.is_empty() {
             found["compression"] = json!([http.compression]);
+            self.note(
+                "not converted: an answer without compression fails the module, but not the probe \
+                 (expect the header Content-Encoding)",
+            );
         }
         self.note_http_assertions(http);
         found["expect"] = expect(http);

@@ -60,6 +60,7 @@ fn what_a_probe_cannot_do_is_named() {
     let text = "modules:\n  unix: {prober: unix}\n  \
         binary: {prober: tcp, tcp: {query_response: [{send: !!binary AP8=}]}}\n  \
         bytes: {prober: tcp, tcp: {query_response: [{expect_bytes: S}]}}\n  \
+        packed: {prober: http, http: {compression: gzip}}\n  \
         broken: {prober: http, http: {compression: zip}}\n  \
         cel: {prober: http, http: {fail_if_body_json_matches_cel: body.a, \
         proxy_from_environment: true}}\n  \
@@ -71,7 +72,8 @@ fn what_a_probe_cannot_do_is_named() {
         ("unix", false, "not converted: a Probe cannot use a Unix socket"),
         ("binary", false, "not converted: query_response with"),
         ("bytes", false, "not converted: query_response with"),
-        ("broken", false, "not converted: a.yml:5:"),
+        ("broken", false, "not converted: a.yml:6:"),
+        ("packed", true, "not converted: an answer without compression"),
         ("cel", true, "not converted: fail_if_body_json_*_cel"),
         ("cel", true, "not converted: proxy_from_environment"),
         ("ws", true, "expect skips messages"),
@@ -83,4 +85,14 @@ fn what_a_probe_cannot_do_is_named() {
         let files: Vec<_> = document.iter().map(|d| file(yaml_text(d))).collect();
         assert_eq!(parse(&files, "default").problems, [], "{name}");
     }
+}
+
+#[test]
+fn header_host_names_the_server_for_tls() {
+    let text = "modules: {a: {prober: http, http: {headers: {host: 'shop.test:8443'}}}}";
+    let file = SourceFile { name: "a.yml".to_owned(), text: text.to_owned() };
+    let config = parse_blackbox(&file).expect("valid");
+    let mut import = Import { name: "a".to_owned(), notes: Vec::new() };
+    let document = import.probe(&config.modules["a"], &[], 30_000_000).expect("a probe");
+    assert!(yaml_text(&document).contains("serverName: shop.test\n"), "{document}");
 }

@@ -1,6 +1,8 @@
 //! Sends an HTTP request and reads the response. This module opens the connection (through a proxy
 //! if configured), does the TLS handshake, and speaks HTTP/1.1, 2 or 3.
 
+use std::time::Duration;
+
 use bytes::Bytes;
 use http::{StatusCode, Uri};
 use hyper::client::conn::http2;
@@ -16,7 +18,7 @@ use super::error::{Error, TCP_HEAD_BYTES_MAX, failure};
 use super::http1;
 #[cfg(feature = "http3")]
 use super::http3;
-use super::pool::{PooledConnection, Sender};
+use super::pool::{Driver, Opened, PooledConnection, Sender};
 #[cfg(feature = "http3")]
 use super::quic::QuicConnection;
 use super::request::{Draft, basic};
@@ -27,6 +29,9 @@ use crate::net::proxy::{self, Tunnel};
 use crate::run::work::WorkClock;
 use crate::run::{Attempt, Failure, Oddity};
 use crate::tls::Effects;
+
+/// How long a run waits for the task of a closed connection to end.
+const DRIVER_WAIT: Duration = Duration::from_millis(200);
 
 /// A new connection, before its first request.
 enum NewConnection {
@@ -121,10 +126,18 @@ impl Exchange<'_> {
     ) -> Result<Answer, Error> {
         let key =
             self.shared.check.reuse.then(|| pool_key(attempt, self.shared, endpoint, version));
-        if let Some(kept) = key.as_ref().and_then(|key| attempt.context.pool.take(key)) {
+        let kept = key.as_ref().and_then(|key| attempt.context.pool.take(key));
+        // A new client would refuse a certificate that has expired since the handshake.
+        let is_valid = |kept: &PooledConnection| {
+            let now_s = jiff::Timestamp::now().as_second();
+            self.shared.tls.skip_verify
+                || kept.opened.certificate_expires_s.is_none_or(|s| now_s <= s)
+        };
+        if let Some(kept) = kept.filter(is_valid) {
             attempt.peer.clone_from(&kept.peer);
-            attempt.own_work.include(&kept.work);
-            attempt.oddities.extend(&kept.oddities);
+            attempt.own_work.include(&kept.opened.work);
+            attempt.oddities.extend(&kept.opened.oddities);
+            attempt.note_expiry(kept.opened.certificate_expires_s);
             attempt.fact("http.connection.reused", "true");
             attempt.phases.begin("request");
             match self.send(attempt, kept.sender).await {
@@ -146,26 +159,39 @@ impl Exchange<'_> {
                 {
                     attempt.fact("http.connection.retried", f.reason.label());
                 }
-                other => {
-                    return self.return_to_pool(
-                        attempt,
-                        key,
-                        (kept.driver, kept.work, kept.oddities),
-                        other,
-                    );
-                }
+                other => return self.return_to_pool(attempt, key, kept.opened, other),
             }
         }
         if key.is_some() {
             attempt.fact("http.connection.reused", "false");
         }
+        self.send_on_new(attempt, endpoint, version, key).await
+    }
+
+    async fn send_on_new(
+        self,
+        attempt: &mut Attempt<'_>,
+        endpoint: &Endpoint<'_>,
+        version: HttpVersion,
+        key: Option<Vec<u8>>,
+    ) -> Result<Answer, Error> {
         let opened = open_connection(attempt, self.shared, endpoint, version).await?;
         attempt.phases.begin("request");
         let work = attempt.own_work.clock.clone();
-        let (sender, driver) = start_http(opened, &work).await?;
+        let (sender, mut driver) = start_http(opened, &work).await?;
         let done = self.send(attempt, sender).await;
+        // Only the task of the connection knows why that ended, such as by an alert of TLS.
+        if matches!(done, Err(Error::Unsent))
+            && let Some(driver) = driver.take()
+            && let Ok(Ok(Some(failure))) = tokio::time::timeout(DRIVER_WAIT, driver).await
+        {
+            return Err(failure.into());
+        }
+        let expiry = attempt.known("tls.server.chain.not_after").filter(|_| endpoint.secure);
+        let certificate_expires_s = expiry.and_then(|seconds| seconds.parse().ok());
         let oddities = attempt.fallback.oddities();
-        self.return_to_pool(attempt, key, (driver, work, oddities), done)
+        let opened = Opened { _driver: driver, work, oddities, certificate_expires_s };
+        self.return_to_pool(attempt, key, opened, done)
     }
 
     /// Sends the request. Returns the response, and the sender if its connection can be used again.
@@ -207,7 +233,8 @@ impl Exchange<'_> {
             attempt.context.tokens.forget(attempt.namespace, auth);
         }
         if let Some(expect) = self.step.and_then(|s| s.expect) {
-            assert::status(expect, parts.status.as_u16())?;
+            let checked = assert::status(expect, parts.status.as_u16());
+            checked.map_err(|f| if self.to_proxy { blame_proxy(f, &answer) } else { f })?;
         }
         if answer.lacks_announced_body() {
             let message = "the answer has status 204, but its content-length announces a body";
@@ -225,7 +252,7 @@ impl Exchange<'_> {
         self,
         attempt: &mut Attempt<'_>,
         key: Option<Vec<u8>>,
-        (driver, work, oddities): (Option<AbortOnDropHandle<()>>, WorkClock, Vec<Oddity>),
+        opened: Opened,
         done: Result<(Answer, Option<Sender>), Error>,
     ) -> Result<Answer, Error> {
         let (answer, sender) = done?;
@@ -236,9 +263,7 @@ impl Exchange<'_> {
                 key,
                 PooledConnection {
                     sender,
-                    driver,
-                    work,
-                    oddities,
+                    opened,
                     peer: attempt.peer.clone(),
                     since: Instant::now(),
                 },
@@ -248,12 +273,23 @@ impl Exchange<'_> {
     }
 }
 
+/// Makes a wrong status the failure of the proxy, if the answer shows that the proxy has made it
+/// (RFC 9209, or the header of Squid).
+fn blame_proxy(failure: Failure, answer: &Answer) -> Failure {
+    let text = |name| answer.headers.get(name).and_then(|value| value.to_str().ok());
+    let said = text("proxy-status").filter(|s| s.contains("error=")).or(text("x-squid-error"));
+    let asks = answer.status == StatusCode::PROXY_AUTHENTICATION_REQUIRED;
+    let Some(why) = said.or(asks.then_some("it wants credentials")) else { return failure };
+    let message = format!("the proxy itself answered {}: {why}", answer.status.as_u16());
+    Failure { reason: Reason::ProxyError, message, ..failure }
+}
+
 /// Starts HTTP on a connection. HTTP/2 and HTTP/3 need a task that drives the connection. `work`
 /// counts the task's processor time.
 async fn start_http(
     opened: NewConnection,
     work: &WorkClock,
-) -> Result<(Sender, Option<AbortOnDropHandle<()>>), Failure> {
+) -> Result<(Sender, Option<Driver>), Failure> {
     match opened {
         NewConnection::H1(wire) => Ok((Sender::H1(Box::new(http1::Connection::new(wire))), None)),
         NewConnection::H2(wire) => {
@@ -261,7 +297,7 @@ async fn start_http(
             builder.max_header_list_size(TCP_HEAD_BYTES_MAX as u32);
             let (sender, connection) =
                 builder.handshake(TokioIo::new(wire)).await.map_err(|e| failure(&e))?;
-            let driver = work.spawn(async move { drop(connection.await) });
+            let driver = work.spawn(async move { connection.await.err().map(|e| failure(&e)) });
             Ok((Sender::H2(sender), Some(AbortOnDropHandle::new(driver))))
         }
         #[cfg(feature = "http3")]

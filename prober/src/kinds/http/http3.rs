@@ -41,7 +41,7 @@ impl Drop for Sender {
 pub(super) async fn open(
     quic: QuicConnection,
     work: &WorkClock,
-) -> Result<(Sender, AbortOnDropHandle<()>), Failure> {
+) -> Result<(Sender, super::pool::Driver), Failure> {
     let mut builder = ::h3::client::builder();
     builder.max_field_section_size(HEAD_BYTES_MAX as u64).send_grease(false);
     let built = builder.build(h3_quinn::Connection::new(quic.connection.clone())).await;
@@ -51,7 +51,10 @@ pub(super) async fn open(
             |why| quic::failure(&why),
         )
     })?;
-    let driver = work.spawn(async move { drop(driver.wait_idle().await) });
+    let driver = work.spawn(async move {
+        drop(driver.wait_idle().await);
+        None
+    });
     Ok((Sender { requests, quic }, AbortOnDropHandle::new(driver)))
 }
 

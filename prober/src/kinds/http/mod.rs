@@ -52,6 +52,8 @@ pub(crate) async fn run(attempt: &mut Attempt<'_>, check: &HttpCheck) -> Result<
     }
     for step in &check.steps {
         let named = |f: Failure| Failure { message: format!("{}: {}", step.name, f.message), ..f };
+        // If this request gets no answer, the run must not report that of the one before.
+        attempt.facts.retain(|(name, _)| !name.starts_with("http.response."));
         run_step(attempt, shared, step.into(), &mut captures).await.map_err(named)?;
     }
     attempt.fact("http.requests", check.steps.len().to_string());

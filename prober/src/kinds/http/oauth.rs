@@ -35,7 +35,8 @@ const RENEWAL_MARGIN: Duration = Duration::from_secs(10);
 struct Answer {
     access_token: String,
     token_type: Option<String>,
-    expires_in: Option<f64>,
+    /// A number of seconds. Microsoft Entra ID writes it as a string.
+    expires_in: Option<serde_json::Value>,
 }
 
 /// Returns a cached or new token for these credentials.
@@ -127,6 +128,7 @@ async fn fetch(
     }
     let lifetime = answer
         .expires_in
+        .and_then(|s| s.as_f64().or_else(|| s.as_str()?.parse::<u32>().ok().map(f64::from)))
         .map_or(LIFETIME_DEFAULT, |s| Duration::from_secs_f64(s.clamp(0.0, 31_536_000.0)));
     Ok(Token {
         secret: answer.access_token,

@@ -18,8 +18,8 @@ use super::http1;
 #[cfg(feature = "http3")]
 use super::http3;
 use crate::net::TcpConnection;
-use crate::run::Attempt;
 use crate::run::work::WorkClock;
+use crate::run::{Attempt, Failure};
 
 /// Maximum number of pooled connections of all probes together. They use at most an eighth of the
 /// files that this process may have open.
@@ -32,6 +32,9 @@ static POOLED_MAX: LazyLock<usize> = LazyLock::new(|| {
 const IDLE_MAX: Duration = Duration::from_secs(55);
 
 pub(super) type Body = Full<Bytes>;
+
+/// The task that drives a connection. It ends with the failure of the connection, if it knows one.
+pub(super) type Driver = AbortOnDropHandle<Option<Failure>>;
 
 pub(super) enum Sender {
     H1(Box<http1::Connection<TcpConnection>>),
@@ -98,14 +101,21 @@ async fn wait_until_ready(sender: &mut http2::SendRequest<Body>) -> Result<(), E
 /// A pooled connection.
 pub(super) struct PooledConnection {
     pub(super) sender: Sender,
+    pub(super) opened: Opened,
+    pub(super) peer: String,
+    pub(super) since: Instant,
+}
+
+/// What stays the same while a connection is open.
+pub(super) struct Opened {
     /// The task that drives the connection. HTTP/1 needs none.
-    pub(super) driver: Option<AbortOnDropHandle<()>>,
+    pub(super) _driver: Option<Driver>,
     /// Counts the processor time of the connection's tasks.
     pub(super) work: WorkClock,
     /// What was odd about the TLS handshake. Each run that uses the connection notes it.
     pub(super) oddities: Vec<crate::run::Oddity>,
-    pub(super) peer: String,
-    pub(super) since: Instant,
+    /// When the server's chain expires, in Unix time.
+    pub(super) certificate_expires_s: Option<i64>,
 }
 
 /// Open connections of probes with `reuse`. The key contains all settings that must be equal for

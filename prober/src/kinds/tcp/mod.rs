@@ -18,6 +18,10 @@ use crate::tls::starttls;
 /// pattern.
 const ANSWER_BYTES_MAX: usize = 64 * 1024;
 
+/// The fact with the start of what the server sent, while that does not match.
+pub(super) const UNMATCHED: &str = "tcp.unmatched";
+const UNMATCHED_CHARS: usize = 120;
+
 pub(crate) async fn run(attempt: &mut Attempt<'_>, check: &TcpCheck) -> Result<(), Failure> {
     let (host, port) = net::host_port(&check.address)?;
     let stream = open(attempt, host, port, &check.starttls).await?;
@@ -164,6 +168,7 @@ impl Dialogue<'_> {
                     .position(|b| *b == b'\n')
                     .map_or(answer.len(), |n| end + n + 1);
                 self.unread = answer.split_off(end);
+                attempt.facts.retain(|(name, _)| *name != UNMATCHED);
                 return Ok(());
             }
             if answer.len() >= ANSWER_BYTES_MAX {
@@ -193,6 +198,9 @@ impl Dialogue<'_> {
             if !received_data {
                 received_data = true;
                 attempt.phases.begin("transfer");
+                let text = attempt.hidden.text(String::from_utf8_lossy(&buffer[..n]).into_owned());
+                let line = text.trim_start().lines().next().unwrap_or_default();
+                attempt.fact(UNMATCHED, line.chars().take(UNMATCHED_CHARS).collect::<String>());
             }
             answer.extend_from_slice(&buffer[..n]);
         }

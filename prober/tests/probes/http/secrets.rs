@@ -162,8 +162,10 @@ async fn oauth2_tokens_are_cached_and_replaced_when_rejected() {
         }
         let n = count.fetch_add(1, Ordering::SeqCst);
         ok_with(
-            format!(r#"{{"access_token": "tok-{n}", "token_type": "Bearer", "expires_in": 3600}}"#)
-                .as_bytes(),
+            format!(
+                r#"{{"access_token": "tok-{n}", "token_type": "Bearer", "expires_in":"3600"}}"#
+            )
+            .as_bytes(),
             "",
         )
     })

@@ -50,6 +50,7 @@ async fn odd_certificates_of_servers_are_judged_as_by_curl_and_go() {
     for (case, draft, reason, oddities) in [
         ("usual", leaf(), Good, ""),
         ("P-521", p521(), Good, "rare"),
+        ("RSA 2047", Draft { key: rsa(2_047), ..leaf() }, Good, "short-key"),
         ("RSA 1024", Draft { key: rsa(1_024), ..leaf() }, TlsUntrusted, ""),
         ("RSA 512", Draft { key: rsa(512), ..leaf() }, TlsUntrusted, ""),
         ("SHA-224", hashed(MessageDigest::sha224()), Good, "rare"),
@@ -163,4 +164,18 @@ async fn pin_may_name_a_root_that_the_server_does_not_send() {
     let root = authority("root").self_signed();
     let tls = format!("pins: ['{}'], {}", root.pin(), root.as_ca());
     assert_verdict("pinned root", &[&leaf().signed_by(&root)], &tls, Good, "").await;
+}
+
+#[tokio::test]
+async fn size_of_the_key_is_exact() {
+    let root = authority("root").self_signed();
+    for (draft, oddities, size) in [
+        (leaf(), "", "256 bits"),
+        (Draft { key: curve(Nid::SECP521R1), ..leaf() }, "rare", "521 bits"),
+        (Draft { key: rsa(2_047), ..leaf() }, "short-key", "2047 bits"),
+    ] {
+        let server = draft.signed_by(&root);
+        let result = assert_verdict(size, &[&server], &root.as_ca(), Good, oddities).await;
+        assert_eq!(fact(&result, "tls.server.key"), size);
+    }
 }
