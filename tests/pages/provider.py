@@ -68,7 +68,9 @@ class Handler(http.server.BaseHTTPRequestHandler):
                     "code_challenge_method": "S256",
                     "code_challenge": encode(hashlib.sha256(form["code_verifier"].encode()).digest())}
         client = "Basic " + base64.b64encode(f"probity:{CLIENT_SECRET}".encode()).decode()
-        if expected.items() <= asked.items() and self.headers["Authorization"] == client:
+        if "client_id" in form:
+            self.answer({"error": "invalid_request", "error_description": "more than one credential"}, 400)
+        elif expected.items() <= asked.items() and self.headers["Authorization"] == client:
             self.answer({"id_token": self.server.token(nonce=asked["nonce"])})
         else:
             self.answer({"error": "invalid_grant"}, 400)

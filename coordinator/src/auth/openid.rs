@@ -19,7 +19,9 @@ mod token;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
+use probity_proto::text::shorten;
 use probity_rpc::access::Caller;
+use probity_rpc::redact::Redactor;
 use serde_json::Value;
 
 use crate::egress::{cause, encode};
@@ -33,6 +35,8 @@ use token::{Key, check_claims, split_token};
 
 /// Size limit for a document from the provider, in bytes.
 const DOCUMENT_BYTES_MAX: usize = 256 * 1024;
+/// Length limit for a provider's explanation of a refusal, which pages and the log show.
+const REFUSAL_CHARS_MAX: usize = 400;
 /// Maximum number of keys that are kept. A provider usually rotates only a few.
 const KEYS_MAX: usize = 64;
 /// How long keys are used before they are fetched again.
@@ -123,23 +127,33 @@ impl OpenId {
         let _turn =
             self.exchanges.try_acquire().map_err(|_| "too many logins at once: try again")?;
         let (url, client) = (self.endpoint("token_endpoint").await?, &self.config.audience);
-        let mut request = self.client.post(url.clone()).body(attempt.token_request(client, code));
+        let public_client = self.config.client_secret().is_none().then_some(client.as_str());
+        let body = attempt.token_request(public_client, code);
+        let mut request = self.client.post(url.clone()).body(body);
         request = request.header("content-type", "application/x-www-form-urlencoded");
+        let hidden = Redactor::default();
         if let Some(name) = self.config.client_secret() {
             let secret = secrets.read(name).await.map_err(|error| {
                 tracing::warn!(error, "could not read openid.login.clientSecret");
                 "the coordinator cannot read its client secret"
             })?;
+            hidden.add(&secret);
             request = request.basic_auth(encode(client), Some(encode(&secret)));
         }
-        let answer = read_json(url.as_str(), request).await?;
+        let answer = read_json(url.as_str(), request, &hidden).await.inspect_err(|error| {
+            tracing::warn!(error, "could not exchange the code of a login for a token");
+        })?;
         let token = answer["id_token"].as_str().ok_or("the provider sent no ID token")?;
         let caller = self.caller(token, jiff::Timestamp::now().as_second(), String::new()).await?;
         if split_token(token).is_none_or(|parts| parts.claims["nonce"] != attempt.nonce()) {
             return Err("the token belongs to another login".to_owned());
         }
         if caller.grants.is_empty() {
-            return Err(format!("{} is in no group that openid.roles names", caller.name));
+            return Err(format!(
+                "{} is in no group that openid.roles names (the groups come from the claim {:?} of \
+                 the ID token)",
+                caller.name, self.config.roles_claim
+            ));
         }
         Ok(token.to_owned())
     }
@@ -257,15 +271,39 @@ impl OpenId {
     }
 
     async fn document(&self, url: &str) -> Result<Value, String> {
-        read_json(url, self.client.get(url)).await
+        read_json(url, self.client.get(url), &Redactor::default()).await
     }
 }
 
-async fn read_json(url: &str, request: reqwest::RequestBuilder) -> Result<Value, String> {
-    let mut response = request.send().await.map_err(|e| cause(&e))?;
-    if !response.status().is_success() {
-        return Err(format!("{url} answered {}", response.status()));
+/// Joins the code and the description of a provider's error (RFC 6749, section 5.2).
+pub(crate) fn describe_refusal(code: &str, description: &str) -> String {
+    let separator = if description.is_empty() { "" } else { ": " };
+    shorten(&format!("{code}{separator}{description}"), REFUSAL_CHARS_MAX).to_string()
+}
+
+/// Sends a request, and parses the answer. An error quotes the provider's explanation, without the
+/// secrets in `hidden`.
+async fn read_json(
+    url: &str,
+    request: reqwest::RequestBuilder,
+    hidden: &Redactor,
+) -> Result<Value, String> {
+    let response = request.send().await.map_err(|e| cause(&e))?;
+    let status = response.status();
+    let answer = read_body(url, response).await;
+    if status.is_success() {
+        return answer;
     }
+    let answer = answer.unwrap_or_default();
+    let [code, description] = ["error", "error_description"]
+        .map(|name| hidden.text(answer[name].as_str().unwrap_or_default().to_owned()));
+    if code.is_empty() {
+        return Err(format!("{url} answered {status}"));
+    }
+    Err(format!("{url} answered {status} ({})", describe_refusal(&code, &description)))
+}
+
+async fn read_body(url: &str, mut response: reqwest::Response) -> Result<Value, String> {
     let mut bytes = Vec::new();
     while let Some(chunk) = response.chunk().await.map_err(|e| cause(&e))? {
         bytes.extend_from_slice(&chunk);

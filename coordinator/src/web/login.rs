@@ -25,7 +25,7 @@ use super::cookies::{cookie, credential, session, set_cookie, store_session};
 use super::errors::error;
 use super::packed::accepts;
 use super::shared::Shared;
-use crate::auth::openid::{Attempt, looks_like_jwt};
+use crate::auth::openid::{Attempt, describe_refusal, looks_like_jwt};
 
 pub(super) const LOGIN: &str = "/login";
 pub(super) const LOGOUT: &str = "/logout";
@@ -164,6 +164,7 @@ struct Step {
     code: String,
     state: String,
     error: String,
+    error_description: String,
 }
 
 async fn begin(
@@ -200,7 +201,8 @@ async fn finish(
     let token = match shared.gate.login_provider().filter(|_| is_own) {
         None => Err("this login did not begin in this browser, or took too long".to_owned()),
         Some(_) if step.code.is_empty() => {
-            Err(format!("the identity provider refused the login: {}", step.error))
+            let why = describe_refusal(&step.error, &step.error_description);
+            Err(format!("the identity provider refused the login: {why}"))
         }
         Some(provider) => provider.redeem(&attempt, &step.code, &shared.secrets).await,
     };

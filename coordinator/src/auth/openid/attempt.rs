@@ -50,16 +50,18 @@ impl Attempt {
         endpoint.into()
     }
 
-    /// The body of the request that exchanges the code for a token.
-    pub(super) fn token_request(&self, client: &str, code: &str) -> String {
+    /// The body of the request that exchanges the code for a token. Only a client without a secret
+    /// names itself here: Okta counts an id beside Basic authentication as a second credential.
+    pub(super) fn token_request(&self, public_client: Option<&str>, code: &str) -> String {
         let fields = [
             ("grant_type", "authorization_code"),
             ("code", code),
-            ("client_id", client),
             ("redirect_uri", &self.callback_url),
             ("code_verifier", &self.verifier),
         ];
-        fields.map(|(name, value)| format!("{name}={}", crate::egress::encode(value))).join("&")
+        let fields = fields.into_iter().chain(public_client.map(|id| ("client_id", id)));
+        let pairs = fields.map(|(name, value)| format!("{name}={}", crate::egress::encode(value)));
+        pairs.collect::<Vec<_>>().join("&")
     }
 }
 

@@ -72,6 +72,7 @@ probity_rpc::config_object! {
         /// Claim with the name of the user.
         name_claim: String = "sub",
         /// Claim with the groups of the user: a string, or a list of strings.
+        /// Dots lead to a nested claim, as in `realm_access.roles`.
         roles_claim: String = "groups",
         /// Roles of each group, as `GROUP: [viewer, viewer:NAMESPACE]`.
         roles: BTreeMap<String, Vec<String>>,

@@ -3,7 +3,7 @@
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use base64::Engine;
-use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use base64::engine::general_purpose::{URL_SAFE, URL_SAFE_NO_PAD};
 use probity_rpc::access::Grant;
 use ring::rand::SystemRandom;
 use ring::signature::{ECDSA_P256_SHA256_FIXED_SIGNING, EcdsaKeyPair, KeyPair};
@@ -55,6 +55,10 @@ fn signature_of_another_implementation_is_accepted() {
     assert_eq!((kid.as_str(), parts.key_id.as_str(), key.algorithm()), ("r1", "r1", "RS256"));
     assert!(key.verifies(parts.message.as_bytes(), &parts.signature));
     assert!(!key.verifies(&parts.message.as_bytes()[1..], &parts.signature));
+    let mut careless = jwk.clone();
+    let modulus = URL_SAFE_NO_PAD.decode(jwk["n"].as_str().expect("a text")).expect("base64");
+    careless["n"] = URL_SAFE.encode([&[0], &modulus[..]].concat()).into();
+    assert_eq!(Key::read(&careless), Some((kid, key)), "with a zero byte and padding");
     let caller = check_claims(&config("https://id.example.com"), &parts.claims, NOW, String::new())
         .expect("known");
     assert_eq!(caller.described(), "anna@example.com (viewer, viewer:payments, operator:payments)");
@@ -261,4 +265,50 @@ async fn callers_that_disconnect_cause_one_request_to_the_provider() {
         assert!(waited.is_err(), "the caller goes away before the answer");
     }
     assert_eq!(asked.load(Ordering::SeqCst), 1);
+}
+
+#[test]
+fn groups_can_be_in_a_nested_claim() {
+    let claims = json!({
+        "iss": "https://a.test", "aud": "probity", "sub": "u1", "exp": NOW,
+        "realm_access": {"roles": ["sre"]},
+        "resource_access": {"probity.example.com": {"roles": ["sre"]}},
+        "https://example.com/groups": ["sre"],
+    });
+    for (path, grants) in [
+        ("realm_access.roles", 1),
+        ("resource_access.probity.example.com.roles", 1),
+        ("https://example.com/groups", 1),
+        ("realm_access", 0),
+        ("realm_access.roles.sre", 0),
+    ] {
+        let config = OpenIdConfig { roles_claim: path.to_owned(), ..config("https://a.test") };
+        let caller = check_claims(&config, &claims, NOW, String::new()).expect("valid");
+        assert_eq!(caller.grants.len(), grants, "{path}");
+    }
+}
+
+#[test]
+fn only_a_client_without_a_secret_names_itself_in_the_body() {
+    let attempt = Attempt::new("https://a.test/login/callback".to_owned());
+    assert!(attempt.token_request(Some("probity"), "c").contains("&client_id=probity"));
+    assert!(!attempt.token_request(None, "c").contains("client_id"));
+}
+
+#[tokio::test]
+async fn refusal_has_the_explanation_of_the_provider_without_the_secret() {
+    let _ = rustls::crypto::ring::default_provider().install_default();
+    let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.expect("a port");
+    let url = format!("http://{}/token", listener.local_addr().expect("its address"));
+    let body = json!({"error": "invalid_client", "error_description": "K9vTq2LmXw81 has expired"});
+    let refuse = move || async move { (reqwest::StatusCode::BAD_REQUEST, body.to_string()) };
+    tokio::spawn(async move { axum::serve(listener, axum::Router::new().fallback(refuse)).await });
+    let hidden = Redactor::default();
+    hidden.add("K9vTq2LmXw81");
+    let client = reqwest::Client::builder().no_proxy().build().expect("a client");
+
+    let error = read_json(&url, client.post(&url), &hidden).await.expect_err("a refusal");
+
+    assert!(error.contains("answered 400 Bad Request (invalid_client: "), "{error}");
+    assert!(error.ends_with(" has expired)") && !error.contains("K9vTq2"), "{error}");
 }

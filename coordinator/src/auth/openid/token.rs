@@ -32,9 +32,12 @@ impl Key {
         if jwk["use"].as_str().is_some_and(|u| u != "sig") {
             return None;
         }
-        let bytes = |name: &str| URL_SAFE_NO_PAD.decode(jwk[name].as_str()?).ok();
+        // Some providers pad the encoding, or begin a number with a zero byte for its sign.
+        let bytes =
+            |name: &str| URL_SAFE_NO_PAD.decode(jwk[name].as_str()?.trim_end_matches('=')).ok();
+        let number = |name: &str| Some(bytes(name)?.into_iter().skip_while(|b| *b == 0).collect());
         let key = match jwk["kty"].as_str()? {
-            "RSA" => Key::Rsa(bytes("n")?, bytes("e")?),
+            "RSA" => Key::Rsa(number("n")?, number("e")?),
             "EC" if jwk["crv"] == "P-256" => {
                 let (x, y) = (bytes("x")?, bytes("y")?);
                 if x.len() != 32 || y.len() != 32 {
@@ -102,6 +105,13 @@ pub(super) fn split_token(token: &str) -> Option<Parts<'_>> {
     })
 }
 
+/// Finds a claim by its name, or by a path such as `realm_access.roles`. A name can contain dots
+/// too, as in `https://example.com/groups`, so the whole name goes first.
+fn find_claim<'a>(claims: &'a Value, path: &str) -> Option<&'a Value> {
+    let below = |(dot, _)| find_claim(claims.get(&path[..dot])?, &path[dot + 1..]);
+    claims.get(path).or_else(|| path.match_indices('.').find_map(below))
+}
+
 /// The values of a claim, which is one string or a list of strings.
 fn claim_values(claim: &Value) -> Vec<&str> {
     match claim {
@@ -136,12 +146,14 @@ pub(super) fn check_claims(
     if seconds("nbf").is_some_and(|from| now_s < from.saturating_sub(SKEW_S)) {
         return Err("the token is not valid yet: check the clocks".to_owned());
     }
-    let name = claims[&config.name_claim]
-        .as_str()
+    let name = find_claim(claims, &config.name_claim)
+        .and_then(Value::as_str)
         .or(claims["sub"].as_str())
         .filter(|n| !n.is_empty())
         .ok_or("the token has no user name")?;
-    let mut grants: Vec<Grant> = claim_values(&claims[&config.roles_claim])
+    let mut grants: Vec<Grant> = find_claim(claims, &config.roles_claim)
+        .map(claim_values)
+        .unwrap_or_default()
         .into_iter()
         .filter_map(|word| config.roles.get(word))
         .flatten()
