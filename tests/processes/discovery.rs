@@ -240,7 +240,7 @@ impl System {
         );
         *self.answer.lock().expect("not poisoned") = (200, "[]".to_owned());
         self.client.wait_json("an empty answer", &["get", "probe", "tills"], |v| {
-            discovery(v)["error"] == "nothing was found" && up(v, 4)
+            discovery(v)["held"]["targets"] == 0 && !discovery(v)["error"].is_string() && up(v, 4)
         });
     }
 

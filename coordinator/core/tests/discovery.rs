@@ -32,7 +32,11 @@ fn target(n: usize) -> Target {
 }
 
 fn world() -> World {
-    let mut world = World::new();
+    world_at(probity_core::COMMAND_VERSION)
+}
+
+fn world_at(version: u32) -> World {
+    let mut world = World::at_version(version);
     for (name, zone) in [("p0", "a"), ("p1", "b")] {
         world.join(name, zone);
     }
@@ -87,8 +91,31 @@ fn alert(world: &World) -> Option<&EpisodeRecord> {
 }
 
 #[test]
-fn failed_or_empty_discovery_keeps_the_old_targets() {
+fn empty_set_is_held_until_it_is_accepted() {
     let mut world = world();
+    found(&mut world, 0..10);
+    found(&mut world, 0..2);
+    let earlier = record(&world).held_revision;
+    found(&mut world, 0..10);
+    let (namespace, probe) = ("default".to_owned(), "tills".to_owned());
+    let empty = DiscoverTargets { namespace, probe, generation: 1, ..DiscoverTargets::default() };
+    assert!(discovery::is_news(&world.state, &empty));
+
+    found(&mut world, []);
+    accept(&mut world, earlier);
+
+    assert_eq!((checked(&world).len(), record(&world).failing_since_us), (10, 0));
+    assert!(alert(&world).is_some());
+    assert!(!discovery::is_news(&world.state, &empty));
+    let revision = record(&world).held_revision;
+    accept(&mut world, revision);
+    assert_eq!((checked(&world).len(), alert(&world)), (0, None));
+    assert!(!discovery::is_news(&world.state, &empty));
+}
+
+#[test]
+fn failed_discovery_keeps_the_old_targets_and_so_does_an_empty_one_at_version_1() {
+    let mut world = world_at(1);
     found(&mut world, 0..10);
     assert_eq!(checked(&world).len(), 10);
     discover(&mut world, vec![], "the server answered 500");
@@ -323,7 +350,7 @@ proptest! {
                 prop_assert!(new * 100 >= old * (100 - SHRINK_PERCENT), "{} -> {}", old, new);
             }
             let is_held = discovery::shrinks_too_much(before.len(), numbers.len());
-            if what >= 5 && !numbers.is_empty() && !is_held {
+            if what >= 5 && !is_held {
                 let wanted: Vec<String> =
                     numbers.iter().map(|n| format!("default/tills/t{n:03}")).collect();
                 prop_assert_eq!(&after, &wanted);

@@ -54,7 +54,7 @@ probity_server::metrics! {
     DISCOVERED: Gauge "probity_discovery_targets" [namespace, probe]
         "Discovered targets of a probe that are checked.";
     DISCOVERY_FAILING: Gauge "probity_discovery_failing" [namespace, probe]
-        "Whether the latest discovery failed or found nothing, so the old targets are kept.";
+        "Whether the latest discovery failed, so the old targets are kept.";
     HELD: Gauge "probity_discovery_held_targets" [namespace, probe]
         "Size of a much smaller target set that waits for approval; 0 if there is none.";
     PLANNED: Counter "probity_runs_planned_total" [] "Slots that were due.";

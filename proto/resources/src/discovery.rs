@@ -84,7 +84,7 @@ impl Selection {
 /// its key, and the targets are sorted by key.
 ///
 /// Unusable results, such as those with a duplicate key, are skipped. The returned string explains
-/// them to the user. Fails if no target remains, or if the targets exceed a limit.
+/// them to the user. Fails if all results are skipped, or if the targets exceed a limit.
 pub fn targets_of(spec: &ProbeSpec, found: Vec<Found>) -> Result<(Vec<Target>, String), String> {
     let discovery = spec.discovery.as_ref().ok_or("the probe does not use target discovery")?;
     let mut selected = Selection::default();
@@ -99,12 +99,8 @@ pub fn targets_of(spec: &ProbeSpec, found: Vec<Found>) -> Result<(Vec<Target>, S
         }
     }
     let (note, count) = (selected.note(), selected.targets.len());
-    if count == 0 {
-        return Err(if note.is_empty() {
-            "nothing was found".to_owned()
-        } else {
-            format!("no usable target was found: {note}")
-        });
+    if count == 0 && !note.is_empty() {
+        return Err(format!("no usable target was found: {note}"));
     }
     if count > discovery.max as usize {
         return Err(format!("{count} targets were found, spec.targets.max is {}", discovery.max));
@@ -201,14 +197,23 @@ mod tests {
                 "group 1: unknown key \"target\" (expected targets and labels)",
             ),
             (r#"[{"targets": [["a"]]}]"#, "group 1: a target is not text (expected host:port)"),
-            (
-                r#"[{"targets": ["a:1"], "labels": {"1x": "y"}}]"#,
-                r#"group 1: invalid label name "1x""#,
-            ),
+            (r#"[{"targets": ["a:1"], "labels": {"": "y"}}]"#, r#"group 1: invalid label name """#),
         ] {
             assert_eq!(parse_groups(wrong), Err(message.to_owned()), "{wrong}");
         }
         assert!(parse_groups("[").is_err_and(|m| m.starts_with("invalid YAML or JSON")));
+    }
+
+    #[test]
+    fn other_spellings_of_prometheus_are_read() {
+        let plain = r#"[{"targets": ["a:1"], "labels": {"service_name": "s", "_x": ""}}]"#;
+        for other in [
+            r#"[{"Targets": ["a:1"], "Labels": {"service.name": "s", "1x": null}}]"#,
+            "[{targets: ['a:1'], labels: {service_name: s, service.name: t, _x: ''}}]",
+            "[{targets: ['a:1'], labels: {service.name: t, service_name: s, _x: ''}}]",
+        ] {
+            assert_eq!(parse_groups(other), parse_groups(plain), "{other}");
+        }
     }
 
     #[test]
@@ -260,7 +265,7 @@ mod tests {
         );
         assert_eq!(
             targets_of(&spec("$(target.address)", &[], true), Vec::new()),
-            Err("nothing was found".to_owned())
+            Ok((Vec::new(), String::new()))
         );
     }
 }

@@ -97,7 +97,7 @@ impl Inventory {
 /// The label that holds a target's address.
 pub const ADDRESS: &str = "__address__";
 
-/// Whether Prometheus accepts a text as the name of a label.
+/// Whether all versions of Prometheus accept a text as the name of a label.
 pub fn is_label_name(text: &str) -> bool {
     !text.is_empty()
         && text.len() <= 128
@@ -140,7 +140,8 @@ fn group(node: &Node) -> Result<(Found, Vec<&str>), String> {
     };
     let (mut labels, mut addresses) = (Found::new(), Vec::new());
     for (key, _, value) in fields {
-        match key.as_str() {
+        // Prometheus ignores the case of these keys in JSON.
+        match key.to_ascii_lowercase().as_str() {
             "labels" | "targets" if value.is_null() => {}
             "labels" => labels = group_labels(value)?,
             "targets" => {
@@ -151,7 +152,7 @@ fn group(node: &Node) -> Result<(Found, Vec<&str>), String> {
             }
             // Older versions of Prometheus write this key. It has no use here.
             "source" => {}
-            other => return Err(format!("unknown key {other:?} (expected targets and labels)")),
+            _ => return Err(format!("unknown key {key:?} (expected targets and labels)")),
         }
     }
     Ok((labels, addresses))
@@ -169,10 +170,21 @@ fn group_labels(node: &Node) -> Result<Found, String> {
         // As in Prometheus, a label without a value is the empty text.
         let text = if value.is_null() { Some("") } else { value.text() };
         let text = text.ok_or_else(|| format!("label {name:?} is not text"))?;
-        if !is_label_name(name) {
+        let plain = plain_label_name(name);
+        if !is_label_name(&plain) {
             return Err(format!("invalid label name {name:?}"));
         }
-        labels.insert(name.clone(), text.to_owned());
+        // A label that has the plain name already wins over one that is renamed.
+        if plain == *name || !labels.contains_key(&plain) {
+            labels.insert(plain, text.to_owned());
+        }
     }
     Ok(labels)
+}
+
+/// Turns `service.name` into `service_name`. Prometheus 3 allows any character in the name of a
+/// label, but `$(target.labels.NAME)` does not.
+fn plain_label_name(name: &str) -> String {
+    let is_plain = |at: usize, c: char| c.is_ascii_alphabetic() || at > 0 && c.is_ascii_digit();
+    name.char_indices().map(|(at, c)| if is_plain(at, c) { c } else { '_' }).collect()
 }

@@ -1,9 +1,9 @@
 //! Keeps the targets that a probe discovers in an external inventory.
 //!
 //! The leader queries the inventory, and proposes a command only if the answer has changed. If the
-//! query fails or finds nothing, the probe keeps its current targets. If the query finds far fewer
-//! targets than before, a person must accept the new list first. This is because Probity cannot
-//! tell an intended removal from a broken inventory.
+//! query fails, the probe keeps its current targets. If the query finds far fewer targets than
+//! before, or none, a person must accept the new list first. This is because Probity cannot tell an
+//! intended removal from a broken inventory.
 //!
 //! These rules run when the command is applied. So they give the same result on every member, even
 //! after a change of leader.
@@ -60,12 +60,8 @@ pub(crate) fn apply_discovery(state: &mut State, op: &DiscoverTargets) -> Result
             probe: op.probe.clone(),
             ..DiscoveryRecord::default()
         });
-    if !op.error.is_empty() {
-        note_failure(state, record, &op.error);
-        return Ok(());
-    }
-    if op.targets.is_empty() {
-        note_failure(state, record, "nothing was found");
+    if let Some(error) = failure(state, op) {
+        note_failure(state, record, error);
         return Ok(());
     }
     if record.failing_since_us != 0 {
@@ -81,6 +77,14 @@ pub(crate) fn apply_discovery(state: &mut State, op: &DiscoverTargets) -> Result
         take(state, record, op.targets.clone());
     }
     Ok(())
+}
+
+/// Returns why a discovery failed, if it did. At command version 1, an empty list is a failure.
+fn failure<'a>(state: &State, op: &'a DiscoverTargets) -> Option<&'a str> {
+    if !op.error.is_empty() {
+        return Some(&op.error);
+    }
+    (op.targets.is_empty() && !state.has_version_2()).then_some("nothing was found")
 }
 
 /// Refuses a discovery result if the probe's spec has changed since the query, or if the set of
@@ -125,7 +129,7 @@ fn note_failure(state: &mut State, mut record: DiscoveryRecord, error: &str) {
 /// Sets newly discovered `targets` aside, because they are far fewer than the probe has now. The
 /// probe keeps its current targets until a person accepts the new list.
 fn hold(state: &mut State, mut record: DiscoveryRecord, targets: &[Target]) {
-    if record.held != targets {
+    if record.held_since_us == 0 || record.held != targets {
         record.held_revision += 1;
         record.held = targets.to_vec();
     }
@@ -151,12 +155,12 @@ fn note_event(state: &mut State, record: &DiscoveryRecord, message: String) {
 /// Whether a discovery result differs from what is known.
 pub fn is_news(state: &State, op: &DiscoverTargets) -> bool {
     let Some(known) = of_probe(state, &op.namespace, &op.probe) else { return true };
-    if !op.error.is_empty() || op.targets.is_empty() {
-        return known.failing_since_us == 0 || known.error != op.error;
+    if let Some(error) = failure(state, op) {
+        return known.failing_since_us == 0 || known.error != error;
     }
     let held = shrinks_too_much(known.targets.len(), op.targets.len());
     let other = if held {
-        known.held != op.targets
+        known.held_since_us == 0 || known.held != op.targets
     } else {
         known.held_since_us != 0 || known.targets != op.targets
     };

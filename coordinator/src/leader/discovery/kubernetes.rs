@@ -59,7 +59,11 @@ pub(super) async fn query(
             {
                 url.query_pairs_mut().append_pair(name, value);
             }
-            let request = client.get(url).bearer_auth(&token);
+            let mut request = client.get(url);
+            // `kubectl proxy` adds its own token only to a request without this header.
+            if !token.is_empty() {
+                request = request.bearer_auth(&token);
+            }
             let text = body(sources, request).await.map_err(|e| format!("{path}: {e}"))?;
             let services = kubernetes.role == "service";
             let read = move || read_page(&text, services, found);

@@ -1,7 +1,7 @@
 //! Checks discovered targets, using only the committed log.
 //!
 //! A probe may switch to a new set of targets in only two cases. Either discovery found the set and
-//! it is not much smaller than the present set, or an operator accepted the set. A failed or empty
+//! it is not much smaller than the present set, or an operator accepted the set. A failed
 //! discovery changes nothing.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -40,7 +40,8 @@ fn keys(targets: &[Target]) -> Keys {
 impl Discovered {
     pub(crate) fn committed(&mut self, index: u64, op: Option<&Op>) {
         match op {
-            Some(Op::DiscoverTargets(op)) if op.error.is_empty() && !op.targets.is_empty() => {
+            Some(Op::DiscoverTargets(op)) if op.error.is_empty() => {
+                self.counts.add_n("discovery without targets", u64::from(op.targets.is_empty()));
                 self.found_sets.insert(keys(&op.targets));
                 self.steps.insert(index, Step::Found(keys(&op.targets)));
             }
