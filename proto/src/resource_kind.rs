@@ -69,6 +69,8 @@ resource_kinds! {
     Maintenance: API_VERSION, "Maintenance", "maintenance", "maintenances", [];
     /// The description of a game day.
     Scenario: API_VERSION, "Scenario", "scenario", "scenarios", [];
+    /// What the public status page shows.
+    StatusPage: API_VERSION, "StatusPage", "statuspage", "statuspages", [];
 }
 
 impl ResourceKind {

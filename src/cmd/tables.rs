@@ -86,12 +86,12 @@ impl<S: DeserializeOwned> AnyLayout for Layout<S> {
 }
 
 pub(super) fn layout(kind: Kind) -> &'static dyn AnyLayout {
-    use ResourceKind::{BurnRatePolicy, Receiver, Route, Scenario};
+    use ResourceKind::{BurnRatePolicy, Receiver, Route, Scenario, StatusPage};
     match kind {
         Kind::Resource(ResourceKind::Probe) => &PROBES,
         Kind::Resource(ResourceKind::Slo) => &SLOS,
         Kind::Resource(ResourceKind::Maintenance) => &MAINTENANCES,
-        Kind::Resource(BurnRatePolicy | Receiver | Route | Scenario) => &DOCUMENTS,
+        Kind::Resource(BurnRatePolicy | Receiver | Route | Scenario | StatusPage) => &DOCUMENTS,
         Kind::Prober => &PROBERS,
         Kind::Member => &MEMBERS,
         Kind::Alert => &ALERTS,

@@ -4,16 +4,11 @@ import pathlib
 import subprocess
 
 from browser import free_port, wait_for
-from checks import HOSTILE, PROBITY
+from checks import PROBITY
 from provider import CLIENT_SECRET
 
 MEMBERS = ["c1", "c2", "c3"]
 PROBERS = {"fra-1": "fra", "sin-1": "sin"}
-SERVICES = [
-    {"name": "Checkout and payment", "probes": ["default/pay-internal"], "whenDown": "You cannot pay at the moment."},
-    {"name": "Search", "probes": ["default/search-internal"]},
-    {"name": HOSTILE, "probes": ["default/steady-internal"]},
-]
 
 
 class SecureCluster:
@@ -32,7 +27,7 @@ class SecureCluster:
         for name in MEMBERS:
             self.configure(name, cluster="test", listen={"http": self.http[name], "grpc": self.grpc[name]},
                            initialMembers=self.grpc, secretsDir=directory, openid=openid,
-                           statusPage={"listen": self.public[name], "title": "Example Shop", "services": SERVICES})
+                           statusPage={"listen": self.public[name], "resource": "default/public"})
         faults = {"faults": {"allow": ["proxy.*"]}, "proxies": [{"name": "search", "listen": self.proxy, "upstream": upstream}]}
         for name, zone in PROBERS.items():
             self.configure(name, coordinators=list(self.grpc.values()), labels={"zone": zone},

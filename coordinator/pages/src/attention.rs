@@ -11,6 +11,7 @@ use probity_api::{
 use probity_core::alerting::AlertSource;
 use probity_proto::severity::is_urgent;
 
+use crate::controls::Permissions;
 use crate::shell::Tone;
 use crate::times::{Now, moment};
 use crate::words::{between, capitalized, duration, names, optional, text};
@@ -125,6 +126,7 @@ impl<'a> Handling<'a> {
 /// A button that acknowledges an alert. It only works with the page's script, so it is hidden until
 /// the script shows it.
 pub(crate) fn acknowledge_button(
+    may: &Permissions,
     namespace: &str,
     source: AlertSource<'_>,
     rule: &str,
@@ -132,8 +134,10 @@ pub(crate) fn acknowledge_button(
 ) -> Markup {
     let alert = source.alert_name(rule);
     html! {
-        button.btn.one.ack hidden data-namespace=(namespace) data-alert=(alert.as_str()) {
-            "Acknowledge" @if is_one_of_several { " " (subject(source)) }
+        @if may.publish.contains(namespace) {
+            button.btn.one.ack hidden data-namespace=(namespace) data-alert=(alert.as_str()) {
+                "Acknowledge" @if is_one_of_several { " " (subject(source)) }
+            }
         }
     }
 }

@@ -36,8 +36,8 @@ impl Namespaces {
 /// What a viewer may change.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Hash)]
 pub struct Permissions {
-    /// The namespaces in which the viewer may silence alerts and post updates on the public status
-    /// page.
+    /// The namespaces in which the viewer may acknowledge and silence alerts, and post updates on
+    /// the public status page.
     pub publish: Namespaces,
     /// Where the viewer may write notes.
     pub annotate: Namespaces,

@@ -31,7 +31,7 @@ pub struct Digest {
 /// Builds the text of the overview for a terminal.
 pub fn digest(site: &Site, view: &Overview) -> Digest {
     let (now, found) = (site.now(), Findings::of(view));
-    let (head, probers) = (head(now, view, &found), &site.status.probers);
+    let (head, probers) = (head(site, view, &found), &site.status.probers);
     let up: usize = view.groups.values().map(|group| group.count).sum();
     let facts = format!(
         "{}   {} of {} up   {} of {} healthy",

@@ -3,6 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use jiff::Timestamp;
 use probity_api::{
     Alert, AlertState, Annotation, Episode, GameDay, List, Maintenance, Object, Probe, Slo, Verdict,
 };
@@ -43,6 +44,8 @@ pub struct Overview {
     /// The maintenance periods that are in progress, followed by the most recent ones that have
     /// ended.
     pub windows: Vec<Event>,
+    /// When the oldest of the matching probes was created.
+    pub watched_since: Option<Timestamp>,
     /// The alerts that are pending, firing or cooling down.
     pub alerts: List<Alert>,
     /// The SLOs.

@@ -92,7 +92,7 @@ pub fn incident(site: &Site, view: &Incident) -> String {
         next_step: view.annotation("next_step"),
         runbook: view.links.iter().find(|link| link.name == "Runbook").map(|link| &*link.url),
     };
-    let buttons = buttons(view);
+    let buttons = buttons(site, view);
     let mut head = head(view, now);
     head.actions = html! { p.act { (buttons) } };
     let main = html! {
@@ -140,7 +140,8 @@ fn for_whom(view: &Incident, now: Now<'_>) -> Markup {
             @if let Some(probe) = view.present() {
                 h2 { "For whom" small { (place(probe)) } }
                 (runs_by_prober(failing_check(probe.checks())))
-                p.note { "A run every " (duration(view.around.interval_seconds)) ", newest last." }
+                @let interval = duration(view.around.timing.interval_seconds);
+                p.note { "A run every " (interval) ", newest last." }
             } @else {
                 h2 { "For whom" }
                 (axis.draw(now, "", &zones))
@@ -168,12 +169,12 @@ fn cost(view: &Incident, now: Now<'_>) -> Markup {
     }
 }
 
-fn buttons(view: &Incident) -> Markup {
+fn buttons(site: &Site, view: &Incident) -> Markup {
     let Object { metadata, status, .. } = &view.episode;
     html! {
         @if status.resolved_at.is_none() && status.acknowledged.is_none() {
             @let source = AlertSource::parse(&status.slo);
-            (acknowledge_button(&metadata.namespace, source, &status.rule, false))
+            (acknowledge_button(&site.may, &metadata.namespace, source, &status.rule, false))
         }
         @for link in &view.links { a.btn href=(link.url) { (text(&link.name)) } }
         @if let Some(Object { metadata, .. }) = &view.probe {

@@ -13,6 +13,7 @@ mod attention;
 mod charts;
 mod controls;
 mod digest;
+mod downtime;
 mod failures;
 mod findings;
 mod fleet;
@@ -40,6 +41,7 @@ mod words;
 
 pub use controls::{Namespaces, Permissions};
 pub use digest::{Digest, digest};
+pub use downtime::{Downtime, Timing};
 pub use findings::Overview;
 pub use fleet::{Fleet, fleet};
 pub use gameday::{gameday, gameday_report};

@@ -140,9 +140,15 @@ const NAME_MAX: usize = 32;
 
 /// Draws a timeline of the last 12 hours.
 ///
+/// - `watched_since` is when the first probe was created. The line before it is dotted.
 /// - `bars` are the problems, maintenances and game days. Each bar gets its own line.
 /// - `changes` are the times of changes, such as deployments. They appear as small triangles.
-pub(crate) fn horizon(now: Now<'_>, bars: &[Bar], changes: &[Timestamp]) -> Markup {
+pub(crate) fn horizon(
+    now: Now<'_>,
+    watched_since: Timestamp,
+    bars: &[Bar],
+    changes: &[Timestamp],
+) -> Markup {
     let start = now.at.as_second() - HORIZON_S;
     let x = |at: Timestamp| {
         ((at.as_second() - start) as f64 / HORIZON_S as f64 * 100.0).clamp(0.0, 100.0)
@@ -154,14 +160,20 @@ pub(crate) fn horizon(now: Now<'_>, bars: &[Bar], changes: &[Timestamp]) -> Mark
     let hours = (0..6).map(|i| first_hour + i * 2 * HOUR_S);
     let hours = hours.filter(|at| *at < now.at.as_second() - HOUR_S * 3 / 2);
     let names: Vec<&str> = bars.iter().map(|bar| bar.name.as_str()).collect();
-    let label = match names.is_empty() {
-        true => "The last 12 hours: nothing happened".to_owned(),
-        false => format!("The last 12 hours: {}", names.join(", ")),
+    let period = match watched_since.as_second() > start {
+        true => format!("Since {}", now.format(watched_since, "%R")),
+        false => "The last 12 hours".to_owned(),
     };
+    let label = match names.is_empty() {
+        true => format!("{period}: nothing happened"),
+        false => format!("{period}: {}", names.join(", ")),
+    };
+    let watched_from = format!("{:.2}%", x(watched_since));
     html! {
         figure.horizon {
             svg.words height=(height + 24) role="img" aria-label=(label) {
-                line.g x2="100%" y1=(height) y2=(height) {}
+                line.m x2=(watched_from) y1=(height) y2=(height) {}
+                line.g x1=(watched_from) x2="100%" y1=(height) y2=(height) {}
                 @for (i, bar) in bars.iter().enumerate() {
                     (draw(bar, x(bar.from), x(bar.to), ROW * i))
                 }
@@ -232,11 +244,11 @@ mod tests {
         let now = Now { at, zone: &Default::default() };
         let from = Timestamp::from_second(now.at.as_second() - 6 * HOUR_S).expect("a time");
         let bar = Bar { from, to: at, class: "down", name: "shop <b>".to_owned() };
-        let drawn = horizon(now, &[bar], &[from]).into_string();
+        let drawn = horizon(now, from, &[bar], &[from]).into_string();
         assert!(drawn.contains("x=\"50.00%\"") && drawn.contains("width=\"50.00%\""), "{drawn}");
         assert!(drawn.contains("shop &lt;b&gt;"), "{drawn}");
         let just_now = Bar { from: at, to: at, class: "down", name: "shop".to_owned() };
-        let drawn = horizon(now, &[just_now], &[]).into_string();
+        let drawn = horizon(now, from, &[just_now], &[]).into_string();
         assert!(drawn.contains("x=\"99.60%\"") && drawn.contains("width=\"0.40%\""), "{drawn}");
     }
 }

@@ -37,10 +37,11 @@ pub fn overview(site: &Site, view: &Overview) -> String {
             (what_changed(now, view))
         }
     };
-    document(site, &head(now, view, &found), &main)
+    document(site, &head(site, view, &found), &main)
 }
 
-pub(crate) fn head(now: Now<'_>, view: &Overview, found: &Findings<'_>) -> Head {
+pub(crate) fn head(site: &Site, view: &Overview, found: &Findings<'_>) -> Head {
+    let now = site.now();
     let (tone, title, sentence) = match &found.urgent[..] {
         [] => calm(now, view, found),
         [first, rest @ ..] => {
@@ -57,7 +58,7 @@ pub(crate) fn head(now: Now<'_>, view: &Overview, found: &Findings<'_>) -> Head 
     head.search = view.search.clone();
     head.more = more(now, view, found);
     if let Some(first) = found.urgent.first() {
-        head.actions = actions(first, found.urgent.len() > 1);
+        head.actions = actions(&site.may, first, found.urgent.len() > 1);
     }
     head
 }

@@ -73,11 +73,9 @@ impl ProbePage {
 /// Builds the page of a probe.
 pub fn probe(site: &Site, view: &ProbePage) -> String {
     let (probe, now) = (&view.probe.status, site.now());
-    let runs_per_second = probe.prober_count as f64 / view.around.interval_seconds.max(1e-3);
-    let included = 1.0 - view.hours.targets_left_out as f64 / probe.check_count.max(1) as f64;
     let main = html! {
         (of_history(view, "history", || html! {
-            (past::uptime(&view.hours, runs_per_second * included, now))
+            (past::uptime(&view.hours, &view.around.timing, now))
             (past::gaps(if view.chosen.missing_files > 0 { &view.chosen } else { &view.hours }))
             (past::chart(&view.chosen, view.range, &view.around.events, now))
         }))
@@ -139,7 +137,7 @@ fn head(view: &ProbePage, now: Now<'_>) -> Head {
         @if let Some(why) = &probe.nobody { "No prober runs it: " (text(why)) ". " }
         @if !probe.target.contains("://") { (text(&probe.kind)) " " }
         (text(&probe.target)) ", every "
-        (duration(view.around.interval_seconds))
+        (duration(view.around.timing.interval_seconds))
         // A prober counts once for each target that it checks.
         @if probe.check_count > 1 {
             ", for " (count(probe.check_count as u64, "target")) "."

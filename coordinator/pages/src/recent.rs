@@ -39,7 +39,7 @@ pub(crate) fn last_hours(now: Now<'_>, view: &Overview) -> Markup {
     bars.truncate(ROWS);
     let changes = view.changes.items.iter().map(|change| change.status.at);
     let changes: Vec<Timestamp> = changes.filter(|at| is_within(*at) && *at <= now.at).collect();
-    horizon(now, &bars, &changes)
+    horizon(now, view.watched_since.unwrap_or(now.at), &bars, &changes)
 }
 
 /// Returns the timeline bars that show outages. Each incident gets a bar. Each probe that is down

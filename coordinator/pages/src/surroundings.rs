@@ -3,14 +3,16 @@
 
 use jiff::Timestamp;
 
+use crate::downtime::Timing;
+
 /// Background on one probe that helps to explain its failures, such as its incidents, maintenances
 /// and recent deployments.
 #[derive(Debug, Clone, Default)]
 pub struct Surroundings {
     /// Its events, newest first.
     pub events: Vec<Event>,
-    /// The time between two runs of one prober.
-    pub interval_seconds: f64,
+    /// How often the probe runs, and when its outages were.
+    pub timing: Timing,
     /// When the current series of bad runs began.
     pub failing_since: Option<Timestamp>,
     /// Other probes in the same namespace that test the same address and are up. Empty unless this

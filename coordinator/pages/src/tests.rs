@@ -217,12 +217,16 @@ fn incident_says_who_has_it_and_why_a_receiver_was_not_notified() {
 
 /// Builds every page from the samples. `change` can edit each sample first.
 fn pages(change: impl Fn(&mut Value)) -> Vec<(&'static str, String)> {
+    pages_for(site(), change)
+}
+
+fn pages_for(site: Site, change: impl Fn(&mut Value)) -> Vec<(&'static str, String)> {
     let changed = |mut sample: Value| {
         change(&mut sample);
         sample
     };
     let list = |sample: &Value| json!({"items": [sample]});
-    let site = Site { status: of(changed(samples::status())), ..site() };
+    let site = Site { status: of(changed(samples::status())), ..site };
     let troubled = changed(probe("checkout", "down"));
     let (firing, budget) = (changed(alert("shop/page", "page")), changed(slo("shop", "checkout")));
     let (episode, day) = (changed(samples::episode()), changed(samples::game_day()));
@@ -275,6 +279,34 @@ fn pages(change: impl Fn(&mut Value)) -> Vec<(&'static str, String)> {
         ("gamedays", gamedays(&site, &of(list(&day)), "")),
         ("message", message(&site, text)),
     ]
+}
+
+#[test]
+fn viewer_gets_no_control_that_would_be_refused() {
+    let running = |sample: &mut Value| {
+        if sample["status"]["scenario"].is_string() {
+            sample["status"]["phase"] = json!("running");
+        }
+    };
+    let controls = |may: Permissions| -> usize {
+        let all = pages_for(Site { may, ..site() }, running).into_iter();
+        all.map(|(_, page)| page.matches("data-post").count() + page.matches(" ack\"").count())
+            .sum()
+    };
+    let elsewhere = || Namespaces(Some(["other".to_owned()].into()));
+
+    assert_eq!(controls(Permissions::default()), 0);
+    let other = Permissions { publish: elsewhere(), annotate: elsewhere(), ..Default::default() };
+    assert_eq!(controls(other), 0);
+    assert_eq!(controls(site().may), 7, "three to acknowledge; note, silence, abort and halt");
+}
+
+#[test]
+fn new_system_shows_no_good_hours_before_its_first_probe() {
+    let watched_since = Some("2026-12-23T03:00:00Z".parse().expect("a time"));
+    let page = overview(&site(), &Overview { watched_since, ..view(&[UP], &[]) });
+    assert!(page.contains("<line class=\"g\" x1=\"98.33%\""), "{page}");
+    assert!(page.contains("aria-label=\"Since 03:00: nothing happened\""), "{page}");
 }
 
 #[test]

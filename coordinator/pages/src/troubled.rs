@@ -7,6 +7,7 @@ use maud::{Markup, html};
 use probity_api::{Alert, Check, Object, Outcome, Probe, Verdict, Voter};
 
 use crate::attention::{Handling, acknowledge_button, annotation, pause, place, source};
+use crate::controls::Permissions;
 use crate::findings::{Findings, Firing, Overview};
 use crate::marks::{Mark, mark, runs_by_prober, with_commands};
 use crate::runs::{failure, newest_bad, reach};
@@ -21,13 +22,13 @@ use crate::words::{between, names, optional, text};
 const IN_DETAIL: usize = 5;
 
 /// The buttons of an alert: acknowledge it, and open its incident.
-pub(crate) fn actions(firing: &Firing<'_>, is_one_of_several: bool) -> Markup {
+pub(crate) fn actions(may: &Permissions, firing: &Firing<'_>, is_one_of_several: bool) -> Markup {
     let Object { metadata, status, .. } = firing.alert;
     let (source, rule) = source(metadata);
     html! {
         p.act {
             @if status.acknowledged.is_none() {
-                (acknowledge_button(&metadata.namespace, source, rule, is_one_of_several))
+                (acknowledge_button(may, &metadata.namespace, source, rule, is_one_of_several))
             }
             @if let Some(path) = status.episode.as_deref().and_then(incident_path) {
                 a.btn href=(path) { "Open the incident" }

@@ -39,6 +39,7 @@ mod split_reads_tests;
 mod status;
 pub(crate) mod surroundings;
 mod survey;
+pub(crate) mod timing;
 mod totals;
 
 pub(crate) use answer::{Answer, answer, objects, slot};

@@ -4,12 +4,14 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
+use jiff::Timestamp;
 use probity_core::{State, alerting, checks, pair_prefix, verdict};
 use probity_pages::surroundings::Event;
 use probity_pages::{Group, Grouping, Search, TRENDS_MAX, Trend};
 use probity_proto::ResourceKind;
 use probity_proto::v1::*;
 
+use super::convert::timestamp;
 use super::incremental::{StateReader, fold_kind};
 use super::scope::Scope;
 use super::surroundings::windows;
@@ -45,6 +47,8 @@ pub(crate) struct Wall {
     /// one. Healthy probes get one too, unless there are more than `TRENDS_MAX` of them.
     pub(crate) trends: Vec<Trend>,
     pub(crate) windows: Vec<Event>,
+    /// When the oldest of the probes was created.
+    pub(crate) watched_since: Option<Timestamp>,
 }
 
 /// A probe that is not up, or that some probers cannot reach. The order of the fields defines the
@@ -135,6 +139,8 @@ impl Reading {
             return;
         }
         self.wall.total += 1;
+        let created = timestamp(probe.created_at_us);
+        self.wall.watched_since = Some(self.wall.watched_since.map_or(created, |t| t.min(created)));
         let (mut checks, mut is_up, mut down_since) = (0, false, None);
         let mut is_cut_off = false;
         for check in checks::records_of_probe(state, &probe.namespace, &probe.name) {

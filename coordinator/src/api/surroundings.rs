@@ -49,7 +49,7 @@ pub(crate) fn of_probe(state: &State, namespace: &str, name: &str) -> Surroundin
     events.sort_by_key(|event| Reverse(event.from));
     Surroundings {
         events,
-        interval_seconds: checks().next().map_or(0.0, |check| check.interval_us as f64 / 1e6),
+        timing: super::timing::of_probe(state, namespace, name),
         failing_since,
         fine_neighbours: down.map(|check| fine_neighbours(state, check)).unwrap_or_default(),
         trace_url: String::new(),

@@ -4,24 +4,33 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 
 use jiff::tz::TimeZone;
+use probity_core::{State, resource_key};
+use probity_proto::ResourceKind;
 use probity_proto::names::Name;
+use probity_proto::v1::resource::Spec;
+use probity_proto::v1::{PublicService, StatusPageSpec};
+use probity_resources::{Parsed, STATUS_PAGE_PROBES_MAX};
 use probity_rpc::config::{ListenAddress, WebUrl};
 use probity_rpc::config_object;
 
-/// Maximum number of probes in all services together. The limit exists because rendering the page
-/// reads 90 days of history for each probe.
-const PROBES_MAX: usize = 100;
+const ZONE_HINT: &str = "expected a name such as Europe/Berlin";
 
 /// The settings of the status page.
 #[derive(Debug, Clone)]
 pub struct StatusPageConfig {
     pub(crate) listen: SocketAddr,
-    pub(super) title: String,
-    pub(super) home_url: String,
-    pub(crate) zone: TimeZone,
-    pub(super) regions: BTreeMap<String, String>,
-    pub(super) services: Vec<ServiceConfig>,
+    source: Source,
 }
+
+#[derive(Debug, Clone)]
+enum Source {
+    Resource { namespace: String, name: String },
+    Configuration(Page),
+}
+
+/// What the page shows. Its services name their probes as `NAMESPACE/NAME`.
+#[derive(Debug, Clone)]
+pub(super) struct Page(pub(super) StatusPageSpec);
 
 config_object! {
     /// `statusPage` in `coordinator.yaml`.
@@ -29,8 +38,11 @@ config_object! {
         /// Address of the page.
         /// It serves plain HTTP without a login, for a proxy or a CDN.
         listen: ListenAddress,
+        /// StatusPage to serve, as `NAMESPACE/NAME`.
+        /// It replaces all other keys except `listen`.
+        resource: Option<String>,
         /// Title of the page, such as the name of your site or product.
-        title: String,
+        title: Option<String>,
         /// URL to which the title links.
         home_url: Option<WebUrl>,
         /// Time zone of the page.
@@ -38,82 +50,205 @@ config_object! {
         /// Public names of zones, as `ZONE: NAME`.
         /// The page does not name other zones.
         regions: BTreeMap<String, String> = "{}",
+        /// Shows the uptime of each service in the last 90 days, as a percentage.
+        show_uptime: bool = "false",
         /// Services on the page, in this order.
-        services: Vec<ServiceConfig>,
+        services: Vec<ServiceConfig> = "[]",
     }
 }
 
 config_object! {
-    pub(super) struct ServiceConfig {
+    struct ServiceConfig {
         /// Name by which users know the service.
-        pub(super) name: String,
+        name: String,
         /// Probes that must be up, as `NAMESPACE/NAME`.
         probes: Vec<String>,
         /// Headline of the page while only this service is down.
-        pub(super) when_down: Option<String>,
+        when_down: Option<String>,
     }
 }
 
-impl ServiceConfig {
-    /// The namespace and the name of each probe.
-    pub(super) fn probes(&self) -> impl Iterator<Item = (&str, &str)> {
-        self.probes.iter().filter_map(|probe| probe.split_once('/'))
+/// The namespace and the name of each probe of a service of a [`Page`].
+pub(super) fn probes(service: &PublicService) -> impl Iterator<Item = (&str, &str)> {
+    service.probes.iter().filter_map(|probe| probe.split_once('/'))
+}
+
+impl Page {
+    /// The name of the first service that has this probe.
+    pub(super) fn service_of(&self, namespace: &str, probe: &str) -> Option<&str> {
+        let has_it = |service: &&PublicService| probes(service).any(|p| p == (namespace, probe));
+        self.0.services.iter().find(has_it).map(|service| service.name.as_str())
     }
 }
 
 impl StatusPageConfig {
-    /// The name of the first service that has this probe.
-    pub(crate) fn service_of(&self, namespace: &str, probe: &str) -> Option<&str> {
-        let has_it = |service: &&ServiceConfig| service.probes().any(|p| p == (namespace, probe));
-        self.services.iter().find(has_it).map(|service| service.name.as_str())
+    /// Returns what the page shows, or `None` if its resource does not exist.
+    pub(super) fn page(&self, state: &State) -> Option<Page> {
+        let (namespace, name) = match &self.source {
+            Source::Configuration(page) => return Some(page.clone()),
+            Source::Resource { namespace, name } => (namespace, name),
+        };
+        let key = resource_key(ResourceKind::StatusPage.name(), namespace, name);
+        let Some(Spec::StatusPage(mut spec)) = state.resources.get(&key)?.spec.clone() else {
+            return None;
+        };
+        for probe in spec.services.iter_mut().flat_map(|service| &mut service.probes) {
+            *probe = format!("{namespace}/{probe}");
+        }
+        Some(Page(spec))
     }
+}
+
+/// Splits `NAMESPACE/NAME`, if both are valid names.
+fn split_name(text: &str) -> Option<(&str, &str)> {
+    let is_valid = |name: &str| Name::parse(name).is_ok();
+    text.split_once('/').filter(|(namespace, name)| is_valid(namespace) && is_valid(name))
 }
 
 impl StatusPageFile {
     /// Validates the file. Every mistake is added to `problems`.
     pub(crate) fn checked(self, problems: &mut Vec<String>) -> StatusPageConfig {
-        let StatusPageFile { listen, title, home_url, time_zone, regions, services } = self;
-        let zone = TimeZone::get(&time_zone).unwrap_or_else(|_| {
-            problems.push(format!(
-                "statusPage.timeZone: unknown zone {time_zone:?}: expected a name such as \
-                 Europe/Berlin"
-            ));
-            TimeZone::UTC
-        });
-        let probes: Vec<&String> = services.iter().flat_map(|service| &service.probes).collect();
-        let has_empty = services.iter().any(|service| service.probes.is_empty());
-        if has_empty || !(1..=PROBES_MAX).contains(&probes.len()) {
-            problems.push(format!(
-                "statusPage.services: expected a probe for each service, and 1 to {PROBES_MAX} \
-                 probes in all"
-            ));
-        }
-        for probe in probes {
-            let (namespace, name) = probe.split_once('/').unwrap_or_default();
-            if Name::parse(namespace).is_err() || Name::parse(name).is_err() {
-                problems.push(format!(
-                    "statusPage.services: invalid probe {probe:?}: expected NAMESPACE/NAME"
-                ));
+        let service = |ServiceConfig { name, probes, when_down }| PublicService {
+            name,
+            probes,
+            when_down: when_down.unwrap_or_default(),
+        };
+        let has_title = self.title.is_some();
+        let spec = StatusPageSpec {
+            title: self.title.unwrap_or_default(),
+            home_url: self.home_url.map(|url| url.0).unwrap_or_default(),
+            time_zone: self.time_zone,
+            regions: self.regions,
+            services: self.services.into_iter().map(service).collect(),
+            show_uptime: self.show_uptime,
+        };
+        let source = match self.resource {
+            Some(resource) => checked_resource(&resource, &spec, problems),
+            None if !has_title => {
+                problems.push("statusPage: expected resource, or title and services".to_owned());
+                Source::Configuration(Page(spec))
             }
+            None => checked_services(spec, problems),
+        };
+        StatusPageConfig { listen: self.listen.0, source }
+    }
+}
+
+fn checked_resource(resource: &str, others: &StatusPageSpec, problems: &mut Vec<String>) -> Source {
+    if *others != (StatusPageSpec { time_zone: "UTC".to_owned(), ..StatusPageSpec::default() }) {
+        problems.push(format!(
+            "statusPage: with resource, only listen can be set: move the other keys into the \
+             StatusPage {resource:?}"
+        ));
+    }
+    let (namespace, name) = split_name(resource).unwrap_or_else(|| {
+        problems.push(format!(
+            "statusPage.resource: invalid name {resource:?}: expected NAMESPACE/NAME"
+        ));
+        ("", "")
+    });
+    Source::Resource { namespace: namespace.to_owned(), name: name.to_owned() }
+}
+
+fn checked_services(spec: StatusPageSpec, problems: &mut Vec<String>) -> Source {
+    if TimeZone::get(&spec.time_zone).is_err() {
+        problems
+            .push(format!("statusPage.timeZone: unknown zone {:?}: {ZONE_HINT}", spec.time_zone));
+    }
+    let probes: Vec<&String> = spec.services.iter().flat_map(|service| &service.probes).collect();
+    let has_empty = spec.services.iter().any(|service| service.probes.is_empty());
+    if has_empty || !(1..=STATUS_PAGE_PROBES_MAX).contains(&probes.len()) {
+        problems.push(format!(
+            "statusPage.services: expected a probe for each service, and 1 to \
+             {STATUS_PAGE_PROBES_MAX} probes in all"
+        ));
+    }
+    for probe in probes.into_iter().filter(|probe| split_name(probe).is_none()) {
+        problems
+            .push(format!("statusPage.services: invalid probe {probe:?}: expected NAMESPACE/NAME"));
+    }
+    Source::Configuration(Page(spec))
+}
+
+/// Adds a problem to `parsed` for each StatusPage whose time zone this host does not know.
+pub fn check_time_zones(parsed: &mut Parsed) {
+    for resource in &parsed.resources {
+        if let Some(Spec::StatusPage(page)) = &resource.resource.spec
+            && TimeZone::get(&page.time_zone).is_err()
+        {
+            let message = format!("unknown time zone {:?}", page.time_zone);
+            parsed.problems.push(resource.problem("spec.timeZone", message, ZONE_HINT));
         }
-        let home_url = home_url.map(|url| url.0).unwrap_or_default();
-        StatusPageConfig { listen: listen.0, title, home_url, zone, regions, services }
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use probity_core::admission;
+    use probity_resources::SourceFile;
+
     use super::*;
+
+    fn checked(keys: &str) -> (StatusPageConfig, Vec<String>) {
+        let (text, mut problems) = (format!("{{listen: '127.0.0.1:1', {keys}}}"), Vec::new());
+        let file = probity_rpc::yaml::parse::<StatusPageFile>(&text).expect("valid");
+        (file.checked(&mut problems), problems)
+    }
+
+    fn parsed(spec: &str) -> Parsed {
+        let text = format!(
+            "{{apiVersion: probity/v1, kind: StatusPage, metadata: {{name: public}}, spec: \
+             {{title: Shop, {spec}}}}}"
+        );
+        let mut parsed = probity_resources::parse(&[SourceFile { name: "a".into(), text }], "shop");
+        check_time_zones(&mut parsed);
+        parsed
+    }
 
     #[test]
     fn all_mistakes_are_reported() {
-        let text = "{listen: '127.0.0.1:1', title: Shop, timeZone: Mars, services: [{name: A, \
-                    probes: [web, shop/web]}, {name: B, probes: []}]}";
-        let mut problems = Vec::new();
-        probity_rpc::yaml::parse::<StatusPageFile>(text).expect("valid").checked(&mut problems);
-        assert_eq!(problems.len(), 3, "{problems:?}");
-        for (problem, part) in problems.iter().zip(["\"Mars\"", "each service", "\"web\""]) {
-            assert!(problem.contains(part), "{problem}");
+        let services = "title: Shop, timeZone: Mars, services: [{name: A, probes: [web, \
+                        shop/web]}, {name: B, probes: []}]";
+        for (keys, parts) in [
+            (services, &["\"Mars\"", "each service", "\"web\""][..]),
+            ("resource: public, title: Shop", &["only listen", "NAMESPACE/NAME"]),
+            ("showUptime: true", &["expected resource, or title"]),
+            ("resource: shop/public", &[]),
+        ] {
+            let (_, problems) = checked(keys);
+            assert_eq!(problems.len(), parts.len(), "{problems:?}");
+            for (problem, part) in problems.iter().zip(parts) {
+                assert!(problem.contains(part), "{problem}");
+            }
         }
+    }
+
+    #[test]
+    fn mistakes_in_a_resource_are_reported() {
+        let service = "{name: A, probes: [web]}";
+        for (spec, part) in [
+            (format!("timeZone: Mars, services: [{service}]"), "unknown time zone \"Mars\""),
+            (format!("services: [{service}, {service}]"), "two services are named \"A\""),
+            (format!("homeUrl: 'javascript:a()', services: [{service}]"), "invalid URL"),
+            ("services: [{name: A, probes: [other/web]}]".to_owned(), "other/web"),
+        ] {
+            let problems = parsed(&spec).problems;
+            assert!(problems.len() == 1 && problems[0].to_string().contains(part), "{problems:?}");
+        }
+    }
+
+    #[test]
+    fn only_the_named_resource_is_served_and_its_probes_must_exist() {
+        let page = parsed("services: [{name: A, probes: [web]}]").resources.remove(0).resource;
+        let mut state = State::default();
+
+        let problems = admission::problems(&state, std::slice::from_ref(&page), &[]);
+        state.resources.put(page);
+
+        assert_eq!(problems[0].path, "spec.services[0].probes[0]");
+        assert_eq!(problems[0].message, "no Probe \"web\" is defined");
+        let served = checked("resource: shop/public").0.page(&state).expect("a page");
+        assert_eq!(served.service_of("shop", "web"), Some("A"));
+        assert!(checked("resource: other/public").0.page(&state).is_none());
     }
 }

@@ -1,11 +1,12 @@
 //! Gathers the content of the public status page, which `web/public.rs` serves.
 //!
-//! The page shows only the services that the host's owner lists in `coordinator.yaml`. So an
-//! operator cannot make a probe public just by applying a resource.
+//! The host's owner decides in `coordinator.yaml` what is public: either a list of services, or one
+//! resource of the kind `StatusPage`. So an operator of another namespace cannot publish anything.
 
 mod config;
 mod days;
 mod reading;
 
+pub use config::check_time_zones;
 pub(crate) use config::{StatusPageConfig, StatusPageFile};
 pub(crate) use reading::{editor, read};

@@ -4,14 +4,15 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use jiff::Timestamp;
+use jiff::tz::TimeZone;
 use probity_core::verdict::{self, Finding};
-use probity_core::{State, checks, maintenance, news, resource_key};
+use probity_core::{State, checks, maintenance, news, pair_prefix, resource_key};
 use probity_pages::public::{News, NewsEditor, PlannedWork, PublicStatus, Service, ServiceState};
 use probity_proto::ResourceKind;
 use probity_proto::v1::resource::Spec;
 use probity_proto::v1::*;
 
-use super::config::{ServiceConfig, StatusPageConfig};
+use super::config::{Page, StatusPageConfig, probes};
 use super::days;
 use crate::api;
 use crate::node::{Live, Node, ProposeError};
@@ -31,47 +32,73 @@ fn time(us: i64) -> Timestamp {
 }
 
 /// Gathers the data that the public status page shows: services with their daily downtime, news
-/// about incidents, and planned maintenance.
+/// about incidents, and planned maintenance. Also returns the time zone of the page. Returns `None`
+/// if the resource of the page does not exist.
 pub(crate) async fn read(
     node: &Node,
     config: &Arc<StatusPageConfig>,
     is_live: bool,
-) -> Result<PublicStatus, ProposeError> {
-    let own = config.clone();
-    let (now_us, news) = node.query(move |state, _| (state.now(), all_news(state, &own))).await?;
+) -> Result<Option<(PublicStatus, TimeZone)>, ProposeError> {
+    let config = config.clone();
+    let look = move |state: &State, _: &Live<'_>| {
+        config.page(state).map(|page| (state.now(), all_news(state, &page), Arc::new(page)))
+    };
+    let Some((now_us, news, page)) = node.query(look).await? else { return Ok(None) };
+    // The leader has checked the name. The page also names the zone that it really uses.
+    let zone = TimeZone::get(&page.0.time_zone).unwrap_or(TimeZone::UTC);
     let mut services = Vec::new();
-    for (i, chosen) in config.services.iter().enumerate() {
-        let own = config.clone();
-        let present = node.query(move |state, _| service(state, &own, &own.services[i])).await?;
-        services.push(Service { days: days::read(node, chosen, &config.zone).await?, ..present });
+    for (i, chosen) in page.0.services.iter().enumerate() {
+        let (days, uptime) = days::read(node, chosen, &zone).await?;
+        let own = page.clone();
+        let present = node.query(move |state, _| service(state, &own, &own.0.services[i])).await?;
+        services.push(Service { days, uptime: uptime.filter(|_| page.0.show_uptime), ..present });
     }
-    let own = config.clone();
+    let own = page.clone();
     let see = move |all: &mut Vec<_>, state: &State, _: &Live<'_>, w: &MaintenanceWindowRecord| {
         all.extend(planned_work(state, &own, w));
     };
     let mut planned = api::fold(node, |state| &state.maintenance_windows, Vec::new(), see).await?;
     planned.sort_by_key(|work: &PlannedWork| work.start);
     planned.truncate(PLANNED_MAX);
-    let (title, home_url) = (config.title.clone(), config.home_url.clone());
+    let (title, home_url) = (page.0.title.clone(), page.0.home_url.clone());
     let as_of = time(now_us - now_us % MINUTE_US);
-    Ok(PublicStatus { title, home_url, as_of, is_live, services, news, planned })
+    Ok(Some((PublicStatus { title, home_url, as_of, is_live, services, news, planned }, zone)))
 }
 
 /// Returns the current status of a service for the status page. The service gets the status of its
 /// worst probe. An outage caused by a game day is shown like any other, because users are affected
 /// either way.
-fn service(state: &State, config: &StatusPageConfig, service: &ServiceConfig) -> Service {
+fn service(state: &State, page: &Page, service: &PublicService) -> Service {
     let mut zones = BTreeSet::new();
-    let worst = service.probes().map(|probe| probe_state(state, probe, &mut zones)).max();
+    let worst = probes(service).map(|probe| probe_state(state, probe, &mut zones)).max();
     // If a broken zone has no public name, name none: users would think an unlisted zone works.
-    let regions: Option<BTreeSet<_>> = zones.iter().map(|zone| config.regions.get(zone)).collect();
+    let regions: Option<BTreeSet<_>> = zones.iter().map(|zone| page.0.regions.get(zone)).collect();
+    let troubled_since = probes(service).filter_map(|probe| troubled_since_us(state, probe)).min();
     Service {
         name: service.name.clone(),
         state: worst.unwrap_or(ServiceState::Unknown),
-        when_down: service.when_down.clone().unwrap_or_default(),
+        when_down: service.when_down.clone(),
         regions: regions.into_iter().flatten().cloned().collect(),
-        days: Vec::new(),
+        troubled_since: troubled_since.map(time),
+        ..Service::default()
     }
+}
+
+/// Returns when the present bad runs of a probe began, even if they are too few for a verdict.
+fn troubled_since_us(state: &State, (namespace, name): (&str, &str)) -> Option<i64> {
+    let of_check = |(i, check): (usize, &CheckRecord)| {
+        let down = (check.verdict() == Verdict::Down).then_some(check.verdict_since_us);
+        if i >= TARGETS_IN_DETAIL {
+            return down;
+        }
+        let failing = state.voters.prefix(&pair_prefix(&check.check)).filter(|v| v.bad_streak > 0);
+        let first_bad = |voter: &VoterRecord| {
+            let earlier = i64::from(voter.bad_streak - 1);
+            voter.last_bad_at_us.saturating_sub(earlier.saturating_mul(check.interval_us as i64))
+        };
+        failing.map(first_bad).chain(down).min()
+    };
+    checks::records_of_probe(state, namespace, name).enumerate().filter_map(of_check).min()
 }
 
 /// Returns a probe's status for the status page, such as working or down.
@@ -107,7 +134,7 @@ fn probe_state(state: &State, probe: (&str, &str), broken: &mut BTreeSet<String>
 
 fn planned_work(
     state: &State,
-    config: &StatusPageConfig,
+    page: &Page,
     window: &MaintenanceWindowRecord,
 ) -> Option<PlannedWork> {
     if !matches!(window.phase(), MaintenancePhase::Planned | MaintenancePhase::Running) {
@@ -120,10 +147,10 @@ fn planned_work(
         return None;
     };
     let mut services = Vec::new();
-    for service in &config.services {
-        let probes = service.probes().filter(|(namespace, _)| *namespace == window.namespace);
-        let mut probes = probes.filter_map(|(_, name)| find(ResourceKind::Probe.name(), name));
-        if probes.any(|probe| maintenance::selects(spec, probe)) {
+    for service in &page.0.services {
+        let own = probes(service).filter(|(namespace, _)| *namespace == window.namespace);
+        let mut own = own.filter_map(|(_, name)| find(ResourceKind::Probe.name(), name));
+        if own.any(|probe| maintenance::selects(spec, probe)) {
             services.push(service.name.clone());
         }
     }
@@ -144,7 +171,7 @@ fn piece(record: &NewsRecord, service: &str, is_current: bool) -> News {
 
 /// Returns the news items for the status page, newest first. An open incident shows all its items.
 /// A resolved incident shows only its last item.
-fn all_news(state: &State, config: &StatusPageConfig) -> Vec<News> {
+fn all_news(state: &State, page: &Page) -> Vec<News> {
     let open = state.episodes.iter().filter(|episode| episode.resolved_at_us == 0);
     let open: BTreeSet<_> = open.map(|episode| (&episode.namespace, episode.number)).collect();
     let mut records: Vec<_> = state.news.iter().collect();
@@ -155,7 +182,7 @@ fn all_news(state: &State, config: &StatusPageConfig) -> Vec<News> {
         told.insert(incident) || open.contains(&incident)
     });
     let public = records.into_iter().filter_map(|record| {
-        let service = config.service_of(&record.namespace, &record.probe)?;
+        let service = page.service_of(&record.namespace, &record.probe)?;
         Some(piece(record, service, open.contains(&(&record.namespace, record.incident))))
     });
     public.take(NEWS_MAX).collect()
@@ -170,8 +197,8 @@ pub(crate) async fn editor(
     episode: EpisodeRecord,
 ) -> Result<Option<NewsEditor>, ProposeError> {
     let look = move |state: &State, _: &Live<'_>| {
-        let (config, is_resolved) = (config?, episode.resolved_at_us != 0);
-        let service = config.service_of(&episode.namespace, news::probe_of(state, &episode)?)?;
+        let (page, is_resolved) = (config?.page(state)?, episode.resolved_at_us != 0);
+        let service = page.service_of(&episode.namespace, news::probe_of(state, &episode)?)?;
         let records = news::of_namespace(state, &episode.namespace).into_iter().rev();
         let records = records.filter(|record| record.incident == episode.number);
         Some(NewsEditor {

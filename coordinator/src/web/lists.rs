@@ -64,7 +64,7 @@ page!(news(reader, Path((namespace, number)) => Path<(String, u64)>) {
     let found = api::incident(node, &reader.scope, namespace, number).await??;
     let config = operator.config.status_page.clone();
     let editor = status_page::editor(node, config, found.episode).await?;
-    let message = "no service in statusPage of coordinator.yaml has the probe of this incident";
+    let message = "no service of the status page has the probe of this incident";
     let missing = api::ViewError { code: ErrorCode::NotFound, message: message.to_owned() };
     let editor = editor.ok_or(missing)?;
     Ok(probity_pages::public::news_editor(&reader.site, &editor))

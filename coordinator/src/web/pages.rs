@@ -69,10 +69,12 @@ page!(overview(reader, Query(asked) => Query<SearchQuery>) {
             unnotified.insert((namespace.clone(), name.clone()));
         }
     }
-    let api::Wall { total, down, troubled_more, groups, trends, windows, .. } = found;
+    let api::Wall { total, down, troubled_more, groups, trends, windows, watched_since, .. } =
+        found;
     Ok(probity_pages::overview(&reader.site, &Overview {
         trends: reader.trends(trends, search.by).await?,
         windows,
+        watched_since,
         search,
         total,
         down,
@@ -106,7 +108,9 @@ page!(probe(
     if !view.keeps_history {
         let all = Period::newest(90 * 24 * HOUR_S, HOUR_S);
         view.hours = reader.history(&namespace, &name, all).await?;
-        let (range, period) = asked.period(&view.hours);
+        let created = view.probe.metadata.created_at.unwrap_or_default();
+        let age_s = reader.site.as_of.time.as_second() - created.as_second();
+        let (range, period) = asked.period(age_s);
         view.range = range;
         view.chosen = reader.history(&namespace, &name, period).await?;
     }

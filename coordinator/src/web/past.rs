@@ -7,6 +7,7 @@
 use probity_api::History;
 use probity_core::admission::Change;
 use probity_core::alerting::reach::{self, Answers};
+use probity_core::history::Tier;
 use probity_core::{State, checks, resource_key, slo};
 use probity_pages::surroundings::{Spending, Surroundings};
 use probity_pages::{FEW_PROBES, Grouping, RANGES, Trend};
@@ -21,8 +22,10 @@ use crate::api::history::{HistoryOf, Period, histories};
 use crate::api::{self, spending, surroundings};
 
 pub(super) const HOUR_S: i64 = 3_600;
-/// The shortest range of a chart: six buckets.
-const RANGE_MIN_S: i64 = 1_800;
+/// The shortest step of a history.
+const BUCKET_S: i64 = Tier::MINUTES.width_us / 1_000_000;
+/// The shortest range of a chart.
+const RANGE_MIN_S: i64 = RANGES[0].2 * 60;
 
 /// The range of a chart as query parameters: a name such as `24h`, or two Unix times in seconds.
 #[derive(Debug, Default, Deserialize)]
@@ -37,16 +40,17 @@ impl RangeQuery {
     /// Returns the requested time span of a chart, both as a name such as `24h` and as a `Period`.
     /// The name is empty if the request gives `from` and `to`.
     ///
-    /// The default is one day, or 3 hours for a new probe. A probe counts as new if its hourly
-    /// history `hours` has no data before the last three buckets.
-    pub(super) fn period(&self, hours: &History) -> (&'static str, Period) {
+    /// The default is one day. For a younger probe, it is the shortest range that covers `age_s`.
+    pub(super) fn period(&self, age_s: i64) -> (&'static str, Period) {
         if let (Some(from), Some(to)) = (self.from, self.to) {
             return ("", period_between(from.into(), to.into()));
         }
-        let is_new = hours.total.bad_shares().iter().rev().skip(3).all(Option::is_none);
+        // The last step of a chart can be nearly empty.
+        let wanted_s = (age_s + BUCKET_S).min(24 * HOUR_S);
         let chosen = RANGES.into_iter().find(|(word, ..)| *word == self.range);
-        let (word, _, length) = chosen.unwrap_or(RANGES[usize::from(!is_new)]);
-        (word, Period { step_us: None, ..Period::newest(length as i64 * HOUR_S, 0) })
+        let usual = RANGES.into_iter().find(|(.., minutes)| minutes * 60 >= wanted_s);
+        let (word, _, minutes) = chosen.or(usual).unwrap_or(RANGES[0]);
+        (word, Period { step_us: None, ..Period::newest(minutes * 60, 0) })
     }
 }
 
@@ -168,5 +172,17 @@ fn describe(state: &State, probe: &mut Trend) {
         first.and_then(|c| c.spec.as_ref()?.kind.as_ref()).map(lower::describe)
     {
         probe.target = if target.contains("://") { target } else { format!("{kind} {target}") };
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn chart_of_a_new_probe_begins_at_15_minutes_and_grows_to_a_day() {
+        let ranges =
+            [0, 9, 11, 60, 200, 90_000].map(|age| RangeQuery::default().period(age * 60).0);
+        assert_eq!(ranges, ["15m", "15m", "1h", "3h", "24h", "24h"]);
     }
 }

@@ -105,11 +105,11 @@ impl Public {
     async fn draw(&self) -> Option<Files> {
         let is_live = is_live(&self.node).await;
         let began = Instant::now();
-        let status = status_page::read(&self.node, &self.config, is_live).await.ok()?;
+        let (status, zone) = status_page::read(&self.node, &self.config, is_live).await.ok()??;
         self.age.send_replace((began.elapsed() * REST_FACTOR).clamp(AGE_MIN, AGE_MAX));
         // Use a relative address, which also works if a proxy serves the page below a path prefix.
         let style = ASSETS[0].trim_start_matches('/');
-        let page = status_page(&status, &self.config.zone.clone().into(), style);
+        let page = status_page(&status, &zone.into(), style);
         let texts = [page, status_feed(&status), serde_json::to_string(&status).ok()?];
         Some(Arc::new(texts.map(|text| {
             let tag = format!("W/\"{:08x}\"", crc32c::crc32c(text.as_bytes()));

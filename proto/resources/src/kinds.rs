@@ -8,7 +8,7 @@ use probity_proto::{ResourceKind, names};
 
 use crate::define::*;
 use crate::stored_document::SERVER_METADATA;
-use crate::{alerting, maintenance, probe, receivers, scenario, slo};
+use crate::{alerting, maintenance, probe, receivers, scenario, slo, status_page};
 
 /// The definition of the documents of one kind.
 pub(crate) struct Definition {
@@ -56,6 +56,11 @@ fn define(kind: ResourceKind) -> Definition {
         ResourceKind::Scenario => (
             "A game day: the steady state, the faults to inject, and the expected effects.",
             scenario::spec().map(Spec::Scenario),
+        ),
+        ResourceKind::StatusPage => (
+            "What the public status page shows. A coordinator serves it if statusPage.resource in \
+             coordinator.yaml names it.",
+            status_page::spec().map(Spec::StatusPage),
         ),
     };
     let metadata = if kind.api_version() == probity_proto::OPENSLO_VERSION {

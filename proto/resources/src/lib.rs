@@ -26,6 +26,7 @@ mod read;
 mod receivers;
 mod scenario;
 mod slo;
+mod status_page;
 mod stored_document;
 pub mod template;
 mod urls;
@@ -41,6 +42,7 @@ pub use probe::{
 };
 pub use problem::Problem;
 pub use read::choose;
+pub use status_page::STATUS_PAGE_PROBES_MAX;
 pub use stored_document::current_form;
 
 use probity_input::{Node, Value, tree};

@@ -42,6 +42,7 @@ fn seed(kind: &str) -> Value {
             })
         }
         "Maintenance" => json!({"selector": {"names": ["a"]}, "schedule": {"duration": "1h"}}),
+        "StatusPage" => json!({"title": "Shop", "services": [{"name": "A", "probes": ["a"]}]}),
         "Scenario" => json!({
             "steps": [{"name": "a", "fault": "a", "target": "a", "for": "5m"}],
             "expect": [{"alert": "web/fast", "fires": "never"}],

@@ -75,3 +75,8 @@ spec:
   expect:
     - {probe: web, verdict: down, within: 6s, recoversWithin: 20s}
     - {alert: web/page, firesWithin: 6s, resolvesWithin: 20s}
+---
+apiVersion: probity/v1
+kind: StatusPage
+metadata: {name: public}
+spec: {title: Shop, services: [{name: Web, probes: [web]}]}

@@ -40,6 +40,16 @@ pub fn records_of_probe<'a>(
     single.into_iter().chain(listed.into_iter().flatten())
 }
 
+/// Returns how many probers run a check while none of them is silent. Unlike the number of
+/// assignments, this number stays the same when probers die.
+pub fn usual_probers(state: &State, check: &CheckRecord) -> usize {
+    let placement = check.placement.clone().unwrap_or_default();
+    let has_lived = |prober: &&ProberRecord| prober.alive || prober.since_us > check.created_at_us;
+    let probers = state.probers.iter().filter(has_lived);
+    let selected = probers.filter(|prober| ranking::selects(&placement, &prober.labels));
+    selected.take(ranking::prober_count(&placement)).count()
+}
+
 /// Returns the namespace and the probe of a check. This also works if the check's target was
 /// removed, because probers may still report earlier slots of that check.
 pub(crate) fn probe_of<'s>(state: &'s State, check: &str) -> Option<(&'s str, &'s str)> {

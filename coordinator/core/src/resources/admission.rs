@@ -185,6 +185,11 @@ fn check(after: &After<'_>, resource: &Resource, found: &mut Vec<Found>) {
                 refer(kind, &name, &path);
             }
         }
+        Some(Spec::StatusPage(page)) => {
+            for (path, probe) in public_probes(page) {
+                refer(ResourceKind::Probe.name(), probe, &path);
+            }
+        }
         Some(Spec::Maintenance(_)) => {
             if let Some((message, hint)) = crate::maintenance::limit_problem(after, resource) {
                 add("metadata.name", message, hint, None);
@@ -193,6 +198,14 @@ fn check(after: &After<'_>, resource: &Resource, found: &mut Vec<Found>) {
         // These refer to no other resource.
         Some(Spec::Probe(_) | Spec::BurnRatePolicy(_) | Spec::Receiver(_)) | None => {}
     }
+}
+
+/// The probes of a status page, each with the path of its field.
+fn public_probes(page: &StatusPageSpec) -> impl Iterator<Item = (String, &String)> {
+    page.services.iter().enumerate().flat_map(|(i, service)| {
+        let probes = service.probes.iter().enumerate();
+        probes.map(move |(j, probe)| (format!("spec.services[{i}].probes[{j}]"), probe))
+    })
 }
 
 /// The references in a scenario's conditions and expectations: (path, kind, name). A reference to

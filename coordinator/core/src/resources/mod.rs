@@ -145,7 +145,8 @@ fn note_probe(resource: &Resource, probes: &mut BTreeSet<(String, String)>) {
             | Spec::Receiver(_)
             | Spec::Route(_)
             | Spec::Maintenance(_)
-            | Spec::Scenario(_),
+            | Spec::Scenario(_)
+            | Spec::StatusPage(_),
         )
         | None => false,
     };

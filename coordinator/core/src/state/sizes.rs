@@ -71,7 +71,8 @@ pub(crate) fn bytes(resource: &Resource) -> usize {
             | Spec::Receiver(_)
             | Spec::Route(_)
             | Spec::Maintenance(_)
-            | Spec::Scenario(_),
+            | Spec::Scenario(_)
+            | Spec::StatusPage(_),
         )
         | None => 0,
     };

@@ -7,24 +7,29 @@ use probity_api::{Durations, History, Series};
 use probity_core::history::PHASES;
 
 use crate::charts::{Axis, Plot, lane, readout, round_top, strip};
+use crate::downtime::{Downtime, Timing};
 use crate::surroundings::Event;
 use crate::times::{Now, moment};
 use crate::words::{count, duration, percent, text, thousands, zone_name};
 
-/// The ranges that a viewer can choose: the key in the URL, the label, and the length in hours.
-pub const RANGES: [(&str, &str, usize); 5] = [
-    ("3h", "3\u{a0}hours", 3),
-    ("24h", "24\u{a0}hours", 24),
-    ("7d", "7\u{a0}days", 7 * 24),
-    ("30d", "30\u{a0}days", 30 * 24),
-    ("90d", "90\u{a0}days", 90 * 24),
+/// The ranges that a viewer can choose: the key in the URL, the label, and the length in minutes.
+pub const RANGES: [(&str, &str, i64); 7] = [
+    ("15m", "15\u{a0}minutes", 15),
+    ("1h", "hour", 60),
+    ("3h", "3\u{a0}hours", 3 * 60),
+    ("24h", "24\u{a0}hours", 24 * 60),
+    ("7d", "7\u{a0}days", 7 * 24 * 60),
+    ("30d", "30\u{a0}days", 30 * 24 * 60),
+    ("90d", "90\u{a0}days", 90 * 24 * 60),
 ];
+/// The page gives the uptime for the ranges of at least this many minutes.
+const UPTIME_MINUTES_MIN: i64 = 24 * 60;
 /// A day is red if at least this share of its runs is bad. That is about 3 minutes of outage.
 const BAD_DAY: f64 = 0.002;
 
 /// Draws the uptime over four periods, and a strip with one cell per day. `hours` covers 90 days in
 /// steps of an hour.
-pub(super) fn uptime(hours: &History, runs_per_second: f64, now: Now<'_>) -> Markup {
+pub(super) fn uptime(hours: &History, timing: &Timing, now: Now<'_>) -> Markup {
     let total = &hours.total;
     let by_day = |counts: &[u64]| counts.chunks(24).map(|day| day.iter().sum()).collect();
     let days = Series { good: by_day(&total.good), bad: by_day(&total.bad), ..Series::default() };
@@ -32,15 +37,21 @@ pub(super) fn uptime(hours: &History, runs_per_second: f64, now: Now<'_>) -> Mar
     let value = readout("each day", &shares, |bad| format!("{} up", percent(1.0 - bad)));
     let lanes = lane(&html! { "90 days" }, &strip(&shares, BAD_DAY, 28, "90 days"), &value);
     let known_hours = total.bad_shares().iter().skip_while(|share| share.is_none()).count();
+    let downtimes = timing.downtimes(hours);
+    let periods = RANGES.into_iter().filter(|(.., minutes)| *minutes >= UPTIME_MINUTES_MIN);
     html! {
         dl.uptime {
-            @for (_, name, steps) in &RANGES[1..] {
+            @for (name, steps) in periods.map(|(_, name, minutes)| (name, minutes as usize / 60)) {
                 div { dt { (name) } dd {
-                    b { (total.uptime(*steps).map_or("–".to_owned(), percent)) }
+                    b { (total.uptime(steps).map_or("–".to_owned(), percent)) }
                     small {
-                        @let down_s = downtime_s(total, *steps, runs_per_second);
-                        @if down_s > 0.0 { "down " (duration(down_s)) } @else { "no bad run" }
-                        @if (1..*steps * 9 / 10).contains(&known_hours) {
+                        @let newest = downtimes.iter().rev().take(steps).flatten().copied();
+                        @match newest.reduce(Downtime::plus) {
+                            None => "no runs",
+                            Some(down) if down.seconds > 0.0 => { "down " (down.words()) }
+                            Some(_) => "no bad run",
+                        }
+                        @if (1..steps * 9 / 10).contains(&known_hours) {
                             ", data of " @if known_hours == 1 { "less than " }
                             (duration(known_hours as f64 * 3_600.0))
                         }
@@ -50,23 +61,6 @@ pub(super) fn uptime(hours: &History, runs_per_second: f64, now: Now<'_>) -> Mar
         }
         (Axis::of(hours).draw(now, "zoom", &lanes))
     }
-}
-
-/// Estimates the downtime, in seconds, during the last `steps` hours.
-///
-/// The function divides each hour's bad runs by a rate: at 2 runs per second, 60 bad runs mean 30 s
-/// of downtime. An incomplete hour has too few runs to show the true rate, so the function divides
-/// by the highest of these:
-///
-/// - the hour's runs / 3,600
-/// - the previous hour's runs / 3,600
-/// - the planned rate, `runs_per_second`
-fn downtime_s(hours: &Series, steps: usize, runs_per_second: f64) -> f64 {
-    let rate = |hour: usize| (hours.good[hour] + hours.bad[hour]).max(1) as f64 / 3_600.0;
-    let of_hour = |hour: usize| {
-        hours.bad[hour] as f64 / rate(hour).max(rate(hour.saturating_sub(1))).max(runs_per_second)
-    };
-    (0..hours.bad.len()).rev().take(steps).map(of_hour).sum()
 }
 
 /// Draws the chart of a probe's history. `range` names the period shown, and is a key of [`RANGES`]

@@ -1,7 +1,7 @@
 //! The public status page: can I use the service?
 //!
-//! The users of a service read this page, so it has no names of probes, hosts or people, and no
-//! percentages. Its data model contains only publishable fields, and is also served as JSON.
+//! The users of a service read this page, so it has no names of probes, hosts or people.
+//! Its data model contains only publishable fields, and is also served as JSON.
 
 mod editor;
 mod model;

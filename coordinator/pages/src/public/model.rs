@@ -56,6 +56,13 @@ pub struct Service {
     pub when_down: String,
     /// The regions from which the service cannot be reached.
     pub regions: Vec<String>,
+    /// The share of the watched time in `days` in which the service worked. `None` if the page does
+    /// not show it, or if there were no runs.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub uptime: Option<f64>,
+    /// When the service's present trouble began, if it has any.
+    #[serde(skip)]
+    pub troubled_since: Option<Timestamp>,
     /// The service's outages on each recent day, oldest day first.
     pub days: Vec<Day>,
 }
@@ -68,6 +75,8 @@ pub struct Day {
     pub start: Timestamp,
     /// How long the service did not work. `None`: there were no runs.
     pub down_seconds: Option<u64>,
+    /// Whether `down_seconds` is estimated from the number of bad runs.
+    pub is_estimate: bool,
     /// Whether a game day made runs fail.
     pub had_game_day: bool,
 }

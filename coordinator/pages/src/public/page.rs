@@ -6,9 +6,10 @@ use maud::{Markup, html};
 use probity_proto::text::printable_lines;
 
 use super::model::{Day, PublicStatus, Service, ServiceState};
+use crate::downtime::Downtime;
 use crate::shell::{Tone, skeleton};
 use crate::times::{Now, Zone, date, moment};
-use crate::words::{duration, names, text};
+use crate::words::{names, percent, text};
 
 /// The maximum number of entries in the section "Earlier" of the status page.
 const EARLIER_MAX: usize = 20;
@@ -95,13 +96,9 @@ fn entry(headline: &str, more: &str) -> Markup {
     html! { div { b { (text(headline)) } " " (text(more)) } }
 }
 
-/// Formats the length of an outage in whole minutes, because the length is only estimated from
-/// runs.
-fn length(seconds: u64) -> String {
-    match seconds {
-        ..60 => "less than a minute".to_owned(),
-        _ => duration(((seconds + 30) / 60 * 60) as f64),
-    }
+fn downtime(day: &Day) -> Option<Downtime> {
+    let seconds = day.down_seconds? as f64;
+    Some(Downtime { seconds, is_estimate: day.is_estimate, ..Downtime::default() })
 }
 
 fn service(service: &Service) -> Markup {
@@ -114,17 +111,24 @@ fn service(service: &Service) -> Markup {
         ServiceState::Partly => ("warn-t", "path", regions.as_str()),
         ServiceState::Down => ("bad-t", "down", "Not working"),
     };
-    let total = match service.days.iter().filter_map(|day| day.down_seconds).reduce(|a, b| a + b) {
+    let total = match service.days.iter().filter_map(downtime).reduce(Downtime::plus) {
         None => "no data yet".to_owned(),
-        Some(0) => "no outage".to_owned(),
-        Some(seconds) => format!("did not work for {}", length(seconds)),
+        Some(down) if down.seconds > 0.0 => format!("did not work for {}", down.words()),
+        Some(_) => "no outage".to_owned(),
     };
     let count = service.days.len();
     html! {
         li {
             div { b { (text(&service.name)) } span class=(colour) { i.s.(shape) {} (words) } }
             (days(&service.days, &format!("{} in {count} days: {total}", text(&service.name))))
-            p { span { (count) " days ago" } span { (total) } span { "today" } }
+            p {
+                span { (count) " days ago" }
+                span {
+                    @if let Some(uptime) = service.uptime { (percent(uptime)) " uptime, " }
+                    (total)
+                }
+                span { "today" }
+            }
         }
     }
 }
@@ -178,20 +182,21 @@ fn planned(status: &PublicStatus, now: Now<'_>) -> Markup {
 /// updates that people published about past incidents.
 ///
 /// If a service had downtime on a day but got no update, the section adds an automatic entry.
-/// Today's entry is left out while the service is still down.
+/// The days of an outage that is not over are left out.
 fn earlier(status: &PublicStatus, now: Now<'_>) -> Markup {
     let over = status.news.iter().filter(|news| !news.is_current);
     let mut all: Vec<_> = over.map(|news| (news.at, entry(&news.headline, &news.text))).collect();
     let is_on = |day: &Day, at: Timestamp| now.local(at).date() == now.local(day.start).date();
     for service in &status.services {
         for day in &service.days {
-            let Some(seconds @ 1..) = day.down_seconds else { continue };
+            let Some(down) = downtime(day).filter(|down| down.seconds > 0.0) else { continue };
             let is_told = status.news.iter().any(|n| n.service == service.name && is_on(day, n.at));
-            let goes_on = service.state == ServiceState::Down && is_on(day, now.at);
+            let goes_on =
+                service.troubled_since.is_some_and(|at| at <= day.start || is_on(day, at));
             if is_told || goes_on {
                 continue;
             }
-            let headline = format!("{} did not work for {}.", service.name, length(seconds));
+            let headline = format!("{} did not work for {}.", service.name, down.words());
             let why = if day.had_game_day { "This includes a test that we ran." } else { "" };
             all.push((day.start, entry(&headline, why)));
         }

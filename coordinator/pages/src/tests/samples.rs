@@ -7,7 +7,7 @@ use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
 use crate::surroundings::{Event, EventKind, Spending, Surroundings};
-use crate::{Group, Incident, Overview, Site, SloPage, Trend};
+use crate::{Group, Incident, Namespaces, Overview, Permissions, Site, SloPage, Timing, Trend};
 
 const NOW: &str = "2026-12-23T03:12:00Z";
 const BEGAN: &str = "2026-12-23T03:04:00Z";
@@ -93,6 +93,11 @@ pub(super) fn site() -> Site {
         as_of: of(json!({"time": NOW, "ageSeconds": 0.4})),
         is_live: true,
         assets: ["/a.css".to_owned(), "/a.js".to_owned()],
+        may: Permissions {
+            publish: Namespaces(None),
+            annotate: Namespaces(None),
+            end_faults: Namespaces(None),
+        },
         ..Site::default()
     }
 }
@@ -243,7 +248,7 @@ pub(super) fn around(name: &str) -> Surroundings {
     ];
     Surroundings {
         events: events.map(event).into(),
-        interval_seconds: 30.0,
+        timing: Timing { interval_seconds: 30.0, ..Timing::default() },
         failing_since: Some(at("03:04:00")),
         fine_neighbours: vec![name.to_owned()],
         trace_url: "https://traces.example.com/{traceId}".to_owned(),

@@ -70,6 +70,25 @@ fn status_page_begins_with_the_worst_service() {
 }
 
 #[test]
+fn status_page_lists_only_finished_outages_as_earlier() {
+    let at = |text: &str| format!("2026-12-{text}:00Z").parse().expect("a time");
+    let day =
+        |(start, seconds)| Day { start: at(start), down_seconds: Some(seconds), ..Day::default() };
+    let days = [("21T00:00", 155), ("22T00:00", 600), ("23T00:00", 120)].map(day).to_vec();
+    for state in [ServiceState::Down, ServiceState::Partly, ServiceState::Unknown] {
+        let (name, troubled_since, days) = ("Shop".into(), Some(at("22T23:50")), days.clone());
+        let services = vec![Service { name, state, troubled_since, days, ..Service::default() }];
+        let status = PublicStatus { as_of: at("23T00:02"), services, ..PublicStatus::default() };
+
+        let page = status_page(&status, &Zone::default(), "a.css").replace('\u{a0}', " ");
+
+        assert_eq!(page.matches("Shop did not work for").count(), 1, "{page}");
+        assert!(page.contains("Shop did not work for 2 min 35 s."), "{page}");
+        assert!(!page.contains("uptime"), "{page}");
+    }
+}
+
+#[test]
 fn terminal_has_the_sentence_of_the_overview() {
     let alert = samples::alert("probe:checkout/down", "page");
     let view = samples::view(&[(4, "up"), (1, "down")], &[&alert]);
@@ -111,8 +130,7 @@ fn hostile_text_does_nothing() {
     let editor = NewsEditor { namespace: bad(), service: bad(), news, ..NewsEditor::default() };
     let form =
         Login { person: Some(bad()), problem: bad(), provider: Some(bad()), has_session: true };
-    let mut site = site();
-    site.may.publish = Namespaces(None);
+    let site = site();
     for page in [
         fleet(&site, &Fleet { words: bad(), probers, members, ..Fleet::default() }),
         probes(&site, &ProbeList { words: bad(), total: 999, rows, ..ProbeList::default() }),

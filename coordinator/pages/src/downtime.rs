@@ -1,0 +1,162 @@
+//! Computes how long a probe was down in each hour, for its own page and for the public page.
+//!
+//! The history only counts runs, so the time is an estimate: at 2 runs per second, 60 bad runs are
+//! 30 s. If the probe's incidents explain the bad runs of an hour, their exact length replaces the
+//! estimate. So an outage has the same length here as on the page of its incident.
+
+use std::ops::Range;
+
+use jiff::Timestamp;
+use probity_api::{History, Series};
+
+use crate::words::duration;
+
+const HOUR_S: f64 = 3_600.0;
+/// The rate of runs in an hour is the highest among the hours within this distance.
+const NEIGHBOURS: usize = 2;
+/// An estimate agrees with an exact length if they differ by at most this share and two intervals.
+const TOLERANCE: f64 = 0.1;
+
+/// How long something was down.
+#[derive(Debug, Clone, Copy, Default, PartialEq)]
+pub struct Downtime {
+    /// The length.
+    pub seconds: f64,
+    /// Whether a part of the length is estimated from the number of bad runs.
+    pub is_estimate: bool,
+    /// The time for which there are runs, good or bad.
+    pub watched_seconds: f64,
+}
+
+impl Downtime {
+    /// The downtime of two periods together.
+    pub fn plus(self, other: Downtime) -> Downtime {
+        Downtime {
+            seconds: self.seconds + other.seconds,
+            is_estimate: self.is_estimate || other.is_estimate,
+            watched_seconds: self.watched_seconds + other.watched_seconds,
+        }
+    }
+
+    /// The length in seconds. Any downtime is at least one.
+    pub fn whole_seconds(self) -> u64 {
+        (self.seconds.round() as u64).max(u64::from(self.seconds > 0.0))
+    }
+
+    /// The length in words. An estimate of a minute or more has whole minutes: `about 3 min`.
+    pub(crate) fn words(self) -> String {
+        match (self.is_estimate, self.whole_seconds() as f64) {
+            (false, seconds) => duration(seconds),
+            (true, seconds @ ..60.0) => format!("about {}", duration(seconds)),
+            (true, seconds) => format!("about {}", duration((seconds / 60.0).round() * 60.0)),
+        }
+    }
+}
+
+/// The facts that turn the counts of a probe's history into time.
+#[derive(Debug, Clone, Default)]
+pub struct Timing {
+    /// The time between two runs of one prober.
+    pub interval_seconds: f64,
+    /// How many targets the probe has.
+    pub targets: usize,
+    /// How many probers run each target while none of them is silent.
+    pub probers: usize,
+    /// The outages that alerts have recorded. They may overlap.
+    pub outages: Vec<Range<Timestamp>>,
+}
+
+impl Timing {
+    /// Returns the downtime for each step of `hours`, or `None` for an hour without runs.
+    pub fn downtimes(&self, hours: &History) -> Vec<Option<Downtime>> {
+        let (runs, outages) = (&hours.total, self.merged_outages());
+        let targets = self.targets.saturating_sub(hours.targets_left_out);
+        let planned = (targets * self.probers) as f64 / self.interval_seconds.max(1e-3);
+        let of_hour = |hour: usize| {
+            let rate = runs_per_second(runs, hour, planned);
+            let estimate = count(&runs.bad, hour) / rate;
+            let from_s = hours.from.as_second() as f64 + hour as f64 * HOUR_S;
+            let overlap = |o: &Range<f64>| o.end.min(from_s + HOUR_S) - o.start.max(from_s);
+            let exact: f64 = outages.iter().map(|outage| overlap(outage).max(0.0)).sum();
+            let tolerance = TOLERANCE * exact + 2.0 * self.interval_seconds;
+            let is_exact = exact > 0.0 && (estimate - exact).abs() <= tolerance;
+            let seconds = if is_exact { exact } else { estimate };
+            let watched_seconds = (ran(runs, hour) / rate).max(seconds);
+            Downtime { seconds, is_estimate: !is_exact && estimate > 0.0, watched_seconds }
+        };
+        (0..runs.good.len()).map(|hour| (ran(runs, hour) > 0.0).then(|| of_hour(hour))).collect()
+    }
+
+    /// The outages in seconds since 1970, without overlaps.
+    fn merged_outages(&self) -> Vec<Range<f64>> {
+        let seconds = |at: Timestamp| at.as_microsecond() as f64 / 1e6;
+        let mut sorted = self.outages.clone();
+        sorted.sort_by_key(|outage| outage.start);
+        let mut merged: Vec<Range<f64>> = Vec::new();
+        for outage in sorted.iter().map(|outage| seconds(outage.start)..seconds(outage.end)) {
+            match merged.last_mut() {
+                Some(last) if outage.start <= last.end => last.end = last.end.max(outage.end),
+                _ => merged.push(outage),
+            }
+        }
+        merged
+    }
+}
+
+fn count(counts: &[u64], hour: usize) -> f64 {
+    counts.get(hour).map_or(0.0, |count| *count as f64)
+}
+
+fn ran(runs: &Series, hour: usize) -> f64 {
+    count(&runs.good, hour) + count(&runs.bad, hour) + count(&runs.excused, hour)
+}
+
+/// Returns the rate of runs while the probers worked in this hour.
+///
+/// An hour has too few runs if it is not over, or if probers were down for a part of it. So the
+/// hours around it count too. If these may all be incomplete, so does the `planned` rate of today.
+fn runs_per_second(runs: &Series, hour: usize, planned: f64) -> f64 {
+    let around = hour.saturating_sub(NEIGHBOURS)..=hour + NEIGHBOURS;
+    let may_be_incomplete = around.clone().any(|hour| ran(runs, hour) == 0.0);
+    let least = if may_be_incomplete { planned } else { 0.0 };
+    around.map(|hour| ran(runs, hour) / HOUR_S).fold(least, f64::max)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The downtime in words, for a probe that two probers run every 5 s. `outages` are in seconds.
+    fn total(good: &[u64], bad: &[u64], outages: &[Range<i64>]) -> String {
+        let at = |second| Timestamp::from_second(second).expect("a time");
+        let outages = outages.iter().map(|outage| at(outage.start)..at(outage.end)).collect();
+        let timing = Timing { interval_seconds: 5.0, targets: 1, probers: 2, outages };
+        let total = Series { good: good.into(), bad: bad.into(), ..Series::default() };
+        let hours = timing.downtimes(&History { total, ..History::default() });
+        let sum = hours.into_iter().flatten().reduce(Downtime::plus).expect("runs");
+        sum.words().replace('\u{a0}', " ")
+    }
+
+    #[test]
+    fn outage_has_the_length_of_its_incident() {
+        assert_eq!(total(&[100], &[62], &[600..755, 610..750]), "2 min 35 s");
+        assert_eq!(total(&[100, 50], &[40, 22], &[3_500..3_600, 3_600..3_655]), "2 min 35 s");
+    }
+
+    #[test]
+    fn outage_does_not_grow_while_the_probers_are_down() {
+        for (good, bad) in [(&[20][..], &[62][..]), (&[20, 0, 0, 0], &[62, 0, 0, 0])] {
+            assert_eq!(total(good, bad, &[]), "about 3 min", "{good:?}");
+        }
+    }
+
+    #[test]
+    fn incident_with_few_bad_runs_counts_in_part() {
+        assert_eq!(total(&[1_296], &[144], &[0..1_800, 1_800..3_600]), "about 6 min");
+    }
+
+    #[test]
+    fn past_hours_keep_their_rate_when_the_interval_changes() {
+        assert_eq!(total(&[60, 60, 50, 60, 60], &[0, 0, 10, 0, 0], &[]), "about 10 min");
+    }
+}

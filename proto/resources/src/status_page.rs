@@ -1,0 +1,78 @@
+//! Defines the resource kind `StatusPage`.
+//!
+//! The time zone stays text, and the coordinators check it, because this crate reads no files.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use probity_proto::v1::*;
+
+use crate::define::*;
+use crate::urls::http_url;
+
+/// Maximum number of probes in all services of a status page together. The limit exists because
+/// rendering the page reads 90 days of history for each probe.
+pub const STATUS_PAGE_PROBES_MAX: usize = 100;
+/// Limit for the bytes of a title, a name or a headline.
+const LINE_BYTES_MAX: usize = 253;
+
+fields! {
+    struct StatusPageFields {
+        /// Title of the page, such as the name of your site or product.
+        title: String = parsed(line, "Example Shop").required(),
+        /// URL to which the title links.
+        home_url: String = parsed(http_url, "https://shop.example.com"),
+        /// Time zone of the page, such as Europe/Berlin.
+        time_zone: String = text().or("UTC"),
+        /// Public names of zones, as ZONE: NAME. The page does not name other zones.
+        regions: BTreeMap<String, String> = text_map(),
+        /// Shows the uptime of each service in the last 90 days, as a percentage.
+        show_uptime: bool = flag().or("false"),
+        /// Services on the page, in this order.
+        services: Vec<PublicService> =
+            list_of(1..=STATUS_PAGE_PROBES_MAX, "services", object(service)).required(),
+    }
+}
+
+fields! {
+    struct ServiceFields {
+        /// Name by which users know the service.
+        name: String = parsed(line, "Checkout").required(),
+        /// Probes that must be up. They are in the namespace of the page.
+        probes: Vec<String> = list_of(1..=STATUS_PAGE_PROBES_MAX, "probes", name()).required(),
+        /// Headline of the page while only this service is down.
+        when_down: String = parsed(line, "You cannot pay at the moment."),
+    }
+}
+
+/// The `spec` of a status page.
+pub(super) fn spec() -> Type<StatusPageSpec> {
+    object(status_page)
+}
+
+fn status_page(f: StatusPageFields, mistakes: &mut Mistakes) -> StatusPageSpec {
+    let probes: usize = f.services.iter().map(|service| service.probes.len()).sum();
+    if probes > STATUS_PAGE_PROBES_MAX {
+        let message =
+            format!("the services have {probes} probes: expected at most {STATUS_PAGE_PROBES_MAX}");
+        f.here.mistake(mistakes, "services", message, "");
+    }
+    let mut names = BTreeSet::new();
+    let mut named = f.services.iter().map(|service| &service.name).filter(|name| !name.is_empty());
+    if let Some(name) = named.find(|name| !names.insert(*name)) {
+        let hint = "list the probes of both in one service";
+        f.here.mistake(mistakes, "services", format!("two services are named {name:?}"), hint);
+    }
+    let StatusPageFields { title, home_url, time_zone, regions, show_uptime, services, .. } = f;
+    StatusPageSpec { title, home_url, time_zone, regions, services, show_uptime }
+}
+
+fn service(f: ServiceFields, _: &mut Mistakes) -> PublicService {
+    PublicService { name: f.name, probes: f.probes, when_down: f.when_down }
+}
+
+fn line(text: &str) -> Result<String, String> {
+    match text.len() {
+        1..=LINE_BYTES_MAX => Ok(text.to_owned()),
+        bytes => Err(format!("the text has {bytes} bytes: expected 1 to {LINE_BYTES_MAX}")),
+    }
+}
