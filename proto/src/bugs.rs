@@ -38,6 +38,14 @@ pub enum Bug {
     /// Discovery finds far fewer targets than before, and the smaller set is accepted without a
     /// person's confirmation.
     SmallSetTaken,
+    /// An outage lasts until the present while its alert fires, even if no run is reported.
+    OutageFollowsClock,
+    /// An outage starts at the beginning of the time bucket that holds its first bad run.
+    OutageStartsWithBucket,
+    /// An alert says that its service is failing for as long as it fires.
+    FailingWhileFiring,
+    /// Each repeat of a notification counts as its first delivery.
+    FirstDeliveryMoves,
 }
 
 /// All deliberate bugs that the simulator must find. Each has a name, which switches the bug on
@@ -56,6 +64,10 @@ pub const BUGS: &[(&str, Bug)] = &[
     ("wall-clock-unchecked", Bug::WallClockUnchecked),
     ("request-forgotten", Bug::RequestForgotten),
     ("small-set-taken", Bug::SmallSetTaken),
+    ("outage-follows-clock", Bug::OutageFollowsClock),
+    ("outage-starts-with-bucket", Bug::OutageStartsWithBucket),
+    ("failing-while-firing", Bug::FailingWhileFiring),
+    ("first-delivery-moves", Bug::FirstDeliveryMoves),
 ];
 
 #[cfg(feature = "sim-bugs")]

@@ -17,7 +17,7 @@ use probity_proto::v1::*;
 
 use crate::bounds::NAMESPACE_MAINTENANCES_MAX;
 use crate::checks::assign::{self, SlotSpan};
-use crate::state::alert_source::AlertSource;
+use crate::state::alert_source::{AlertSource, HasSource};
 use crate::state::resource_change::{After, Change};
 use crate::state::{State, resource_key};
 
@@ -159,7 +159,7 @@ pub fn hold<'a>(state: &'a State, episode: &EpisodeRecord) -> Option<&'a Mainten
     let mut holds =
         running(state, namespace).filter(|(_, spec)| spec.suppress_notifications).peekable();
     holds.peek()?;
-    let object = match AlertSource::parse(&episode.slo) {
+    let object = match episode.source() {
         AlertSource::Slo(name) => find(state, ResourceKind::Slo.name(), namespace, name)?,
         AlertSource::Targets(probe) | AlertSource::Probe { probe, .. } => {
             find(state, ResourceKind::Probe.name(), namespace, probe)?

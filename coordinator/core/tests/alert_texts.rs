@@ -36,7 +36,7 @@ fn report_for(world: &mut World, seconds: i64, reason: Reason) {
 
 fn annotation(world: &World, name: &str) -> Option<String> {
     let episode = world.state.episodes.iter().next().expect("an episode");
-    episode.annotations.get(name).cloned()
+    world.texts(episode).get(name).cloned()
 }
 
 #[test]
@@ -52,7 +52,10 @@ fn alert_says_what_is_broken_how_badly_for_whom_why_and_what_to_do() {
     let lines: Vec<&str> = description.lines().collect();
     assert!(lines[0].starts_with("Since: ") && lines[0].ends_with(" s before this alert"));
     assert!(lines[1].contains("at this rate the 1 d budget is gone in "), "{description}");
-    assert_eq!(lines[2..], ["Seen from: 3 of 3 probers, in eu, us", "Why: connect_refused"]);
+    assert_eq!(
+        lines[2..],
+        ["Seen from: 3 of 3 probers, in eu, us", "Target: 127.0.0.1:1", "Why: connect_refused"]
+    );
     assert_eq!(
         annotation(&world, "next_step").as_deref(),
         Some("`probity describe probe web -n default` shows the failed runs")
@@ -60,8 +63,10 @@ fn alert_says_what_is_broken_how_badly_for_whom_why_and_what_to_do() {
 
     report_for(&mut world, 20, Reason::Good);
     let resolved = annotation(&world, "summary").expect("a summary");
-    assert!(resolved.starts_with("resolved after "), "{resolved}");
-    assert!(resolved.ends_with(&summary.replace("is failing", "was failing")), "{resolved}");
+    assert!(
+        resolved.starts_with("resolved after 30 s: shop was failing: 100 % of runs"),
+        "{resolved}"
+    );
     let description = annotation(&world, "description").expect("a description");
     assert!(!description.contains("How bad") && description.contains("Since"), "{description}");
     assert_eq!(annotation(&world, "next_step"), None, "nothing is left to do");
@@ -132,7 +137,7 @@ fn failure_that_comes_back_after_the_end_is_a_new_alert() {
     assert_eq!(alert_state(&world), AlertState::Firing);
     assert_eq!(world.state.episodes.len(), 2);
     let newest = world.state.episodes.iter().max_by_key(|e| e.number).expect("an episode");
-    let text = &newest.annotations["description"];
+    let text = &world.texts(newest)["description"];
     assert!(text.contains("Again: this alert was resolved "), "{text}");
 
     report_for(&mut world, 100, Reason::Good);

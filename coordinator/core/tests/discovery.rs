@@ -194,7 +194,8 @@ fn much_smaller_set_is_held_until_it_is_accepted() {
     assert_eq!(world.state.audit.len(), audited + 1);
     let over = world.state.episodes.get(&episode.id).expect("kept");
     assert!(
-        over.resolved_at_us > 0 && over.annotations["summary"].starts_with("held of tills is over"),
+        over.resolved_at_us > 0
+            && world.texts(over)["summary"].starts_with("held of tills is over"),
         "{over:?}"
     );
     assert_eq!(refusal(accept(&mut world, 2)), RefusalCode::NotFound);

@@ -4,6 +4,7 @@ mod access;
 mod acknowledgements;
 mod admission;
 mod alert_texts;
+mod alert_truth;
 mod bounds;
 mod budget;
 mod commands;

@@ -228,7 +228,7 @@ fn alert_names_the_maintenance_during_which_it_fired() {
 
     run(&mut world, 1_000, Reason::ConnectRefused);
 
-    let text = &world.state.episodes.iter().next().expect("an alert").annotations["description"];
+    let text = &world.texts(world.state.episodes.iter().next().expect("an alert"))["description"];
     assert!(text.contains("maintenance patch ran when this alert fired (CHG-1)"), "{text}");
 }
 

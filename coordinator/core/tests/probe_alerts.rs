@@ -1,5 +1,6 @@
 //! Alerts of probes: when they fire, when they resolve, and what they say.
 
+use probity_core::alerting::words;
 use probity_proto::v1::probe_alert::Condition;
 use probity_proto::v1::resource::Spec;
 use probity_proto::v1::*;
@@ -82,18 +83,22 @@ fn outage_fires_after_its_time_and_resolves_with_the_recovery() {
             "severity=critical"
         ]
     );
-    assert_eq!(episode.annotations["summary"], "web is down (connect_refused)");
-    let description: Vec<&str> = episode.annotations["description"].lines().collect();
-    assert!(description[0].ends_with("UTC, 5 min before this alert"), "{description:?}");
+    assert_eq!(world.texts(&episode)["summary"], "web is down (connect_refused)");
+    let texts = world.texts(&episode);
+    let description: Vec<&str> = texts["description"].lines().collect();
+    assert!(description[0].ends_with("UTC, 5 min 5 s before this alert"), "{description:?}");
     assert!(description[1].starts_with("How bad: each run fails, "), "{description:?}");
-    assert_eq!(description[2..], ["Seen from: 3 of 3 probers, in eu, us", "Why: connect_refused"]);
+    assert_eq!(
+        description[2..],
+        ["Seen from: 3 of 3 probers, in eu, us", "Target: 127.0.0.1:1", "Why: connect_refused"]
+    );
     assert_eq!(world.state.outbox.len(), 1, "the receiver is notified");
 
     report_for(&mut world, "default/web", (10 * S, MINUTE), Reason::Good);
     assert_eq!(firing(&world), [""; 0]);
     assert!(world.state.alerts.is_empty(), "{:?}", world.state.alerts.iter().next());
     let episode = world.state.episodes.iter().next().expect("an episode");
-    assert!(episode.annotations["summary"].starts_with("resolved after "), "{episode:?}");
+    assert!(world.texts(episode)["summary"].starts_with("resolved after "), "{episode:?}");
     assert!(world.state.outbox.iter().all(|row| row.resolved));
 }
 
@@ -106,8 +111,9 @@ fn time_counts_from_the_first_failure_also_at_a_long_interval() {
     report_for(&mut world, "default/web", (MINUTE, HOUR), Reason::ConnectRefused);
     assert_eq!(firing(&world), ["probe:web"]);
     let episode = world.state.episodes.iter().next().expect("an episode");
-    let since = episode.annotations["description"].lines().next().expect("a line");
-    assert!(since.ends_with("UTC, 1 h before this alert"), "{since}");
+    let texts = world.texts(episode);
+    let since = texts["description"].lines().next().expect("a line");
+    assert!(since.ends_with("UTC, 1 h 9 min before this alert"), "{since}");
 }
 
 #[test]
@@ -177,11 +183,12 @@ fn certificate_alert_ends_when_all_probers_saw_a_new_one() {
     assert_eq!(firing(&world), ["probe:web"]);
     let episode = world.state.episodes.iter().next().expect("an episode").clone();
     assert_eq!(episode.fired_at_us, first - 14 * DAY);
-    assert_eq!(episode.annotations["summary"], "the certificate of web expires in 14 d");
+    assert_eq!(words::summary_at_firing(&episode), "the certificate of web expires in 14 d");
+    assert_eq!(world.texts(&episode)["summary"], "the certificate of web expires in 13 d");
     assert!(
-        episode.annotations["description"].contains("reject the connection after 17 Jun "),
+        world.texts(&episode)["description"].contains("reject the connection after 17 Jun "),
         "{:?}",
-        episode.annotations
+        world.texts(&episode)
     );
 
     // All probers see a renewed certificate, so the alert resolves.
@@ -224,10 +231,10 @@ fn slow_runs_fire_when_more_than_the_percentile_allows() {
     let episode = world.state.episodes.iter().find(|episode| episode.resolved_at_us == 0);
     let episode = episode.expect("a firing episode");
     assert_eq!(episode.labels["alertname"], "ProbityProbeSlow");
-    let summary = &episode.annotations["summary"];
+    let summary = &world.texts(episode)["summary"];
     assert!(summary.ends_with("runs in the last 10 min took longer than 800 ms"), "{summary}");
-    assert!(episode.annotations["description"].contains("10 % are allowed"), "{episode:?}");
-    assert!(episode.annotations["description"].starts_with("Since: "), "{episode:?}");
+    assert!(world.texts(episode)["description"].contains("10 % are allowed"), "{episode:?}");
+    assert!(world.texts(episode)["description"].starts_with("Since: "), "{episode:?}");
 
     world.pass(12 * MINUTE);
     assert_eq!(firing(&world), ["probe:web"], "no data does not resolve it");

@@ -170,7 +170,7 @@ fn sick_prober_raises_its_own_alert() {
     world.sick("p0", true);
     let episode = world.state.episodes.iter().next().expect("an episode").clone();
     assert_eq!(episode.labels["prober"], "p0");
-    assert!(episode.annotations["summary"].contains("no default route"), "{episode:?}");
+    assert!(world.texts(&episode)["summary"].contains("no default route"), "{episode:?}");
     let notifications = |world: &World| {
         world.state.outbox.iter().map(|o| (o.receiver.clone(), o.resolved)).collect::<Vec<_>>()
     };

@@ -2,27 +2,31 @@
 
 use probity_api::{self as wire, Object};
 use probity_core::admission::Change;
-use probity_core::alerting::AlertSource;
 use probity_core::alerting::holds::{self, Hold};
 use probity_core::alerting::reach::{self, Answers, ReceiverReach, RuleReach};
+use probity_core::alerting::{AlertSource, shown_state, words};
 use probity_core::{State, pair_prefix};
 use probity_proto::ResourceKind;
 use probity_proto::v1::*;
 
 use super::convert::{alert_state, milli, text, time, timestamp};
+use super::evidence;
 use super::item::named;
 
 pub(super) fn alert(state: &State, a: &AlertRecord) -> Object<wire::Alert> {
     let episode = state.episodes.get(&a.episode);
+    let words = episode.map(|e| words::of(state, e));
     named("Alert", &a.namespace, &format!("{}/{}", a.slo, a.rule)).with(wire::Alert {
-        state: alert_state(a.state()),
+        state: alert_state(shown_state(a)),
         severity: a.severity_text().to_owned(),
         since: time(a.since_us),
         episode: text(&a.episode),
         long_burn: milli(a.long_burn_milli),
         short_burn: milli(a.short_burn_milli),
         labels: episode.map(|e| e.labels.clone()),
-        annotations: episode.map(|e| e.annotations.clone()),
+        outage: words.as_ref().and_then(|words| words.outage).map(evidence::outage),
+        explanation: words.as_ref().map(evidence::explanation),
+        annotations: words.map(|words| words.annotations),
         acknowledged: episode.and_then(acknowledged),
         held_by: episode.map(|e| held_by(state, e)).unwrap_or_default(),
         receivers: deliveries(state, &a.episode),
@@ -30,6 +34,7 @@ pub(super) fn alert(state: &State, a: &AlertRecord) -> Object<wire::Alert> {
 }
 
 pub(super) fn episode(state: &State, e: &EpisodeRecord) -> Object<wire::Episode> {
+    let words = words::of(state, e);
     named("Episode", &e.namespace, &e.id).with(wire::Episode {
         state: match (e.resolved_at_us, e.cooling_since_us) {
             (0, 0) => wire::AlertState::Firing,
@@ -38,15 +43,19 @@ pub(super) fn episode(state: &State, e: &EpisodeRecord) -> Object<wire::Episode>
         },
         number: e.number,
         trace_id: text(&e.trace_id),
+        source: evidence::source(e),
         slo: e.slo.clone(),
         rule: e.rule.clone(),
         severity: e.severity_text().to_owned(),
-        began_at: time(e.began_at_us),
+        began_at: words.outage.map(|outage| timestamp(outage.start_us)),
         fired_at: timestamp(e.fired_at_us),
         cooling_since: time(e.cooling_since_us),
         resolved_at: time(e.resolved_at_us),
         labels: e.labels.clone(),
-        annotations: e.annotations.clone(),
+        outage: words.outage.map(evidence::outage),
+        explanation: Some(evidence::explanation(&words)),
+        annotations: words.annotations,
+        timeline: e.timeline.iter().map(evidence::event).collect(),
         acknowledged: acknowledged(e),
         receivers: deliveries(state, &e.id),
     })
@@ -67,6 +76,7 @@ fn deliveries(state: &State, episode: &str) -> Vec<wire::Delivery> {
         receiver: row.receiver.clone(),
         resolved: row.resolved,
         delivered: row.delivered_revision == row.revision,
+        first_delivered_at: time(row.first_delivered_at_us),
         delivered_at: time(row.delivered_at_us),
         attempts: row.attempts,
         last_status: row.last_status,
@@ -76,8 +86,14 @@ fn deliveries(state: &State, episode: &str) -> Vec<wire::Delivery> {
     state.outbox.prefix(&pair_prefix(episode)).map(delivery).collect()
 }
 
-/// Returns the holds that currently delay an episode's notifications.
+/// Returns the holds that currently delay an episode's notifications. For an open episode without a
+/// receiver, returns those that would delay them.
 pub(super) fn held_by(state: &State, episode: &EpisodeRecord) -> Vec<wire::Hold> {
+    if episode.resolved_at_us == 0
+        && state.outbox.prefix(&pair_prefix(&episode.id)).next().is_none()
+    {
+        return holds::of_episode(state, episode).iter().map(hold).collect();
+    }
     holds::in_effect(state, episode).iter().map(hold).collect()
 }
 
@@ -182,7 +198,7 @@ pub(super) struct AlertSum {
 impl AlertSum {
     /// Counts an alert. If the alert fires, returns an entry for the list of problems.
     pub(super) fn add(&mut self, state: &State, alert: &AlertRecord) -> Option<wire::Problem> {
-        match alert.state() {
+        match shown_state(alert) {
             AlertState::Inactive => return None,
             AlertState::Pending => {
                 self.counts.pending += 1;

@@ -1,5 +1,7 @@
 //! Converts probes and their checks to the status that the read API shows.
 
+use std::collections::BTreeSet;
+
 use probity_api as wire;
 use probity_core::account::AccountView;
 use probity_core::verdict::{self, Finding};
@@ -19,9 +21,8 @@ pub(super) struct ProbeSum {
     /// Kind and target of the first check.
     first: Option<(String, String)>,
     checks: usize,
-    /// Number of probers that run the checks. A prober that runs three of the checks counts three
-    /// times.
-    probers: usize,
+    /// The probers that run any of the checks.
+    probers: BTreeSet<String>,
     /// The worst verdict among the checks, and the time when that verdict began. In a tie, the
     /// check that was added first wins.
     worst: Option<(Verdict, i64)>,
@@ -60,7 +61,7 @@ impl ProbeSum {
             of_probe: spec.kind.as_ref().map_or(("unknown".to_owned(), String::new()), described),
             first: None,
             checks: 0,
-            probers: 0,
+            probers: BTreeSet::new(),
             worst: None,
             account: AccountView::default(),
             newest: None,
@@ -84,8 +85,13 @@ impl ProbeSum {
                 .map(|(word, target)| (word.to_owned(), target));
         }
         self.checks += 1;
-        let running = assign::of_check(state, &c.check).filter(|a| a.until_us == 0).count();
-        self.probers += running;
+        let mut running = 0;
+        for a in assign::of_check(state, &c.check).filter(|a| a.until_us == 0) {
+            running += 1;
+            if !self.probers.contains(&a.prober) {
+                self.probers.insert(a.prober.clone());
+            }
+        }
         if running == 0 && self.nobody.is_none() {
             self.nobody = Some(why_nobody(state, c));
         }
@@ -124,7 +130,7 @@ impl ProbeSum {
             last_at: last.and_then(|n| time(n.at_us)),
             last_message: last.and_then(|n| text(&n.message)),
             check_count: self.checks,
-            prober_count: self.probers,
+            prober_count: self.probers.len(),
             nobody: self.nobody,
             discovery: self.discovery,
             maintenance: self.maintenance,
@@ -142,8 +148,7 @@ fn discovered(state: &State, r: &Resource) -> wire::Discovery {
         return wire::Discovery { pending: true, ..wire::Discovery::default() };
     };
     let held = (d.held_since_us != 0).then(|| {
-        let keys: std::collections::BTreeSet<&str> =
-            d.held.iter().map(|t| t.key.as_str()).collect();
+        let keys: BTreeSet<&str> = d.held.iter().map(|t| t.key.as_str()).collect();
         let lost: Vec<&str> =
             d.targets.iter().map(|t| t.key.as_str()).filter(|key| !keys.contains(key)).collect();
         wire::HeldTargets {

@@ -2,7 +2,7 @@
 //! Probes are in `checks.rs`, alerts in `alerts.rs`, and game days in `game_days.rs`.
 
 use probity_api::{self as wire, Document, Object};
-use probity_core::{State, path_key, resource_key, slo};
+use probity_core::{State, alerting, path_key, resource_key, slo};
 use probity_proto::v1::resource::Spec;
 use probity_proto::v1::*;
 use probity_proto::{API_VERSION, ResourceKind};
@@ -72,7 +72,10 @@ pub(super) fn find_item(
         }
         // The key of a target can contain slashes.
         (Kind::Alerts, [namespace, source @ .., rule]) => {
-            let found = state.alerts.get(&path_key([namespace, &source.join("/"), rule]))?;
+            // `PROBE/RULE` names an alert for each target. The one that has fired longest is shown.
+            let named = alerting::named(state, namespace, &format!("{}/{rule}", source.join("/")));
+            let found =
+                named.into_iter().min_by_key(|a| (a.state() != AlertState::Firing, a.since_us))?;
             Some(Picked::made(alerts::alert(state, found)))
         }
         (Kind::Silences, [namespace, id]) => {
@@ -187,6 +190,7 @@ pub(crate) fn slo_status(state: &State, namespace: &str, name: &str) -> Option<w
             missed: explain.window.missed,
             excluded: explain.excluded,
         },
+        budget_gone_at: explain.gone_at_us.map(timestamp),
         rules: rules.collect(),
         no_data: explain.no_data,
         maintenance: maintenance::running_for(state, resource),
@@ -240,14 +244,14 @@ pub(super) fn prober(live: &Live<'_>, p: &ProberRecord, checks: usize) -> Object
     })
 }
 
-pub(super) fn event(e: &EventRecord) -> Object<wire::Event> {
+pub(super) fn event(state: &State, e: &EventRecord) -> Object<wire::Event> {
     named("Event", &e.namespace, &e.sequence.to_string()).with(wire::Event {
         sequence: e.sequence,
         at: timestamp(e.at_us),
         kind: e.kind.clone(),
         subject: e.subject.clone(),
         namespace: text(&e.namespace),
-        message: e.message.clone(),
+        message: alerting::words::event_message(state, e),
     })
 }
 

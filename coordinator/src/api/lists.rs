@@ -9,6 +9,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use probity_api::AsOf;
+use probity_core::alerting::shown_state;
 use probity_core::alerting::undelivered::is_listed;
 use probity_core::annotations::is_note;
 use probity_core::{Key, Record, State, number_key};
@@ -116,7 +117,7 @@ impl List {
                 Some(Picked::made(items::member(state, live, m)))
             }),
             Kind::Alerts => self.rows(state.alerts.after(&self.after), turn, |a| {
-                (a.state() != AlertState::Inactive && sees(&a.namespace))
+                (shown_state(a) != AlertState::Inactive && sees(&a.namespace))
                     .then(|| Picked::made(alerts::alert(state, a)))
             }),
             Kind::Episodes => self.pick_episodes(state, query, turn),
@@ -134,7 +135,7 @@ impl List {
             }),
             Kind::Events => self.rows(state.events.after(&self.after), turn, |e| {
                 (query.concerns(&e.subject) && (e.namespace.is_empty() || sees(&e.namespace)))
-                    .then(|| Picked::made(items::event(e)))
+                    .then(|| Picked::made(items::event(state, e)))
             }),
             Kind::Audit => {
                 // Only a reader of all namespaces sees records without a namespace.

@@ -10,6 +10,7 @@ mod checks;
 mod convert;
 mod diff;
 mod error;
+mod evidence;
 #[cfg(any(test, feature = "fuzz"))]
 mod fixed_state;
 mod game_days;

@@ -5,8 +5,8 @@
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
-use jiff::Timestamp;
-use probity_core::alerting::AlertSource;
+use probity_core::alerting::outage::{self, Status};
+use probity_core::alerting::{AlertSource, HasSource, context, words};
 use probity_core::{State, checks, maintenance, pair_prefix, resource_key, slo};
 use probity_pages::surroundings::{Event, EventKind, Surroundings};
 use probity_proto::v1::*;
@@ -20,10 +20,8 @@ const EVENTS_MAX: usize = 100;
 /// Maximum number of checks that one search in this module looks at, for example to find a check
 /// that is down. The limit keeps the read of the state short.
 const CHECKS_MAX: usize = 200;
-/// An alert's recorded start can be up to this many seconds before the real start of the failure.
-/// Runs are counted in time buckets, and the alert records when the bucket began. The first bad run
-/// may come later in that bucket.
-const EARLY_S: i64 = 30;
+/// Alerts whose outages begin within this many seconds are about the same outage.
+const SAME_START_S: i64 = 30;
 
 /// Returns what happened around a probe, such as alerts, game days and maintenance windows. The
 /// result is empty if the probe does not exist.
@@ -39,13 +37,7 @@ pub(crate) fn of_probe(state: &State, namespace: &str, name: &str) -> Surroundin
     events.extend(changes(state, probe));
     let checks = || checks::records_of_probe(state, namespace, name).take(CHECKS_MAX);
     let down = checks().find(|check| check.verdict() == Verdict::Down);
-    let failing_since = down.and_then(|check| failing_since_us(state, check)).map(timestamp);
-    // For an ongoing failure, the probers' runs give a more exact start than the alert's buckets.
-    for open in events.iter_mut().filter(|e| e.kind == EventKind::Incident && e.to.is_none()) {
-        let is_same =
-            |at: &Timestamp| (0..=EARLY_S).contains(&at.duration_since(open.from).as_secs());
-        open.from = failing_since.filter(is_same).unwrap_or(open.from);
-    }
+    let failing_since = down.and_then(|down| outage::of_check(state, &down.check)).map(timestamp);
     events.sort_by_key(|event| Reverse(event.from));
     Surroundings {
         events,
@@ -54,20 +46,6 @@ pub(crate) fn of_probe(state: &State, namespace: &str, name: &str) -> Surroundin
         fine_neighbours: down.map(|check| fine_neighbours(state, check)).unwrap_or_default(),
         trace_url: String::new(),
     }
-}
-
-/// Returns the time of the first bad run in the check's current outage.
-///
-/// Each failing prober has a streak of bad runs, and the result is the start of the earliest
-/// streak. A streak is ignored if it began more than a few runs before the verdict changed to down.
-/// Such a streak is older than this outage.
-fn failing_since_us(state: &State, check: &CheckRecord) -> Option<i64> {
-    let runs_us = |runs: u32| i64::from(runs).saturating_mul(check.interval_us as i64);
-    let down_after = check.rule.unwrap_or_default().down_after.max(2);
-    let earliest = check.verdict_since_us - runs_us(down_after.saturating_add(2));
-    let failing = state.voters.prefix(&pair_prefix(&check.check)).filter(|v| v.bad_streak > 0);
-    let firsts = failing.map(|voter| voter.last_bad_at_us - runs_us(voter.bad_streak - 1));
-    firsts.filter(|first| *first >= earliest).min()
 }
 
 fn fine_neighbours(state: &State, down: &CheckRecord) -> Vec<String> {
@@ -107,7 +85,7 @@ fn game_days(state: &State, probe: &Resource) -> Vec<Event> {
 /// - The alert fired during an incident, and its bad runs began before the incident.
 /// - The alert fired during a game day.
 fn add_incidents(state: &State, probe: &Resource, events: &mut Vec<Event>) {
-    let is_of_probe = |episode: &&EpisodeRecord| match AlertSource::parse(&episode.slo) {
+    let is_of_probe = |episode: &&EpisodeRecord| match episode.source() {
         AlertSource::Probe { probe: name, .. } => name == probe.name,
         AlertSource::Slo(name) => {
             slo::find(state, &probe.namespace, name).is_some_and(|(_, s)| s.probe == probe.name)
@@ -117,13 +95,15 @@ fn add_incidents(state: &State, probe: &Resource, events: &mut Vec<Event>) {
     let of_namespace = state.episodes.prefix(&key::prefix(&[&probe.namespace]));
     let mut episodes: Vec<&EpisodeRecord> = of_namespace.filter(is_of_probe).collect();
     episodes.sort_by_key(|episode| episode.number);
-    for new in episodes[episodes.len().saturating_sub(EVENTS_MAX)..].iter().map(|e| incident(e)) {
+    for new in
+        episodes[episodes.len().saturating_sub(EVENTS_MAX)..].iter().map(|e| incident(state, e))
+    {
         let is_same = |old: &&mut Event| {
             let fired_within =
                 new.fired_at >= Some(old.from) && old.to.is_none_or(|to| new.fired_at <= Some(to));
             let distance_s = (new.from.as_second() - old.from.as_second()).abs();
             // A long alert, such as that of a slow burn, does not swallow later failures.
-            distance_s <= EARLY_S && new.fired_at >= Some(old.from)
+            distance_s <= SAME_START_S && new.fired_at >= Some(old.from)
                 || fired_within && (new.from < old.from || old.kind == EventKind::GameDay)
         };
         let failures =
@@ -141,20 +121,16 @@ fn add_incidents(state: &State, probe: &Resource, events: &mut Vec<Event>) {
     }
 }
 
-fn incident(episode: &EpisodeRecord) -> Event {
-    let of_policy = episode.annotations.get("summary").filter(|_| episode.summary.is_empty());
-    let to = time(episode.cooling_since_us).or(time(episode.resolved_at_us));
-    let summary = of_policy.unwrap_or(&episode.summary);
-    // A summary is "problem: numbers (reason)". Drop the numbers, which are outdated by now.
-    let name = match (summary.split_once(": "), summary.rsplit_once(" (")) {
-        (Some((problem, _)), Some((_, reason))) => format!("{problem} ({reason}"),
-        _ => summary.clone(),
-    };
+fn incident(state: &State, episode: &EpisodeRecord) -> Event {
+    let words::Words { label, outage, .. } = words::of(state, episode);
     Event {
-        kind: if episode.began_at_us == 0 { EventKind::Warning } else { EventKind::Incident },
-        from: time(episode.began_at_us).unwrap_or(timestamp(episode.fired_at_us)),
-        to,
-        name: if to.is_some() { name.replacen(" is ", " was ", 1) } else { name },
+        kind: if outage.is_some() { EventKind::Incident } else { EventKind::Warning },
+        from: timestamp(outage.map_or(episode.fired_at_us, |outage| outage.start_us)),
+        to: match outage {
+            Some(outage) => (outage.status != Status::Failing).then(|| timestamp(outage.end_us)),
+            None => time(episode.resolved_at_us),
+        },
+        name: label,
         path: format!("/incidents/{}/{}", episode.namespace, episode.number),
         fired_at: time(episode.fired_at_us),
         acknowledged_at: episode.acknowledgement.as_ref().map(|taken| timestamp(taken.at_us)),
@@ -186,13 +162,7 @@ pub(crate) fn windows(
 }
 
 fn changes(state: &State, probe: &Resource) -> Vec<Event> {
-    let services = ["service", "app"].into_iter().filter_map(|label| probe.labels.get(label));
-    let mut subjects: Vec<String> = services.map(|name| format!("Service/{name}")).collect();
-    subjects.push(format!("{}/{}", ResourceKind::Probe, probe.name));
-    for (slo, spec) in slo::of_probe(state, &probe.namespace, &probe.name) {
-        subjects
-            .extend([format!("{}/{}", slo.kind, slo.name), format!("Service/{}", spec.service)]);
-    }
+    let subjects = context::subjects_of(state, probe);
     let of_namespace = state.annotations.iter().rev().filter(|a| a.namespace == probe.namespace);
     of_namespace
         .filter(|a| a.subject.is_empty() || subjects.contains(&a.subject))

@@ -349,6 +349,7 @@ fn to_receiver(
         template: template.cloned().unwrap_or_default(),
         cluster: state.meta().cluster_name.clone(),
         links: Links::of(links, &episode),
+        words: probity_core::alerting::words::of(state, &episode),
         hidden: Redactor::default(),
         row,
         episode,

@@ -4,7 +4,7 @@
 use std::sync::atomic::Ordering::Relaxed;
 
 use probity_core::account::AccountView;
-use probity_core::alerting::AlertSource;
+use probity_core::alerting::{AlertSource, HasSource};
 use probity_core::{State, slo};
 use probity_proto::ResourceKind;
 use probity_proto::reason;
@@ -188,7 +188,7 @@ async fn slos(node: &Node, out: &mut Scrape) -> Result<(), ProposeError> {
 /// Returns the namespace, probe, target and rule of each alert of a probe, with its state.
 async fn alerts_of_probes(node: &Node) -> Result<Vec<([String; 4], AlertState)>, ProposeError> {
     let add = |all: &mut Vec<_>, _: &State, _: &Live<'_>, alert: &AlertRecord| {
-        let AlertSource::Probe { probe, target } = AlertSource::parse(&alert.slo) else { return };
+        let AlertSource::Probe { probe, target } = alert.source() else { return };
         let labels = [alert.namespace.as_str(), probe, target, &alert.rule];
         all.push((labels.map(str::to_owned), alert.state()));
     };

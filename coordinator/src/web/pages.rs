@@ -7,7 +7,7 @@ use axum::Router;
 use axum::extract::{Path, Query};
 use axum::routing::get;
 use probity_api::{Object, Probe, Slo};
-use probity_core::alerting::AlertSource;
+use probity_core::alerting::{AlertSource, HasSource};
 use probity_pages::{FEW_PROBES, Grouping, Incident, Link, Overview, ProbePage, Search, SloPage};
 use probity_proto::v1::EpisodeRecord;
 use serde::Deserialize;
@@ -149,7 +149,7 @@ page!(incident(reader, Path((namespace, number)) => Path<(String, String)>) {
 /// that no longer exists.
 async fn about_probe(reader: &Reader, episode: &EpisodeRecord) -> Result<Incident, Problem> {
     let (mut view, namespace) = (Incident::default(), &episode.namespace);
-    let probe = match AlertSource::parse(&episode.slo) {
+    let probe = match episode.source() {
         AlertSource::Slo(name) => {
             let Ok(slo) = reader.one::<Slo>(namespace, name, "").await else { return Ok(view) };
             let (slo, _) = view.slo.insert((slo, reader.spending(namespace, name).await?));

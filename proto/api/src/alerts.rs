@@ -4,6 +4,7 @@ use jiff::Timestamp;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use crate::evidence::{EpisodeEvent, Explanation, Outage, Source};
 use crate::objects::Labels;
 use crate::time::{OptionalTime, Time};
 use crate::words::words;
@@ -33,6 +34,12 @@ pub struct Alert {
     /// The texts of the episode's notifications.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub annotations: Option<Labels>,
+    /// The outage, if the alert is about bad or slow runs.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub outage: Option<Outage>,
+    /// The texts of `annotations`, in parts.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub explanation: Option<Explanation>,
     /// Present if a person is handling the alert.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub acknowledged: Option<Acknowledged>,
@@ -74,8 +81,10 @@ pub struct Episode {
     /// The id of the episode's trace.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub trace_id: Option<String>,
-    /// The source of the alert. Despite the field's name, the source can also be a probe, a prober
-    /// or a member.
+    /// What the alert is about.
+    #[serde(default)]
+    pub source: Source,
+    /// The source as text. Despite the field's name, it can also be a probe, a prober or a member.
     pub slo: String,
     /// The name of the rule.
     pub rule: String,
@@ -97,6 +106,15 @@ pub struct Episode {
     pub labels: Labels,
     /// The texts of the notifications.
     pub annotations: Labels,
+    /// The outage, if the alert is about bad or slow runs.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub outage: Option<Outage>,
+    /// The texts of `annotations`, in parts.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub explanation: Option<Explanation>,
+    /// What happened to the episode, oldest first. At most 64 entries.
+    #[serde(default)]
+    pub timeline: Vec<EpisodeEvent>,
     /// Present if a person has acknowledged the alert.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub acknowledged: Option<Acknowledged>,
@@ -140,6 +158,9 @@ pub struct Delivery {
     pub resolved: bool,
     /// Whether the receiver accepted the newest notification.
     pub delivered: bool,
+    /// When the receiver first learned of the episode.
+    #[serde(default, with = "OptionalTime", skip_serializing_if = "Option::is_none")]
+    pub first_delivered_at: Option<Timestamp>,
     /// When the receiver last accepted a notification. A newer one may still be waiting.
     #[serde(default, with = "OptionalTime", skip_serializing_if = "Option::is_none")]
     pub delivered_at: Option<Timestamp>,

@@ -11,6 +11,7 @@
 mod alerts;
 mod changes;
 mod cluster;
+mod evidence;
 mod game_days;
 mod history;
 mod objects;
@@ -23,6 +24,7 @@ mod words;
 pub use alerts::*;
 pub use changes::*;
 pub use cluster::*;
+pub use evidence::*;
 pub use game_days::*;
 pub use history::*;
 pub use objects::*;

@@ -43,7 +43,7 @@ pub struct Probe {
     pub last_message: Option<String>,
     /// The number of checks: one for each target.
     pub check_count: usize,
-    /// The number of probers, summed over the checks.
+    /// The number of probers that run any of the checks.
     pub prober_count: usize,
     /// If a check has no prober: the reason.
     #[serde(skip_serializing_if = "Option::is_none")]

@@ -20,6 +20,10 @@ pub struct Slo {
     pub window_seconds: f64,
     /// The error budget.
     pub budget: Budget,
+    /// When the budget is used up if the runs go on failing as they do now. Absent if they are good
+    /// or missing, or if the budget is spent.
+    #[serde(default, with = "OptionalTime", skip_serializing_if = "Option::is_none")]
+    pub budget_gone_at: Option<Timestamp>,
     /// The counts of runs in the window.
     pub window: Window,
     /// The burn-rate rules.
@@ -43,17 +47,9 @@ impl Slo {
         self.budget.left_ppm as f64 / 1e6
     }
 
-    /// Predicts the time at which the error budget will be used up. The prediction uses the burn
-    /// rate from the shortest time window of the SLO's rules.
-    ///
-    /// There is a prediction only if a rule fires, some budget is left, and that burn rate is above
-    /// 1.
+    /// The time at which the error budget is used up, or `now` if that is overdue.
     pub fn gone_at(&self, now: Timestamp) -> Option<Timestamp> {
-        self.rules.iter().find(|rule| rule.state == AlertState::Firing)?;
-        let fastest = self.rules.iter().min_by_key(|rule| rule.short_seconds as u64)?;
-        let rate = Some(fastest.short_burn).filter(|rate| *rate > 1.0 && self.left() > 0.0)?;
-        let seconds = self.left() * self.window_seconds / rate;
-        Timestamp::from_second(now.as_second() + seconds as i64).ok()
+        self.budget_gone_at.map(|at| at.max(now))
     }
 }
 

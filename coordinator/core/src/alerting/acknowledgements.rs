@@ -8,7 +8,7 @@
 use probity_proto::key;
 use probity_proto::v1::*;
 
-use super::{AlertSource, named, outbox};
+use super::{HasSource, named, outbox, timeline};
 use crate::refusal::refused;
 use crate::state::{State, audit, events};
 use crate::table::pair_key;
@@ -108,8 +108,9 @@ fn set(state: &mut State, command: &Command, id: &str, reason: Option<&str>, rec
         at_us: now,
         receiver: receiver.to_owned(),
     });
+    let event = timeline::acknowledgement(now, &command.actor, reason, receiver);
     let (namespace, rule) = (episode.namespace.clone(), episode.rule.clone());
-    let subject = AlertSource::parse(&episode.slo).subject();
+    let subject = episode.source().subject();
     let alert = format!("Alert/{}/{rule}", episode.slo);
     let (action, word, notice) = match reason {
         Some(_) => ("acknowledge", "acknowledged", Notice::Acknowledged),
@@ -122,4 +123,5 @@ fn set(state: &mut State, command: &Command, id: &str, reason: Option<&str>, rec
     let message = format!("{rule} {word} by {}{at}{colon}{reason}", command.actor);
     events::record(state, "alert", &namespace, &subject, message);
     outbox::tell_acknowledged(state, id, notice, receiver);
+    timeline::note(state, id, event);
 }

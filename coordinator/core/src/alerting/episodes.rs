@@ -1,21 +1,18 @@
 //! Episodes: the time from the firing of an alert to its end.
 //!
-//! An episode keeps the labels and texts that its alert had when it fired. Opening or resolving one
-//! also notifies the receivers. The newest [`EPISODES_KEPT`] episodes are kept.
+//! An episode keeps the labels and the evidence that its alert had when it fired. Opening or
+//! resolving one also notifies the receivers. The newest [`EPISODES_KEPT`] episodes are kept.
 
 use std::collections::BTreeMap;
 
-use probity_proto::times::duration;
 use probity_proto::v1::*;
 
-use super::text::AlertText;
-use super::{AlertSource, outbox};
-use crate::state::State;
+use super::evidence::Found;
+use super::{HasSource, migration, outbox, timeline, words};
 use crate::state::facts::Fact;
+use crate::state::{State, events};
 use crate::table::path_key;
 
-/// The annotation that says what to do. It is removed when the alert resolves.
-const NEXT_STEP: &str = "next_step";
 /// How many episodes are kept.
 const EPISODES_KEPT: usize = 500;
 
@@ -25,8 +22,8 @@ pub(crate) fn open(
     state: &mut State,
     alert: &AlertRecord,
     mut labels: BTreeMap<String, String>,
-    mut annotations: BTreeMap<String, String>,
-    text: AlertText,
+    annotations: BTreeMap<String, String>,
+    found: Found,
 ) -> String {
     let now = state.now();
     let meta = state.meta_mut();
@@ -34,14 +31,7 @@ pub(crate) fn open(
     let number = meta.next_episode;
     let id = format!("{}#{number}", path_key([&alert.namespace, &alert.slo, &alert.rule]));
     add_labels(&mut labels, &alert.namespace, alert.severity_text());
-    // The given `annotations`, such as those of a policy, take precedence over the generated texts.
-    let summary =
-        if annotations.contains_key("summary") { String::new() } else { text.summary.clone() };
-    let own =
-        [("summary", text.summary), ("description", text.description), (NEXT_STEP, text.next_step)];
-    for (name, text) in own.into_iter().filter(|(_, text)| !text.is_empty()) {
-        annotations.entry(name.to_owned()).or_insert(text);
-    }
+    let run = found.evidence.observed.as_ref().and_then(|observed| observed.run.as_ref());
     let episode = EpisodeRecord {
         id: id.clone(),
         namespace: alert.namespace.clone(),
@@ -53,19 +43,36 @@ pub(crate) fn open(
         fired_at_us: now,
         seen_at_us: now,
         number,
-        summary,
-        trace_id: text.trace_id,
-        began_at_us: text.since_us,
+        trace_id: run.map(|run| run.trace_id.clone()).unwrap_or_default(),
+        began_at_us: found.outage.map_or(0, |outage| outage.first_us),
+        source: Some(alert.source().record()),
+        evidence: Some(found.evidence),
+        outage: found.outage,
+        timeline: vec![timeline::event(now, EpisodeEventKind::Fired)],
         ..EpisodeRecord::default()
     };
     state.episodes.put(episode.clone());
+    migration::write_for_older_members(state, &id);
     outbox::open(state, &episode);
     state.current.recheck_holds(&[&episode.namespace, &episode.slo]);
-    let (namespace, source) = (alert.namespace.clone(), AlertSource::parse(&alert.slo));
+    let (namespace, source) = (alert.namespace.clone(), alert.source());
     let alert = source.alert_name(&alert.rule);
     state.record_fact(Fact::AlertFired { namespace, alert });
     trim(state);
     id
+}
+
+/// Records the event that an episode was opened. Readers add the summary to its message.
+pub(super) fn record_firing(state: &mut State, id: &str) {
+    let Some(episode) = state.episodes.get(id) else { return };
+    let (namespace, subject) = (episode.namespace.clone(), episode.source().subject());
+    let message = format!("{} fires", episode.rule);
+    if state.has_version_2() {
+        events::record_about(state, "alert", &namespace, &subject, message, id);
+    } else {
+        let message = format!("{message}: {}", words::summary_at_firing(episode));
+        events::record(state, "alert", &namespace, &subject, message);
+    }
 }
 
 /// Adds the labels that every alert has.
@@ -79,10 +86,15 @@ pub(super) fn add_labels(labels: &mut BTreeMap<String, String>, namespace: &str,
 /// Records that the problem of an episode seems to be over. The problem may come back (see
 /// [`fire_again`]), so the receivers are not notified yet.
 pub(crate) fn cool_down(state: &mut State, id: &str) {
+    stop_firing(state, id);
+    timeline::note(state, id, timeline::event(state.now(), EpisodeEventKind::Cooling));
+}
+
+fn stop_firing(state: &mut State, id: &str) {
     let now = state.now();
     let Some(episode) = state.episodes.get_mut(id) else { return };
     episode.cooling_since_us = now;
-    let alert = AlertSource::parse(&episode.slo).alert_name(&episode.rule);
+    let alert = episode.source().alert_name(&episode.rule);
     let namespace = episode.namespace.clone();
     state.record_fact(Fact::AlertResolved { namespace, alert });
 }
@@ -94,51 +106,25 @@ pub(crate) fn fire_again(state: &mut State, id: &str) {
     let Some(episode) = state.episodes.get_mut(id) else { return };
     episode.cooling_since_us = 0;
     let (namespace, source) = (episode.namespace.clone(), episode.slo.clone());
-    let alert = AlertSource::parse(&source).alert_name(&episode.rule);
+    let alert = episode.source().alert_name(&episode.rule);
     state.current.recheck_holds(&[&namespace, &source]);
     state.record_fact(Fact::AlertFired { namespace, alert });
+    timeline::note(state, id, timeline::event(state.now(), EpisodeEventKind::FiredAgain));
 }
 
 /// Ends an episode, and notifies its receivers.
 pub(crate) fn resolve(state: &mut State, id: &str) {
     let now = state.now();
     if state.episodes.get(id).is_some_and(|e| e.cooling_since_us == 0) {
-        cool_down(state, id);
+        stop_firing(state, id);
     }
     let Some(episode) = state.episodes.get_mut(id) else { return };
     episode.resolved_at_us = now;
-    episode.annotations.remove(NEXT_STEP);
-    if !episode.summary.is_empty() {
-        let began = match episode.began_at_us {
-            0 => episode.fired_at_us,
-            began => began,
-        };
-        let lasted = duration(episode.cooling_since_us.saturating_sub(began).max(0) as u64);
-        let was = episode.summary.replacen(" is ", " was ", 1);
-        let summary = match AlertSource::parse(&episode.slo) {
-            AlertSource::Slo(_) | AlertSource::Probe { .. } => {
-                format!("resolved after {lasted}: {was}")
-            }
-            AlertSource::Prober(name) | AlertSource::Member(name) | AlertSource::Targets(name) => {
-                let rule = &episode.rule;
-                format!("{rule} of {name} is over after {lasted}; when it fired: {was}")
-            }
-        };
-        episode.annotations.insert("summary".to_owned(), summary);
-        if let Some(description) = episode.annotations.get_mut("description") {
-            *description = without_present(description);
-        }
-    }
     let (namespace, source) = (episode.namespace.clone(), episode.slo.clone());
+    timeline::note(state, id, timeline::event(now, EpisodeEventKind::Resolved));
+    migration::write_for_older_members(state, id);
     outbox::resolve(state, id);
     state.current.recheck_holds(&[&namespace, &source]);
-}
-
-/// Returns an alert's description without the lines that start with `How bad:` or `Meanwhile:`.
-/// These lines describe the present situation, so they are outdated once the alert resolves.
-fn without_present(description: &str) -> String {
-    let is_past = |line: &&str| !line.starts_with("How bad: ") && !line.starts_with("Meanwhile: ");
-    description.lines().filter(is_past).collect::<Vec<_>>().join("\n")
 }
 
 /// Removes the oldest episodes beyond [`EPISODES_KEPT`]. Episodes that fire, or that a receiver

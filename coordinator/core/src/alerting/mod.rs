@@ -1,26 +1,31 @@
 //! Alerting: what happens when an alert starts or stops firing.
 //!
 //! An episode records one firing. The outbox notifies the receivers, unless a hold delays the
-//! notification. `text.rs` writes the texts. Tickets are alerts about Probity's own parts, such as
-//! a sick prober. The rules are in `slo_alerts/` and `probe_alerts/`.
+//! notification. The state holds facts, and `words/` makes the texts from them. Tickets are alerts
+//! about Probity's own parts, such as a sick prober. The rules are in
+//! `slo_alerts/` and `probe_alerts/`.
 
 pub(crate) mod acknowledgements;
 pub mod annotations;
-pub(crate) mod context;
+pub mod context;
 pub(crate) mod episodes;
+mod evidence;
 pub mod holds;
+pub(crate) mod migration;
 mod named;
 pub mod news;
+pub mod outage;
 pub mod outbox;
 pub mod probe_alerts;
 pub mod reach;
 pub mod silences;
 pub(crate) mod slo_alerts;
-pub(crate) mod text;
 pub(crate) mod tickets;
+pub(crate) mod timeline;
 pub mod undelivered;
 mod unnotified;
 pub(crate) mod watched;
+pub mod words;
 
 use probity_proto::ResourceKind;
 use probity_proto::v1::{
@@ -28,11 +33,10 @@ use probity_proto::v1::{
 };
 
 use crate::refusal::refused;
-pub use crate::state::alert_source::AlertSource;
+pub use crate::state::alert_source::{AlertSource, HasSource, shown_state};
 use crate::state::{State, resource_key};
 use crate::table::path_key;
-pub(crate) use named::named;
-pub(crate) use text::AlertText;
+pub use named::named;
 pub use unnotified::{ADD_ALERT, Unnotified, is_unnotified};
 
 /// Records the test of a receiver. Each test takes two commands, and this function handles both.

@@ -6,7 +6,7 @@
 use probity_proto::key;
 use probity_proto::v1::*;
 
-use super::AlertSource;
+use super::{AlertSource, HasSource};
 use crate::refusal::refused;
 use crate::slo;
 use crate::state::{State, audit};
@@ -27,7 +27,7 @@ pub fn of_namespace<'a>(state: &'a State, namespace: &str) -> Vec<&'a NewsRecord
 
 /// The name of the probe that an incident is about.
 pub fn probe_of<'a>(state: &'a State, episode: &'a EpisodeRecord) -> Option<&'a str> {
-    match AlertSource::parse(&episode.slo) {
+    match episode.source() {
         AlertSource::Slo(name) => Some(&slo::find(state, &episode.namespace, name)?.1.probe),
         AlertSource::Probe { probe, .. } => Some(probe),
         AlertSource::Prober(_) | AlertSource::Member(_) | AlertSource::Targets(_) => None,

@@ -15,7 +15,7 @@ use probity_proto::v1::receiver_spec::Receiver;
 use probity_proto::v1::resource::Spec;
 use probity_proto::v1::*;
 
-use super::{AlertSource, undelivered};
+use super::{HasSource, timeline, undelivered};
 use crate::state::facts::Fact;
 use crate::state::{State, resource_key};
 use crate::table::{pair_key, pair_prefix};
@@ -224,6 +224,7 @@ fn understands(state: &State, row: &OutboxRecord, notice: Notice) -> bool {
 /// of each attempt.
 pub(crate) fn on_effects_done(state: &mut State, done: &[EffectDone]) {
     for effect in done {
+        timeline::note_delivery(state, effect);
         let key = pair_key(&effect.episode, &effect.receiver);
         let Some(row) = state.outbox.get_mut(&key) else { continue };
         // The episode changed while the notification was sent. The newer state still has to be
@@ -277,7 +278,7 @@ fn on_state_known(state: &mut State, row: &OutboxRecord) {
         && understands(state, row, Notice::Acknowledged);
     let fact = Fact::Notified {
         namespace: episode.namespace.clone(),
-        alert: AlertSource::parse(&episode.slo).alert_name(&episode.rule),
+        alert: episode.source().alert_name(&episode.rule),
         receiver: row.receiver.clone(),
         status: row.last_status,
         resolved: row.resolved,

@@ -4,11 +4,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use probity_proto::ResourceKind;
+use probity_proto::v1::alert_evidence::Problem;
 use probity_proto::v1::resource::Spec;
 use probity_proto::v1::*;
 use probity_proto::{key, severity};
 
-use super::{AlertSource, AlertText, episodes, outbox};
+use super::{AlertSource, episodes, outbox};
 use crate::state::State;
 use crate::table::path_key;
 
@@ -115,7 +116,7 @@ fn labels<const N: usize>(pairs: [(&str, &str); N]) -> BTreeMap<String, String> 
 
 /// Fires the built-in alert for the problem in `ticket`, unless that alert is already firing. As
 /// with any alert, its labels decide which receivers are notified.
-pub(crate) fn open(state: &mut State, ticket: Ticket<'_>, message: &str) {
+pub(crate) fn open(state: &mut State, ticket: Ticket<'_>, problem: Problem) {
     let Identity { namespace, source, rule, alert_name } = ticket.identity();
     let slo = source.to_string();
     if state.alerts.get(&path_key([namespace, &slo, rule])).is_some() {
@@ -124,6 +125,7 @@ pub(crate) fn open(state: &mut State, ticket: Ticket<'_>, message: &str) {
     let mut alert = AlertRecord {
         namespace: namespace.to_owned(),
         slo,
+        source: Some(source.record()),
         rule: rule.to_owned(),
         severity_text: ticket.severity().to_owned(),
         state: AlertState::Firing as i32,
@@ -131,8 +133,7 @@ pub(crate) fn open(state: &mut State, ticket: Ticket<'_>, message: &str) {
         ..AlertRecord::default()
     };
     let labels = labels([("alertname", alert_name), source.label(), ("rule", rule)]);
-    let text = AlertText { summary: message.to_owned(), ..AlertText::default() };
-    alert.episode = episodes::open(state, &alert, labels, BTreeMap::new(), text);
+    alert.episode = episodes::open(state, &alert, labels, BTreeMap::new(), problem.into());
     state.alerts.put(alert);
 }
 

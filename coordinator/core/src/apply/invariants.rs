@@ -13,7 +13,7 @@ use probity_proto::check::CheckName;
 use probity_proto::v1::resource::Spec;
 use probity_proto::v1::*;
 
-use crate::alerting::{AlertSource, annotations, holds, silences};
+use crate::alerting::{AlertSource, HasSource, annotations, holds, silences};
 use crate::checks::{self, account, assign, votes};
 use crate::cluster::access;
 use crate::fleet::DEPARTED_KEPT;
@@ -316,7 +316,7 @@ fn faults(state: &State, found: &mut Found) {
 /// alert would never resolve.
 fn probe_alerts(state: &State, found: &mut Found) {
     for alert in state.alerts.iter() {
-        let AlertSource::Probe { probe, target } = AlertSource::parse(&alert.slo) else { continue };
+        let AlertSource::Probe { probe, target } = alert.source() else { continue };
         let check = CheckName { namespace: &alert.namespace, probe, target }.to_string();
         found.unless(state.check_alerts.get(&check).is_some(), "R4", || {
             format!("alert {} of {check} is never evaluated again", alert.rule)

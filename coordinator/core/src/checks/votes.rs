@@ -53,6 +53,11 @@ pub(crate) fn on_slots(state: &mut State, span: &SlotSpan<'_>, row: Option<&Repo
     voter.last_n = last_n;
     voter.last_at_us = schedule.due(last_n);
     keep_outcome(voter, span);
+    match span.reason.class() {
+        Class::Bad if voter.bad_streak == 0 => voter.failing_since_us = schedule.due(span.first_n),
+        Class::Good => voter.failing_since_us = 0,
+        Class::Bad | Class::Missed => {}
+    }
     let before = voter.voice();
     let (next, after) = count_streak(voter, span, &rule, schedule.due(last_n));
     if next == before || last_n < first_timely {
@@ -111,7 +116,7 @@ pub(crate) fn abstain(state: &mut State, prober: &str) {
     for check in checks {
         if let Some(voter) = state.voters.get_mut(&pair_key(&check, prober)) {
             voter.voice = Verdict::Unknown as i32;
-            (voter.good_streak, voter.bad_streak) = (0, 0);
+            (voter.good_streak, voter.bad_streak, voter.failing_since_us) = (0, 0, 0);
         }
     }
 }

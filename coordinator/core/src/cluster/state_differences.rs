@@ -4,6 +4,7 @@
 //! itself (`replica/src/node/compare.rs`). The leader commits each change of the result here. Right
 //! after an upgrade, a difference is expected: such a member is *unaligned*, and causes no alert.
 
+use probity_proto::v1::alert_evidence::{Problem, StateDiffers};
 use probity_proto::v1::*;
 
 use crate::alerting::tickets::{self, Ticket};
@@ -46,19 +47,6 @@ pub(crate) fn end(state: &mut State, member: u64) {
 fn open(state: &mut State, found: &FoundDifference) {
     let FoundDifference { member, index, has_majority } = *found;
     let Some(name) = state.members.get(&number_key(member)).map(|m| m.name.clone()) else { return };
-    let message = if has_majority {
-        format!(
-            "the state of member {name} differed from the majority's at log index {index}. Such a \
-             member replaces its state with the majority's: `probity cluster status` shows whether \
-             it has. Check the memory of its host; if that works, report a bug"
-        )
-    } else {
-        format!(
-            "the state of member {name} differed from another member's at log index {index}, and \
-             no majority agreed on one state. No member can repair itself without a majority: see \
-             `probity cluster status`"
-        )
-    };
     let namespaces = match state.meta().state_differences.iter().find(|d| d.member == member) {
         Some(known) => known.namespaces.clone(),
         None => tickets::namespaces_to_page(
@@ -67,8 +55,11 @@ fn open(state: &mut State, found: &FoundDifference) {
         ),
     };
     for namespace in &namespaces {
-        tickets::open(state, Ticket::StateDiffers { namespace, member: &name }, &message);
+        let problem = Problem::StateDiffers(StateDiffers { index, has_majority });
+        tickets::open(state, Ticket::StateDiffers { namespace, member: &name }, problem);
     }
+    let other = if has_majority { "the majority's" } else { "another member's" };
+    let message = format!("its state differed from {other} at log index {index}");
     events::record(state, "member", "", &format!("Member/{name}"), message);
     let found_at_us = state.now();
     let differences = &mut state.meta_mut().state_differences;

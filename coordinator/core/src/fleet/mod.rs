@@ -21,7 +21,7 @@ pub mod rows;
 
 use std::collections::BTreeSet;
 
-use probity_proto::units;
+use probity_proto::v1::alert_evidence::{ProberSilent, Problem};
 use probity_proto::v1::*;
 
 use crate::alerting::tickets::{self, Ticket};
@@ -29,8 +29,7 @@ use crate::checks::{assign, votes};
 use crate::ranking;
 use crate::refusal::refused;
 use crate::state::presence::{
-    FORGET_AFTER_US, SILENT_ALERT_AFTER_US, UNTIL_ANY_RETURNS, eligible, forget_at, keeps_checks,
-    silent_alert_at,
+    FORGET_AFTER_US, UNTIL_ANY_RETURNS, eligible, forget_at, keeps_checks, silent_alert_at,
 };
 use crate::state::{State, events};
 
@@ -81,7 +80,8 @@ pub(crate) fn apply_due_changes(state: &mut State, before: i64) {
             placed.push(prober.name.clone());
         }
         if !prober.alive && passed(silent_alert_at(&prober)) {
-            open_silent_ticket(state, &prober.name);
+            let problem = Problem::ProberSilent(ProberSilent { since_us: prober.since_us });
+            tickets::open(state, Ticket::ProberSilent { prober: &prober.name }, problem);
         }
         if !prober.alive && passed(forget_at(&prober)) {
             forget(state, prober);
@@ -96,15 +96,6 @@ pub(crate) fn apply_due_changes(state: &mut State, before: i64) {
     if !placed.is_empty() {
         rebalance::compare_newcomers(state, placed);
     }
-}
-
-fn open_silent_ticket(state: &mut State, prober: &str) {
-    let silent_for = units::format_duration(SILENT_ALERT_AFTER_US.unsigned_abs());
-    let message = format!(
-        "prober {prober} has been silent for {silent_for}: is its host up? Other probers run its \
-         checks. If it is gone for good, run `probity delete prober {prober}`"
-    );
-    tickets::open(state, Ticket::ProberSilent { prober }, &message);
 }
 
 /// Tries to delete the record of a prober that has been silent for a long time. The record must

@@ -20,6 +20,7 @@
 use std::collections::BTreeSet;
 
 use probity_proto::reason::{self, Class};
+use probity_proto::v1::alert_evidence::{ProberSick, Problem};
 use probity_proto::v1::*;
 
 use crate::alerting::probe_alerts;
@@ -228,8 +229,7 @@ fn update_sickness(state: &mut State, mut prober: ProberRecord, since_us: i64, r
     events::record(state, "prober", "", &format!("Prober/{name}"), message);
     let ticket = Ticket::ProberSick { prober: &name };
     if is {
-        let message = format!("prober {name} is sick, its runs do not count: {reason}");
-        tickets::open(state, ticket, &message);
+        tickets::open(state, ticket, Problem::ProberSick(ProberSick { reason }));
     } else {
         tickets::resolve(state, ticket);
     }

@@ -12,6 +12,7 @@ use std::collections::BTreeMap;
 
 use probity_proto::ResourceKind;
 use probity_proto::bugs::{self, Bug};
+use probity_proto::v1::alert_evidence::{Problem, TargetsHeld};
 use probity_proto::v1::resource::Spec;
 use probity_proto::v1::*;
 
@@ -141,8 +142,9 @@ fn hold(state: &mut State, mut record: DiscoveryRecord, targets: &[Target]) {
             "discovery found {to} targets for probe {probe} instead of {from}: the {from} are kept \
              until `probity targets accept {probe} -n {namespace}`"
         );
-        note_event(state, &record, message.clone());
-        tickets::open(state, Ticket::TargetsHeld { namespace, probe }, &message);
+        note_event(state, &record, message);
+        let problem = Problem::TargetsHeld(TargetsHeld { found: to as u64, kept: from as u64 });
+        tickets::open(state, Ticket::TargetsHeld { namespace, probe }, problem);
     }
     store(state, record);
 }

@@ -7,21 +7,15 @@
 //! that part counts as good too. Without this, a new SLO or slow reports would leave very few runs
 //! to divide by. A few bad runs could then fire an alert (rule R10).
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
-use probity_proto::reason::Class;
 use probity_proto::v1::*;
-use prost::Message;
 
 use super::{budget, find, ledger};
 use crate::checks::{self, assign};
 use crate::state::State;
 use crate::table::path_key;
 
-/// Maximum number of votes to examine when looking for a bad run with a trace id. Each vote stores
-/// the details of its recent runs. A probe can have thousands of votes, and perhaps none of them
-/// has a trace id.
-const TRACED_VOTERS_MAX: usize = 100;
 const HOUR_US: u64 = 3_600 * 1_000_000;
 
 /// An SLO's slot counts and burn rate over a period, such as the last hour.
@@ -168,26 +162,6 @@ pub(crate) struct Witnesses {
     /// The probers in `assigned` that had a bad run recently. The caller of `witnesses` chooses how
     /// far to look back.
     pub(crate) bad: BTreeSet<String>,
-    /// The number of assignments for each [`Reason`], keyed by the reason's enum value. Only
-    /// assignments with a recent bad run are counted. Each counts under the reason of its latest
-    /// outcome, which is `Good` if it has recovered since.
-    pub(crate) reasons: BTreeMap<i32, u32>,
-}
-
-/// Returns the trace id of one bad run of the probe, or an empty string if it finds none. Searches
-/// only probers whose latest bad run is not older than the time `since`.
-pub(crate) fn traced_bad_run(state: &State, namespace: &str, probe: &str, since: i64) -> String {
-    let checks = checks::of_probe(state, namespace, probe);
-    let voters = checks.iter().flat_map(|check| {
-        let open = assign::of_check(state, check).filter(|a| a.until_us == 0);
-        open.filter_map(|a| state.voters.get(&crate::pair_key(check, &a.prober)))
-    });
-    let failing = voters.filter(|v| v.last_bad_at_us >= since).take(TRACED_VOTERS_MAX);
-    let mut runs = failing.flat_map(|voter| {
-        voter.details.iter().rev().filter_map(|bytes| RunDetail::decode(&bytes[..]).ok())
-    });
-    let traced = runs.find(|run| run.reason().class() == Class::Bad && !run.trace_id.is_empty());
-    traced.map(|run| run.trace_id).unwrap_or_default()
 }
 
 /// Returns the probers of a probe, and which of them had a bad run. Only runs that were due at or
@@ -198,9 +172,8 @@ pub(crate) fn witnesses(state: &State, namespace: &str, probe: &str, since: i64)
         for a in assign::of_check(state, &check).filter(|a| a.until_us == 0) {
             found.assigned.insert(a.prober.clone());
             let voter = state.voters.get(&crate::pair_key(&check, &a.prober));
-            if let Some(voter) = voter.filter(|v| v.last_bad_at_us >= since) {
+            if voter.is_some_and(|v| v.last_bad_at_us >= since) {
                 found.bad.insert(a.prober.clone());
-                *found.reasons.entry(voter.last_reason).or_default() += 1;
             }
         }
     }

@@ -3,8 +3,9 @@
 
 use probity_proto::v1::*;
 
-use super::{Burn, budget, burn, detection_time, find, policy};
+use super::{Burn, budget, burn, detection_time, find, forecast, policy};
 use crate::state::State;
+use crate::state::alert_source::shown_state;
 use crate::table::path_key;
 
 /// The numbers that `slo explain` shows.
@@ -28,6 +29,8 @@ pub struct Explain {
     pub rules: Vec<RuleExplain>,
     /// Whether the no-data alert is firing.
     pub no_data: bool,
+    /// When the budget is used up if the present outage goes on.
+    pub gone_at_us: Option<i64>,
 }
 
 /// One alert rule and its present state.
@@ -68,7 +71,7 @@ pub fn explain(state: &State, namespace: &str, name: &str) -> Option<Explain> {
             let long = burn::over(state, record, slo, width, rule.long_us);
             let short = burn::over(state, record, slo, width, rule.short_us);
             RuleExplain {
-                state: alert.state(),
+                state: shown_state(&alert),
                 since_us: alert.since_us,
                 long_burn_milli: long.burn_milli,
                 short_burn_milli: short.burn_milli,
@@ -101,5 +104,6 @@ pub fn explain(state: &State, namespace: &str, name: &str) -> Option<Explain> {
         excluded: excluded.good + excluded.bad + excluded.missed,
         rules,
         no_data,
+        gone_at_us: forecast::budget_gone_at_us(state, namespace, name),
     })
 }

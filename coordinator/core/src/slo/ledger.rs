@@ -21,13 +21,13 @@ use probity_proto::reason::Class;
 use probity_proto::slots::Schedule;
 use probity_proto::v1::*;
 
-use super::{of_probe, policy};
+use super::{bad_runs, of_probe, policy};
 use crate::checks;
 use crate::checks::assign::{self, SlotSpan};
-use crate::maintenance;
 use crate::state::State;
 pub(crate) use crate::state::index::{NEVER, due_at};
 use crate::table::{Key, path_key};
+use crate::{maintenance, ranking};
 
 /// The shortest time between two evaluations of an SLO. An evaluation reads all checks of the SLO,
 /// which may be thousands.
@@ -95,17 +95,27 @@ pub(crate) fn ensure(state: &mut State, namespace: &str, name: &str, spec: &SloS
 /// Counts the outcomes in `span` for every SLO that measures the span's probe. Each SLO counts them
 /// in its own ledger.
 pub(crate) fn on_slots(state: &mut State, span: &SlotSpan<'_>) {
-    each_series(state, span, |series, class, schedule, slots| {
+    let count = |series: &mut BucketSeries, class, schedule, slots: Range<u64>| {
         spread(series, schedule, slots.start, slots.end, |bucket, slots| {
             *field(bucket, class) += slots
         });
+    };
+    each_series(state, span, count, |state, key, class| {
+        let Some(ledger) = state.ledgers.get_mut(key) else { return };
+        bad_runs::count_in_list(&mut ledger.outages, span, class);
+        // A ledger is restless while any of its alerts is active.
+        if ledger.restless {
+            let alerts = state.alerts.prefix(&format!("{key}/"));
+            let episodes: Vec<String> = alerts.map(|alert| alert.episode.clone()).collect();
+            episodes.iter().for_each(|id| bad_runs::count_in_episode(state, id, span, class));
+        }
     });
 }
 
 /// Recounts slots as missed, because the outcome that was counted for them turned out to be
 /// invalid.
 pub(crate) fn recount_as_missed(state: &mut State, span: &SlotSpan<'_>) {
-    each_series(state, span, |series, class, schedule, slots| {
+    let recount = |series: &mut BucketSeries, class, schedule, slots: Range<u64>| {
         let kept_from = series.buckets.first().map_or(u64::MAX, |b| b.index);
         spread(series, schedule, slots.start, slots.end, |bucket, slots| {
             // Older buckets are no longer kept, so there is nothing to move.
@@ -117,6 +127,11 @@ pub(crate) fn recount_as_missed(state: &mut State, span: &SlotSpan<'_>) {
             }
         });
         series.buckets.retain(|b| b.index >= kept_from);
+    };
+    each_series(state, span, recount, |state, key, class| {
+        if let Some(ledger) = state.ledgers.get_mut(key).filter(|_| class == Class::Bad) {
+            bad_runs::take_back(&mut ledger.outages, span);
+        }
     });
 }
 
@@ -146,11 +161,13 @@ pub(crate) fn class_for(span: &SlotSpan<'_>, max_duration_us: u64) -> Class {
 ///
 /// Calls `change` on each series (list of time buckets) in these ledgers, and passes the outcome
 /// and the slots. The outcome is passed as bad if the runs were too slow for the SLO. A ledger's
-/// `excluded` series gets only the slots that maintenance excludes from the budget.
+/// `excluded` series gets only the slots that maintenance excludes from the budget. Then calls
+/// `finish` with the ledger's key and the outcome.
 fn each_series(
     state: &mut State,
     span: &SlotSpan<'_>,
     change: impl Fn(&mut BucketSeries, Class, Schedule, Range<u64>),
+    finish: impl Fn(&mut State, &str, Class),
 ) {
     let Some((namespace, probe)) = checks::probe_of(state, &span.assignment.check) else { return };
     let slos: Vec<(Key, u64, Vec<Range<u64>>)> = of_probe(state, namespace, probe)
@@ -174,6 +191,7 @@ fn each_series(
             });
             change(series, class, schedule, slots);
         }
+        finish(state, &key, class);
         schedule_evaluation(state, &key, class);
     }
 }
@@ -211,7 +229,8 @@ pub(crate) struct AverageSchedule {
 }
 
 /// Returns the average rate of planned runs for `probe`. The average covers the time since the
-/// ledger was created, but older times weigh less.
+/// ledger was created, but older times weigh less. It leaves out the times in which probers are
+/// absent: fewer runs would shrink the budget, and the share of a past outage would grow.
 pub(crate) fn average_schedule(
     state: &State,
     ledger: &LedgerRecord,
@@ -231,7 +250,24 @@ pub(crate) fn average_schedule(
         }
     }
     let time_us = ledger.scheduled_us + (last - first).max(0) as u64;
+    let known =
+        AverageSchedule { slots_micro: ledger.scheduled_micro, time_us: ledger.scheduled_us };
+    let is_lower = u128::from(slots_micro) * u128::from(known.time_us)
+        < u128::from(known.slots_micro) * u128::from(time_us);
+    if is_lower && state.has_version_2() && lacks_probers(state, &ledger.namespace, probe) {
+        return known;
+    }
     AverageSchedule { slots_micro, time_us }
+}
+
+/// Whether a check of a probe has fewer probers than it should have, while a prober is absent.
+fn lacks_probers(state: &State, namespace: &str, probe: &str) -> bool {
+    let is_short = |check: &CheckRecord| {
+        let open = assign::of_check(state, &check.check).filter(|a| a.until_us == 0).count();
+        check.placement.as_ref().is_some_and(|placement| open < ranking::prober_count(placement))
+    };
+    checks::records_of_probe(state, namespace, probe).any(is_short)
+        && state.probers.iter().any(|prober| !prober.alive)
 }
 
 /// Brings a ledger's `planned` counts up to date. Adds the slots that have become due since the

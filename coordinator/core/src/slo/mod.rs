@@ -1,16 +1,19 @@
 //! Service level objectives: ledgers of slots, error budgets, burn rates, and policies.
 //! [`crate::alerting`] decides from these when an alert fires.
 
+pub(crate) mod bad_runs;
 pub mod budget;
 pub(crate) mod burn;
 pub mod detection_time;
 mod explain;
+mod forecast;
 pub mod ledger;
 pub mod policy;
 
 pub(crate) use burn::budget_burnt_ppm;
 pub use burn::{Burn, budget_spent_ppm, excluded_counts, share_of_budget_ppm, window_counts};
 pub use explain::{Explain, RuleExplain, explain};
+pub use forecast::budget_gone_at_us;
 
 use probity_proto::v1::resource::Spec;
 use probity_proto::v1::*;

@@ -1,8 +1,10 @@
 //! The source of an alert: what the alert is about. This can be an SLO, a prober, a member, one
 //! target of a probe, or a probe's set of discovered targets. Alerts and episodes store the source
-//! as text, in their field `slo`.
+//! as a [`SourceRecord`]. Its text form is a part of their keys and ids.
 
 use std::fmt;
+
+use probity_proto::v1::{AlertRecord, AlertState, EpisodeRecord, Origin, SourceKind, SourceRecord};
 
 use crate::table::{Key, path_key};
 
@@ -14,8 +16,6 @@ const PROBE: &str = "probe";
 /// What an alert is about. The text form of an SLO source is just the SLO's name. The other sources
 /// have a prefix: `prober:NAME`, `member:NAME`, `targets:PROBE`, `probe:NAME` or
 /// `probe:NAME/TARGET`.
-///
-/// Alerts and episodes store this text in their field `slo`, even if the source is not an SLO.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum AlertSource<'a> {
     /// The SLO with this name.
@@ -35,7 +35,58 @@ pub enum AlertSource<'a> {
     },
 }
 
+/// The state of an alert as people see it. The rule of an SLO goes on cooling down after its
+/// episode has resolved, but for the receivers that alert is over.
+pub fn shown_state(alert: &AlertRecord) -> AlertState {
+    let is_over = alert.state() == AlertState::CoolingDown && alert.episode.is_empty();
+    if is_over { AlertState::Inactive } else { alert.state() }
+}
+
+/// A record that has the source of an alert.
+pub trait HasSource {
+    /// What the alert is about.
+    fn source(&self) -> AlertSource<'_>;
+}
+
+impl HasSource for AlertRecord {
+    fn source(&self) -> AlertSource<'_> {
+        AlertSource::stored(self.source.as_ref(), &self.slo)
+    }
+}
+
+impl HasSource for EpisodeRecord {
+    fn source(&self) -> AlertSource<'_> {
+        AlertSource::stored(self.source.as_ref(), &self.slo)
+    }
+}
+
 impl<'a> AlertSource<'a> {
+    /// Reads a stored source. The records of older releases have only its `text`.
+    fn stored(record: Option<&'a SourceRecord>, text: &'a str) -> Self {
+        let Some(record) = record else { return AlertSource::parse(text) };
+        let name = record.name.as_str();
+        match record.kind() {
+            SourceKind::Slo => AlertSource::Slo(name),
+            SourceKind::Probe => AlertSource::Probe { probe: name, target: &record.target },
+            SourceKind::Targets => AlertSource::Targets(name),
+            SourceKind::Prober => AlertSource::Prober(name),
+            SourceKind::Member => AlertSource::Member(name),
+        }
+    }
+
+    /// The form in which alerts and episodes store the source.
+    pub fn record(self) -> SourceRecord {
+        let (kind, name, target) = match self {
+            AlertSource::Slo(name) => (SourceKind::Slo, name, ""),
+            AlertSource::Probe { probe, target } => (SourceKind::Probe, probe, target),
+            AlertSource::Targets(name) => (SourceKind::Targets, name, ""),
+            AlertSource::Prober(name) => (SourceKind::Prober, name, ""),
+            AlertSource::Member(name) => (SourceKind::Member, name, ""),
+        };
+        let (name, target) = (name.to_owned(), target.to_owned());
+        SourceRecord { kind: kind as i32, name, target, origin: Origin::Resource as i32 }
+    }
+
     /// Parses a source such as `prober:p1`. A text without a known prefix is the name of an SLO.
     /// The two cannot be confused, because an SLO's name never contains a colon.
     pub fn parse(text: &'a str) -> Self {
@@ -116,6 +167,7 @@ mod tests {
         ] {
             assert_eq!(source.to_string(), text);
             assert_eq!(AlertSource::parse(text), source);
+            assert_eq!(AlertSource::stored(Some(&source.record()), ""), source);
         }
     }
 }

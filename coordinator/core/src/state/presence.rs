@@ -5,7 +5,7 @@
 use probity_proto::v1::ProberRecord;
 
 /// How long a prober must be silent before an alert fires. A reboot takes less time.
-pub(crate) const SILENT_ALERT_AFTER_US: i64 = 600 * 1_000_000;
+const SILENT_ALERT_AFTER_US: i64 = 600 * 1_000_000;
 /// How long a prober must be absent before its record is deleted. This keeps the records of
 /// short-lived probers from piling up. A record stays longer if some of the prober's slots are not
 /// accounted for yet.

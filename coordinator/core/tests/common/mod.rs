@@ -214,6 +214,11 @@ impl World {
         names
     }
 
+    /// The annotations that a notification about `episode` would have now.
+    pub fn texts(&self, episode: &EpisodeRecord) -> BTreeMap<String, String> {
+        probity_core::alerting::words::of(&self.state, episode).annotations
+    }
+
     pub fn verdict(&self, check: &str) -> Verdict {
         self.state.checks.get(check).expect("a check").verdict()
     }

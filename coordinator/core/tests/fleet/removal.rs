@@ -30,7 +30,8 @@ fn prober_silent_for_10_minutes_raises_one_alert() {
     assert_eq!(silent_alerts(&world), [("p2".to_owned(), true)]);
     let episode = world.state.episodes.iter().next().expect("one");
     assert_eq!(episode.labels["alertname"], "ProbityProberSilent");
-    assert!(episode.summary.contains("prober p2 has been silent for 10m"), "{}", episode.summary);
+    let summary = probity_core::alerting::words::summary_at_firing(episode);
+    assert!(summary.contains("prober p2 has been silent for 10 min"), "{summary}");
     world.pass(HOUR);
     assert_eq!(silent_alerts(&world).len(), 1, "one episode per silence");
     world.join("p2", "c");

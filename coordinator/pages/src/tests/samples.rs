@@ -151,6 +151,7 @@ pub(super) fn slo(name: &str, probe: &str) -> Value {
     json!({"metadata": metadata(name), "status": {
         "probe": probe, "targetPpm": 999_000, "windowSeconds": 2_592_000.0,
         "budget": {"leftPpm": 310_000, "leftSeconds": 800.0, "totalSeconds": 2_592.0},
+        "budgetGoneAt": "2026-12-23T06:55:00Z",
         "window": {"good": 900, "bad": 3, "excluded": 4, "planned": 907},
         "rules": [{
             "name": "page-1h", "severity": "page", "state": "firing", "since": BEGAN,

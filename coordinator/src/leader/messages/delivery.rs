@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use probity_core::alerting::words::Words;
 use probity_proto::severity;
 use probity_proto::text::printable_lines;
 use probity_proto::v1::receiver_spec::Receiver;
@@ -23,6 +24,7 @@ const LATE_US: i64 = 300 * 1_000_000;
 pub(in crate::leader) struct Delivery {
     pub(in crate::leader) row: OutboxRecord,
     pub(in crate::leader) episode: EpisodeRecord,
+    pub(in crate::leader) words: Words,
     pub(in crate::leader) receiver: Receiver,
     pub(in crate::leader) template: MessageTemplate,
     pub(in crate::leader) cluster: String,
@@ -126,8 +128,8 @@ impl Texts {
     /// replace the default texts. If a template fails, the default text is used with a note,
     /// because a broken template must not lose an alert.
     pub(super) fn of(delivery: &Delivery, now_us: i64) -> Texts {
-        let episode = &delivery.episode;
-        let annotations: BTreeMap<String, String> = episode
+        let annotations: BTreeMap<String, String> = delivery
+            .words
             .annotations
             .iter()
             .map(|(name, text)| (name.clone(), printable_lines(text)))
@@ -138,13 +140,7 @@ impl Texts {
             summary if summary.trim().is_empty() => delivery.subject(),
             summary => summary,
         };
-        let heading = match (title.strip_prefix("resolved after"), delivery.event()) {
-            (Some(rest), _) => format!("RESOLVED after{rest}"),
-            (None, Event::Resolved) => format!("RESOLVED: {title}"),
-            (None, Event::Firing | Event::Acknowledged | Event::Unacknowledged) => {
-                format!("FIRING: {title}")
-            }
-        };
+        let heading = printable_lines(&delivery.words.heading);
         let next_step = annotation("next_step");
         let next_step = match next_step.as_str() {
             "" => next_step,

@@ -12,18 +12,20 @@ fn delivery(receiver: Receiver, annotations: &[(&str, &str)]) -> Delivery {
     let text = |pairs: &[(&str, &str)]| -> BTreeMap<String, String> {
         pairs.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect()
     };
+    let episode = EpisodeRecord {
+        id: "shop/web/page#3".to_owned(),
+        slo: "web".to_owned(),
+        rule: "page".to_owned(),
+        namespace: "shop".to_owned(),
+        labels: text(&[("severity", "page"), ("slo", "web")]),
+        annotations: text(annotations),
+        fired_at_us: 1_780_000_000_000_000,
+        ..EpisodeRecord::default()
+    };
     Delivery {
         row: OutboxRecord { receiver: "team".to_owned(), ..OutboxRecord::default() },
-        episode: EpisodeRecord {
-            id: "shop/web/page#3".to_owned(),
-            slo: "web".to_owned(),
-            rule: "page".to_owned(),
-            namespace: "shop".to_owned(),
-            labels: text(&[("severity", "page"), ("slo", "web")]),
-            annotations: text(annotations),
-            fired_at_us: 1_780_000_000_000_000,
-            ..EpisodeRecord::default()
-        },
+        words: probity_core::alerting::words::of(&probity_core::State::new(), &episode),
+        episode,
         receiver,
         template: MessageTemplate::default(),
         cluster: "c".to_owned(),

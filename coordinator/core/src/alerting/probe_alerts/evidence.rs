@@ -37,7 +37,7 @@ pub(super) enum Evidence {
 }
 
 /// The alert rules of a check's probe.
-pub(super) fn rules_of<'a>(state: &'a State, check: &str) -> &'a [ProbeAlert] {
+pub(crate) fn rules_of<'a>(state: &'a State, check: &str) -> &'a [ProbeAlert] {
     let probe = CheckName::parse(check).and_then(|name| {
         state.resources.get(&resource_key(ResourceKind::Probe.name(), name.namespace, name.probe))
     });
@@ -80,7 +80,7 @@ fn failing_since_us(state: &State, check: &str) -> i64 {
 }
 
 /// The probers that say that a check is down.
-pub(super) fn probers_down<'a>(
+pub(crate) fn probers_down<'a>(
     state: &'a State,
     check: &'a str,
 ) -> impl Iterator<Item = (&'a AssignmentRecord, &'a VoterRecord)> {
@@ -102,7 +102,7 @@ pub(super) fn certificate(state: &State, check: &str, within_us: u64) -> Evidenc
     }
 }
 
-pub(super) fn certificate_expires_us(state: &State, check: &str) -> Option<i64> {
+pub(crate) fn certificate_expires_us(state: &State, check: &str) -> Option<i64> {
     let record = state.check_alerts.get(check)?;
     let open = assign::of_check(state, check).filter(|a| a.until_us == 0);
     let seen = open.filter_map(|a| record.certificates.get(&a.prober)).min()?;
@@ -111,12 +111,12 @@ pub(super) fn certificate_expires_us(state: &State, check: &str) -> Option<i64> 
 
 /// The number of good runs in the window of a `slowerThan` rule, and how many of them were slow.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct Counted {
-    pub(super) slow: u64,
-    pub(super) all: u64,
+pub(crate) struct Counted {
+    pub(crate) slow: u64,
+    pub(crate) all: u64,
 }
 
-pub(super) fn count_slow(state: &State, check: &str, slow: &SlowerThan) -> Counted {
+pub(crate) fn count_slow(state: &State, check: &str, slow: &SlowerThan) -> Counted {
     let runs = state.check_alerts.get(check).and_then(|record| runs_of(record, slow));
     let Some(series) = runs.and_then(|runs| runs.series.as_ref()) else {
         return Counted { slow: 0, all: 0 };
@@ -124,19 +124,6 @@ pub(super) fn count_slow(state: &State, check: &str, slow: &SlowerThan) -> Count
     let newest = state.now().max(0) as u64 / series.width_us.max(1);
     let sum = ledger::sum(series, (newest + 1).saturating_sub(BUCKETS), newest);
     Counted { slow: sum.bad, all: sum.good + sum.bad }
-}
-
-/// Returns when the target became slow. In the rule's window, finds the oldest bucket that has more
-/// slow runs than the rule allows, and returns the start of that bucket.
-pub(super) fn slow_since_us(state: &State, check: &str, slow: &SlowerThan) -> Option<i64> {
-    let series = runs_of(state.check_alerts.get(check)?, slow)?.series.as_ref()?;
-    let newest = state.now().max(0) as u64 / series.width_us.max(1);
-    let allowed_milli = 100_000u64.saturating_sub(u64::from(slow.percentile_milli));
-    let first = ((newest + 1).saturating_sub(BUCKETS)..=newest).find(|bucket| {
-        let sum = ledger::sum(series, *bucket, *bucket);
-        sum.bad.saturating_mul(100_000) > (sum.good + sum.bad).saturating_mul(allowed_milli)
-    })?;
-    Some((first * series.width_us) as i64)
 }
 
 /// Evaluates a `slowerThan` rule. The rule allows a share of recent runs to be slow, for example 5
@@ -168,7 +155,7 @@ pub(super) fn bucket_width_us(slow: &SlowerThan) -> u64 {
 
 /// Finds the stored counts for a `slowerThan` rule: how many good runs were slow, and how many were
 /// not.
-pub(super) fn runs_of<'a>(
+pub(crate) fn runs_of<'a>(
     record: &'a CheckAlertsRecord,
     slow: &SlowerThan,
 ) -> Option<&'a SlowRuns> {

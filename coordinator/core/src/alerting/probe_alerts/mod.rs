@@ -8,8 +8,7 @@
 //! slow runs, and when a time limit is reached. So a probe without such events costs nothing. The
 //! rules are in `rules.rs`, and `evidence.rs` evaluates their conditions.
 
-mod description;
-mod evidence;
+pub(super) mod evidence;
 mod rules;
 
 use probity_proto::ResourceKind;
@@ -19,7 +18,7 @@ use probity_proto::v1::resource::Spec;
 use probity_proto::v1::*;
 
 use crate::checks::assign::{self, SlotSpan};
-use crate::slo::ledger;
+use crate::slo::{bad_runs, ledger};
 use crate::state::facts::Fact;
 use crate::state::{State, resource_key};
 
@@ -70,7 +69,11 @@ fn slow_runs(condition: &Condition, old: &CheckAlertsRecord) -> Option<SlowRuns>
     let width_us = bucket_width_us(slow);
     let known = runs_of(old, slow).cloned();
     let empty = BucketSeries { width_us, keep: BUCKETS as u32, buckets: Vec::new() };
-    Some(known.unwrap_or(SlowRuns { limit_us: slow.limit_us, series: Some(empty) }))
+    Some(known.unwrap_or(SlowRuns {
+        limit_us: slow.limit_us,
+        series: Some(empty),
+        outages: Vec::new(),
+    }))
 }
 
 /// Resolves the alerts of a check, and removes the data behind them.
@@ -98,8 +101,24 @@ fn update(state: &mut State, check: &str, change: impl FnOnce(&mut CheckAlertsRe
 }
 
 /// Counts the good runs in `span` for the `slowerThan` alert rules of their check. Each rule has a
-/// duration limit, and keeps two counts: slow runs and fast runs.
+/// duration limit, and keeps two counts: slow runs and fast runs. The outages of firing alerts
+/// follow all runs.
 pub(crate) fn on_slots(state: &mut State, span: &SlotSpan<'_>) {
+    let check = &span.assignment.check;
+    let Some(record) = state.check_alerts.get(check) else { return };
+    let counts_slow = !record.slow_runs.is_empty();
+    // No alert about failures fires while a check is up.
+    if counts_slow || state.checks.get(check).is_some_and(|c| c.verdict() != Verdict::Up) {
+        rules::follow_outages(state, span);
+    }
+    if counts_slow && span.reason.class() == Class::Good {
+        update(state, check, |record| {
+            for runs in &mut record.slow_runs {
+                let class = ledger::class_for(span, runs.limit_us);
+                bad_runs::count_in_list(&mut runs.outages, span, class);
+            }
+        });
+    }
     change_counts(state, span, |count, slots| *count += slots);
 }
 

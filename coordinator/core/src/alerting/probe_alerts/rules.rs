@@ -8,22 +8,28 @@ use std::collections::BTreeMap;
 use probity_proto::ResourceKind;
 use probity_proto::check::CheckName;
 use probity_proto::key;
+use probity_proto::reason::Class;
 use probity_proto::v1::probe_alert::Condition;
 use probity_proto::v1::resource::Spec;
 use probity_proto::v1::*;
 
-use super::description;
 use super::evidence::{self, Evidence, Subject, rules_of};
 use crate::Record;
-use crate::alerting::{AlertSource, episodes};
-use crate::slo::ledger::NEVER;
+use crate::alerting::evidence as found;
+use crate::alerting::{AlertSource, HasSource, episodes};
+use crate::checks::assign::SlotSpan;
+use crate::slo::bad_runs;
+use crate::slo::ledger::{self, NEVER};
 use crate::state::{State, events, resource_key};
-use crate::table::{Key, path_key};
+use crate::table::{Key, pair_key, path_key};
 
-/// Returns a text that names the check's probe and target as the source of an alert. An alert
-/// record keeps its source in the field `slo`, even if the source is not an SLO.
+/// Returns a text that names the check's probe and target as the source of an alert.
 fn source_of(name: &CheckName<'_>) -> String {
-    AlertSource::Probe { probe: name.probe, target: name.target }.to_string()
+    typed_source(name).to_string()
+}
+
+fn typed_source<'a>(name: &CheckName<'a>) -> AlertSource<'a> {
+    AlertSource::Probe { probe: name.probe, target: name.target }
 }
 
 /// Evaluates all alert rules of a check. Returns when the next evaluation is due if no new data
@@ -67,6 +73,7 @@ fn evaluate_rule(state: &mut State, subject: &Subject<'_>, rule: &ProbeAlert) ->
         let alert = AlertRecord {
             namespace: subject.name.namespace.to_owned(),
             slo: subject.source.clone(),
+            source: Some(typed_source(&subject.name).record()),
             rule: rule.name.clone(),
             severity_text: rule.severity.clone(),
             state: next as i32,
@@ -94,14 +101,39 @@ pub(super) fn has_alert(state: &State, check: &str) -> bool {
     state.alerts.prefix(&prefix).next().is_some()
 }
 
+/// Counts the runs of `span` in the outages of the check's firing alerts.
+pub(super) fn follow_outages(state: &mut State, span: &SlotSpan<'_>) {
+    let a = span.assignment;
+    let Some(name) = CheckName::parse(&a.check) else { return };
+    let voter = state.voters.get(&pair_key(&a.check, &a.prober));
+    let failing_since_us = voter.map_or(0, |voter| voter.failing_since_us);
+    let source = source_of(&name);
+    let counted = |rule: &ProbeAlert| {
+        let alert = state.alerts.get(&path_key([name.namespace, &source, &rule.name]))?;
+        let start_us = state.episodes.get(&alert.episode)?.outage?.first_us;
+        let class = match rule.condition.as_ref()? {
+            // This prober failed before the outage, so its own path to the target is broken.
+            Condition::DownForUs(_) if failing_since_us != 0 && failing_since_us < start_us => None,
+            Condition::DownForUs(_) => Some(span.reason.class()),
+            Condition::SlowerThan(slow) if span.reason.class() == Class::Good => {
+                Some(ledger::class_for(span, slow.limit_us))
+            }
+            Condition::SlowerThan(_) | Condition::CertificateExpiresWithinUs(_) => None,
+        };
+        Some((alert.episode.clone(), class?))
+    };
+    let episodes: Vec<_> = rules_of(state, &a.check).iter().filter_map(counted).collect();
+    for (id, class) in episodes {
+        bad_runs::count_in_episode(state, &id, span, class);
+    }
+}
+
 fn fire(state: &mut State, subject: &Subject<'_>, condition: &Condition, mut alert: AlertRecord) {
-    let text =
-        description::describe(state, subject, &alert.rule, condition, alert.failing_since_us);
+    let found = found::of_probe_alert(state, &alert, subject.check, condition);
     let name = &subject.name;
-    let message = format!("{} fires: {}", alert.rule, text.summary);
     let labels = labels_of(name.probe, name.target, &alert.rule, condition);
-    alert.episode = episodes::open(state, &alert, labels, BTreeMap::new(), text);
-    events::record(state, "alert", name.namespace, &format!("Probe/{}", name.probe), message);
+    alert.episode = episodes::open(state, &alert, labels, BTreeMap::new(), found);
+    episodes::record_firing(state, &alert.episode);
     state.alerts.put(alert);
 }
 
@@ -112,7 +144,7 @@ fn end(state: &mut State, key: &Key) {
         return;
     }
     episodes::resolve(state, &alert.episode);
-    if let AlertSource::Probe { probe, .. } = AlertSource::parse(&alert.slo) {
+    if let AlertSource::Probe { probe, .. } = alert.source() {
         let (subject, message) = (format!("Probe/{probe}"), format!("{} resolved", alert.rule));
         events::record(state, "alert", &alert.namespace, &subject, message);
     }

@@ -1,7 +1,6 @@
 //! Alerts of SLOs. This file schedules the evaluation of the rules, and follows changes of SLOs and
 //! their policies. The rules are in `rules.rs`.
 
-pub(super) mod description;
 mod rules;
 
 use std::collections::BTreeSet;

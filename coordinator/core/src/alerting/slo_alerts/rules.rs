@@ -18,10 +18,11 @@
 use std::collections::BTreeMap;
 
 use probity_proto::key;
+use probity_proto::v1::alert_evidence::{NoData, Problem};
 use probity_proto::v1::*;
 
-use super::description::{SloRules, describe};
-use crate::alerting::{AlertText, episodes};
+use crate::alerting::evidence::{self, Found};
+use crate::alerting::{AlertSource, episodes};
 use crate::checks::{self, assign};
 use crate::slo::{burn, find, ledger, policy};
 use crate::state::{State, events};
@@ -37,6 +38,15 @@ const OVERDUE_US: i64 = 30 * 1_000_000;
 /// evaluations notice when probers stop reporting. All such SLOs are evaluated at the same moments,
 /// so one command in the Raft log serves them all.
 const QUIET_US: i64 = 10 * 1_000_000;
+
+/// An SLO together with its alert rules, which are in `policy`.
+struct SloRules {
+    namespace: String,
+    name: String,
+    service: String,
+    spec: SloSpec,
+    policy: BurnRatePolicySpec,
+}
 
 /// Evaluates the rules of the SLO with this ledger key, and schedules the next evaluation.
 pub(crate) fn evaluate_slo(state: &mut State, key: &str) {
@@ -157,12 +167,8 @@ fn evaluate_no_data(state: &mut State, slo: &SloRules, missing_ppm: u32) {
         (false, true) => AlertState::Pending,
         (false, false) => AlertState::Inactive,
     };
-    let text = |_: &State| {
-        let share = missing_ppm / 10_000;
-        let summary = format!("{share}% of the probers report nothing for {}", slo.spec.probe);
-        AlertText { summary, ..AlertText::default() }
-    };
-    set_state(state, slo, alert, next, text);
+    let problem = || Problem::NoData(NoData { probe: slo.spec.probe.clone(), missing_ppm });
+    set_state(state, slo, alert, next, |_, _| Found::from(problem()));
 }
 
 fn evaluate_burn_rate(state: &mut State, slo: &SloRules, rule: &BurnRateRule, data_missing: bool) {
@@ -211,7 +217,9 @@ fn evaluate_burn_rate(state: &mut State, slo: &SloRules, rule: &BurnRateRule, da
     if is_known && has_cooled {
         end_episode(state, slo, &mut alert);
     }
-    set_state(state, slo, alert, next, |state| describe(state, slo, rule, &short));
+    set_state(state, slo, alert, next, |state, alert| {
+        evidence::of_burn(state, alert, &slo.spec, rule.short_us, short.bad)
+    });
 }
 
 /// Whether an alert has enough evidence to fire: enough bad runs in total, and enough probers that
@@ -229,6 +237,7 @@ fn alert_of(state: &State, slo: &SloRules, rule: &str, severity: &str) -> AlertR
     let mut alert = known.unwrap_or_else(|| AlertRecord {
         namespace: slo.namespace.clone(),
         slo: slo.name.clone(),
+        source: Some(AlertSource::Slo(&slo.name).record()),
         rule: rule.to_owned(),
         since_us: state.now(),
         ..AlertRecord::default()
@@ -237,14 +246,14 @@ fn alert_of(state: &State, slo: &SloRules, rule: &str, severity: &str) -> AlertR
     alert
 }
 
-/// Stores an alert in its next state, and opens or ends its episode. `text` describes an alert that
-/// starts to fire.
+/// Stores an alert in its next state, and opens or ends its episode. `gather` finds the evidence
+/// for an alert that starts to fire.
 fn set_state(
     state: &mut State,
     slo: &SloRules,
     mut alert: AlertRecord,
     next: AlertState,
-    text: impl FnOnce(&State) -> AlertText,
+    gather: impl FnOnce(&State, &AlertRecord) -> Found,
 ) {
     if alert.state() != next {
         alert.state = next as i32;
@@ -256,10 +265,11 @@ fn set_state(
                 record_event(state, slo, format!("{} fires again", alert.rule));
             }
             AlertState::Firing => {
-                let text = text(state);
-                let message = format!("{} fires: {}", alert.rule, text.summary);
-                alert.episode = open_episode(state, slo, &alert, text);
-                record_event(state, slo, message);
+                let found = gather(state, &alert);
+                let labels = labels_of(&slo.policy, &slo.service, &slo.name, &alert.rule);
+                let annotations = slo.policy.annotations.clone();
+                alert.episode = episodes::open(state, &alert, labels, annotations, found);
+                episodes::record_firing(state, &alert.episode);
             }
             AlertState::CoolingDown => {
                 episodes::cool_down(state, &alert.episode);
@@ -304,11 +314,6 @@ pub(crate) fn labels_of(
     let own = [("alertname", alert_name), ("service", service), ("slo", slo), ("rule", rule)];
     labels.extend(own.map(|(k, v)| (k.to_owned(), v.to_owned())));
     labels
-}
-
-fn open_episode(state: &mut State, slo: &SloRules, alert: &AlertRecord, text: AlertText) -> String {
-    let labels = labels_of(&slo.policy, &slo.service, &alert.slo, &alert.rule);
-    episodes::open(state, alert, labels, slo.policy.annotations.clone(), text)
 }
 
 /// Resolves and removes an SLO's alerts if their rules no longer exist. If the SLO itself was

@@ -15,9 +15,9 @@ use probity_proto::v1::command::Op;
 use probity_proto::v1::*;
 use prost::Message as _;
 
-use crate::gameday;
 use crate::refusal::refused;
 use crate::state::{State, audit};
+use crate::{alerting, gameday};
 
 /// The newest command version that this build understands. A cluster can use a version only if
 /// every member understands it.
@@ -80,6 +80,7 @@ pub(crate) fn set_version(
 pub(crate) fn migrate(state: &mut State, version: u32) {
     if !state.has_version_2() {
         date_old_deliveries(state);
+        alerting::migration::type_alerts(state);
     }
     let members = state.members.iter().map(|m| m.id).collect();
     let meta = state.meta_mut();

@@ -1,0 +1,206 @@
+//! The outage behind an alert: when it began, how long it lasted, and whether it goes on.
+//!
+//! Every surface takes these from [`of`], so they all agree. Start and length come from the first
+//! and the last bad run, never from the clock or from the time at which the alert fired or resolved.
+
+use probity_proto::bugs::{self, Bug};
+use probity_proto::check::CheckName;
+use probity_proto::v1::probe_alert::Condition;
+use probity_proto::v1::*;
+
+use super::probe_alerts::evidence::{probers_down, rules_of};
+use super::{AlertSource, HasSource};
+use crate::checks::{self, verdict};
+use crate::slo::{self, bad_runs};
+use crate::state::State;
+use crate::table::pair_prefix;
+
+/// What the newest runs say about an outage.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Status {
+    /// Runs fail now.
+    Failing,
+    /// The runs are good again, but the alert has not resolved yet.
+    Recovered {
+        /// The first good run after the last bad one.
+        since_us: i64,
+    },
+    /// Too few runs are reported to tell (rule R15).
+    Unknown,
+    /// The alert has resolved.
+    Ended,
+}
+
+/// A period in which runs failed.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Outage {
+    /// The first bad run.
+    pub start_us: i64,
+    /// The last bad run.
+    pub last_bad_us: i64,
+    /// The first good run after the last bad one, but at most one interval after it. While the
+    /// outage goes on or its state is unknown: the last bad run.
+    pub end_us: i64,
+    /// The number of bad runs. 0: an older release did not count them.
+    pub bad_runs: u64,
+    /// What the newest runs say.
+    pub status: Status,
+}
+
+impl Outage {
+    /// How long the outage is known to have lasted.
+    pub fn length_us(&self) -> u64 {
+        (self.end_us - self.start_us).max(0) as u64
+    }
+
+    /// Returns the outage that covers both. The two may count the same runs, so the larger number
+    /// of bad runs is kept.
+    #[must_use]
+    pub fn join(self, other: Outage) -> Outage {
+        let urgency = |status: &Status| match *status {
+            Status::Ended => (0, 0),
+            Status::Recovered { since_us } => (1, since_us),
+            Status::Unknown => (2, 0),
+            Status::Failing => (3, 0),
+        };
+        Outage {
+            start_us: self.start_us.min(other.start_us),
+            last_bad_us: self.last_bad_us.max(other.last_bad_us),
+            end_us: self.end_us.max(other.end_us),
+            bad_runs: self.bad_runs.max(other.bad_runs),
+            status: std::cmp::max_by_key(self.status, other.status, urgency),
+        }
+    }
+}
+
+/// Returns the outage of an episode. Returns `None` if the alert is not about bad or slow runs.
+pub fn of(state: &State, episode: &EpisodeRecord) -> Option<Outage> {
+    let runs = episode.outage.or_else(|| reconstruct(state, episode))?;
+    let status = match episode.resolved_at_us {
+        0 => status(state, episode, &runs),
+        _ => Status::Ended,
+    };
+    let end_us = match status {
+        Status::Failing | Status::Unknown if bugs::is_active(Bug::OutageFollowsClock) => {
+            state.now()
+        }
+        Status::Recovered { .. } | Status::Ended if runs.good_after > 0 => {
+            runs.first_good_us.min(runs.last_us + runs.interval_us as i64)
+        }
+        Status::Failing | Status::Unknown | Status::Recovered { .. } | Status::Ended => {
+            runs.last_us
+        }
+    };
+    let (start_us, last_bad_us) = (runs.first_us, runs.last_us);
+    Some(Outage { start_us, last_bad_us, end_us, bad_runs: runs.bad, status })
+}
+
+fn status(state: &State, episode: &EpisodeRecord, runs: &BadRuns) -> Status {
+    let checks = checks_of(state, &episode.namespace, episode.source());
+    let with = |verdict: Verdict| checks.iter().filter(|c| c.verdict() == verdict).count();
+    let timeout_us = checks.first().and_then(|c| c.spec.as_ref()).map_or(0, |s| s.timeout_us);
+    let unknown = with(Verdict::Unknown);
+    if unknown == checks.len() || bad_runs::is_stale(runs, timeout_us, state.now()) {
+        return Status::Unknown;
+    }
+    if !bad_runs::is_over(runs) || with(Verdict::Down) > 0 {
+        return Status::Failing;
+    }
+    // The good runs may all come from other targets than the one that failed.
+    if unknown > 0 {
+        return Status::Unknown;
+    }
+    if bugs::is_active(Bug::FailingWhileFiring) {
+        return Status::Failing;
+    }
+    Status::Recovered { since_us: runs.first_good_us }
+}
+
+/// Returns the checks whose runs the alerts of `source` are about.
+pub(super) fn checks_of<'a>(
+    state: &'a State,
+    namespace: &str,
+    source: AlertSource<'_>,
+) -> Vec<&'a CheckRecord> {
+    match source {
+        AlertSource::Slo(name) => slo::find(state, namespace, name)
+            .map(|(_, spec)| checks::records_of_probe(state, namespace, &spec.probe).collect())
+            .unwrap_or_default(),
+        AlertSource::Probe { probe, target } => {
+            let check = CheckName { namespace, probe, target }.to_string();
+            state.checks.get(&check).into_iter().collect()
+        }
+        AlertSource::Prober(_) | AlertSource::Member(_) | AlertSource::Targets(_) => Vec::new(),
+    }
+}
+
+/// Returns the first bad run of a check that is down.
+pub fn of_check(state: &State, check: &str) -> Option<i64> {
+    of_down_check(state, check, None).map(|runs| runs.first_us)
+}
+
+/// Returns the bad runs of a check that is down. `known_us` is a time at which a quorum of probers
+/// is known to have failed already.
+///
+/// A prober that began to fail over an interval before the quorum has a problem of its own, and
+/// does not date the outage.
+pub(super) fn of_down_check(state: &State, check: &str, known_us: Option<i64>) -> Option<BadRuns> {
+    let record = state.checks.get(check).filter(|c| c.verdict() == Verdict::Down)?;
+    let interval_us = record.interval_us as i64;
+    let streak = |voter: &VoterRecord| match voter.failing_since_us {
+        0 => voter.last_bad_at_us - i64::from(voter.bad_streak.saturating_sub(1)) * interval_us,
+        since_us => since_us,
+    };
+    let mut starts: Vec<i64> = probers_down(state, check).map(|(_, v)| streak(v)).collect();
+    starts.sort_unstable();
+    let quorum = verdict::rule(state, check).quorum as usize;
+    let quorum_us = *starts.get(quorum - 1).or(starts.last())?;
+    let first_us = known_us.map_or(quorum_us, |known_us| known_us.min(quorum_us));
+    let mut runs = BadRuns { first_us, interval_us: record.interval_us, ..BadRuns::default() };
+    let is_trusted = |v: &&VoterRecord| state.probers.get(&v.prober).is_some_and(|p| !p.sick);
+    for voter in state.voters.prefix(&pair_prefix(check)).filter(is_trusted) {
+        runs.last_us = runs.last_us.max(voter.last_bad_at_us);
+        if voter.bad_streak > 0 && streak(voter) > first_us - interval_us {
+            runs.first_us = runs.first_us.min(streak(voter));
+            runs.bad += u64::from(voter.bad_streak);
+        }
+    }
+    Some(runs)
+}
+
+/// Estimates the bad runs of an episode that an older release opened. That release stored only the
+/// start, and when the problem seemed to be over.
+pub(super) fn reconstruct(state: &State, episode: &EpisodeRecord) -> Option<BadRuns> {
+    let first_us = Some(episode.began_at_us).filter(|at| *at != 0)?;
+    let over_us = [episode.cooling_since_us, episode.resolved_at_us, state.now()];
+    let last_us = over_us.into_iter().find(|at| *at != 0)?.max(first_us);
+    let mut runs = BadRuns { first_us, last_us, ..BadRuns::default() };
+    if episode.resolved_at_us != 0 {
+        return Some(runs);
+    }
+    let checks = checks_of(state, &episode.namespace, episode.source());
+    runs.interval_us = checks.first().map_or(0, |check| check.interval_us);
+    // The votes know the last bad run, but not the last slow one.
+    let counts_slow = match episode.source() {
+        AlertSource::Slo(name) => {
+            slo::find(state, &episode.namespace, name).is_some_and(|(_, s)| s.max_duration_us > 0)
+        }
+        AlertSource::Probe { .. } => {
+            let rules = checks.first().map_or(&[][..], |check| rules_of(state, &check.check));
+            let mut named = rules.iter().filter(|rule| rule.name == episode.rule);
+            named.any(|rule| matches!(rule.condition, Some(Condition::SlowerThan(_))))
+        }
+        AlertSource::Prober(_) | AlertSource::Member(_) | AlertSource::Targets(_) => false,
+    };
+    let voters = || checks.iter().flat_map(|c| state.voters.prefix(&pair_prefix(&c.check)));
+    let last_bad_us = voters().map(|voter| voter.last_bad_at_us).max();
+    if let Some(last_us) = last_bad_us.filter(|at| *at >= first_us && !counts_slow) {
+        runs.last_us = last_us;
+        for voter in voters().filter(|v| v.good_streak > 0 && v.last_at_us > last_us) {
+            runs.good_after += u64::from(voter.good_streak);
+            runs.newest_good_us = runs.newest_good_us.max(voter.last_at_us);
+            runs.first_good_us = runs.newest_good_us.min(last_us + runs.interval_us as i64);
+        }
+    }
+    Some(runs)
+}

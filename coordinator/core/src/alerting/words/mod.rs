@@ -1,0 +1,249 @@
+//! Makes the words about an alert, when a page, a notification or a terminal needs them.
+//!
+//! The state holds only facts, so rewording changes no state hash, and no sentence can go stale. A
+//! sentence in the present tense is made from present data (rule R15). The order is always the same:
+//! what is broken for users, since when, how bad, who sees it, why, what else happened, and what to
+//! do. The annotations of a policy take precedence over these words.
+
+mod context;
+mod fact;
+mod problem;
+
+use std::collections::BTreeMap;
+
+use probity_proto::times::{duration, moment};
+use probity_proto::v1::*;
+
+use super::outage::{self, Outage, Status};
+use super::{HasSource, evidence};
+use crate::state::State;
+pub use fact::{Fact, FactKind};
+
+/// The annotation with the title of an alert.
+pub const SUMMARY: &str = "summary";
+const DESCRIPTION: &str = "description";
+const NEXT_STEP: &str = "next_step";
+/// The annotation with the address of the runbook.
+const RUNBOOK: &str = "runbook_url";
+
+/// Everything that is said about an alert.
+#[derive(Debug, Clone, Default, PartialEq)]
+pub struct Words {
+    /// The state of things without numbers: `checkout is failing`, `checkout has recovered`.
+    pub headline: String,
+    /// The title: the headline, how bad it is, and why.
+    pub summary: String,
+    /// The problem and its cause, for a timeline: `web was down (status 503)`.
+    pub label: String,
+    /// The title with `FIRING` or `RESOLVED` in front.
+    pub heading: String,
+    /// The lines of the description.
+    pub facts: Vec<Fact>,
+    /// How to undo the change that most likely caused the problem.
+    pub rollback: Option<String>,
+    /// What to do otherwise. Empty if nothing is left to do.
+    pub next_step: String,
+    /// The outage that the words describe.
+    pub outage: Option<Outage>,
+    /// What the probers saw: now if the runs fail, otherwise when the alert fired.
+    pub observed: Option<Observed>,
+    /// The policy's annotations, with `summary`, `description` and `next_step` added.
+    pub annotations: BTreeMap<String, String>,
+}
+
+/// Returns the words about an episode as it is now. The episode does not have to be in the state.
+pub fn of(state: &State, episode: &EpisodeRecord) -> Words {
+    let outage = outage::of(state, episode);
+    let is_resolved = episode.resolved_at_us != 0;
+    let mut own = episode.annotations.clone();
+    own.retain(|name, _| !episode.written_for_older.contains(name));
+    let mut words = match &episode.evidence {
+        Some(evidence) => from_evidence(state, episode, evidence, outage, &own),
+        None => from_stored_texts(episode, &mut own),
+    };
+    if let Some(text) = own.get(DESCRIPTION) {
+        words.facts = vec![FactKind::Text.with(text.clone())];
+    }
+    if let Some(summary) = own.get(SUMMARY) {
+        words.headline.clone_from(summary);
+        words.summary.clone_from(summary);
+        words.label.clone_from(summary);
+    }
+    if let Some(next_step) = own.get(NEXT_STEP) {
+        (words.next_step, words.rollback) = (next_step.clone(), None);
+    }
+    if let Some(outage) = outage {
+        say_status(&mut words, episode, &outage, state.now());
+    }
+    if words.summary.trim().is_empty() {
+        words.summary = format!("{}/{}", episode.slo, episode.rule);
+        words.headline.clone_from(&words.summary);
+    }
+    words.heading = format!("FIRING: {}", words.summary);
+    if is_resolved {
+        own.remove(NEXT_STEP);
+        say_resolved(&mut words, episode, outage, own.contains_key(SUMMARY));
+    }
+    words.facts.retain(|fact| !fact.text.is_empty());
+    words.facts.sort_by_key(|fact| fact.kind);
+    words.outage = outage;
+    words.annotations = annotations(&words, own);
+    words
+}
+
+/// Returns the title that an episode had when it fired.
+pub fn summary_at_firing(episode: &EpisodeRecord) -> String {
+    let Some(evidence) = &episode.evidence else { return episode.summary.clone() };
+    let parts = problem::describe(episode, evidence, None);
+    parts.summary(&parts.present)
+}
+
+/// Returns the message of an event. If an alert fired, this includes its title, for as long as its
+/// episode is kept.
+pub fn event_message(state: &State, event: &EventRecord) -> String {
+    match state.episodes.get(&event.episode) {
+        Some(episode) => format!("{}: {}", event.message, summary_at_firing(episode)),
+        None => event.message.clone(),
+    }
+}
+
+fn from_evidence(
+    state: &State,
+    episode: &EpisodeRecord,
+    stored: &AlertEvidence,
+    outage: Option<Outage>,
+    own: &BTreeMap<String, String>,
+) -> Words {
+    let is_present =
+        episode.resolved_at_us == 0 && outage.is_none_or(|o| o.status == Status::Failing);
+    let present = if is_present { evidence::present(state, episode) } else { None };
+    let evidence = present.as_ref().unwrap_or(stored);
+    let parts = problem::describe(episode, evidence, Some(state).filter(|_| is_present));
+    let start_us = outage.map_or(episode.fired_at_us, |outage| outage.start_us);
+    let around = evidence.context.as_ref();
+    let (mut facts, rollback) =
+        around.map(|c| context::describe(c, start_us, episode.fired_at_us)).unwrap_or_default();
+    if outage.is_some() {
+        let earlier = duration((episode.fired_at_us - start_us).max(0) as u64);
+        let since = format!("{}, {earlier} before this alert", moment(start_us, state.now()));
+        facts.push(FactKind::Since.with(since));
+    }
+    if is_present {
+        let how_bad = [parts.extent.as_str(), &parts.outlook];
+        let how_bad: Vec<&str> = how_bad.into_iter().filter(|part| !part.is_empty()).collect();
+        facts.push(FactKind::HowBad.with(how_bad.join("; ")));
+    }
+    if let Some(observed) = evidence.observed.as_ref().filter(|seen| seen.probers_bad > 0) {
+        facts.push(FactKind::SeenFrom.with(seen_from(observed)));
+        facts.push(FactKind::Target.with(observed.target.clone()));
+    }
+    facts.push(FactKind::Why.with(parts.why.clone()));
+    let headline = match (is_present, parts.past.is_empty()) {
+        (true, _) => parts.present.clone(),
+        (false, false) => parts.past.clone(),
+        (false, true) => format!("when it fired: {}", parts.present),
+    };
+    let runbook = own.get(RUNBOOK).filter(|_| !parts.next_step.is_empty());
+    Words {
+        summary: parts.summary(&headline),
+        label: parts.label(&headline),
+        headline,
+        facts,
+        rollback,
+        next_step: runbook.map_or(parts.next_step, |url| format!("follow {url}")),
+        observed: evidence.observed.clone(),
+        ..Words::default()
+    }
+}
+
+/// Begins the words about an episode that an older release opened. Its texts stay whole. A title
+/// that Probity wrote is quoted once it is out of date.
+fn from_stored_texts(episode: &EpisodeRecord, own: &mut BTreeMap<String, String>) -> Words {
+    if episode.summary.is_empty() {
+        return Words::default();
+    }
+    own.remove(SUMMARY);
+    let summary = match episode.resolved_at_us {
+        0 => episode.summary.clone(),
+        _ => format!("when it fired: {}", episode.summary),
+    };
+    Words {
+        headline: summary.clone(),
+        label: episode.summary.clone(),
+        summary,
+        facts: vec![FactKind::Text.with(own.remove(DESCRIPTION).unwrap_or_default())],
+        next_step: own.remove(NEXT_STEP).unwrap_or_default(),
+        ..Words::default()
+    }
+}
+
+/// Says how many of the assigned probers see the problem, and in which zones.
+fn seen_from(observed: &Observed) -> String {
+    let Observed { probers_bad, probers_assigned, zones, .. } = observed;
+    let place = if zones.is_empty() { String::new() } else { format!(", in {}", zones.join(", ")) };
+    format!("{probers_bad} of {probers_assigned} probers{place}")
+}
+
+/// Rewrites the words about an open episode whose runs are good again, or missing.
+fn say_status(words: &mut Words, episode: &EpisodeRecord, outage: &Outage, now: i64) {
+    let (subject, length) = (problem::subject(episode), duration(outage.length_us()));
+    let (headline, detail, consequence) = match outage.status {
+        Status::Failing | Status::Ended => return,
+        Status::Recovered { since_us } => {
+            (words.rollback, words.next_step) = (None, String::new());
+            let since = moment(since_us, now);
+            let detail = format!("good since {since}, after a problem of {length}");
+            let consequence = "the alert resolves when the bad runs have left its window";
+            (format!("{subject} has recovered"), detail, consequence)
+        }
+        Status::Unknown => {
+            let last = moment(outage.last_bad_us, now);
+            let detail = format!("runs are missing, and the last bad run was at {last}");
+            let consequence = "the alert stays until the probers report good runs";
+            (format!("the state of {subject} is unknown"), detail, consequence)
+        }
+    };
+    words.summary = format!("{headline}: {detail}");
+    words.headline = headline;
+    words.facts.push(FactKind::Now.with(format!("{detail}; {consequence}")));
+}
+
+/// Rewrites the words about an episode that has resolved.
+fn say_resolved(words: &mut Words, episode: &EpisodeRecord, outage: Option<Outage>, is_own: bool) {
+    (words.rollback, words.next_step) = (None, String::new());
+    words.facts.retain(|fact| fact.kind != FactKind::Meanwhile);
+    if is_own {
+        words.heading = format!("RESOLVED: {}", words.summary);
+        return;
+    }
+    let fired_us = (episode.resolved_at_us - episode.fired_at_us).max(0) as u64;
+    let lasted = duration(outage.map_or(fired_us, |outage| outage.length_us()));
+    let was = std::mem::take(&mut words.summary);
+    if outage.is_some() {
+        words.summary = format!("resolved after {lasted}: {was}");
+        words.heading = format!("RESOLVED after {lasted}: {was}");
+    } else {
+        words.headline = format!("{} of {} is over", episode.rule, episode.source().label().1);
+        words.summary = format!("{} after {lasted}; {was}", words.headline);
+        words.heading = format!("RESOLVED: {}", words.summary);
+    }
+}
+
+/// Adds the words to the policy's `own` annotations.
+fn annotations(words: &Words, mut own: BTreeMap<String, String>) -> BTreeMap<String, String> {
+    let lines: Vec<String> = words.facts.iter().map(Fact::to_string).collect();
+    // A rollback comes first, because it helps even before the cause is understood.
+    let next_step = match &words.rollback {
+        None => words.next_step.clone(),
+        Some(rollback) => format!(
+            "if the change is the cause, go back: `{rollback}`\nOtherwise {}",
+            words.next_step
+        ),
+    };
+    let texts =
+        [(SUMMARY, words.summary.clone()), (DESCRIPTION, lines.join("\n")), (NEXT_STEP, next_step)];
+    for (name, text) in texts.into_iter().filter(|(_, text)| !text.is_empty()) {
+        own.entry(name.to_owned()).or_insert(text);
+    }
+    own
+}

@@ -1,0 +1,206 @@
+//! Words for each kind of problem: what is broken, how badly, why, and what to do.
+
+use probity_proto::times::{duration, moment};
+use probity_proto::units;
+use probity_proto::v1::alert_evidence::{Burn, Problem, Slow, StateDiffers, TargetsHeld};
+use probity_proto::v1::*;
+
+use crate::alerting::{AlertSource, HasSource};
+use crate::slo;
+use crate::state::State;
+
+/// The parts from which the words about a problem are put together. Empty parts are left out.
+#[derive(Debug, Default)]
+pub(super) struct Parts {
+    /// What is broken for users: `checkout is failing`.
+    pub(super) present: String,
+    /// The same in the past tense. Empty if `present` is quoted instead.
+    pub(super) past: String,
+    /// How bad it is, in a few words: `62 % of runs in the last 5 min`.
+    pub(super) extent: String,
+    /// More about the extent, or its consequence.
+    pub(super) outlook: String,
+    /// The cause, as far as a prober can tell: `connect_refused`.
+    pub(super) why: String,
+    /// What the person who gets the alert should do.
+    pub(super) next_step: String,
+}
+
+impl Parts {
+    fn of_state(subject: &str, state: &str) -> Parts {
+        let (present, past) = (format!("{subject} is {state}"), format!("{subject} was {state}"));
+        Parts { present, past, ..Parts::default() }
+    }
+
+    /// Puts the extent and the cause behind `headline`.
+    pub(super) fn summary(&self, headline: &str) -> String {
+        match self.extent.is_empty() {
+            true => self.label(headline),
+            false => self.label(&format!("{headline}: {}", self.extent)),
+        }
+    }
+
+    /// Puts the cause behind `headline`.
+    pub(super) fn label(&self, headline: &str) -> String {
+        if self.why.is_empty() { headline.to_owned() } else { format!("{headline} ({})", self.why) }
+    }
+}
+
+/// The name of what an alert is about, as its users know it.
+pub(super) fn subject(episode: &EpisodeRecord) -> String {
+    let service = episode.labels.get("service").filter(|service| !service.is_empty());
+    match episode.source() {
+        AlertSource::Slo(name) => service.map_or(name, String::as_str).to_owned(),
+        AlertSource::Probe { probe, target: "" } => probe.to_owned(),
+        AlertSource::Probe { probe, target } => format!("{probe} ({target})"),
+        source => source.label().1.to_owned(),
+    }
+}
+
+/// Describes a problem. With a `state`, the parts are about its present. Without, they are about the
+/// moment at which the alert fired.
+pub(super) fn describe(
+    episode: &EpisodeRecord,
+    evidence: &AlertEvidence,
+    state: Option<&State>,
+) -> Parts {
+    let (namespace, name) = (&episode.namespace, episode.source().label().1);
+    let (subject, now) = (subject(episode), state.map_or(episode.fired_at_us, State::now));
+    let show_runs = format!("`probity describe probe {name} -n {namespace}` shows the runs");
+    let observed = evidence.observed.clone().unwrap_or_default();
+    let present = match &evidence.problem {
+        Some(Problem::Down(_)) => return down(episode, &subject, &observed, show_runs),
+        Some(Problem::Slow(counted)) => return slow(&subject, counted, show_runs),
+        Some(Problem::Certificate(c)) => return certificate(&subject, c.expires_at_us, now),
+        Some(Problem::Burn(b)) => return burn(episode, b, &observed, state),
+        Some(Problem::NoData(missing)) => {
+            let (share, probe) = (missing.missing_ppm / 10_000, &missing.probe);
+            format!("{share}% of the probers report nothing for {probe}")
+        }
+        Some(Problem::ProberSick(sick)) => {
+            format!("prober {name} is sick, its runs do not count: {}", sick.reason)
+        }
+        Some(Problem::ProberSilent(silent)) => prober_silent(name, now - silent.since_us, state),
+        Some(Problem::TargetsHeld(TargetsHeld { found, kept })) => format!(
+            "discovery found {found} targets for probe {name} instead of {kept}: the {kept} are \
+             kept until `probity targets accept {name} -n {namespace}`"
+        ),
+        Some(Problem::StateDiffers(difference)) => state_differs(name, difference),
+        // A newer release knows more kinds of problems.
+        None => format!("{} of {subject} fires", episode.rule),
+    };
+    Parts { present, ..Parts::default() }
+}
+
+/// Names the reasons of bad runs. A wrong HTTP status is named by its number.
+fn reasons(observed: &Observed) -> String {
+    let status = observed.run.as_ref().map_or(0, |run| run.http_status);
+    let name = |reason: Reason| match reason == Reason::StatusMismatch && status != 0 {
+        true => format!("status {status}"),
+        false => reason.label(),
+    };
+    observed.reasons().map(name).collect::<Vec<_>>().join(", ")
+}
+
+fn percent(part: u64, whole: u64) -> u64 {
+    (part * 100 / whole.max(1)).clamp(1, 100)
+}
+
+fn down(episode: &EpisodeRecord, subject: &str, observed: &Observed, next_step: String) -> Parts {
+    let failed = episode.outage.map_or(0, |outage| outage.bad);
+    let mut outlook = match observed.probers_bad == observed.probers_assigned {
+        true => format!("each run fails, {failed} so far"),
+        false => format!("{failed} runs have failed so far"),
+    };
+    if let Some(run) = observed.run.as_ref().filter(|run| !run.message.is_empty()) {
+        outlook += &format!("; {}", run.message);
+    }
+    Parts { outlook, why: reasons(observed), next_step, ..Parts::of_state(subject, "down") }
+}
+
+fn slow(subject: &str, counted: &Slow, next_step: String) -> Parts {
+    let rule = counted.rule.unwrap_or_default();
+    let (limit, window) = (duration(rule.limit_us), duration(rule.window_us));
+    let allowed = units::decimal(100_000u64.saturating_sub(rule.percentile_milli.into()), 1_000);
+    let share = percent(counted.slow, counted.runs);
+    Parts {
+        extent: format!("{share} % of the runs in the last {window} took longer than {limit}"),
+        outlook: format!("{} of {} runs; {allowed} % are allowed", counted.slow, counted.runs),
+        next_step,
+        ..Parts::of_state(subject, "slow")
+    }
+}
+
+fn certificate(subject: &str, expires_at_us: i64, now: i64) -> Parts {
+    let at = moment(expires_at_us, now);
+    let (state, outlook) = if expires_at_us > now {
+        let left = duration(expires_at_us.abs_diff(now));
+        (format!("expires in {left}"), format!("clients reject the connection after {at}"))
+    } else {
+        ("has expired".to_owned(), format!("clients have been rejecting it since {at}"))
+    };
+    let next_step = "renew the certificate, and let the server load it; this alert ends when the \
+                     probers see the new one"
+        .to_owned();
+    let present = format!("the certificate of {subject} {state}");
+    Parts { present, outlook, next_step, ..Parts::default() }
+}
+
+fn burn(episode: &EpisodeRecord, b: &Burn, observed: &Observed, state: Option<&State>) -> Parts {
+    let (problem, why) = match observed.reasons.is_empty() && b.max_duration_us > 0 {
+        true => ("slow", format!("took longer than {}", duration(b.max_duration_us))),
+        false => ("failing", reasons(observed)),
+    };
+    let (probe, namespace) = (&b.probe, &episode.namespace);
+    Parts {
+        extent: format!(
+            "{} % of runs in the last {}",
+            percent(b.bad, b.runs),
+            duration(b.period_us)
+        ),
+        outlook: state.and_then(|state| budget(state, episode)).unwrap_or_default(),
+        why,
+        next_step: format!("`probity describe probe {probe} -n {namespace}` shows the failed runs"),
+        ..Parts::of_state(&b.service, problem)
+    }
+}
+
+/// Says how long the error budget lasts at the present rate.
+fn budget(state: &State, episode: &EpisodeRecord) -> Option<String> {
+    let (namespace, name) = (&episode.namespace, episode.source().label().1);
+    let window = duration(slo::find(state, namespace, name)?.1.window_us);
+    if slo::budget_spent_ppm(state, namespace, name)? >= 1_000_000 {
+        return Some(format!("the {window} budget is spent"));
+    }
+    let (gone_us, now) = (slo::budget_gone_at_us(state, namespace, name)?, state.now());
+    let (left, at) = (duration((gone_us - now).max(0) as u64), moment(gone_us, now));
+    Some(format!("at this rate the {window} budget is gone in {left}, at {at}"))
+}
+
+fn prober_silent(prober: &str, for_us: i64, state: Option<&State>) -> String {
+    let others = match state.map(|state| state.probers.iter().any(|other| other.alive)) {
+        Some(true) => " Other probers are alive.",
+        Some(false) => " No other prober is alive.",
+        None => "",
+    };
+    format!(
+        "prober {prober} has been silent for {}: is its host up?{others} If it is gone for good, \
+         run `probity delete prober {prober}`",
+        duration(for_us.max(0) as u64)
+    )
+}
+
+fn state_differs(member: &str, StateDiffers { index, has_majority }: &StateDiffers) -> String {
+    if *has_majority {
+        return format!(
+            "the state of member {member} differed from the majority's at log index {index}. Such \
+             a member replaces its state with the majority's: `probity cluster status` shows \
+             whether it has. Check the memory of its host; if that works, report a bug"
+        );
+    }
+    format!(
+        "the state of member {member} differed from another member's at log index {index}, and no \
+         majority agreed on one state. No member can repair itself without a majority: see \
+         `probity cluster status`"
+    )
+}

@@ -1,0 +1,89 @@
+//! Converts the source, outage, words and timeline of an episode to the objects of the read API.
+
+use probity_api as wire;
+use probity_core::alerting::HasSource;
+use probity_core::alerting::outage::{Outage, Status};
+use probity_core::alerting::words::{Fact, FactKind, Words};
+use probity_proto::v1::{EpisodeEvent, EpisodeEventKind, EpisodeRecord, Origin, SourceKind};
+
+use super::convert::{seconds_u, text, timestamp};
+
+pub(super) fn source(episode: &EpisodeRecord) -> wire::Source {
+    let source = episode.source.clone().unwrap_or_else(|| episode.source().record());
+    wire::Source {
+        kind: match source.kind() {
+            SourceKind::Slo => wire::SourceKind::Slo,
+            SourceKind::Probe => wire::SourceKind::Probe,
+            SourceKind::Targets => wire::SourceKind::Targets,
+            SourceKind::Prober => wire::SourceKind::Prober,
+            SourceKind::Member => wire::SourceKind::Member,
+        },
+        origin: match source.origin() {
+            Origin::Resource => wire::Origin::Resource,
+        },
+        target: text(&source.target),
+        name: source.name,
+    }
+}
+
+pub(super) fn outage(outage: Outage) -> wire::Outage {
+    let (state, recovered_at) = match outage.status {
+        Status::Failing => (wire::OutageState::Failing, None),
+        Status::Recovered { since_us } => (wire::OutageState::Recovered, Some(timestamp(since_us))),
+        Status::Unknown => (wire::OutageState::Unknown, None),
+        Status::Ended => (wire::OutageState::Ended, None),
+    };
+    wire::Outage {
+        state,
+        started_at: timestamp(outage.start_us),
+        last_bad_at: timestamp(outage.last_bad_us),
+        ended_at: timestamp(outage.end_us),
+        recovered_at,
+        seconds: seconds_u(outage.length_us()),
+        bad_runs: outage.bad_runs,
+    }
+}
+
+pub(super) fn explanation(words: &Words) -> wire::Explanation {
+    wire::Explanation {
+        headline: words.headline.clone(),
+        facts: words.facts.iter().map(fact).collect(),
+        rollback: words.rollback.clone(),
+        next_step: text(&words.next_step),
+    }
+}
+
+fn fact(fact: &Fact) -> wire::Fact {
+    let kind = match fact.kind {
+        FactKind::Text => wire::FactKind::Text,
+        FactKind::Since => wire::FactKind::Since,
+        FactKind::Now => wire::FactKind::Now,
+        FactKind::HowBad => wire::FactKind::HowBad,
+        FactKind::SeenFrom => wire::FactKind::SeenFrom,
+        FactKind::Target => wire::FactKind::Target,
+        FactKind::Why => wire::FactKind::Why,
+        FactKind::Meanwhile => wire::FactKind::Meanwhile,
+        FactKind::Changed => wire::FactKind::Changed,
+        FactKind::Again => wire::FactKind::Again,
+    };
+    wire::Fact { kind, text: fact.text.clone() }
+}
+
+pub(super) fn event(event: &EpisodeEvent) -> wire::EpisodeEvent {
+    wire::EpisodeEvent {
+        at: timestamp(event.at_us),
+        kind: match event.kind() {
+            EpisodeEventKind::Fired => wire::EpisodeEventKind::Fired,
+            EpisodeEventKind::Cooling => wire::EpisodeEventKind::Cooling,
+            EpisodeEventKind::FiredAgain => wire::EpisodeEventKind::FiredAgain,
+            EpisodeEventKind::Resolved => wire::EpisodeEventKind::Resolved,
+            EpisodeEventKind::Acknowledged => wire::EpisodeEventKind::Acknowledged,
+            EpisodeEventKind::Unacknowledged => wire::EpisodeEventKind::Unacknowledged,
+            EpisodeEventKind::Notified => wire::EpisodeEventKind::Notified,
+            EpisodeEventKind::NotifiedResolved => wire::EpisodeEventKind::NotifiedResolved,
+        },
+        by: text(&event.actor),
+        receiver: text(&event.receiver),
+        reason: text(&event.reason),
+    }
+}

@@ -1,0 +1,178 @@
+//! What is known about an alert: its source, its outage, its explanation and its timeline.
+
+use jiff::Timestamp;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use crate::time::{OptionalTime, Time};
+use crate::words::words;
+
+/// What an alert is about.
+#[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
+pub struct Source {
+    /// The kind of object.
+    pub kind: SourceKind,
+    /// The name of the object.
+    pub name: String,
+    /// For a probe with named targets: the key of the target.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub target: Option<String>,
+    /// Why the object is watched.
+    pub origin: Origin,
+}
+
+words! {
+    /// The kind of object that an alert is about.
+    SourceKind {
+        /// An SLO.
+        Slo = "slo",
+        /// One target of a probe.
+        Probe = "probe",
+        /// The discovered targets of a probe.
+        Targets = "targets",
+        /// A prober.
+        Prober = "prober",
+        /// A coordinator.
+        Member = "member",
+    }
+}
+
+words! {
+    /// Why the source of an alert is watched.
+    Origin {
+        /// It is an applied resource, or a part of Probity.
+        Resource = "resource",
+    }
+}
+
+/// A period in which runs failed. Its times come from the runs, and not from the alert.
+#[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct Outage {
+    /// What the newest runs say.
+    pub state: OutageState,
+    /// The first bad run.
+    #[serde(with = "Time")]
+    pub started_at: Timestamp,
+    /// The last bad run.
+    #[serde(with = "Time")]
+    pub last_bad_at: Timestamp,
+    /// The first good run after the last bad one, but at most one interval after it. While the
+    /// state is `failing` or `unknown`: the last bad run.
+    #[serde(with = "Time")]
+    pub ended_at: Timestamp,
+    /// In the state `recovered`: since when the runs are good.
+    #[serde(default, with = "OptionalTime", skip_serializing_if = "Option::is_none")]
+    pub recovered_at: Option<Timestamp>,
+    /// The length, from `startedAt` to `endedAt`.
+    pub seconds: f64,
+    /// The number of bad runs. 0 if an older release did not count them.
+    pub bad_runs: u64,
+}
+
+words! {
+    /// What the newest runs say about an outage.
+    OutageState {
+        /// Runs fail now.
+        Failing = "failing",
+        /// The runs are good again, but the alert has not resolved yet.
+        Recovered = "recovered",
+        /// Too few runs are reported to tell.
+        Unknown = "unknown",
+        /// The alert has resolved.
+        Ended = "ended",
+    }
+}
+
+/// The texts about an alert, in parts. They are made from present data, and their wording can change
+/// with any release.
+#[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct Explanation {
+    /// The state of things, such as `checkout is failing` or `checkout has recovered`.
+    pub headline: String,
+    /// The lines of the description.
+    pub facts: Vec<Fact>,
+    /// How to undo the change that most likely caused the problem.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub rollback: Option<String>,
+    /// What to do otherwise.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub next_step: Option<String>,
+}
+
+/// One line in the description of an alert.
+#[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
+pub struct Fact {
+    /// What the line tells.
+    pub kind: FactKind,
+    /// The line.
+    pub text: String,
+}
+
+words! {
+    /// What a line in the description of an alert tells.
+    FactKind {
+        /// A description that a policy or an older release wrote. It can have several lines.
+        Text = "text",
+        /// When the problem began.
+        Since = "since",
+        /// That the runs are good again, or missing.
+        Now = "now",
+        /// The extent of the problem, and its consequence.
+        HowBad = "how bad",
+        /// The probers that see the problem.
+        SeenFrom = "seen from",
+        /// The address of a failing target.
+        Target = "target",
+        /// Why the runs fail.
+        Why = "why",
+        /// A game day or a maintenance.
+        Meanwhile = "meanwhile",
+        /// An announced change, such as a deploy.
+        Changed = "changed",
+        /// That the alert has fired before.
+        Again = "again",
+    }
+}
+
+/// An entry in the timeline of an episode.
+#[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
+pub struct EpisodeEvent {
+    /// When it happened.
+    #[serde(with = "Time")]
+    pub at: Timestamp,
+    /// What happened.
+    pub kind: EpisodeEventKind,
+    /// The person who acted.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub by: Option<String>,
+    /// The receiver that was notified, or in which the person acted.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub receiver: Option<String>,
+    /// The person's comment.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub reason: Option<String>,
+}
+
+words! {
+    /// What happened to an episode.
+    EpisodeEventKind {
+        /// The alert fired.
+        Fired = "fired",
+        /// The alert began to cool down.
+        Cooling = "cooling",
+        /// The alert fired again while it cooled down.
+        FiredAgain = "fired again",
+        /// The alert resolved.
+        Resolved = "resolved",
+        /// A person acknowledged the alert.
+        Acknowledged = "acknowledged",
+        /// A person withdrew the acknowledgement.
+        Unacknowledged = "unacknowledged",
+        /// A receiver learned that the alert fires.
+        Notified = "notified",
+        /// A receiver learned that the alert has resolved.
+        NotifiedResolved = "notified resolved",
+    }
+}
