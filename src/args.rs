@@ -8,6 +8,7 @@ mod cluster;
 mod fault;
 mod gameday;
 mod history;
+mod incident;
 mod maintenance;
 mod probe;
 mod proxy;
@@ -24,6 +25,7 @@ pub(crate) use cluster::ClusterCommand;
 pub(crate) use fault::{FaultCommand, FaultRunArgs, InjectorArgs};
 pub(crate) use gameday::{GameDayCommand, GameDayRunArgs};
 pub(crate) use history::HistoryArgs;
+pub(crate) use incident::IncidentCommand;
 pub(crate) use maintenance::{MaintenanceCommand, MaintenanceStartArgs};
 pub(crate) use probe::ProbeArgs;
 pub(crate) use proxy::ProxyArgs;
@@ -170,6 +172,9 @@ pub(crate) enum Command {
             probity audit -o json"
     )]
     Audit(AuditArgs),
+    /// Show and acknowledge incidents: the alerts of one outage together
+    #[command(subcommand)]
+    Incident(IncidentCommand),
     /// Show, acknowledge and silence alerts
     #[command(subcommand)]
     Alert(AlertCommand),

@@ -18,7 +18,7 @@ pub(crate) enum AlertCommand {
         #[arg(value_name = "SLO/RULE")]
         name: String,
     },
-    /// Acknowledge a firing alert, also in PagerDuty and Opsgenie
+    /// Acknowledge a firing alert with the rest of its incident, also in PagerDuty and Opsgenie
     #[command(
         after_help = "Examples:\n  probity alert ack checkout/page-1h --reason 'rolling back'\n  \
             probity alert ack checkout/page-1h --undo"

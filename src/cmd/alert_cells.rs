@@ -20,6 +20,10 @@ pub(super) fn deliveries(alert: &Alert) -> String {
         return "none".to_owned();
     }
     let answer = |delivery: &Delivery| match (delivery.suppressed, delivery.delivered) {
+        (true, _) if delivery.grouped_by.is_some() && alert.held_by.is_empty() => {
+            "waits for its group".to_owned()
+        }
+        (false, true) if delivery.covered => "knows of the incident".to_owned(),
         (true, _) => "held back".to_owned(),
         (false, true) => cell(delivery.last_status),
         (false, false) => "not yet".to_owned(),

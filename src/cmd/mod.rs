@@ -20,6 +20,7 @@ mod get;
 mod halt;
 mod history;
 pub(crate) mod import;
+mod incident;
 pub(crate) mod maintenance;
 mod maintenance_cells;
 pub(crate) mod probe;
@@ -117,6 +118,7 @@ async fn run_on_cluster(
         Command::Top { words } => top::top(api, words, format).await,
         Command::Events(args) => get::events(api, args, format).await,
         Command::Audit(args) => get::audit(api, args, format).await,
+        Command::Incident(command) => incident::run(api, command, format).await,
         Command::Alert(AlertCommand::List(args)) => {
             get::list(api, Kind::Alert, format, args.all_namespaces).await
         }

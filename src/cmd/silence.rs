@@ -4,13 +4,15 @@ use std::process::ExitCode;
 
 use probity_api::{Object, Silence};
 use probity_proto::units;
-use probity_rpc::v1::{AcknowledgeAlertRequest, EndSilenceRequest, SilenceAlertsRequest};
+use probity_rpc::v1::{
+    AcknowledgeAlertRequest, EndSilenceRequest, SilenceAlertsReply, SilenceAlertsRequest,
+};
 
 use crate::api::{Api, print_answer, request_id};
 use crate::args::{Format, SilenceArgs};
 use crate::cells::{pairs, remaining};
 use crate::kind::Kind;
-use crate::output::print_out;
+use crate::output::{print_error, print_out};
 use crate::{Fail, Outcome};
 
 pub(super) async fn add(api: &mut Api, args: SilenceArgs, format: Format) -> Outcome {
@@ -25,7 +27,11 @@ pub(super) async fn add(api: &mut Api, args: SilenceArgs, format: Format) -> Out
         duration_us,
         reason: args.reason,
     };
-    let id = api.call(async |mut c| c.silence_alerts(request.clone()).await).await?.id;
+    let SilenceAlertsReply { id, warning } =
+        api.call(async |mut c| c.silence_alerts(request.clone()).await).await?;
+    if !warning.is_empty() {
+        print_error(format!("warning: {warning}"));
+    }
     let silence = api.read(&api.item_path(Kind::Silence, &id)).await?;
     print_answer(format, &silence, |Object { status, .. }: &Object<Silence>| {
         let (labels, left) = (pairs(&status.r#match), remaining(status.until));
@@ -59,6 +65,7 @@ pub(super) async fn acknowledge(
         alert,
         reason,
         undo,
+        incident: 0,
     };
     api.call(async |mut c| c.acknowledge_alert(request.clone()).await).await?;
     let alert = &request.alert;

@@ -3,8 +3,9 @@
 //! To add a column, add one line to `columns`, or to `wide` if only `-o wide` shows it.
 
 use probity_api::{
-    Alert, AlertState, Annotation, Audit, Episode, Event, Fault, GameDay, MaintenanceProbing,
-    Member, Object, Outcome, Probe, Prober, Revocation, Silence, Slo, Token, Undelivered,
+    Alert, AlertState, Annotation, Audit, Episode, Event, Fault, GameDay, Incident,
+    MaintenanceProbing, Member, Object, Outcome, Probe, Prober, Revocation, Silence, Slo, Token,
+    Undelivered,
 };
 use probity_proto::ResourceKind;
 use probity_proto::v1::Reason;
@@ -96,6 +97,7 @@ pub(super) fn layout(kind: Kind) -> &'static dyn AnyLayout {
         Kind::Member => &MEMBERS,
         Kind::Alert => &ALERTS,
         Kind::Episode => &EPISODES,
+        Kind::Incident => &INCIDENTS,
         Kind::Silence => &SILENCES,
         Kind::Undelivered => &UNDELIVERED,
         Kind::GameDay => &GAME_DAYS,
@@ -197,6 +199,18 @@ const EPISODES: Layout<Episode> = Layout::of(&[
     ("FIRED", |e| ago(e.status.fired_at)),
     ("RESOLVED", |e| ago(e.status.resolved_at)),
 ]);
+
+const INCIDENTS: Layout<Incident> = Layout::<Incident>::of(&[
+    ("INCIDENT", name),
+    ("STATE", |i| cell(&i.status.state)),
+    ("SEVERITY", |i| cell(&i.status.severity)),
+    ("BEGAN", |i| ago(i.status.outage.as_ref().map_or(i.status.opened_at, |o| o.started_at))),
+    ("OUTAGE", |i| duration(i.status.outage.as_ref().map(|outage| outage.seconds))),
+    ("ALERTS", |i| cell(i.status.alert_count)),
+    ("ACKNOWLEDGED", |i| optional(&i.status.acknowledged.as_ref().map(|a| &a.by))),
+    ("PROBLEM", |i| cell(&i.status.headline)),
+])
+.wide(&[("PROBES", |i| cell(i.status.probes.join(", ")))]);
 
 const SILENCES: Layout<Silence> = Layout::of(&[
     ("SILENCE", name),

@@ -15,15 +15,15 @@ use crate::common::group::Group;
 use crate::common::{Pager, Server, free_ports, quick_slo, wait_for};
 
 const ROUTING_KEY: &str = "0123456789abcdef0123456789abcdef";
-const WEBHOOK_SECRET: &str = "8f14e45fceea167a5a36dedd4bea2543";
+pub(crate) const WEBHOOK_SECRET: &str = "8f14e45fceea167a5a36dedd4bea2543";
 
 /// A fake PagerDuty server. It stores the action and the deduplication key of each event that it
 /// accepts, in order.
 #[derive(Debug, Clone, Default)]
-struct PagerDuty(Arc<Mutex<Vec<(String, String)>>>);
+pub(crate) struct PagerDuty(Arc<Mutex<Vec<(String, String)>>>);
 
 impl PagerDuty {
-    fn start() -> (SocketAddr, PagerDuty) {
+    pub(crate) fn start() -> (SocketAddr, PagerDuty) {
         let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
         let address = listener.local_addr().expect("its address");
         let events = PagerDuty::default();
@@ -65,7 +65,7 @@ impl PagerDuty {
     /// Waits for a PagerDuty event with the given action, such as `trigger`, and returns the
     /// event's deduplication key. `times` chooses the event: 1 means the first with that action, 2
     /// the second.
-    fn wait_for(&self, action: &str, times: usize) -> String {
+    pub(crate) fn wait_for(&self, action: &str, times: usize) -> String {
         wait_for(action, || {
             let events = self.0.lock().expect("not poisoned");
             let of_action: Vec<_> = events.iter().filter(|(a, _)| a == action).collect();
@@ -80,13 +80,13 @@ impl PagerDuty {
 
 /// A cluster of three coordinators and one prober, which use TLS. Each coordinator has two
 /// PagerDuty secrets: a routing key and a webhook secret.
-struct Cluster {
-    group: Group,
+pub(crate) struct Cluster {
+    pub(crate) group: Group,
     _prober: Server,
 }
 
 impl Cluster {
-    fn start(dir: &Path) -> Cluster {
+    pub(crate) fn start(dir: &Path) -> Cluster {
         let secrets = dir.join("secrets");
         std::fs::create_dir(&secrets).expect("a directory");
         std::fs::write(secrets.join("key"), ROUTING_KEY).expect("a file");
@@ -115,7 +115,7 @@ impl Cluster {
     }
 
     /// Sends a request to a member by curl, without a client certificate. Returns the status.
-    fn post(&self, member: usize, path: &str, signature: &str, body: &str) -> String {
+    pub(crate) fn post(&self, member: usize, path: &str, signature: &str, body: &str) -> String {
         let port = self.group.ports[3 + member];
         let output = Command::new("curl")
             .args(["--silent", "--max-time", "20", "--output", "/dev/null"])
@@ -142,7 +142,7 @@ impl Cluster {
 
 /// Returns the JSON body that PagerDuty posts to a webhook when an incident changes. The format is
 /// version 3 of PagerDuty's webhooks.
-fn incident_event(event_type: &str, occurred_at: &str, incident_key: &str) -> String {
+pub(crate) fn incident_event(event_type: &str, occurred_at: &str, incident_key: &str) -> String {
     let event = json!({"event": {
         "id": "01DFK6TB4JEUCH3KZSRDFQ8YZA",
         "event_type": event_type,
@@ -158,7 +158,7 @@ fn incident_event(event_type: &str, occurred_at: &str, incident_key: &str) -> St
     event.to_string()
 }
 
-fn sign(secret: &str, body: &str) -> String {
+pub(crate) fn sign(secret: &str, body: &str) -> String {
     let key = hmac::Key::new(hmac::HMAC_SHA256, secret.as_bytes());
     let digits = hmac::sign(&key, body.as_bytes());
     let digits: String = digits.as_ref().iter().map(|byte| format!("{byte:02x}")).collect();

@@ -19,6 +19,7 @@ mod forming;
 mod forward;
 mod full_disk;
 mod heartbeat;
+mod incidents;
 mod large_messages;
 mod maintenance;
 mod membership;

@@ -69,6 +69,7 @@ fn acknowledge(world: &mut World, alert: &str, undo: bool) -> Answer {
         alert: alert.to_owned(),
         reason: "on it".to_owned(),
         undo,
+        incident: 0,
     }))
 }
 

@@ -154,6 +154,7 @@ fn much_smaller_set_is_held_until_it_is_accepted() {
     let route = RouteSpec {
         r#match: [("alertname".to_owned(), "ProbityTargetsHeld".to_owned())].into(),
         receivers: vec!["oncall".to_owned()],
+        ..RouteSpec::default()
     };
     let receiver = ReceiverSpec {
         receiver: Some(receiver_spec::Receiver::Webhook(WebhookReceiver {

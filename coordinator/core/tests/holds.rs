@@ -50,6 +50,7 @@ impl Alerting {
             let route = RouteSpec {
                 r#match: [("severity".to_owned(), (*severity).to_owned())].into(),
                 receivers: vec![(*receiver).to_owned()],
+                ..RouteSpec::default()
             };
             resources.push(resource("Route", severity, Spec::Route(route)));
         }
@@ -294,6 +295,7 @@ fn new_route_gets_the_alerts_that_fire_already() {
         let route = RouteSpec {
             r#match: [("severity".to_owned(), "page".to_owned())].into(),
             receivers: receivers.iter().map(|name| (*name).to_owned()).collect(),
+            ..RouteSpec::default()
         };
         vec![resource("Route", "late", Spec::Route(route))]
     };

@@ -13,6 +13,7 @@ fn route(name: &str, labels: &[(&str, &str)], receivers: &[&str]) -> Resource {
     let spec = RouteSpec {
         r#match: labels.iter().map(|(k, v)| ((*k).to_owned(), (*v).to_owned())).collect(),
         receivers: receivers.iter().map(|r| (*r).to_owned()).collect(),
+        ..RouteSpec::default()
     };
     resource("Route", name, Spec::Route(spec))
 }
@@ -125,7 +126,12 @@ fn route_for_a_label_value_that_no_alert_has_is_reported() {
         ),
         ([("severity", "page")], None),
         ([("severity", "warning")], None),
-        ([("team", "payments")], None),
+        (
+            [("team", "payments")],
+            Some(
+                "route urgent matches no alert: no alert of namespace default has `team: payments`",
+            ),
+        ),
     ] {
         let urgent = route("urgent", &labels, &["pager"]);
         let problem = reach::dead_route(&world.state, &Change::default(), &urgent);

@@ -162,6 +162,7 @@ fn sick_prober_raises_its_own_alert() {
     let route = RouteSpec {
         r#match: [("alertname".to_owned(), "ProbityProberSick".to_owned())].into(),
         receivers: vec!["ops".to_owned()],
+        ..RouteSpec::default()
     };
     world.put(vec![
         resource("Receiver", "ops", Spec::Receiver(pager)),

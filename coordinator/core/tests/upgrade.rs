@@ -113,7 +113,7 @@ fn game_day_that_an_upgrade_cuts_is_inconclusive() {
 
 fn route(namespace: &str, severity: &str) -> Vec<Resource> {
     let r#match = [("severity".to_owned(), severity.to_owned())].into();
-    let route = RouteSpec { r#match, receivers: vec!["pager".to_owned()] };
+    let route = RouteSpec { r#match, receivers: vec!["pager".to_owned()], ..RouteSpec::default() };
     let receiver = resource("Receiver", "pager", Spec::Receiver(ReceiverSpec::default()));
     let resources = [receiver, resource("Route", "pages", Spec::Route(route))];
     resources.map(|r| Resource { namespace: namespace.to_owned(), ..r }).into()

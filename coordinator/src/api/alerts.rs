@@ -4,7 +4,7 @@ use probity_api::{self as wire, Object};
 use probity_core::admission::Change;
 use probity_core::alerting::holds::{self, Hold};
 use probity_core::alerting::reach::{self, Answers, ReceiverReach, RuleReach};
-use probity_core::alerting::{AlertSource, shown_state, words};
+use probity_core::alerting::{AlertSource, incidents, shown_state, words};
 use probity_core::{State, pair_prefix};
 use probity_proto::ResourceKind;
 use probity_proto::v1::*;
@@ -42,6 +42,7 @@ pub(super) fn episode(state: &State, e: &EpisodeRecord) -> Object<wire::Episode>
             _ => wire::AlertState::Resolved,
         },
         number: e.number,
+        incident: incidents::current_number(e),
         trace_id: text(&e.trace_id),
         source: evidence::source(e),
         slo: e.slo.clone(),
@@ -62,13 +63,16 @@ pub(super) fn episode(state: &State, e: &EpisodeRecord) -> Object<wire::Episode>
 }
 
 fn acknowledged(episode: &EpisodeRecord) -> Option<wire::Acknowledged> {
-    let a = episode.acknowledgement.as_ref()?;
-    Some(wire::Acknowledged {
+    episode.acknowledgement.as_ref().map(acknowledgement)
+}
+
+pub(super) fn acknowledgement(a: &Acknowledgement) -> wire::Acknowledged {
+    wire::Acknowledged {
         by: a.actor.clone(),
         at: timestamp(a.at_us),
         reason: text(&a.reason),
         receiver: text(&a.receiver),
-    })
+    }
 }
 
 fn deliveries(state: &State, episode: &str) -> Vec<wire::Delivery> {
@@ -82,6 +86,8 @@ fn deliveries(state: &State, episode: &str) -> Vec<wire::Delivery> {
         last_status: row.last_status,
         last_error: text(&row.last_error),
         suppressed: row.suppressed,
+        grouped_by: text(&row.route),
+        covered: row.covered,
     };
     state.outbox.prefix(&pair_prefix(episode)).map(delivery).collect()
 }
@@ -171,6 +177,7 @@ pub(super) fn undelivered(r: &OutboxRecord) -> Object<wire::Undelivered> {
         event: match r.notice() {
             _ if r.resolved => wire::NotificationEvent::Resolved,
             Notice::State => wire::NotificationEvent::Firing,
+            Notice::Reminder => wire::NotificationEvent::Reminder,
             Notice::Acknowledged => wire::NotificationEvent::Acknowledged,
             Notice::Unacknowledged => wire::NotificationEvent::Unacknowledged,
         },

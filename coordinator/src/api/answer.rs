@@ -114,7 +114,7 @@ async fn read<T: Send + 'static>(
         }
         ReadRequest::Probers(query) => listing::probers(node, query).await?,
         ReadRequest::List(kind, query) => lists::list(node, kind, query).await?,
-        ReadRequest::One(kind, path) => lists::read_one(node, kind, path).await?,
+        ReadRequest::One(kind, path) => lists::read_one(node, kind, path, scope.clone()).await?,
     };
     match read {
         Ok((content, as_of)) => node.run_blocking(move || Ok(finish(content, as_of))).await,

@@ -81,6 +81,8 @@ pub(super) fn event(event: &EpisodeEvent) -> wire::EpisodeEvent {
             EpisodeEventKind::Unacknowledged => wire::EpisodeEventKind::Unacknowledged,
             EpisodeEventKind::Notified => wire::EpisodeEventKind::Notified,
             EpisodeEventKind::NotifiedResolved => wire::EpisodeEventKind::NotifiedResolved,
+            EpisodeEventKind::Reminded => wire::EpisodeEventKind::Reminded,
+            EpisodeEventKind::Escalated => wire::EpisodeEventKind::Escalated,
         },
         by: text(&event.actor),
         receiver: text(&event.receiver),

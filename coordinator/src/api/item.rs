@@ -52,6 +52,7 @@ items! {
     Member: Kind::Members,
     Alert: Kind::Alerts,
     Episode: Kind::Episodes,
+    Incident: Kind::Incidents,
     Silence: Kind::Silences,
     Undelivered: Kind::Undelivered,
     GameDay: Kind::GameDays,

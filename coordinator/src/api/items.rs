@@ -11,7 +11,8 @@ use serde_json::Value;
 use super::convert::{alert_state, milli, seconds_u, text, time, timestamp, undo};
 use super::item::{Item, named};
 use super::kind::Kind;
-use super::{alerts, game_days, maintenance, members};
+use super::scope::Scope;
+use super::{alerts, game_days, incidents, maintenance, members};
 use crate::node::Live;
 
 /// The data that one item needs from the state. The replica's thread copies it, and another thread
@@ -64,6 +65,7 @@ pub(super) fn find_item(
     live: &Live<'_>,
     kind: Kind,
     path: &[String],
+    scope: &Scope,
 ) -> Option<Picked> {
     match (kind, path) {
         (Kind::Members, [name]) => {
@@ -77,6 +79,9 @@ pub(super) fn find_item(
             let found =
                 named.into_iter().min_by_key(|a| (a.state() != AlertState::Firing, a.since_us))?;
             Some(Picked::made(alerts::alert(state, found)))
+        }
+        (Kind::Incidents, [namespace, number]) => {
+            incidents::find(state, namespace, number.parse().ok()?, scope).map(Picked::made)
         }
         (Kind::Silences, [namespace, id]) => {
             Some(Picked::made(alerts::silence(state.silences.get(&path_key([namespace, id]))?)))

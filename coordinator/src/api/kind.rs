@@ -14,6 +14,7 @@ pub(crate) enum Kind {
     Members,
     Alerts,
     Episodes,
+    Incidents,
     Silences,
     /// Notifications that receivers have not accepted yet.
     Undelivered,
@@ -35,6 +36,7 @@ impl Kind {
             Kind::Members,
             Kind::Alerts,
             Kind::Episodes,
+            Kind::Incidents,
             Kind::Silences,
             Kind::Undelivered,
             Kind::GameDays,
@@ -55,6 +57,7 @@ impl Kind {
             Kind::Members => "members",
             Kind::Alerts => "alerts",
             Kind::Episodes => "episodes",
+            Kind::Incidents => "incidents",
             Kind::Silences => "silences",
             Kind::Undelivered => "undelivered",
             Kind::GameDays => "gamedays",
@@ -78,6 +81,7 @@ impl Kind {
     pub(super) fn names(self) -> &'static [&'static str] {
         match self {
             Kind::Resources(_) | Kind::Silences | Kind::GameDays => &["namespace", "name"],
+            Kind::Incidents => &["namespace", "number"],
             Kind::Alerts => &["namespace", "source", "rule"],
             Kind::Probers | Kind::Members => &["name"],
             Kind::Episodes
@@ -103,6 +107,7 @@ impl Kind {
         match self {
             Kind::Resources(ResourceKind::Slo | ResourceKind::Probe)
             | Kind::Probers
+            | Kind::Incidents
             | Kind::Members => None,
             Kind::Resources(ResourceKind::Maintenance) => {
                 Some(&[Resource::TABLE, MaintenanceWindowRecord::TABLE])
@@ -129,7 +134,7 @@ impl Kind {
 
     /// Whether a list of this kind begins with the newest item.
     pub(super) fn is_newest_first(self) -> bool {
-        matches!(self, Kind::Episodes | Kind::GameDays | Kind::Annotations)
+        matches!(self, Kind::Episodes | Kind::Incidents | Kind::GameDays | Kind::Annotations)
     }
 
     /// The word for one object, for error messages.

@@ -22,7 +22,8 @@ use super::items::{self, Picked};
 use super::kind::Kind;
 use super::page::{Content, Page};
 use super::request::Query;
-use super::{alerts, game_days};
+use super::scope::Scope;
+use super::{alerts, game_days, incidents};
 use crate::node::{Live, ProposeError};
 
 /// Builds one page of an API list, such as the list of alerts. It reads the state in short steps,
@@ -121,6 +122,7 @@ impl List {
                     .then(|| Picked::made(alerts::alert(state, a)))
             }),
             Kind::Episodes => self.pick_episodes(state, query, turn),
+            Kind::Incidents => self.pick_incidents(state, query, turn),
             Kind::Silences => self.rows(state.silences.after(&self.after), turn, |s| {
                 sees(&s.namespace).then(|| Picked::made(alerts::silence(s)))
             }),
@@ -162,6 +164,22 @@ impl List {
         };
         self.newest(keys, turn, |key| {
             state.episodes.get(key).map(|e| Picked::made(alerts::episode(state, e)))
+        })
+    }
+
+    /// Lists the incidents that have an alert in the query's namespace.
+    fn pick_incidents(&mut self, state: &State, query: &Query, turn: &mut TimeSlice) -> bool {
+        let all = probity_core::alerting::incidents::all(state);
+        let keys = || {
+            let seen = all.iter().filter_map(|(number, incident)| {
+                let first = incident.own().find(|episode| query.includes(&episode.namespace))?;
+                Some((*number as i64, first.key()))
+            });
+            seen.collect()
+        };
+        self.newest(keys, turn, |key| {
+            let number = probity_core::alerting::incidents::own_number(state.episodes.get(key)?);
+            incidents::listed(state, all.get(&number)?, &query.scope).map(Picked::made)
         })
     }
 
@@ -258,10 +276,11 @@ pub(super) async fn read_one(
     node: &impl StateReader,
     kind: Kind,
     path: Vec<String>,
+    scope: Scope,
 ) -> Result<Result<(Content, AsOf), ViewError>, ProposeError> {
     let wanted = path.clone();
     let look = move |state: &State, live: &Live<'_>| {
-        (items::find_item(state, live, kind, &wanted), as_of(state, live))
+        (items::find_item(state, live, kind, &wanted, &scope), as_of(state, live))
     };
     let (picked, as_of) = node.read_state("api::lists::one", look).await?;
     let Some(picked) = picked else {

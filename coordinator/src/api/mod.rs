@@ -2,7 +2,6 @@
 //! shared by HTTP, the command line and the web pages. All of them read the state in short pieces
 //! (`incremental.rs`), and every list is split into pages (`page.rs`).
 
-mod alert_labels;
 mod alerts;
 mod answer;
 mod as_of;
@@ -16,6 +15,8 @@ mod fixed_state;
 mod game_days;
 pub(crate) mod history;
 mod incident;
+mod incident_timeline;
+mod incidents;
 mod incremental;
 mod item;
 mod items;

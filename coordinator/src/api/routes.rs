@@ -91,6 +91,7 @@ impl Route {
             Kind::Members => objects::<Member>,
             Kind::Alerts => objects::<Alert>,
             Kind::Episodes => objects::<Episode>,
+            Kind::Incidents => objects::<Incident>,
             Kind::Silences => objects::<Silence>,
             Kind::Undelivered => objects::<Undelivered>,
             Kind::GameDays => objects::<GameDay>,

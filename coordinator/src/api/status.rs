@@ -360,6 +360,7 @@ mod tests {
         let route = |severity: &str| RouteSpec {
             r#match: [("severity".to_owned(), severity.to_owned())].into(),
             receivers: vec!["pager".to_owned()],
+            ..RouteSpec::default()
         };
         let mut state = State::new();
         state.resources.put(resource("SLO", "web", Spec::Slo(SloSpec::default())));

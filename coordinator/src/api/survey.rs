@@ -9,11 +9,11 @@ use probity_api::Problem;
 use probity_core::State;
 use probity_core::account::AccountView;
 use probity_core::admission::Change;
+use probity_core::alerting::incidents::dependencies;
 use probity_core::alerting::reach::{self, Answers};
 use probity_proto::ResourceKind;
 use probity_proto::v1::Resource;
 
-use super::alert_labels::AlertLabels;
 use super::incremental::{StateReader, fold, fold_kind};
 use super::problems::{FirstLines, Found};
 use super::scope::Scope;
@@ -33,7 +33,7 @@ struct Routing {
     scope: Scope,
     answers: Answers,
     silent: FirstLines,
-    labels: AlertLabels,
+    dead: FirstLines,
 }
 
 /// Finds alerts that would reach no receiver, and `Route` resources that match no alert. Returns
@@ -50,7 +50,7 @@ pub(super) async fn routing_problems(
         routing = fold_kind(node, kind, routing, Routing::see).await?;
     }
     let mut found = Found::default();
-    found.some(routing.labels.dead_routes(), "routes match no alert", |line| line);
+    found.first(routing.dead, "routes match no alert");
     found.first(routing.silent, "problems of routes and alerts that cannot notify anybody");
     Ok(found.0)
 }
@@ -64,7 +64,7 @@ impl Routing {
         {
             silent.add(|| problem);
         }
-        Routing { scope, answers, silent, labels: AlertLabels::default() }
+        Routing { scope, answers, silent, dead: FirstLines::default() }
     }
 
     fn see(&mut self, state: &State, _: &Live<'_>, resource: &Resource) {
@@ -72,9 +72,12 @@ impl Routing {
             return;
         }
         let rules = reach::of_resource(state, &Change::default(), resource, &self.answers);
-        self.labels.add(resource, &rules);
-        let dead = reach::dead_route(state, &Change::default(), resource);
-        for problem in dead.into_iter().chain(reach::silent_rules(resource, &rules)) {
+        if let Some(problem) = reach::dead_route(state, &Change::default(), resource) {
+            self.dead.add(|| problem);
+        }
+        let may_read = |namespace: &str| self.scope.may_read(namespace);
+        let needs = dependencies::warnings(state, &Change::default(), resource, may_read);
+        for problem in reach::silent_rules(resource, &rules).into_iter().chain(needs) {
             self.silent.add(|| problem);
         }
     }

@@ -1,5 +1,8 @@
-//! Handles `alert silence`, `alert unsilence` and `alert ack`.
+//! Handles `alert silence`, `alert unsilence`, `alert ack` and `incident ack`.
 
+use probity_core::admission::Change;
+use probity_core::alerting::matchable;
+use probity_core::path_key;
 use probity_proto::v1::command::Op;
 use probity_proto::v1::{Acknowledge, AddSilence, Applied, EndSilence};
 use probity_rpc::v1::*;
@@ -23,7 +26,16 @@ impl OperatorService {
             reason: asked.reason,
         });
         let applied = self.change_alerts(&admitted, &asked.namespace, &asked.request_id, op);
-        Ok(SilenceAlertsReply { id: applied.await?.name })
+        let id = applied.await?.name;
+        let key = path_key([&asked.namespace, &id]);
+        let unmatched = self.node.query(move |state, _| {
+            let silence = state.silences.get(&key)?;
+            matchable::unmatched(state, &Change::default(), &silence.namespace, &silence.r#match)
+        });
+        // The silence is in force, so a failed query must not turn the reply into an error.
+        let warning = unmatched.await.ok().flatten();
+        let warning = warning.map(|why| format!("silence {id} matches no alert: {why}"));
+        Ok(SilenceAlertsReply { id, warning: warning.unwrap_or_default() })
     }
 
     pub(super) async fn remove_silence(
@@ -48,6 +60,7 @@ impl OperatorService {
             alert: asked.alert,
             reason: asked.reason,
             undo: asked.undo,
+            incident: asked.incident,
         });
         self.change_alerts(&admitted, &asked.namespace, &asked.request_id, op).await?;
         Ok(AcknowledgeAlertReply {})

@@ -35,7 +35,7 @@ impl OperatorService {
 
     async fn must_have_incident(&self, namespace: String, subject: String) -> Result<(), Status> {
         let missing = format!(
-            "{subject} does not exist in namespace {namespace}: see `probity alert history`"
+            "{subject} does not exist in namespace {namespace}: see `probity incident list`"
         );
         let exists = self.node.query(move |state, _| {
             state

@@ -11,6 +11,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use jiff::Timestamp;
 use probity_core::admission::{self, AdmissionProblem, Change};
 use probity_core::alerting::Unnotified;
+use probity_core::alerting::incidents::dependencies;
 use probity_core::alerting::reach::{self, Answers};
 use probity_core::{
     Key, Record, State, bounds, capacity, checks, placement, requests, resource_key,
@@ -475,6 +476,7 @@ fn silent_notes(
     let rules = reach::of_resource(state, change, resource, answers);
     let mut notes = reach::silent_rules(resource, &rules);
     notes.extend(reach::dead_route(state, change, resource));
+    notes.extend(dependencies::warnings(state, change, resource, |of| of == resource.namespace));
     notes.extend(reach::unused_receiver(state, change, resource));
     notes.extend(reach::untested_receiver(resource, answers));
     notes

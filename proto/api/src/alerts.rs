@@ -67,17 +67,19 @@ words! {
     }
 }
 
-/// The status of an episode: one firing of an alert, until it resolves. The web pages call it an
-/// incident.
+/// The status of an episode: one firing of an alert, until it resolves.
 #[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Episode {
     /// `firing`, `cooling down` or `resolved`.
     #[serde(default)]
     pub state: AlertState,
-    /// The number of the incident, as in the URL of its page.
+    /// The number of the episode. It also finds the episode's incident, and that incident's page.
     #[serde(default)]
     pub number: u64,
+    /// The same number for all episodes of one incident.
+    #[serde(default)]
+    pub incident: u64,
     /// The id of the episode's trace.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub trace_id: Option<String>,
@@ -173,6 +175,12 @@ pub struct Delivery {
     pub last_error: Option<String>,
     /// Whether the notification is held back.
     pub suppressed: bool,
+    /// The route that groups this notification with others, if one does.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub grouped_by: Option<String>,
+    /// Whether an earlier message about the incident stands for this alert too.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub covered: bool,
 }
 
 /// The status of a silence.
@@ -231,6 +239,8 @@ words! {
     NotificationEvent {
         /// The alert fires.
         Firing = "firing",
+        /// The alert still fires, and is not acknowledged.
+        Reminder = "reminder",
         /// A person has acknowledged the alert.
         Acknowledged = "acknowledged",
         /// The acknowledgement was withdrawn.

@@ -174,5 +174,9 @@ words! {
         Notified = "notified",
         /// A receiver learned that the alert has resolved.
         NotifiedResolved = "notified resolved",
+        /// A route queued a reminder for a receiver.
+        Reminded = "reminded",
+        /// A route added a receiver, because the alert was not acknowledged in time.
+        Escalated = "escalated",
     }
 }

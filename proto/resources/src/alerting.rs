@@ -1,4 +1,4 @@
-//! Defines the resource kinds `BurnRatePolicy` and `Route`.
+//! Defines the resource kind `BurnRatePolicy`.
 
 use std::collections::BTreeMap;
 
@@ -142,18 +142,4 @@ fn rule(f: &RuleFields, mistakes: &mut Mistakes) -> Option<BurnRateRule> {
         short_us,
         ..BurnRateRule::default()
     })
-}
-
-fields! {
-    struct RouteFields {
-        /// Labels that an alert must have: severity, service, slo, rule, or labels of its policy.
-        r#match: BTreeMap<String, String> = text_map(),
-        /// Names of the receivers.
-        receivers: Vec<String> = list_of(1..=usize::MAX, "receivers", name()).required(),
-    }
-}
-
-/// The `spec` of a route.
-pub(super) fn route_spec() -> Type<RouteSpec> {
-    object(|f: RouteFields, _| RouteSpec { r#match: f.r#match, receivers: f.receivers })
 }

@@ -8,7 +8,7 @@ use probity_proto::{ResourceKind, names};
 
 use crate::define::*;
 use crate::stored_document::SERVER_METADATA;
-use crate::{alerting, maintenance, probe, receivers, scenario, slo, status_page};
+use crate::{alerting, maintenance, probe, receivers, route, scenario, slo, status_page};
 
 /// The definition of the documents of one kind.
 pub(crate) struct Definition {
@@ -47,7 +47,7 @@ fn define(kind: ResourceKind) -> Definition {
         ResourceKind::Route => (
             "Selects alerts and sends them to receivers. If several routes match an alert, all of \
              them deliver it.",
-            alerting::route_spec().map(Spec::Route),
+            route::spec().map(Spec::Route),
         ),
         ResourceKind::Maintenance => (
             "Planned work on some probes and SLOs of its namespace, once or at regular times.",

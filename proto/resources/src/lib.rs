@@ -24,6 +24,7 @@ mod probe;
 mod problem;
 mod read;
 mod receivers;
+mod route;
 mod scenario;
 mod slo;
 mod status_page;

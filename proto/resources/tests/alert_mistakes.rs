@@ -129,3 +129,30 @@ fn rule_without_a_severity_pages_and_missing_data_opens_a_ticket() {
     assert_eq!(policy.rules[0].severity_text(), "page");
     assert_eq!(policy.no_data.as_ref().map(|rule| rule.severity_text()), Some("ticket"));
 }
+
+#[test]
+fn options_of_routes_and_dependencies_are_checked() {
+    let steps = "escalate: [{after: 5m, receivers: [b]}, {after: 5m, receivers: [c]}]";
+    for (kind, spec, expected) in [
+        ("Route", "groupWait: 1m", "spec.groupWait: groupWait needs groupBy"),
+        ("Route", "groupBy: []", "spec.groupBy: 0 labels are given"),
+        ("Route", "groupBy: ['...']", "spec.groupBy[0]: \"...\" is not the name of a label"),
+        ("Route", "groupBy: [team], groupWait: 2h", "spec.groupWait: 2h is out of range"),
+        ("Route", "repeatEvery: 0s", "spec.repeatEvery: 0s is out of range"),
+        ("Route", steps, "spec.escalate[1].after: this step is not later than the one before"),
+        ("Probe", "dependsOn: [a/b/c]", "spec.dependsOn[0]: "),
+    ] {
+        let rest = if kind == "Route" { "receivers: [a]" } else { "target: 'http://a.test/'" };
+        let found = problems(kind, &format!("{rest}, {spec}"));
+        assert!(found.len() == 1 && found[0].starts_with(expected), "{spec}: {found:?}");
+    }
+}
+
+#[test]
+fn group_wait_has_its_default_only_in_a_route_that_groups() {
+    for (spec, wait_us) in [("", 0), (", groupBy: team", 30_000_000)] {
+        let resources = parsed("Route", &format!("receivers: [a]{spec}")).resources;
+        let Some(Spec::Route(route)) = &resources[0].resource.spec else { panic!("{resources:?}") };
+        assert_eq!(route.group_wait_us, wait_us, "{spec}");
+    }
+}

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use probity_proto::v1::*;
 
 use super::evidence::Found;
-use super::{HasSource, migration, outbox, timeline, words};
+use super::{HasSource, labels, migration, outbox, timeline, words};
 use crate::state::facts::Fact;
 use crate::state::{State, events};
 use crate::table::path_key;
@@ -31,6 +31,7 @@ pub(crate) fn open(
     let number = meta.next_episode;
     let id = format!("{}#{number}", path_key([&alert.namespace, &alert.slo, &alert.rule]));
     add_labels(&mut labels, &alert.namespace, alert.severity_text());
+    labels::add_of_source(state, &mut labels, &alert.namespace, alert.source());
     let run = found.evidence.observed.as_ref().and_then(|observed| observed.run.as_ref());
     let episode = EpisodeRecord {
         id: id.clone(),

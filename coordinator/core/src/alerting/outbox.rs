@@ -5,8 +5,10 @@
 //! id that identifies repeats. The notification that an alert has resolved is never lost (rule R4).
 //!
 //! A new entry is held back until the end of the command that added it. [`super::holds`] then
-//! releases the entry, or keeps it back while a hold applies.
+//! releases the entry, or keeps it back while a hold applies. If a route groups the entry,
+//! `routing/groups.rs` decides when it is sent.
 
+use std::cell::OnceCell;
 use std::collections::{BTreeMap, BTreeSet};
 
 use probity_proto::ResourceKind;
@@ -15,96 +17,152 @@ use probity_proto::v1::receiver_spec::Receiver;
 use probity_proto::v1::resource::Spec;
 use probity_proto::v1::*;
 
+use super::routes::{self, Audience};
 use super::{HasSource, timeline, undelivered};
 use crate::state::facts::Fact;
 use crate::state::{State, resource_key};
-use crate::table::{pair_key, pair_prefix};
+use crate::table::{Key, pair_key, pair_prefix};
 
 /// After this many failed attempts in a row, a receiver is not expected to answer soon.
 const FAILED_ATTEMPTS: u32 = 3;
+/// How long after its end a pager is still offered an alert that it has never accepted.
+const LATE_FIRING_US: i64 = 3 * 24 * 3_600 * 1_000_000;
 
 /// Adds the notifications for a new episode to the outbox, one per receiver. The receivers come
 /// from the `Route` resources that match the episode's labels.
 pub(crate) fn open(state: &mut State, episode: &EpisodeRecord) {
-    let prefix = key::prefix(&[ResourceKind::Route.name(), &episode.namespace]);
-    let mut receivers = BTreeSet::new();
-    for resource in state.resources.prefix(&prefix) {
-        if let Some(Spec::Route(route)) = &resource.spec
-            && matches(route, &episode.labels)
-        {
-            receivers.extend(route.receivers.iter().cloned());
+    for row in missing_rows(state, episode, None) {
+        state.outbox.put(row);
+    }
+}
+
+/// Returns the notifications that the routes ask for, and that the outbox lacks. With `only`, just
+/// the receivers of that route count.
+///
+/// A receiver gets one notification, however many routes name it. It is grouped by the first of
+/// these routes, and only if all of them group.
+fn missing_rows(
+    state: &State,
+    episode: &EpisodeRecord,
+    only: Option<&RouteSpec>,
+) -> Vec<OutboxRecord> {
+    let mut grouped_by: BTreeMap<&String, Option<&String>> = BTreeMap::new();
+    let all = routes::of_namespace(state, &episode.namespace);
+    for (resource, route) in all.filter(|(_, route)| routes::matches(route, &episode.labels)) {
+        for receiver in &route.receivers {
+            let first = grouped_by.entry(receiver).or_insert(Some(&resource.name));
+            if !routes::groups_for(state, &episode.namespace, route, receiver) {
+                *first = None;
+            }
         }
     }
-    for receiver in receivers {
-        add_row(state, &episode.namespace, &episode.id, receiver);
-    }
+    grouped_by.retain(|receiver, _| {
+        only.is_none_or(|route| route.receivers.contains(receiver))
+            && state.outbox.get(&pair_key(&episode.id, receiver)).is_none()
+    });
+    grouped_by.into_iter().map(|(receiver, route)| new_row(episode, receiver, route)).collect()
 }
 
 /// Adds the receivers of a new or changed route to the alerts that are already firing. Otherwise
 /// these receivers would never hear of an alert that fired before the route was applied.
 pub(super) fn follow_route(state: &mut State, namespace: &str, name: &str) {
+    state.current.routed.insert(namespace.to_owned());
     let resource = state.resources.get(&resource_key(ResourceKind::Route.name(), namespace, name));
-    let Some(Spec::Route(route)) = resource.and_then(|r| r.spec.clone()) else { return };
+    let Some(Spec::Route(route)) = resource.and_then(|r| r.spec.as_ref()) else { return };
     let prefix = key::prefix(&[namespace]);
     let firing = state.episodes.prefix(&prefix).filter(|e| e.resolved_at_us == 0);
-    let matching = firing.filter(|episode| matches(&route, &episode.labels));
-    for episode in matching.map(|episode| episode.id.clone()).collect::<Vec<_>>() {
-        for receiver in &route.receivers {
-            if state.outbox.get(&pair_key(&episode, receiver)).is_none() {
-                add_row(state, namespace, &episode, receiver.clone());
-            }
-        }
+    let matching = firing.filter(|episode| routes::matches(route, &episode.labels));
+    let rows = matching.flat_map(|episode| missing_rows(state, episode, Some(route)));
+    for row in rows.collect::<Vec<_>>() {
+        state.outbox.put(row);
     }
     state.current.recheck_holds(&[namespace]);
 }
 
-fn add_row(state: &mut State, namespace: &str, episode: &str, receiver: String) {
-    state.outbox.put(OutboxRecord {
-        episode: episode.to_owned(),
-        namespace: namespace.to_owned(),
-        receiver,
+/// A notification that is still held back. `route` is the route that groups it.
+pub(super) fn new_row(
+    episode: &EpisodeRecord,
+    receiver: &str,
+    route: Option<&String>,
+) -> OutboxRecord {
+    OutboxRecord {
+        episode: episode.id.clone(),
+        namespace: episode.namespace.clone(),
+        receiver: receiver.to_owned(),
         revision: 1,
         suppressed: true,
+        route: route.cloned().unwrap_or_default(),
         ..OutboxRecord::default()
-    });
+    }
 }
 
-/// Whether a route applies to an alert with these labels.
-pub(super) fn matches(route: &RouteSpec, labels: &BTreeMap<String, String>) -> bool {
-    has_labels(labels, &route.r#match)
-}
-
-/// Whether `labels` contains each `wanted` label with the same value.
-pub(super) fn has_labels(
-    labels: &BTreeMap<String, String>,
-    wanted: &BTreeMap<String, String>,
-) -> bool {
-    wanted.iter().all(|(key, value)| labels.get(key) == Some(value))
-}
-
-fn of_episode(state: &State, episode: &str) -> Vec<crate::Key> {
+fn of_episode(state: &State, episode: &str) -> Vec<Key> {
     state.outbox.prefix(&pair_prefix(episode)).map(crate::Record::key).collect()
 }
 
-/// Holds back or releases the notifications of a firing episode. A released notification is due at
-/// once. Notifications to a receiver that already knows of the alert are never held back.
+/// Holds back or releases the notifications of a firing episode. Notifications to a receiver that
+/// already knows of the alert are never held back.
 pub(super) fn hold_or_release(state: &mut State, episode: &str, is_held: bool) {
-    let now = state.now();
+    if state.has_version_2() {
+        note_hold(state, episode, is_held);
+    }
     for key in of_episode(state, episode) {
         let Some(row) = state.outbox.get(&key) else { continue };
         let hold = is_held && row.delivered_revision == 0;
-        if hold == row.suppressed {
+        if hold == row.suppressed || waits_for_group(row) {
             continue;
         }
-        let Some(row) = state.outbox.get_mut(&key) else { continue };
-        row.suppressed = hold;
         if !hold {
-            row.offered = true;
-            row.attempts = 0;
-            row.next_attempt_at_us = now;
-            undelivered::replace_earlier(state, &key);
+            release(state, &key);
+        } else if let Some(row) = state.outbox.get_mut(&key) {
+            row.suppressed = true;
         }
     }
+}
+
+/// Stores whether an episode is held, for the timers of routes.
+fn note_hold(state: &mut State, id: &str, is_held: bool) {
+    let now = state.now();
+    let Some(episode) = state.episodes.get(id) else { return };
+    state.current.routed.insert(episode.namespace.clone());
+    let routed_at_us =
+        if episode.routed_at_us == 0 && !is_held { now } else { episode.routed_at_us };
+    if (episode.held, episode.routed_at_us) != (is_held, routed_at_us)
+        && let Some(episode) = state.episodes.get_mut(id)
+    {
+        (episode.held, episode.routed_at_us) = (is_held, routed_at_us);
+    }
+}
+
+/// Whether a notification belongs to a route that groups, and has not been due yet.
+pub fn waits_for_group(row: &OutboxRecord) -> bool {
+    !row.route.is_empty() && !row.offered && !row.resolved
+}
+
+/// Makes a notification due at once.
+pub(super) fn release(state: &mut State, key: &str) {
+    let now = state.now();
+    let Some(row) = state.outbox.get_mut(key) else { return };
+    row.suppressed = false;
+    row.offered = true;
+    row.attempts = 0;
+    row.next_attempt_at_us = now;
+    undelivered::replace_earlier(state, key);
+}
+
+/// Counts a notification as delivered, because the message of `by` has told the receiver of the
+/// same incident.
+pub(super) fn cover(state: &mut State, key: &str, by: OutboxRecord) {
+    let now = state.now();
+    let Some(row) = state.outbox.get_mut(key) else { return };
+    (row.covered, row.offered, row.suppressed) = (true, true, false);
+    (row.group, row.group_labels) = (by.group, by.group_labels);
+    row.delivered_revision = row.revision;
+    row.first_delivered_at_us = by.first_delivered_at_us;
+    row.delivered_at_us = by.delivered_at_us;
+    row.last_status = by.last_status;
+    let row = row.clone();
+    record_notified(state, &row, now);
 }
 
 /// Whether a notification of an episode is held back.
@@ -116,9 +174,10 @@ pub(super) fn is_held(state: &State, episode: &str) -> bool {
 /// its notification has been delivered. It also counts if the notification is still being sent, and
 /// has failed fewer than `FAILED_ATTEMPTS` times in a row.
 pub(super) fn is_heard(state: &State, episode: &str) -> bool {
+    let is_free = state.episodes.get(episode).is_some_and(|episode| !episode.held);
     state.outbox.prefix(&pair_prefix(episode)).any(|row| {
         let receiver = resource_key(ResourceKind::Receiver.name(), &row.namespace, &row.receiver);
-        is_accepted_or_promising(row)
+        (is_accepted_or_promising(row) || is_free && waits_for_group(row))
             && (row.delivered_revision != 0 || state.resources.get(&receiver).is_some())
     })
 }
@@ -132,20 +191,38 @@ fn is_accepted_or_promising(row: &OutboxRecord) -> bool {
 ///
 /// A receiver is skipped only if its "firing" notification was never released for sending. All
 /// other receivers are notified, even if they have not confirmed the "firing" notification.
+///
+/// A pager drops the resolve of an alert that it does not have, so the outage would leave no trace
+/// there. It gets the "firing" notification first.
 pub(crate) fn resolve(state: &mut State, episode: &str) {
-    let now = state.now();
     for key in of_episode(state, episode) {
-        if let Some(row) = state.outbox.get_mut(&key) {
-            row.resolved = true;
-            row.notice = Notice::State as i32;
-            row.revision += 1;
-            row.attempts = 0;
-            row.given_up = false;
-            if row.offered || !row.suppressed {
-                row.suppressed = false;
-                row.next_attempt_at_us = now;
-            }
+        let Some(row) = state.outbox.get(&key) else { continue };
+        state.current.routed.insert(row.namespace.clone());
+        let fires_first = state.has_version_2()
+            && row.delivered_revision == 0
+            && !row.suppressed
+            && !row.given_up
+            && routes::audience(state, &row.namespace, &row.receiver) == Some(Audience::Pager);
+        if !fires_first {
+            resolve_row(state, &key);
+        } else if let Some(row) = state.outbox.get_mut(&key) {
+            row.resolve_follows = true;
         }
+    }
+}
+
+fn resolve_row(state: &mut State, key: &str) {
+    let now = state.now();
+    let Some(row) = state.outbox.get_mut(key) else { return };
+    row.resolved = true;
+    row.resolve_follows = false;
+    row.notice = Notice::State as i32;
+    row.revision += 1;
+    row.attempts = 0;
+    row.given_up = false;
+    if row.offered || !row.suppressed {
+        row.suppressed = false;
+        row.next_attempt_at_us = now;
     }
 }
 
@@ -171,23 +248,50 @@ pub fn due(row: &OutboxRecord, now: i64) -> bool {
     !row.suppressed && row.next_attempt_at_us != 0 && row.next_attempt_at_us <= now
 }
 
-/// Queues a message that an episode was acknowledged or unacknowledged. A receiver gets the message
-/// only if it already knows of the episode and supports this kind of message.
+/// Queues a message that `episodes` were acknowledged or unacknowledged. A receiver gets the
+/// message only if it already knows of the episode and supports this kind of message. A group is
+/// acknowledged only when all of its alerts are.
 ///
-/// If the change was made in a receiver, such as PagerDuty, `from` is its name. That receiver
-/// already knows, and is skipped.
-pub(super) fn tell_acknowledged(state: &mut State, episode: &str, notice: Notice, from: &str) {
-    for key in of_episode(state, episode) {
-        let is_told = state.outbox.get(&key).is_some_and(|row| {
-            row.receiver != from && row.delivered_revision != 0 && understands(state, row, notice)
-        });
-        if is_told {
+/// If the change was made in a receiver, such as PagerDuty, `known` has the keys of the
+/// notifications that it was made on. These are skipped.
+pub(super) fn tell_acknowledged(
+    state: &mut State,
+    episodes: &[String],
+    notice: Notice,
+    known: &BTreeSet<Key>,
+) {
+    let unhandled = unacknowledged_groups(state);
+    let keys: Vec<Key> = episodes.iter().flat_map(|episode| of_episode(state, episode)).collect();
+    for key in keys {
+        let Some(row) = state.outbox.get(&key) else { continue };
+        state.current.routed.insert(row.namespace.clone());
+        let is_partial = notice == Notice::Acknowledged
+            && unhandled.contains(&(row.receiver.clone(), row.group));
+        let is_told = row.delivered_revision != 0 && understands(state, row, notice);
+        if is_told && !is_partial && !known.contains(&key) {
             send_notice(state, &key, notice);
+        } else if row.notice() == Notice::Reminder
+            && let Some(row) = state.outbox.get_mut(&key)
+        {
+            // A reminder that is still on its way is outdated.
+            row.delivered_revision = row.revision;
+            (row.attempts, row.next_attempt_at_us) = (0, 0);
+            (row.undelivered_since_us, row.given_up) = (0, false);
         }
     }
 }
 
-fn send_notice(state: &mut State, key: &str, notice: Notice) {
+/// The receiver and the number of each group that has an open alert without an acknowledgement.
+fn unacknowledged_groups(state: &State) -> BTreeSet<(String, u64)> {
+    let open = state.outbox.iter().filter(|row| row.group != 0 && !row.resolved);
+    let unacknowledged = open.filter(|row| {
+        state.episodes.get(&row.episode).is_some_and(|e| e.acknowledgement.is_none())
+    });
+    unacknowledged.map(|row| (row.receiver.clone(), row.group)).collect()
+}
+
+/// Queues a further notification about an alert that the receiver knows.
+pub(super) fn send_notice(state: &mut State, key: &str, notice: Notice) {
     let now = state.now();
     if let Some(row) = state.outbox.get_mut(key) {
         row.notice = notice as i32;
@@ -223,6 +327,8 @@ fn understands(state: &State, row: &OutboxRecord, notice: Notice) -> bool {
 /// Updates the outbox after the leader has tried to deliver notifications. `done` holds the result
 /// of each attempt.
 pub(crate) fn on_effects_done(state: &mut State, done: &[EffectDone]) {
+    // Found when it is first needed: most deliveries are of alerts that are not acknowledged.
+    let unhandled = OnceCell::new();
     for effect in done {
         timeline::note_delivery(state, effect);
         let key = pair_key(&effect.episode, &effect.receiver);
@@ -250,11 +356,15 @@ pub(crate) fn on_effects_done(state: &mut State, done: &[EffectDone]) {
         }
         let row = row.clone();
         if is_news && row.notice() == Notice::State {
-            on_state_known(state, &row);
+            on_state_known(state, &row, &unhandled);
         }
         if row.given_up {
             undelivered::record_given_up(state, &row);
         }
+        if row.resolve_follows && (effect.delivered || row.given_up || is_too_late(state, &row)) {
+            resolve_row(state, &key);
+        }
+        state.current.routed.insert(row.namespace.clone());
         // An urgent alert holds back other alerts only while it reaches a receiver. If that has
         // changed, the holds are checked again.
         if is_accepted_or_promising(&row) != was_promising
@@ -270,22 +380,42 @@ pub(crate) fn on_effects_done(state: &mut State, done: &[EffectDone]) {
 /// A person may have acknowledged the alert before the "firing" notification arrived. This function
 /// then queues an "acknowledged" notification too, if the receiver supports that kind. It queues
 /// nothing if the person acknowledged the alert through this very receiver.
-fn on_state_known(state: &mut State, row: &OutboxRecord) {
+fn on_state_known(
+    state: &mut State,
+    row: &OutboxRecord,
+    unhandled: &OnceCell<BTreeSet<(String, u64)>>,
+) {
     let Some(episode) = state.episodes.get(&row.episode) else { return };
-    // A person may have acknowledged the alert before this receiver knew of it.
+    let is_news = |a: &Acknowledgement| a.receiver != row.receiver || row.event_at_us == 0;
+    let is_partial = || {
+        let unhandled = unhandled.get_or_init(|| unacknowledged_groups(state));
+        unhandled.contains(&(row.receiver.clone(), row.group))
+    };
     let is_acknowledged = !row.resolved
-        && episode.acknowledgement.as_ref().is_some_and(|a| a.receiver != row.receiver)
-        && understands(state, row, Notice::Acknowledged);
+        && episode.acknowledgement.as_ref().is_some_and(is_news)
+        && understands(state, row, Notice::Acknowledged)
+        && (row.group == 0 || !is_partial());
+    record_notified(state, row, row.attempted_at_us);
+    if is_acknowledged {
+        send_notice(state, &pair_key(&row.episode, &row.receiver), Notice::Acknowledged);
+    }
+}
+
+/// Tells the game days that a receiver knows the state of an alert.
+fn record_notified(state: &mut State, row: &OutboxRecord, at_us: i64) {
+    let Some(episode) = state.episodes.get(&row.episode) else { return };
     let fact = Fact::Notified {
         namespace: episode.namespace.clone(),
         alert: episode.source().alert_name(&episode.rule),
         receiver: row.receiver.clone(),
         status: row.last_status,
         resolved: row.resolved,
-        at_us: row.attempted_at_us,
+        at_us,
     };
     state.record_fact(fact);
-    if is_acknowledged {
-        send_notice(state, &pair_key(&row.episode, &row.receiver), Notice::Acknowledged);
-    }
+}
+
+fn is_too_late(state: &State, row: &OutboxRecord) -> bool {
+    let episode = state.episodes.get(&row.episode);
+    episode.is_none_or(|episode| state.now() - episode.resolved_at_us > LATE_FIRING_US)
 }

@@ -14,9 +14,8 @@ use probity_proto::v1::resource::Spec;
 use probity_proto::v1::*;
 use probity_proto::{key, severity};
 
-use super::{episodes, outbox, probe_alerts, slo_alerts, tickets};
+use super::{episodes, matchable, routes, tickets};
 use crate::checks::{self, assign};
-use crate::slo;
 use crate::state::resource_change::{After, Change};
 use crate::state::{State, resource_key};
 use crate::table::{Key, pair_key, path_key};
@@ -172,7 +171,7 @@ pub fn of_resource(
 ) -> Vec<RuleReach> {
     let after = After { state, change };
     match &resource.spec {
-        Some(Spec::Slo(spec)) => of_slo(&after, resource, spec, answers),
+        Some(Spec::Slo(_)) => of_rules(&after, resource, answers),
         Some(Spec::Probe(spec)) => of_probe(&after, resource, spec, answers),
         _ => Vec::new(),
     }
@@ -187,19 +186,13 @@ fn of_probe(
     if spec.alerts.is_empty() {
         return Vec::new();
     }
-    let (namespace, probe) = (&resource.namespace, &resource.name);
     let blind = (!after.change.puts(resource)).then(|| blind_probe(after.state, resource));
     let blind = blind.flatten();
-    let reach = |alert: &ProbeAlert| {
-        // Use only the labels that the alerts of all targets share. So a route that matches only a
-        // single target is ignored.
-        let mut labels = probe_alerts::labels_of(probe, "", &alert.name, alert.condition.as_ref()?);
-        episodes::add_labels(&mut labels, namespace, &alert.severity);
-        let mut reach = of_alert(after, namespace, &alert.name, labels, answers);
-        reach.obstacle = reach.obstacle.or_else(|| blind.clone());
-        Some(reach)
-    };
-    spec.alerts.iter().filter_map(reach).collect()
+    let mut rules = of_rules(after, resource, answers);
+    for rule in rules.iter_mut().filter(|rule| rule.obstacle.is_none()) {
+        rule.obstacle.clone_from(&blind);
+    }
+    rules
 }
 
 /// Returns an obstacle if all runs of a probe are missed, for example because a secret is missing.
@@ -224,27 +217,12 @@ fn blind_probe(state: &State, probe: &Resource) -> Option<Obstacle> {
     })
 }
 
-/// Returns the routes and receivers of each alert rule of an SLO. The list is empty for an SLO
-/// without alerts.
-fn of_slo(
-    after: &After<'_>,
-    resource: &Resource,
-    spec: &SloSpec,
-    answers: &Answers,
-) -> Vec<RuleReach> {
-    let namespace = &resource.namespace;
-    let named = after.get(ResourceKind::BurnRatePolicy.name(), namespace, &spec.policy);
-    let Some(policy) = slo::policy::in_force(spec, named) else { return Vec::new() };
-    let no_data = policy.no_data.as_ref().filter(|rule| rule.missing_ppm > 0);
-    let rules = policy.rules.iter().map(|rule| (rule.name.as_str(), rule.severity_text()));
-    let rules =
-        rules.chain(no_data.iter().map(|rule| (slo::policy::NO_DATA, rule.severity_text())));
-    let reach = |(rule, severity): (&str, &str)| {
-        let mut labels = slo_alerts::labels_of(&policy, &spec.service, &resource.name, rule);
-        episodes::add_labels(&mut labels, namespace, severity);
-        of_alert(after, namespace, rule, labels, answers)
-    };
-    rules.map(reach).collect()
+/// Returns the routes and receivers of each alert rule of an SLO or a probe. A route that matches
+/// only a single target is ignored.
+fn of_rules(after: &After<'_>, resource: &Resource, answers: &Answers) -> Vec<RuleReach> {
+    let reach =
+        |(rule, labels): (String, _)| of_alert(after, &resource.namespace, &rule, labels, answers);
+    matchable::rules_of(after, resource).into_iter().map(reach).collect()
 }
 
 fn of_alert(
@@ -259,7 +237,7 @@ fn of_alert(
     for resource in after.with_prefix(&key::prefix(&[ResourceKind::Route.name(), namespace])) {
         let Some(Spec::Route(route)) = &resource.spec else { continue };
         has_routes = true;
-        if !outbox::matches(route, &labels) {
+        if !routes::matches(route, &labels) {
             continue;
         }
         routes.push(resource.name.clone());
@@ -361,29 +339,27 @@ pub fn silenced_rules(
     silent_rules(resource, &after)
 }
 
-/// Returns a warning if a route will match no alert after `change` is applied. This happens when
-/// the route requires a `severity` or `namespace` that no alert can have.
+/// Returns a warning if a route will match no alert after `change` is applied.
 pub fn dead_route(state: &State, change: &Change<'_>, resource: &Resource) -> Option<String> {
     let Some(Spec::Route(route)) = &resource.spec else { return None };
     let (name, namespace) = (&resource.name, resource.namespace.as_str());
-    route.r#match.iter().find_map(|(label, value)| {
-        let severities = || severities(&After { state, change }, namespace);
-        let (is_possible, possible) = match label.as_str() {
-            "severity" if severities().any(|severity| severity == value) => return None,
-            "severity" => (false, severities().collect()),
-            "namespace" => (value == namespace, BTreeSet::from([namespace])),
-            // Other labels depend on the SLOs and policies, which can be applied later.
-            _ => return None,
-        };
-        (!is_possible).then(|| {
-            let possible: Vec<_> = possible.iter().map(|v| format!("`{label}: {v}`")).collect();
-            let others = possible.join(" or ");
-            format!(
-                "route {name} matches no alert: no alert of namespace {namespace} has `{label}: \
-                 {value}`; change it to {others}"
-            )
-        })
-    })
+    let unmatched = matchable::unmatched(state, change, namespace, &route.r#match)?;
+    let possible = match unmatched.only_label() {
+        Some("severity") => severities(&After { state, change }, namespace).collect(),
+        Some("namespace") => BTreeSet::from([namespace]),
+        _ => BTreeSet::new(),
+    };
+    let label = unmatched.only_label().unwrap_or_default();
+    // A policy with this severity is enough: its SLOs can be applied later.
+    if route.r#match.get(label).is_some_and(|value| possible.contains(value.as_str())) {
+        return None;
+    }
+    let others: Vec<String> = possible.iter().map(|value| format!("`{label}: {value}`")).collect();
+    let fix = match others.is_empty() {
+        true => String::new(),
+        false => format!("; change it to {}", others.join(" or ")),
+    };
+    Some(format!("route {name} matches no alert: {unmatched}{fix}"))
 }
 
 /// Returns the severities that alerts in a namespace can have. These are the severities used by the
@@ -443,7 +419,7 @@ pub fn unused_receiver(state: &State, change: &Change<'_>, resource: &Resource) 
     let after = After { state, change };
     let mut routes = after.with_prefix(&key::prefix(&[ResourceKind::Route.name(), namespace]));
     let names_it = |r: &Resource| match &r.spec {
-        Some(Spec::Route(route)) => route.receivers.contains(name),
+        Some(Spec::Route(route)) => routes::receivers(route).any(|named| named == name),
         _ => false,
     };
     (resource.kind == ResourceKind::Receiver && !routes.any(names_it)).then(|| {

@@ -10,7 +10,8 @@ use probity_proto::key;
 use probity_proto::times::duration;
 use probity_proto::v1::*;
 
-use super::{AlertSource, outbox, probe_alerts};
+use super::{AlertSource, labels, probe_alerts};
+use crate::checks;
 use crate::refusal::refused;
 use crate::slo::{self, policy};
 use crate::state::{State, audit, events};
@@ -114,7 +115,7 @@ pub(super) fn matching<'a>(
     episode: &'a EpisodeRecord,
 ) -> impl Iterator<Item = &'a SilenceRecord> {
     let silences = state.silences.prefix(&key::prefix(&[&episode.namespace]));
-    silences.filter(|s| outbox::has_labels(&episode.labels, &s.r#match))
+    silences.filter(|s| labels::has_all(&episode.labels, &s.r#match))
 }
 
 /// Returns the labels that select the alerts with a given name.
@@ -151,12 +152,45 @@ fn labels_of_alert(
             return Err(refused(RefusalCode::NotFound, message));
         }
     }
+    if state.has_version_2() {
+        must_exist(state, namespace, source, rule)?;
+    }
     let target = match source {
         AlertSource::Probe { target, .. } if !target.is_empty() => Some(("target", target)),
         _ => None,
     };
     let labels = [Some(source.label()), target, rule.map(|rule| ("rule", rule))];
     Ok(labels.into_iter().flatten().map(|(k, v)| (k.to_owned(), v.to_owned())).collect())
+}
+
+/// Refuses a probe, a target or a rule that does not exist: such a silence would mute nothing.
+fn must_exist(
+    state: &State,
+    namespace: &str,
+    source: AlertSource<'_>,
+    rule: Option<&str>,
+) -> Result<(), Refused> {
+    /// The error lists at most this many targets.
+    const NAMED_MAX: usize = 10;
+    let AlertSource::Probe { probe, target } = source else { return Ok(()) };
+    let missing = |message: String| Err(refused(RefusalCode::NotFound, message));
+    let Some(rules) = probe_alerts::rule_names(state, namespace, probe) else {
+        return missing(format!("no probe {probe:?} in namespace {namespace}"));
+    };
+    if let Some(rule) = rule.filter(|rule| !rules.iter().any(|known| known == rule)) {
+        return missing(format!("{probe} has no alert {rule:?} (there are: {})", rules.join(", ")));
+    }
+    let keys = || checks::records_of_probe(state, namespace, probe).map(|c| c.target_key.as_str());
+    if target.is_empty() || keys().any(|key| key == target) {
+        return Ok(());
+    }
+    let known: Vec<&str> = keys().filter(|key| !key.is_empty()).take(NAMED_MAX).collect();
+    let known = match known.len() {
+        0 => "its targets have no names".to_owned(),
+        NAMED_MAX => format!("there are: {}, ...", known.join(", ")),
+        _ => format!("there are: {}", known.join(", ")),
+    };
+    missing(format!("probe {probe} has no target {target:?} ({known})"))
 }
 
 /// Describes a silence for the audit log: `rule=page-1h, slo=shop for 2 h: deploy`.

@@ -9,7 +9,8 @@ use probity_proto::v1::resource::Spec;
 use probity_proto::v1::*;
 use probity_proto::{key, severity};
 
-use super::{AlertSource, episodes, outbox};
+use super::labels::has_all;
+use super::{AlertSource, episodes, routes};
 use crate::state::State;
 use crate::table::path_key;
 
@@ -89,6 +90,29 @@ pub(super) fn example_about_probers() -> (&'static str, BTreeMap<String, String>
     (namespace, labels([("alertname", alert_name), ("rule", rule)]))
 }
 
+/// Whether a built-in alert can have the `wanted` labels in `namespace`. The names of probers and
+/// members can be any. The alert about held targets counts among the alerts of its probe.
+pub(super) fn can_have(namespace: &str, wanted: &BTreeMap<String, String>) -> bool {
+    let name = |label: &str| wanted.get(label).map_or("", String::as_str);
+    let (prober, member) = (name("prober"), name("member"));
+    let all = [
+        Ticket::ProberSick { prober },
+        Ticket::ProberSilent { prober },
+        Ticket::StateDiffers { namespace, member },
+    ];
+    all.into_iter().any(|ticket| {
+        ticket.identity().namespace == namespace && has_all(&labels_of(ticket), wanted)
+    })
+}
+
+/// All labels of a built-in alert, except those of a probe.
+pub(super) fn labels_of(ticket: Ticket<'_>) -> BTreeMap<String, String> {
+    let Identity { namespace, source, rule, alert_name } = ticket.identity();
+    let mut labels = labels([("alertname", alert_name), source.label(), ("rule", rule)]);
+    episodes::add_labels(&mut labels, namespace, ticket.severity());
+    labels
+}
+
 /// Returns the namespaces in which an alert about the whole cluster fires. That is `default`,
 /// unless only routes of other namespaces match the alert: then it fires there, so that a person is
 /// paged.
@@ -99,7 +123,7 @@ pub(crate) fn namespaces_to_page(state: &State, ticket: Ticket<'_>) -> Vec<Strin
         let mut labels = labels([("alertname", alert_name), source.label(), ("rule", rule)]);
         episodes::add_labels(&mut labels, &resource.namespace, ticket.severity());
         if let Some(Spec::Route(route)) = &resource.spec
-            && outbox::matches(route, &labels)
+            && routes::matches(route, &labels)
         {
             routed.insert(resource.namespace.as_str());
         }

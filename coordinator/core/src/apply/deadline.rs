@@ -22,6 +22,7 @@ pub fn next_deadline(state: &State) -> Option<i64> {
         windows::next_deadline(state),
         state_differences::next_deadline(state),
         alerting::holds::next_deadline(state),
+        alerting::routing::next_deadline(state),
     ]
     .into_iter()
     .flatten()

@@ -324,12 +324,14 @@ fn probe_alerts(state: &State, found: &mut Found) {
     }
 }
 
-/// R4: only a hold may suppress the notifications of a firing alert, and each hold ends.
+/// R4: only a hold or a group's wait may suppress the notifications of a firing alert, and each
+/// hold ends.
 fn held_notifications(state: &State, found: &mut Found) {
     for row in state.outbox.iter().filter(|row| row.suppressed) {
         let Some(episode) = state.episodes.get(&row.episode) else { continue };
         let fires = episode.resolved_at_us == 0 && episode.cooling_since_us == 0;
-        let is_free = fires && holds::of_episode(state, episode).is_empty();
+        let waits_for_group = !row.route.is_empty() && state.meta().routes_due_at_us != 0;
+        let is_free = fires && !waits_for_group && holds::of_episode(state, episode).is_empty();
         found.unless(!is_free, "R4", || {
             format!("{} is not notified of {}, although no hold applies", row.receiver, row.episode)
         });

@@ -144,7 +144,9 @@ fn follow_up(state: &mut State, before: i64) {
     slo_alerts::evaluate(state);
     probe_alerts::evaluate(state);
     state_differences::resolve_due(state);
+    alerting::incidents::joining::update(state);
     alerting::holds::update(state);
+    alerting::routing::update(state);
     gameday::advance(state);
     history::advance(state);
     requests::prune(state);

@@ -10,6 +10,7 @@ use probity_proto::v1::resource::Spec;
 use probity_proto::v1::*;
 
 use super::capacity;
+use crate::alerting::incidents::dependencies;
 pub(crate) use crate::state::resource_change::After;
 use crate::state::resource_change::resource_key_of;
 pub use crate::state::resource_change::{AdmissionProblem, Change};
@@ -49,7 +50,11 @@ pub fn put_problems(
     let mut found = Vec::new();
     check(&After { state, change }, resource, &mut found);
     let found = found.into_iter().map(|f| f.problem);
-    found.chain(policy_problems(change, resource)).collect()
+    let cycle = dependencies::problem(&After { state, change }, resource).map(|(message, hint)| {
+        let (key, path) = (resource_key_of(resource), "spec.dependsOn".to_owned());
+        AdmissionProblem { key, path, message, hint }
+    });
+    found.chain(policy_problems(change, resource)).chain(cycle).collect()
 }
 
 /// Checks that a new or updated burn rate policy suits one SLO. Returns a problem for each rule
@@ -91,10 +96,11 @@ pub fn stay_problems(
     resource: &Resource,
 ) -> Vec<AdmissionProblem> {
     // These kinds refer to no other resource. A maintenance only selects those that exist.
-    let refers = !matches!(
-        resource.spec,
-        Some(Spec::Probe(_) | Spec::BurnRatePolicy(_) | Spec::Maintenance(_))
-    );
+    let refers = dependencies::listed(resource).next().is_some()
+        || !matches!(
+            resource.spec,
+            Some(Spec::Probe(_) | Spec::BurnRatePolicy(_) | Spec::Maintenance(_))
+        );
     if !refers || change.puts(resource) || change.deletes(resource) {
         return Vec::new();
     }
@@ -169,9 +175,9 @@ fn check(after: &After<'_>, resource: &Resource, found: &mut Vec<Found>) {
                 add(&path, message, hint, None);
             }
         }
-        Some(Spec::Route(route)) => {
-            for (i, receiver) in route.receivers.iter().enumerate() {
-                refer(ResourceKind::Receiver.name(), receiver, &format!("spec.receivers[{i}]"));
+        Some(Spec::Route(_) | Spec::Probe(_)) => {
+            for (path, kind, name) in listed_references(resource) {
+                refer(kind.name(), name, &path);
             }
         }
         Some(Spec::Scenario(scenario)) => {
@@ -196,7 +202,7 @@ fn check(after: &After<'_>, resource: &Resource, found: &mut Vec<Found>) {
             }
         }
         // These refer to no other resource.
-        Some(Spec::Probe(_) | Spec::BurnRatePolicy(_) | Spec::Receiver(_)) | None => {}
+        Some(Spec::BurnRatePolicy(_) | Spec::Receiver(_)) | None => {}
     }
 }
 
@@ -206,6 +212,26 @@ fn public_probes(page: &StatusPageSpec) -> impl Iterator<Item = (String, &String
         let probes = service.probes.iter().enumerate();
         probes.map(move |(j, probe)| (format!("spec.services[{i}].probes[{j}]"), probe))
     })
+}
+
+/// The receivers of a route, or the dependencies of a probe: (path, kind, name). A dependency in
+/// another namespace is left out: it must not stop that namespace from deleting its probe.
+fn listed_references(resource: &Resource) -> Vec<(String, ResourceKind, &str)> {
+    let mut found = Vec::new();
+    for (i, (namespace, name)) in dependencies::listed(resource).enumerate() {
+        if namespace == resource.namespace {
+            found.push((format!("spec.dependsOn[{i}]"), ResourceKind::Probe, name));
+        }
+    }
+    let Some(Spec::Route(route)) = &resource.spec else { return found };
+    let steps = route.escalate.iter().enumerate();
+    let steps = steps.map(|(i, step)| (format!("spec.escalate[{i}]"), &step.receivers));
+    for (path, receivers) in [("spec".to_owned(), &route.receivers)].into_iter().chain(steps) {
+        for (i, name) in receivers.iter().enumerate() {
+            found.push((format!("{path}.receivers[{i}]"), ResourceKind::Receiver, name));
+        }
+    }
+    found
 }
 
 /// The references in a scenario's conditions and expectations: (path, kind, name). A reference to

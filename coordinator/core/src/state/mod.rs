@@ -63,6 +63,9 @@ pub(crate) struct CurrentCommand {
     /// This command may have started or ended a hold on the selected episodes. So a later step
     /// decides again whether to delay their notifications.
     pub(crate) held_alerts: BTreeSet<String>,
+    /// The namespaces in which an alert or a notification has changed. A later step examines the
+    /// groups, reminders and escalations of their routes.
+    pub(crate) routed: BTreeSet<String>,
 }
 
 impl CurrentCommand {

@@ -61,7 +61,7 @@ impl Delivery {
     pub(super) fn event(&self) -> Event {
         match self.row.notice() {
             _ if self.row.resolved => Event::Resolved,
-            Notice::State => Event::Firing,
+            Notice::State | Notice::Reminder => Event::Firing,
             Notice::Acknowledged => Event::Acknowledged,
             Notice::Unacknowledged => Event::Unacknowledged,
         }

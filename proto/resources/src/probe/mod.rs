@@ -81,6 +81,9 @@ fields! {
         // Each alert applies to every target, so the work grows with alerts times targets.
         /// Alerts that need no SLO. Each target has alerts of its own.
         alerts: Vec<AlertFields> = list_of(0..=20, "alerts", object(as_written)),
+        /// Probes that this one needs, as NAME or NAMESPACE/NAME. While one of them is down, the
+        /// alerts of this probe join its incident.
+        depends_on: Vec<String> = list_of(0..=20, "probes", parsed(dependency, "database")),
         /// An HTTP(S) request, or several requests in order.
         http: Option<Kind> = object(http::http).map(Kind::Http),
         /// A TCP connection, optionally with TLS and a dialogue.
@@ -130,6 +133,12 @@ fn with_bare_kinds_completed(spec: &Node) -> Option<Node> {
     Some(Node::new(Value::Mapping(entries), spec.place()))
 }
 
+/// Checks the name of another probe: `NAME` or `NAMESPACE/NAME`.
+fn dependency(text: &str) -> Result<String, String> {
+    text.splitn(2, '/').try_for_each(|part| crate::read::name(part).map(drop))?;
+    Ok(text.to_owned())
+}
+
 fn is_url(target: &str) -> bool {
     target.starts_with("http://") || target.starts_with("https://")
 }
@@ -163,6 +172,7 @@ fn probe(f: ProbeFields, mistakes: &mut Mistakes) -> Option<ProbeSpec> {
         limits: f.max_duration,
         discovery,
         alerts: Vec::new(),
+        depends_on: f.depends_on,
     };
     spec.alerts = alerts::alerts(&f.alerts, &spec, mistakes);
     let kind = spec.kind.as_ref()?.kind.as_ref().filter(|_| here.keeps_rules)?;

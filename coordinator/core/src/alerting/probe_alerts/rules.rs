@@ -16,7 +16,7 @@ use probity_proto::v1::*;
 use super::evidence::{self, Evidence, Subject, rules_of};
 use crate::Record;
 use crate::alerting::evidence as found;
-use crate::alerting::{AlertSource, HasSource, episodes};
+use crate::alerting::{AlertSource, HasSource, episodes, labels};
 use crate::checks::assign::SlotSpan;
 use crate::slo::bad_runs;
 use crate::slo::ledger::{self, NEVER};
@@ -172,9 +172,9 @@ pub(crate) fn labels_of(
     condition: &Condition,
 ) -> BTreeMap<String, String> {
     let alert_name = match condition {
-        Condition::DownForUs(_) => "ProbityProbeDown",
+        Condition::DownForUs(_) => labels::PROBE_DOWN,
         Condition::CertificateExpiresWithinUs(_) => "ProbityCertificateExpires",
-        Condition::SlowerThan(_) => "ProbityProbeSlow",
+        Condition::SlowerThan(_) => labels::PROBE_SLOW,
     };
     let mut labels = vec![("alertname", alert_name), ("probe", probe), ("rule", rule)];
     // A probe with one unnamed target has no label for it.

@@ -22,7 +22,7 @@ use probity_proto::v1::alert_evidence::{NoData, Problem};
 use probity_proto::v1::*;
 
 use crate::alerting::evidence::{self, Found};
-use crate::alerting::{AlertSource, episodes};
+use crate::alerting::{AlertSource, episodes, labels};
 use crate::checks::{self, assign};
 use crate::slo::{burn, find, ledger, policy};
 use crate::state::{State, events};
@@ -309,8 +309,7 @@ pub(crate) fn labels_of(
     rule: &str,
 ) -> BTreeMap<String, String> {
     let mut labels = policy.labels.clone();
-    let alert_name =
-        if rule == policy::NO_DATA { "ProbityNoData" } else { "ProbityErrorBudgetBurn" };
+    let alert_name = if rule == policy::NO_DATA { "ProbityNoData" } else { labels::BUDGET_BURN };
     let own = [("alertname", alert_name), ("service", service), ("slo", slo), ("rule", rule)];
     labels.extend(own.map(|(k, v)| (k.to_owned(), v.to_owned())));
     labels

@@ -81,6 +81,7 @@ pub(crate) fn migrate(state: &mut State, version: u32) {
     if !state.has_version_2() {
         date_old_deliveries(state);
         alerting::migration::type_alerts(state);
+        alerting::incidents::joining::join_by_topic(state);
     }
     let members = state.members.iter().map(|m| m.id).collect();
     let meta = state.meta_mut();

@@ -1,0 +1,120 @@
+//! The probes that a probe depends on (`dependsOn`), directly or through other probes.
+
+use std::collections::{BTreeMap, VecDeque};
+
+use probity_proto::ResourceKind;
+use probity_proto::v1::Resource;
+use probity_proto::v1::resource::Spec;
+
+use crate::slo;
+use crate::state::State;
+use crate::state::resource_change::{After, Change};
+
+/// Maximum number of probes that one probe depends on, directly or not. Each new alert of the probe
+/// visits all of them.
+const REACHED_MAX: usize = 200;
+
+/// The namespace and the name of a probe.
+type Probe<'a> = (&'a str, &'a str);
+
+/// The probes that a resource lists in `dependsOn`.
+pub(crate) fn listed(resource: &Resource) -> impl Iterator<Item = Probe<'_>> {
+    let names = match &resource.spec {
+        Some(Spec::Probe(spec)) => spec.depends_on.as_slice(),
+        _ => &[],
+    };
+    names.iter().map(|name| name.split_once('/').unwrap_or((&resource.namespace, name)))
+}
+
+fn stored<'a>(state: &'a State, (namespace, name): Probe<'_>) -> Option<&'a Resource> {
+    state.resources.get(&crate::resource_key(ResourceKind::Probe.name(), namespace, name))
+}
+
+/// Whether a stored probe depends on any other.
+pub(super) fn has_any(state: &State, namespace: &str, name: &str) -> bool {
+    stored(state, (namespace, name)).is_some_and(|probe| listed(probe).next().is_some())
+}
+
+/// All probes that a stored probe depends on, the nearest first.
+pub(super) fn of_probe<'a>(state: &'a State, namespace: &str, name: &str) -> Vec<Probe<'a>> {
+    let first = stored(state, (namespace, name));
+    first.map(|first| walk(first, |probe| stored(state, probe)).order).unwrap_or_default()
+}
+
+struct Walk<'a> {
+    order: Vec<Probe<'a>>,
+    /// For each probe in `order`, the probe that lists it.
+    listed_by: BTreeMap<Probe<'a>, Probe<'a>>,
+}
+
+/// Visits the dependencies of `first` breadth first, up to one more than [`REACHED_MAX`].
+fn walk<'a>(first: &'a Resource, get: impl Fn(Probe<'a>) -> Option<&'a Resource>) -> Walk<'a> {
+    let mut walk = Walk { order: Vec::new(), listed_by: BTreeMap::new() };
+    let mut queue = VecDeque::from([first]);
+    while let Some(resource) = queue.pop_front() {
+        for probe in listed(resource) {
+            if walk.order.len() <= REACHED_MAX && !walk.listed_by.contains_key(&probe) {
+                walk.listed_by.insert(probe, (&resource.namespace, &resource.name));
+                walk.order.push(probe);
+                queue.extend(get(probe));
+            }
+        }
+    }
+    walk
+}
+
+/// Returns a message and a hint if a probe would depend on itself, or on too many others.
+pub(crate) fn problem<'a>(after: &After<'a>, probe: &'a Resource) -> Option<(String, String)> {
+    let itself = (probe.namespace.as_str(), probe.name.as_str());
+    let walk =
+        walk(probe, |(namespace, name)| after.get(ResourceKind::Probe.name(), namespace, name));
+    if let Some(last) = walk.listed_by.get(&itself) {
+        let back = std::iter::successors(Some(*last), |at| walk.listed_by.get(at).copied());
+        let mut cycle: Vec<Probe<'_>> = back.take_while(|at| *at != itself).collect();
+        cycle.reverse();
+        let shown = |(namespace, name): Probe<'_>| match namespace == probe.namespace {
+            true => name.to_owned(),
+            false => format!("{namespace}/{name}"),
+        };
+        let cycle: Vec<String> =
+            [itself].into_iter().chain(cycle).chain([itself]).map(shown).collect();
+        let message = format!("the dependencies form a cycle: {}", cycle.join(" -> "));
+        return Some((message, "remove one of them".to_owned()));
+    }
+    (walk.order.len() > REACHED_MAX).then(|| {
+        let message = format!("the probe depends on more than {REACHED_MAX} probes");
+        (message, "this includes the dependencies of its dependencies".to_owned())
+    })
+}
+
+/// Returns a warning for each dependency that can have no incident for `probe` to join. The probes
+/// of other namespaces are examined only if `may_read` allows it.
+pub fn warnings(
+    state: &State,
+    change: &Change<'_>,
+    probe: &Resource,
+    may_read: impl Fn(&str) -> bool,
+) -> Vec<String> {
+    let after = After { state, change };
+    let warning = |(namespace, name): Probe<'_>| {
+        let gets_slo = |new: &Resource| {
+            matches!(&new.spec, Some(Spec::Slo(slo)) if slo.probe == name && !slo.no_alerts)
+                && new.namespace == namespace
+        };
+        let needed = after.get(ResourceKind::Probe.name(), namespace, name);
+        let problem = match needed.and_then(|needed| needed.spec.as_ref()) {
+            Some(Spec::Probe(spec))
+                if !spec.alerts.is_empty()
+                    || !spec.depends_on.is_empty()
+                    || slo::of_probe(state, namespace, name).any(|(_, slo)| !slo.no_alerts)
+                    || change.puts.iter().any(gets_slo) =>
+            {
+                return None;
+            }
+            Some(_) => "has no alerts, and so no incident to join",
+            None => "does not exist",
+        };
+        Some(format!("probe {} depends on {namespace}/{name}, which {problem}", probe.name))
+    };
+    listed(probe).filter(|(namespace, _)| may_read(namespace)).filter_map(warning).collect()
+}

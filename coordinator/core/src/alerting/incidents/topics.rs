@@ -1,0 +1,42 @@
+//! What an alert is about. Alerts that share a topic and overlap in time are one incident.
+
+use probity_proto::v1::EpisodeRecord;
+
+use crate::alerting::{labels, news};
+use crate::slo;
+use crate::state::State;
+
+/// One thing in a namespace that alerts can be about.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Topic<'a> {
+    /// The runs of a probe fail, or are slow.
+    Probe { namespace: &'a str, name: &'a str },
+    /// The runs of a probe of this service fail, or are slow.
+    Service { namespace: &'a str, name: &'a str },
+    /// Another problem of a probe or a part of Probity. A certificate can be about to expire for
+    /// weeks, so it must not become the incident of an outage.
+    Other { namespace: &'a str, name: &'a str, alert_name: &'a str },
+}
+
+fn alert_name(episode: &EpisodeRecord) -> &str {
+    episode.labels.get("alertname").map_or("", String::as_str)
+}
+
+/// Whether the alert resolves as soon as its target works again. The others average over a window.
+pub(super) fn ends_with_its_outage(episode: &EpisodeRecord) -> bool {
+    alert_name(episode) == labels::PROBE_DOWN
+}
+
+/// The topics of an episode, with its probe first.
+pub(super) fn of<'a>(state: &'a State, episode: &'a EpisodeRecord) -> Vec<Topic<'a>> {
+    let (namespace, alert_name) = (episode.namespace.as_str(), alert_name(episode));
+    let probe = news::probe_of(state, episode);
+    if ![labels::PROBE_DOWN, labels::PROBE_SLOW, labels::BUDGET_BURN].contains(&alert_name) {
+        return vec![Topic::Other { namespace, name: probe.unwrap_or(&episode.slo), alert_name }];
+    }
+    let of_slos = probe.into_iter().flat_map(|probe| slo::of_probe(state, namespace, probe));
+    let services = of_slos.map(|(_, slo)| &slo.service).chain(episode.labels.get("service"));
+    let services = services.filter(|name| !name.is_empty());
+    let probe = probe.map(|name| Topic::Probe { namespace, name });
+    probe.into_iter().chain(services.map(|name| Topic::Service { namespace, name })).collect()
+}

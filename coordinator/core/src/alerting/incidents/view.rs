@@ -1,0 +1,134 @@
+//! Reads incidents from their episodes.
+//!
+//! A burn-rate alert can fire for hours after its outage. If the next outage begins meanwhile, the
+//! new incident takes that alert over. The episode stays in the history of its own incident, but no
+//! longer keeps it open, and counts for the length of neither outage.
+
+use std::collections::BTreeMap;
+
+use probity_proto::v1::*;
+use probity_proto::{key, severity};
+
+use crate::alerting::outage::{self, Outage};
+use crate::state::State;
+
+/// The episodes of one incident. There is at least one.
+#[derive(Debug, Clone)]
+pub struct Incident<'a> {
+    number: u64,
+    /// The leading episode first, then the others by age.
+    episodes: Vec<&'a EpisodeRecord>,
+}
+
+/// The incident in which an episode began. Before command version 2, each episode is its own.
+pub fn own_number(episode: &EpisodeRecord) -> u64 {
+    if episode.incident == 0 { episode.number } else { episode.incident }
+}
+
+/// The incident that an episode belongs to now.
+pub fn current_number(episode: &EpisodeRecord) -> u64 {
+    if episode.continued_in == 0 { own_number(episode) } else { episode.continued_in }
+}
+
+/// All incidents, by their numbers.
+pub fn all(state: &State) -> BTreeMap<u64, Incident<'_>> {
+    let mut members: BTreeMap<u64, Vec<&EpisodeRecord>> = BTreeMap::new();
+    for episode in state.episodes.iter() {
+        members.entry(own_number(episode)).or_default().push(episode);
+        if episode.continued_in != 0 {
+            members.entry(episode.continued_in).or_default().push(episode);
+        }
+    }
+    let incident = |(number, episodes)| (number, Incident::of(number, episodes));
+    members.into_iter().map(incident).collect()
+}
+
+/// The incident in which a stored episode began.
+pub fn of_episode<'a>(state: &'a State, episode: &'a EpisodeRecord) -> Incident<'a> {
+    let number = own_number(episode);
+    let is_member = |e: &&EpisodeRecord| own_number(e) == number || e.continued_in == number;
+    let others = state.episodes.iter().filter(is_member).filter(|e| e.id != episode.id);
+    Incident::of(number, others.chain([episode]).collect())
+}
+
+/// Finds an incident by the namespace and the number of any of its episodes.
+pub fn find<'a>(state: &'a State, namespace: &str, number: u64) -> Option<Incident<'a>> {
+    let mut episodes = state.episodes.prefix(&key::prefix(&[namespace]));
+    episodes.find(|episode| episode.number == number).map(|episode| of_episode(state, episode))
+}
+
+impl<'a> Incident<'a> {
+    fn of(number: u64, mut episodes: Vec<&'a EpisodeRecord>) -> Incident<'a> {
+        episodes.sort_unstable_by_key(|e| (e.number != number, own_number(e) != number, e.number));
+        Incident { number, episodes }
+    }
+
+    /// The part of the incident in some namespaces, or `None` if it has no alert there.
+    pub fn within(&self, is_included: impl Fn(&str) -> bool) -> Option<Incident<'a>> {
+        let episodes = self.episodes.iter().copied().filter(|e| is_included(&e.namespace));
+        let episodes: Vec<&EpisodeRecord> = episodes.collect();
+        (!episodes.is_empty()).then_some(Incident { number: self.number, episodes })
+    }
+
+    /// The episode that gives the incident its namespace, its number and its name: the first alert
+    /// of the probe that the others depend on.
+    pub fn lead(&self) -> &'a EpisodeRecord {
+        self.episodes[0]
+    }
+
+    /// All episodes: the leading one first, then the others by age.
+    pub fn episodes(&self) -> &[&'a EpisodeRecord] {
+        &self.episodes
+    }
+
+    /// The episodes that began in this incident.
+    pub fn own(&self) -> impl Iterator<Item = &'a EpisodeRecord> + use<'a, '_> {
+        self.episodes.iter().copied().filter(|e| own_number(e) == self.number)
+    }
+
+    /// The episodes that no later incident has taken over.
+    pub fn current(&self) -> impl Iterator<Item = &'a EpisodeRecord> + use<'a, '_> {
+        self.episodes.iter().copied().filter(|e| current_number(e) == self.number)
+    }
+
+    /// The episodes that keep the incident open.
+    pub fn open(&self) -> impl Iterator<Item = &'a EpisodeRecord> + use<'a, '_> {
+        self.current().filter(|episode| episode.resolved_at_us == 0)
+    }
+
+    /// The episode that shows best how bad the incident is: an open one before a resolved one, and
+    /// an urgent one before one that can wait.
+    pub fn worst(&self) -> &'a EpisodeRecord {
+        let can_wait = |e: &&EpisodeRecord| !severity::is_urgent(e.severity_text());
+        let worst = self.open().min_by_key(can_wait).or_else(|| self.own().min_by_key(can_wait));
+        worst.unwrap_or(self.lead())
+    }
+
+    /// When the first alert fired.
+    pub fn opened_at_us(&self) -> i64 {
+        self.own().map(|episode| episode.fired_at_us).min().unwrap_or(self.lead().fired_at_us)
+    }
+
+    /// When the last alert resolved. `None` while the incident is open.
+    pub fn resolved_at_us(&self) -> Option<i64> {
+        let last = self.current().map(|episode| episode.resolved_at_us).max();
+        self.open().next().is_none().then(|| last.unwrap_or(self.opened_at_us()))
+    }
+
+    /// The time from the first to the last bad run. `None` if no alert is about failed runs.
+    pub fn outage(&self, state: &State) -> Option<Outage> {
+        let episodes = self.own().filter(|episode| episode.continued_in == 0);
+        episodes.filter_map(|episode| outage::of(state, episode)).reduce(Outage::join)
+    }
+
+    /// The newest acknowledgement. An open incident has none while one of its alerts lacks one.
+    pub fn acknowledgement(&self) -> Option<&'a Acknowledgement> {
+        if self.open().any(|episode| episode.acknowledgement.is_none()) {
+            return None;
+        }
+        let newest = |episodes: &mut dyn Iterator<Item = &'a EpisodeRecord>| {
+            episodes.filter_map(|e| e.acknowledgement.as_ref()).max_by_key(|a| a.at_us)
+        };
+        newest(&mut self.open()).or_else(|| newest(&mut self.current()))
+    }
+}

@@ -1,0 +1,54 @@
+//! The labels of alerts, by which routes and silences select them.
+
+use std::collections::BTreeMap;
+
+use probity_proto::ResourceKind;
+use probity_proto::v1::Resource;
+
+use super::AlertSource;
+use crate::slo;
+use crate::state::{State, resource_key};
+
+/// The names and values of an alert's labels.
+pub(crate) type Labels = BTreeMap<String, String>;
+
+/// The `alertname` of a target that is down.
+pub(super) const PROBE_DOWN: &str = "ProbityProbeDown";
+/// The `alertname` of a target that is slow.
+pub(super) const PROBE_SLOW: &str = "ProbityProbeSlow";
+/// The `alertname` of an error budget that is spent too fast.
+pub(super) const BUDGET_BURN: &str = "ProbityErrorBudgetBurn";
+
+/// Labels that name the source of an alert. A probe cannot set them even on an alert that lacks
+/// them: its alerts would then match the silences of another source.
+const SOURCES: [&str; 5] = ["probe", "target", "slo", "prober", "member"];
+
+/// Whether `labels` contains each `wanted` label with the same value.
+pub(super) fn has_all(labels: &Labels, wanted: &Labels) -> bool {
+    wanted.iter().all(|(key, value)| labels.get(key) == Some(value))
+}
+
+/// Adds the labels of a probe to those of its alert, which win. An episode keeps the labels that it
+/// fired with, so a change of the probe never gives a firing alert another identity.
+pub(super) fn add_of_probe(state: &State, labels: &mut Labels, probe: Option<&Resource>) {
+    let Some(probe) = probe.filter(|_| state.has_version_2()) else { return };
+    for (name, value) in probe.labels.iter().filter(|(name, _)| !SOURCES.contains(&name.as_str())) {
+        labels.entry(name.clone()).or_insert_with(|| value.clone());
+    }
+}
+
+/// Like [`add_of_probe`], for the stored probe behind an alert.
+pub(super) fn add_of_source(
+    state: &State,
+    labels: &mut Labels,
+    namespace: &str,
+    source: AlertSource<'_>,
+) {
+    let name = match source {
+        AlertSource::Slo(name) => slo::find(state, namespace, name).map(|(_, s)| s.probe.as_str()),
+        AlertSource::Probe { probe, .. } | AlertSource::Targets(probe) => Some(probe),
+        AlertSource::Prober(_) | AlertSource::Member(_) => None,
+    };
+    let key = name.map(|name| resource_key(ResourceKind::Probe.name(), namespace, name));
+    add_of_probe(state, labels, key.and_then(|key| state.resources.get(&key)));
+}

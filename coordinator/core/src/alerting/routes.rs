@@ -1,0 +1,89 @@
+//! Finds the routes of a namespace, and what their receivers can do.
+
+use probity_proto::v1::receiver_spec::Receiver;
+use probity_proto::v1::resource::Spec;
+use probity_proto::v1::*;
+use probity_proto::{ResourceKind, key};
+
+use super::labels::{self, Labels};
+use crate::state::{State, resource_key};
+
+/// In `groupBy`, this name stands for the number of an alert's incident.
+pub const BY_INCIDENT: &str = "incident";
+
+/// Whether a route applies to an alert with these labels.
+pub(super) fn matches(route: &RouteSpec, labels: &Labels) -> bool {
+    labels::has_all(labels, &route.r#match)
+}
+
+/// All receivers that a route names, including those of its escalation.
+pub fn receivers(route: &RouteSpec) -> impl Iterator<Item = &String> {
+    route.receivers.iter().chain(route.escalate.iter().flat_map(|step| &step.receivers))
+}
+
+/// The routes of a namespace, sorted by name.
+pub(super) fn of_namespace<'a>(
+    state: &'a State,
+    namespace: &str,
+) -> impl Iterator<Item = (&'a Resource, &'a RouteSpec)> + use<'a> {
+    let resources = state.resources.prefix(&key::prefix(&[ResourceKind::Route.name(), namespace]));
+    resources.filter_map(|resource| match &resource.spec {
+        Some(Spec::Route(route)) => Some((resource, route)),
+        _ => None,
+    })
+}
+
+/// A copy of a route that groups, reminds or escalates.
+pub(super) struct TimedRoute {
+    pub(super) name: String,
+    pub(super) created_at_us: i64,
+    pub(super) spec: RouteSpec,
+}
+
+pub(super) fn with_timers(state: &State, namespace: &str) -> Vec<TimedRoute> {
+    let timed = of_namespace(state, namespace).filter(|(_, route)| {
+        !route.group_by.is_empty() || route.repeat_every_us != 0 || !route.escalate.is_empty()
+    });
+    let copy = |(resource, spec): (&Resource, &RouteSpec)| TimedRoute {
+        name: resource.name.clone(),
+        created_at_us: resource.created_at_us,
+        spec: spec.clone(),
+    };
+    timed.map(copy).collect()
+}
+
+/// How a receiver treats alerts.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Audience {
+    /// It keeps an alert open under a key, until that key is resolved.
+    Pager,
+    /// People read its messages one after the other.
+    Readers,
+    /// A program that relies on single alerts.
+    Webhook,
+    /// It groups and repeats alerts itself.
+    Alertmanager,
+}
+
+/// The audience of a receiver. `None` if the receiver does not exist.
+pub(super) fn audience(state: &State, namespace: &str, receiver: &str) -> Option<Audience> {
+    let key = resource_key(ResourceKind::Receiver.name(), namespace, receiver);
+    let Some(Spec::Receiver(spec)) = &state.resources.get(&key)?.spec else { return None };
+    Some(match spec.receiver.as_ref()? {
+        Receiver::Pagerduty(_) | Receiver::Opsgenie(_) => Audience::Pager,
+        Receiver::Slack(_) | Receiver::Teams(_) | Receiver::Email(_) => Audience::Readers,
+        Receiver::Webhook(_) => Audience::Webhook,
+        Receiver::Alertmanager(_) => Audience::Alertmanager,
+    })
+}
+
+/// Whether a route sends groups to this receiver.
+pub(super) fn groups_for(
+    state: &State,
+    namespace: &str,
+    route: &RouteSpec,
+    receiver: &str,
+) -> bool {
+    !route.group_by.is_empty()
+        && matches!(audience(state, namespace, receiver), Some(Audience::Pager | Audience::Readers))
+}

@@ -1,0 +1,70 @@
+//! Escalation: a route adds receivers to an incident that is not acknowledged in time.
+
+use std::collections::BTreeMap;
+
+use probity_proto::key;
+use probity_proto::v1::*;
+
+use super::timers::Timers;
+use crate::alerting::routes::{self, TimedRoute};
+use crate::alerting::{incidents, outbox, timeline};
+use crate::state::State;
+use crate::table::pair_key;
+
+/// Adds the receivers of each step that is due. An alert that is held back or cools down waits.
+pub(super) fn update(state: &mut State, namespace: &str, all: &[TimedRoute], timers: &mut Timers) {
+    for route in all.iter().filter(|route| !route.spec.escalate.is_empty()) {
+        for row in due_rows(state, namespace, route, timers) {
+            let key = pair_key(&row.episode, &row.receiver);
+            // Two steps can name the same receiver.
+            if state.outbox.get(&key).is_some() {
+                continue;
+            }
+            let event = timeline::delivery(state.now(), EpisodeEventKind::Escalated, &row.receiver);
+            timeline::note(state, &row.episode, event);
+            let is_single = row.route.is_empty();
+            state.outbox.put(row);
+            if is_single {
+                outbox::release(state, &key);
+            }
+        }
+    }
+}
+
+fn due_rows(
+    state: &State,
+    namespace: &str,
+    route: &TimedRoute,
+    timers: &mut Timers,
+) -> Vec<OutboxRecord> {
+    let episodes = state.episodes.prefix(&key::prefix(&[namespace])).filter(|e| {
+        e.routed_at_us != 0
+            && e.acknowledgement.is_none()
+            && routes::matches(&route.spec, &e.labels)
+    });
+    let episodes: Vec<&EpisodeRecord> = episodes.collect();
+    // An incident has one clock: a later alert does not start it again.
+    let mut since: BTreeMap<u64, i64> = BTreeMap::new();
+    for episode in &episodes {
+        let first = since.entry(incidents::own_number(episode)).or_insert(i64::MAX);
+        *first = episode.routed_at_us.max(route.created_at_us).min(*first);
+    }
+    let mut rows = Vec::new();
+    for episode in episodes.into_iter().filter(|e| e.resolved_at_us == 0 && !e.held) {
+        let since_us = since[&incidents::own_number(episode)];
+        let steps = route.spec.escalate.iter();
+        let due = steps.take_while(|step| timers.has_passed(since_us, step.after_us));
+        for step in due.collect::<Vec<_>>() {
+            let is_new = |name: &&String| state.outbox.get(&pair_key(&episode.id, name)).is_none();
+            for receiver in step.receivers.iter().filter(is_new) {
+                if !timers.needs_person(state, episode) {
+                    break;
+                }
+                let groups = routes::groups_for(state, namespace, &route.spec, receiver);
+                let row = outbox::new_row(episode, receiver, groups.then_some(&route.name));
+                rows.push(OutboxRecord { escalated_after_us: step.after_us, ..row });
+            }
+        }
+    }
+    rows
+}

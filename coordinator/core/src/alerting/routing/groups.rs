@@ -1,0 +1,186 @@
+//! Groups: a route with `groupBy` sends one message for the incidents that share some labels.
+//!
+//! The outbox keeps one row for each alert. This module decides when the rows of a route become
+//! due, and the leader sends the due rows of one group as one message:
+//!
+//! - A new alert waits `groupWait` for others. If it resolves meanwhile, nothing is sent.
+//! - A later alert of an incident that the receiver knows is *covered*, and needs no message,
+//!   unless it is the first urgent one.
+//! - A resolved alert waits for the rest of its incident. At a pager it waits for the whole group,
+//!   because the group has only one key there.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use probity_proto::v1::*;
+use probity_proto::{key, severity};
+
+use super::timers::Timers;
+use crate::alerting::labels::Labels;
+use crate::alerting::routes::{self, Audience, BY_INCIDENT, TimedRoute};
+use crate::alerting::{incidents, outbox};
+use crate::state::State;
+use crate::table::{Key, Record};
+
+/// A grouped notification, and its alert.
+#[derive(Clone, Copy)]
+struct Member<'a> {
+    row: &'a OutboxRecord,
+    episode: &'a EpisodeRecord,
+}
+
+impl Member<'_> {
+    fn incident(self) -> u64 {
+        incidents::own_number(self.episode)
+    }
+
+    fn is_urgent(self) -> bool {
+        severity::is_urgent(self.episode.severity_text())
+    }
+
+    /// Whether the receiver may have the alert, and will get its resolve.
+    fn is_live(self) -> bool {
+        self.row.offered && !self.row.resolved
+    }
+
+    fn is_waiting(self) -> bool {
+        outbox::waits_for_group(self.row) && !self.episode.held
+    }
+}
+
+/// A change of one row.
+enum Step {
+    Send {
+        group: u64,
+        labels: Labels,
+    },
+    /// The route no longer groups.
+    SendAlone,
+    /// The message of this other row stands for the alert too.
+    Cover(Box<OutboxRecord>),
+    DelayResolve,
+    SendResolve,
+}
+
+/// Updates the grouped notifications of a namespace.
+pub(super) fn update(state: &mut State, namespace: &str, all: &[TimedRoute], timers: &mut Timers) {
+    let mut by_route: BTreeMap<(&str, &str), Vec<Member<'_>>> = BTreeMap::new();
+    for row in state.outbox.prefix(&key::prefix(&[namespace])).filter(|r| !r.route.is_empty()) {
+        if let Some(episode) = state.episodes.get(&row.episode) {
+            by_route.entry((&row.route, &row.receiver)).or_default().push(Member { row, episode });
+        }
+    }
+    let mut steps = Vec::new();
+    for ((name, receiver), mut members) in by_route {
+        members.sort_unstable_by_key(|member| member.episode.number);
+        let is_pager = routes::audience(state, namespace, receiver) == Some(Audience::Pager);
+        plan_resolves(&members, is_pager, &mut steps);
+        let route = all.iter().find(|route| route.name == name).map(|route| &route.spec);
+        match route.filter(|route| routes::groups_for(state, namespace, route, receiver)) {
+            Some(route) => plan_messages(&members, route, timers, &mut steps),
+            None => {
+                let waiting = members.iter().filter(|member| member.is_waiting());
+                steps.extend(waiting.map(|member| (member.row.key(), Step::SendAlone)));
+            }
+        }
+    }
+    for (key, step) in steps {
+        take(state, &key, step);
+    }
+}
+
+fn plan_resolves(members: &[Member<'_>], is_pager: bool, steps: &mut Vec<(Key, Step)>) {
+    let scope = |m: &Member<'_>| if is_pager { m.row.group } else { m.incident() };
+    let live: BTreeSet<u64> = members.iter().filter(|m| m.is_live()).map(scope).collect();
+    for member in members {
+        let row = member.row;
+        let is_owed = row.resolved && row.offered && row.delivered_revision != row.revision;
+        let waits = live.contains(&scope(member));
+        if is_owed && waits != row.suppressed {
+            steps.push((row.key(), if waits { Step::DelayResolve } else { Step::SendResolve }));
+        }
+    }
+}
+
+fn plan_messages(
+    members: &[Member<'_>],
+    route: &RouteSpec,
+    timers: &mut Timers,
+    steps: &mut Vec<(Key, Step)>,
+) {
+    // For each incident: the live alert that tells the receiver most.
+    let mut told: BTreeMap<u64, Member<'_>> = BTreeMap::new();
+    // The groups that take further incidents, by labels and urgency. A group that is acknowledged,
+    // or that could wait, would not page for a new urgent alert.
+    let mut unhandled: BTreeMap<(&Labels, bool), u64> = BTreeMap::new();
+    for member in members.iter().copied().filter(|member| member.is_live()) {
+        let weight = |m: Member<'_>| (m.row.delivered_revision != 0, m.is_urgent());
+        let best = told.entry(member.incident()).or_insert(member);
+        if weight(member) > weight(*best) {
+            *best = member;
+        }
+        if member.episode.acknowledgement.is_none() {
+            unhandled.insert((&member.row.group_labels, member.is_urgent()), member.row.group);
+        }
+    }
+    // All alerts of an incident go where its first one went, whatever their own labels are.
+    let mut labels: BTreeMap<u64, Labels> = BTreeMap::new();
+    let mut messages: BTreeMap<Labels, Vec<Member<'_>>> = BTreeMap::new();
+    for member in members.iter().copied().filter(|member| member.is_waiting()) {
+        let earlier = told.get(&member.incident());
+        if let Some(earlier) = earlier.filter(|earlier| earlier.row.delivered_revision != 0)
+            && (earlier.is_urgent() || !member.is_urgent())
+        {
+            steps.push((member.row.key(), Step::Cover(Box::new(earlier.row.clone()))));
+            continue;
+        }
+        let labels = labels.entry(member.incident()).or_insert_with(|| {
+            earlier.map_or_else(|| group_labels(route, member), |e| e.row.group_labels.clone())
+        });
+        messages.entry(labels.clone()).or_default().push(member);
+    }
+    for (labels, waiting) in messages {
+        let is_due = waiting.iter().any(|m| {
+            let wait_us = if m.row.escalated_after_us == 0 { route.group_wait_us } else { 0 };
+            timers.has_passed(m.episode.routed_at_us, wait_us)
+        });
+        let is_urgent = waiting.iter().any(|member| member.is_urgent());
+        let mut shared = unhandled.get(&(&labels, is_urgent)).copied();
+        for member in waiting.into_iter().filter(|_| is_due) {
+            let group = match told.get(&member.incident()) {
+                Some(earlier) if earlier.is_urgent() || !member.is_urgent() => earlier.row.group,
+                Some(_) | None => *shared.get_or_insert(member.episode.number),
+            };
+            steps.push((member.row.key(), Step::Send { group, labels: labels.clone() }));
+        }
+    }
+}
+
+/// The values of the route's `groupBy` for an alert. Alerts that lack a label share a group.
+fn group_labels(route: &RouteSpec, member: Member<'_>) -> Labels {
+    let value = |name: &String| match name.as_str() {
+        BY_INCIDENT => Some(member.incident().to_string()),
+        name => member.episode.labels.get(name).cloned(),
+    };
+    route.group_by.iter().filter_map(|name| Some((name.clone(), value(name)?))).collect()
+}
+
+fn take(state: &mut State, key: &str, step: Step) {
+    let now = state.now();
+    let Some(row) = state.outbox.get_mut(key) else { return };
+    match step {
+        Step::Send { group, labels } => {
+            (row.group, row.group_labels) = (group, labels);
+            outbox::release(state, key);
+        }
+        Step::SendAlone => {
+            row.route.clear();
+            outbox::release(state, key);
+        }
+        Step::Cover(by) => outbox::cover(state, key, *by),
+        Step::DelayResolve => row.suppressed = true,
+        Step::SendResolve => {
+            row.suppressed = false;
+            row.next_attempt_at_us = now;
+        }
+    }
+}

@@ -1,0 +1,61 @@
+//! Reminders: a route repeats a notification until a person acknowledges its alert.
+
+use std::collections::BTreeSet;
+
+use probity_proto::key;
+use probity_proto::v1::*;
+
+use super::timers::Timers;
+use crate::alerting::routes::{self, Audience, TimedRoute};
+use crate::alerting::{outbox, timeline};
+use crate::state::State;
+use crate::table::pair_key;
+
+/// Queues the reminders that are due. The time counts from a receiver's last delivery, so a broken
+/// receiver collects no reminders. The alerts of a group share one reminder.
+pub(super) fn update(state: &mut State, namespace: &str, all: &[TimedRoute], timers: &mut Timers) {
+    let repeating = all.iter().map(|route| &route.spec).filter(|spec| spec.repeat_every_us != 0);
+    let repeating: Vec<&RouteSpec> = repeating.collect();
+    if repeating.is_empty() {
+        return;
+    }
+    let rows = state.outbox.prefix(&key::prefix(&[namespace]));
+    let rows = rows.filter_map(|row| {
+        let every_us = interval_us(state, &repeating, row)?;
+        let is_due = timers.has_passed(row.delivered_at_us, every_us);
+        let is_wanted = !is_due || timers.needs_person(state, state.episodes.get(&row.episode)?);
+        is_wanted.then_some((row, is_due))
+    });
+    let rows: Vec<(&OutboxRecord, bool)> = rows.collect();
+    let due_groups = rows.iter().filter(|(row, is_due)| *is_due && row.group != 0);
+    let due_groups: BTreeSet<_> = due_groups.map(|(row, _)| (&row.receiver, row.group)).collect();
+    let due =
+        rows.iter().filter(|(r, is_due)| *is_due || due_groups.contains(&(&r.receiver, r.group)));
+    let due: Vec<_> = due.map(|(row, _)| (row.episode.clone(), row.receiver.clone())).collect();
+    for (episode, receiver) in due {
+        let key = pair_key(&episode, &receiver);
+        outbox::send_notice(state, &key, Notice::Reminder);
+        if let Some(row) = state.outbox.get_mut(&key) {
+            row.reminders = row.reminders.saturating_add(1);
+        }
+        let event = timeline::delivery(state.now(), EpisodeEventKind::Reminded, &receiver);
+        timeline::note(state, &episode, event);
+    }
+}
+
+/// The shortest `repeatEvery` that applies to a notification. `None` if it needs no reminder now.
+fn interval_us(state: &State, repeating: &[&RouteSpec], row: &OutboxRecord) -> Option<u64> {
+    if row.resolved || row.delivered_revision != row.revision {
+        return None;
+    }
+    let episode = state.episodes.get(&row.episode)?;
+    let audience = routes::audience(state, &row.namespace, &row.receiver)?;
+    if episode.held || episode.acknowledgement.is_some() || audience == Audience::Alertmanager {
+        return None;
+    }
+    let own = repeating.iter().filter(|route| {
+        routes::matches(route, &episode.labels)
+            && routes::receivers(route).any(|name| *name == row.receiver)
+    });
+    own.map(|route| route.repeat_every_us).min()
+}

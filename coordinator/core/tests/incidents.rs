@@ -1,0 +1,191 @@
+//! Incidents: which alerts they contain, how they are acknowledged, and `dependsOn`.
+
+use probity_core::admission::{self, Change};
+use probity_core::alerting::incidents::{self, dependencies};
+use probity_proto::v1::command::Op;
+use probity_proto::v1::command_result::Result as Answer;
+use probity_proto::v1::*;
+
+use crate::common::*;
+use crate::on_call::*;
+
+/// The probes `web` and `cart`. `web` also has an SLO.
+fn shop(world: World, receiver: &str, burn_severity: &str) -> OnCall {
+    let probes = vec![watched("web", "a", 3, &[]), watched("cart", "a", 3, &[])];
+    OnCall::in_world(world, to(&[receiver]), [probes, burning("web", burn_severity)].concat())
+}
+
+fn length_s(on_call: &OnCall, number: u64) -> i64 {
+    let state = &on_call.world.state;
+    let incident = incidents::find(state, "default", number).expect("an incident");
+    incident.outage(state).expect("an outage").length_us() as i64 / S
+}
+
+#[test]
+fn one_outage_is_one_incident_and_each_episode_finds_it() {
+    let mut on_call = shop(World::new(), "pager", "page");
+    on_call.break_(&["web"]);
+    assert_eq!(on_call.run(20), ["pager firing web", "pager firing shop"]);
+    on_call.break_(&["web", "cart"]);
+    on_call.run(10);
+    assert_eq!(on_call.incidents(), ["web,shop", "cart"]);
+
+    on_call.break_(&[]);
+    on_call.run(120);
+    assert_eq!(on_call.incidents(), ["web,shop resolved", "cart resolved"]);
+    assert_eq!([1, 2, 3].map(|number| length_s(&on_call, number)), [30, 30, 10]);
+    assert!(incidents::find(&on_call.world.state, "other", 1).is_none());
+}
+
+#[test]
+fn acknowledging_one_alert_in_the_pager_acknowledges_the_others_there() {
+    let mut on_call = shop(World::new(), "pager", "page");
+    on_call.break_(&["web"]);
+    on_call.run(20);
+    on_call.acknowledge_in("pager", "default/burn#2");
+    assert_eq!(on_call.incidents(), ["web,shop acknowledged"]);
+    assert_eq!(on_call.run(2), ["pager acknowledged web"]);
+
+    on_call.acknowledge("default", 2, true);
+    assert!(on_call.world.state.episodes.iter().all(|e| e.acknowledgement.is_none()));
+}
+
+#[test]
+fn silence_in_alertmanager_is_about_its_alert_only() {
+    let mut on_call = shop(World::new(), "am", "page");
+    on_call.break_(&["web"]);
+    on_call.run(20);
+    on_call.acknowledge_in("am", "default/burn#2");
+    assert_eq!(on_call.incidents(), ["web,shop"]);
+}
+
+#[test]
+fn later_alert_takes_the_acknowledgement_unless_it_is_the_first_page() {
+    let mut on_call = shop(World::new(), "pager", "page");
+    on_call.break_(&["web"]);
+    on_call.run(6);
+    on_call.acknowledge("default", 1, false);
+    let messages = on_call.run(14);
+    assert_eq!(
+        messages,
+        ["pager acknowledged web", "pager firing shop", "pager acknowledged shop"]
+    );
+    assert_eq!(on_call.incidents(), ["web,shop acknowledged"]);
+
+    let resources = [vec![watched("web", "a", 20, &[])], burning("web", "ticket")].concat();
+    let mut on_call = OnCall::new(to(&["chat"]), resources);
+    on_call.break_(&["web"]);
+    on_call.run(15);
+    on_call.acknowledge("default", 1, false);
+    assert_eq!(on_call.incidents(), ["shop acknowledged"]);
+    on_call.run(10);
+    assert_eq!(on_call.incidents(), ["shop,web"]);
+}
+
+#[test]
+fn next_outage_is_a_new_incident_although_a_burn_alert_still_fires() {
+    let mut on_call = shop(World::new(), "pager", "page");
+    on_call.break_(&["web"]);
+    on_call.run(20);
+    on_call.acknowledge("default", 1, false);
+    on_call.break_(&[]);
+    on_call.run(15);
+    assert_eq!(on_call.incidents(), ["web,shop acknowledged"]);
+
+    on_call.break_(&["web"]);
+    assert_eq!(on_call.run(8), ["pager firing web"]);
+    assert_eq!(on_call.incidents(), ["web,shop resolved", "web,shop"]);
+    on_call.break_(&[]);
+    on_call.run(120);
+    assert_eq!([1, 3].map(|number| length_s(&on_call, number)), [20, 8]);
+}
+
+#[test]
+fn probe_joins_the_incident_of_what_it_depends_on_in_any_order() {
+    for (db_after, web_after) in [(3, 8), (8, 3), (3, 3)] {
+        let probes = vec![
+            watched("db", "a", db_after, &[]),
+            watched("api", "a", 3, &["db"]),
+            watched("web", "a", web_after, &["api"]),
+        ];
+        let mut on_call = OnCall::new(to(&["chat"]), probes);
+        on_call.break_(&["db", "web"]);
+        on_call.run(12);
+        assert_eq!(on_call.incidents(), ["db,web"], "db after {db_after} s");
+
+        on_call.break_(&[]);
+        on_call.run(5);
+        on_call.break_(&["web"]);
+        on_call.run(12);
+        assert_eq!(on_call.incidents(), ["db,web resolved", "web"]);
+    }
+}
+
+#[test]
+fn namespace_that_only_joined_an_incident_cannot_acknowledge_the_rest() {
+    let probes = vec![watched("edge/lb", "a", 3, &[]), watched("web", "a", 5, &["edge/lb"])];
+    let mut on_call = OnCall::new(to(&["chat"]), probes);
+    on_call.break_(&["edge/lb", "web"]);
+    on_call.run(10);
+    assert!(matches!(on_call.acknowledge("default", 1, false), Answer::Refused(_)));
+    assert!(matches!(on_call.acknowledge("default", 2, false), Answer::Applied(_)));
+    assert_eq!(on_call.incidents(), ["lb,web"]);
+    let whole = incidents::find(&on_call.world.state, "default", 2).expect("an incident");
+    let own = whole.within(|namespace| namespace == "default").expect("a part");
+    assert_eq!((own.lead().number, own.acknowledgement().is_some()), (2, true));
+
+    on_call.acknowledge("default", 2, true);
+    on_call.acknowledge("edge", 1, false);
+    assert_eq!(on_call.incidents(), ["lb,web acknowledged"]);
+}
+
+#[test]
+fn cycles_and_missing_dependencies_are_refused() {
+    let mut world = World::new();
+    world.put(vec![watched("db", "a", 3, &[]), watched("api", "a", 3, &["db"]), probe("mute", S)]);
+    let problems = |puts: &[Resource], deletes: &[ResourceKey]| {
+        let problems = admission::problems(&world.state, puts, deletes).into_iter();
+        problems.map(|problem| problem.message).collect::<Vec<_>>().join("; ")
+    };
+    let cycle = "the dependencies form a cycle";
+    for (puts, expected) in [
+        (vec![watched("db", "a", 3, &["db"])], format!("{cycle}: db -> db")),
+        (vec![watched("db", "a", 3, &["default/api"])], format!("{cycle}: db -> api -> db")),
+        (vec![watched("web", "a", 3, &["dv"])], "no Probe \"dv\" is defined".to_owned()),
+        (vec![watched("web", "a", 3, &["db", "api", "edge/later"])], String::new()),
+    ] {
+        assert_eq!(problems(&puts, &[]), expected);
+    }
+    let (kind, namespace, name) = ("Probe".to_owned(), "default".to_owned(), "db".to_owned());
+    let deleted = problems(&[], &[ResourceKey { kind, namespace, name }]);
+    assert_eq!(deleted, "Probe \"api\" still refers to it at spec.dependsOn[0]");
+
+    let web = watched("web", "a", 3, &["db", "mute", "edge/lb", "secret/lb"]);
+    assert_eq!(
+        dependencies::warnings(&world.state, &Change::default(), &web, |of| of != "secret"),
+        [
+            "probe web depends on default/mute, which has no alerts, and so no incident to join",
+            "probe web depends on edge/lb, which does not exist",
+        ]
+    );
+}
+
+#[test]
+fn upgrade_joins_stored_episodes_and_keeps_the_labels_of_firing_alerts() {
+    let mut on_call = shop(World::at_version(1), "pager", "page");
+    on_call.break_(&["web"]);
+    on_call.run(20);
+    on_call.break_(&[]);
+    on_call.run(120);
+    on_call.break_(&["web"]);
+    on_call.run(20);
+    assert_eq!(on_call.incidents(), ["web resolved", "shop resolved", "web", "shop"]);
+    assert!(matches!(on_call.acknowledge("default", 3, false), Answer::Refused(_)));
+
+    on_call.world.apply(Op::SetClusterVersion(SetClusterVersion { version: 2 }));
+    assert_eq!(on_call.incidents(), ["web,shop resolved", "web,shop"]);
+    on_call.break_(&["web", "cart"]);
+    assert_eq!(on_call.run(10), ["pager firing cart"]);
+    let with_team = on_call.world.state.episodes.iter().filter(|e| e.labels.contains_key("team"));
+    assert_eq!(with_team.map(|e| e.slo.as_str()).collect::<Vec<_>>(), ["probe:cart"]);
+}

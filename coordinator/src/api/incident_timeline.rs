@@ -1,0 +1,98 @@
+//! Builds the one timeline of an incident from its outage, the timelines of its alerts, and its
+//! notes. What happened to several alerts at once, such as an acknowledgement, is one entry.
+
+use std::collections::BTreeSet;
+
+use probity_api::{IncidentEvent, IncidentEventKind as Kind};
+use probity_core::State;
+use probity_core::alerting::incidents::Incident;
+use probity_core::alerting::outage::Status;
+use probity_core::annotations::is_note;
+use probity_proto::times::duration;
+use probity_proto::v1::{AnnotationRecord, EpisodeEvent, EpisodeEventKind, EpisodeRecord};
+
+use super::convert::{text, timestamp};
+
+/// A long timeline keeps this many entries at each end.
+const END_MAX: usize = 100;
+
+/// The notes on any episode of an incident, oldest first.
+pub(super) fn notes<'a>(state: &'a State, incident: &Incident<'_>) -> Vec<&'a AnnotationRecord> {
+    let subjects: BTreeSet<(&str, String)> =
+        incident.own().map(|e| (e.namespace.as_str(), format!("Incident/{}", e.number))).collect();
+    let notes = state.annotations.iter().filter(|annotation| is_note(&annotation.subject));
+    notes.filter(|a| subjects.contains(&(a.namespace.as_str(), a.subject.clone()))).collect()
+}
+
+/// The timeline, oldest first.
+pub(super) fn of(state: &State, incident: &Incident<'_>) -> Vec<IncidentEvent> {
+    let mut entries = Vec::new();
+    if let Some(outage) = incident.outage(state) {
+        entries.push(entry(outage.start_us, Kind::Began, "the first run failed".to_owned()));
+        if matches!(outage.status, Status::Recovered { .. } | Status::Ended) {
+            let text = format!("the failures ended after {}", duration(outage.length_us()));
+            entries.push(entry(outage.end_us, Kind::Recovered, text));
+        }
+    }
+    let (from_us, until_us) = (incident.opened_at_us(), incident.resolved_at_us());
+    let mut seen = BTreeSet::new();
+    for episode in incident.episodes() {
+        // An alert that outlasts its outage belongs to two incidents, one after the other.
+        let is_within = |event: &&EpisodeEvent| {
+            episode.continued_in == 0
+                || event.at_us >= from_us && until_us.is_none_or(|until| event.at_us <= until)
+        };
+        for event in episode.timeline.iter().filter(is_within) {
+            let entry = of_event(episode, event);
+            if entry.alert.is_some() || seen.insert((entry.at, entry.text.clone())) {
+                entries.push(entry);
+            }
+        }
+    }
+    for note in notes(state, incident) {
+        let by = if note.author.is_empty() { &note.actor } else { &note.author };
+        let text = format!("{by}: {}", note.text);
+        entries.push(IncidentEvent { by: Some(by.clone()), ..entry(note.at_us, Kind::Note, text) });
+    }
+    entries.sort_by_key(|entry| entry.at);
+    if entries.len() > 2 * END_MAX {
+        entries.drain(END_MAX..entries.len() - END_MAX);
+    }
+    entries
+}
+
+fn entry(at_us: i64, kind: Kind, text: String) -> IncidentEvent {
+    IncidentEvent { at: timestamp(at_us), kind, text, ..IncidentEvent::default() }
+}
+
+fn of_event(episode: &EpisodeRecord, event: &EpisodeEvent) -> IncidentEvent {
+    let EpisodeEvent { actor, receiver, reason, .. } = event;
+    let alert = format!("{}/{}", episode.slo, episode.rule);
+    let place = if receiver.is_empty() { String::new() } else { format!(" in {receiver}") };
+    let why = if reason.is_empty() { String::new() } else { format!(": {reason}") };
+    let (kind, sentence) = match event.kind() {
+        EpisodeEventKind::Fired => (Kind::Fired, format!("{alert} fired")),
+        EpisodeEventKind::FiredAgain => (Kind::Fired, format!("{alert} fired again")),
+        EpisodeEventKind::Cooling => (Kind::CoolingDown, format!("{alert} began to cool down")),
+        EpisodeEventKind::Resolved => (Kind::Resolved, format!("{alert} resolved")),
+        EpisodeEventKind::Acknowledged => {
+            (Kind::Acknowledged, format!("{actor} acknowledged{place}{why}"))
+        }
+        EpisodeEventKind::Unacknowledged => {
+            (Kind::Unacknowledged, format!("{actor} withdrew the acknowledgement{place}"))
+        }
+        EpisodeEventKind::Notified => (Kind::Notified, format!("{receiver} was notified")),
+        EpisodeEventKind::NotifiedResolved => {
+            (Kind::Notified, format!("{receiver} was notified of a resolved alert"))
+        }
+        EpisodeEventKind::Reminded => (Kind::Reminded, format!("a reminder for {receiver}")),
+        EpisodeEventKind::Escalated => (Kind::Escalated, format!("escalated to {receiver}")),
+    };
+    let is_of_alert = matches!(kind, Kind::Fired | Kind::CoolingDown | Kind::Resolved);
+    IncidentEvent {
+        alert: is_of_alert.then_some(alert),
+        by: text(actor),
+        receiver: text(receiver),
+        ..entry(event.at_us, kind, sentence)
+    }
+}

@@ -1,0 +1,97 @@
+//! Converts incidents to the objects of the read API. An incident can span namespaces, and a reader
+//! gets only the part that the reader may see.
+
+use probity_api::{self as wire, Object};
+use probity_core::State;
+use probity_core::alerting::incidents::{self, Incident};
+use probity_core::alerting::{news, words};
+use probity_proto::v1::EpisodeRecord;
+
+use super::convert::timestamp;
+use super::item::named;
+use super::scope::Scope;
+use super::{alerts, evidence, incident_timeline};
+
+/// Maximum number of alerts of an incident in a list.
+const LISTED_ALERTS_MAX: usize = 5;
+/// Maximum number of alerts of a single incident, and of the names of its probes.
+const ALERTS_MAX: usize = 100;
+
+/// An incident as an item of a list.
+pub(super) fn listed(
+    state: &State,
+    incident: &Incident<'_>,
+    scope: &Scope,
+) -> Option<Object<wire::Incident>> {
+    let seen = incident.within(|namespace| scope.may_read(namespace))?;
+    Some(object(state, &seen, LISTED_ALERTS_MAX))
+}
+
+/// The incident of the episode with this number.
+pub(super) fn find(
+    state: &State,
+    namespace: &str,
+    number: u64,
+    scope: &Scope,
+) -> Option<Object<wire::Incident>> {
+    let incident = incidents::find(state, namespace, number)?;
+    Some(in_full(state, &incident.within(|namespace| scope.may_read(namespace))?))
+}
+
+/// An incident with its timeline.
+pub(super) fn in_full(state: &State, incident: &Incident<'_>) -> Object<wire::Incident> {
+    let mut object = object(state, incident, ALERTS_MAX);
+    object.status.timeline = incident_timeline::of(state, incident);
+    object
+}
+
+fn object(state: &State, incident: &Incident<'_>, alerts_max: usize) -> Object<wire::Incident> {
+    let lead = incident.lead();
+    let mut shown = incident.episodes().to_vec();
+    shown[1..].sort_by_key(|episode| episode.resolved_at_us != 0);
+    shown.truncate(alerts_max);
+    let resolved_at_us = incident.resolved_at_us();
+    named("Incident", &lead.namespace, &lead.number.to_string()).with(wire::Incident {
+        number: lead.number,
+        state: match resolved_at_us {
+            Some(_) => wire::AlertState::Resolved,
+            None if incident.open().any(|e| e.cooling_since_us == 0) => wire::AlertState::Firing,
+            None => wire::AlertState::CoolingDown,
+        },
+        headline: words::of(state, speaker(incident)).headline,
+        severity: incident.worst().severity_text().to_owned(),
+        service: incident.own().find_map(|e| e.labels.get("service")).cloned(),
+        probes: probes(state, incident),
+        outage: incident.outage(state).map(evidence::outage),
+        opened_at: timestamp(incident.opened_at_us()),
+        resolved_at: resolved_at_us.map(timestamp),
+        acknowledged: incident.acknowledgement().map(alerts::acknowledgement),
+        held_by: alerts::held_by(state, incident.worst()),
+        alert_count: incident.episodes().len(),
+        open_alert_count: incident.open().count(),
+        alerts: shown.into_iter().map(|episode| alerts::episode(state, episode)).collect(),
+        timeline: Vec::new(),
+    })
+}
+
+/// The alert whose words describe the incident: the leading one, unless others have outlasted it.
+fn speaker<'a>(incident: &Incident<'a>) -> &'a EpisodeRecord {
+    let is_target = |episode: &&EpisodeRecord| episode.labels.contains_key("probe");
+    let lead = incident.open().next().filter(|episode| episode.number == incident.lead().number);
+    let open = lead.or_else(|| incident.open().find(is_target)).or_else(|| incident.open().next());
+    open.or_else(|| incident.current().next()).unwrap_or(incident.lead())
+}
+
+fn probes(state: &State, incident: &Incident<'_>) -> Vec<String> {
+    let mut probes = Vec::new();
+    for episode in incident.episodes() {
+        let probe = news::probe_of(state, episode).map(|p| format!("{}/{p}", episode.namespace));
+        if let Some(probe) = probe.filter(|probe| !probes.contains(probe)) {
+            probes.push(probe);
+        }
+        if probes.len() == ALERTS_MAX {
+            break;
+        }
+    }
+    probes
+}

@@ -1,0 +1,84 @@
+//! Defines the resource kind `Route`.
+
+use std::collections::BTreeMap;
+
+use probity_proto::v1::*;
+
+use crate::define::*;
+
+/// Limit for the labels of `groupBy`. Each grouped notification stores their values.
+const GROUP_LABELS_MAX: usize = 10;
+/// Limit for the steps of an escalation, and for the receivers of one step.
+const ESCALATIONS_MAX: usize = 10;
+
+fields! {
+    struct RouteFields {
+        /// Labels that an alert must have: severity, service, slo, probe, rule, or labels of its
+        /// probe or policy.
+        r#match: BTreeMap<String, String> = text_map(),
+        /// Names of the receivers.
+        receivers: Vec<String> = list_of(1..=usize::MAX, "receivers", name()).required(),
+        /// One message for the incidents that share these labels; [incident] gives one for each
+        /// incident. Without it, each alert has its own message. Alertmanager and webhook receivers
+        /// always get single alerts.
+        group_by: Vec<String> = list_of(1..=GROUP_LABELS_MAX, "labels", parsed(label, "team")),
+        /// How long the first alert of a message waits for others.
+        group_wait: u64 = duration_in("0s", "1h").or("30s"),
+        /// Time between reminders, until a person acknowledges. Without it, there are none.
+        repeat_every: Option<u64> = duration_in("1s", "30d"),
+        /// Further receivers for an incident that is not acknowledged in time.
+        escalate: Vec<StepFields> = list_of(0..=ESCALATIONS_MAX, "steps", object(as_written)),
+    }
+}
+
+fields! {
+    struct StepFields {
+        /// The time since the route got the incident's first alert.
+        after: Option<u64> = duration_in("1s", "30d").required(),
+        /// Names of the receivers.
+        receivers: Vec<String> = list_of(1..=ESCALATIONS_MAX, "receivers", name()).required(),
+    }
+}
+
+/// The `spec` of a route.
+pub(super) fn spec() -> Type<RouteSpec> {
+    object(route)
+}
+
+fn route(f: RouteFields, mistakes: &mut Mistakes) -> RouteSpec {
+    if f.here.has("groupWait") && !f.here.has("groupBy") {
+        let hint = "add for example groupBy: [incident]";
+        f.here.mistake(mistakes, "groupWait", "groupWait needs groupBy", hint);
+    }
+    let mut escalate: Vec<Escalation> = Vec::new();
+    for step in f.escalate {
+        let Some(after_us) = step.after else { continue };
+        if escalate.last().is_some_and(|before| before.after_us >= after_us) {
+            let hint = "each step counts from the incident's first alert, so the times must grow";
+            step.here.mistake(
+                mistakes,
+                "after",
+                "this step is not later than the one before",
+                hint,
+            );
+        }
+        escalate.push(Escalation { after_us, receivers: step.receivers });
+    }
+    RouteSpec {
+        r#match: f.r#match,
+        receivers: f.receivers,
+        // A route without the newer fields stays storable for the last release.
+        group_wait_us: if f.group_by.is_empty() { 0 } else { f.group_wait },
+        group_by: f.group_by,
+        repeat_every_us: f.repeat_every.unwrap_or_default(),
+        escalate,
+    }
+}
+
+fn label(text: &str) -> Result<String, String> {
+    let is_name = |c: char| c.is_ascii_alphanumeric() || "_-./".contains(c);
+    if text.len() <= 253 && text.chars().all(is_name) && text.contains(char::is_alphanumeric) {
+        return Ok(text.to_owned());
+    }
+    Err(format!("{text:?} is not the name of a label (expected for example team or incident)"))
+}

@@ -1,0 +1,124 @@
+//! The command `incident`: lists, shows and acknowledges incidents, and adds notes to them.
+
+use std::process::ExitCode;
+
+use probity_api::{Episode, Incident, IncidentEvent, Object, OutageState};
+use probity_rpc::v1::{AcknowledgeAlertRequest, AnnotateRequest};
+use serde_json::{Value, json};
+
+use super::alert_cells::held_by;
+use super::get;
+use crate::api::{Api, print_answer, request_id};
+use crate::args::{Format, IncidentCommand};
+use crate::cells::{ago, cell, date_time, duration, joined};
+use crate::kind::Kind;
+use crate::output::{Column, Line, Table, print_result};
+use crate::{Fail, Outcome};
+
+const ALERT_COLUMNS: &[Column<Object<Episode>>] = &[
+    ("ALERT", |e| format!("{}/{}", e.status.slo, e.status.rule)),
+    ("NAMESPACE", |e| cell(&e.metadata.namespace)),
+    ("SEVERITY", |e| cell(&e.status.severity)),
+    ("STATE", |e| cell(&e.status.state)),
+    ("FIRED", |e| ago(e.status.fired_at)),
+    ("NOTIFIED", |e| {
+        let notified = e.status.receivers.iter().filter(|d| d.delivered_at.is_some());
+        cell(joined(notified.map(|delivery| delivery.receiver.clone()), ", "))
+    }),
+];
+
+const EVENT_COLUMNS: &[Column<IncidentEvent>] =
+    &[("AT", |e| date_time(e.at)), ("WHAT HAPPENED", |e| cell(&e.text))];
+
+pub(super) async fn run(api: &mut Api, command: IncidentCommand, format: Format) -> Outcome {
+    match command {
+        IncidentCommand::List(args) => {
+            return get::list(api, Kind::Incident, format, args.all_namespaces).await;
+        }
+        IncidentCommand::Show { number } => print_answer(format, &read(api, number).await?, lines)?,
+        IncidentCommand::Ack { number, reason, undo } => {
+            let request = AcknowledgeAlertRequest {
+                request_id: request_id(),
+                namespace: api.namespace.clone(),
+                alert: String::new(),
+                incident: number,
+                reason,
+                undo,
+            };
+            api.call(async |mut c| c.acknowledge_alert(request.clone()).await).await?;
+            let say = |incident: &Object<Incident>| vec![after_ack(&request, incident).into()];
+            print_answer(format, &read(api, number).await?, say)?;
+        }
+        IncidentCommand::Note { number, text } => {
+            let request = AnnotateRequest {
+                request_id: request_id(),
+                namespace: api.namespace.clone(),
+                subject: format!("Incident/{number}"),
+                text,
+                ..AnnotateRequest::default()
+            };
+            let reply = api.call(async |mut c| c.annotate(request.clone()).await).await?;
+            let value = json!({"name": reply.name, "namespace": reply.namespace});
+            print_result(format, &value, || vec![format!("note added to incident {number}")]);
+        }
+    }
+    Ok(ExitCode::SUCCESS)
+}
+
+async fn read(api: &mut Api, number: u64) -> Result<Value, Fail> {
+    api.read(&api.item_path(Kind::Incident, &number.to_string())).await
+}
+
+fn after_ack(asked: &AcknowledgeAlertRequest, incident: &Object<Incident>) -> String {
+    let (number, namespace) = (incident.status.number, &incident.metadata.namespace);
+    if *namespace != asked.namespace {
+        let (verb, flag) = if asked.undo { ("un", " --undo") } else { ("", "") };
+        return format!(
+            "{verb}acknowledged the alerts of namespace {}; for the whole incident: `probity \
+             incident ack {number} -n {namespace}{flag}`",
+            asked.namespace
+        );
+    }
+    if asked.undo {
+        return format!("incident {number} is no longer acknowledged");
+    }
+    format!("acknowledged incident {number}: {}", incident.status.headline)
+}
+
+fn lines(incident: &Object<Incident>) -> Vec<Line> {
+    let (status, namespace) = (&incident.status, &incident.metadata.namespace);
+    let number = status.number;
+    let mut facts = vec![format!("state: {}, severity {}", status.state, status.severity)];
+    facts.extend(status.outage.as_ref().map(|outage| {
+        let (start, length) = (date_time(outage.started_at), duration(outage.seconds));
+        match outage.state {
+            OutageState::Failing => format!("outage: since {start}, {length} so far"),
+            OutageState::Recovered | OutageState::Ended => {
+                format!("outage: from {start}, {length}")
+            }
+            OutageState::Unknown | OutageState::Other(_) => {
+                format!("outage: since {start}, at least {length}; newer runs are missing")
+            }
+        }
+    }));
+    match &status.acknowledged {
+        Some(a) => facts.push(format!("acknowledged: by {}, {}", a.by, ago(a.at))),
+        None if status.resolved_at.is_some() => {}
+        None => {
+            facts.push(format!("not acknowledged: `probity incident ack {number} -n {namespace}`"))
+        }
+    }
+    if !status.held_by.is_empty() {
+        facts.push(format!("held back by {}", held_by(&status.held_by)));
+    }
+    let mut lines = vec![Line::from(format!("incident {number}: {}", status.headline))];
+    lines.extend(facts.into_iter().map(|fact| Line::from(fact).indented()));
+    lines.push(Line::default());
+    lines.extend(Table::of(ALERT_COLUMNS, &status.alerts).lines().into_iter().map(Line::trimmed));
+    if status.alert_count > status.alerts.len() {
+        lines.push(format!("and {} more", status.alert_count - status.alerts.len()).into());
+    }
+    lines.push(Line::default());
+    lines.extend(Table::of(EVENT_COLUMNS, &status.timeline).lines().into_iter().map(Line::trimmed));
+    lines
+}
