@@ -6,27 +6,21 @@
 //! next windows (`leader/maintenance.rs`). `probity validate` also uses this module, without a
 //! cluster.
 //!
-//! Daylight saving time can skip or repeat a local time. If the clocks jump from 02:00 to 03:00,
-//! then 02:30 means 03:00. If 02:30 occurs twice, the first occurrence counts.
+//! A local time that daylight saving time skips or repeats is read as `cron.rs` describes.
 
-use std::cmp::Ordering;
-
-use croner::errors::CronError;
-use croner::parser::{CronParser, Seconds, Year};
-use croner::{CivilDateTime, Cron, CronDateTime, Resolution, Weekday};
+use croner::Cron;
 use jiff::civil::DateTime;
 use jiff::tz::{AmbiguousOffset, TimeZone};
-use jiff::{SignedDuration, Timestamp, Zoned};
+use jiff::{SignedDuration, Timestamp};
 use probity_proto::v1::resource::Spec;
 use probity_proto::v1::{MaintenanceSpec, TimeWindow};
 use probity_resources::Parsed;
 
+use crate::cron::{self, SEARCHED_YEARS};
+
 /// Maximum number of occurrences of a cron pattern that are examined. If that many windows follow
 /// each other without a pause, the maintenance counts as endless.
 const OCCURRENCES_MAX: usize = 400;
-/// How many years ahead the search for the next occurrence of a cron pattern goes. This is enough
-/// for the 29th of February, which occurs at least once in eight years.
-const SEARCHED_YEARS: i32 = 10;
 /// Validation of maintenance schedules stops when the parsed files have this many problems.
 const PROBLEMS_MAX: usize = 100;
 /// The most windows that may begin within a day.
@@ -97,10 +91,9 @@ fn zone_of(spec: &MaintenanceSpec) -> Result<Option<TimeZone>, Mistake> {
     if name.is_empty() {
         return Ok(None);
     }
-    TimeZone::get(name).map(Some).map_err(|_| {
-        let message = format!("unknown time zone {name:?}");
-        mistake("spec.schedule.timeZone", message, "expected a name such as Europe/Berlin or UTC")
-    })
+    cron::zone(name)
+        .map(Some)
+        .map_err(|why| mistake("spec.schedule.timeZone", why, cron::ZONE_HINT))
 }
 
 /// Reads a time with an offset, or a local time in `zone`.
@@ -130,66 +123,6 @@ fn time(text: &str, zone: Option<&TimeZone>, path: &'static str) -> Result<Times
     time.ok_or_else(|| mistake(path, format!("the time {text:?} is out of range"), ""))
 }
 
-/// A date and time that cannot advance past the year `year_max`.
-///
-/// The croner crate advances this value until it matches a cron pattern. Without the limit, croner
-/// could search until the year 5000, which takes seconds.
-#[derive(Debug, Clone)]
-struct SearchTime {
-    time: Zoned,
-    year_max: i32,
-}
-
-impl SearchTime {
-    fn new(time: Zoned) -> SearchTime {
-        let year_max = i32::from(time.year()) + SEARCHED_YEARS;
-        SearchTime { time, year_max }
-    }
-
-    fn with(&self, time: Zoned) -> SearchTime {
-        SearchTime { time, ..*self }
-    }
-}
-
-impl CronDateTime for SearchTime {
-    fn to_civil(&self) -> CivilDateTime {
-        self.time.to_civil()
-    }
-
-    fn civil_weekday(&self) -> Weekday {
-        self.time.civil_weekday()
-    }
-
-    fn resolve_civil(&self, civil: CivilDateTime) -> Result<Resolution<Self>, CronError> {
-        if civil.year() > self.year_max {
-            return Err(CronError::TimeSearchLimitExceeded);
-        }
-        Ok(match self.time.resolve_civil(civil)? {
-            Resolution::Single(time) => Resolution::Single(self.with(time)),
-            Resolution::Ambiguous(first, second) => {
-                Resolution::Ambiguous(self.with(first), self.with(second))
-            }
-            Resolution::Gap => Resolution::Gap,
-        })
-    }
-
-    fn checked_add_seconds(&self, seconds: i64) -> Option<Self> {
-        self.time.checked_add_seconds(seconds).map(|time| self.with(time))
-    }
-
-    fn cmp_instant(&self, other: &Self) -> Ordering {
-        self.time.cmp_instant(&other.time)
-    }
-}
-
-/// Whether a pattern has only the usual cron characters, and no empty item in a list. The croner
-/// crate accepts other patterns too, but its search takes seconds for some of them.
-fn is_usual(pattern: &str) -> bool {
-    let usual = |c: char| c.is_ascii_alphanumeric() || "*-/#".contains(c);
-    let is_item = |item: &str| !item.is_empty() && item.chars().all(usual);
-    pattern.split_ascii_whitespace().all(|field| field.split(',').all(is_item))
-}
-
 /// A schedule with recurring windows.
 struct Recurring {
     text: String,
@@ -201,16 +134,8 @@ struct Recurring {
 impl Recurring {
     fn of(spec: &MaintenanceSpec) -> Result<Recurring, Mistake> {
         let text = spec.cron.clone();
-        let hint = "expected minute, hour, day of the month, month and day of the week, for \
-                    example 0 2 * * SUN";
-        let invalid = |why: String| {
-            mistake("spec.schedule.cron", format!("invalid cron pattern {text:?}: {why}"), hint)
-        };
-        if !is_usual(&text) {
-            return Err(invalid("a field is empty, or has an unusual character".to_owned()));
-        }
-        let parser = CronParser::builder().seconds(Seconds::Disallowed).year(Year::Disallowed);
-        let cron = parser.build().parse(&text).map_err(|e| invalid(e.to_string()))?;
+        let cron =
+            cron::parse(&text).map_err(|why| mistake("spec.schedule.cron", why, cron::HINT))?;
         let zone = zone_of(spec)?.unwrap_or(TimeZone::UTC);
         let length_us = i64::try_from(spec.duration_us).unwrap_or(i64::MAX);
         Ok(Recurring { text, cron, zone, length: SignedDuration::from_micros(length_us) })
@@ -222,14 +147,11 @@ impl Recurring {
     fn windows(&self, from: Timestamp, max: usize) -> (Vec<TimeWindow>, bool) {
         let mut found: Vec<TimeWindow> = Vec::new();
         let first = from.checked_sub(self.length).unwrap_or(from);
-        let mut last = SearchTime::new(first.to_zoned(self.zone.clone()));
+        let mut starts = cron::times_after(&self.cron, first.to_zoned(self.zone.clone()));
         for _ in 0..OCCURRENCES_MAX {
-            let Ok(next) = self.cron.find_next_occurrence(&last, false) else {
-                return (found, true);
-            };
-            let start_us = next.time.timestamp().as_microsecond();
+            let Some(start) = starts.next() else { return (found, true) };
+            let start_us = start.as_microsecond();
             let end_us = start_us.saturating_add(self.length.as_micros() as i64);
-            last = next;
             let is_full = found.len() == max;
             match found.last_mut() {
                 _ if end_us <= from.as_microsecond() => {}

@@ -48,6 +48,7 @@ use crate::node::history_files::HistoryFiles;
 use crate::node::{Leadership, MESSAGES, Node, REQUESTS, Shared, trial_file};
 use crate::operator::OperatorService;
 use crate::parsing::Parsing;
+use crate::push::{self, tokens::Tokens};
 use crate::secrets::Secrets;
 use crate::web::public;
 pub use error::StartError;
@@ -220,6 +221,7 @@ struct Common {
     parsing: Parsing,
     endpoints: Endpoints,
     notifier: Notifier,
+    tokens: Tokens,
 }
 
 impl Common {
@@ -228,7 +230,8 @@ impl Common {
         let secrets = Secrets::of(config);
         let endpoints = Endpoints::new(secrets.clone(), policy);
         let notifier = Notifier::new(endpoints.clone(), config.links.clone(), config.otel.clone());
-        Common { policy, secrets, parsing: Parsing::default(), endpoints, notifier }
+        let tokens = Tokens::new(secrets.clone());
+        Common { policy, tokens, secrets, parsing: Parsing::default(), endpoints, notifier }
     }
 }
 
@@ -294,13 +297,14 @@ impl Member {
     /// Spawns the tasks that work while this member leads.
     fn spawn_leader_tasks(&self, config: &CoordinatorConfig, common: &Common) {
         let (node, stop) = (&self.node, &self.stop);
-        let Common { policy, secrets, parsing, endpoints, notifier } = common;
+        let Common { policy, tokens, secrets, parsing, endpoints, notifier } = common;
         let traces = GameDayTraces::new(config.otel.clone());
         self.spawn(leader::run(node.clone(), notifier.clone(), traces, stop.clone()));
         let targets_dir = config.targets_dir.clone();
         let sources = Sources::new(secrets.clone(), targets_dir, *policy, parsing.clone());
         self.spawn(discovery::run(node.clone(), sources, stop.clone()));
         self.spawn(maintenance::run(node.clone(), stop.clone()));
+        self.spawn(push::plan::run(node.clone(), tokens.clone(), stop.clone()));
         self.spawn(alertmanager_silences::run(node.clone(), endpoints.clone(), stop.clone()));
         for switch in config.heartbeats.clone() {
             let (secrets, endpoints) = (secrets.clone(), endpoints.clone());
@@ -361,7 +365,14 @@ impl Member {
         // another setting.
         let names: Vec<String> =
             config.http_names.iter().cloned().chain(config.links.host()).collect();
-        let pages = crate::web::router(operator.clone(), gate, connections, common.secrets, &names);
+        let pages = crate::web::router(
+            operator.clone(),
+            gate,
+            connections,
+            common.secrets,
+            common.tokens,
+            &names,
+        );
         self.spawn(web::serve(incoming, pages, stop.clone()));
         Ok(operator)
     }

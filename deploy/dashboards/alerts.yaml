@@ -19,7 +19,7 @@ groups:
         for: 5m
         labels: {severity: ticket}
         annotations:
-          summary: "A prober is silent; its checks move to other probers."
+          summary: "A prober is silent; its checks move, if other probers can run them."
       - alert: ProbityProberDisconnected
         expr: "probity_prober_connected == 0"
         for: 5m

@@ -151,7 +151,7 @@ fn speaks_tls(kind: &Kind) -> bool {
         Kind::Grpc(grpc) => grpc.tls.is_some(),
         Kind::Websocket(websocket) => websocket.url.starts_with("wss://"),
         Kind::Dns(dns) => matches!(dns.transport(), DnsTransport::Tls | DnsTransport::Https),
-        Kind::Icmp(_) | Kind::Udp(_) => false,
+        Kind::Icmp(_) | Kind::Udp(_) | Kind::Push(_) => false,
     }
 }
 

@@ -240,7 +240,7 @@ fn kind_attributes(kind: &CheckKind) -> Vec<KeyValue> {
             [method, server(&grpc.address)].concat()
         }
         Some(Kind::Websocket(websocket)) => url_attributes(&websocket.url),
-        None => Vec::new(),
+        Some(Kind::Push(_)) | None => Vec::new(),
     }
 }
 

@@ -141,6 +141,7 @@ fn resolved_kind(probe: &ProbeSpec, lookup: Lookup<'_>) -> Result<CheckKind, Low
             resolve(&mut dns.name)?;
         }
         Kind::Icmp(icmp) => resolve(&mut icmp.host)?,
+        Kind::Push(_) => {}
         Kind::Udp(udp) => resolve(&mut udp.address)?,
         Kind::Grpc(grpc) => {
             resolve(&mut grpc.address)?;
@@ -271,8 +272,17 @@ pub fn describe(kind: &CheckKind) -> (&'static str, String) {
         Some(Kind::Grpc(grpc)) if grpc.service.is_empty() => ("grpc", grpc.address.clone()),
         Some(Kind::Grpc(grpc)) => ("grpc", format!("{} {}", grpc.address, grpc.service)),
         Some(Kind::Websocket(websocket)) => ("websocket", websocket.url.clone()),
+        Some(Kind::Push(push)) if push.cron.is_empty() => {
+            ("push", format!("every {}", crate::units::format_duration(push.every_us)))
+        }
+        Some(Kind::Push(push)) => ("push", format!("{} {}", push.cron, push.time_zone)),
         None => ("unknown", String::new()),
     }
+}
+
+/// Returns the schedule of a push check. Returns `None` for the kinds that probers run.
+pub fn push(kind: Option<&CheckKind>) -> Option<&PushCheck> {
+    if let Kind::Push(push) = kind?.kind.as_ref()? { Some(push) } else { None }
 }
 
 #[cfg(test)]

@@ -118,19 +118,35 @@ pub(super) fn interval(probe: &Object<Probe>) -> String {
     interval.as_ref().map_or_else(|| probity_resources::DEFAULT_INTERVAL.to_owned(), written)
 }
 
+/// Describes what a push check has heard, and what it waits for.
+fn job(push: &probity_api::Push) -> Vec<(&'static str, String)> {
+    let ago = |at| format!("{} ago", time_since(at));
+    let utc = |at| format!("{} UTC", date_time(at));
+    let rows = [
+        ("last report", Some(push.last_report_at.map_or("none yet".to_owned(), ago))),
+        ("started", push.started_at.map(ago)),
+        ("next due", push.expected_at.map(utc)),
+        ("late after", push.late_at.map(utc)),
+        ("problem", push.problem.as_ref().map(cell)),
+    ];
+    rows.into_iter().filter_map(|(name, value)| Some((name, value?))).collect()
+}
+
 fn probe(item: &Object<Probe>) -> Vec<Line> {
     let status = &item.status;
-    let mut lines = head(
-        &item.metadata,
-        &[
-            ("kind", cell(&status.kind)),
-            ("target", cell(&status.target)),
-            ("every", interval(item)),
-            ("labels", pairs(item.metadata.labels.iter().flatten())),
-            ("verdict", format!("{} for {}", status.verdict, age(status.since))),
-            ("runs", account(&status.runs)),
-        ],
-    );
+    let mut rows = vec![("kind", cell(&status.kind))];
+    if status.kind == "push" {
+        rows.push(("schedule", cell(&status.target)));
+        rows.extend(status.push.iter().flat_map(job));
+    } else {
+        rows.extend([("target", cell(&status.target)), ("every", interval(item))]);
+    }
+    rows.extend([
+        ("labels", pairs(item.metadata.labels.iter().flatten())),
+        ("verdict", format!("{} for {}", status.verdict, age(status.since))),
+        ("runs", account(&status.runs)),
+    ]);
+    let mut lines = head(&item.metadata, &rows);
     for m in &status.maintenance {
         let effects = maintenance_cells::effects(&m.notifications, &m.budget, &m.probing);
         let (name, end) = (&m.name, date_time(m.end));

@@ -93,12 +93,16 @@ fn alerts_line(alerts: &AlertCounts) -> String {
     format!("alerts    {firing} firing{part}, {cooling_down} cooling down, {pending} pending")
 }
 
-fn checks_line(CheckCounts { up, down, unknown, paused }: &CheckCounts) -> String {
+fn checks_line(CheckCounts { up, down, unknown, paused, blind, .. }: &CheckCounts) -> String {
+    let blind = match blind {
+        0 => String::new(),
+        count => format!(" ({count} without a working prober)"),
+    };
     let paused = match paused {
         0 => String::new(),
         count => format!(", {count} paused by maintenance"),
     };
-    format!("checks    {up} up, {down} down, {unknown} unknown{paused}")
+    format!("checks    {up} up, {down} down, {unknown} unknown{blind}{paused}")
 }
 
 fn account_line(Runs { planned, good, bad, missed, pending, unexplained, .. }: &Runs) -> String {

@@ -31,6 +31,7 @@ mod probe;
 mod probe_alerts;
 mod prober_http;
 mod proxy_limits;
+mod push;
 mod reach;
 mod reads;
 mod receivers;

@@ -46,7 +46,7 @@ const ALERTS: [(&str, &str, &str, &str, &str); 9] = [
         "probity_prober_alive == 0",
         "5m",
         "ticket",
-        "A prober is silent; its checks move to other probers.",
+        "A prober is silent; its checks move, if other probers can run them.",
     ),
     (
         "ProbityProberDisconnected",

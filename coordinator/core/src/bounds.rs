@@ -59,8 +59,12 @@ pub const TARGETS_MAX: usize = 10_000;
 /// Maximum number of maintenances in a namespace. Each reported row is checked against the active
 /// maintenances.
 pub const NAMESPACE_MAINTENANCES_MAX: usize = 500;
-/// Maximum number of future windows of one maintenance.
+/// Maximum number of future windows of one maintenance, and of due times of one push check.
 pub const PLANNED_MAX: usize = 16;
+/// Maximum number of push checks that one command plans.
+pub const PUSH_PLANS_MAX: usize = 200;
+/// Limit for the message of a job's report, as for the message of a prober's run.
+pub const PUSH_MESSAGE_BYTES_MAX: usize = 256;
 /// Maximum size of each text of an annotation, so that the texts fit into a notification.
 pub const ANNOTATION_BYTES_MAX: usize = 1_000;
 /// Limit for the encoded plan of a game day: enough for 1,000 faults with some parameters each.
@@ -290,6 +294,24 @@ impl FieldChecks {
         }
     }
 
+    fn plan_push_checks(&mut self, op: &PlanPushChecks) {
+        self.at_most("the plan", op.plans.len(), PUSH_PLANS_MAX, "checks");
+        for plan in &op.plans {
+            self.name("the check", &plan.check)
+                .at_most("the plan of a check", plan.due_us.len(), PLANNED_MAX, "times")
+                .at_most("the problem", plan.problem.len(), TEXT_BYTES_MAX, "bytes");
+        }
+    }
+
+    fn push_report(&mut self, op: &PushReport) {
+        self.name("the check", &op.check);
+        self.at_most("the message", op.message.len(), PUSH_MESSAGE_BYTES_MAX, "bytes");
+    }
+
+    fn members_silent(&mut self, op: &MembersSilent) {
+        self.at_most("the list", op.members.len(), MEMBERS_MAX, "members");
+    }
+
     fn fault_reports(&mut self, op: &FaultReports) {
         for report in &op.reports {
             let id = report.report.as_ref().map_or("", |r| &r.fault_id);
@@ -312,6 +334,9 @@ impl FieldChecks {
             | Op::RemoveMember(_) => {}
             Op::InitCluster(op) => self.init_cluster(op),
             Op::StatesCompared(op) => self.states_compared(op),
+            Op::MembersSilent(op) => self.members_silent(op),
+            Op::PushReport(op) => self.push_report(op),
+            Op::PlanPushChecks(op) => self.plan_push_checks(op),
             Op::ApplyResources(op) => self.apply_resources(op),
             Op::FleetChange(op) => self.fleet_change(op),
             Op::AcceptRows(op) => op.rows.iter().for_each(|row| {

@@ -165,7 +165,7 @@ pub fn hold<'a>(state: &'a State, episode: &EpisodeRecord) -> Option<&'a Mainten
             find(state, ResourceKind::Probe.name(), namespace, probe)?
         }
         // Probers and members belong to no namespace, so no maintenance selects them.
-        AlertSource::Prober(_) | AlertSource::Member(_) => return None,
+        AlertSource::Prober(_) | AlertSource::Fleet | AlertSource::Member(_) => return None,
     };
     let probe = probe_of_slo(state, object);
     let holds = holds.filter(|(_, spec)| selects_slo(spec, object, probe));

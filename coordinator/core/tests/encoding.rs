@@ -36,7 +36,7 @@ fn stored() -> BTreeMap<&'static str, Reencode> {
         ReportRow AssignmentSpec HardStateRecord ConfStateRecord ConfChangeRecord RaftEntry
         RaftEntries StateRows SnapshotManifest BackupPart Formation OpenHistoryRecord
         HistorySegmentRecord HistorySweepRecord PastMaintenanceRecord GameDayLaneRecord
-        LogFilesRecord
+        LogFilesRecord BlindCheckRecord BlindnessRecord PushRecord
     }
 }
 

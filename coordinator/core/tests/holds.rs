@@ -314,3 +314,83 @@ fn new_route_gets_the_alerts_that_fire_already() {
     alerting.run(6, Reason::ConnectRefused);
     assert_eq!(alerting.heard[1..], ["chat: page fires"]);
 }
+
+/// Begins a maintenance of 40 s. The page gets a short window of 30 s, so it outlasts a repair.
+fn begin_maintenance(alerting: &mut Alerting) {
+    let rules = vec![paging_rule("page", 30 * S)];
+    let policy = BurnRatePolicySpec { rules, ..BurnRatePolicySpec::default() };
+    let maintenance = MaintenanceSpec {
+        names: vec!["web".to_owned()],
+        suppress_notifications: true,
+        duration_us: 40 * S as u64,
+        ..MaintenanceSpec::default()
+    };
+    alerting.world.put(vec![
+        resource("BurnRatePolicy", "quick", Spec::BurnRatePolicy(policy)),
+        resource("Maintenance", "patch", Spec::Maintenance(maintenance)),
+    ]);
+}
+
+/// A maintenance in which the service fails from second 5 until second `until`.
+fn maintained(until: i64) -> Alerting {
+    let mut alerting = Alerting::new(BOTH);
+    begin_maintenance(&mut alerting);
+    alerting.run(5, Reason::Good);
+    alerting.run(until - 5, Reason::StatusMismatch);
+    alerting.run(40 - until, Reason::Good);
+    alerting
+}
+
+#[test]
+fn maintenance_that_went_well_pages_nobody() {
+    let mut alerting = maintained(32);
+    assert_eq!(alerting.holds_of("page"), ["a past maintenance, unless the service fails again"]);
+
+    alerting.run(120, Reason::Good);
+
+    assert_eq!(alerting.heard, [""; 0]);
+}
+
+#[test]
+fn held_page_is_sent_at_the_end_of_a_maintenance_if_the_service_fails() {
+    assert_eq!(maintained(40).heard, ["pager: page fires"]);
+}
+
+#[test]
+fn held_page_is_sent_if_the_service_fails_again_after_a_maintenance() {
+    let mut alerting = maintained(32);
+    alerting.run(3, Reason::Good);
+
+    alerting.run(1, Reason::StatusMismatch);
+
+    assert_eq!(alerting.heard, ["pager: page fires"]);
+}
+
+#[test]
+fn held_page_follows_what_all_probers_have_seen() {
+    use Reason::{Good, StatusMismatch as Bad};
+    // Each row has the outcomes of p0 and p1 in the last three seconds of the maintenance.
+    for (p0, p1, is_sent) in [
+        ([Some(Bad); 3], [Some(Good); 3], true),
+        ([Some(Good); 3], [Some(Bad); 3], true),
+        ([Some(Bad), None, None], [Some(Bad), Some(Bad), Some(Good)], false),
+    ] {
+        let mut alerting = Alerting::new(BOTH);
+        alerting.world.join("p1", "b");
+        alerting.world.pass(10 * S);
+        begin_maintenance(&mut alerting);
+        let earlier = std::iter::repeat_n((Some(Bad), Some(Bad)), 36);
+
+        for outcomes in earlier.chain(p0.into_iter().zip(p1)) {
+            alerting.world.pass(S);
+            for (prober, reason) in [("p0", outcomes.0), ("p1", outcomes.1)] {
+                reason.inspect(|reason| alerting.world.report("default/web", prober, *reason));
+            }
+        }
+        assert_eq!(alerting.holds_of("page"), ["maintenance patch"]);
+        alerting.world.pass(S);
+        alerting.deliver();
+
+        assert_eq!(alerting.heard.len(), usize::from(is_sent), "{p0:?} and {p1:?}");
+    }
+}

@@ -27,6 +27,7 @@ pub(crate) fn subject(source: AlertSource<'_>) -> String {
     match source {
         AlertSource::Slo(name) | AlertSource::Probe { probe: name, .. } => text(name),
         AlertSource::Prober(name) => format!("prober {}", text(name)),
+        AlertSource::Fleet => "the probers".to_owned(),
         AlertSource::Member(name) => format!("coordinator {}", text(name)),
         AlertSource::Targets(probe) => format!("the targets of {}", text(probe)),
     }

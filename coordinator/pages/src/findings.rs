@@ -89,9 +89,10 @@ impl<'a> Firing<'a> {
         };
         let probe = match source {
             AlertSource::Probe { probe, .. } | AlertSource::Targets(probe) => probe,
-            AlertSource::Slo(_) | AlertSource::Prober(_) | AlertSource::Member(_) => {
-                slo.map_or("", |s| &s.status.probe)
-            }
+            AlertSource::Slo(_)
+            | AlertSource::Prober(_)
+            | AlertSource::Fleet
+            | AlertSource::Member(_) => slo.map_or("", |s| &s.status.probe),
         };
         let mut troubled = view.troubled.iter();
         let is_it =

@@ -59,7 +59,7 @@ impl ProbePage {
                 probe == self.probe.metadata.name
             }
             AlertSource::Slo(name) => self.slos().any(|slo| slo.metadata.name == name),
-            AlertSource::Prober(_) | AlertSource::Member(_) => false,
+            AlertSource::Prober(_) | AlertSource::Fleet | AlertSource::Member(_) => false,
         }
     }
 

@@ -229,14 +229,19 @@ fn header(site: &Site, head: &Head) -> Markup {
 
 /// Shows how reliable the data is: its age, and the health of coordinators and probers.
 fn footer(Site { status, as_of, .. }: &Site) -> Markup {
-    let reached = status.members.iter().filter(|m: &&Member| m.reachable != Some(false)).count();
+    let reached = status.members.iter().filter(|m: &&Member| m.reachable == Some(true)).count();
+    let coordinators = count(status.members.len() as u64, "coordinator");
     let probers = &status.probers;
     let healthy = probers.alive.saturating_sub(probers.sick);
     let runs = &status.runs;
     html! {
         footer {
             span.age { "Live, " (duration(as_of.age_seconds)) " old" }
-            span { (reached) " of " (count(status.members.len() as u64, "coordinator")) }
+            @if status.members.iter().all(|m| m.reachable.is_some()) {
+                span { (reached) " of " (coordinators) }
+            } @else {
+                span { (coordinators) ", health not known here" }
+            }
             span { (healthy) " of " (count(probers.total, "prober")) " healthy" }
             @if runs.planned > 0 {
                 span { (runs.unexplained) " of " (thousands(runs.planned)) " runs unexplained" }

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use probity_api as wire;
 use probity_core::account::AccountView;
 use probity_core::verdict::{self, Finding};
-use probity_core::{State, account, assign, discovery, pair_key, placement};
+use probity_core::{State, account, assign, discovery, pair_key, placement, push};
 use probity_proto::lower;
 use probity_proto::v1::*;
 use prost::Message;
@@ -33,6 +33,7 @@ pub(super) struct ProbeSum {
     /// one.
     nobody: Option<String>,
     discovery: Option<wire::Discovery>,
+    push: Option<wire::Push>,
     maintenance: Vec<wire::RunningMaintenance>,
 }
 
@@ -67,6 +68,7 @@ impl ProbeSum {
             newest: None,
             nobody: None,
             discovery: spec.discovery.as_ref().map(|_| discovered(state, r)),
+            push: None,
             maintenance: maintenance::running_for(state, r),
         }
     }
@@ -85,10 +87,11 @@ impl ProbeSum {
                 .map(|(word, target)| (word.to_owned(), target));
         }
         self.checks += 1;
+        self.push = state.push_checks.get(&c.check).map(awaited);
         let mut running = 0;
         for a in assign::of_check(state, &c.check).filter(|a| a.until_us == 0) {
             running += 1;
-            if !self.probers.contains(&a.prober) {
+            if a.prober != assign::JOB && !self.probers.contains(&a.prober) {
                 self.probers.insert(a.prober.clone());
             }
         }
@@ -133,11 +136,22 @@ impl ProbeSum {
             prober_count: self.probers.len(),
             nobody: self.nobody,
             discovery: self.discovery,
+            push: self.push,
             maintenance: self.maintenance,
             checks: None,
             alerts: None,
             silent: None,
         }
+    }
+}
+
+fn awaited(record: &PushRecord) -> wire::Push {
+    wire::Push {
+        expected_at: push::expected_us(record).map(timestamp),
+        late_at: push::deadline_us(record).map(timestamp),
+        started_at: time(record.started_us),
+        last_report_at: time(record.last_report_us),
+        problem: text(&record.problem),
     }
 }
 

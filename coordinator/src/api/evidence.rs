@@ -17,6 +17,7 @@ pub(super) fn source(episode: &EpisodeRecord) -> wire::Source {
             SourceKind::Targets => wire::SourceKind::Targets,
             SourceKind::Prober => wire::SourceKind::Prober,
             SourceKind::Member => wire::SourceKind::Member,
+            SourceKind::Fleet => wire::SourceKind::Fleet,
         },
         origin: match source.origin() {
             Origin::Resource => wire::Origin::Resource,

@@ -2,7 +2,7 @@
 
 use probity_api::{Member, MemberRole, MemberState, Upgrade};
 use probity_core::state_differences::{self, is_unaligned};
-use probity_core::{State, number_key};
+use probity_core::{State, number_key, silent_members};
 use probity_proto::v1::MemberRecord;
 use probity_replica::{Comparison, Role};
 
@@ -112,8 +112,18 @@ pub(super) fn member(state: &State, live: &Live<'_>, m: &MemberRecord) -> Member
         cannot_issue: text(&m.cannot_issue),
         match_index: progress.map(|p| p.matched),
         lag_entries: progress.map(|p| status.last.saturating_sub(p.matched)),
-        reachable: progress.map(|p| p.recent),
+        reachable: reachable(state, live, m.id),
     }
+}
+
+/// Whether a member answers the leader. A follower knows this from the replicated state, and only
+/// while it has a leader.
+fn reachable(state: &State, live: &Live<'_>, id: u64) -> Option<bool> {
+    if live.status.role == Role::Leader {
+        return live.status.progress.get(&id).map(|progress| progress.recent);
+    }
+    let is_known = live.status.leader.is_some() && state.has_version_2();
+    is_known.then(|| !silent_members::is_silent(state, id))
 }
 
 /// Returns the known condition that keeps a cluster member from taking part in Raft, such as a full
@@ -132,18 +142,14 @@ pub(super) fn of_members(state: &State, live: &Live<'_>) -> Found {
     } else if live.status.leader.is_none() {
         found.add("no leader: there is no quorum".to_owned());
     }
-    if live.status.role == Role::Leader {
-        for (id, progress) in &live.status.progress {
-            if !progress.recent {
-                let why = live
-                    .conditions
-                    .get(id)
-                    .map_or("does not answer".to_owned(), |text| format!("is silent: {text}"));
-                found.add(format!("member {} {why}", member_name(state, *id)));
-            }
-        }
-    }
     for m in state.members.iter() {
+        if reachable(state, live, m.id) == Some(false) {
+            let why = live
+                .conditions
+                .get(&m.id)
+                .map_or("does not answer".to_owned(), |text| format!("is silent: {text}"));
+            found.add(format!("member {} {why}", m.name));
+        }
         if let Some(problem) = Standing::of(state, live, m.id).problem() {
             found.add(format!("member {}: {problem}", m.name));
         }

@@ -199,6 +199,8 @@ pub(super) struct Seen {
     /// Only the first `TOLD` entries have a reason. The cluster status shows those, and merely
     /// counts the rest.
     pub(super) unwatched: Vec<(String, usize, String)>,
+    /// The push checks whose job cannot report.
+    pub(super) unheard: FirstLines,
 }
 
 impl Seen {
@@ -215,6 +217,7 @@ impl Seen {
             first_down: Vec::new(),
             first_broken: Vec::new(),
             unwatched: Vec::new(),
+            unheard: FirstLines::default(),
         }
     }
 }
@@ -240,6 +243,12 @@ pub(super) fn head(state: &State, live: &Live<'_>, scope: &Scope) -> Head {
     let halt =
         halt.map(|h| wire::Halt { reason: h.reason, actor: h.actor, at: timestamp(h.at_us) });
     let mutes = holds::mutes(state).into_iter().filter(|mute| scope.may_read(&mute.namespace));
+    let blindness = || state.blindness.iter().filter(|b| scope.may_read(&b.namespace));
+    let checks = wire::CheckCounts {
+        blind: blindness().map(|b| b.checks as usize).sum(),
+        blind_since: blindness().map(|b| b.since_us).min().map(timestamp),
+        ..wire::CheckCounts::default()
+    };
     let status = wire::Status {
         cluster: wire::Cluster {
             id: meta.cluster_id.clone(),
@@ -255,6 +264,7 @@ pub(super) fn head(state: &State, live: &Live<'_>, scope: &Scope) -> Head {
         // index.
         state_hash_index: live.status.hashed,
         members: state.members.iter().map(|m| member(state, live, m)).collect(),
+        checks,
         game_days: wire::RunningGameDays { running },
         halt,
         muted: mutes.map(to_mute).collect(),
@@ -293,6 +303,10 @@ fn unusable_receivers(state: &State, scope: &Scope) -> Vec<String> {
     found.into_iter().map(line).collect()
 }
 
+fn count_checks(n: usize) -> String {
+    if n == 1 { "a check".to_owned() } else { format!("{n} checks") }
+}
+
 /// Combines the four parts into the response of `/api/v1/status`.
 ///
 /// The run counts cover the whole cluster, even if the caller may see only some namespaces. That is
@@ -300,15 +314,19 @@ fn unusable_receivers(state: &State, scope: &Scope) -> Vec<String> {
 pub(super) fn combine(head: Head, overview: Overview, seen: Seen, survey: Survey) -> wire::Status {
     let Head { status, members: mut found } = head;
     let (o, total) = (overview, &survey.runs);
+    if status.checks.blind > 0 {
+        let checks = count_checks(status.checks.blind);
+        found.0.insert(0, format!("Probity is blind: no working prober runs {checks}").into());
+    }
     if total.unexplained != 0 {
         found.add(format!("{} runs are unexplained: a bug, please report it", total.unexplained));
     }
     found.first(o.silent, "probers are silent");
     found.first(o.sickly, "probers are sick");
     found.some(seen.unwatched, "probes have checks that no prober runs", |(probe, n, why)| {
-        let checks = if n == 1 { "a check".to_owned() } else { format!("{n} checks") };
-        format!("no prober runs {checks} of probe {probe}: {why}")
+        format!("no prober runs {} of probe {probe}: {why}", count_checks(n))
     });
+    found.first(seen.unheard, "push checks cannot watch their job");
     found.first(o.failing, "discoveries fail");
     found.first(o.held, "probes have targets that are held");
     found.first(o.alerts, "alerts fire");
@@ -328,7 +346,7 @@ pub(super) fn combine(head: Head, overview: Overview, seen: Seen, survey: Survey
     let Seen { up, down, unknown, paused, .. } = seen;
     wire::Status {
         probers: o.probers,
-        checks: wire::CheckCounts { up, down, unknown, paused },
+        checks: wire::CheckCounts { up, down, unknown, paused, ..status.checks },
         alerts: o.alert_sum.counts,
         held_alerts: o.alert_sum.first_held,
         notifications: wire::NotificationCounts { undelivered: o.undelivered },

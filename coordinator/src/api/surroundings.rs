@@ -90,7 +90,10 @@ fn add_incidents(state: &State, probe: &Resource, events: &mut Vec<Event>) {
         AlertSource::Slo(name) => {
             slo::find(state, &probe.namespace, name).is_some_and(|(_, s)| s.probe == probe.name)
         }
-        AlertSource::Prober(_) | AlertSource::Member(_) | AlertSource::Targets(_) => false,
+        AlertSource::Prober(_)
+        | AlertSource::Fleet
+        | AlertSource::Member(_)
+        | AlertSource::Targets(_) => false,
     };
     let of_namespace = state.episodes.prefix(&key::prefix(&[&probe.namespace]));
     let mut episodes: Vec<&EpisodeRecord> = of_namespace.filter(is_of_probe).collect();

@@ -113,6 +113,10 @@ impl Seen {
                 }
             }
         }
+        if let Some(push) = state.push_checks.get(&check.check).filter(|p| !p.problem.is_empty()) {
+            let (name, problem) = (&check.check, &push.problem);
+            self.unheard.add(|| format!("push check {name} cannot watch its job: {problem}"));
+        }
         if !is_watched {
             // The checks of a probe are adjacent in the table.
             let of = format!("{}/{}", check.namespace, check.probe);

@@ -21,6 +21,7 @@ use std::time::Duration;
 use base64::Engine;
 use base64::engine::general_purpose::{STANDARD, STANDARD_NO_PAD};
 use probity_otel::work;
+use probity_proto::v1::PushReport;
 use probity_rpc::access::Grant;
 use probity_rpc::client::{cause, channel, connection_broke};
 use probity_rpc::refusal::{LEADER_KEY, Refusal};
@@ -28,7 +29,8 @@ use probity_rpc::tls::{Certified, Stamp, TlsFiles};
 use probity_rpc::v1::operator_client::OperatorClient;
 use probity_rpc::v1::peer_client::PeerClient;
 use probity_rpc::v1::{
-    ForwardReceiverEventRequest, HaltReply, HaltRequest, OnBehalfOf, ShownCertificate,
+    ForwardPushReportRequest, ForwardReceiverEventRequest, HaltReply, HaltRequest, OnBehalfOf,
+    ShownCertificate,
 };
 use probity_server::listen::Link;
 use prost::Message;
@@ -253,6 +255,12 @@ impl Forward {
             Ok(answer) => answer.map(drop),
             Err(_) => Err(Refusal::Unknown.status()),
         }
+    }
+
+    /// Forwards the report of a job.
+    pub(crate) async fn push_report(&self, leader: &str, report: PushReport) -> Result<(), Status> {
+        let request = ForwardPushReportRequest { report: Some(report) };
+        PeerClient::new(self.channel(leader)?).forward_push_report(request).await.map(drop)
     }
 
     /// Forwards a change from a web page to the leader, because only the leader can make changes.

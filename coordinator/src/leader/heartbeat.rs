@@ -1,6 +1,6 @@
 //! Sends heartbeats to dead man's switches. A dead man's switch is an outside service that raises
-//! an alarm when the heartbeats stop. They stop if the cluster has no leader, loses its quorum, or
-//! cannot notify its receivers.
+//! an alarm when the heartbeats stop. They stop if the cluster has no leader, loses its quorum,
+//! cannot notify its receivers, or has paged about checks that no working prober runs.
 //!
 //! Each dead man's switch has its own task and time-out, and monitors a set of receivers:
 //!
@@ -15,7 +15,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use probity_core::{State, resource_key};
+use probity_core::{State, blindness, resource_key};
 use probity_proto::ResourceKind;
 use probity_proto::key;
 use probity_proto::v1::OutboxRecord;
@@ -127,7 +127,9 @@ async fn send_heartbeat(
         .map_err(|e| e.to_string())?;
     let switch = config.clone();
     let covered = node
-        .query(move |state, _| covered_receivers(state, &switch))
+        .query(move |state, _| {
+            check_probers(state, &switch).and_then(|()| covered_receivers(state, &switch))
+        })
         .await
         .map_err(|e| e.to_string())??;
     check_receivers(&covered, config, &stuck, endpoints).await?;
@@ -135,6 +137,18 @@ async fn send_heartbeat(
     let url = probity_rpc::secrets::not_empty(name, secrets.read(name).await?)?;
     let sent = client.post(url.trim()).send().await.and_then(reqwest::Response::error_for_status);
     sent.map(|_| ()).map_err(|e| format!("the call failed: {}", cause(&e.without_url())))
+}
+
+/// Checks that working probers run the checks of the switch's namespace, or of all namespaces if
+/// the switch has none. Like the page, the switch tolerates the restart of a prober.
+fn check_probers(state: &State, switch: &HeartbeatConfig) -> Result<(), String> {
+    let is_covered = |namespace: &str| switch.namespace.is_empty() || switch.namespace == namespace;
+    match blindness::paged(state).find(|blind| is_covered(&blind.namespace)) {
+        Some(blind) => {
+            Err(format!("no working prober runs checks of namespace {}", blind.namespace))
+        }
+        None => Ok(()),
+    }
 }
 
 /// A receiver, by its namespace and its name.
@@ -303,6 +317,20 @@ mod tests {
         let state = state(&[("shop", "no-secret")], &[]);
         let checked = checked(&state, &switch("", ""));
         assert!(checked.as_ref().is_err_and(|why| why.contains("\"absent\"")), "{checked:?}");
+    }
+
+    #[test]
+    fn blindness_stops_the_switches_of_its_namespace_and_of_the_cluster() {
+        let mut state = State::default();
+        for (namespace, paged_in) in [("shop", "default"), ("search", "")] {
+            let (namespace, paged_in) = (namespace.to_owned(), paged_in.to_owned());
+            state.blindness.put(BlindnessRecord { namespace, paged_in, ..Default::default() });
+        }
+        for (namespace, calls) in [("", false), ("shop", false), ("search", true), ("other", true)]
+        {
+            let checked = check_probers(&state, &switch(namespace, ""));
+            assert_eq!(checked.is_ok(), calls, "{namespace}: {checked:?}");
+        }
     }
 
     #[test]

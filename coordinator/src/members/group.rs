@@ -1,6 +1,6 @@
 //! The group of members as its leader sees it.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use probity_core::State;
 use probity_proto::v1::MemberRecord;
@@ -22,6 +22,8 @@ pub(crate) struct Group {
     /// The voter that would become leader in a handover. `None` if no voter can take over at once.
     pub(crate) successor: Option<u64>,
     pub(crate) members: Vec<MemberRecord>,
+    /// The members that the replicated state lists as silent.
+    pub(crate) silent: BTreeSet<u64>,
 }
 
 impl Group {
@@ -38,6 +40,7 @@ impl Group {
             progress: live.status.progress.clone(),
             successor: live.status.successor,
             members: state.members.iter().cloned().collect(),
+            silent: state.meta().silent_members.iter().map(|silent| silent.member).collect(),
         };
         let group = node
             .query(move |state, live| (live.status.role == Role::Leader).then(|| look(state, live)))

@@ -161,6 +161,15 @@ impl Peer for PeerService {
         Ok(Response::new(AnnounceReply {}))
     }
 
+    async fn forward_push_report(
+        &self,
+        request: Rpc<ForwardPushReportRequest>,
+    ) -> Result<Response<ForwardPushReportReply>, Status> {
+        let report = request.into_inner().report.unwrap_or_default();
+        crate::push::commit::propose(&self.node, report).await?;
+        Ok(Response::new(ForwardPushReportReply {}))
+    }
+
     async fn forward_receiver_event(
         &self,
         request: Rpc<ForwardReceiverEventRequest>,

@@ -1,7 +1,7 @@
 //! The leader's periodic work on the cluster: it invites new members to join, finds out why a
 //! member is inactive, and raises the command version.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use probity_core::State;
@@ -21,19 +21,22 @@ use crate::node::{Live, Node, ProposeError};
 /// How often the leader checks its members.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Does three jobs periodically while this member is the leader:
+/// Does four jobs periodically while this member is the leader:
 ///
 /// - Invites each learner (a new member that does not vote yet) to join the cluster, until it
 ///   answers.
+/// - Commits which members do not answer.
 /// - Calls each member that ignores Raft messages, and asks for the reason, such as a full disk.
 /// - Raises the cluster's command version when every member supports a newer one.
 pub(crate) async fn look_after(node: Node, tls: Option<TlsFiles>, stop: CancellationToken) {
+    let mut unheard = BTreeSet::new();
     loop {
         tokio::select! {
             () = stop.cancelled() => return,
             () = tokio::time::sleep(CHECK_INTERVAL) => {}
         }
         if !node.leadership.borrow().leading {
+            unheard.clear();
             continue;
         }
         let group = match Group::of(&node).await {
@@ -41,6 +44,7 @@ pub(crate) async fn look_after(node: Node, tls: Option<TlsFiles>, stop: Cancella
             Err(ProposeError::Stopping) => return,
             Err(_) => continue,
         };
+        unheard = commit_silent_members(&node, &group, &unheard).await;
         query_silent_members(&node, &group, tls.as_ref()).await;
         let understood = group.members.iter().map(|m| m.max_command_version).min().unwrap_or(0);
         if understood > group.version && group.version != 0 {
@@ -98,6 +102,26 @@ pub(crate) async fn wait_for_own_upgrade(node: &Node, version: u32) {
     };
     // The cluster works at the old version too, so the start goes on without the new one.
     let _ = tokio::time::timeout(10 * CHECK_INTERVAL, raised).await;
+}
+
+/// Commits the list of silent members if it has changed. Returns those that do not answer now.
+///
+/// A new leader has not heard from everybody yet. So a member enters the list only if it did not
+/// answer at the previous look either: `unheard_before` is the result of that look.
+async fn commit_silent_members(
+    node: &Node,
+    group: &Group,
+    unheard_before: &BTreeSet<u64>,
+) -> BTreeSet<u64> {
+    let ids = group.members.iter().map(|m| m.id);
+    let unheard: BTreeSet<u64> = ids.filter(|id| !group.answers(*id)).collect();
+    let silent = &unheard & &(unheard_before | &group.silent);
+    if silent != group.silent && group.version >= 2 {
+        let op = Op::MembersSilent(MembersSilent { members: silent.into_iter().collect() });
+        // The next look finds a change that was not committed.
+        let _ = node.propose(Node::command(op)).await;
+    }
+    unheard
 }
 
 async fn query_silent_members(node: &Node, group: &Group, tls: Option<&TlsFiles>) {

@@ -489,8 +489,9 @@ fn placements((number, resource): (usize, &Resource)) -> Vec<(usize, Placement)>
     let Some(Spec::Probe(probe)) = &resource.spec else { return Vec::new() };
     let placed =
         |target: &Target| checks::placement_of(probe, &lower::check_spec(probe, target)?, target);
+    let targets = probe.targets.iter().filter(|_| lower::push(probe.kind.as_ref()).is_none());
     let distinct: BTreeSet<Vec<u8>> =
-        probe.targets.iter().filter_map(|t| placed(t).ok()).map(|p| p.encode_to_vec()).collect();
+        targets.filter_map(|t| placed(t).ok()).map(|p| p.encode_to_vec()).collect();
     let decoded = distinct.iter().filter_map(|p| Placement::decode(p.as_slice()).ok());
     decoded.map(|placement| (number, placement)).collect()
 }

@@ -1,9 +1,10 @@
 //! The coordinator's HTTP server. It serves the read API, the web pages and the metrics.
 //!
-//! Architecture invariant: the server is read-only, except for these two modules:
+//! Architecture invariant: the server is read-only, except for these modules:
 //!
 //! - [`changes`] handles annotations, and the buttons on the web pages.
 //! - [`webhooks`] handles calls from receivers, which have their own credentials.
+//! - [`push`] handles the reports of jobs, which have their own tokens.
 //!
 //! If TLS files are configured, the server uses the same certificate as the gRPC server, and
 //! requires a credential. It accepts three kinds: client certificates, Probity tokens and OpenID
@@ -27,6 +28,7 @@ mod packed;
 mod pages;
 mod past;
 pub(crate) mod public;
+mod push;
 mod reader;
 mod shared;
 mod surveys;
@@ -53,6 +55,7 @@ use tower_http::timeout::TimeoutLayer;
 use crate::api;
 use crate::auth::{Authorizer, outside_pages};
 use crate::operator::OperatorService;
+use crate::push::tokens::Tokens;
 use crate::secrets::Secrets;
 use errors::error;
 use shared::Shared;
@@ -74,11 +77,13 @@ pub(crate) fn router(
     gate: Authorizer,
     connections: Arc<Connections>,
     secrets: Secrets,
+    tokens: Tokens,
     names: &[String],
 ) -> Router {
     let names: Vec<String> = names.iter().cloned().chain([operator.own.address.clone()]).collect();
     let node = operator.node.clone();
     let webhooks = Webhooks::new(node.clone(), secrets.clone(), operator.forward.clone());
+    let reports = push::router(node.clone(), operator.forward.clone(), tokens);
     let shared = Shared { node, gate, connections, operator, secrets, viewers: Arc::default() };
     let routes = Router::new()
         .merge(pages::router())
@@ -100,9 +105,13 @@ pub(crate) fn router(
         .merge(login::router())
         .layer(middleware::from_fn(changes::refuse_foreign))
         .merge(webhooks::router(webhooks))
+        .merge(reports)
         .layer(TimeoutLayer::with_status_code(StatusCode::GATEWAY_TIMEOUT, Duration::from_secs(10)))
         .with_state(shared);
-    Guard::new(names, true).with_writable(&WRITABLE).except(webhooks::PATH).protect(routes)
+    Guard::new(names, true)
+        .with_writable(&WRITABLE)
+        .except(&[webhooks::PATH, push::PATH])
+        .protect(routes)
 }
 
 /// Admits requests with a valid credential.

@@ -156,7 +156,10 @@ async fn about_probe(reader: &Reader, episode: &EpisodeRecord) -> Result<Inciden
             slo.status.probe.clone()
         }
         AlertSource::Probe { probe, .. } => probe.to_owned(),
-        AlertSource::Prober(_) | AlertSource::Member(_) | AlertSource::Targets(_) => {
+        AlertSource::Prober(_)
+        | AlertSource::Fleet
+        | AlertSource::Member(_)
+        | AlertSource::Targets(_) => {
             return Ok(view);
         }
     };

@@ -213,7 +213,7 @@ async fn run_kind(attempt: &mut Attempt<'_>, kind: Option<&Kind>) -> Result<(), 
         Some(Kind::Udp(check)) => Box::pin(udp::run(attempt, check)).await,
         Some(Kind::Grpc(check)) => Box::pin(grpc::run(attempt, check)).await,
         Some(Kind::Websocket(check)) => Box::pin(websocket::run(attempt, check)).await,
-        None => Err(Failure::new(
+        Some(Kind::Push(_)) | None => Err(Failure::new(
             Reason::Unsupported,
             "this prober does not support this kind of probe",
         )),
@@ -230,7 +230,7 @@ fn uses_datagrams(kind: &Kind) -> bool {
         Kind::Udp(_) => true,
         Kind::Dns(check) => check.transport() == DnsTransport::Udp,
         Kind::Http(_) | Kind::Tcp(_) | Kind::Tls(_) | Kind::Icmp(_) => false,
-        Kind::Grpc(_) | Kind::Websocket(_) => false,
+        Kind::Grpc(_) | Kind::Websocket(_) | Kind::Push(_) => false,
     }
 }
 

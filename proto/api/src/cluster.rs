@@ -117,6 +117,7 @@ pub struct ProberCounts {
 
 /// The numbers of checks in the namespaces that the caller may see.
 #[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
 pub struct CheckCounts {
     /// The checks that are up.
     pub up: usize,
@@ -127,6 +128,12 @@ pub struct CheckCounts {
     /// The checks that a maintenance pauses.
     #[serde(default)]
     pub paused: usize,
+    /// The checks whose probers are all silent or sick. They count as `unknown` too.
+    #[serde(default)]
+    pub blind: usize,
+    /// Present while checks are blind: since when.
+    #[serde(default, with = "OptionalTime", skip_serializing_if = "Option::is_none")]
+    pub blind_since: Option<Timestamp>,
 }
 
 /// The numbers of alerts in the namespaces that the caller may see.
@@ -257,7 +264,8 @@ pub struct Member {
     /// Only if the leader answers: how many log entries the member lacks.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub lag_entries: Option<u64>,
-    /// Only if the leader answers: whether the member has answered lately.
+    /// Whether the member has answered the leader lately. Absent without a leader, and on a
+    /// follower during an upgrade.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub reachable: Option<bool>,
 }

@@ -34,6 +34,8 @@ words! {
         Prober = "prober",
         /// A coordinator.
         Member = "member",
+        /// The probers as a whole.
+        Fleet = "fleet",
     }
 }
 

@@ -51,6 +51,9 @@ pub struct Probe {
     /// Present if the probe discovers its targets.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub discovery: Option<Discovery>,
+    /// Present for a push check, unless it is paused.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub push: Option<Push>,
     /// The maintenances in progress that cover the probe.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub maintenance: Vec<RunningMaintenance>,
@@ -77,6 +80,27 @@ impl Probe {
         let broken = self.checks().iter().filter(|check| check.has_broken_path());
         broken.flat_map(|check| &check.probers).filter(|voter| voter.voice == Verdict::Down)
     }
+}
+
+/// What a push check waits for.
+#[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct Push {
+    /// When the next report is due.
+    #[serde(default, with = "OptionalTime", skip_serializing_if = "Option::is_none")]
+    pub expected_at: Option<Timestamp>,
+    /// When the grace time ends.
+    #[serde(default, with = "OptionalTime", skip_serializing_if = "Option::is_none")]
+    pub late_at: Option<Timestamp>,
+    /// Present while the job runs: when it reported its start.
+    #[serde(default, with = "OptionalTime", skip_serializing_if = "Option::is_none")]
+    pub started_at: Option<Timestamp>,
+    /// When the job last reported.
+    #[serde(default, with = "OptionalTime", skip_serializing_if = "Option::is_none")]
+    pub last_report_at: Option<Timestamp>,
+    /// Why the leader cannot watch the job, for example because the token's secret is missing.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub problem: Option<String>,
 }
 
 /// Further checks of a probe whose summary was on an earlier page.

@@ -351,6 +351,7 @@ pub const RULES: &[Rule] = &[
     rule("Peer/Join", &[Role::Coordinator], Scope::Cluster),
     rule("Peer/Announce", &[Role::Coordinator], Scope::Cluster),
     rule("Peer/ForwardReceiverEvent", &[Role::Coordinator], Scope::Cluster),
+    rule("Peer/ForwardPushReport", &[Role::Coordinator], Scope::Cluster),
     write("Operator/Apply", CHANGE, Scope::Namespace),
     write("Operator/Delete", CHANGE, Scope::Namespace),
     rule("Operator/Read", READ, Scope::Namespace),

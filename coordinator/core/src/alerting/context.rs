@@ -38,7 +38,10 @@ pub(super) fn around(state: &State, alert: &AlertRecord, start_us: i64) -> Alert
             None => return AlertContext::default(),
         },
         AlertSource::Probe { probe, .. } => (None, probe),
-        AlertSource::Prober(_) | AlertSource::Member(_) | AlertSource::Targets(_) => {
+        AlertSource::Prober(_)
+        | AlertSource::Fleet
+        | AlertSource::Member(_)
+        | AlertSource::Targets(_) => {
             return AlertContext::default();
         }
     };

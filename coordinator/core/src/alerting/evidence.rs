@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use probity_proto::lower;
 use probity_proto::reason::Class;
-use probity_proto::v1::alert_evidence::{Burn, Certificate, Down, Problem, Slow};
+use probity_proto::v1::alert_evidence::{Blind, Burn, Certificate, Down, Problem, Slow};
 use probity_proto::v1::probe_alert::Condition;
 use probity_proto::v1::*;
 use prost::Message;
@@ -85,6 +85,15 @@ pub(super) fn of_probe_alert(
     gather(state, alert, problem, outage)
 }
 
+/// Counts the blind checks whose page fires in `namespace`.
+pub(crate) fn of_blindness(state: &State, namespace: &str) -> Blind {
+    let paged = || state.blindness.iter().filter(|blindness| blindness.paged_in == namespace);
+    Blind {
+        since_us: paged().map(|blindness| blindness.since_us).min().unwrap_or(state.now()),
+        checks: paged().map(|blindness| blindness.checks).sum(),
+    }
+}
+
 fn gather(state: &State, alert: &AlertRecord, problem: Problem, outage: Option<BadRuns>) -> Found {
     let start_us = outage.map_or(state.now(), |outage| outage.first_us);
     let mut evidence = AlertEvidence {
@@ -111,6 +120,9 @@ fn measure(
     outage: Option<&BadRuns>,
     evidence: &mut AlertEvidence,
 ) {
+    if let Some(Problem::Blind(blind)) = &mut evidence.problem {
+        blind.checks = of_blindness(state, namespace).checks;
+    }
     let checks = outage::checks_of(state, namespace, alert.source());
     let Some(check) = checks.first().map(|check| check.check.as_str()) else { return };
     let observed = match &mut evidence.problem {
@@ -192,7 +204,7 @@ fn observe(
             votes.extend(voter.filter(|voter| sees_problem(a, voter)).map(|v| (*check, v)));
         }
     }
-    votes.retain(|(_, voter)| state.probers.get(&voter.prober).is_some_and(|p| !p.sick));
+    votes.retain(|(_, voter)| verdict::is_witness(state, &voter.prober));
     votes.sort_by_key(|(_, voter)| Reverse(voter.last_bad_at_us));
     let probers: BTreeSet<&str> = votes.iter().map(|(_, voter)| voter.prober.as_str()).collect();
     let zone = |name: &&str| state.probers.get(name)?.labels.get("zone").cloned();
@@ -205,6 +217,7 @@ fn observe(
         zones: zones.into_iter().collect(),
         target: example.as_ref().map(|(check, _)| address(check)).unwrap_or_default(),
         run: example.and_then(|(_, run)| run),
+        from_job: assigned.contains(assign::JOB),
     }
 }
 
@@ -245,7 +258,8 @@ fn example<'a>(
 /// The address or URL of a check. The user, password and query of a URL are left out, because they
 /// can hold credentials, and notifications leave the cluster.
 fn address(check: &CheckRecord) -> String {
-    let Some(kind) = check.spec.as_ref().and_then(|spec| spec.kind.as_ref()) else {
+    let kind = check.spec.as_ref().and_then(|spec| spec.kind.as_ref());
+    let Some(kind) = kind.filter(|_| lower::push(kind).is_none()) else {
         return String::new();
     };
     let (_, address) = lower::describe(kind);

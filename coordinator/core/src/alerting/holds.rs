@@ -15,7 +15,7 @@ use std::fmt;
 use probity_proto::v1::*;
 use probity_proto::{key, severity};
 
-use super::{outbox, silences};
+use super::{after_maintenance, outbox, silences};
 use crate::maintenance;
 use crate::state::State;
 use crate::table::Key;
@@ -32,6 +32,8 @@ pub enum Hold {
         /// When its window ends.
         until_us: i64,
     },
+    /// A maintenance has ended, and the service does not fail now.
+    AfterMaintenance,
     /// A person silenced the alert.
     Silence {
         /// The id of the silence. A person needs it to end the silence early.
@@ -51,11 +53,11 @@ pub enum Hold {
 }
 
 impl Hold {
-    /// When the hold expires. `None` if the hold lasts until a more urgent alert resolves.
+    /// When the hold expires. `None` if an event ends the hold, and not a time.
     pub fn until_us(&self) -> Option<i64> {
         match self {
             Hold::Maintenance { until_us, .. } | Hold::Silence { until_us, .. } => Some(*until_us),
-            Hold::Page { .. } => None,
+            Hold::AfterMaintenance | Hold::Page { .. } => None,
         }
     }
 }
@@ -67,6 +69,9 @@ impl fmt::Display for Hold {
                 write!(f, "maintenance {name}")
             }
             Hold::Maintenance { name, reason, .. } => write!(f, "maintenance {name}: {reason}"),
+            Hold::AfterMaintenance => {
+                f.write_str("a past maintenance, unless the service fails again")
+            }
             Hold::Silence { id, actor, reason, .. } if reason.is_empty() => {
                 write!(f, "silence {id} of {actor}")
             }
@@ -142,6 +147,9 @@ fn maintenance_hold(window: &MaintenanceWindowRecord) -> Hold {
 pub fn of_episode(state: &State, episode: &EpisodeRecord) -> Vec<Hold> {
     let mut holds: Vec<Hold> =
         maintenance::hold(state, episode).map(maintenance_hold).into_iter().collect();
+    if holds.is_empty() && episode.held_by_maintenance {
+        holds.push(Hold::AfterMaintenance);
+    }
     holds.extend(silences::matching(state, episode).map(silence));
     holds.extend(page(state, episode));
     holds
@@ -174,6 +182,7 @@ pub(crate) fn next_deadline(state: &State) -> Option<i64> {
 /// Normally, only the alerts marked by `recheck_holds` are examined. If a silence has expired, all
 /// firing alerts are examined.
 pub(crate) fn update(state: &mut State) {
+    after_maintenance::recheck_failed(state);
     let mut changed = std::mem::take(&mut state.current.held_alerts);
     if next_deadline(state).is_some_and(|at| at <= state.now()) {
         silences::drop_ended(state);
@@ -191,6 +200,7 @@ pub(crate) fn update(state: &mut State) {
     // Urgent alerts come first, because they can hold back the others.
     episodes.sort_unstable();
     for (_, id) in episodes {
+        after_maintenance::update_mark(state, &id);
         let Some(episode) = state.episodes.get(&id) else { continue };
         // While an alert cools down, its problem seems over, so a notification would come too late.
         let is_held = episode.cooling_since_us != 0 || !of_episode(state, episode).is_empty();

@@ -47,7 +47,7 @@ pub(super) fn add_of_source(
     let name = match source {
         AlertSource::Slo(name) => slo::find(state, namespace, name).map(|(_, s)| s.probe.as_str()),
         AlertSource::Probe { probe, .. } | AlertSource::Targets(probe) => Some(probe),
-        AlertSource::Prober(_) | AlertSource::Member(_) => None,
+        AlertSource::Prober(_) | AlertSource::Fleet | AlertSource::Member(_) => None,
     };
     let key = name.map(|name| resource_key(ResourceKind::Probe.name(), namespace, name));
     add_of_probe(state, labels, key.and_then(|key| state.resources.get(&key)));

@@ -6,10 +6,11 @@
 //! `slo_alerts/` and `probe_alerts/`.
 
 pub(crate) mod acknowledgements;
+mod after_maintenance;
 pub mod annotations;
 pub mod context;
 pub(crate) mod episodes;
-mod evidence;
+pub(crate) mod evidence;
 pub mod holds;
 pub mod incidents;
 mod labels;

@@ -30,7 +30,10 @@ pub fn probe_of<'a>(state: &'a State, episode: &'a EpisodeRecord) -> Option<&'a 
     match episode.source() {
         AlertSource::Slo(name) => Some(&slo::find(state, &episode.namespace, name)?.1.probe),
         AlertSource::Probe { probe, .. } => Some(probe),
-        AlertSource::Prober(_) | AlertSource::Member(_) | AlertSource::Targets(_) => None,
+        AlertSource::Prober(_)
+        | AlertSource::Fleet
+        | AlertSource::Member(_)
+        | AlertSource::Targets(_) => None,
     }
 }
 

@@ -97,6 +97,11 @@ pub fn of(state: &State, episode: &EpisodeRecord) -> Option<Outage> {
 
 fn status(state: &State, episode: &EpisodeRecord, runs: &BadRuns) -> Status {
     let checks = checks_of(state, &episode.namespace, episode.source());
+    if let [job] = checks[..]
+        && checks::push_spec(job).is_some()
+    {
+        return status_of_job(job, runs);
+    }
     let with = |verdict: Verdict| checks.iter().filter(|c| c.verdict() == verdict).count();
     let timeout_us = checks.first().and_then(|c| c.spec.as_ref()).map_or(0, |s| s.timeout_us);
     let unknown = with(Verdict::Unknown);
@@ -116,6 +121,16 @@ fn status(state: &State, episode: &EpisodeRecord, runs: &BadRuns) -> Status {
     Status::Recovered { since_us: runs.first_good_us }
 }
 
+/// The newest run of a push check decides, however old it is: the next one may be due in a week,
+/// and silence is a run too.
+fn status_of_job(job: &CheckRecord, runs: &BadRuns) -> Status {
+    match job.verdict() {
+        Verdict::Unknown => Status::Unknown,
+        Verdict::Up if runs.good_after > 0 => Status::Recovered { since_us: runs.first_good_us },
+        Verdict::Up | Verdict::Down => Status::Failing,
+    }
+}
+
 /// Returns the checks whose runs the alerts of `source` are about.
 pub(super) fn checks_of<'a>(
     state: &'a State,
@@ -130,7 +145,10 @@ pub(super) fn checks_of<'a>(
             let check = CheckName { namespace, probe, target }.to_string();
             state.checks.get(&check).into_iter().collect()
         }
-        AlertSource::Prober(_) | AlertSource::Member(_) | AlertSource::Targets(_) => Vec::new(),
+        AlertSource::Prober(_)
+        | AlertSource::Fleet
+        | AlertSource::Member(_)
+        | AlertSource::Targets(_) => Vec::new(),
     }
 }
 
@@ -157,7 +175,7 @@ pub(super) fn of_down_check(state: &State, check: &str, known_us: Option<i64>) -
     let quorum_us = *starts.get(quorum - 1).or(starts.last())?;
     let first_us = known_us.map_or(quorum_us, |known_us| known_us.min(quorum_us));
     let mut runs = BadRuns { first_us, interval_us: record.interval_us, ..BadRuns::default() };
-    let is_trusted = |v: &&VoterRecord| state.probers.get(&v.prober).is_some_and(|p| !p.sick);
+    let is_trusted = |v: &&VoterRecord| verdict::is_witness(state, &v.prober);
     for voter in state.voters.prefix(&pair_prefix(check)).filter(is_trusted) {
         runs.last_us = runs.last_us.max(voter.last_bad_at_us);
         if voter.bad_streak > 0 && streak(voter) > first_us - interval_us {
@@ -190,7 +208,10 @@ pub(super) fn reconstruct(state: &State, episode: &EpisodeRecord) -> Option<BadR
             let mut named = rules.iter().filter(|rule| rule.name == episode.rule);
             named.any(|rule| matches!(rule.condition, Some(Condition::SlowerThan(_))))
         }
-        AlertSource::Prober(_) | AlertSource::Member(_) | AlertSource::Targets(_) => false,
+        AlertSource::Prober(_)
+        | AlertSource::Fleet
+        | AlertSource::Member(_)
+        | AlertSource::Targets(_) => false,
     };
     let voters = || checks.iter().flat_map(|c| state.voters.prefix(&pair_prefix(&c.check)));
     let last_bad_us = voters().map(|voter| voter.last_bad_at_us).max();

@@ -1,5 +1,6 @@
 //! Tickets: built-in alerts that report a problem in Probity itself, such as a sick prober. They
-//! belong to no SLO. All have the severity `ticket`, except the page about a member's state.
+//! belong to no SLO. All have the severity `ticket`, except the pages about blind checks and about
+//! a member's state.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -27,6 +28,10 @@ pub(crate) enum Ticket<'a> {
     ProberSick { prober: &'a str },
     /// A prober has been silent for some time.
     ProberSilent { prober: &'a str },
+    /// No working prober runs some checks.
+    Blind { namespace: &'a str },
+    /// A member has not answered the leader for some time.
+    MemberSilent { namespace: &'a str, member: &'a str },
     /// A new set of discovered targets is held back until a person accepts it.
     TargetsHeld { namespace: &'a str, probe: &'a str },
     /// The state of a member differed from that of the others.
@@ -56,6 +61,18 @@ impl<'a> Ticket<'a> {
                 rule: "silent",
                 alert_name: "ProbityProberSilent",
             },
+            Ticket::Blind { namespace } => Identity {
+                namespace,
+                source: AlertSource::Fleet,
+                rule: "blind",
+                alert_name: "ProbityBlind",
+            },
+            Ticket::MemberSilent { namespace, member } => Identity {
+                namespace,
+                source: AlertSource::Member(member),
+                rule: "silent",
+                alert_name: "ProbityMemberSilent",
+            },
             Ticket::TargetsHeld { namespace, probe } => Identity {
                 namespace,
                 source: AlertSource::Targets(probe),
@@ -75,8 +92,9 @@ impl<'a> Ticket<'a> {
         match self {
             Ticket::ProberSick { .. }
             | Ticket::ProberSilent { .. }
+            | Ticket::MemberSilent { .. }
             | Ticket::TargetsHeld { .. } => severity::TICKET,
-            Ticket::StateDiffers { .. } => severity::PAGE,
+            Ticket::Blind { .. } | Ticket::StateDiffers { .. } => severity::PAGE,
         }
     }
 }
@@ -98,6 +116,8 @@ pub(super) fn can_have(namespace: &str, wanted: &BTreeMap<String, String>) -> bo
     let all = [
         Ticket::ProberSick { prober },
         Ticket::ProberSilent { prober },
+        Ticket::Blind { namespace },
+        Ticket::MemberSilent { namespace, member },
         Ticket::StateDiffers { namespace, member },
     ];
     all.into_iter().any(|ticket| {
@@ -117,9 +137,33 @@ pub(super) fn labels_of(ticket: Ticket<'_>) -> BTreeMap<String, String> {
 /// unless only routes of other namespaces match the alert: then it fires there, so that a person is
 /// paged.
 pub(crate) fn namespaces_to_page(state: &State, ticket: Ticket<'_>) -> Vec<String> {
+    let routed = routed_namespaces(state, ticket, &key::prefix(&[ResourceKind::Route.name()]));
+    if routed.is_empty() || routed.contains(PROBER_NAMESPACE) {
+        return vec![PROBER_NAMESPACE.to_owned()];
+    }
+    routed.into_iter().take(PAGED_NAMESPACES_MAX).map(str::to_owned).collect()
+}
+
+/// Returns the namespace in which an alert about `namespace` fires. That is `namespace` itself,
+/// unless only a route of `default` matches the alert.
+pub(crate) fn namespace_to_page<'a>(
+    state: &State,
+    ticket: Ticket<'_>,
+    namespace: &'a str,
+) -> &'a str {
+    let is_routed = |namespace: &&str| {
+        let routes = key::prefix(&[ResourceKind::Route.name(), namespace]);
+        !routed_namespaces(state, ticket, &routes).is_empty()
+    };
+    [namespace, PROBER_NAMESPACE].into_iter().find(is_routed).unwrap_or(namespace)
+}
+
+/// Returns the namespaces in which a route would match the alert. Examines the routes whose keys
+/// begin with `prefix`.
+fn routed_namespaces<'s>(state: &'s State, ticket: Ticket<'_>, prefix: &str) -> BTreeSet<&'s str> {
     let Identity { source, rule, alert_name, .. } = ticket.identity();
     let mut routed = BTreeSet::new();
-    for resource in state.resources.prefix(&key::prefix(&[ResourceKind::Route.name()])) {
+    for resource in state.resources.prefix(prefix) {
         let mut labels = labels([("alertname", alert_name), source.label(), ("rule", rule)]);
         episodes::add_labels(&mut labels, &resource.namespace, ticket.severity());
         if let Some(Spec::Route(route)) = &resource.spec
@@ -128,10 +172,7 @@ pub(crate) fn namespaces_to_page(state: &State, ticket: Ticket<'_>) -> Vec<Strin
             routed.insert(resource.namespace.as_str());
         }
     }
-    if routed.is_empty() || routed.contains(PROBER_NAMESPACE) {
-        return vec![PROBER_NAMESPACE.to_owned()];
-    }
-    routed.into_iter().take(PAGED_NAMESPACES_MAX).map(str::to_owned).collect()
+    routed
 }
 
 fn labels<const N: usize>(pairs: [(&str, &str); N]) -> BTreeMap<String, String> {

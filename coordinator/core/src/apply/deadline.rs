@@ -3,8 +3,8 @@
 //! The leader proposes a tick at that time, and not earlier.
 
 use crate::alerting::{self, probe_alerts, slo_alerts};
-use crate::cluster::state_differences;
-use crate::fleet::{self, lost_slots, rebalance};
+use crate::cluster::{silent_members, state_differences};
+use crate::fleet::{self, blindness, lost_slots, push, rebalance};
 use crate::gameday;
 use crate::resources::windows;
 use crate::state::State;
@@ -16,11 +16,14 @@ pub fn next_deadline(state: &State) -> Option<i64> {
         rebalance::next_deadline(state),
         lost_slots::next_deadline(state),
         fleet::next_deadline(state),
+        push::next_deadline(state),
         slo_alerts::next_deadline(state),
         probe_alerts::next_deadline(state),
         gameday::next_deadline(state),
         windows::next_deadline(state),
         state_differences::next_deadline(state),
+        silent_members::next_deadline(state),
+        blindness::next_deadline(state),
         alerting::holds::next_deadline(state),
         alerting::routing::next_deadline(state),
     ]

@@ -166,6 +166,7 @@ fn check_small_tables(state: &State, found: &mut Found) {
     faults(state, found);
     probe_alerts(state, found);
     held_notifications(state, found);
+    blindness(state, found);
     bounds(state, found);
     derived(state, found);
 }
@@ -228,9 +229,11 @@ fn assignment(state: &State, a: &AssignmentRecord, found: &mut Found) {
                 a.id, a.check, a.generation
             )
         });
-        found.unless(state.probers.get(&a.prober).is_some(), "R1", || {
-            format!("assignment {} has no prober", a.id)
-        });
+        found.unless(
+            a.prober == assign::JOB || state.probers.get(&a.prober).is_some(),
+            "R1",
+            || format!("assignment {} has no prober", a.id),
+        );
     }
     // R3: the index must equal the one that a restart would derive. [`derived`] compares the sizes;
     // together both checks are complete.
@@ -340,6 +343,15 @@ fn held_notifications(state: &State, found: &mut Found) {
     for silence in state.silences.iter().filter(|s| s.until_us <= now) {
         found.unless(false, "R4", || format!("silence {} did not end", silence.id));
     }
+}
+
+/// R15: each blind check counts for the page of its namespace.
+fn blindness(state: &State, found: &mut Found) {
+    let counted: u64 = state.blindness.iter().map(|blindness| blindness.checks).sum();
+    let blind = state.blind_checks.len();
+    found.unless(counted == blind as u64, "R15", || {
+        format!("{blind} blind checks, {counted} counted")
+    });
 }
 
 /// R12: every table has a limit.

@@ -13,8 +13,8 @@ use probity_proto::v1::command::Op;
 use probity_proto::v1::*;
 
 use crate::alerting::{self, annotations, probe_alerts, slo_alerts};
-use crate::cluster::{access, members, state_differences, upgrade};
-use crate::fleet::{self, lost_slots, prober_health, rebalance, rows};
+use crate::cluster::{access, members, silent_members, state_differences, upgrade};
+use crate::fleet::{self, blindness, lost_slots, prober_health, push, rebalance, rows};
 use crate::refusal::refused;
 use crate::resources::{self, discovery, windows};
 use crate::state::{CurrentCommand, State, audit, desired_changes, events, requests};
@@ -79,6 +79,8 @@ fn run(state: &mut State, index: u64, command: &Command) -> Result<Applied, Refu
         Op::ApplyResources(op) => applied.changes = resources::apply(state, command, op)?,
         Op::FleetChange(op) => fleet::change(state, op),
         Op::AcceptRows(op) => rows::accept(state, &op.rows),
+        Op::PushReport(op) => push::report(state, op)?,
+        Op::PlanPushChecks(op) => push::plan(state, &op.plans),
         Op::StartGameDay(op) => applied.name = start_game_day(state, command, op)?,
         Op::AbortGameDay(op) => abort_game_day(state, command, op)?,
         Op::FaultReports(op) => gameday::on_reports(state, &clamp_times(state, &op.reports)),
@@ -87,6 +89,7 @@ fn run(state: &mut State, index: u64, command: &Command) -> Result<Applied, Refu
         Op::EffectsDone(op) => alerting::outbox::on_effects_done(state, &op.done),
         Op::SetClusterVersion(op) => upgrade::set_version(state, command, op.version)?,
         Op::StatesCompared(op) => state_differences::record(state, op),
+        Op::MembersSilent(op) => silent_members::record(state, op),
         Op::PutMember(op) => members::put(state, command, op)?,
         Op::AddMember(op) => members::add(state, command, op)?,
         Op::PromoteMember(op) => members::promote(state, command, op.id)?,
@@ -139,11 +142,14 @@ fn follow_up(state: &mut State, before: i64) {
     fleet::apply_due_changes(state, before);
     rebalance::continue_rebalance(state);
     lost_slots::apply_deadlines(state);
+    push::apply_deadlines(state, before);
     let turned = std::mem::take(&mut state.current.turned);
     prober_health::compare_suspects(state, &turned);
     slo_alerts::evaluate(state);
     probe_alerts::evaluate(state);
     state_differences::resolve_due(state);
+    silent_members::alert_due(state);
+    blindness::page_due(state);
     alerting::incidents::joining::update(state);
     alerting::holds::update(state);
     alerting::routing::update(state);
@@ -190,6 +196,9 @@ fn leader_started(state: &mut State, index: u64, op: &LeaderStarted) {
         gameday::mark_cut_by_upgrade(state);
     }
     restore::give_up_lost_runs(state);
+    silent_members::on_new_leader(state, op.member);
+    blindness::on_new_leader(state);
+    push::on_new_leader(state);
     let meta = state.meta_mut();
     meta.fence = index;
     meta.leader_id = op.member;

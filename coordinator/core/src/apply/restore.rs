@@ -15,7 +15,7 @@
 use probity_proto::v1::*;
 
 use crate::checks::assign;
-use crate::cluster::{state_differences, upgrade};
+use crate::cluster::{silent_members, state_differences, upgrade};
 use crate::fleet::{closing, rows};
 use crate::gameday;
 use crate::refusal::refused;
@@ -61,6 +61,7 @@ pub fn into_new_cluster(
     for id in state.members.iter().map(|m| m.id).collect::<Vec<_>>() {
         state.members.remove(&crate::number_key(id));
         state_differences::end(state, id);
+        silent_members::end(state, id);
     }
     let now = state.now();
     let at_us = restored_at_us.max(now);

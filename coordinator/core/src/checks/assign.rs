@@ -18,6 +18,10 @@ use crate::{number_key, ranking};
 /// before the slot.
 pub const LEAD_US: i64 = 300_000;
 
+/// The name that stands for the job in the assignments and the vote of a push check. No prober can
+/// have this name.
+pub const JOB: &str = "(job)";
+
 /// Estimates when a run in the slots `from..to` ended.
 ///
 /// `row` may hold the timing of some of these runs, measured by the prober's clock. The result is

@@ -41,8 +41,11 @@ pub fn records_of_probe<'a>(
 }
 
 /// Returns how many probers run a check while none of them is silent. Unlike the number of
-/// assignments, this number stays the same when probers die.
+/// assignments, this number stays the same when probers die. The job of a push check counts as one.
 pub fn usual_probers(state: &State, check: &CheckRecord) -> usize {
+    if push_spec(check).is_some() {
+        return 1;
+    }
     let placement = check.placement.clone().unwrap_or_default();
     let has_lived = |prober: &&ProberRecord| prober.alive || prober.since_us > check.created_at_us;
     let probers = state.probers.iter().filter(has_lived);
@@ -149,4 +152,9 @@ pub(crate) fn retired_of<'a>(
 ) -> impl Iterator<Item = &'a RetiredCheckRecord> + use<'a> {
     let single = state.retired_checks.get(&path_key([namespace, probe]));
     single.into_iter().chain(state.retired_checks.prefix(&key::prefix(&[namespace, probe])))
+}
+
+/// Returns the schedule of a push check, or `None` if probers run the check.
+pub fn push_spec(check: &CheckRecord) -> Option<&PushCheck> {
+    lower::push(check.spec.as_ref()?.kind.as_ref())
 }

@@ -108,9 +108,10 @@ pub enum Finding {
     },
 }
 
-/// All problems with a check.
+/// All problems with a check. They compare probers, so a push check has none.
 pub fn findings(state: &State, check: &str) -> Vec<Finding> {
-    let Some(record) = state.checks.get(check) else { return Vec::new() };
+    let record = state.checks.get(check).filter(|record| super::push_spec(record).is_none());
+    let Some(record) = record else { return Vec::new() };
     let spread_by = record
         .placement
         .as_ref()
@@ -145,9 +146,20 @@ pub fn findings(state: &State, check: &str) -> Vec<Finding> {
     found
 }
 
+/// Whether the runs of a prober count now: it is neither absent nor sick. The job of a push check
+/// always counts.
+pub(crate) fn is_trusted(state: &State, prober: &str) -> bool {
+    prober == assign::JOB || state.probers.get(prober).is_some_and(|p| p.alive && !p.sick)
+}
+
+/// Whether the past runs of a prober count: it may be absent, but is not sick.
+pub(crate) fn is_witness(state: &State, prober: &str) -> bool {
+    prober == assign::JOB || state.probers.get(prober).is_some_and(|p| !p.sick)
+}
+
 /// The vote of an assigned prober. An absent or sick prober abstains.
 pub(crate) fn effective_vote(state: &State, check: &str, prober: &str) -> Verdict {
-    let trusted = state.probers.get(prober).is_some_and(|p| p.alive && !p.sick);
+    let trusted = is_trusted(state, prober);
     let voter = state.voters.get(&pair_key(check, prober)).filter(|_| trusted);
     voter.map_or(Verdict::Unknown, |v| v.voice())
 }

@@ -5,7 +5,7 @@
 
 use probity_proto::v1::*;
 
-use super::state_differences;
+use super::{silent_members, state_differences};
 use crate::refusal::refused;
 use crate::state::{State, audit, events};
 use crate::table::number_key;
@@ -121,6 +121,7 @@ pub(crate) fn remove(state: &mut State, command: &Command, id: u64) -> Result<()
 fn retire(state: &mut State, command: &Command, id: u64) {
     let Some(gone) = state.members.remove(&number_key(id)) else { return };
     state_differences::end(state, id);
+    silent_members::end(state, id);
     let retired = &mut state.meta_mut().retired_members;
     retired.push(id);
     if retired.len() > RETIRED_KEPT {

@@ -2,5 +2,6 @@
 
 pub mod access;
 pub mod members;
+pub mod silent_members;
 pub mod state_differences;
 pub mod upgrade;

@@ -12,10 +12,12 @@
 //! A restart of the whole fleet is a special case: no prober has to wait. Once one prober is back,
 //! the others have a short time to reconnect and keep their assignments.
 
+pub mod blindness;
 pub(crate) mod closing;
 pub(crate) mod lost_slots;
 pub mod placement;
 pub(crate) mod prober_health;
+pub mod push;
 pub(crate) mod rebalance;
 pub mod rows;
 
@@ -262,13 +264,7 @@ fn mark_silent(state: &mut State, name: &str, moved: &mut BTreeSet<String>) {
     state.put_prober(prober);
     moved.extend(open_checks(state, name));
     votes::abstain(state, name);
-    events::record(
-        state,
-        "prober",
-        "",
-        &format!("Prober/{name}"),
-        "is silent, its checks move to other probers".to_owned(),
-    );
+    events::record(state, "prober", "", &format!("Prober/{name}"), "is silent".to_owned());
 }
 
 fn join(state: &mut State, hello: &ProberHello) {
@@ -325,6 +321,7 @@ fn join(state: &mut State, hello: &ProberHello) {
     state.put_prober(prober);
     tickets::resolve(state, Ticket::ProberSilent { prober: &hello.name });
     if let Some(message) = message {
+        blindness::on_return(state, &hello.name);
         events::record(state, "prober", "", &format!("Prober/{}", hello.name), message.to_owned());
     }
 }

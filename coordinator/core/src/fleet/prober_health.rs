@@ -23,6 +23,7 @@ use probity_proto::reason::{self, Class};
 use probity_proto::v1::alert_evidence::{ProberSick, Problem};
 use probity_proto::v1::*;
 
+use super::blindness;
 use crate::alerting::probe_alerts;
 use crate::alerting::tickets::{self, Ticket};
 use crate::checks::assign::{self, SlotSpan};
@@ -242,6 +243,7 @@ fn update_sickness(state: &mut State, mut prober: ProberRecord, since_us: i64, r
             recount_since_onset(state, &check, &name, onset);
         }
         verdict::update(state, &check, now, 0);
+        blindness::update(state, &check);
     }
 }
 

@@ -15,7 +15,9 @@
 use probity_proto::bugs;
 use probity_proto::v1::PlacementPassRecord;
 
+use super::blindness;
 use super::placement::{self, Fleet};
+use super::push;
 use crate::checks::verdict;
 use crate::ranking::Candidate;
 use crate::state::State;
@@ -133,9 +135,13 @@ fn place_now(state: &mut State, fleet: &Fleet, check: &str) {
     {
         check.unsettled = false;
     }
-    placement::place(state, fleet, check);
+    match state.checks.get(check).and_then(push::spec_of) {
+        Some(_) => push::follow_check(state, check),
+        None => placement::place(state, fleet, check),
+    }
     // A prober that left must lose its vote, even if no other prober can run the check.
     verdict::update(state, check, state.now(), 0);
+    blindness::update(state, check);
 }
 
 /// Returns the time at which the next batch of checks should be rebalanced. If any work remains,

@@ -186,7 +186,7 @@ fn count_gap(state: &mut State, a: &AssignmentRecord, row: &ReportRow) {
 /// Counts the outcomes of a row. Skips the slots that are already counted. A run from before the
 /// start or after the end of the assignment was not planned, so it only adds to the counter
 /// `extra`.
-fn count_outcomes(state: &mut State, a: &AssignmentRecord, row: &ReportRow) {
+pub(super) fn count_outcomes(state: &mut State, a: &AssignmentRecord, row: &ReportRow) {
     let end = assign::last_end_n(a);
     let known_end = if bugs::is_active(Bug::DuplicateRowApplied) { 0 } else { a.next_n };
     for (slots, run) in numbered_outcomes(row) {
@@ -288,6 +288,9 @@ fn count_as(
     lanes::on_slots(state, &span);
     probe_alerts::on_slots(state, &span);
     assign::record_late_slots(state, &span, false);
+    if reason.class() == Class::Bad || reported.slower_than > 0 {
+        state.current.failed.insert(a.check.clone());
+    }
     if reason.class() == Class::Bad {
         let ended = Moment {
             at_us: assign::ended_at(a, reported.row, slots.start, slots.end),

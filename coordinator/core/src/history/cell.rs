@@ -60,7 +60,7 @@ pub struct Cell {
 
 /// Compresses a duration into a small integer, called its code. The code is the number of the
 /// matching histogram bin in a `LatencySketch`. The code 0 means that nothing was measured.
-pub(super) fn code_of(us: i64) -> i64 {
+pub(crate) fn code_of(us: i64) -> i64 {
     let Some(exponent) = us.checked_ilog2() else { return 0 };
     let fraction = ((i128::from(us) << 4) >> exponent) as i64 & 15;
     (16 * i64::from(exponent) + fraction).min(CODE_MAX)

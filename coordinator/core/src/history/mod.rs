@@ -20,6 +20,7 @@ mod sweep;
 mod tally;
 mod tier;
 
+pub(crate) use cell::code_of;
 pub use cell::{Cell, Counts, PHASES, duration_us};
 pub(crate) use count::{on_slots, recount_as_missed};
 pub use read::Selection;

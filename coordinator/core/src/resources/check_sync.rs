@@ -12,7 +12,7 @@ use probity_proto::v1::*;
 
 use crate::alerting::probe_alerts;
 use crate::checks::{self, votes};
-use crate::fleet::{closing, placement, rebalance};
+use crate::fleet::{blindness, closing, placement, push, rebalance};
 use crate::state::{State, resource_key};
 
 /// Maximum number of retired checks, which are the checks of removed targets. Beyond that, the
@@ -92,6 +92,8 @@ fn put(state: &mut State, fleet: &placement::Fleet, mut new: CheckRecord) {
     }
     let check = new.check.clone();
     state.checks.put(new);
+    // A job keeps its vote, because its next run may be a day away.
+    push::follow_check(state, &check);
     // Assignments may have ended above, and the rule for verdicts may have changed.
     votes::drop_unassigned(state, &check);
     probe_alerts::follow_check(state, &check);
@@ -99,12 +101,14 @@ fn put(state: &mut State, fleet: &placement::Fleet, mut new: CheckRecord) {
 }
 
 fn remove(state: &mut State, check: &str) {
+    blindness::forget(state, check);
     closing::end_all(state, check);
     // Outcomes that are still pending are counted when they arrive, or given up later.
     if let Some(record) = state.checks.remove(check) {
         retire(state, record);
     }
     state.placed.remove(check);
+    push::follow_check(state, check);
     votes::drop_unassigned(state, check);
     probe_alerts::forget(state, check);
 }

@@ -12,9 +12,11 @@ const PROBER: &str = "prober";
 const MEMBER: &str = "member";
 const TARGETS: &str = "targets";
 const PROBE: &str = "probe";
+const FLEET: &str = "fleet";
+const PROBERS: &str = "probers";
 
 /// What an alert is about. The text form of an SLO source is just the SLO's name. The other sources
-/// have a prefix: `prober:NAME`, `member:NAME`, `targets:PROBE`, `probe:NAME` or
+/// have a prefix: `prober:NAME`, `fleet:probers`, `member:NAME`, `targets:PROBE`, `probe:NAME` or
 /// `probe:NAME/TARGET`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum AlertSource<'a> {
@@ -22,6 +24,8 @@ pub enum AlertSource<'a> {
     Slo(&'a str),
     /// The prober with this name.
     Prober(&'a str),
+    /// The probers as a whole.
+    Fleet,
     /// The coordinator with this name.
     Member(&'a str),
     /// The discovered targets of the probe with this name.
@@ -70,6 +74,7 @@ impl<'a> AlertSource<'a> {
             SourceKind::Probe => AlertSource::Probe { probe: name, target: &record.target },
             SourceKind::Targets => AlertSource::Targets(name),
             SourceKind::Prober => AlertSource::Prober(name),
+            SourceKind::Fleet => AlertSource::Fleet,
             SourceKind::Member => AlertSource::Member(name),
         }
     }
@@ -81,6 +86,7 @@ impl<'a> AlertSource<'a> {
             AlertSource::Probe { probe, target } => (SourceKind::Probe, probe, target),
             AlertSource::Targets(name) => (SourceKind::Targets, name, ""),
             AlertSource::Prober(name) => (SourceKind::Prober, name, ""),
+            AlertSource::Fleet => (SourceKind::Fleet, PROBERS, ""),
             AlertSource::Member(name) => (SourceKind::Member, name, ""),
         };
         let (name, target) = (name.to_owned(), target.to_owned());
@@ -92,6 +98,7 @@ impl<'a> AlertSource<'a> {
     pub fn parse(text: &'a str) -> Self {
         match text.split_once(':') {
             Some((PROBER, name)) => AlertSource::Prober(name),
+            Some((FLEET, _)) => AlertSource::Fleet,
             Some((MEMBER, name)) => AlertSource::Member(name),
             Some((TARGETS, probe)) => AlertSource::Targets(probe),
             Some((PROBE, name)) => {
@@ -108,6 +115,7 @@ impl<'a> AlertSource<'a> {
         match self {
             AlertSource::Slo(name) => format!("SLO/{name}"),
             AlertSource::Prober(name) => format!("Prober/{name}"),
+            AlertSource::Fleet => "Cluster/cluster".to_owned(),
             AlertSource::Member(name) => format!("Member/{name}"),
             AlertSource::Targets(probe) | AlertSource::Probe { probe, .. } => {
                 format!("Probe/{probe}")
@@ -120,6 +128,7 @@ impl<'a> AlertSource<'a> {
         match self {
             AlertSource::Slo(name) => ("slo", name),
             AlertSource::Prober(name) => ("prober", name),
+            AlertSource::Fleet => (FLEET, PROBERS),
             AlertSource::Member(name) => ("member", name),
             AlertSource::Targets(probe) | AlertSource::Probe { probe, .. } => ("probe", probe),
         }
@@ -132,6 +141,7 @@ impl<'a> AlertSource<'a> {
             AlertSource::Probe { probe, .. } => path_key([probe, rule]),
             AlertSource::Slo(_)
             | AlertSource::Prober(_)
+            | AlertSource::Fleet
             | AlertSource::Member(_)
             | AlertSource::Targets(_) => path_key([&self.to_string(), rule]),
         }
@@ -143,6 +153,7 @@ impl fmt::Display for AlertSource<'_> {
         match self {
             AlertSource::Slo(name) => f.write_str(name),
             AlertSource::Prober(name) => write!(f, "{PROBER}:{name}"),
+            AlertSource::Fleet => write!(f, "{FLEET}:{PROBERS}"),
             AlertSource::Member(name) => write!(f, "{MEMBER}:{name}"),
             AlertSource::Targets(probe) => write!(f, "{TARGETS}:{probe}"),
             AlertSource::Probe { probe, target: "" } => write!(f, "{PROBE}:{probe}"),
@@ -160,6 +171,7 @@ mod tests {
         for (source, text) in [
             (AlertSource::Slo("web"), "web"),
             (AlertSource::Prober("p1"), "prober:p1"),
+            (AlertSource::Fleet, "fleet:probers"),
             (AlertSource::Member("c1"), "member:c1"),
             (AlertSource::Targets("tills"), "targets:tills"),
             (AlertSource::Probe { probe: "web", target: "" }, "probe:web"),

@@ -54,6 +54,8 @@ pub(crate) struct CurrentCommand {
     pub(crate) pass_goes_on: bool,
     /// The names of the checks that got a changed vote during this command.
     pub(crate) turned: BTreeSet<String>,
+    /// The names of the checks that got a bad or slow run during this command.
+    pub(crate) failed: BTreeSet<String>,
     /// The events that this command has caused, such as a fired alert. A later step passes them to
     /// the game days in progress.
     pub(crate) facts: Vec<Fact>,
@@ -212,9 +214,9 @@ state! {
     /// The alerts. There are four kinds:
     ///
     /// - Alerts from rules. A rule has one record for each SLO or check that it watches.
-    /// - Alerts about a sick or silent prober.
+    /// - Alerts about a sick or silent prober, and about checks that no working prober runs.
     /// - Alerts about a discovery that lost many targets and needs an operator's approval.
-    /// - Alerts about a member whose state differs.
+    /// - Alerts about a member that is silent, or whose state differs.
     ///
     /// A record of the last three kinds exists only while the problem lasts.
     alerts: AlertRecord = 9, key |r| path_key([&r.namespace, &r.slo, &r.rule]);
@@ -275,6 +277,12 @@ state! {
     /// burn rates of one alert.
     game_day_lanes: GameDayLaneRecord = 124,
         key |r| path_key([&r.namespace, &r.subject, &r.game_day]);
+    /// The checks that no working prober runs.
+    blind_checks: BlindCheckRecord = 140, key |r| Key::from(&r.check);
+    /// The namespaces that have blind checks.
+    blindness: BlindnessRecord = 141, key |r| Key::from(&r.namespace);
+    /// What each push check waits for.
+    push_checks: PushRecord = 142, key |r| Key::from(&r.check);
 }
 
 /// The key of a resource.

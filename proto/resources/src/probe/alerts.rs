@@ -1,5 +1,6 @@
 //! Defines `alerts:` of a probe: alerts that need no SLO.
 
+use probity_proto::lower;
 use probity_proto::severity::{PAGE, TICKET};
 use probity_proto::units::{self, format_duration};
 use probity_proto::v1::check_kind::Kind;
@@ -108,7 +109,7 @@ fn may_have_certificate(kind: &Kind) -> bool {
         Kind::Grpc(grpc) => grpc.tls.is_some(),
         Kind::Websocket(websocket) => is_secure(&websocket.url, "wss://"),
         Kind::Dns(dns) => matches!(dns.transport(), DnsTransport::Tls | DnsTransport::Https),
-        Kind::Icmp(_) | Kind::Udp(_) => false,
+        Kind::Icmp(_) | Kind::Udp(_) | Kind::Push(_) => false,
     }
 }
 
@@ -125,7 +126,10 @@ fn slower_than(
     spec: &ProbeSpec,
     mistakes: &mut Mistakes,
 ) -> SlowerThan {
-    if limit_us == 0 {
+    if lower::push(spec.kind.as_ref()).is_some() {
+        let hint = "use push.grace: a job that takes longer after /start is a bad run";
+        f.here.mistake(mistakes, "slowerThan", "a push check cannot have this alert", hint);
+    } else if limit_us == 0 {
         f.here.mistake(mistakes, "slowerThan", "0s is too short", "expected for example 800ms");
     } else if limit_us >= spec.timeout_us {
         let limit = format_duration(limit_us);

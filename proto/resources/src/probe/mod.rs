@@ -13,6 +13,7 @@ mod http_request;
 mod icmp;
 mod net;
 mod placement;
+mod push;
 mod target_check;
 mod tcp;
 mod tls;
@@ -47,7 +48,9 @@ pub const DEFAULT_INTERVAL: &str = "30s";
 pub const DEFAULT_TIMEOUT: &str = "10s";
 /// The highest `retries`.
 pub const RETRIES_MAX: u32 = 10;
-const KINDS: [&str; 8] = ["http", "tcp", "dns", "icmp", "tls", "udp", "grpc", "websocket"];
+const KINDS: [&str; 9] = ["http", "tcp", "dns", "icmp", "tls", "udp", "grpc", "websocket", "push"];
+/// The kinds that may be written without a value: all but `push`, which has required keys.
+const BARE_KINDS: &[&str] = KINDS.split_at(KINDS.len() - 1).0;
 const KIND_IS_MISSING: &str = "the kind of probe is missing";
 
 fields! {
@@ -101,11 +104,18 @@ fields! {
         grpc: Option<Kind> = object(grpc::grpc).map(Kind::Grpc).switch(),
         /// A WebSocket connection (RFC 6455), optionally with a dialogue.
         websocket: Option<Kind> = object(websocket::websocket).map(Kind::Websocket).switch(),
+        /// A push check: a job, such as a backup, calls /push/TOKEN on a coordinator.
+        push: Option<Kind> = object(push::push).map(Kind::Push),
     }
     rules [
         Rule::excludes("targets", &["target"]),
         Rule::at_most_one("kinds of probe", &KINDS),
-        Rule::any_of(&KINDS, KIND_IS_MISSING).counting(Counts::Written).without("target"),
+        Rule::excludes("push", &push::PROBER_KEYS).hint("no prober runs a push check"),
+        Rule::any_of(BARE_KINDS, KIND_IS_MISSING)
+            .counting(Counts::Written)
+            .without("target")
+            .without("push")
+            .hint(format!("expected one of {}", KINDS.join(", "))),
     ]
 }
 
@@ -127,7 +137,7 @@ fn with_bare_kinds_completed(spec: &Node) -> Option<Node> {
         return None;
     }
     let mut entries = entries.clone();
-    for (.., node) in entries.iter_mut().filter(|(key, ..)| KINDS.contains(&key.as_str())) {
+    for (.., node) in entries.iter_mut().filter(|(key, ..)| BARE_KINDS.contains(&key.as_str())) {
         *node = Node::new(Value::Mapping(Vec::new()), node.place());
     }
     Some(Node::new(Value::Mapping(entries), spec.place()))
@@ -146,7 +156,7 @@ fn is_url(target: &str) -> bool {
 fn probe(f: ProbeFields, mistakes: &mut Mistakes) -> Option<ProbeSpec> {
     static USUAL_HTTP: LazyLock<HttpCheck> = LazyLock::new(|| object(http::http).value_of("{}"));
     let here = &f.here;
-    let given = [f.http, f.tcp, f.dns, f.icmp, f.tls, f.udp, f.grpc, f.websocket];
+    let given = [f.http, f.tcp, f.dns, f.icmp, f.tls, f.udp, f.grpc, f.websocket, f.push];
     let url = f.target.clone().filter(|target| is_url(target));
     let by_url = || Some(Kind::Http(HttpCheck { url: url?, ..USUAL_HTTP.clone() }));
     let kind = given.into_iter().flatten().next().or_else(by_url);
@@ -174,6 +184,7 @@ fn probe(f: ProbeFields, mistakes: &mut Mistakes) -> Option<ProbeSpec> {
         alerts: Vec::new(),
         depends_on: f.depends_on,
     };
+    push::complete(&mut spec);
     spec.alerts = alerts::alerts(&f.alerts, &spec, mistakes);
     let kind = spec.kind.as_ref()?.kind.as_ref().filter(|_| here.keeps_rules)?;
     if mistakes.is_empty() {

@@ -112,8 +112,8 @@ pub struct Guard {
     read_only: bool,
     /// The exceptions to `read_only`: URL paths that still accept POST requests.
     writable: &'static [&'static str],
-    /// A path prefix under which all HTTP methods are allowed, even on a read-only server.
-    except: Option<&'static str>,
+    /// Path prefixes under which all HTTP methods are allowed, even on a read-only server.
+    except: &'static [&'static str],
 }
 
 impl Guard {
@@ -121,7 +121,7 @@ impl Guard {
     /// ignored.
     pub fn new(names: impl IntoIterator<Item = String>, read_only: bool) -> Guard {
         let names = names.into_iter().map(|name| host_of(&name)).collect();
-        Guard { names, read_only, writable: &[], except: None }
+        Guard { names, read_only, writable: &[], except: &[] }
     }
 
     /// Lets a read-only server accept POST requests to `paths`. The requests must have the content
@@ -135,7 +135,7 @@ impl Guard {
 
     /// Returns the error response if a read-only server does not allow the request.
     fn refuse_write(&self, request: &Request) -> Option<Response> {
-        let is_exception = self.except.is_some_and(|path| request.uri().path().starts_with(path));
+        let is_exception = self.except.iter().any(|path| request.uri().path().starts_with(path));
         let reads = matches!(*request.method(), Method::GET | Method::HEAD);
         if !self.read_only || reads || is_exception {
             return None;
@@ -158,10 +158,10 @@ impl Guard {
         })
     }
 
-    /// Exempts all URL paths that start with `path`, such as `/webhooks/`, from the read-only rule.
-    /// They accept every HTTP method.
-    pub fn except(self, path: &'static str) -> Guard {
-        Guard { except: Some(path), ..self }
+    /// Exempts all URL paths that start with one of `paths`, such as `/webhooks/`, from the
+    /// read-only rule. They accept every HTTP method.
+    pub fn except(self, paths: &'static [&'static str]) -> Guard {
+        Guard { except: paths, ..self }
     }
 
     /// Wraps `router`, so that the guard checks each request before it reaches a route.

@@ -167,8 +167,12 @@ fn evaluate_no_data(state: &mut State, slo: &SloRules, missing_ppm: u32) {
         (false, true) => AlertState::Pending,
         (false, false) => AlertState::Inactive,
     };
-    let problem = || Problem::NoData(NoData { probe: slo.spec.probe.clone(), missing_ppm });
-    set_state(state, slo, alert, next, |_, _| Found::from(problem()));
+    set_state(state, slo, alert, next, |state, _| {
+        let probe = slo.spec.probe.clone();
+        let first = checks::records_of_probe(state, &slo.namespace, &probe).next();
+        let of_job = first.and_then(checks::push_spec).is_some();
+        Found::from(Problem::NoData(NoData { probe, missing_ppm, of_job }))
+    });
 }
 
 fn evaluate_burn_rate(state: &mut State, slo: &SloRules, rule: &BurnRateRule, data_missing: bool) {

@@ -119,11 +119,12 @@ fn from_evidence(
     let present = if is_present { evidence::present(state, episode) } else { None };
     let evidence = present.as_ref().unwrap_or(stored);
     let parts = problem::describe(episode, evidence, Some(state).filter(|_| is_present));
-    let start_us = outage.map_or(episode.fired_at_us, |outage| outage.start_us);
+    let began_us = outage.map(|outage| outage.start_us).or(problem::since_us(episode));
+    let start_us = began_us.unwrap_or(episode.fired_at_us);
     let around = evidence.context.as_ref();
     let (mut facts, rollback) =
         around.map(|c| context::describe(c, start_us, episode.fired_at_us)).unwrap_or_default();
-    if outage.is_some() {
+    if began_us.is_some() {
         let earlier = duration((episode.fired_at_us - start_us).max(0) as u64);
         let since = format!("{}, {earlier} before this alert", moment(start_us, state.now()));
         facts.push(FactKind::Since.with(since));
@@ -133,7 +134,8 @@ fn from_evidence(
         let how_bad: Vec<&str> = how_bad.into_iter().filter(|part| !part.is_empty()).collect();
         facts.push(FactKind::HowBad.with(how_bad.join("; ")));
     }
-    if let Some(observed) = evidence.observed.as_ref().filter(|seen| seen.probers_bad > 0) {
+    if let Some(observed) = evidence.observed.as_ref().filter(|o| o.probers_bad > 0 && !o.from_job)
+    {
         facts.push(FactKind::SeenFrom.with(seen_from(observed)));
         facts.push(FactKind::Target.with(observed.target.clone()));
     }
@@ -199,7 +201,7 @@ fn say_status(words: &mut Words, episode: &EpisodeRecord, outage: &Outage, now: 
         Status::Unknown => {
             let last = moment(outage.last_bad_us, now);
             let detail = format!("runs are missing, and the last bad run was at {last}");
-            let consequence = "the alert stays until the probers report good runs";
+            let consequence = "the alert stays until good runs are reported";
             (format!("the state of {subject} is unknown"), detail, consequence)
         }
     };
@@ -216,10 +218,11 @@ fn say_resolved(words: &mut Words, episode: &EpisodeRecord, outage: Option<Outag
         words.heading = format!("RESOLVED: {}", words.summary);
         return;
     }
-    let fired_us = (episode.resolved_at_us - episode.fired_at_us).max(0) as u64;
-    let lasted = duration(outage.map_or(fired_us, |outage| outage.length_us()));
+    let since_us = problem::since_us(episode);
+    let open_us = (episode.resolved_at_us - since_us.unwrap_or(episode.fired_at_us)).max(0) as u64;
+    let lasted = duration(outage.map_or(open_us, |outage| outage.length_us()));
     let was = std::mem::take(&mut words.summary);
-    if outage.is_some() {
+    if outage.is_some() || since_us.is_some() {
         words.summary = format!("resolved after {lasted}: {was}");
         words.heading = format!("RESOLVED after {lasted}: {was}");
     } else {

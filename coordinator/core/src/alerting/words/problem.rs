@@ -2,10 +2,13 @@
 
 use probity_proto::times::{duration, moment};
 use probity_proto::units;
-use probity_proto::v1::alert_evidence::{Burn, Problem, Slow, StateDiffers, TargetsHeld};
+use probity_proto::v1::alert_evidence::{
+    Blind, Burn, MemberSilent, Problem, Slow, StateDiffers, TargetsHeld,
+};
 use probity_proto::v1::*;
 
 use crate::alerting::{AlertSource, HasSource};
+use crate::checks::assign;
 use crate::slo;
 use crate::state::State;
 
@@ -73,6 +76,10 @@ pub(super) fn describe(
         Some(Problem::Slow(counted)) => return slow(&subject, counted, show_runs),
         Some(Problem::Certificate(c)) => return certificate(&subject, c.expires_at_us, now),
         Some(Problem::Burn(b)) => return burn(episode, b, &observed, state),
+        Some(Problem::NoData(missing)) if missing.of_job => format!(
+            "the last result of job {} is unknown: Probity could not listen for its report",
+            missing.probe
+        ),
         Some(Problem::NoData(missing)) => {
             let (share, probe) = (missing.missing_ppm / 10_000, &missing.probe);
             format!("{share}% of the probers report nothing for {probe}")
@@ -86,10 +93,23 @@ pub(super) fn describe(
              kept until `probity targets accept {name} -n {namespace}`"
         ),
         Some(Problem::StateDiffers(difference)) => state_differs(name, difference),
+        Some(Problem::Blind(counted)) => return blind(counted.checks),
+        Some(Problem::MemberSilent(_)) => return member_silent(name, state),
         // A newer release knows more kinds of problems.
         None => format!("{} of {subject} fires", episode.rule),
     };
     Parts { present, ..Parts::default() }
+}
+
+/// When a problem began that is not about runs, if the alert waited before it fired.
+pub(super) fn since_us(episode: &EpisodeRecord) -> Option<i64> {
+    if let Problem::Blind(Blind { since_us, .. })
+    | Problem::MemberSilent(MemberSilent { since_us }) =
+        episode.evidence.as_ref()?.problem.as_ref()?
+    {
+        return Some(*since_us);
+    }
+    None
 }
 
 /// Names the reasons of bad runs. A wrong HTTP status is named by its number.
@@ -109,6 +129,7 @@ fn percent(part: u64, whole: u64) -> u64 {
 fn down(episode: &EpisodeRecord, subject: &str, observed: &Observed, next_step: String) -> Parts {
     let failed = episode.outage.map_or(0, |outage| outage.bad);
     let mut outlook = match observed.probers_bad == observed.probers_assigned {
+        true if observed.from_job => format!("bad runs in a row: {failed}"),
         true => format!("each run fails, {failed} so far"),
         false => format!("{failed} runs have failed so far"),
     };
@@ -177,12 +198,44 @@ fn budget(state: &State, episode: &EpisodeRecord) -> Option<String> {
     Some(format!("at this rate the {window} budget is gone in {left}, at {at}"))
 }
 
-fn prober_silent(prober: &str, for_us: i64, state: Option<&State>) -> String {
-    let others = match state.map(|state| state.probers.iter().any(|other| other.alive)) {
-        Some(true) => " Other probers are alive.",
-        Some(false) => " No other prober is alive.",
-        None => "",
+fn blind(checks: u64) -> Parts {
+    let noun = if checks == 1 { "check" } else { "checks" };
+    Parts {
+        extent: format!("{checks} {noun} without a working prober"),
+        outlook: "an outage there would not alert".to_owned(),
+        next_step: "`probity get probers` shows which probers are silent or sick".to_owned(),
+        ..Parts::of_state("Probity", "blind")
+    }
+}
+
+fn member_silent(member: &str, state: Option<&State>) -> Parts {
+    let answering = |state: &State| {
+        let all = state.members.len();
+        let answering = all.saturating_sub(state.meta().silent_members.len());
+        format!("{answering} of {all} coordinators answer, and alerts need a majority")
     };
+    Parts {
+        extent: state.map(answering).unwrap_or_default(),
+        next_step: format!(
+            "start it again; if its data is lost, run `probity cluster replace {member} ADDRESS`"
+        ),
+        ..Parts::of_state(&format!("coordinator {member}"), "silent")
+    }
+}
+
+/// Says what has become of the checks of a silent prober. It keeps those that cannot move.
+fn takeover(state: &State, prober: &str) -> String {
+    if !state.probers.iter().any(|other| other.alive) {
+        return " No other prober is alive.".to_owned();
+    }
+    match assign::of_prober(state, prober).filter(|a| a.until_us == 0).count() {
+        0 => " Other probers are alive.".to_owned(),
+        kept => format!(" No other prober has taken over {kept} of its checks."),
+    }
+}
+
+fn prober_silent(prober: &str, for_us: i64, state: Option<&State>) -> String {
+    let others = state.map(|state| takeover(state, prober)).unwrap_or_default();
     format!(
         "prober {prober} has been silent for {}: is its host up?{others} If it is gone for good, \
          run `probity delete prober {prober}`",

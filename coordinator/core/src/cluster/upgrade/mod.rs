@@ -15,6 +15,7 @@ use probity_proto::v1::command::Op;
 use probity_proto::v1::*;
 use prost::Message as _;
 
+use crate::fleet::rebalance;
 use crate::refusal::refused;
 use crate::state::{State, audit};
 use crate::{alerting, gameday};
@@ -87,6 +88,10 @@ pub(crate) fn migrate(state: &mut State, version: u32) {
     let meta = state.meta_mut();
     meta.version = version;
     meta.unaligned_members = members;
+    // The placement finds the checks that were blind before the upgrade.
+    if state.probers.iter().any(|prober| !prober.alive || prober.sick) {
+        rebalance::place_all(state);
+    }
     gameday::abort_for_upgrade(state);
 }
 

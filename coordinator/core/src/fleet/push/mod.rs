@@ -1,0 +1,185 @@
+//! Push checks: a job reports to the coordinators, and no prober runs anything.
+//!
+//! Each report of a result is one run. A deadline that passes without a report is a bad run. It is
+//! a missed run instead if the job may have reported while the cluster could not listen.
+//!
+//! The log shows when that was. While there are push checks, the leader commits a command at least
+//! every `PULSE_US`, so a long gap in the log time is a period without a leader.
+
+mod runs;
+mod schedule;
+
+use probity_proto::v1::*;
+
+use super::closing;
+pub use crate::checks::push_spec as spec_of;
+use crate::checks::votes;
+use crate::maintenance;
+use crate::refusal::refused;
+use crate::state::State;
+pub use schedule::{deadline_us, expected_us, unplanned_after_us};
+
+/// How long a coordinator keeps a report while it looks for a leader. A shorter gap in the log,
+/// such as an election, loses no report.
+pub const REPORT_WAITS_US: i64 = 8 * 1_000_000;
+/// The longest time between two commands while there are push checks.
+const PULSE_US: i64 = 2 * 1_000_000;
+/// How long deadlines wait after an election, for the reports that waited for the leader.
+const CATCH_UP_US: i64 = 5 * 1_000_000;
+/// Deadlines are rounded up to this, so that the table is searched at most once in this time.
+const DEADLINE_STEP_US: u64 = 250_000;
+/// The smallest cluster that accepts reports while one of its members is down.
+const REDUNDANT_MEMBERS_MIN: usize = 3;
+/// Maximum number of deadlines that one command turns into runs.
+const OVERDUE_PER_COMMAND: usize = 500;
+/// How many ids of reports a check remembers. A repeat follows its report within seconds.
+const REPORT_IDS_KEPT: usize = 32;
+
+/// Starts or stops waiting for reports, after a check has changed, was removed, or is paused by a
+/// maintenance. A new schedule counts from now.
+pub(crate) fn follow_check(state: &mut State, check: &str) {
+    let found = state.checks.get(check).and_then(|record| Some((record, spec_of(record)?)));
+    let Some((record, spec)) = found else {
+        state.push_checks.remove(check);
+        return;
+    };
+    if maintenance::pause_of(state, &record.namespace, &record.probe).is_some() {
+        state.push_checks.remove(check);
+        closing::end_all(state, check);
+        votes::drop_unassigned(state, check);
+        return;
+    }
+    let new = PushRecord { check: check.to_owned(), ..PushRecord::default() };
+    let mut record = state.push_checks.get(check).cloned().unwrap_or(new);
+    let times = |spec: &PushCheck| (spec.every_us, spec.cron.clone(), spec.time_zone.clone());
+    if record.spec.as_ref().map(times) != Some(times(spec)) {
+        (record.settled_us, record.due_us) = (state.now(), Vec::new());
+    }
+    record.spec = Some(spec.clone());
+    store(state, record);
+    runs::open(state, check);
+}
+
+fn listening(state: &State) -> Listening {
+    state.meta().listening.unwrap_or_default()
+}
+
+fn store(state: &mut State, record: PushRecord) {
+    let from_us = &mut state.meta_mut().listening.get_or_insert_default().deadlines_from_us;
+    *from_us = deadline_us(&record).map_or(*from_us, |at| at.min(*from_us));
+    state.push_checks.put(record);
+}
+
+/// Applies the report of a job. A paused check ignores it.
+pub(crate) fn report(state: &mut State, op: &PushReport) -> Result<(), Refused> {
+    if state.checks.get(&op.check).and_then(spec_of).is_none() {
+        return Err(refused(RefusalCode::NotFound, format!("{} is not a push check", op.check)));
+    }
+    let record = state.push_checks.get(&op.check).filter(|r| !r.report_ids.contains(&op.id));
+    let Some(mut record) = record.cloned() else { return Ok(()) };
+    let now = state.now();
+    record.last_report_us = now;
+    record.report_ids.insert(0, op.id);
+    record.report_ids.truncate(REPORT_IDS_KEPT);
+    let result = match op.signal() {
+        JobSignal::Start => None,
+        JobSignal::Success => Some(Reason::Good),
+        JobSignal::Failure => Some(Reason::JobFailed),
+    };
+    match result {
+        None => record.started_us = now,
+        Some(reason) => {
+            runs::count(state, &op.check, reason, record.started_us, &op.message);
+            schedule::settle(&mut record, now);
+        }
+    }
+    store(state, record);
+    Ok(())
+}
+
+/// Applies what the leader has found out about push checks.
+pub(crate) fn plan(state: &mut State, plans: &[PushPlan]) {
+    for plan in plans {
+        let is_current =
+            state.checks.get(&plan.check).is_some_and(|c| c.generation == plan.generation);
+        let Some(mut record) = state.push_checks.get(&plan.check).filter(|_| is_current).cloned()
+        else {
+            continue;
+        };
+        schedule::extend(&mut record, &plan.due_us);
+        if !record.problem.is_empty() {
+            record.problem_until_us = state.now();
+        }
+        record.problem.clone_from(&plan.problem);
+        store(state, record);
+    }
+}
+
+/// Notes an election. Unless other members went on listening, reports may have been lost.
+pub(crate) fn on_new_leader(state: &mut State) {
+    if state.push_checks.is_empty() {
+        return;
+    }
+    let (now, is_redundant) = (state.now(), state.members.len() >= REDUNDANT_MEMBERS_MIN);
+    let listening = state.meta_mut().listening.get_or_insert_default();
+    listening.wait_until_us = now + CATCH_UP_US;
+    if !is_redundant {
+        listening.deaf_until_us = now;
+    }
+}
+
+fn next_search_us(state: &State) -> i64 {
+    let Listening { deadlines_from_us, wait_until_us, .. } = listening(state);
+    let at =
+        (deadlines_from_us.max(wait_until_us).max(0) as u64).next_multiple_of(DEADLINE_STEP_US);
+    i64::try_from(at).unwrap_or(i64::MAX)
+}
+
+/// Returns the time of the next deadline, or of the next command that shows that the cluster works.
+pub(crate) fn next_deadline(state: &State) -> Option<i64> {
+    (!state.push_checks.is_empty()).then(|| next_search_us(state).min(state.now() + PULSE_US))
+}
+
+/// Turns the deadlines that have passed into runs. `before` is the time of the previous command.
+pub(crate) fn apply_deadlines(state: &mut State, before: i64) {
+    if state.push_checks.is_empty() {
+        return;
+    }
+    let now = state.now();
+    if now - before > REPORT_WAITS_US {
+        state.meta_mut().listening.get_or_insert_default().deaf_until_us = now;
+    }
+    if now < next_search_us(state) {
+        return;
+    }
+    let overdue = state.push_checks.iter().filter(|r| deadline_us(r).is_some_and(|at| at <= now));
+    for record in overdue.take(OVERDUE_PER_COMMAND).cloned().collect::<Vec<_>>() {
+        count_silence(state, record);
+    }
+    let next_us = state.push_checks.iter().filter_map(deadline_us).min().unwrap_or(i64::MAX);
+    state.meta_mut().listening.get_or_insert_default().deadlines_from_us = next_us;
+}
+
+/// Counts the run of a deadline that has passed. A period without listening makes one missed run,
+/// however long it was.
+fn count_silence(state: &mut State, mut record: PushRecord) {
+    let now = state.now();
+    let problem_until_us = if record.problem.is_empty() { record.problem_until_us } else { now };
+    let unheard = [
+        (listening(state).deaf_until_us, Reason::NotListening),
+        (problem_until_us, Reason::SecretMissing),
+    ];
+    let from_us = schedule::listened_from_us(&record);
+    let excuse = unheard.into_iter().filter(|(until_us, _)| *until_us > from_us).max();
+    let started_us = record.started_us;
+    schedule::settle_overdue(&mut record, now);
+    match excuse {
+        Some((until_us, reason)) => {
+            schedule::settle(&mut record, until_us);
+            runs::count_missed(state, &record.check, reason);
+        }
+        None if started_us == 0 => runs::count(state, &record.check, Reason::JobSilent, 0, ""),
+        None => runs::count(state, &record.check, Reason::JobUnfinished, started_us, ""),
+    }
+    state.push_checks.put(record);
+}

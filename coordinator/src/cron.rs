@@ -1,0 +1,105 @@
+//! Reads cron patterns and finds their times, for maintenances and push checks.
+//!
+//! Daylight saving time can skip or repeat a local time. If the clocks jump from 02:00 to 03:00,
+//! then 02:30 means 03:00. If 02:30 occurs twice, the first occurrence counts.
+
+use std::cmp::Ordering;
+
+use croner::errors::CronError;
+use croner::parser::{CronParser, Seconds, Year};
+use croner::{CivilDateTime, Cron, CronDateTime, Resolution, Weekday};
+use jiff::tz::TimeZone;
+use jiff::{Timestamp, Zoned};
+
+/// How many years ahead the search for the next occurrence of a cron pattern goes. This is enough
+/// for the 29th of February, which occurs at least once in eight years.
+pub(crate) const SEARCHED_YEARS: i32 = 10;
+/// The hint for an invalid pattern.
+pub(crate) const HINT: &str =
+    "expected minute, hour, day of the month, month and day of the week, for example 0 2 * * SUN";
+/// The hint for an unknown time zone.
+pub(crate) const ZONE_HINT: &str = "expected a name such as Europe/Berlin or UTC";
+
+/// Reads a pattern with five fields.
+pub(crate) fn parse(text: &str) -> Result<Cron, String> {
+    let invalid = |why: &str| format!("invalid cron pattern {text:?}: {why}");
+    if !is_usual(text) {
+        return Err(invalid("a field is empty, or has an unusual character"));
+    }
+    let parser = CronParser::builder().seconds(Seconds::Disallowed).year(Year::Disallowed);
+    parser.build().parse(text).map_err(|e| invalid(&e.to_string()))
+}
+
+/// Finds a time zone in the files of this host.
+pub(crate) fn zone(name: &str) -> Result<TimeZone, String> {
+    TimeZone::get(name).map_err(|_| format!("unknown time zone {name:?}"))
+}
+
+/// Returns the times of a pattern after `from`, in the zone of `from`, for [`SEARCHED_YEARS`].
+pub(crate) fn times_after(cron: &Cron, from: Zoned) -> impl Iterator<Item = Timestamp> {
+    let mut last = SearchTime::new(from);
+    std::iter::from_fn(move || {
+        last = cron.find_next_occurrence(&last, false).ok()?;
+        Some(last.time.timestamp())
+    })
+}
+
+/// A date and time that cannot advance past the year `year_max`.
+///
+/// The croner crate advances this value until it matches a cron pattern. Without the limit, croner
+/// could search until the year 5000, which takes seconds.
+#[derive(Debug, Clone)]
+struct SearchTime {
+    time: Zoned,
+    year_max: i32,
+}
+
+impl SearchTime {
+    fn new(time: Zoned) -> SearchTime {
+        let year_max = i32::from(time.year()) + SEARCHED_YEARS;
+        SearchTime { time, year_max }
+    }
+
+    fn with(&self, time: Zoned) -> SearchTime {
+        SearchTime { time, ..*self }
+    }
+}
+
+impl CronDateTime for SearchTime {
+    fn to_civil(&self) -> CivilDateTime {
+        self.time.to_civil()
+    }
+
+    fn civil_weekday(&self) -> Weekday {
+        self.time.civil_weekday()
+    }
+
+    fn resolve_civil(&self, civil: CivilDateTime) -> Result<Resolution<Self>, CronError> {
+        if civil.year() > self.year_max {
+            return Err(CronError::TimeSearchLimitExceeded);
+        }
+        Ok(match self.time.resolve_civil(civil)? {
+            Resolution::Single(time) => Resolution::Single(self.with(time)),
+            Resolution::Ambiguous(first, second) => {
+                Resolution::Ambiguous(self.with(first), self.with(second))
+            }
+            Resolution::Gap => Resolution::Gap,
+        })
+    }
+
+    fn checked_add_seconds(&self, seconds: i64) -> Option<Self> {
+        self.time.checked_add_seconds(seconds).map(|time| self.with(time))
+    }
+
+    fn cmp_instant(&self, other: &Self) -> Ordering {
+        self.time.cmp_instant(&other.time)
+    }
+}
+
+/// Whether a pattern has only the usual cron characters, and no empty item in a list. The croner
+/// crate accepts other patterns too, but its search takes seconds for some of them.
+fn is_usual(pattern: &str) -> bool {
+    let usual = |c: char| c.is_ascii_alphanumeric() || "*-/#".contains(c);
+    let is_item = |item: &str| !item.is_empty() && item.chars().all(usual);
+    pattern.split_ascii_whitespace().all(|field| field.split(',').all(is_item))
+}
