@@ -38,6 +38,12 @@ pub enum Bug {
     /// Discovery finds far fewer targets than before, and the smaller set is accepted without a
     /// person's confirmation.
     SmallSetTaken,
+    /// A silent prober that keeps a check counts as running it.
+    SilentProberRunsChecks,
+    /// A maintenance releases its pages when it ends, even if the service has recovered.
+    HeldPageAlwaysSent,
+    /// The silence of a job is a bad run, even if the cluster could not listen.
+    DeafnessBlamesJob,
     /// An outage lasts until the present while its alert fires, even if no run is reported.
     OutageFollowsClock,
     /// An outage starts at the beginning of the time bucket that holds its first bad run.
@@ -64,6 +70,9 @@ pub const BUGS: &[(&str, Bug)] = &[
     ("wall-clock-unchecked", Bug::WallClockUnchecked),
     ("request-forgotten", Bug::RequestForgotten),
     ("small-set-taken", Bug::SmallSetTaken),
+    ("silent-prober-runs-checks", Bug::SilentProberRunsChecks),
+    ("held-page-always-sent", Bug::HeldPageAlwaysSent),
+    ("deafness-blames-job", Bug::DeafnessBlamesJob),
     ("outage-follows-clock", Bug::OutageFollowsClock),
     ("outage-starts-with-bucket", Bug::OutageStartsWithBucket),
     ("failing-while-firing", Bug::FailingWhileFiring),

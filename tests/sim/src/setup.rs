@@ -19,6 +19,11 @@ use crate::world::{Event, World};
 const SECOND_US: u64 = 1_000_000;
 /// No fault is injected before this time, so that the group can form and get its first resources.
 pub(crate) const CALM_US: u64 = 3 * SECOND_US;
+/// The length of the maintenance of a trial.
+pub(crate) const TRIAL_WINDOW_S: u64 = 20;
+/// The schedule of the push check of a trial.
+pub(crate) const JOB_EVERY_S: u64 = 12;
+pub(crate) const JOB_GRACE_S: u64 = 3;
 
 impl World {
     pub(crate) fn set_up(&mut self) {
@@ -164,15 +169,37 @@ fn slo_of(probe: &str) -> Resource {
     resource("SLO", probe, Spec::Slo(slo))
 }
 
-/// The resources of every simulation: a probe with an SLO, a policy with short windows, and a
-/// pager.
-fn base() -> Vec<Resource> {
+/// A push check with an alert.
+pub(crate) fn job() -> Resource {
+    let (every_us, grace_us) = (JOB_EVERY_S * SECOND_US, JOB_GRACE_S * SECOND_US);
+    let mut job = probe_of("job", every_us, 0, 1);
+    if let Some(Spec::Probe(spec)) = &mut job.spec {
+        let push = PushCheck { every_us, grace_us, ..PushCheck::default() };
+        spec.kind = Some(CheckKind { kind: Some(Kind::Push(push)) });
+        spec.verdict = Some(VerdictRule { quorum: 1, down_after: 1, recover_after: 1 });
+    }
+    job
+}
+
+/// A maintenance of everything, and a policy whose alerts outlast it.
+pub(crate) fn long_maintenance() -> Vec<Resource> {
+    let spec = MaintenanceSpec {
+        names: vec!["*".to_owned()],
+        duration_us: TRIAL_WINDOW_S * SECOND_US,
+        suppress_notifications: true,
+        ..MaintenanceSpec::default()
+    };
+    vec![resource("Maintenance", "long", Spec::Maintenance(spec)), policy(30, TRIAL_WINDOW_S)]
+}
+
+/// The policy of all SLOs, with windows of these lengths.
+fn policy(long_s: u64, short_s: u64) -> Resource {
     let rule = BurnRateRule {
         name: "fast".to_owned(),
         severity_text: "page".to_owned(),
         burn_rate_milli: 2_000,
-        long_us: 10 * SECOND_US,
-        short_us: 3 * SECOND_US,
+        long_us: long_s * SECOND_US,
+        short_us: short_s * SECOND_US,
         ..BurnRateRule::default()
     };
     let policy = BurnRatePolicySpec {
@@ -180,9 +207,15 @@ fn base() -> Vec<Resource> {
         evidence: Some(Evidence { bad_runs: 2, probers: 1 }),
         ..BurnRatePolicySpec::default()
     };
+    resource("BurnRatePolicy", "short", Spec::BurnRatePolicy(policy))
+}
+
+/// The resources of every simulation: a probe with an SLO, a policy with short windows, and a
+/// pager.
+fn base() -> Vec<Resource> {
     let route = RouteSpec { receivers: vec!["pager".to_owned()], ..RouteSpec::default() };
     vec![
-        resource("BurnRatePolicy", "short", Spec::BurnRatePolicy(policy)),
+        policy(10, 3),
         holder("pager", "pager"),
         resource("Route", "all", Spec::Route(route)),
         probe_of("steady", SECOND_US, 0, 1),

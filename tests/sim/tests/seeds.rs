@@ -64,6 +64,10 @@ const WANTED: &[&str] = &[
     "silent prober removed",
     "target came back",
     "targets held",
+    "trial: blindness paged and resolved",
+    "trial: a good maintenance did not page",
+    "trial: a failed maintenance paged",
+    "trial: a job paged only for its own silence",
     "request forwarded to the leader",
     "request forwarded to a member that does not lead",
     "report proposed again",
@@ -141,6 +145,9 @@ const WITHIN: &[(Bug, u64)] = &[
     (Bug::WallClockUnchecked, 80),
     (Bug::RequestForgotten, 150),
     (Bug::SmallSetTaken, 60),
+    (Bug::SilentProberRunsChecks, 10),
+    (Bug::HeldPageAlwaysSent, 10),
+    (Bug::DeafnessBlamesJob, 10),
 ];
 
 #[test]

@@ -6,6 +6,7 @@
 use std::collections::BTreeSet;
 
 use probity_proto::ResourceKind;
+use probity_proto::bugs::{self, Bug};
 use probity_proto::check::CheckName;
 use probity_proto::key;
 use probity_proto::reason::Class;
@@ -23,6 +24,7 @@ pub(super) fn update_mark(state: &mut State, id: &str) {
     let Some(episode) = state.episodes.get(id).filter(|_| state.has_version_2()) else { return };
     let is_marked = match maintenance::hold(state, episode) {
         Some(_) => outbox::is_held(state, id),
+        None if bugs::is_active(Bug::HeldPageAlwaysSent) => false,
         None => episode.held_by_maintenance && !still_matters(state, episode),
     };
     if is_marked != episode.held_by_maintenance

@@ -7,6 +7,7 @@
 //! A check that no known prober suits is a mistake in its probe, which `apply` and `status` report.
 //! It does not become blind, so a misspelt selector cannot stop the heartbeats of the cluster.
 
+use probity_proto::bugs::{self, Bug};
 use probity_proto::v1::alert_evidence::Problem;
 use probity_proto::v1::*;
 
@@ -56,7 +57,8 @@ pub(crate) fn on_return(state: &mut State, prober: &str) {
 fn lacks_probers(state: &State, check: &CheckRecord) -> bool {
     let mut open = assign::of_check(state, &check.check).filter(|a| a.until_us == 0).peekable();
     if open.peek().is_some() {
-        return !open.any(|a| verdict::is_trusted(state, &a.prober));
+        return !open.any(|a| verdict::is_trusted(state, &a.prober))
+            && !bugs::is_active(Bug::SilentProberRunsChecks);
     }
     if maintenance::pause_of(state, &check.namespace, &check.probe).is_some() {
         return false;

@@ -9,6 +9,7 @@ mod discovery;
 pub(crate) mod history;
 mod progress;
 mod rows;
+mod trials;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -66,6 +67,7 @@ pub(crate) struct Checks {
     pub(crate) discovered: discovery::Discovered,
     pub(crate) history: History,
     progress: progress::Wait,
+    trial: Option<trials::Trial>,
     damage: damage::Damage,
 }
 

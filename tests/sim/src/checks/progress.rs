@@ -6,7 +6,7 @@ use probity_core::State;
 use probity_proto::v1::OutboxRecord;
 
 use super::rows::{Excuses, ledger_differs, unexplained_misses};
-use super::{Checks, checksum, damage};
+use super::{Checks, checksum, damage, trials};
 use crate::plan::Fault;
 use crate::world::{Event, Phase, World};
 
@@ -27,6 +27,9 @@ pub(crate) struct Wait {
 
 impl World {
     pub(crate) fn progress_turn(&mut self) {
+        if let Some(trial) = self.checks.trial {
+            return self.trial_turn(trial);
+        }
         if self.phase == Phase::Chaos {
             self.phase = Phase::Heal;
             self.checks.progress.until = self.now + self.plan.heal_us;
@@ -40,7 +43,10 @@ impl World {
             return self.after(CHECK_EVERY_US, Event::Progress);
         }
         match self.unmet_demand() {
-            None => self.final_checks(),
+            None => {
+                self.final_checks();
+                self.begin_trial();
+            }
             Some(demand) if self.now > self.checks.progress.until => {
                 self.violate("progress", demand)
             }
@@ -148,6 +154,7 @@ impl World {
             ("R2", checks.rows.lost(state)),
             ("R2", checks.rows.counted_once(state)),
             ("R4", checks.missing_notification(state)),
+            ("R15", trials::false_blindness(state)),
             ("R9", unexplained_misses(state, excuses)),
             ("R10", ledger_differs(state, "steady")),
             ("R10", ledger_differs(state, crate::inventory::PROBE)),

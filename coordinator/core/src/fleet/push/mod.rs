@@ -9,6 +9,7 @@
 mod runs;
 mod schedule;
 
+use probity_proto::bugs::{self, Bug};
 use probity_proto::v1::*;
 
 use super::closing;
@@ -173,7 +174,7 @@ fn count_silence(state: &mut State, mut record: PushRecord) {
     let excuse = unheard.into_iter().filter(|(until_us, _)| *until_us > from_us).max();
     let started_us = record.started_us;
     schedule::settle_overdue(&mut record, now);
-    match excuse {
+    match excuse.filter(|_| !bugs::is_active(Bug::DeafnessBlamesJob)) {
         Some((until_us, reason)) => {
             schedule::settle(&mut record, until_us);
             runs::count_missed(state, &record.check, reason);
