@@ -83,6 +83,9 @@ impl World {
                 if arrives {
                     self.checks.delivered(&row, self.now);
                     self.counts.add("notification delivered");
+                    self.counts.add_n("notification of a group", u64::from(row.group != 0));
+                    self.counts.add_n("reminder", u64::from(row.notice() == Notice::Reminder));
+                    self.counts.add_n("escalation", u64::from(row.escalated_after_us != 0));
                 } else {
                     self.counts.add("notification lost");
                 }

@@ -137,6 +137,8 @@ pub(crate) struct Plan {
     /// Whether the operator halts all game days at the end of the simulation. Otherwise the
     /// operator waits for them to finish.
     pub(crate) halt_at_the_end: bool,
+    /// Whether a route groups, reminds and escalates.
+    pub(crate) has_timed_route: bool,
 }
 
 impl Plan {
@@ -182,9 +184,12 @@ impl Plan {
             piece_bytes: rng.skewed(200, 512 << 10) as usize,
             changes_bytes_min: rng.skewed(1_000, 8 << 20),
             apply_bytes: rng.skewed(100, 512 << 10),
+            has_timed_route: false,
         };
         plan.faults.extend(LIMITS.iter().filter(|_| rng.percent(40)));
         plan.faults.extend(rng.percent(40).then_some(Fault::StateDamage));
+        // A cluster at command version 1 refuses such a route.
+        plan.has_timed_route = !plan.has(Fault::Upgrade) && rng.percent(50);
         plan
     }
 

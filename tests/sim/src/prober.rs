@@ -374,6 +374,7 @@ impl World {
             (false, false) if self.rng.probes.percent(50) => (Reason::ConnectTimeout, 1_000_000),
             (false, false) => (Reason::ConnectRefused, self.rng.probes.skewed(200, 5_000)),
         };
+        self.checks.truth.run_starts(&slot, reason);
         let wait = (slot.due_us - cluster).max(0);
         let run = RunDone {
             reason,

@@ -2,6 +2,7 @@
 //! and game days.
 
 use probity_proto::v1::check_kind::Kind;
+use probity_proto::v1::receiver_spec::Receiver;
 use probity_proto::v1::resource::Spec;
 use probity_proto::v1::*;
 
@@ -21,9 +22,16 @@ const SECOND_US: u64 = 1_000_000;
 pub(crate) const CALM_US: u64 = 3 * SECOND_US;
 /// The length of the maintenance of a trial.
 pub(crate) const TRIAL_WINDOW_S: u64 = 20;
-/// The schedule of the push check of a trial.
+/// The name and the schedule of the push check of a trial.
+pub(crate) const JOB_PROBE: &str = "job";
 pub(crate) const JOB_EVERY_S: u64 = 12;
 pub(crate) const JOB_GRACE_S: u64 = 3;
+/// The name of the route that groups, reminds and escalates.
+pub(crate) const TIMED_ROUTE: &str = "timed";
+/// The receiver that this route escalates to.
+pub(crate) const SECOND_LINE: &str = "second-line";
+pub(crate) const ESCALATE_AFTER_US: u64 = 2 * SECOND_US;
+pub(crate) const REPEAT_EVERY_US: u64 = 2 * SECOND_US;
 
 impl World {
     pub(crate) fn set_up(&mut self) {
@@ -64,6 +72,9 @@ impl World {
         let mut first = base();
         if self.plan.has(Fault::Inventory) {
             first.extend([found(&mut self.rng.clients), slo_of(PROBE)]);
+        }
+        if self.plan.has_timed_route {
+            first.extend(timed_route());
         }
         self.clients[0].script.extend([Ask::Init(init), Ask::Put(first)]);
         self.at(CALM_US, Event::Nemesis);
@@ -172,7 +183,7 @@ fn slo_of(probe: &str) -> Resource {
 /// A push check with an alert.
 pub(crate) fn job() -> Resource {
     let (every_us, grace_us) = (JOB_EVERY_S * SECOND_US, JOB_GRACE_S * SECOND_US);
-    let mut job = probe_of("job", every_us, 0, 1);
+    let mut job = probe_of(JOB_PROBE, every_us, 0, 1);
     if let Some(Spec::Probe(spec)) = &mut job.spec {
         let push = PushCheck { every_us, grace_us, ..PushCheck::default() };
         spec.kind = Some(CheckKind { kind: Some(Kind::Push(push)) });
@@ -220,6 +231,28 @@ fn base() -> Vec<Resource> {
         resource("Route", "all", Spec::Route(route)),
         probe_of("steady", SECOND_US, 0, 1),
         slo_of("steady"),
+    ]
+}
+
+/// A route that groups, reminds and escalates, and its receivers.
+fn timed_route() -> [Resource; 3] {
+    let receiver = |name: &str, receiver| {
+        let spec = ReceiverSpec { receiver: Some(receiver), ..ReceiverSpec::default() };
+        resource("Receiver", name, Spec::Receiver(spec))
+    };
+    let step = Escalation { after_us: ESCALATE_AFTER_US, receivers: vec![SECOND_LINE.to_owned()] };
+    let route = RouteSpec {
+        receivers: vec!["chat".to_owned()],
+        group_by: vec!["namespace".to_owned()],
+        group_wait_us: SECOND_US / 2,
+        repeat_every_us: REPEAT_EVERY_US,
+        escalate: vec![step],
+        ..RouteSpec::default()
+    };
+    [
+        receiver("chat", Receiver::Slack(SlackReceiver::default())),
+        receiver(SECOND_LINE, Receiver::Pagerduty(PagerDutyReceiver::default())),
+        resource("Route", TIMED_ROUTE, Spec::Route(route)),
     ]
 }
 

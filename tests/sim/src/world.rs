@@ -203,6 +203,7 @@ impl World {
             self.handle(next.event);
         }
         self.counts.merge(&self.checks.discovered.counts);
+        self.counts.merge(&self.checks.truth.counts);
         self.counts.add_n("simulated seconds", self.now / 1_000_000);
         Report {
             seed: self.seed,

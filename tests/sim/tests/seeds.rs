@@ -93,6 +93,13 @@ const WANTED: &[&str] = &[
     "message delayed and overtaken",
     "message lost",
     "notification delivered",
+    "notification of a group",
+    "reminder",
+    "escalation",
+    "statement judged: failing",
+    "statement judged: recovered",
+    "statement judged: unknown",
+    "statement judged: ended",
     "one-way or partial partition",
     "prober cut off",
     "prober declared silent",
@@ -148,6 +155,10 @@ const WITHIN: &[(Bug, u64)] = &[
     (Bug::SilentProberRunsChecks, 10),
     (Bug::HeldPageAlwaysSent, 10),
     (Bug::DeafnessBlamesJob, 10),
+    (Bug::OutageFollowsClock, 30),
+    (Bug::OutageStartsWithBucket, 30),
+    (Bug::FailingWhileFiring, 100),
+    (Bug::FirstDeliveryMoves, 30),
 ];
 
 #[test]

@@ -7,9 +7,11 @@
 mod damage;
 mod discovery;
 pub(crate) mod history;
+mod notifications;
 mod progress;
 mod rows;
 mod trials;
+mod truth;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -63,7 +65,9 @@ pub(crate) struct Checks {
     /// Whether each delivered notification said "resolved". The key is (episode, receiver,
     /// revision). The revision is a counter that grows when the notification changes.
     notified: BTreeMap<(String, String, u32), bool>,
+    first_deliveries: notifications::FirstDeliveries,
     pub(crate) rows: Rows,
+    pub(crate) truth: truth::Truth,
     pub(crate) discovered: discovery::Discovered,
     pub(crate) history: History,
     progress: progress::Wait,
@@ -226,6 +230,7 @@ impl Checks {
             }
             let command = Command::decode(&data[..]).unwrap_or_default();
             self.discovered.committed(index, command.op.as_ref());
+            self.truth.committed(command.op.as_ref());
             self.committed
                 .insert(index, Committed { term, checksum, request_id: command.request_id });
         }
@@ -265,6 +270,13 @@ impl Checks {
                 }
                 if let Some(detail) = self.rows.counted_once(state) {
                     self.violate(now, "R2", format!("at index {applied}: {detail}"));
+                }
+                let statement = self.truth.false_statement(state);
+                if let Some(detail) = statement.or_else(|| self.false_delivery(state)) {
+                    self.violate(now, "R15", format!("at index {applied}: {detail}"));
+                }
+                if let Some(detail) = notifications::wrong_timer(state) {
+                    self.violate(now, "routes", format!("at index {applied}: {detail}"));
                 }
             }
         }
@@ -328,9 +340,11 @@ impl Checks {
     }
 
     /// R4: every notification arrives at least once, and no resolve is lost. Suppressed
-    /// notifications are exempt, because they are not sent.
+    /// notifications are exempt, because they are not sent. So is an alert that the message of its
+    /// group covers, until it resolves.
     fn missing_notification(&self, state: &State) -> Option<String> {
-        state.outbox.iter().filter(|row| !row.suppressed).find_map(|row| {
+        let is_sent = |row: &&OutboxRecord| !row.suppressed && (!row.covered || row.resolved);
+        state.outbox.iter().filter(is_sent).find_map(|row| {
             let delivered = self.delivered.get(&(row.episode.clone(), row.receiver.clone()));
             let arrived = delivered.is_some_and(|d| d.contains(&row.resolved));
             (!arrived).then(|| {

@@ -1,0 +1,68 @@
+//! Checks what the cluster says about its notifications, and the timers of routes. A change of
+//! leader must neither repeat nor forget a reminder or an escalation.
+
+use std::collections::BTreeMap;
+
+use probity_core::alerting::{AlertSource, HasSource, incidents};
+use probity_core::{State, pair_key};
+use probity_proto::v1::*;
+
+use super::Checks;
+use crate::setup::{ESCALATE_AFTER_US, REPEAT_EVERY_US, SECOND_LINE, TIMED_ROUTE};
+
+/// The time of the first delivery that the cluster has shown, by episode and receiver.
+pub(super) type FirstDeliveries = BTreeMap<(String, String), i64>;
+
+impl Checks {
+    /// Returns the first false statement that `state` makes about a delivery.
+    pub(super) fn false_delivery(&mut self, state: &State) -> Option<String> {
+        for row in state.outbox.iter().filter(|row| row.first_delivered_at_us != 0) {
+            let (OutboxRecord { episode, receiver, .. }, at_us) = (row, row.first_delivered_at_us);
+            let key = (episode.clone(), receiver.clone());
+            if !row.covered && !self.delivered.contains_key(&key) {
+                return Some(format!(
+                    "{receiver} counts as notified of {episode}, but got nothing"
+                ));
+            }
+            let shown = *self.first_deliveries.entry(key).or_insert(at_us);
+            if shown != at_us {
+                return Some(format!(
+                    "the first delivery of {episode} to {receiver} moved from {shown} to {at_us}"
+                ));
+            }
+        }
+        None
+    }
+}
+
+/// Returns the first reminder or escalation that came too early, or is overdue.
+pub(super) fn wrong_timer(state: &State) -> Option<String> {
+    let route = probity_core::resource_key("Route", "default", TIMED_ROUTE);
+    let created_at_us = state.resources.get(&route)?.created_at_us;
+    let has_passed = |since_us: i64, delay_us: u64| state.now() - since_us >= delay_us as i64;
+    for episode in state.episodes.iter() {
+        let id = &episode.id;
+        // The alert of an SLO can outlast its outage, and then escalates later.
+        let needs_person = episode.resolved_at_us == 0
+            && episode.acknowledgement.is_none()
+            && !episode.held
+            && episode.routed_at_us != 0
+            && !matches!(episode.source(), AlertSource::Slo(_));
+        let is_escalated = state.outbox.get(&pair_key(id, SECOND_LINE)).is_some();
+        let opened_at_us = incidents::of_episode(state, episode).opened_at_us();
+        if is_escalated && !has_passed(opened_at_us, ESCALATE_AFTER_US) {
+            return Some(format!("{id} was escalated too early"));
+        }
+        let is_due = has_passed(episode.routed_at_us.max(created_at_us), ESCALATE_AFTER_US);
+        if is_due && needs_person && !is_escalated {
+            return Some(format!("{id} was not escalated"));
+        }
+    }
+    let too_many = state.outbox.iter().find(|row| {
+        let fired_at_us = state.episodes.get(&row.episode).map_or(0, |e| e.fired_at_us);
+        row.reminders > 1
+            && !has_passed(fired_at_us, u64::from(row.reminders - 1) * REPEAT_EVERY_US)
+    });
+    too_many
+        .map(|row| format!("{} got {} reminders of {}", row.receiver, row.reminders, row.episode))
+}

@@ -1,0 +1,179 @@
+//! Checks R15: what the cluster says about outages and notifications agrees with what happened.
+//!
+//! The simulation decides the result of each run, so it knows the truth. The cluster knows only the
+//! runs that were reported. A statement must never contradict the truth, and must follow the runs
+//! that the cluster has counted. Times may be off by one interval of the probe.
+
+use std::collections::BTreeMap;
+
+use probity_core::alerting::outage::{self, Outage, Status};
+use probity_core::alerting::{AlertSource, HasSource, incidents};
+use probity_core::{State, assign, checks};
+use probity_proto::check::CheckName;
+use probity_proto::reason::{Class, from_number};
+use probity_proto::v1::command::Op;
+use probity_proto::v1::*;
+use probity_session::SlotStart;
+
+use crate::report::Counts;
+use crate::setup::JOB_PROBE;
+
+/// This many runs in a row from each prober leave no doubt about the state of a target.
+const CONVINCING_RUNS: usize = 4;
+
+/// A run that a prober has made.
+#[derive(Debug)]
+struct Run {
+    due_us: i64,
+    interval_us: i64,
+    is_bad: bool,
+}
+
+/// The longest interval of these runs. An operator can change the interval during an outage.
+fn tolerance_us(runs: &[&Run]) -> i64 {
+    runs.iter().map(|run| run.interval_us).max().unwrap_or(0)
+}
+
+/// Whether one of the runs had this result within one interval of `at_us`.
+fn has_run_near(runs: &[&Run], is_bad: bool, at_us: i64) -> bool {
+    let tolerance_us = tolerance_us(runs);
+    runs.iter().any(|run| run.is_bad == is_bad && (run.due_us - at_us).abs() <= tolerance_us)
+}
+
+/// What really happened.
+#[derive(Debug, Default)]
+pub(crate) struct Truth {
+    /// The runs of each probe and target, in the order in which they began.
+    runs: BTreeMap<(String, String), Vec<Run>>,
+    /// For each assignment and slot: whether its committed report says that the run was bad. A
+    /// prober that restarts can run a slot again, with another result.
+    reported: BTreeMap<(u64, u64), bool>,
+    pub(crate) counts: Counts,
+}
+
+impl Truth {
+    /// Records that a prober starts a run that will end with `reason`.
+    pub(crate) fn run_starts(&mut self, slot: &SlotStart, reason: Reason) {
+        let Ok(spec) = slot.spec() else { return };
+        let Some(name) = CheckName::parse(&spec.check) else { return };
+        self.runs.entry((name.probe.to_owned(), name.target.to_owned())).or_default().push(Run {
+            due_us: slot.due_us,
+            interval_us: spec.interval_us as i64,
+            is_bad: reason.class() == Class::Bad,
+        });
+    }
+
+    pub(super) fn committed(&mut self, op: Option<&Op>) {
+        let Some(Op::AcceptRows(op)) = op else { return };
+        for row in &op.rows {
+            let mut first = row.first_n;
+            for outcome in &row.outcomes {
+                let (class, end) =
+                    (from_number(outcome.reason).class(), first + u64::from(outcome.count));
+                if class != Class::Missed {
+                    let slots = (first..end).map(|n| ((row.assignment, n), class == Class::Bad));
+                    self.reported.extend(slots);
+                }
+                first = end;
+            }
+        }
+    }
+
+    /// Returns the first false statement that `state` makes about an outage or an incident.
+    pub(super) fn false_statement(&mut self, state: &State) -> Option<String> {
+        let mut failing: BTreeMap<&str, u64> = BTreeMap::new();
+        for episode in state.episodes.iter() {
+            let Some(outage) = outage::of(state, episode) else { continue };
+            let (probe, target) = match episode.source() {
+                // No prober runs a push check. `trials.rs` judges its alerts.
+                AlertSource::Probe { probe: JOB_PROBE, .. } => continue,
+                // Each SLO of the simulation has the name of its probe.
+                AlertSource::Slo(probe) => (probe, None),
+                AlertSource::Probe { probe, target } => (probe, Some(target)),
+                _ => return Some(format!("{} has an outage, but no runs", episode.id)),
+            };
+            self.counts.add(match outage.status {
+                Status::Failing => "statement judged: failing",
+                Status::Recovered { .. } => "statement judged: recovered",
+                Status::Unknown => "statement judged: unknown",
+                Status::Ended => "statement judged: ended",
+            });
+            let is_meant = |key: &str| target.is_none_or(|target| target == key);
+            let runs = self.runs.iter().filter(|((name, key), _)| name == probe && is_meant(key));
+            let runs: Vec<&Run> = runs.flat_map(|(_, runs)| runs).collect();
+            let checks = checks::records_of_probe(state, &episode.namespace, probe);
+            let checks = checks.filter(|check| is_meant(&check.target_key));
+            let open = checks.flat_map(|check| assign::of_check(state, &check.check));
+            let open: Vec<&AssignmentRecord> = open.filter(|a| a.until_us == 0).collect();
+            let wrong = wrong_extent(&outage, &runs);
+            if let Some(wrong) = wrong.or_else(|| self.wrong_status(state, &outage, &runs, &open)) {
+                return Some(format!("{}: {wrong}: {outage:?}", episode.id));
+            }
+            let incident = incidents::current_number(episode);
+            if outage.status == Status::Failing
+                && episode.cooling_since_us == 0
+                && episode.incident != 0
+            {
+                let other = *failing.entry(probe).or_insert(incident);
+                if other != incident {
+                    return Some(format!("{probe} fails in two incidents, {other} and {incident}"));
+                }
+            }
+        }
+        None
+    }
+
+    /// Judges "is failing" and "has recovered". `open` are the present assignments of the checks.
+    fn wrong_status(
+        &self,
+        state: &State,
+        outage: &Outage,
+        runs: &[&Run],
+        open: &[&AssignmentRecord],
+    ) -> Option<&'static str> {
+        let all_say = |is_bad: bool| {
+            !open.is_empty() && open.iter().all(|a| self.is_convincing(state, a, is_bad))
+        };
+        match outage.status {
+            Status::Recovered { .. } if all_say(true) => {
+                Some("it has recovered, but all runs fail")
+            }
+            Status::Recovered { since_us } => {
+                let was_good = has_run_near(runs, false, since_us);
+                (!was_good).then_some("no run was good when it recovered")
+            }
+            // After scattered failures, a few good runs prove nothing.
+            Status::Failing => {
+                let mut since_start = runs.iter().filter(|run| run.due_us >= outage.start_us);
+                let is_over =
+                    since_start.all(|run| run.is_bad == (run.due_us <= outage.last_bad_us));
+                (is_over && all_say(false)).then_some("it is failing, but all runs are good")
+            }
+            Status::Unknown | Status::Ended => None,
+        }
+    }
+
+    /// Whether the newest runs that the cluster has counted for an assignment all have this result.
+    fn is_convincing(&self, state: &State, a: &AssignmentRecord, is_bad: bool) -> bool {
+        let mut newest = (1..=CONVINCING_RUNS as u64).map(|back| a.next_n.wrapping_sub(back));
+        state.probers.get(&a.prober).is_some_and(|prober| prober.alive && !prober.sick)
+            && newest.all(|n| self.reported.get(&(a.id, n)) == Some(&is_bad))
+    }
+}
+
+/// Judges the start, the end and the number of bad runs of an outage.
+fn wrong_extent(outage: &Outage, runs: &[&Run]) -> Option<&'static str> {
+    let bad = || runs.iter().filter(|run| run.is_bad);
+    let earliest_us = outage.start_us - tolerance_us(runs);
+    let within = bad().filter(|run| (earliest_us..=outage.last_bad_us).contains(&run.due_us));
+    if !has_run_near(runs, true, outage.start_us) {
+        return Some("no run failed at its start");
+    }
+    if !bad().any(|run| run.due_us == outage.last_bad_us) {
+        return Some("its last bad run did not fail");
+    }
+    if !has_run_near(runs, true, outage.end_us) {
+        return Some("no run failed at its end");
+    }
+    (outage.bad_runs > within.count() as u64).then_some("fewer runs failed")
+}
