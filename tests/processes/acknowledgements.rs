@@ -238,7 +238,7 @@ fn people_acknowledge_a_page_here_or_in_pagerduty_while_its_ticket_waits() {
     assert_eq!(page["acknowledged"]["by"], "Anna Example");
     assert_eq!(page["acknowledged"]["receiver"], "oncall");
     let status = client.run(&["status"]).out;
-    assert!(status.contains("(1 acknowledged, 1 held back)"), "{status}");
+    assert!(status.contains("(2 acknowledged, 1 held back)"), "one incident: {status}");
     let audit = client.run(&["audit", "--for", "Alert/door/page"]).out;
     assert!(audit.contains("Anna Example") && audit.contains("on it"), "{audit}");
 

@@ -19,6 +19,7 @@ mod forming;
 mod forward;
 mod full_disk;
 mod heartbeat;
+mod incident_commands;
 mod incidents;
 mod large_messages;
 mod maintenance;

@@ -70,7 +70,7 @@ fn certified(expires_in_days: i64) -> Arc<ServerConfig> {
     Arc::new(config.with_single_cert(vec![certificate], key).expect("a configuration"))
 }
 
-fn start_prober(dir: &Path, group: &Group) -> Server {
+pub(crate) fn start_prober(dir: &Path, group: &Group) -> Server {
     let config = format!(
         "name: e1\ncoordinators: [\"{}\"]\ndataDir: {}\nallowLoopback: true\nselfCheck: {{route: \
          false, resolver: false}}\n",
