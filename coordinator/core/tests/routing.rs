@@ -217,9 +217,11 @@ fn silence_of_a_target_that_does_not_exist_is_refused() {
         spec.targets[0].key = "eu".to_owned();
     }
     let mut world = World::new();
-    world.put(vec![probe]);
+    world.put(vec![probe, slo("web", "web", 0)]);
     for (alert, expected) in [
         ("probe:web/eu/down", ""),
+        ("web/down", ""),
+        ("web/page-1h", ""),
         ("probe:web/us/down", "probe web has no target \"us\" (there are: eu)"),
         ("probe:web/eu/dwn", "web has no alert \"dwn\" (there are: down)"),
         ("probe:wbe/eu/down", "no probe \"wbe\" in namespace default"),

@@ -138,6 +138,11 @@ fn labels_of_alert(
             let rules = policy.rules.into_iter().map(|rule| rule.name);
             rules.chain([policy::NO_DATA.to_owned()]).collect::<Vec<_>>()
         });
+        // An SLO often has the name of its probe. The rule then tells which of them is meant.
+        let has_rule = |rules: &Vec<String>| rules.iter().any(|known| Some(known.as_str()) == rule);
+        let is_of_probe = state.has_version_2()
+            && probe_alerts::rule_names(state, namespace, name).is_some_and(|r| has_rule(&r));
+        let of_slo = of_slo.filter(|rules| has_rule(rules) || !is_of_probe);
         let of_probe = || {
             source = AlertSource::Probe { probe: name, target: "" };
             probe_alerts::rule_names(state, namespace, name)
