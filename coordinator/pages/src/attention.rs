@@ -11,6 +11,7 @@ use probity_api::{
 use probity_core::alerting::AlertSource;
 use probity_proto::severity::is_urgent;
 
+use crate::controls::Permissions;
 use crate::shell::Tone;
 use crate::times::{Now, moment};
 use crate::words::{between, capitalized, duration, names, optional, text};
@@ -26,6 +27,7 @@ pub(crate) fn subject(source: AlertSource<'_>) -> String {
     match source {
         AlertSource::Slo(name) | AlertSource::Probe { probe: name, .. } => text(name),
         AlertSource::Prober(name) => format!("prober {}", text(name)),
+        AlertSource::Fleet => "the probers".to_owned(),
         AlertSource::Member(name) => format!("coordinator {}", text(name)),
         AlertSource::Targets(probe) => format!("the targets of {}", text(probe)),
     }
@@ -125,6 +127,7 @@ impl<'a> Handling<'a> {
 /// A button that acknowledges an alert. It only works with the page's script, so it is hidden until
 /// the script shows it.
 pub(crate) fn acknowledge_button(
+    may: &Permissions,
     namespace: &str,
     source: AlertSource<'_>,
     rule: &str,
@@ -132,8 +135,10 @@ pub(crate) fn acknowledge_button(
 ) -> Markup {
     let alert = source.alert_name(rule);
     html! {
-        button.btn.one.ack hidden data-namespace=(namespace) data-alert=(alert.as_str()) {
-            "Acknowledge" @if is_one_of_several { " " (subject(source)) }
+        @if may.publish.contains(namespace) {
+            button.btn.one.ack hidden data-namespace=(namespace) data-alert=(alert.as_str()) {
+                "Acknowledge" @if is_one_of_several { " " (subject(source)) }
+            }
         }
     }
 }

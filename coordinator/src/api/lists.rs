@@ -9,6 +9,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use probity_api::AsOf;
+use probity_core::alerting::shown_state;
 use probity_core::alerting::undelivered::is_listed;
 use probity_core::annotations::is_note;
 use probity_core::{Key, Record, State, number_key};
@@ -21,7 +22,8 @@ use super::items::{self, Picked};
 use super::kind::Kind;
 use super::page::{Content, Page};
 use super::request::Query;
-use super::{alerts, game_days};
+use super::scope::Scope;
+use super::{alerts, game_days, incidents};
 use crate::node::{Live, ProposeError};
 
 /// Builds one page of an API list, such as the list of alerts. It reads the state in short steps,
@@ -116,10 +118,11 @@ impl List {
                 Some(Picked::made(items::member(state, live, m)))
             }),
             Kind::Alerts => self.rows(state.alerts.after(&self.after), turn, |a| {
-                (a.state() != AlertState::Inactive && sees(&a.namespace))
+                (shown_state(a) != AlertState::Inactive && sees(&a.namespace))
                     .then(|| Picked::made(alerts::alert(state, a)))
             }),
             Kind::Episodes => self.pick_episodes(state, query, turn),
+            Kind::Incidents => self.pick_incidents(state, query, turn),
             Kind::Silences => self.rows(state.silences.after(&self.after), turn, |s| {
                 sees(&s.namespace).then(|| Picked::made(alerts::silence(s)))
             }),
@@ -134,7 +137,7 @@ impl List {
             }),
             Kind::Events => self.rows(state.events.after(&self.after), turn, |e| {
                 (query.concerns(&e.subject) && (e.namespace.is_empty() || sees(&e.namespace)))
-                    .then(|| Picked::made(items::event(e)))
+                    .then(|| Picked::made(items::event(state, e)))
             }),
             Kind::Audit => {
                 // Only a reader of all namespaces sees records without a namespace.
@@ -161,6 +164,22 @@ impl List {
         };
         self.newest(keys, turn, |key| {
             state.episodes.get(key).map(|e| Picked::made(alerts::episode(state, e)))
+        })
+    }
+
+    /// Lists the incidents that have an alert in the query's namespace.
+    fn pick_incidents(&mut self, state: &State, query: &Query, turn: &mut TimeSlice) -> bool {
+        let all = probity_core::alerting::incidents::all(state);
+        let keys = || {
+            let seen = all.iter().filter_map(|(number, incident)| {
+                let first = incident.own().find(|episode| query.includes(&episode.namespace))?;
+                Some((*number as i64, first.key()))
+            });
+            seen.collect()
+        };
+        self.newest(keys, turn, |key| {
+            let number = probity_core::alerting::incidents::own_number(state.episodes.get(key)?);
+            incidents::listed(state, all.get(&number)?, &query.scope).map(Picked::made)
         })
     }
 
@@ -257,10 +276,11 @@ pub(super) async fn read_one(
     node: &impl StateReader,
     kind: Kind,
     path: Vec<String>,
+    scope: Scope,
 ) -> Result<Result<(Content, AsOf), ViewError>, ProposeError> {
     let wanted = path.clone();
     let look = move |state: &State, live: &Live<'_>| {
-        (items::find_item(state, live, kind, &wanted), as_of(state, live))
+        (items::find_item(state, live, kind, &wanted, &scope), as_of(state, live))
     };
     let (picked, as_of) = node.read_state("api::lists::one", look).await?;
     let Some(picked) = picked else {

@@ -2,7 +2,6 @@
 //! shared by HTTP, the command line and the web pages. All of them read the state in short pieces
 //! (`incremental.rs`), and every list is split into pages (`page.rs`).
 
-mod alert_labels;
 mod alerts;
 mod answer;
 mod as_of;
@@ -10,11 +9,14 @@ mod checks;
 mod convert;
 mod diff;
 mod error;
+mod evidence;
 #[cfg(any(test, feature = "fuzz"))]
 mod fixed_state;
 mod game_days;
 pub(crate) mod history;
 mod incident;
+mod incident_timeline;
+mod incidents;
 mod incremental;
 mod item;
 mod items;
@@ -39,6 +41,7 @@ mod split_reads_tests;
 mod status;
 pub(crate) mod surroundings;
 mod survey;
+pub(crate) mod timing;
 mod totals;
 
 pub(crate) use answer::{Answer, answer, objects, slot};

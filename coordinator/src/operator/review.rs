@@ -11,6 +11,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use jiff::Timestamp;
 use probity_core::admission::{self, AdmissionProblem, Change};
 use probity_core::alerting::Unnotified;
+use probity_core::alerting::incidents::dependencies;
 use probity_core::alerting::reach::{self, Answers};
 use probity_core::{
     Key, Record, State, bounds, capacity, checks, placement, requests, resource_key,
@@ -460,6 +461,7 @@ fn silent_notes(
     let rules = reach::of_resource(state, change, resource, answers);
     let mut notes = reach::silent_rules(resource, &rules);
     notes.extend(reach::dead_route(state, change, resource));
+    notes.extend(dependencies::warnings(state, change, resource, |of| of == resource.namespace));
     notes.extend(reach::unused_receiver(state, change, resource));
     notes.extend(reach::untested_receiver(resource, answers));
     notes
@@ -472,8 +474,9 @@ fn placements((number, resource): (usize, &Resource)) -> Vec<(usize, Placement)>
     let Some(Spec::Probe(probe)) = &resource.spec else { return Vec::new() };
     let placed =
         |target: &Target| checks::placement_of(probe, &lower::check_spec(probe, target)?, target);
+    let targets = probe.targets.iter().filter(|_| lower::push(probe.kind.as_ref()).is_none());
     let distinct: BTreeSet<Vec<u8>> =
-        probe.targets.iter().filter_map(|t| placed(t).ok()).map(|p| p.encode_to_vec()).collect();
+        targets.filter_map(|t| placed(t).ok()).map(|p| p.encode_to_vec()).collect();
     let decoded = distinct.iter().filter_map(|p| Placement::decode(p.as_slice()).ok());
     decoded.map(|placement| (number, placement)).collect()
 }

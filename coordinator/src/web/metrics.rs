@@ -4,7 +4,7 @@
 use std::sync::atomic::Ordering::Relaxed;
 
 use probity_core::account::AccountView;
-use probity_core::alerting::AlertSource;
+use probity_core::alerting::{AlertSource, HasSource};
 use probity_core::{State, slo};
 use probity_proto::ResourceKind;
 use probity_proto::reason;
@@ -54,7 +54,7 @@ probity_server::metrics! {
     DISCOVERED: Gauge "probity_discovery_targets" [namespace, probe]
         "Discovered targets of a probe that are checked.";
     DISCOVERY_FAILING: Gauge "probity_discovery_failing" [namespace, probe]
-        "Whether the latest discovery failed or found nothing, so the old targets are kept.";
+        "Whether the latest discovery failed, so the old targets are kept.";
     HELD: Gauge "probity_discovery_held_targets" [namespace, probe]
         "Size of a much smaller target set that waits for approval; 0 if there is none.";
     PLANNED: Counter "probity_runs_planned_total" [] "Slots that were due.";
@@ -188,7 +188,7 @@ async fn slos(node: &Node, out: &mut Scrape) -> Result<(), ProposeError> {
 /// Returns the namespace, probe, target and rule of each alert of a probe, with its state.
 async fn alerts_of_probes(node: &Node) -> Result<Vec<([String; 4], AlertState)>, ProposeError> {
     let add = |all: &mut Vec<_>, _: &State, _: &Live<'_>, alert: &AlertRecord| {
-        let AlertSource::Probe { probe, target } = AlertSource::parse(&alert.slo) else { return };
+        let AlertSource::Probe { probe, target } = alert.source() else { return };
         let labels = [alert.namespace.as_str(), probe, target, &alert.rule];
         all.push((labels.map(str::to_owned), alert.state()));
     };

@@ -7,7 +7,7 @@ use axum::Router;
 use axum::extract::{Path, Query};
 use axum::routing::get;
 use probity_api::{Object, Probe, Slo};
-use probity_core::alerting::AlertSource;
+use probity_core::alerting::{AlertSource, HasSource};
 use probity_pages::{FEW_PROBES, Grouping, Incident, Link, Overview, ProbePage, Search, SloPage};
 use probity_proto::v1::EpisodeRecord;
 use serde::Deserialize;
@@ -69,10 +69,12 @@ page!(overview(reader, Query(asked) => Query<SearchQuery>) {
             unnotified.insert((namespace.clone(), name.clone()));
         }
     }
-    let api::Wall { total, down, troubled_more, groups, trends, windows, .. } = found;
+    let api::Wall { total, down, troubled_more, groups, trends, windows, watched_since, .. } =
+        found;
     Ok(probity_pages::overview(&reader.site, &Overview {
         trends: reader.trends(trends, search.by).await?,
         windows,
+        watched_since,
         search,
         total,
         down,
@@ -106,7 +108,9 @@ page!(probe(
     if !view.keeps_history {
         let all = Period::newest(90 * 24 * HOUR_S, HOUR_S);
         view.hours = reader.history(&namespace, &name, all).await?;
-        let (range, period) = asked.period(&view.hours);
+        let created = view.probe.metadata.created_at.unwrap_or_default();
+        let age_s = reader.site.as_of.time.as_second() - created.as_second();
+        let (range, period) = asked.period(age_s);
         view.range = range;
         view.chosen = reader.history(&namespace, &name, period).await?;
     }
@@ -145,14 +149,17 @@ page!(incident(reader, Path((namespace, number)) => Path<(String, String)>) {
 /// that no longer exists.
 async fn about_probe(reader: &Reader, episode: &EpisodeRecord) -> Result<Incident, Problem> {
     let (mut view, namespace) = (Incident::default(), &episode.namespace);
-    let probe = match AlertSource::parse(&episode.slo) {
+    let probe = match episode.source() {
         AlertSource::Slo(name) => {
             let Ok(slo) = reader.one::<Slo>(namespace, name, "").await else { return Ok(view) };
             let (slo, _) = view.slo.insert((slo, reader.spending(namespace, name).await?));
             slo.status.probe.clone()
         }
         AlertSource::Probe { probe, .. } => probe.to_owned(),
-        AlertSource::Prober(_) | AlertSource::Member(_) | AlertSource::Targets(_) => {
+        AlertSource::Prober(_)
+        | AlertSource::Fleet
+        | AlertSource::Member(_)
+        | AlertSource::Targets(_) => {
             return Ok(view);
         }
     };

@@ -4,6 +4,7 @@ use jiff::Timestamp;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use crate::evidence::{EpisodeEvent, Explanation, Outage, Source};
 use crate::objects::Labels;
 use crate::time::{OptionalTime, Time};
 use crate::words::words;
@@ -33,6 +34,12 @@ pub struct Alert {
     /// The texts of the episode's notifications.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub annotations: Option<Labels>,
+    /// The outage, if the alert is about bad or slow runs.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub outage: Option<Outage>,
+    /// The texts of `annotations`, in parts.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub explanation: Option<Explanation>,
     /// Present if a person is handling the alert.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub acknowledged: Option<Acknowledged>,
@@ -60,22 +67,26 @@ words! {
     }
 }
 
-/// The status of an episode: one firing of an alert, until it resolves. The web pages call it an
-/// incident.
+/// The status of an episode: one firing of an alert, until it resolves.
 #[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Episode {
     /// `firing`, `cooling down` or `resolved`.
     #[serde(default)]
     pub state: AlertState,
-    /// The number of the incident, as in the URL of its page.
+    /// The number of the episode. It also finds the episode's incident, and that incident's page.
     #[serde(default)]
     pub number: u64,
+    /// The same number for all episodes of one incident.
+    #[serde(default)]
+    pub incident: u64,
     /// The id of the episode's trace.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub trace_id: Option<String>,
-    /// The source of the alert. Despite the field's name, the source can also be a probe, a prober
-    /// or a member.
+    /// What the alert is about.
+    #[serde(default)]
+    pub source: Source,
+    /// The source as text. Despite the field's name, it can also be a probe, a prober or a member.
     pub slo: String,
     /// The name of the rule.
     pub rule: String,
@@ -97,6 +108,15 @@ pub struct Episode {
     pub labels: Labels,
     /// The texts of the notifications.
     pub annotations: Labels,
+    /// The outage, if the alert is about bad or slow runs.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub outage: Option<Outage>,
+    /// The texts of `annotations`, in parts.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub explanation: Option<Explanation>,
+    /// What happened to the episode, oldest first. At most 64 entries.
+    #[serde(default)]
+    pub timeline: Vec<EpisodeEvent>,
     /// Present if a person has acknowledged the alert.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub acknowledged: Option<Acknowledged>,
@@ -140,6 +160,9 @@ pub struct Delivery {
     pub resolved: bool,
     /// Whether the receiver accepted the newest notification.
     pub delivered: bool,
+    /// When the receiver first learned of the episode.
+    #[serde(default, with = "OptionalTime", skip_serializing_if = "Option::is_none")]
+    pub first_delivered_at: Option<Timestamp>,
     /// When the receiver last accepted a notification. A newer one may still be waiting.
     #[serde(default, with = "OptionalTime", skip_serializing_if = "Option::is_none")]
     pub delivered_at: Option<Timestamp>,
@@ -152,6 +175,12 @@ pub struct Delivery {
     pub last_error: Option<String>,
     /// Whether the notification is held back.
     pub suppressed: bool,
+    /// The route that groups this notification with others, if one does.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub grouped_by: Option<String>,
+    /// Whether an earlier message about the incident stands for this alert too.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub covered: bool,
 }
 
 /// The status of a silence.
@@ -210,6 +239,8 @@ words! {
     NotificationEvent {
         /// The alert fires.
         Firing = "firing",
+        /// The alert still fires, and is not acknowledged.
+        Reminder = "reminder",
         /// A person has acknowledged the alert.
         Acknowledged = "acknowledged",
         /// The acknowledgement was withdrawn.

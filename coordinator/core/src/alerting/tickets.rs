@@ -1,14 +1,17 @@
 //! Tickets: built-in alerts that report a problem in Probity itself, such as a sick prober. They
-//! belong to no SLO. All have the severity `ticket`, except the page about a member's state.
+//! belong to no SLO. All have the severity `ticket`, except the pages about blind checks and about
+//! a member's state.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use probity_proto::ResourceKind;
+use probity_proto::v1::alert_evidence::Problem;
 use probity_proto::v1::resource::Spec;
 use probity_proto::v1::*;
 use probity_proto::{key, severity};
 
-use super::{AlertSource, AlertText, episodes, outbox};
+use super::labels::has_all;
+use super::{AlertSource, episodes, routes};
 use crate::state::State;
 use crate::table::path_key;
 
@@ -25,6 +28,10 @@ pub(crate) enum Ticket<'a> {
     ProberSick { prober: &'a str },
     /// A prober has been silent for some time.
     ProberSilent { prober: &'a str },
+    /// No working prober runs some checks.
+    Blind { namespace: &'a str },
+    /// A member has not answered the leader for some time.
+    MemberSilent { namespace: &'a str, member: &'a str },
     /// A new set of discovered targets is held back until a person accepts it.
     TargetsHeld { namespace: &'a str, probe: &'a str },
     /// The state of a member differed from that of the others.
@@ -54,6 +61,18 @@ impl<'a> Ticket<'a> {
                 rule: "silent",
                 alert_name: "ProbityProberSilent",
             },
+            Ticket::Blind { namespace } => Identity {
+                namespace,
+                source: AlertSource::Fleet,
+                rule: "blind",
+                alert_name: "ProbityBlind",
+            },
+            Ticket::MemberSilent { namespace, member } => Identity {
+                namespace,
+                source: AlertSource::Member(member),
+                rule: "silent",
+                alert_name: "ProbityMemberSilent",
+            },
             Ticket::TargetsHeld { namespace, probe } => Identity {
                 namespace,
                 source: AlertSource::Targets(probe),
@@ -73,8 +92,9 @@ impl<'a> Ticket<'a> {
         match self {
             Ticket::ProberSick { .. }
             | Ticket::ProberSilent { .. }
+            | Ticket::MemberSilent { .. }
             | Ticket::TargetsHeld { .. } => severity::TICKET,
-            Ticket::StateDiffers { .. } => severity::PAGE,
+            Ticket::Blind { .. } | Ticket::StateDiffers { .. } => severity::PAGE,
         }
     }
 }
@@ -88,25 +108,71 @@ pub(super) fn example_about_probers() -> (&'static str, BTreeMap<String, String>
     (namespace, labels([("alertname", alert_name), ("rule", rule)]))
 }
 
+/// Whether a built-in alert can have the `wanted` labels in `namespace`. The names of probers and
+/// members can be any. The alert about held targets counts among the alerts of its probe.
+pub(super) fn can_have(namespace: &str, wanted: &BTreeMap<String, String>) -> bool {
+    let name = |label: &str| wanted.get(label).map_or("", String::as_str);
+    let (prober, member) = (name("prober"), name("member"));
+    let all = [
+        Ticket::ProberSick { prober },
+        Ticket::ProberSilent { prober },
+        Ticket::Blind { namespace },
+        Ticket::MemberSilent { namespace, member },
+        Ticket::StateDiffers { namespace, member },
+    ];
+    all.into_iter().any(|ticket| {
+        ticket.identity().namespace == namespace && has_all(&labels_of(ticket), wanted)
+    })
+}
+
+/// All labels of a built-in alert, except those of a probe.
+pub(super) fn labels_of(ticket: Ticket<'_>) -> BTreeMap<String, String> {
+    let Identity { namespace, source, rule, alert_name } = ticket.identity();
+    let mut labels = labels([("alertname", alert_name), source.label(), ("rule", rule)]);
+    episodes::add_labels(&mut labels, namespace, ticket.severity());
+    labels
+}
+
 /// Returns the namespaces in which an alert about the whole cluster fires. That is `default`,
 /// unless only routes of other namespaces match the alert: then it fires there, so that a person is
 /// paged.
 pub(crate) fn namespaces_to_page(state: &State, ticket: Ticket<'_>) -> Vec<String> {
-    let Identity { source, rule, alert_name, .. } = ticket.identity();
-    let mut routed = BTreeSet::new();
-    for resource in state.resources.prefix(&key::prefix(&[ResourceKind::Route.name()])) {
-        let mut labels = labels([("alertname", alert_name), source.label(), ("rule", rule)]);
-        episodes::add_labels(&mut labels, &resource.namespace, ticket.severity());
-        if let Some(Spec::Route(route)) = &resource.spec
-            && outbox::matches(route, &labels)
-        {
-            routed.insert(resource.namespace.as_str());
-        }
-    }
+    let routed = routed_namespaces(state, ticket, &key::prefix(&[ResourceKind::Route.name()]));
     if routed.is_empty() || routed.contains(PROBER_NAMESPACE) {
         return vec![PROBER_NAMESPACE.to_owned()];
     }
     routed.into_iter().take(PAGED_NAMESPACES_MAX).map(str::to_owned).collect()
+}
+
+/// Returns the namespace in which an alert about `namespace` fires. That is `namespace` itself,
+/// unless only a route of `default` matches the alert.
+pub(crate) fn namespace_to_page<'a>(
+    state: &State,
+    ticket: Ticket<'_>,
+    namespace: &'a str,
+) -> &'a str {
+    let is_routed = |namespace: &&str| {
+        let routes = key::prefix(&[ResourceKind::Route.name(), namespace]);
+        !routed_namespaces(state, ticket, &routes).is_empty()
+    };
+    [namespace, PROBER_NAMESPACE].into_iter().find(is_routed).unwrap_or(namespace)
+}
+
+/// Returns the namespaces in which a route would match the alert. Examines the routes whose keys
+/// begin with `prefix`.
+fn routed_namespaces<'s>(state: &'s State, ticket: Ticket<'_>, prefix: &str) -> BTreeSet<&'s str> {
+    let Identity { source, rule, alert_name, .. } = ticket.identity();
+    let mut routed = BTreeSet::new();
+    for resource in state.resources.prefix(prefix) {
+        let mut labels = labels([("alertname", alert_name), source.label(), ("rule", rule)]);
+        episodes::add_labels(&mut labels, &resource.namespace, ticket.severity());
+        if let Some(Spec::Route(route)) = &resource.spec
+            && routes::matches(route, &labels)
+        {
+            routed.insert(resource.namespace.as_str());
+        }
+    }
+    routed
 }
 
 fn labels<const N: usize>(pairs: [(&str, &str); N]) -> BTreeMap<String, String> {
@@ -115,7 +181,7 @@ fn labels<const N: usize>(pairs: [(&str, &str); N]) -> BTreeMap<String, String> 
 
 /// Fires the built-in alert for the problem in `ticket`, unless that alert is already firing. As
 /// with any alert, its labels decide which receivers are notified.
-pub(crate) fn open(state: &mut State, ticket: Ticket<'_>, message: &str) {
+pub(crate) fn open(state: &mut State, ticket: Ticket<'_>, problem: Problem) {
     let Identity { namespace, source, rule, alert_name } = ticket.identity();
     let slo = source.to_string();
     if state.alerts.get(&path_key([namespace, &slo, rule])).is_some() {
@@ -124,6 +190,7 @@ pub(crate) fn open(state: &mut State, ticket: Ticket<'_>, message: &str) {
     let mut alert = AlertRecord {
         namespace: namespace.to_owned(),
         slo,
+        source: Some(source.record()),
         rule: rule.to_owned(),
         severity_text: ticket.severity().to_owned(),
         state: AlertState::Firing as i32,
@@ -131,8 +198,7 @@ pub(crate) fn open(state: &mut State, ticket: Ticket<'_>, message: &str) {
         ..AlertRecord::default()
     };
     let labels = labels([("alertname", alert_name), source.label(), ("rule", rule)]);
-    let text = AlertText { summary: message.to_owned(), ..AlertText::default() };
-    alert.episode = episodes::open(state, &alert, labels, BTreeMap::new(), text);
+    alert.episode = episodes::open(state, &alert, labels, BTreeMap::new(), problem.into());
     state.alerts.put(alert);
 }
 

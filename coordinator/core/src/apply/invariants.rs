@@ -13,7 +13,7 @@ use probity_proto::check::CheckName;
 use probity_proto::v1::resource::Spec;
 use probity_proto::v1::*;
 
-use crate::alerting::{AlertSource, annotations, holds, silences};
+use crate::alerting::{AlertSource, HasSource, annotations, holds, silences};
 use crate::checks::{self, account, assign, votes};
 use crate::cluster::access;
 use crate::fleet::DEPARTED_KEPT;
@@ -166,6 +166,7 @@ fn check_small_tables(state: &State, found: &mut Found) {
     faults(state, found);
     probe_alerts(state, found);
     held_notifications(state, found);
+    blindness(state, found);
     bounds(state, found);
     derived(state, found);
 }
@@ -228,9 +229,11 @@ fn assignment(state: &State, a: &AssignmentRecord, found: &mut Found) {
                 a.id, a.check, a.generation
             )
         });
-        found.unless(state.probers.get(&a.prober).is_some(), "R1", || {
-            format!("assignment {} has no prober", a.id)
-        });
+        found.unless(
+            a.prober == assign::JOB || state.probers.get(&a.prober).is_some(),
+            "R1",
+            || format!("assignment {} has no prober", a.id),
+        );
     }
     // R3: the index must equal the one that a restart would derive. [`derived`] compares the sizes;
     // together both checks are complete.
@@ -316,7 +319,7 @@ fn faults(state: &State, found: &mut Found) {
 /// alert would never resolve.
 fn probe_alerts(state: &State, found: &mut Found) {
     for alert in state.alerts.iter() {
-        let AlertSource::Probe { probe, target } = AlertSource::parse(&alert.slo) else { continue };
+        let AlertSource::Probe { probe, target } = alert.source() else { continue };
         let check = CheckName { namespace: &alert.namespace, probe, target }.to_string();
         found.unless(state.check_alerts.get(&check).is_some(), "R4", || {
             format!("alert {} of {check} is never evaluated again", alert.rule)
@@ -324,12 +327,14 @@ fn probe_alerts(state: &State, found: &mut Found) {
     }
 }
 
-/// R4: only a hold may suppress the notifications of a firing alert, and each hold ends.
+/// R4: only a hold or a group's wait may suppress the notifications of a firing alert, and each
+/// hold ends.
 fn held_notifications(state: &State, found: &mut Found) {
     for row in state.outbox.iter().filter(|row| row.suppressed) {
         let Some(episode) = state.episodes.get(&row.episode) else { continue };
         let fires = episode.resolved_at_us == 0 && episode.cooling_since_us == 0;
-        let is_free = fires && holds::of_episode(state, episode).is_empty();
+        let waits_for_group = !row.route.is_empty() && state.meta().routes_due_at_us != 0;
+        let is_free = fires && !waits_for_group && holds::of_episode(state, episode).is_empty();
         found.unless(!is_free, "R4", || {
             format!("{} is not notified of {}, although no hold applies", row.receiver, row.episode)
         });
@@ -338,6 +343,15 @@ fn held_notifications(state: &State, found: &mut Found) {
     for silence in state.silences.iter().filter(|s| s.until_us <= now) {
         found.unless(false, "R4", || format!("silence {} did not end", silence.id));
     }
+}
+
+/// R15: each blind check counts for the page of its namespace.
+fn blindness(state: &State, found: &mut Found) {
+    let counted: u64 = state.blindness.iter().map(|blindness| blindness.checks).sum();
+    let blind = state.blind_checks.len();
+    found.unless(counted == blind as u64, "R15", || {
+        format!("{blind} blind checks, {counted} counted")
+    });
 }
 
 /// R12: every table has a limit.

@@ -1,8 +1,10 @@
 //! The source of an alert: what the alert is about. This can be an SLO, a prober, a member, one
 //! target of a probe, or a probe's set of discovered targets. Alerts and episodes store the source
-//! as text, in their field `slo`.
+//! as a [`SourceRecord`]. Its text form is a part of their keys and ids.
 
 use std::fmt;
+
+use probity_proto::v1::{AlertRecord, AlertState, EpisodeRecord, Origin, SourceKind, SourceRecord};
 
 use crate::table::{Key, path_key};
 
@@ -10,18 +12,20 @@ const PROBER: &str = "prober";
 const MEMBER: &str = "member";
 const TARGETS: &str = "targets";
 const PROBE: &str = "probe";
+const FLEET: &str = "fleet";
+const PROBERS: &str = "probers";
 
 /// What an alert is about. The text form of an SLO source is just the SLO's name. The other sources
-/// have a prefix: `prober:NAME`, `member:NAME`, `targets:PROBE`, `probe:NAME` or
+/// have a prefix: `prober:NAME`, `fleet:probers`, `member:NAME`, `targets:PROBE`, `probe:NAME` or
 /// `probe:NAME/TARGET`.
-///
-/// Alerts and episodes store this text in their field `slo`, even if the source is not an SLO.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum AlertSource<'a> {
     /// The SLO with this name.
     Slo(&'a str),
     /// The prober with this name.
     Prober(&'a str),
+    /// The probers as a whole.
+    Fleet,
     /// The coordinator with this name.
     Member(&'a str),
     /// The discovered targets of the probe with this name.
@@ -35,12 +39,66 @@ pub enum AlertSource<'a> {
     },
 }
 
+/// The state of an alert as people see it. The rule of an SLO goes on cooling down after its
+/// episode has resolved, but for the receivers that alert is over.
+pub fn shown_state(alert: &AlertRecord) -> AlertState {
+    let is_over = alert.state() == AlertState::CoolingDown && alert.episode.is_empty();
+    if is_over { AlertState::Inactive } else { alert.state() }
+}
+
+/// A record that has the source of an alert.
+pub trait HasSource {
+    /// What the alert is about.
+    fn source(&self) -> AlertSource<'_>;
+}
+
+impl HasSource for AlertRecord {
+    fn source(&self) -> AlertSource<'_> {
+        AlertSource::stored(self.source.as_ref(), &self.slo)
+    }
+}
+
+impl HasSource for EpisodeRecord {
+    fn source(&self) -> AlertSource<'_> {
+        AlertSource::stored(self.source.as_ref(), &self.slo)
+    }
+}
+
 impl<'a> AlertSource<'a> {
+    /// Reads a stored source. The records of older releases have only its `text`.
+    fn stored(record: Option<&'a SourceRecord>, text: &'a str) -> Self {
+        let Some(record) = record else { return AlertSource::parse(text) };
+        let name = record.name.as_str();
+        match record.kind() {
+            SourceKind::Slo => AlertSource::Slo(name),
+            SourceKind::Probe => AlertSource::Probe { probe: name, target: &record.target },
+            SourceKind::Targets => AlertSource::Targets(name),
+            SourceKind::Prober => AlertSource::Prober(name),
+            SourceKind::Fleet => AlertSource::Fleet,
+            SourceKind::Member => AlertSource::Member(name),
+        }
+    }
+
+    /// The form in which alerts and episodes store the source.
+    pub fn record(self) -> SourceRecord {
+        let (kind, name, target) = match self {
+            AlertSource::Slo(name) => (SourceKind::Slo, name, ""),
+            AlertSource::Probe { probe, target } => (SourceKind::Probe, probe, target),
+            AlertSource::Targets(name) => (SourceKind::Targets, name, ""),
+            AlertSource::Prober(name) => (SourceKind::Prober, name, ""),
+            AlertSource::Fleet => (SourceKind::Fleet, PROBERS, ""),
+            AlertSource::Member(name) => (SourceKind::Member, name, ""),
+        };
+        let (name, target) = (name.to_owned(), target.to_owned());
+        SourceRecord { kind: kind as i32, name, target, origin: Origin::Resource as i32 }
+    }
+
     /// Parses a source such as `prober:p1`. A text without a known prefix is the name of an SLO.
     /// The two cannot be confused, because an SLO's name never contains a colon.
     pub fn parse(text: &'a str) -> Self {
         match text.split_once(':') {
             Some((PROBER, name)) => AlertSource::Prober(name),
+            Some((FLEET, _)) => AlertSource::Fleet,
             Some((MEMBER, name)) => AlertSource::Member(name),
             Some((TARGETS, probe)) => AlertSource::Targets(probe),
             Some((PROBE, name)) => {
@@ -57,6 +115,7 @@ impl<'a> AlertSource<'a> {
         match self {
             AlertSource::Slo(name) => format!("SLO/{name}"),
             AlertSource::Prober(name) => format!("Prober/{name}"),
+            AlertSource::Fleet => "Cluster/cluster".to_owned(),
             AlertSource::Member(name) => format!("Member/{name}"),
             AlertSource::Targets(probe) | AlertSource::Probe { probe, .. } => {
                 format!("Probe/{probe}")
@@ -69,6 +128,7 @@ impl<'a> AlertSource<'a> {
         match self {
             AlertSource::Slo(name) => ("slo", name),
             AlertSource::Prober(name) => ("prober", name),
+            AlertSource::Fleet => (FLEET, PROBERS),
             AlertSource::Member(name) => ("member", name),
             AlertSource::Targets(probe) | AlertSource::Probe { probe, .. } => ("probe", probe),
         }
@@ -81,6 +141,7 @@ impl<'a> AlertSource<'a> {
             AlertSource::Probe { probe, .. } => path_key([probe, rule]),
             AlertSource::Slo(_)
             | AlertSource::Prober(_)
+            | AlertSource::Fleet
             | AlertSource::Member(_)
             | AlertSource::Targets(_) => path_key([&self.to_string(), rule]),
         }
@@ -92,6 +153,7 @@ impl fmt::Display for AlertSource<'_> {
         match self {
             AlertSource::Slo(name) => f.write_str(name),
             AlertSource::Prober(name) => write!(f, "{PROBER}:{name}"),
+            AlertSource::Fleet => write!(f, "{FLEET}:{PROBERS}"),
             AlertSource::Member(name) => write!(f, "{MEMBER}:{name}"),
             AlertSource::Targets(probe) => write!(f, "{TARGETS}:{probe}"),
             AlertSource::Probe { probe, target: "" } => write!(f, "{PROBE}:{probe}"),
@@ -109,6 +171,7 @@ mod tests {
         for (source, text) in [
             (AlertSource::Slo("web"), "web"),
             (AlertSource::Prober("p1"), "prober:p1"),
+            (AlertSource::Fleet, "fleet:probers"),
             (AlertSource::Member("c1"), "member:c1"),
             (AlertSource::Targets("tills"), "targets:tills"),
             (AlertSource::Probe { probe: "web", target: "" }, "probe:web"),
@@ -116,6 +179,7 @@ mod tests {
         ] {
             assert_eq!(source.to_string(), text);
             assert_eq!(AlertSource::parse(text), source);
+            assert_eq!(AlertSource::stored(Some(&source.record()), ""), source);
         }
     }
 }

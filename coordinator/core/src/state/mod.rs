@@ -54,6 +54,8 @@ pub(crate) struct CurrentCommand {
     pub(crate) pass_goes_on: bool,
     /// The names of the checks that got a changed vote during this command.
     pub(crate) turned: BTreeSet<String>,
+    /// The names of the checks that got a bad or slow run during this command.
+    pub(crate) failed: BTreeSet<String>,
     /// The events that this command has caused, such as a fired alert. A later step passes them to
     /// the game days in progress.
     pub(crate) facts: Vec<Fact>,
@@ -63,6 +65,9 @@ pub(crate) struct CurrentCommand {
     /// This command may have started or ended a hold on the selected episodes. So a later step
     /// decides again whether to delay their notifications.
     pub(crate) held_alerts: BTreeSet<String>,
+    /// The namespaces in which an alert or a notification has changed. A later step examines the
+    /// groups, reminders and escalations of their routes.
+    pub(crate) routed: BTreeSet<String>,
 }
 
 impl CurrentCommand {
@@ -209,9 +214,9 @@ state! {
     /// The alerts. There are four kinds:
     ///
     /// - Alerts from rules. A rule has one record for each SLO or check that it watches.
-    /// - Alerts about a sick or silent prober.
+    /// - Alerts about a sick or silent prober, and about checks that no working prober runs.
     /// - Alerts about a discovery that lost many targets and needs an operator's approval.
-    /// - Alerts about a member whose state differs.
+    /// - Alerts about a member that is silent, or whose state differs.
     ///
     /// A record of the last three kinds exists only while the problem lasts.
     alerts: AlertRecord = 9, key |r| path_key([&r.namespace, &r.slo, &r.rule]);
@@ -272,6 +277,12 @@ state! {
     /// burn rates of one alert.
     game_day_lanes: GameDayLaneRecord = 124,
         key |r| path_key([&r.namespace, &r.subject, &r.game_day]);
+    /// The checks that no working prober runs.
+    blind_checks: BlindCheckRecord = 140, key |r| Key::from(&r.check);
+    /// The namespaces that have blind checks.
+    blindness: BlindnessRecord = 141, key |r| Key::from(&r.namespace);
+    /// What each push check waits for.
+    push_checks: PushRecord = 142, key |r| Key::from(&r.check);
 }
 
 /// The key of a resource.

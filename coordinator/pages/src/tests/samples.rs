@@ -7,7 +7,7 @@ use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
 use crate::surroundings::{Event, EventKind, Spending, Surroundings};
-use crate::{Group, Incident, Overview, Site, SloPage, Trend};
+use crate::{Group, Incident, Namespaces, Overview, Permissions, Site, SloPage, Timing, Trend};
 
 const NOW: &str = "2026-12-23T03:12:00Z";
 const BEGAN: &str = "2026-12-23T03:04:00Z";
@@ -93,6 +93,11 @@ pub(super) fn site() -> Site {
         as_of: of(json!({"time": NOW, "ageSeconds": 0.4})),
         is_live: true,
         assets: ["/a.css".to_owned(), "/a.js".to_owned()],
+        may: Permissions {
+            publish: Namespaces(None),
+            annotate: Namespaces(None),
+            end_faults: Namespaces(None),
+        },
         ..Site::default()
     }
 }
@@ -146,6 +151,7 @@ pub(super) fn slo(name: &str, probe: &str) -> Value {
     json!({"metadata": metadata(name), "status": {
         "probe": probe, "targetPpm": 999_000, "windowSeconds": 2_592_000.0,
         "budget": {"leftPpm": 310_000, "leftSeconds": 800.0, "totalSeconds": 2_592.0},
+        "budgetGoneAt": "2026-12-23T06:55:00Z",
         "window": {"good": 900, "bad": 3, "excluded": 4, "planned": 907},
         "rules": [{
             "name": "page-1h", "severity": "page", "state": "firing", "since": BEGAN,
@@ -243,7 +249,7 @@ pub(super) fn around(name: &str) -> Surroundings {
     ];
     Surroundings {
         events: events.map(event).into(),
-        interval_seconds: 30.0,
+        timing: Timing { interval_seconds: 30.0, ..Timing::default() },
         failing_since: Some(at("03:04:00")),
         fine_neighbours: vec![name.to_owned()],
         trace_url: "https://traces.example.com/{traceId}".to_owned(),

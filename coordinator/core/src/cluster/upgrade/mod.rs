@@ -15,9 +15,10 @@ use probity_proto::v1::command::Op;
 use probity_proto::v1::*;
 use prost::Message as _;
 
-use crate::gameday;
+use crate::fleet::rebalance;
 use crate::refusal::refused;
 use crate::state::{State, audit};
+use crate::{alerting, gameday};
 
 /// The newest command version that this build understands. A cluster can use a version only if
 /// every member understands it.
@@ -80,11 +81,17 @@ pub(crate) fn set_version(
 pub(crate) fn migrate(state: &mut State, version: u32) {
     if !state.has_version_2() {
         date_old_deliveries(state);
+        alerting::migration::type_alerts(state);
+        alerting::incidents::joining::join_by_topic(state);
     }
     let members = state.members.iter().map(|m| m.id).collect();
     let meta = state.meta_mut();
     meta.version = version;
     meta.unaligned_members = members;
+    // The placement finds the checks that were blind before the upgrade.
+    if state.probers.iter().any(|prober| !prober.alive || prober.sick) {
+        rebalance::place_all(state);
+    }
     gameday::abort_for_upgrade(state);
 }
 
