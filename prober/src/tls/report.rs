@@ -105,12 +105,13 @@ fn check_staple(stapled: &ocsp::Stapled, is_required: bool) -> Result<(), Failur
 }
 
 fn check_days(examined: &Examined, min_days: u32) -> Result<(), Failure> {
-    let left_s = examined.not_after_s().map_or(i64::MAX, left_s).max(0);
-    if left_s >= DAY_S * i64::from(min_days) {
+    let left_s = examined.not_after_s().map_or(i64::MAX, left_s);
+    if left_s.max(0) >= DAY_S * i64::from(min_days) {
         return Ok(());
     }
-    let left = format_duration(left_s as u64 / 60 * 60_000_000);
-    let message =
-        format!("a certificate of the chain expires in {left}, expected at least {min_days}d");
+    let span = format_duration(left_s.unsigned_abs() / 60 * 60_000_000);
+    let when =
+        if left_s < 0 { format!("expired {span} ago") } else { format!("expires in {span}") };
+    let message = format!("a certificate of the chain {when}, expected at least {min_days}d");
     Err(Failure::new(Reason::TlsExpiresSoon, message))
 }

@@ -110,19 +110,25 @@ async fn fetch(
         ..HttpCheck::default()
     };
     let shared = Shared { check: &check, tls: shared.token_tls.unwrap_or(&tls), ..shared };
-    let mut draft =
-        Draft::new(attempt, shared, step, &Captures::default(), uri.host().unwrap_or_default())
-            .await?;
+    let (host, captures) = (uri.host().unwrap_or_default(), Captures::default());
+    let mut draft = Draft::new(attempt, shared, step, &captures, host).await?;
     draft.authorize(&credentials.client_id, secret)?;
     let asked_at = Instant::now();
-    let answer = connect::exchange(attempt, shared, &uri, &mut draft, None).await?;
+    let mut answer = connect::exchange(attempt, shared, &uri, &mut draft, None).await?;
+    // Some servers take the credentials only in the body (RFC 6749, section 2.3.1).
+    if matches!(answer.status.as_u16(), 400 | 401 | 403) {
+        let own = [("client_id", credentials.client_id.as_str()), ("client_secret", secret)];
+        let own = own.map(|(name, value)| Header { name: name.into(), value: value.into() });
+        let form = [&form[..], &own].concat();
+        draft = Draft::new(attempt, shared, Step { form: &form, ..step }, &captures, host).await?;
+        answer = connect::exchange(attempt, shared, &uri, &mut draft, None).await?;
+    }
     if !answer.status.is_success() {
         return Err(wrong(format!("status {}", answer.status.as_u16())));
     }
-    let answer: Answer =
-        serde_json::from_slice(assert::without_bom(&answer.body)).map_err(|_| {
-            wrong("the answer is not a token response (RFC 6749, section 5.1)".to_owned())
-        })?;
+    let answer = read_answer(assert::without_bom(&answer.body)).ok_or_else(|| {
+        wrong("the answer is not a token response (RFC 6749, section 5.1)".to_owned())
+    })?;
     if answer.token_type.as_ref().is_some_and(|t| !t.eq_ignore_ascii_case("bearer")) {
         return Err(wrong("the token is not a bearer token".to_owned()));
     }
@@ -133,5 +139,13 @@ async fn fetch(
     Ok(Token {
         secret: answer.access_token,
         until: asked_at + lifetime.saturating_sub(RENEWAL_MARGIN),
+    })
+}
+
+/// Reads a token response: JSON, or a form as in early drafts of OAuth 2.
+fn read_answer(body: &[u8]) -> Option<Answer> {
+    serde_json::from_slice(body).ok().or_else(|| {
+        let fields = form_urlencoded::parse(body.trim_ascii());
+        serde_json::from_value(fields.map(|(k, v)| (k.into_owned(), v.into_owned())).collect()).ok()
     })
 }

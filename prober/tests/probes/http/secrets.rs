@@ -216,3 +216,25 @@ async fn oauth2_tokens_are_cached_and_replaced_when_rejected() {
         Reason::AuthError,
     );
 }
+
+#[tokio::test]
+async fn token_server_may_want_credentials_in_the_body_and_answer_with_a_form() {
+    let secrets = tempfile::tempdir().expect("a directory");
+    std::fs::write(secrets.path().join("client"), "s e").expect("a file");
+    let context = context_with(AddressPolicy::Anywhere, Some(secrets.path().to_owned()));
+    let server = start_server(|request| {
+        if request.ends_with("&client_id=me&client_secret=s+e") {
+            ok_with(b"access_token=t%2B1&token_type=bearer&expires_in=60", "")
+        } else if request.contains("Authorization: Bearer t+1\r\n") {
+            ok_with(b"fine", "")
+        } else {
+            empty_answer("401 Unauthorized", "")
+        }
+    })
+    .await;
+    let spec = format!(
+        "http:\n  url: http://{server}/\n  auth:\n    oauth2: {{tokenUrl: 'http://{server}/token', \
+         clientId: me, clientSecret: {{secretRef: client}}}}"
+    );
+    assert_reason(&probe_in(&context, &spec).await, Reason::Good);
+}
