@@ -2,6 +2,7 @@
 
 use probity_core::admission::{self, Change};
 use probity_core::alerting::incidents::{self, dependencies};
+use probity_core::alerting::outage::Status;
 use probity_proto::v1::command::Op;
 use probity_proto::v1::command_result::Result as Answer;
 use probity_proto::v1::*;
@@ -96,7 +97,11 @@ fn next_outage_is_a_new_incident_although_a_burn_alert_still_fires() {
     assert_eq!(on_call.run(8), ["pager firing web"]);
     assert_eq!(on_call.incidents(), ["web,shop resolved", "web,shop"]);
     on_call.break_(&[]);
-    on_call.run(120);
+    on_call.run(10);
+    let state = &on_call.world.state;
+    let outage = incidents::find(state, "default", 3).and_then(|second| second.outage(state));
+    assert!(matches!(outage.map(|o| o.status), Some(Status::Recovered { .. })), "{outage:?}");
+    on_call.run(110);
     assert_eq!([1, 3].map(|number| length_s(&on_call, number)), [20, 8]);
 }
 

@@ -116,9 +116,17 @@ impl<'a> Incident<'a> {
     }
 
     /// The time from the first to the last bad run. `None` if no alert is about failed runs.
+    ///
+    /// An alert that this incident took over tells whether runs still fail, but not since when.
     pub fn outage(&self, state: &State) -> Option<Outage> {
         let episodes = self.own().filter(|episode| episode.continued_in == 0);
-        episodes.filter_map(|episode| outage::of(state, episode)).reduce(Outage::join)
+        let own = episodes.filter_map(|episode| outage::of(state, episode)).reduce(Outage::join)?;
+        let taken_over = self.current().filter(|episode| episode.continued_in != 0);
+        let tail = |other: Outage| match other.last_bad_us > own.end_us {
+            true => Outage { start_us: own.start_us, bad_runs: 0, ..other },
+            false => Outage { status: other.status, ..own },
+        };
+        Some(taken_over.filter_map(|e| outage::of(state, e)).map(tail).fold(own, Outage::join))
     }
 
     /// The newest acknowledgement. An open incident has none while one of its alerts lacks one.
