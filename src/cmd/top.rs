@@ -69,6 +69,12 @@ async fn read(api: &mut Api, words: &str) -> Result<Vec<Line>, Fail> {
         changes: parse(&api.page("/api/v1/annotations?limit=5").await?)?,
         ..Overview::default()
     };
+    match api.page("/api/v1/incidents?limit=50").await {
+        Ok(incidents) => view.incidents = parse(&incidents)?,
+        Err(fail) if fail.code == exit::UNREACHABLE => return Err(fail),
+        // An older coordinator has no incidents.
+        Err(_) => {}
+    }
     words.clone_into(&mut view.search.words);
     for TroubledProbe { namespace, name, checks } in wall.troubled {
         let checks = checks <= TARGETS_IN_DETAIL;

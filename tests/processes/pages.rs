@@ -9,7 +9,7 @@ use probity_test_support::skip_without;
 use crate::common::group::Group;
 use crate::common::{Pager, Server, free_ports, wait_for};
 
-/// A test cluster in which a probe is failing and its alert has fired. The cluster has one
+/// A test cluster in which a probe with two alerts is failing. The cluster has one
 /// coordinator and one prober, and both use TLS.
 struct Outage {
     group: Group,
@@ -39,7 +39,7 @@ impl Outage {
                  Route\nmetadata: {{name: all}}\nspec: {{receivers: [hook]}}\n---\napiVersion: \
                  probity/v1\nkind: Probe\nmetadata: {{name: door}}\nspec: {{interval: 500ms, \
                  timeout: 400ms, target: \"127.0.0.1:{}\", tcp: {{}}, alerts: [{{downFor: 1s, \
-                 severity: page}}]}}\n",
+                 severity: page}}, {{name: long, downFor: 2s, severity: page}}]}}\n",
                 pager.address,
                 free_ports(1)[0]
             ),
@@ -119,10 +119,15 @@ fn people_read_the_pages_and_acknowledge_what_they_may() {
     }
     let (_, page) = outage.request("otto", incident, &[]);
     assert!(page.contains("<body class=\"bad\""), "{page}");
+    assert!(!page.contains("Acknowledge"), "a viewer gets no button: {page}");
+    let second = "/incidents/default/2";
+    wait_for("the second alert", || (outage.request("otto", second, &[]).0 == "200").then_some(()));
+    let (_, list) = outage.request("otto", "/incidents", &[]);
+    assert!(list.contains("One incident is open."), "{list}");
 
     let (status, answer) = outage.acknowledge("olga", json, "door/down");
     assert_eq!(status, "201", "{answer}");
-    for path in ["/", incident] {
+    for path in ["/", incident, second] {
         let (_, page) = outage.request("otto", path, &[]);
         assert!(page.contains("<body class=\"taken\""), "{page}");
         assert!(page.contains("olga acknowledged it at "), "{page}");

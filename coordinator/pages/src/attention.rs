@@ -5,16 +5,18 @@ use std::collections::BTreeSet;
 
 use maud::{Markup, html};
 use probity_api::{
-    Acknowledged, Alert, AlertState, Delivery, Episode, Hold, MaintenanceProbing, Metadata, Object,
-    Probe, RunningMaintenance, Verdict,
+    Acknowledged, Alert, AlertState, Delivery, Fact, FactKind, Hold, Incident, MaintenanceProbing,
+    Metadata, Object, Probe, RunningMaintenance, Verdict,
 };
 use probity_core::alerting::AlertSource;
 use probity_proto::severity::is_urgent;
 
 use crate::controls::Permissions;
+use crate::marks::with_commands;
+use crate::outages::{for_how_long, is_over};
 use crate::shell::Tone;
 use crate::times::{Now, moment};
-use crate::words::{between, capitalized, duration, names, optional, text};
+use crate::words::{between, capitalized, names, optional, text};
 
 /// Splits the name of an alert into its source and its rule.
 pub(crate) fn source(alert: &Metadata) -> (AlertSource<'_>, &str) {
@@ -33,18 +35,44 @@ pub(crate) fn subject(source: AlertSource<'_>) -> String {
     }
 }
 
-/// One of the texts of an alert's notification, such as `summary`.
-pub(crate) fn annotation<'a>(alert: &'a Alert, name: &str) -> Option<&'a str> {
-    alert.annotations.as_ref()?.get(name).map(String::as_str)
+/// Names what an incident is about: its first probe, or else the subject of its first alert.
+pub(crate) fn incident_subject(incident: &Incident) -> String {
+    match (incident.probes.first(), incident.alerts.first()) {
+        (Some(probe), _) => text(probe.split_once('/').map_or(probe.as_str(), |(_, name)| name)),
+        (None, Some(alert)) => subject(AlertSource::parse(&alert.status.slo)),
+        (None, None) => String::new(),
+    }
 }
 
-/// How a firing alert is being handled: its acknowledgement, its holds and its deliveries.
+/// The title of a notification. The pages show it as it is, and never take it apart.
+pub(crate) fn summary(alert: &Alert) -> Option<&str> {
+    alert.annotations.as_ref()?.get("summary").map(String::as_str)
+}
+
+/// One line of an alert's description, for a `dl.facts`.
+pub(crate) fn fact(fact: &Fact) -> Markup {
+    let label = if fact.kind == FactKind::Text { "" } else { fact.kind.as_str() };
+    html! {
+        @for line in fact.text.lines() {
+            div { dt { (capitalized(&text(label))) } dd { (with_commands(line)) } }
+        }
+    }
+}
+
+/// Whether a receiver has learned of an alert, even if a newer message is still on its way.
+pub(crate) fn knows(delivery: &Delivery) -> bool {
+    delivery.delivered || delivery.first_delivered_at.is_some() || delivery.covered
+}
+
+/// How an alert or an incident is being handled: its acknowledgement, its holds and its deliveries.
 pub(crate) struct Handling<'a> {
     state: &'a AlertState,
     severity: &'a str,
     acknowledged: Option<&'a Acknowledged>,
     held_by: &'a [Hold],
-    receivers: &'a [Delivery],
+    receivers: Vec<&'a Delivery>,
+    /// Whether the runs are good again.
+    is_over: bool,
 }
 
 impl<'a> Handling<'a> {
@@ -54,33 +82,52 @@ impl<'a> Handling<'a> {
             severity: &alert.severity,
             acknowledged: alert.acknowledged.as_ref(),
             held_by: &alert.held_by,
-            receivers: &alert.receivers,
+            receivers: alert.receivers.iter().collect(),
+            is_over: alert.outage.as_ref().is_some_and(is_over),
         }
     }
 
-    pub(crate) fn of_incident(episode: &'a Episode, held_by: &'a [Hold]) -> Handling<'a> {
-        Handling {
-            state: &episode.state,
-            severity: &episode.severity,
-            acknowledged: episode.acknowledged.as_ref(),
-            held_by,
-            receivers: &episode.receivers,
-        }
+    pub(crate) fn of_incident(incident: &'a Incident) -> Handling<'a> {
+        let handling = Handling {
+            state: &incident.state,
+            severity: &incident.severity,
+            acknowledged: incident.acknowledged.as_ref(),
+            held_by: &incident.held_by,
+            receivers: Vec::new(),
+            is_over: incident.outage.as_ref().is_some_and(is_over),
+        };
+        handling.with(incident.alerts.iter().flat_map(|alert| &alert.status.receivers))
+    }
+
+    /// Adds the deliveries of further alerts. Each receiver keeps the one that it accepted first.
+    pub(crate) fn with(mut self, more: impl Iterator<Item = &'a Delivery>) -> Handling<'a> {
+        self.receivers.extend(more);
+        self.receivers.sort_by_key(|delivery| {
+            let at = delivery.first_delivered_at;
+            (&delivery.receiver, at.is_none(), at, !knows(delivery))
+        });
+        self.receivers.dedup_by_key(|delivery| &delivery.receiver);
+        self
+    }
+
+    /// Whether the alert fires only because its window still has the bad runs of a past outage.
+    pub(crate) fn has_recovered(&self) -> bool {
+        self.is_over && *self.state == AlertState::Firing
     }
 
     fn is_accepted(&self) -> bool {
-        self.receivers.iter().any(|receiver| receiver.delivered)
+        self.receivers.iter().any(|delivery| knows(delivery))
     }
 
-    /// Returns how much attention the alert needs. An urgent alert that fires is an `Alarm`. It
-    /// drops to `Taken` in two cases:
+    /// Returns how much attention the alert needs. An urgent alert that fires is an `Alarm`, until
+    /// the runs are good again. It drops to `Taken` in two cases:
     ///
     /// - A person has acknowledged the alert.
     /// - A hold, such as a silence, keeps the notification back on purpose. The hold counts only if
     ///   no receiver has accepted the notification yet.
     pub(crate) fn tone(&self) -> Tone {
         let is_held = !self.held_by.is_empty() && !self.is_accepted();
-        match (*self.state == AlertState::Firing, is_urgent(self.severity)) {
+        match (*self.state == AlertState::Firing, is_urgent(self.severity) && !self.is_over) {
             (false, _) => Tone::Fine,
             (true, false) => Tone::Finding,
             (true, true) if self.acknowledged.is_some() || is_held => Tone::Taken,
@@ -104,11 +151,18 @@ impl<'a> Handling<'a> {
     /// Returns one pair for each receiver. The flag is true if the receiver accepted the alert. The
     /// markup is a sentence for the viewer, such as `PagerDuty accepted it at 03:04.`
     pub(crate) fn receivers(&self, now: Now<'_>) -> Vec<(bool, Markup)> {
-        let knows = |delivery: &Delivery| {
+        let describe = |delivery: &&Delivery| {
+            let last = delivery.delivered_at.filter(|_| delivery.delivered);
             let known = html! {
                 (text(&delivery.receiver))
-                @match (delivery.delivered_at, self.held_by.first()) {
-                    (Some(at), _) if delivery.delivered => { " accepted it at " (moment(at, now)) }
+                @match (delivery.first_delivered_at.or(last), self.held_by.first()) {
+                    (Some(at), _) => {
+                        " accepted it at " (moment(at, now))
+                        @if !delivery.delivered && let Some(error) = &delivery.last_error {
+                            ", but not the newest message: " (text(error))
+                        }
+                    }
+                    _ if delivery.covered => " knows it from an earlier alert",
                     (_, Some(hold)) if delivery.suppressed => {
                         " is not notified: " (text(&hold.what))
                     }
@@ -118,14 +172,14 @@ impl<'a> Handling<'a> {
                 }
                 "."
             };
-            (delivery.delivered, known)
+            (knows(delivery), known)
         };
-        self.receivers.iter().map(knows).collect()
+        self.receivers.iter().map(describe).collect()
     }
 }
 
-/// A button that acknowledges an alert. It only works with the page's script, so it is hidden until
-/// the script shows it.
+/// A button that acknowledges an alert, and with it the whole incident. It only works with the
+/// page's script, so it is hidden until the script shows it.
 pub(crate) fn acknowledge_button(
     may: &Permissions,
     namespace: &str,
@@ -143,6 +197,11 @@ pub(crate) fn acknowledge_button(
     }
 }
 
+/// Whether a probe is a push check, to which a job reports.
+pub(crate) fn is_job(probe: &Probe) -> bool {
+    probe.kind == "push"
+}
+
 /// The maintenance that pauses a probe.
 pub(crate) fn pause(probe: &Probe) -> Option<&RunningMaintenance> {
     probe.maintenance.iter().find(|maintenance| maintenance.probing == MaintenanceProbing::Pause)
@@ -153,20 +212,25 @@ pub(crate) fn pause(probe: &Probe) -> Option<&RunningMaintenance> {
 pub(crate) fn outage(probe: &Object<Probe>, now: Now<'_>) -> String {
     let Object { metadata, status, .. } = probe;
     let name = text(&metadata.name);
-    // After two minutes, omit the seconds: they would only make the head flicker.
-    let began = status.since.unwrap_or_default();
-    let since = match now.at.as_second() - began.as_second() {
-        ..120 => between(began, now),
-        seconds => duration((seconds / 60 * 60) as f64),
+    if is_job(status)
+        && let Some(outage) = &status.outage
+    {
+        let since = moment(outage.started_at, now);
+        return format!("{} has been failing since {since}.", capitalized(&name));
+    }
+    let since = match &status.outage {
+        Some(outage) => for_how_long(outage, now),
+        // An older coordinator sends only the time of the verdict.
+        None => format!("for {}", between(status.since.unwrap_or_default(), now)),
     };
     let down = status.checks().iter().filter(|check| check.verdict == Verdict::Down).count();
     if status.check_count > 1 && (1..status.check_count).contains(&down) {
         let count = status.check_count;
-        return format!("{down} of {count} targets of {name} are down, the first for {since}.");
+        return format!("{down} of {count} targets of {name} are down, the first {since}.");
     }
     let place = place(status);
     let space = if place.is_empty() { "" } else { " " };
-    format!("{} has been down for {since}{space}{place}.", capitalized(&name))
+    format!("{} has been down {since}{space}{place}.", capitalized(&name))
 }
 
 /// Returns a phrase that names the locations where a probe fails:

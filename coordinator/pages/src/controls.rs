@@ -6,7 +6,7 @@
 use std::collections::BTreeSet;
 
 use maud::{Markup, html};
-use probity_api::{Episode, GameDay, GameDayPhase, Object};
+use probity_api::{Episode, GameDay, GameDayPhase, Incident, Object};
 use probity_core::alerting::AlertSource;
 
 use crate::words::text;
@@ -71,7 +71,7 @@ pub(crate) fn end_faults_buttons(may: &Permissions, day: &Object<GameDay>) -> Ma
     }
 }
 
-/// The form that silences the alert of an incident. It is also useful after the incident, if the
+/// The form that silences one alert of an incident. It is also useful after the incident, if the
 /// alert is flapping.
 pub(crate) fn silence_form(may: &Permissions, incident: &Object<Episode>) -> Markup {
     let Object { metadata, status, .. } = incident;
@@ -85,7 +85,8 @@ pub(crate) fn silence_form(may: &Permissions, incident: &Object<Episode>) -> Mar
                 @if let AlertSource::Probe { target, .. } = source {
                     input type="hidden" name="target" value=(target);
                 }
-                input name="reason" required placeholder="Reason" aria-label="Reason of a silence";
+                input name="reason" required placeholder={ "Why silence " (text(&alert)) "?" }
+                    aria-label="Reason of a silence";
                 button.btn name="for" value="1h" { "Silence for 1\u{a0}h" }
                 button.btn name="for" value="8h" { "for 8\u{a0}h" }
             }
@@ -94,7 +95,7 @@ pub(crate) fn silence_form(may: &Permissions, incident: &Object<Episode>) -> Mar
 }
 
 /// The form that adds a note to the timeline of an incident.
-pub(crate) fn note_form(may: &Permissions, incident: &Object<Episode>) -> Markup {
+pub(crate) fn note_form(may: &Permissions, incident: &Object<Incident>) -> Markup {
     let Object { metadata, status, .. } = incident;
     html! {
         @if may.annotate.contains(&metadata.namespace) {

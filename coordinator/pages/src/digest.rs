@@ -3,13 +3,14 @@
 
 use probity_api::{Metadata, Object};
 
-use crate::attention::Handling;
 use crate::findings::{Findings, Firing, Overview};
+use crate::outages::age;
 use crate::overview::{head, remarks};
 use crate::shell::{Site, Tone};
 use crate::times::{Now, ago};
 use crate::troubled::what;
-use crate::words::{between, count, names_of, thousands};
+use crate::urgent::problem;
+use crate::words::{count, names_of, thousands};
 
 type Rows = Vec<Vec<String>>;
 
@@ -54,7 +55,7 @@ pub fn digest(site: &Site, view: &Overview) -> Digest {
     }
     let tables: Vec<(&[&str], Rows)> = vec![
         (&["PAGING", "FOR", "HANDLED BY", "WHAT"], paging(&found, now)),
-        (&["NOT PAGING", "STATE", "FOR", "WHAT"], not_paging(view, &found, now)),
+        (&["NOT PAGING", "STATE", "FOR", "WHAT"], not_paging(&found, now)),
         (&["TO BE REPAIRED"], remarks),
         (&["CHANGED", "WHAT"], changes.collect()),
         (&["NAMESPACE", "UP"], groups.collect()),
@@ -67,11 +68,10 @@ fn paging(found: &Findings<'_>, now: Now<'_>) -> Rows {
         let status = &firing.alert.status;
         let who = match (&status.acknowledged, status.held_by.first()) {
             (Some(taken), _) => &taken.by,
-            (None, Some(hold)) if Handling::of(status).tone() == Tone::Taken => &hold.what,
+            (None, Some(hold)) if firing.handling().tone() == Tone::Taken => &hold.what,
             (None, _) => "nobody",
         };
-        let what = firing.probe.map_or_else(|| firing.sentence(now), |p| what(&p.status, now));
-        vec![subject(firing), between(status.since.unwrap_or_default(), now), who.to_owned(), what]
+        vec![subject(firing), firing.age(now), who.to_owned(), problem(now, firing)]
     };
     found.urgent.iter().map(row).collect()
 }
@@ -80,19 +80,19 @@ fn subject(firing: &Firing<'_>) -> String {
     format!("{}/{}", firing.alert.metadata.namespace, firing.subject())
 }
 
-fn not_paging(view: &Overview, found: &Findings<'_>, now: Now<'_>) -> Rows {
+fn not_paging(found: &Findings<'_>, now: Now<'_>) -> Rows {
     let mut rows = Rows::new();
     for Object { metadata: Metadata { namespace, name, .. }, status, .. } in &found.probes {
         let name = format!("{namespace}/{name}");
-        let age = status.since.map_or_else(|| "-".to_owned(), |since| between(since, now));
+        let age = age(status.outage.as_ref(), status.since, now).unwrap_or_else(|| "-".to_owned());
         rows.push(vec![name, status.verdict.to_string(), age, what(status, now)]);
     }
     for ticket in found.other_tickets() {
-        let age = between(ticket.alert.status.since.unwrap_or_default(), now);
+        let age = ticket.age(now);
         rows.push(vec![subject(ticket), "firing".to_owned(), age, ticket.sentence(now)]);
     }
-    if view.troubled_more > 0 {
-        let more = format!("and {} more", view.troubled_more);
+    if found.probes_more > 0 {
+        let more = format!("and {} more", found.probes_more);
         rows.push(vec![more, String::new(), String::new(), String::new()]);
     }
     rows

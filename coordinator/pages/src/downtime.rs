@@ -38,9 +38,9 @@ impl Downtime {
         }
     }
 
-    /// The length in seconds. Any downtime is at least one.
+    /// The length in seconds, rounded down like that of an incident. Any downtime is at least one.
     pub fn whole_seconds(self) -> u64 {
-        (self.seconds.round() as u64).max(u64::from(self.seconds > 0.0))
+        ((self.seconds + 1e-6) as u64).max(u64::from(self.seconds > 0.0))
     }
 
     /// The length in words. An estimate of a minute or more has whole minutes: `about 3 min`.
@@ -62,6 +62,8 @@ pub struct Timing {
     pub targets: usize,
     /// How many probers run each target while none of them is silent.
     pub probers: usize,
+    /// Whether a job reports the runs. Each then stands for one interval, however rare they are.
+    pub is_job: bool,
     /// The outages that alerts have recorded. They may overlap.
     pub outages: Vec<Range<Timestamp>>,
 }
@@ -73,13 +75,18 @@ impl Timing {
         let targets = self.targets.saturating_sub(hours.targets_left_out);
         let planned = (targets * self.probers) as f64 / self.interval_seconds.max(1e-3);
         let of_hour = |hour: usize| {
-            let rate = runs_per_second(runs, hour, planned);
+            let rate = match self.is_job {
+                true => 1.0 / self.interval_seconds.max(1e-3),
+                false => runs_per_second(runs, hour, planned),
+            };
             let estimate = count(&runs.bad, hour) / rate;
             let from_s = hours.from.as_second() as f64 + hour as f64 * HOUR_S;
             let overlap = |o: &Range<f64>| o.end.min(from_s + HOUR_S) - o.start.max(from_s);
             let exact: f64 = outages.iter().map(|outage| overlap(outage).max(0.0)).sum();
             let tolerance = TOLERANCE * exact + 2.0 * self.interval_seconds;
-            let is_exact = exact > 0.0 && (estimate - exact).abs() <= tolerance;
+            // The outage of a rare job goes on through hours without runs, which count nothing.
+            let is_rare = self.is_job && self.interval_seconds >= HOUR_S;
+            let is_exact = !is_rare && exact > 0.0 && (estimate - exact).abs() <= tolerance;
             let seconds = if is_exact { exact } else { estimate };
             let watched_seconds = (ran(runs, hour) / rate).max(seconds);
             Downtime { seconds, is_estimate: !is_exact && estimate > 0.0, watched_seconds }
@@ -130,7 +137,8 @@ mod tests {
     fn total(good: &[u64], bad: &[u64], outages: &[Range<i64>]) -> String {
         let at = |second| Timestamp::from_second(second).expect("a time");
         let outages = outages.iter().map(|outage| at(outage.start)..at(outage.end)).collect();
-        let timing = Timing { interval_seconds: 5.0, targets: 1, probers: 2, outages };
+        let timing =
+            Timing { interval_seconds: 5.0, targets: 1, probers: 2, is_job: false, outages };
         let total = Series { good: good.into(), bad: bad.into(), ..Series::default() };
         let hours = timing.downtimes(&History { total, ..History::default() });
         let sum = hours.into_iter().flatten().reduce(Downtime::plus).expect("runs");
@@ -153,6 +161,14 @@ mod tests {
     #[test]
     fn incident_with_few_bad_runs_counts_in_part() {
         assert_eq!(total(&[1_296], &[144], &[0..1_800, 1_800..3_600]), "about 6 min");
+    }
+
+    #[test]
+    fn failed_run_of_a_daily_job_stands_for_a_day() {
+        let timing = Timing { interval_seconds: 86_400.0, is_job: true, ..Timing::default() };
+        let total = Series { good: vec![1, 0], bad: vec![0, 1], ..Series::default() };
+        let hours = timing.downtimes(&History { total, ..History::default() });
+        assert_eq!(hours[1].map(Downtime::whole_seconds), Some(86_400));
     }
 
     #[test]

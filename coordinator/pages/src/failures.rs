@@ -3,8 +3,10 @@
 
 use jiff::Timestamp;
 use maud::{Markup, html};
+use probity_api::OutageState;
 
 use crate::marks::{Mark, mark};
+use crate::outages::lasted;
 use crate::surroundings::{Event, EventKind, Surroundings};
 use crate::times::{Now, moment};
 use crate::words::{between, capitalized, text};
@@ -31,7 +33,11 @@ pub(crate) fn cells(event: &Event, now: Now<'_>) -> Markup {
     html! {
         td.nw data-l="Began" { (moment(event.from, now)) }
         td.nw data-l="Lasted" {
-            (between(event.from, event.to.unwrap_or(now.at))) @if event.to.is_none() { " so far" }
+            @match (&event.outage, event.to) {
+                (Some(outage), _) => (lasted(outage, now)),
+                (None, Some(to)) => (between(event.from, to)),
+                (None, None) => { (between(event.from, now)) " so far" }
+            }
         }
         td.nw data-l="Alert" { (after(event.fired_at)) }
         td.nw data-l="Acknowledged" { (after(event.acknowledged_at)) }
@@ -42,6 +48,9 @@ pub(crate) fn cells(event: &Event, now: Now<'_>) -> Markup {
 pub(crate) fn failures(around: &Surroundings, now: Now<'_>) -> Markup {
     let state = |event: &Event| match event.to {
         _ if event.kind == EventKind::GameDay => Mark::Made,
+        _ if event.outage.as_ref().is_some_and(|o| o.state == OutageState::Unknown) => {
+            Mark::Unknown
+        }
         Some(_) => Mark::Past,
         None if event.kind == EventKind::Warning => Mark::Soon,
         None => Mark::Down,

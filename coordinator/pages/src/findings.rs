@@ -1,17 +1,20 @@
 //! Sorts the problems on the overview page into those that need a person at once, and those that
-//! can wait.
+//! do not page. The firing alerts of one incident are one problem.
 
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 use jiff::Timestamp;
 use probity_api::{
-    Alert, AlertState, Annotation, Episode, GameDay, List, Maintenance, Object, Probe, Slo, Verdict,
+    Alert, AlertState, Annotation, GameDay, Incident, List, Maintenance, Object, Outage,
+    OutageState, Probe, Slo, Verdict,
 };
 use probity_core::alerting::AlertSource;
 use probity_proto::severity::is_urgent;
 
-use crate::attention::{Handling, annotation, outage, source, subject};
+use crate::attention::{Handling, outage, source, subject, summary};
 use crate::healthy::Group;
+use crate::outages::{aftermath, age, began};
 use crate::search::Search;
 use crate::surroundings::Event;
 use crate::times::Now;
@@ -51,7 +54,7 @@ pub struct Overview {
     /// The SLOs.
     pub slos: List<Slo>,
     /// The newest incidents.
-    pub episodes: List<Episode>,
+    pub incidents: List<Incident>,
     /// The newest game days.
     pub game_days: List<GameDay>,
     /// The newest notes about changes to services, such as "checkout v2 was deployed".
@@ -68,93 +71,190 @@ impl Overview {
     }
 }
 
+/// What the newest runs say about a firing alert, from most to least pressing.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Condition {
+    Failing,
+    /// The alert is not about failed runs, but about a certificate or a prober, for example.
+    Other,
+    Unknown,
+    Recovered,
+}
+
 /// A firing alert, together with the SLO and the probe that the alert is about. The field `probe`
-/// is set only if that probe is down, unknown or partly unreachable.
+/// is set only if that probe is among the troubled probes of the overview.
 pub(crate) struct Firing<'a> {
     pub(crate) alert: &'a Object<Alert>,
     pub(crate) slo: Option<&'a Object<Slo>>,
     pub(crate) probe: Option<&'a Object<Probe>>,
+    probe_name: Option<&'a str>,
+    /// The outage of the alert's incident, or else of the alert.
+    outage: Option<&'a Outage>,
+    /// When the problem of the incident began, or else when the alert fired.
+    since: Option<Timestamp>,
+    /// The other firing alerts of the incident.
+    pub(crate) others: Vec<Firing<'a>>,
 }
 
 impl<'a> Firing<'a> {
     fn of(alert: &'a Object<Alert>, view: &'a Overview) -> Firing<'a> {
         let namespace = &alert.metadata.namespace;
+        let (mut slo, mut probe_name) = (None, None);
         let (source, _) = source(&alert.metadata);
-        let slo = match source {
-            AlertSource::Slo(name) => {
-                let mut slos = view.slos.items.iter().map(|slo| (&slo.metadata, slo));
-                slos.find(|(m, _)| m.name == name && m.namespace == *namespace).map(|(_, slo)| slo)
-            }
-            _ => None,
-        };
-        let probe = match source {
-            AlertSource::Probe { probe, .. } | AlertSource::Targets(probe) => probe,
-            AlertSource::Slo(_)
-            | AlertSource::Prober(_)
-            | AlertSource::Fleet
-            | AlertSource::Member(_) => slo.map_or("", |s| &s.status.probe),
-        };
-        let mut troubled = view.troubled.iter();
-        let is_it =
-            |p: &&Object<Probe>| p.metadata.namespace == *namespace && p.metadata.name == probe;
-        Firing { alert, slo, probe: troubled.find(is_it) }
+        if let AlertSource::Probe { probe, .. } | AlertSource::Targets(probe) = source {
+            probe_name = Some(probe);
+        }
+        if let AlertSource::Slo(name) = source {
+            let mut slos = view.slos.items.iter();
+            slo = slos.find(|s| s.metadata.name == name && s.metadata.namespace == *namespace);
+            probe_name = slo.map(|slo| slo.status.probe.as_str());
+        }
+        let probe = view.troubled.iter().find(|Object { metadata, .. }| {
+            metadata.namespace == *namespace && Some(metadata.name.as_str()) == probe_name
+        });
+        let mut incidents = view.incidents.items.iter().map(|incident| &incident.status);
+        let incident = incidents.find(|incident| Some(incident.number) == alert.status.incident);
+        let outage = incident.and_then(|i| i.outage.as_ref()).or(alert.status.outage.as_ref());
+        let since = incident.map(began).or(alert.status.since);
+        Firing { alert, slo, probe, probe_name, outage, since, others: Vec::new() }
     }
 
-    pub(crate) fn is_urgent(&self) -> bool {
+    /// This alert, and the others of its incident.
+    pub(crate) fn all(&self) -> impl Iterator<Item = &Firing<'a>> {
+        [self].into_iter().chain(&self.others)
+    }
+
+    fn is_urgent(&self) -> bool {
         is_urgent(&self.alert.status.severity)
     }
 
+    pub(crate) fn is_blindness(&self) -> bool {
+        source(&self.alert.metadata).0 == AlertSource::Fleet
+    }
+
     pub(crate) fn is_about(&self, probe: &Object<Probe>) -> bool {
-        self.probe.is_some_and(|found| std::ptr::eq(found, probe))
+        self.all().any(|firing| firing.probe.is_some_and(|found| std::ptr::eq(found, probe)))
     }
 
     pub(crate) fn subject(&self) -> String {
-        match (self.probe, self.slo) {
-            (Some(probe), _) => text(&probe.metadata.name),
-            (None, Some(slo)) => text(&slo.status.probe),
-            (None, None) => subject(source(&self.alert.metadata).0),
+        self.probe_name.map_or_else(|| subject(source(&self.alert.metadata).0), text)
+    }
+
+    /// The names of the incident's other probes that fail now.
+    pub(crate) fn also_failing(&self) -> Vec<&'a str> {
+        let failing = self.others.iter().filter(|other| other.condition() == Condition::Failing);
+        let names: BTreeSet<&str> = failing.filter_map(|other| other.probe_name).collect();
+        names.into_iter().filter(|name| Some(*name) != self.probe_name).collect()
+    }
+
+    pub(crate) fn handling(&self) -> Handling<'a> {
+        let others = self.others.iter().flat_map(|other| &other.alert.status.receivers);
+        Handling::of(&self.alert.status).with(others)
+    }
+
+    pub(crate) fn condition(&self) -> Condition {
+        let status = &self.alert.status;
+        match status.outage.as_ref().map(|outage| &outage.state) {
+            Some(OutageState::Failing) => Condition::Failing,
+            Some(OutageState::Unknown | OutageState::Other(_)) => Condition::Unknown,
+            Some(OutageState::Recovered | OutageState::Ended) => Condition::Recovered,
+            // An older coordinator sends neither an outage nor an explanation.
+            None if status.explanation.is_none() && self.is_down() => Condition::Failing,
+            None => Condition::Other,
         }
     }
 
-    /// Whether the alert's probe is down now. The alert alone does not show this, because the alert
-    /// of an SLO still fires for minutes after an outage.
+    /// Whether the alert's probe is down now. Runs can also fail too rarely for that, or be slow.
     pub(crate) fn is_down(&self) -> bool {
         self.probe.is_some_and(|probe| probe.status.verdict == Verdict::Down)
     }
 
-    /// What is wrong, as a sentence.
-    pub(crate) fn sentence(&self, now: Now<'_>) -> String {
-        match (self.probe, annotation(&self.alert.status, "summary")) {
-            (Some(probe), _) if self.is_down() => outage(probe, now),
-            (_, Some(summary)) => format!("{}.", capitalized(&text(summary))),
-            (_, None) => format!("Alert {} fires.", text(&self.alert.metadata.name)),
+    /// For how long the problem has lasted.
+    pub(crate) fn age(&self, now: Now<'_>) -> String {
+        age(self.outage, self.since, now).unwrap_or_default()
+    }
+
+    /// The state of things in a few words, for the title of the page.
+    pub(crate) fn title(&self) -> String {
+        let subject = self.subject();
+        match self.condition() {
+            Condition::Failing => format!("{subject} is failing"),
+            Condition::Other => format!("alert about {subject}"),
+            Condition::Unknown => format!("{subject} unknown"),
+            Condition::Recovered => format!("{subject} has recovered"),
         }
     }
 
+    /// The state of things, as a sentence.
+    pub(crate) fn sentence(&self, now: Now<'_>) -> String {
+        if let Some(probe) = self.probe.filter(|_| self.is_down())
+            && self.condition() == Condition::Failing
+        {
+            return outage(probe, now);
+        }
+        let subject = capitalized(&self.subject());
+        let after = self.outage.and_then(|outage| aftermath(&subject, outage, now));
+        after.unwrap_or_else(|| match summary(&self.alert.status) {
+            Some(summary) => format!("{}.", capitalized(&text(summary))),
+            None => format!("Alert {} fires.", text(&self.alert.metadata.name)),
+        })
+    }
+
+    /// Sorts the most pressing alert first: unhandled before handled, then failing before the rest.
+    fn urgency(&self) -> impl Ord + use<> {
+        (!self.is_urgent(), Reverse(Handling::of(&self.alert.status).tone()), self.condition())
+    }
+
+    /// Whether this alert began its incident. Later alerts may only be consequences.
+    fn is_lead(&self) -> bool {
+        let Alert { episode, incident, .. } = &self.alert.status;
+        let number = episode.as_deref().and_then(|id| id.rsplit_once('#')?.1.parse().ok());
+        number == *incident
+    }
+
     fn matches(&self, words: &str) -> bool {
+        if words.is_empty() || self.probe.is_some() {
+            return true;
+        }
         let Object { metadata, status, .. } = self.alert;
         let labels = status.labels.iter().flatten().map(|(name, value)| format!("{name}={value}"));
         let texts = labels.chain([format!("{}/{}", metadata.namespace, metadata.name)]);
         let texts = texts.collect::<Vec<_>>().join("\n").to_lowercase();
-        self.probe.is_some() || words.to_lowercase().split(' ').all(|word| texts.contains(word))
+        words.to_lowercase().split(' ').all(|word| texts.contains(word))
     }
+}
+
+/// Keeps the most pressing alert of each incident, and moves the others into it. The result is
+/// sorted by urgency. An older coordinator has no incidents, so its alerts are grouped by probe.
+fn by_incident(mut all: Vec<Firing<'_>>) -> Vec<Firing<'_>> {
+    all.sort_by_key(|firing| (firing.urgency(), !firing.is_lead(), firing.alert.status.since));
+    let (mut places, mut firsts) = (BTreeMap::new(), Vec::<Firing<'_>>::new());
+    for firing in all {
+        let Object { metadata, status, .. } = firing.alert;
+        let key = status.incident.ok_or_else(|| (&metadata.namespace, firing.subject()));
+        let place = *places.entry(key).or_insert(firsts.len());
+        match firsts.get_mut(place) {
+            Some(first) => first.others.push(firing),
+            None => firsts.push(firing),
+        }
+    }
+    firsts.sort_by_key(|firing| (firing.urgency(), !firing.is_down(), firing.alert.status.since));
+    firsts
 }
 
 /// The problems that the overview shows, sorted by urgency.
 pub(crate) struct Findings<'a> {
-    /// The alerts that a person must handle immediately.
-    ///
-    /// Unhandled alerts come first. Ties are broken by putting alerts about a down probe first, and
-    /// then by age, oldest first. If a probe has several alerts, only its first alert in this order
-    /// is kept.
+    /// The incidents in which an urgent alert fires.
     pub(crate) urgent: Vec<Firing<'a>>,
-    /// The firing alerts that are not urgent.
+    /// The other incidents in which an alert fires.
     pub(crate) tickets: Vec<Firing<'a>>,
-    /// The number of urgent alerts that do not match the search.
+    /// The number of urgent alerts that do not match the search, and still need a person.
     pub(crate) elsewhere: usize,
     /// The probes that have a problem but no urgent alert. Each of these probes is down, unknown or
     /// partly unreachable.
     pub(crate) probes: Vec<&'a Object<Probe>>,
+    /// The number of further such probes, which the overview has not read.
+    pub(crate) probes_more: usize,
 }
 
 impl<'a> Findings<'a> {
@@ -164,38 +264,25 @@ impl<'a> Findings<'a> {
         let all = firing.map(|alert| Firing::of(alert, view));
         let (found, others): (Vec<_>, Vec<_>) =
             all.partition(|firing| firing.matches(&view.search.words));
-        let (mut urgent, tickets): (Vec<_>, Vec<_>) =
-            found.into_iter().partition(Firing::is_urgent);
-        urgent.sort_by_key(|firing| {
-            let alert = &firing.alert.status;
-            (std::cmp::Reverse(Handling::of(alert).tone()), !firing.is_down(), alert.since)
-        });
-        let mut seen = BTreeSet::new();
-        urgent.retain(|firing| {
-            seen.insert((firing.alert.metadata.namespace.clone(), firing.subject()))
-        });
-        let is_paged = |probe: &Object<Probe>| urgent.iter().any(|firing| firing.is_about(probe));
-        let probes = view.troubled.iter().filter(|probe| !is_paged(probe)).collect();
-        let elsewhere = others.iter().filter(|firing| firing.is_urgent()).count();
-        Findings { urgent, tickets, elsewhere, probes }
-    }
-
-    /// Returns the urgent alerts to mention below the headline of the overview page.
-    ///
-    /// If only the first urgent alert has a probe that is down, the headline describes that outage.
-    /// The function then returns the remaining urgent alerts. In all other cases it returns an
-    /// empty list.
-    pub(crate) fn beside_the_outage(&self) -> &[Firing<'a>] {
-        match &self.urgent[..] {
-            [first, rest @ ..] if first.is_down() && !rest.iter().any(Firing::is_down) => rest,
-            _ => &[],
-        }
+        let (urgent, tickets): (Vec<_>, Vec<_>) =
+            by_incident(found).into_iter().partition(Firing::is_urgent);
+        let is_troubled = |f: &&Firing<'_>| f.condition() != Condition::Recovered;
+        let paged = || urgent.iter().flat_map(Firing::all).filter(is_troubled);
+        let is_paged =
+            |probe| paged().any(|firing| firing.probe.is_some_and(|p| std::ptr::eq(p, probe)));
+        let probes = view.troubled.iter().filter(|probe| !is_paged(*probe)).collect();
+        let unread = paged().filter(|f| f.probe.is_none() && f.condition() != Condition::Other);
+        let unread: BTreeSet<_> =
+            unread.map(|firing| (&firing.alert.metadata.namespace, firing.probe_name)).collect();
+        let probes_more = view.troubled_more.saturating_sub(unread.len());
+        let elsewhere = others.iter().filter(is_troubled).filter(|f| f.is_urgent()).count();
+        Findings { urgent, tickets, elsewhere, probes, probes_more }
     }
 
     /// Returns the tickets that need their own entry on the page. A ticket is a firing alert that
     /// is not urgent. A ticket is skipped if the page already lists its probe as having a problem.
     pub(crate) fn other_tickets(&self) -> impl Iterator<Item = &Firing<'a>> {
-        let is_shown = |firing: &&Firing<'_>| firing.probe.is_some();
+        let is_shown = |firing: &&Firing<'_>| self.probes.iter().any(|p| firing.is_about(p));
         self.tickets.iter().filter(move |firing| !is_shown(firing))
     }
 }

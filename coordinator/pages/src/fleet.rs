@@ -9,6 +9,7 @@ use probity_api::{List, Member, MemberRole, Object, Prober};
 
 use crate::lists::table::{Columns, contains_words, filter};
 use crate::marks::{Mark, mark};
+use crate::own_health::blindness;
 use crate::shell::{Head, Section, Site, Tone, document};
 use crate::times::{Now, ago};
 use crate::words::{between, count, names, optional, text, thousands};
@@ -92,13 +93,13 @@ pub fn fleet(site: &Site, fleet: &Fleet) -> String {
         }
         (MEMBERS.section("Members of the cluster", &members, member_row))
         @if fleet.members.items.iter().all(|member| member.status.lag_entries.is_none()) {
-            p.note { "Only the page of the leader shows the health and the lag of the members." }
+            p.note { "Only the page of the leader shows the lag of the members." }
         }
     };
-    document(site, &head(fleet), &main)
+    document(site, &head(site, fleet), &main)
 }
 
-fn head(fleet: &Fleet) -> Head {
+fn head(site: &Site, fleet: &Fleet) -> Head {
     let probers = &fleet.probers.items;
     let troubled: Vec<_> = probers.iter().filter(|prober| !is_healthy(&prober.status)).collect();
     let who = names(troubled.iter().map(|prober| prober.metadata.name.as_str()));
@@ -114,10 +115,15 @@ fn head(fleet: &Fleet) -> Head {
         (None, [_]) => (Tone::Finding, format!("Prober {who} is silent.")),
         (None, _) => (Tone::Finding, format!("Probers {who} are not healthy.")),
     };
+    let (tone, sentence, second) = match blindness(&site.status) {
+        Some(blind) => (Tone::Finding, blind, Some(sentence)),
+        None => (tone, sentence, None),
+    };
     let mut head = Head::new(Section::Fleet, tone, "fleet", sentence);
     let injecting = probers.iter().filter(|prober| faults(&prober.status).next().is_some());
     let leader = fleet.members.items.iter().find(|member| member.status.role == MemberRole::Leader);
     head.more = html! {
+        @if let Some(second) = second { (second) " " }
         (injecting.count()) " of " (all) " may inject faults. "
         @match leader {
             Some(leader) => { "Coordinator " (text(&leader.metadata.name)) " leads." }

@@ -23,7 +23,9 @@ mod incident;
 mod lists;
 mod login;
 mod marks;
+mod outages;
 mod overview;
+mod own_health;
 mod probe;
 pub mod public;
 mod recent;
@@ -37,6 +39,7 @@ mod tests;
 mod times;
 mod trends;
 mod troubled;
+mod urgent;
 mod words;
 
 pub use controls::{Namespaces, Permissions};

@@ -3,15 +3,17 @@
 use maud::{Markup, html};
 use probity_api::{Metadata, Problem, Status, Verdict};
 
-use crate::attention::{Handling, outage, pause};
-use crate::findings::{Findings, Firing, Overview};
+use crate::attention::{is_job, outage, pause};
+use crate::findings::{Condition, Findings, Firing, Overview};
 use crate::healthy::{TRENDS_MAX, healthy};
 use crate::marks::with_commands;
+use crate::own_health::{BLIND, blindness, silent_coordinators};
 use crate::recent::{last_hours, what_changed};
 use crate::shell::{Head, Section, Site, Tone, document};
 use crate::times::{Now, moment};
 use crate::trends::{FEW_PROBES, coverage};
-use crate::troubled::{actions, needs_you, not_paging};
+use crate::troubled::not_paging;
+use crate::urgent::{actions, needs_you};
 use crate::words::{capitalized, count, names, names_of, text, thousands};
 
 /// Builds the overview, which is the home page of the dashboard.
@@ -42,30 +44,107 @@ pub fn overview(site: &Site, view: &Overview) -> String {
 
 pub(crate) fn head(site: &Site, view: &Overview, found: &Findings<'_>) -> Head {
     let now = site.now();
-    let (tone, title, sentence) = match &found.urgent[..] {
-        [] => calm(now, view, found),
-        [first, rest @ ..] => {
-            let (title, sentence) = if rest.len() == found.beside_the_outage().len() {
-                (format!("{} is failing", first.subject()), first.sentence(now))
-            } else {
-                let title = format!("{} are failing", subjects(&found.urgent));
-                (title.clone(), format!("{}.", capitalized(&title)))
-            };
-            (Handling::of(&first.alert.status).tone(), title, sentence)
+    let (mut blind, mut silent) = (blindness(&site.status), silent_coordinators(&site.status));
+    // Only an outage that the remaining probers see comes before blindness.
+    let is_seen = |f: &Firing<'_>| f.is_down() && f.probe.is_some_and(|p| !is_job(&p.status));
+    let blind_first = blind.take_if(|_| !found.urgent.iter().any(is_seen));
+    let (named, rest) = match blind_first {
+        Some(_) => found.urgent.iter().partition(|firing| firing.is_blindness()),
+        None => split(found),
+    };
+    let (tone, title, sentence) = match (blind_first, &named[..]) {
+        (Some(sentence), _) => {
+            let tones = found.urgent.iter().map(|firing| firing.handling().tone());
+            (tones.fold(Tone::Finding, Tone::max), BLIND.to_owned(), sentence)
+        }
+        (None, []) => match silent.take_if(|_| view.down == 0) {
+            Some(sentence) => (Tone::Finding, "a coordinator is silent".to_owned(), sentence),
+            None => calm(now, view, found),
+        },
+        (None, [one]) => (one.handling().tone(), one.title(), one.sentence(now)),
+        (None, [first, ..]) => {
+            let title = format!("{} are failing", subjects(&named));
+            (first.handling().tone(), title.clone(), format!("{}.", capitalized(&title)))
         }
     };
     let mut head = Head::new(Section::Overview, tone, &title, sentence);
     head.search = view.search.clone();
-    head.more = more(now, view, found);
-    if let Some(first) = found.urgent.first() {
+    head.more = html! {
+        (handling(now, &named))
+        @for sentence in blind.iter().chain(&silent) { (sentence) " " }
+        (besides(&rest))
+        (more(site, view, found))
+    };
+    if let Some(first) = named.first() {
         head.actions = actions(&site.may, first, found.urgent.len() > 1);
     }
     head
 }
 
-fn subjects(alerts: &[Firing<'_>]) -> String {
-    let subjects: Vec<String> = alerts.iter().map(Firing::subject).collect();
+type Incidents<'a> = Vec<&'a Firing<'a>>;
+
+/// Splits the urgent incidents into those that the headline names, and the rest. The headline names
+/// the most pressing one. If that is failing, it names all that are failing. An incident that has
+/// recovered gives way to a probe that is down.
+fn split<'a>(found: &'a Findings<'_>) -> (Incidents<'a>, Incidents<'a>) {
+    let is_any_down = found.probes.iter().any(|probe| probe.status.verdict == Verdict::Down);
+    let Some(first) = found.urgent.first() else { return Default::default() };
+    found.urgent.iter().partition(|firing| match first.condition() {
+        Condition::Failing => firing.condition() == Condition::Failing,
+        Condition::Recovered if is_any_down => false,
+        Condition::Other | Condition::Unknown | Condition::Recovered => {
+            std::ptr::eq(*firing, first)
+        }
+    })
+}
+
+fn subjects(incidents: &[&Firing<'_>]) -> String {
+    let subjects: Vec<String> = incidents.iter().map(|firing| firing.subject()).collect();
     names(subjects.iter().map(String::as_str))
+}
+
+/// Says who takes care of the incidents in the headline.
+fn handling(now: Now<'_>, named: &[&Firing<'_>]) -> Markup {
+    let taken = named.iter().filter(|firing| firing.alert.status.acknowledged.is_some()).count();
+    html! {
+        @match named {
+            [] => {}
+            [one] => {
+                @if one.condition() == Condition::Recovered {
+                    "Its alert fires until the bad runs have left the alert’s window. "
+                } @else {
+                    (one.handling().sentence(now)) " "
+                }
+                @match &one.also_failing()[..] {
+                    [] => {}
+                    also => { "Failing in the same incident: " (names(also.iter().copied())) ". " }
+                }
+            }
+            all => {
+                (thousands(taken as u64)) " of these " (count(all.len() as u64, "incident"))
+                @if taken == 1 { " is" } @else { " are" } " acknowledged. "
+            }
+        }
+    }
+}
+
+/// Names the urgent incidents that are not in the headline. Blindness has a sentence of its own.
+fn besides(rest: &[&Firing<'_>]) -> Markup {
+    let (recovered, open): (Vec<&Firing<'_>>, Vec<_>) = rest
+        .iter()
+        .filter(|firing| !firing.is_blindness())
+        .partition(|firing| firing.condition() == Condition::Recovered);
+    html! {
+        @match &open[..] {
+            [] => {}
+            [one] => { "An alert also fires for " (one.subject()) ". " }
+            several => { "Alerts also fire for " (subjects(several)) ". " }
+        }
+        @if !recovered.is_empty() {
+            (capitalized(&subjects(&recovered)))
+            @if recovered.len() == 1 { " has" } @else { " have" } " recovered. "
+        }
+    }
 }
 
 /// The tone, title and headline of the overview while there are no urgent alerts.
@@ -102,7 +181,7 @@ fn calm(now: Now<'_>, view: &Overview, found: &Findings<'_>) -> (Tone, String, S
         (_, _, [_, ..]) => {
             // The list has the down probes first, and shows none here. So the probes that did not
             // fit into it are counted as unknown, too.
-            let count = unknown.len() + view.troubled_more;
+            let count = unknown.len() + found.probes_more;
             let who = names_of(&unknown, count);
             let verb = if count == 1 { "is" } else { "are" };
             let title = format!("{who} unknown");
@@ -127,34 +206,30 @@ fn all_up(view: &Overview, words: &str) -> String {
     }
 }
 
-/// The sentences below the headline of the overview.
-fn more(now: Now<'_>, view: &Overview, found: &Findings<'_>) -> Markup {
-    let healthy = view.up();
-    let others = found.probes.len() + view.troubled_more + found.other_tickets().count();
+/// The last sentences below the headline: what else is wrong, and how much is fine.
+fn more(site: &Site, view: &Overview, found: &Findings<'_>) -> Markup {
+    let (now, healthy) = (site.now(), view.up());
+    let others = found.probes.len() + found.probes_more + found.other_tickets().count();
     let total = count(view.total as u64, "probe");
     html! {
-        @match found.urgent.first() {
-            Some(first) => {
-                (Handling::of(&first.alert.status).sentence(now)) " "
-                @match found.beside_the_outage() {
-                    [] => {}
-                    [one] => { "An alert also fires for " (one.subject()) ". " }
-                    several => { "Alerts also fire for " (subjects(several)) ". " }
-                }
-                @if others > 0 {
-                    (count(others as u64, "other problem")) " can wait. "
-                }
+        @if site.status.checks.blind > 0 {
+            @if let Some(at) = site.status.checks.blind_since {
+                "Checks have been blind since " (moment(at, now)) ". "
             }
-            None if view.down > 0 => "Nobody was paged. ",
-            None => {
-                @if let Some(newest) = view.episodes.items.first() {
-                    "The newest alert fired at " (moment(newest.status.fired_at, now)) ". "
-                }
+        } @else if found.urgent.iter().any(|firing| firing.condition() != Condition::Recovered) {
+            @if others > 0 {
+                (count(others as u64, "other problem"))
+                @if others == 1 { " is" } @else { " are" } " not paging. "
             }
+        } @else if view.down > 0 {
+            "Nobody was paged. "
+        } @else if found.urgent.is_empty() && let Some(newest) = view.incidents.items.first() {
+            "The newest incident opened at " (moment(newest.status.opened_at, now)) ". "
         }
         @if healthy < view.total {
             (thousands(healthy as u64)) " of " (total)
-            @if healthy == 1 { " is up. " } @else { " are up. " }
+            @if healthy == 1 { " is " } @else { " are " }
+            @if site.status.checks.blind > 0 { "known to be " } "up. "
         }
         @if found.elsewhere > 0 {
             a href="/" { (count(found.elsewhere as u64, "urgent alert")) } " outside this search."

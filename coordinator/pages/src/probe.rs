@@ -1,5 +1,6 @@
 //! The page of a probe: what is wrong with it, and since when?
 
+pub(crate) mod job;
 mod past;
 
 use maud::{Markup, html};
@@ -7,9 +8,10 @@ use probity_api::{Alert, Check, History, List, Object, Outcome, Probe, Slo, Verd
 use probity_core::alerting::AlertSource;
 use probity_proto::text::printable_lines;
 
-use crate::attention::{Handling, outage, pause, place, source};
+use crate::attention::{Handling, is_job, outage, pause, place, source};
 use crate::failures::failures;
 use crate::marks::{Mark, mark, ticks};
+use crate::outages::age;
 use crate::runs::{failure, newest_bad, newest_bad_runs, reach};
 use crate::shell::{Head, Section, Site, Tone, document, incident_path, slo_path};
 use crate::slo::outlook;
@@ -86,8 +88,10 @@ pub fn probe(site: &Site, view: &ProbePage) -> String {
                 section { h2 { "Definition" } pre { code { (printable_lines(&view.definition)) } } }
             }
             div {
-                (probers(probe.checks(), now))
-                (of_history(view, "zones", || past::zone_counts(&view.chosen)))
+                @if is_job(probe) { section { (job::reports(probe, now)) } } @else {
+                    (probers(probe.checks(), now))
+                    (of_history(view, "zones", || past::zone_counts(&view.chosen)))
+                }
                 (budgets(view, now))
             }
         }
@@ -124,6 +128,8 @@ fn head(view: &ProbePage, now: Now<'_>) -> Head {
         (Verdict::Down, _) => (tone.max(Tone::Finding), "down", outage(&view.probe, now)),
         _ => (tone.max(Tone::Finding), "unknown", format!("The state of {name} is not known.")),
     };
+    let is_waiting = probe.verdict == Verdict::Up || probe.last_reason.is_none();
+    let sentence = job::last_report(&name, probe, now).filter(|_| is_waiting).unwrap_or(sentence);
     let title = format!("{name} is {state}");
     let mut head = Head::new(Section::Probes, tone, &title, capitalized(&sentence));
     head.more = html! {
@@ -132,16 +138,13 @@ fn head(view: &ProbePage, now: Now<'_>) -> Head {
             (step) " " (what) ". "
         }
         @if let Some(alert) = alert.filter(|alert| alert.tone() > Tone::Fine) {
-            (alert.sentence(now)) " "
+            @if alert.has_recovered() { "An alert about its last failure still fires. " }
+            @else { (alert.sentence(now)) " " }
         }
         @if let Some(why) = &probe.nobody { "No prober runs it: " (text(why)) ". " }
-        @if !probe.target.contains("://") { (text(&probe.kind)) " " }
-        (text(&probe.target)) ", every "
-        (duration(view.around.timing.interval_seconds))
-        // A prober counts once for each target that it checks.
-        @if probe.check_count > 1 {
-            ", for " (count(probe.check_count as u64, "target")) "."
-        } @else {
+        @if is_job(probe) { (job::schedule(probe)) } @else {
+            @if !probe.target.contains("://") { (text(&probe.kind)) " " }
+            (text(&probe.target)) ", every " (duration(view.around.timing.interval_seconds))
             " from " (count(probe.prober_count as u64, "prober")) "."
         }
     };
@@ -173,7 +176,7 @@ fn targets(probe: &Probe, now: Now<'_>) -> Markup {
                     @for check in checks.iter().take(SHOWN) {
                         tr {
                             td { (mark(check_mark(check))) (text(&check.target)) }
-                            td.nw { @if let Some(since) = check.since { (between(since, now)) } }
+                            td.nw { (optional(&age(check.outage.as_ref(), check.since, now))) }
                             td {
                                 @if let Some((_, run)) = newest_bad(std::slice::from_ref(check)) {
                                     (reach(&probe.kind, run))

@@ -2,14 +2,14 @@
 
 use jiff::Timestamp;
 use maud::{Markup, html};
-use probity_api::{Annotation, Object, Verdict};
-use probity_core::alerting::AlertSource;
+use probity_api::{Annotation, Incident, Object, Verdict};
 use probity_proto::severity::is_urgent;
 
-use crate::attention::subject;
+use crate::attention::incident_subject;
 use crate::findings::Overview;
 use crate::gameday;
 use crate::marks::{Bar, HORIZON_S, horizon};
+use crate::outages::{began, is_over};
 use crate::shell::game_day_path;
 use crate::times::{Now, ago};
 use crate::words::{optional, text};
@@ -36,51 +36,41 @@ pub(crate) fn last_hours(now: Now<'_>, view: &Overview) -> Markup {
     bars.retain(|bar| is_within(bar.to));
     // The newest at the top, so that each name has room before its bar.
     bars.sort_by_key(|bar| std::cmp::Reverse(bar.from));
+    let is_cut = bars.len() > ROWS;
     bars.truncate(ROWS);
     let changes = view.changes.items.iter().map(|change| change.status.at);
     let changes: Vec<Timestamp> = changes.filter(|at| is_within(*at) && *at <= now.at).collect();
-    horizon(now, view.watched_since.unwrap_or(now.at), &bars, &changes)
+    html! {
+        (horizon(now, view.watched_since.unwrap_or(now.at), &bars, &changes))
+        @if is_cut { p.note { "The timeline shows the newest " (ROWS) " events." } }
+    }
 }
 
-/// Returns the timeline bars that show outages. Each incident gets a bar. Each probe that is down
-/// also gets a bar, even if no alert fired.
-///
-/// If bars have the same namespace and name, and overlap in time, only one is kept. The bar for a
-/// down probe wins. Next comes the oldest urgent incident, and then the oldest incident that is not
-/// urgent.
+/// Returns the timeline bars that show outages: one for each incident, and one for each probe that
+/// is down without an open incident.
 fn outages(now: Now<'_>, view: &Overview) -> Vec<Bar> {
-    let down = view.troubled.iter().filter(|probe| probe.status.verdict == Verdict::Down);
-    let down = down.map(|Object { metadata, status, .. }| {
-        let bar = Bar {
-            from: status.since.unwrap_or_default(),
-            to: now.at,
-            class: "down",
-            name: text(&metadata.name),
-        };
-        (&metadata.namespace, bar)
+    let incidents = || view.incidents.items.iter().map(|incident| &incident.status);
+    let down = view.troubled.iter().filter(|Object { metadata, status, .. }| {
+        let name = format!("{}/{}", metadata.namespace, metadata.name);
+        let is_failing = |i: &&Incident| i.outage.as_ref().is_some_and(|outage| !is_over(outage));
+        status.verdict == Verdict::Down
+            && !incidents().filter(is_failing).any(|incident| incident.probes.contains(&name))
     });
-    let alerts = view.episodes.items.iter().rev().map(|Object { metadata, status, .. }| {
-        let mut slos =
-            view.slos.items.iter().filter(|s| s.metadata.namespace == metadata.namespace);
-        let probe = slos.find(|slo| slo.metadata.name == status.slo).map(|s| text(&s.status.probe));
-        let bar = Bar {
-            from: status.began_at.unwrap_or(status.fired_at),
-            to: status.cooling_since.or(status.resolved_at).unwrap_or(now.at),
-            class: if is_urgent(&status.severity) { "down" } else { "path" },
-            name: probe.unwrap_or_else(|| subject(AlertSource::parse(&status.slo))),
-        };
-        (&metadata.namespace, bar)
+    let down = down.map(|Object { metadata, status, .. }| Bar {
+        from: status.outage.as_ref().map(|o| o.started_at).or(status.since).unwrap_or(now.at),
+        to: now.at,
+        class: "down",
+        name: text(&metadata.name),
     });
-    let mut all: Vec<(&String, Bar)> = down.chain(alerts).collect();
-    all.sort_by_key(|(_, bar)| bar.class != "down");
-    let mut kept: Vec<(&String, Bar)> = Vec::new();
-    for (namespace, bar) in all {
-        let mut same = kept.iter().filter(|(of, old)| *of == namespace && old.name == bar.name);
-        if !same.any(|(_, old)| old.from <= bar.to && bar.from <= old.to) {
-            kept.push((namespace, bar));
-        }
-    }
-    kept.into_iter().map(|(_, bar)| bar).collect()
+    let bar = |incident: &Incident| {
+        let (from, to) = match &incident.outage {
+            Some(outage) => (outage.started_at, outage.ended_at),
+            None => (began(incident), incident.resolved_at.unwrap_or(now.at)),
+        };
+        let class = if is_urgent(&incident.severity) { "down" } else { "path" };
+        Bar { from, to, class, name: incident_subject(incident) }
+    };
+    down.chain(incidents().map(bar)).collect()
 }
 
 /// Renders the section "What changed" of the overview page, newest entry first. The section lists

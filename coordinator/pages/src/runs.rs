@@ -12,7 +12,8 @@ use crate::words::{duration, text};
 /// The step in which a run failed, and what happened there: `("TCP", "refused")` or
 /// `("HTTP", "502")`.
 pub(crate) fn failure(kind: &str, run: &Run) -> (&'static str, String) {
-    const STEPS: [(&str, &str); 12] = [
+    const STEPS: [(&str, &str); 13] = [
+        ("job_", "Job"),
         ("dnssec_", "DNS"),
         ("dns_", "DNS"),
         ("connect_", "TCP"),
@@ -79,7 +80,11 @@ pub(crate) fn ladder(kind: &str, run: &Run) -> Markup {
             @for (step, seconds) in passed(run, failed) {
                 li { b { (step) } span { (duration(seconds)) } }
             }
-            li.x { b { (failed) } span { (what) " after " (duration(run.duration_seconds)) } }
+            li.x { b { (failed) } span {
+                (what)
+                // A job has a duration only if it reports its start.
+                @if run.duration_seconds > 0.0 { " after " (duration(run.duration_seconds)) }
+            } }
         }
     }
 }
@@ -128,7 +133,9 @@ pub(crate) fn newest_bad_runs(
                         span { (text(&voter.prober)) }
                         span.bad-t { (failure(kind, run).1) }
                         (bar(run, longest))
-                        span.num { (duration(run.duration_seconds)) }
+                        span.num {
+                            @if run.duration_seconds > 0.0 { (duration(run.duration_seconds)) }
+                        }
                     }
                     (details(run, trace_url, now))
                 }

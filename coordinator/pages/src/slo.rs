@@ -4,7 +4,7 @@ mod budget;
 mod sensitivity;
 
 use maud::{Markup, html};
-use probity_api::{Alert, AlertState, List, Metadata, Object, Rule, Slo};
+use probity_api::{Alert, AlertState, List, Metadata, Object, OutageState, Rule, Slo};
 use probity_core::alerting::AlertSource;
 
 use crate::attention::{Handling, source};
@@ -18,14 +18,24 @@ fn is_firing(rule: &Rule) -> bool {
     rule.state == AlertState::Firing
 }
 
-/// The most urgent alert of an SLO.
-fn alert<'a>(slo: &Metadata, alerts: &'a List<Alert>) -> Option<Handling<'a>> {
-    let is_of_slo = |alert: &&Object<Alert>| {
+fn alerts_of<'a>(slo: &Metadata, alerts: &'a List<Alert>) -> impl Iterator<Item = &'a Alert> {
+    let is_of_slo = move |alert: &&Object<Alert>| {
         alert.metadata.namespace == slo.namespace
             && source(&alert.metadata).0 == AlertSource::Slo(&slo.name)
     };
-    let of_slo = alerts.items.iter().filter(is_of_slo).map(|alert| Handling::of(&alert.status));
-    of_slo.max_by_key(Handling::tone)
+    alerts.items.iter().filter(is_of_slo).map(|alert| &alert.status)
+}
+
+/// The most urgent alert of an SLO.
+fn alert<'a>(slo: &Metadata, alerts: &'a List<Alert>) -> Option<Handling<'a>> {
+    alerts_of(slo, alerts).map(Handling::of).max_by_key(Handling::tone)
+}
+
+/// What the newest runs say about the firing burn-rate alerts of an SLO. All of them watch the same
+/// runs.
+pub(crate) fn outage_state<'a>(slo: &Metadata, alerts: &'a List<Alert>) -> Option<&'a OutageState> {
+    let mut firing = alerts_of(slo, alerts).filter(|alert| alert.state == AlertState::Firing);
+    firing.find_map(|alert| Some(&alert.outage.as_ref()?.state))
 }
 
 /// How much attention an SLO needs.
@@ -99,12 +109,14 @@ fn head(view: &SloPage, now: Now<'_>) -> Head {
         @if judged > 0.0 { ", and has " (percent(status.window.good as f64 / judged)) } ". "
         @if !firing.is_empty() {
             "Firing: " (names(firing)) ". "
-            @if let Some(alert) = alert(&slo.metadata, alerts) { (alert.sentence(now)) }
+            @if outage_state(&slo.metadata, alerts) == Some(&OutageState::Recovered) {
+                "The runs are good again, and the bad ones have yet to leave the windows."
+            } @else if let Some(alert) = alert(&slo.metadata, alerts) { (alert.sentence(now)) }
         }
     };
     head.actions = html! {
         p.act {
-            @if let Some(open) = around.failures().find(|event| event.to.is_none()) {
+            @if let Some(open) = around.failures().find(|event| event.is_open()) {
                 a.btn.one href=(open.path) {
                     "Open the "
                     @if open.kind == EventKind::GameDay { "game day" } @else { "incident" }

@@ -2,6 +2,7 @@
 //! explain an incident.
 
 use jiff::Timestamp;
+use probity_api::{Outage, OutageState};
 
 use crate::downtime::Timing;
 
@@ -13,8 +14,6 @@ pub struct Surroundings {
     pub events: Vec<Event>,
     /// How often the probe runs, and when its outages were.
     pub timing: Timing,
-    /// When the current series of bad runs began.
-    pub failing_since: Option<Timestamp>,
     /// Other probes in the same namespace that test the same address and are up. Empty unless this
     /// probe is down.
     pub fine_neighbours: Vec<String>,
@@ -31,6 +30,10 @@ pub struct Event {
     pub from: Timestamp,
     /// When it ended. `None` while it lasts.
     pub to: Option<Timestamp>,
+    /// The incidents that the event stands for. A game day stands for those that it caused.
+    pub incidents: Vec<u64>,
+    /// For an incident: its outage, with the number of bad runs of this probe alone.
+    pub outage: Option<Outage>,
     /// What happened, in words.
     pub name: String,
     /// The URL path of the web page about this event. Empty if the event does not have a page.
@@ -47,6 +50,13 @@ pub struct Event {
     /// The incident page shows the sender next to the `rollback` command, so that a person can
     /// decide whether to trust that command.
     pub sender: String,
+}
+
+impl Event {
+    /// Whether the event lasts, or an alert about it has not resolved yet.
+    pub(crate) fn is_open(&self) -> bool {
+        self.outage.as_ref().map_or(self.to.is_none(), |outage| outage.state != OutageState::Ended)
+    }
 }
 
 /// The kinds of events.
@@ -129,22 +139,35 @@ impl Spending {
     /// Returns each incident and game day that spent budget, with the number of bad runs that it
     /// caused. Only the current SLO window counts, such as the last 30 days.
     ///
-    /// Bad runs are only known as a total for each hour. If several events fall into one hour, they
-    /// share that total in proportion to their durations.
+    /// An incident has counted its own bad runs, so a later failure does not change its cost. Game
+    /// days, and incidents of an older release, have not. They share the other bad runs of each
+    /// hour in proportion to their durations.
     pub(crate) fn costs<'a>(
         &self,
         around: &'a Surroundings,
         now: Timestamp,
     ) -> Vec<(&'a Event, f64)> {
+        let overlap = |event: &Event, hour: i64| {
+            let end = (event.to.unwrap_or(now).as_second() + 1).min((hour + 1) * 3_600);
+            (end - event.from.as_second().max(hour * 3_600)).max(0) as f64
+        };
+        let counted = |event: &Event| event.outage.as_ref().map_or(0, |outage| outage.bad_runs);
+        let hours = self.window_at(now.as_second() as f64);
+        let mut left: Vec<(i64, f64)> = hours.map(|(hour, bad)| (*hour, *bad as f64)).collect();
         let mut costs: Vec<(&Event, f64)> = around.failures().map(|event| (event, 0.0)).collect();
-        for (hour, bad) in self.window_at(now.as_second() as f64) {
-            let overlap = |event: &Event| {
-                let end = (event.to.unwrap_or(now).as_second() + 1).min((hour + 1) * 3_600);
-                (end - event.from.as_second().max(hour * 3_600)).max(0) as f64
-            };
-            let all: f64 = costs.iter().map(|(event, _)| overlap(event)).sum();
+        for (event, cost) in costs.iter_mut().rev().filter(|(event, _)| counted(event) > 0) {
+            let mut own: Vec<_> = left.iter_mut().filter(|h| overlap(event, h.0) > 0.0).collect();
+            // A maintenance can have excused some of the runs, or they can have left the window.
+            let available: f64 = own.iter().map(|hour| hour.1).sum();
+            *cost = available.min(counted(event) as f64);
+            own.iter_mut().for_each(|hour| hour.1 *= 1.0 - *cost / available.max(1e-9));
+        }
+        for (hour, bad) in left {
+            let weight =
+                |event: &Event| if counted(event) > 0 { 0.0 } else { overlap(event, hour) };
+            let all: f64 = costs.iter().map(|(event, _)| weight(event)).sum();
             for (event, cost) in &mut costs {
-                *cost += *bad as f64 * overlap(event) / all.max(1.0);
+                *cost += bad * weight(event) / all.max(1.0);
             }
         }
         costs.retain(|(_, cost)| *cost > 0.0);
@@ -181,6 +204,25 @@ mod tests {
         let around = Surroundings { events, ..Surroundings::default() };
         let costs = spending().costs(&around, minute(600));
         assert_eq!(costs.iter().map(|(_, runs)| runs.round()).collect::<Vec<_>>(), [10.0, 30.0]);
+    }
+
+    #[test]
+    fn incident_does_not_pay_for_later_failures() {
+        let counted = |from, to, bad_runs| Event {
+            outage: Some(Outage { bad_runs, ..Outage::default() }),
+            ..event(EventKind::Incident, from, to)
+        };
+        for (events, expected) in [
+            (vec![counted(60, 90, 12)], &[12.0][..]),
+            (vec![counted(100, 101, 25), counted(60, 90, 12)], &[25.0, 12.0]),
+            (vec![event(EventKind::GameDay, 100, 101), counted(60, 90, 12)], &[28.0, 12.0]),
+            // A maintenance has excused 10 of these runs.
+            (vec![counted(60, 90, 50)], &[40.0]),
+        ] {
+            let around = Surroundings { events, ..Surroundings::default() };
+            let costs = spending().costs(&around, minute(600));
+            assert_eq!(costs.iter().map(|(_, runs)| runs.round()).collect::<Vec<_>>(), expected);
+        }
     }
 
     #[test]

@@ -4,6 +4,7 @@
 mod charts;
 mod samples;
 mod site;
+mod truth;
 
 use std::collections::BTreeSet;
 
@@ -78,12 +79,15 @@ fn overview_is_red_until_somebody_takes_care() {
 #[test]
 fn head_names_the_probe_that_is_down_before_older_alerts() {
     let (down, mut older) = (alert("probe:checkout/down", "page"), alert("search/page-1h", "page"));
+    older["status"]["incident"] = json!(3);
     older["status"]["since"] = json!("2026-12-23T02:00:00Z");
+    let both = "Checkout and search are failing. 0 of these 2 incidents are acknowledged. 4 of 5 \
+                probes are up.";
+    check(&[UP, DOWN], &[&older, &down], ["bad", "checkout and search are failing", both]);
+    older["status"]["outage"] = Value::Null;
     let outage = "Checkout has been down for 8 min in all 2 zones. Nobody has acknowledged it. An \
                   alert also fires for search. 4 of 5 probes are up.";
     check(&[UP, DOWN], &[&older, &down], ["bad", "checkout is failing", outage]);
-    let both = "Search and checkout are failing. Nobody has acknowledged it.";
-    check(&[UP], &[&older, &down], ["bad", "search and checkout are failing", both]);
 }
 
 #[test]
@@ -153,26 +157,25 @@ fn page_without_a_quorum_says_since_when() {
 #[test]
 fn incident_answers_the_questions_of_a_person_on_call() {
     let view = Incident {
-        episode: of(samples::episode()),
         probe: Some(of(probe("checkout", "down"))),
         links: vec![Link {
             name: "Runbook".to_owned(),
             url: "https://wiki.example.com/a".to_owned(),
         }],
-        ..Incident::default()
+        ..samples::page_of(&samples::whole())
     };
     let page = incident(&site(), &view);
     assert_eq!(
         head(&page),
         [
             "bad",
-            "checkout is down (status mismatch)",
+            "checkout is down",
             "Checkout has been down for 8 min in all 2 zones.",
-            "HTTP 502 since 03:04:58. Nobody has acknowledged it.",
+            "HTTP 502 since 03:04:00. Nobody has acknowledged it.",
         ]
     );
     for part in [
-        "<li>If the change is the cause, go back: <code>undo a &amp; b</code></li>",
+        "<code>undo a &amp; b</code>",
         "<dt>Changed</dt><dd>checkout v2 was deployed, 28\u{a0}s before</dd>",
         "oncall accepted it at <time title=\"2026-12-23 03:04:",
         "<li><b>TCP</b><span>14\u{a0}ms</span></li>",
@@ -185,32 +188,51 @@ fn incident_answers_the_questions_of_a_person_on_call() {
 
 #[test]
 fn incident_that_no_longer_fires_does_not_claim_an_outage() {
-    for (state, resolved_at) in [("cooling down", None), ("resolved", Some("2026-12-23T03:10:00Z"))]
-    {
-        let mut episode = samples::episode();
-        episode["status"]["state"] = json!(state);
-        episode["status"]["resolvedAt"] = json!(resolved_at);
+    for (state, outage, resolved_at, expected) in [
+        (
+            "cooling down",
+            "recovered",
+            None,
+            "Checkout recovered at 03:06, after failing for 2 min.",
+        ),
+        (
+            "resolved",
+            "ended",
+            Some("2026-12-23T03:10:00Z"),
+            "Checkout failed for 2 min, until 03:06.",
+        ),
+    ] {
+        let mut whole = samples::whole();
+        whole["status"]["state"] = json!(state);
+        whole["status"]["outage"] = samples::outage(outage, 120);
+        whole["status"]["resolvedAt"] = json!(resolved_at);
 
-        let page = incident(&site(), &Incident { episode: of(episode), ..Incident::default() });
+        // The probe is down again, which is a later incident.
+        let probe = Some(of(probe("checkout", "down")));
+        let page = incident(&site(), &Incident { probe, ..samples::page_of(&whole) });
 
-        let [_, _, sentence, more] = head(&page);
-        assert_eq!(sentence, format!("The alert about checkout is {state}."));
-        assert!(more.ends_with("It said: “checkout is down (status mismatch)”."), "{more}");
+        let [class, _, sentence, _] = head(&page);
+        assert_eq!([class, sentence], ["ok", expected]);
+        for part in ["roll back", "Newest bad runs", "of 15 bad"] {
+            assert!(!page.contains(part), "{part} is in {page}");
+        }
     }
 }
 
 #[test]
 fn incident_says_who_has_it_and_why_a_receiver_was_not_notified() {
-    let mut episode = samples::episode();
-    episode["status"]["receivers"] = json!([{"receiver": "oncall", "suppressed": true}]);
-    let held_by = vec![of(json!({"what": "silence s-1 of anna"}))];
-    let view = Incident { episode: of(episode.clone()), held_by, ..Incident::default() };
-    let page = incident(&site(), &view);
+    let mut whole = samples::whole();
+    let receivers = json!([{"receiver": "oncall", "suppressed": true}]);
+    whole["status"]["alerts"][0]["status"]["receivers"] = receivers;
+    whole["status"]["heldBy"] = json!([{"what": "silence s-1 of anna"}]);
+    let page = incident(&site(), &samples::page_of(&whole));
     assert_eq!(head(&page)[0], "taken");
     assert!(page.contains("oncall is not notified: silence s-1 of anna."), "{page}");
 
-    episode["status"]["acknowledged"] = json!({"by": "otto", "at": "2026-12-23T03:05:00Z"});
-    let page = incident(&site(), &Incident { episode: of(episode), ..Incident::default() });
+    let by = json!({"by": "otto", "at": "2026-12-23T03:05:00Z"});
+    whole["status"]["alerts"][0]["status"]["acknowledged"] = by.clone();
+    whole["status"]["acknowledged"] = by;
+    let page = incident(&site(), &samples::page_of(&whole));
     let taken = "otto acknowledged it at <time title=\"2026-12-23 03:05:00 UTC\">03:05</time>.";
     assert!(page.contains(taken) && !page.contains("ack\""), "{page}");
 }
@@ -229,9 +251,10 @@ fn pages_for(site: Site, change: impl Fn(&mut Value)) -> Vec<(&'static str, Stri
     let site = Site { status: of(changed(samples::status())), ..site };
     let troubled = changed(probe("checkout", "down"));
     let (firing, budget) = (changed(alert("shop/page", "page")), changed(slo("shop", "checkout")));
-    let (episode, day) = (changed(samples::episode()), changed(samples::game_day()));
+    let (mut whole, day) = (changed(samples::whole()), changed(samples::game_day()));
     let (change, window) = (changed(samples::annotation()), changed(samples::maintenance()));
     let text = budget["status"]["probe"].as_str().expect("a text");
+    whole["status"]["heldBy"] = json!([{"what": text}]);
     let group =
         Group { count: 1, first: vec![(text.to_owned(), text.to_owned())], ..Group::default() };
     let first = Overview {
@@ -243,7 +266,7 @@ fn pages_for(site: Site, change: impl Fn(&mut Value)) -> Vec<(&'static str, Stri
         groups: [(text.to_owned(), group)].into(),
         alerts: of(list(&firing)),
         slos: of(list(&budget)),
-        episodes: of(list(&episode)),
+        incidents: of(list(&whole)),
         game_days: of(list(&day)),
         changes: of(list(&change)),
         maintenances: of(list(&window)),
@@ -262,8 +285,8 @@ fn pages_for(site: Site, change: impl Fn(&mut Value)) -> Vec<(&'static str, Stri
     };
     let objective = SloPage { slo: of(budget.clone()), ..samples::slo_page(text) };
     let case = Incident {
-        episode: of(episode.clone()),
-        held_by: vec![of(json!({"what": text}))],
+        whole: of(whole.clone()),
+        episode: of(whole["status"]["alerts"][0].clone()),
         probe: Some(of(troubled)),
         links: vec![Link { name: text.to_owned(), url: text.to_owned() }],
         ..samples::incident(text)
@@ -274,7 +297,7 @@ fn pages_for(site: Site, change: impl Fn(&mut Value)) -> Vec<(&'static str, Stri
         ("slo", super::slo(&site, &objective)),
         ("slos", slos(&site, &of(list(&budget)), &of(list(&firing)), "")),
         ("incident", incident(&site, &case)),
-        ("incidents", incidents(&site, &of(list(&episode)), &of(list(&firing)), "")),
+        ("incidents", incidents(&site, &of(list(&whole)), "")),
         ("gameday", gameday(&site, &of(day.clone()), &of(json!({"items": [day, day]})))),
         ("gamedays", gamedays(&site, &of(list(&day)), "")),
         ("message", message(&site, text)),

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use probity_api as wire;
 use probity_core::account::AccountView;
+use probity_core::alerting::outage::{self, Outage};
 use probity_core::verdict::{self, Finding};
 use probity_core::{State, account, assign, discovery, pair_key, placement, push};
 use probity_proto::lower;
@@ -11,7 +12,7 @@ use probity_proto::v1::*;
 use prost::Message;
 
 use super::convert::{runs, seconds_u, text, time, timestamp, verdict};
-use super::maintenance;
+use super::{evidence, maintenance};
 
 /// The summary of a probe. It is built by adding the probe's checks one by one.
 pub(super) struct ProbeSum {
@@ -26,6 +27,8 @@ pub(super) struct ProbeSum {
     /// The worst verdict among the checks, and the time when that verdict began. In a tie, the
     /// check that was added first wins.
     worst: Option<(Verdict, i64)>,
+    /// The outages of the checks that are down, joined.
+    outage: Option<Outage>,
     account: AccountView,
     /// The newest run by any prober.
     newest: Option<Newest>,
@@ -64,6 +67,7 @@ impl ProbeSum {
             checks: 0,
             probers: BTreeSet::new(),
             worst: None,
+            outage: None,
             account: AccountView::default(),
             newest: None,
             nobody: None,
@@ -101,6 +105,12 @@ impl ProbeSum {
         if self.worst.is_none_or(|(worst, _)| severity(c.verdict()) > severity(worst)) {
             self.worst = Some((c.verdict(), c.verdict_since_us));
         }
+        if let Some(own) = outage_of(state, c) {
+            self.outage = Some(self.outage.map_or(own, |all| Outage {
+                bad_runs: all.bad_runs + own.bad_runs,
+                ..all.join(own)
+            }));
+        }
         account::add_check(state, &c.check, t, &mut self.account);
         for v in state.voters.prefix(&c.check).filter(|v| v.check == c.check) {
             if self.newest.as_ref().is_none_or(|n| v.last_at_us >= n.at_us) {
@@ -127,6 +137,7 @@ impl ProbeSum {
             target,
             verdict: verdict(self.worst.map_or(Verdict::Unknown, |(worst, _)| worst)),
             since: self.worst.and_then(|(_, since)| time(since)),
+            outage: self.outage.map(evidence::outage),
             runs: runs(&self.account.finish()),
             last_reason: last.map(|n| n.reason.into()),
             last_duration_seconds: last.map(|n| seconds_u(n.duration_us)).filter(|s| *s > 0.0),
@@ -216,11 +227,18 @@ pub(super) fn check(state: &State, c: &CheckRecord) -> wire::Check {
         target,
         verdict: verdict(c.verdict()),
         since: time(c.verdict_since_us),
+        outage: outage_of(state, c).map(evidence::outage),
         generation: c.generation,
         nobody: probers.is_empty().then(|| why_nobody(state, c)),
         probers: probers.into_iter().map(voter).collect(),
         findings: verdict::findings(state, &c.check).into_iter().map(finding).collect(),
     }
+}
+
+/// The outage of a check that is down. The verdict is tested first, which saves a look-up for each
+/// healthy check.
+pub(super) fn outage_of(state: &State, c: &CheckRecord) -> Option<Outage> {
+    if c.verdict() == Verdict::Down { outage::of_check(state, &c.check) } else { None }
 }
 
 /// A prober's vote and its newest outcomes, without the details of runs.

@@ -1,34 +1,36 @@
-//! Reads one episode for its web page, to which the notifications link.
+//! Reads an incident for its web page, to which the notifications link. The number of any of its
+//! episodes leads to the same page.
 
-use probity_api::{Annotation, Episode, Hold, Object};
-use probity_core::alerting::incidents::of_episode;
-use probity_core::{State, path_key};
+use probity_api::{self as wire, Episode, Object};
+use probity_core::State;
+use probity_core::alerting::outage::{self, Status};
+use probity_core::alerting::{incidents, news};
 use probity_proto::v1::EpisodeRecord;
 
+use super::alerts;
 use super::error::{ViewError, not_found};
+use super::incidents::in_full;
 use super::scope::Scope;
-use super::{alerts, incident_timeline, incidents, items};
 use crate::node::{Live, Node, ProposeError};
 
-/// Maximum number of notes in the timeline.
-const NOTES_MAX: usize = 100;
+/// Maximum number of alerts whose instructions and links the page shows.
+const RELATED_MAX: usize = 10;
 
-/// An episode, and the state of its notifications.
+/// An incident, and the alerts that its page describes.
 #[derive(Debug, Clone)]
 pub(crate) struct Incident {
-    pub(crate) episode: EpisodeRecord,
-    /// The episode as the read API shows it, with the delivery state for each receiver.
-    pub(crate) item: Object<Episode>,
-    /// Why some receivers are not notified.
-    pub(crate) held_by: Vec<Hold>,
-    /// The whole incident that the episode began in.
-    #[allow(dead_code)]
-    pub(crate) whole: Object<probity_api::Incident>,
-    /// The newest notes on the incident, at most `NOTES_MAX`, with the newest first.
-    pub(crate) notes: Vec<Object<Annotation>>,
+    pub(crate) whole: Object<wire::Incident>,
+    /// The episode whose number was asked for.
+    pub(crate) asked: EpisodeRecord,
+    /// The alert that the page is about: the first one that is still failing, or else open.
+    pub(crate) main: Object<Episode>,
+    /// The name of the probe of `main`.
+    pub(crate) probe: Option<String>,
+    /// The episode of `main`, and then the other episodes about the same probe.
+    pub(crate) related: Vec<EpisodeRecord>,
 }
 
-/// Reads the episode with this number, if `scope` may see its namespace.
+/// Reads the incident of the episode with this number, if `scope` may see its namespace.
 pub(crate) async fn incident(
     node: &Node,
     scope: &Scope,
@@ -47,13 +49,21 @@ pub(crate) async fn incident(
 }
 
 fn find(state: &State, namespace: &str, number: u64, scope: &Scope) -> Option<Incident> {
-    let of_namespace = format!("{}/", path_key([namespace]));
-    let episode = state.episodes.prefix(&of_namespace).find(|e| e.number == number)?.clone();
-    let item = alerts::episode(state, &episode);
-    let held_by = alerts::held_by(state, &episode);
-    let incident = of_episode(state, &episode).within(|namespace| scope.may_read(namespace))?;
-    let notes = incident_timeline::notes(state, &incident);
-    let notes = notes.into_iter().rev().take(NOTES_MAX).map(items::annotation).collect();
-    let whole = incidents::in_full(state, &incident);
-    Some(Incident { episode, item, held_by, whole, notes })
+    let incident = incidents::find(state, namespace, number)?.within(|of| scope.may_read(of))?;
+    let asked = incident.own().find(|episode| episode.number == number)?.clone();
+    let is_failing =
+        |e: &&EpisodeRecord| outage::of(state, e).is_some_and(|o| o.status == Status::Failing);
+    let open = incident.open().find(is_failing).or_else(|| incident.open().next());
+    let main = open.unwrap_or(incident.lead());
+    let probe = news::probe_of(state, main);
+    let others = incident.current().filter(|e| {
+        e.id != main.id && e.namespace == main.namespace && news::probe_of(state, e) == probe
+    });
+    Some(Incident {
+        whole: in_full(state, &incident),
+        asked,
+        main: alerts::episode(state, main),
+        probe: probe.map(str::to_owned),
+        related: [main].into_iter().chain(others).take(RELATED_MAX).cloned().collect(),
+    })
 }

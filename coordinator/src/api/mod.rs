@@ -51,7 +51,7 @@ pub(crate) use error::ViewError;
 #[cfg(any(test, feature = "fuzz"))]
 pub(crate) use fixed_state::FixedState;
 pub(crate) use game_days::plan_json;
-pub(crate) use incident::incident;
+pub(crate) use incident::{Incident, incident};
 pub(crate) use incremental::{TimeSlice, fold, fold_kind, walk};
 pub(crate) use item::{Item, Listed};
 pub(crate) use items::slo_status;

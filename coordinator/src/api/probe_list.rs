@@ -10,8 +10,9 @@ use probity_pages::{PROBES_PER_PAGE, ProbeList, ProbeRow, ProbeState, contains_w
 use probity_proto::v1::*;
 use probity_proto::{ResourceKind, lower};
 
-use super::checks::vote;
+use super::checks::{outage_of, vote};
 use super::convert::time;
+use super::evidence;
 use super::incremental::{fold, fold_kind};
 use super::overview::searched_text;
 use super::scope::Scope;
@@ -85,7 +86,8 @@ fn row(state: &State, found: Found) -> ProbeRow {
     let prefix = pair_prefix(&check.check);
     let voter = state.voters.prefix(&prefix).min_by_key(|voter| voter.voice != check.verdict);
     let voter = voter.map(vote);
-    ProbeRow { since: time(check.verdict_since_us), kind, target, voter, ..row }
+    let outage = outage_of(state, check).map(evidence::outage);
+    ProbeRow { since: time(check.verdict_since_us), outage, kind, target, voter, ..row }
 }
 
 /// Reads the planned time of each prober's newest run. Unlike heartbeats, which only the leader

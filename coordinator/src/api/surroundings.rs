@@ -3,10 +3,11 @@
 //! handling an alert. All data comes from the probe's own namespace.
 
 use std::cmp::Reverse;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
-use probity_core::alerting::outage::{self, Status};
-use probity_core::alerting::{AlertSource, HasSource, context, words};
+use probity_core::alerting::incidents::{self, Incident};
+use probity_core::alerting::outage::{self, Outage, Status};
+use probity_core::alerting::{AlertSource, HasSource, context, news, words};
 use probity_core::{State, checks, maintenance, pair_prefix, resource_key, slo};
 use probity_pages::surroundings::{Event, EventKind, Surroundings};
 use probity_proto::v1::*;
@@ -14,13 +15,14 @@ use probity_proto::{ResourceKind, key};
 use prost::Message;
 
 use super::convert::{time, timestamp};
+use super::evidence;
 
 /// Maximum number of events of each kind. The newest ones are read.
 const EVENTS_MAX: usize = 100;
 /// Maximum number of checks that one search in this module looks at, for example to find a check
 /// that is down. The limit keeps the read of the state short.
 const CHECKS_MAX: usize = 200;
-/// Alerts whose outages begin within this many seconds are about the same outage.
+/// A game day caused an outage that begins within this many seconds of its faults.
 const SAME_START_S: i64 = 30;
 
 /// Returns what happened around a probe, such as alerts, game days and maintenance windows. The
@@ -37,12 +39,10 @@ pub(crate) fn of_probe(state: &State, namespace: &str, name: &str) -> Surroundin
     events.extend(changes(state, probe));
     let checks = || checks::records_of_probe(state, namespace, name).take(CHECKS_MAX);
     let down = checks().find(|check| check.verdict() == Verdict::Down);
-    let failing_since = down.and_then(|down| outage::of_check(state, &down.check)).map(timestamp);
     events.sort_by_key(|event| Reverse(event.from));
     Surroundings {
         events,
         timing: super::timing::of_probe(state, namespace, name),
-        failing_since,
         fine_neighbours: down.map(|check| fine_neighbours(state, check)).unwrap_or_default(),
         trace_url: String::new(),
     }
@@ -76,69 +76,65 @@ fn game_days(state: &State, probe: &Resource) -> Vec<Event> {
     state.game_days.prefix(&key::prefix(&[&probe.namespace])).filter_map(of_day).collect()
 }
 
-/// Adds a probe's alerts to `events`, the timeline for the probe's charts.
-///
-/// One outage can trigger several alerts, but should appear only once. So an alert is merged into
-/// an existing incident or game day in these cases:
-///
-/// - The alert's bad runs began at about the same time as that event.
-/// - The alert fired during an incident, and its bad runs began before the incident.
-/// - The alert fired during a game day.
+/// Adds a probe's incidents to `events`, which holds its game days. An incident that a game day
+/// caused becomes a part of that game day's event.
 fn add_incidents(state: &State, probe: &Resource, events: &mut Vec<Event>) {
-    let is_of_probe = |episode: &&EpisodeRecord| match episode.source() {
-        AlertSource::Probe { probe: name, .. } => name == probe.name,
-        AlertSource::Slo(name) => {
-            slo::find(state, &probe.namespace, name).is_some_and(|(_, s)| s.probe == probe.name)
-        }
-        AlertSource::Prober(_)
-        | AlertSource::Fleet
-        | AlertSource::Member(_)
-        | AlertSource::Targets(_) => false,
-    };
-    let of_namespace = state.episodes.prefix(&key::prefix(&[&probe.namespace]));
-    let mut episodes: Vec<&EpisodeRecord> = of_namespace.filter(is_of_probe).collect();
-    episodes.sort_by_key(|episode| episode.number);
-    for new in
-        episodes[episodes.len().saturating_sub(EVENTS_MAX)..].iter().map(|e| incident(state, e))
-    {
-        let is_same = |old: &&mut Event| {
-            let fired_within =
-                new.fired_at >= Some(old.from) && old.to.is_none_or(|to| new.fired_at <= Some(to));
-            let distance_s = (new.from.as_second() - old.from.as_second()).abs();
-            // A long alert, such as that of a slow burn, does not swallow later failures.
-            distance_s <= SAME_START_S && new.fired_at >= Some(old.from)
-                || fired_within && (new.from < old.from || old.kind == EventKind::GameDay)
+    let all = incidents::all(state);
+    let own = all.values().rev().filter_map(|whole| {
+        incident(state, &whole.within(|namespace| namespace == probe.namespace)?, &probe.name)
+    });
+    let own: Vec<Event> = own.take(EVENTS_MAX).collect();
+    for new in own.into_iter().rev() {
+        let is_cause = |day: &&mut Event| {
+            let distance_s = (new.from.as_second() - day.from.as_second()).abs();
+            let fired_before_end = day.to.is_none_or(|to| new.fired_at <= Some(to));
+            new.fired_at >= Some(day.from) && (distance_s <= SAME_START_S || fired_before_end)
         };
-        let failures =
-            events.iter_mut().filter(|old| old.kind.is_failure() && new.kind.is_failure());
-        match failures.filter(is_same).max_by_key(|old| old.from) {
-            Some(old) => {
-                old.fired_at = old.fired_at.or(new.fired_at);
-                old.acknowledged_at = old.acknowledged_at.or(new.acknowledged_at);
-                if old.kind == EventKind::Incident {
-                    old.to = old.to.into_iter().chain(new.to).min();
-                }
+        let days = events.iter_mut().filter(|old| old.kind == EventKind::GameDay);
+        match days.filter(is_cause).max_by_key(|day| day.from) {
+            Some(day) if new.kind == EventKind::Incident => {
+                day.incidents.extend(new.incidents);
+                day.fired_at = day.fired_at.or(new.fired_at);
+                day.acknowledged_at = day.acknowledged_at.or(new.acknowledged_at);
             }
-            None => events.push(new),
+            Some(_) | None => events.push(new),
         }
     }
 }
 
-fn incident(state: &State, episode: &EpisodeRecord) -> Event {
-    let words::Words { label, outage, .. } = words::of(state, episode);
-    Event {
+/// Returns the event of an incident, or `None` if no alert about `probe` began in it.
+fn incident(state: &State, incident: &Incident<'_>, probe: &str) -> Option<Event> {
+    let own: Vec<_> = incident.own().filter(|e| news::probe_of(state, e) == Some(probe)).collect();
+    let name = words::of(state, own.first()?).label;
+    let (lead, opened_at_us) = (incident.lead(), incident.opened_at_us());
+    let outage = incident.outage(state).map(|o| Outage { bad_runs: bad_runs(state, &own), ..o });
+    Some(Event {
         kind: if outage.is_some() { EventKind::Incident } else { EventKind::Warning },
-        from: timestamp(outage.map_or(episode.fired_at_us, |outage| outage.start_us)),
+        from: timestamp(outage.map_or(opened_at_us, |outage| outage.start_us)),
         to: match outage {
             Some(outage) => (outage.status != Status::Failing).then(|| timestamp(outage.end_us)),
-            None => time(episode.resolved_at_us),
+            None => incident.resolved_at_us().map(timestamp),
         },
-        name: label,
-        path: format!("/incidents/{}/{}", episode.namespace, episode.number),
-        fired_at: time(episode.fired_at_us),
-        acknowledged_at: episode.acknowledgement.as_ref().map(|taken| timestamp(taken.at_us)),
+        incidents: vec![incidents::own_number(own[0])],
+        outage: outage.map(evidence::outage),
+        name,
+        path: format!("/incidents/{}/{}", lead.namespace, lead.number),
+        fired_at: time(opened_at_us),
+        acknowledged_at: incident.acknowledgement().map(|taken| timestamp(taken.at_us)),
         ..Event::default()
+    })
+}
+
+/// Counts the bad runs behind the episodes of one probe. The episodes of a rule count different
+/// runs, such as those of each target. Different rules count the same runs again.
+fn bad_runs(state: &State, episodes: &[&EpisodeRecord]) -> u64 {
+    let mut by_rule: BTreeMap<(Option<&str>, &str), u64> = BTreeMap::new();
+    for episode in episodes.iter().filter(|episode| episode.continued_in == 0) {
+        let slo = if let AlertSource::Slo(name) = episode.source() { Some(name) } else { None };
+        let counted = outage::of(state, episode).map_or(0, |outage| outage.bad_runs);
+        *by_rule.entry((slo, &episode.rule)).or_default() += counted;
     }
+    by_rule.into_values().max().unwrap_or(0)
 }
 
 /// Returns up to `EVENTS_MAX` running and past maintenance windows that pass the filter `wanted`.

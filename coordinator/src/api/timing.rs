@@ -1,15 +1,30 @@
 //! Reads how often a probe runs, and when its outages were. The pages compute downtime from both.
 
+use probity_core::alerting::news;
+use probity_core::alerting::outage::{self, Outage};
 use probity_core::{State, checks};
 use probity_pages::Timing;
+use probity_proto::key;
+
+use super::convert::timestamp;
 
 pub(crate) fn of_probe(state: &State, namespace: &str, probe: &str) -> Timing {
     let mut all = checks::records_of_probe(state, namespace, probe);
     let Some(first) = all.next() else { return Timing::default() };
+    let period = |outage: Outage| timestamp(outage.start_us)..timestamp(outage.end_us);
     Timing {
         interval_seconds: first.interval_us as f64 / 1e6,
         targets: 1 + all.count(),
         probers: checks::usual_probers(state, first),
-        outages: Vec::new(),
+        is_job: checks::push_spec(first).is_some(),
+        outages: outages(state, namespace, probe).into_iter().map(period).collect(),
     }
+}
+
+/// The outages that the alerts of a probe have recorded. They can overlap. An alert that went on
+/// into a later incident spans two outages, so it is left out.
+pub(crate) fn outages(state: &State, namespace: &str, probe: &str) -> Vec<Outage> {
+    let episodes = state.episodes.prefix(&key::prefix(&[namespace]));
+    let own = episodes.filter(|e| e.continued_in == 0 && news::probe_of(state, e) == Some(probe));
+    own.filter_map(|episode| outage::of(state, episode)).collect()
 }

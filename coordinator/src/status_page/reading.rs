@@ -1,10 +1,12 @@
 //! Extracts the public information from the state: the services, the news, and planned work.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use jiff::Timestamp;
 use jiff::tz::TimeZone;
+use probity_core::alerting::incidents::{self, Incident};
+use probity_core::alerting::outage::Status;
 use probity_core::verdict::{self, Finding};
 use probity_core::{State, checks, maintenance, news, pair_prefix, resource_key};
 use probity_pages::public::{News, NewsEditor, PlannedWork, PublicStatus, Service, ServiceState};
@@ -98,7 +100,22 @@ fn troubled_since_us(state: &State, (namespace, name): (&str, &str)) -> Option<i
         };
         failing.map(first_bad).chain(down).min()
     };
-    checks::records_of_probe(state, namespace, name).enumerate().filter_map(of_check).min()
+    let outages = api::timing::outages(state, namespace, name).into_iter();
+    let alerted = outages.filter(|outage| !is_over(outage.status)).map(|outage| outage.start_us);
+    let checks = checks::records_of_probe(state, namespace, name).enumerate();
+    checks.filter_map(of_check).chain(alerted).min()
+}
+
+fn is_over(status: Status) -> bool {
+    match status {
+        Status::Recovered { .. } | Status::Ended => true,
+        Status::Failing | Status::Unknown => false,
+    }
+}
+
+/// Whether users still notice an incident. Its alerts can fire for hours after that.
+fn goes_on(state: &State, incident: &Incident<'_>) -> bool {
+    incident.resolved_at_us().is_none() && incident.outage(state).is_none_or(|o| !is_over(o.status))
 }
 
 /// Returns a probe's status for the status page, such as working or down.
@@ -169,21 +186,23 @@ fn piece(record: &NewsRecord, service: &str, is_current: bool) -> News {
     }
 }
 
-/// Returns the news items for the status page, newest first. An open incident shows all its items.
-/// A resolved incident shows only its last item.
+/// Returns the news items for the status page, newest first. An incident that goes on shows all its
+/// items. One that is over shows only its last item.
 fn all_news(state: &State, page: &Page) -> Vec<News> {
-    let open = state.episodes.iter().filter(|episode| episode.resolved_at_us == 0);
-    let open: BTreeSet<_> = open.map(|episode| (&episode.namespace, episode.number)).collect();
+    // A news item names one of the episodes of its incident.
+    let mut known = BTreeMap::new();
+    for (number, incident) in incidents::all(state) {
+        let is_current = goes_on(state, &incident);
+        known.extend(incident.own().map(|episode| (episode.number, (number, is_current))));
+    }
     let mut records: Vec<_> = state.news.iter().collect();
     records.sort_by_key(|record| std::cmp::Reverse(record.at_us));
     let mut told = BTreeSet::new();
-    records.retain(|record| {
-        let incident = (&record.namespace, record.incident);
-        told.insert(incident) || open.contains(&incident)
-    });
     let public = records.into_iter().filter_map(|record| {
         let service = page.service_of(&record.namespace, &record.probe)?;
-        Some(piece(record, service, open.contains(&(&record.namespace, record.incident))))
+        let (incident, is_current) =
+            *known.get(&record.incident).unwrap_or(&(record.incident, false));
+        (told.insert((incident, service)) || is_current).then(|| piece(record, service, is_current))
     });
     public.take(NEWS_MAX).collect()
 }
@@ -197,7 +216,8 @@ pub(crate) async fn editor(
     episode: EpisodeRecord,
 ) -> Result<Option<NewsEditor>, ProposeError> {
     let look = move |state: &State, _: &Live<'_>| {
-        let (page, is_resolved) = (config?.page(state)?, episode.resolved_at_us != 0);
+        let page = config?.page(state)?;
+        let is_resolved = !goes_on(state, &incidents::of_episode(state, &episode));
         let service = page.service_of(&episode.namespace, news::probe_of(state, &episode)?)?;
         let records = news::of_namespace(state, &episode.namespace).into_iter().rev();
         let records = records.filter(|record| record.incident == episode.number);

@@ -43,8 +43,7 @@ page!(slos(reader, Query(filter) => Query<Filter>) {
 });
 
 page!(incidents(reader, Query(filter) => Query<Filter>) {
-    let (episodes, alerts) = (reader.all().await?, reader.all().await?);
-    Ok(probity_pages::incidents(&reader.site, &episodes, &alerts, &filter.q))
+    Ok(probity_pages::incidents(&reader.site, &reader.all().await?, &filter.q))
 });
 
 page!(game_days(reader, Query(filter) => Query<Filter>) {
@@ -63,7 +62,7 @@ page!(news(reader, Path((namespace, number)) => Path<(String, u64)>) {
     let Shared { node, operator, .. } = &reader.shared;
     let found = api::incident(node, &reader.scope, namespace, number).await??;
     let config = operator.config.status_page.clone();
-    let editor = status_page::editor(node, config, found.episode).await?;
+    let editor = status_page::editor(node, config, found.asked).await?;
     let message = "no service of the status page has the probe of this incident";
     let missing = api::ViewError { code: ErrorCode::NotFound, message: message.to_owned() };
     let editor = editor.ok_or(missing)?;

@@ -7,12 +7,10 @@ use axum::Router;
 use axum::extract::{Path, Query};
 use axum::routing::get;
 use probity_api::{Object, Probe, Slo};
-use probity_core::alerting::{AlertSource, HasSource};
 use probity_pages::{FEW_PROBES, Grouping, Incident, Link, Overview, ProbePage, Search, SloPage};
-use probity_proto::v1::EpisodeRecord;
 use serde::Deserialize;
 
-use super::past::{HOUR_S, RangeQuery, period_between};
+use super::past::{BUCKET_S, HOUR_S, RangeQuery, period_between};
 use super::reader::{Reader, page};
 use super::shared::Shared;
 use super::viewers::Problem;
@@ -84,7 +82,7 @@ page!(overview(reader, Query(asked) => Query<SearchQuery>) {
         groups,
         alerts: reader.list("").await?,
         slos: reader.list("").await?,
-        episodes: reader.list("limit=50").await?,
+        incidents: reader.list("limit=50").await?,
         game_days: reader.list("limit=20").await?,
         changes: reader.list("limit=50").await?,
         maintenances: reader.list("").await?,
@@ -131,46 +129,58 @@ page!(incident(reader, Path((namespace, number)) => Path<(String, String)>) {
     // Incident numbers begin with 1, so an invalid number becomes 0 and is not found.
     let number = number.parse().unwrap_or(0);
     let Reader { shared, scope, .. } = &reader;
-    let found = api::incident(&shared.node, scope, namespace.clone(), number).await??;
-    let links = Links::of(&reader.shared.operator.config.links, &found.episode);
-    let links = links.named().filter(|(name, _)| *name != "Incident");
-    let links = links.map(|(name, url)| Link { name: name.to_owned(), url: url.to_owned() });
-    let view = Incident {
-        links: links.chain(reader.news_link(&found.episode).await?).collect(),
-        episode: found.item,
-        held_by: found.held_by,
-        notes: found.notes,
-        ..about_probe(&reader, &found.episode).await?
-    };
+    let found = api::incident(&shared.node, scope, namespace, number).await??;
+    let (links, rest) = (links(&reader, &found).await?, about_probe(&reader, &found).await?);
+    let mut view = Incident { whole: found.whole, episode: found.main, links, ..rest };
+    // With a runbook, Probity's own next step is to follow it. The page has a link for that.
+    let own = &found.related[0].annotations;
+    if view.links.iter().any(|link| link.name == "Runbook")
+        && !own.contains_key("next_step")
+        && let Some(words) = &mut view.episode.status.explanation
+    {
+        words.next_step = None;
+    }
     Ok(probity_pages::incident(&reader.site, &view))
 });
 
+/// The links of an incident's alerts, one of each kind, and the link to the editor of its news.
+async fn links(reader: &Reader, found: &api::Incident) -> Result<Vec<Link>, Problem> {
+    let mut all: Vec<Link> = Vec::new();
+    for episode in &found.related {
+        for (name, url) in Links::of(&reader.shared.operator.config.links, episode).named() {
+            if name != "Incident" && all.iter().all(|link| link.name != name) {
+                all.push(Link { name: name.to_owned(), url: url.to_owned() });
+            }
+        }
+    }
+    // All viewers should get the same editor, if the incident's first probe is a public one.
+    let first = found.related.iter().min_by_key(|e| (e.incident != found.asked.incident, e.number));
+    for episode in first.into_iter().chain([&found.asked]) {
+        if let Some(link) = reader.news_link(episode).await? {
+            all.push(link);
+            break;
+        }
+    }
+    Ok(all)
+}
+
 /// Reads the data about the probe and the SLO for an incident's page. Leaves out a probe or SLO
 /// that no longer exists.
-async fn about_probe(reader: &Reader, episode: &EpisodeRecord) -> Result<Incident, Problem> {
-    let (mut view, namespace) = (Incident::default(), &episode.namespace);
-    let probe = match episode.source() {
-        AlertSource::Slo(name) => {
-            let Ok(slo) = reader.one::<Slo>(namespace, name, "").await else { return Ok(view) };
-            let (slo, _) = view.slo.insert((slo, reader.spending(namespace, name).await?));
-            slo.status.probe.clone()
-        }
-        AlertSource::Probe { probe, .. } => probe.to_owned(),
-        AlertSource::Prober(_)
-        | AlertSource::Fleet
-        | AlertSource::Member(_)
-        | AlertSource::Targets(_) => {
-            return Ok(view);
-        }
-    };
-    view.probe = reader.one(namespace, &probe, "").await.ok();
-    view.around = reader.surroundings(namespace, &probe).await?;
-    view.steps = reader.steps(episode, &probe).await?;
-    if episode.resolved_at_us != 0 {
-        let [fired_s, resolved_s] =
-            [episode.fired_at_us, episode.resolved_at_us].map(|us| us / 1_000_000);
-        let period = period_between(fired_s - 2 * HOUR_S, resolved_s + HOUR_S);
-        view.history = reader.history(namespace, &probe, period).await?;
+async fn about_probe(reader: &Reader, found: &api::Incident) -> Result<Incident, Problem> {
+    let (mut view, namespace) = (Incident::default(), &found.main.metadata.namespace);
+    let Some(probe) = &found.probe else { return Ok(view) };
+    let slos = reader.shared_list::<Slo>(&format!("namespace={namespace}")).await?.items;
+    let is_quiet = |slo: &Object<Slo>| found.related.iter().all(|e| e.slo != slo.metadata.name);
+    if let Some(slo) = slos.into_iter().filter(|s| s.status.probe == *probe).min_by_key(is_quiet) {
+        let spending = reader.spending(namespace, &slo.metadata.name).await?;
+        view.slo = Some((slo, spending));
+    }
+    view.probe = reader.one(namespace, probe, "").await.ok();
+    view.around = reader.surroundings(namespace, probe).await?;
+    view.steps = reader.steps(&found.related, probe).await?;
+    if let Some((from, to)) = Incident::past(&found.whole.status) {
+        let period = period_between(from.as_second() - BUCKET_S, to.as_second() + BUCKET_S);
+        view.history = reader.history(namespace, probe, period).await?;
     }
     Ok(view)
 }

@@ -23,7 +23,7 @@ use crate::api::{self, spending, surroundings};
 
 pub(super) const HOUR_S: i64 = 3_600;
 /// The shortest step of a history.
-const BUCKET_S: i64 = Tier::MINUTES.width_us / 1_000_000;
+pub(super) const BUCKET_S: i64 = Tier::MINUTES.width_us / 1_000_000;
 /// The shortest range of a chart.
 const RANGE_MIN_S: i64 = RANGES[0].2 * 60;
 
@@ -89,14 +89,24 @@ impl Reader {
         Ok(found.await?.unwrap_or_default())
     }
 
+    /// Reads the instructions for the alerts of one probe. Each text appears once.
     pub(super) async fn steps(
         &self,
-        episode: &EpisodeRecord,
+        episodes: &[EpisodeRecord],
         probe: &str,
     ) -> Result<Vec<String>, Problem> {
-        let (episode, probe, node) = (episode.clone(), probe.to_owned(), &self.shared.node);
-        let found = node.query(move |state, _| surroundings::documents(state, &episode, &probe));
-        Ok(found.await?.iter().filter_map(|document| surroundings::steps_in(document)).collect())
+        let (episodes, probe, node) = (episodes.to_vec(), probe.to_owned(), &self.shared.node);
+        let found = node.query(move |state, _| {
+            let all = episodes.iter().flat_map(|e| surroundings::documents(state, e, &probe));
+            all.collect::<Vec<_>>()
+        });
+        let mut steps = Vec::new();
+        for text in found.await?.iter().filter_map(|document| surroundings::steps_in(document)) {
+            if !steps.contains(&text) {
+                steps.push(text);
+            }
+        }
+        Ok(steps)
     }
 
     /// Adds the last day's history to each of `probes`. The caller sets only each probe's

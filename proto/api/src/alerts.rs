@@ -24,6 +24,9 @@ pub struct Alert {
     /// The name of the alert's episode, which ends in `#NUMBER`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub episode: Option<String>,
+    /// The same number for all alerts of one incident.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub incident: Option<u64>,
     /// The burn rate in the rule's long window.
     pub long_burn: f64,
     /// The burn rate in the rule's short window.

@@ -9,6 +9,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::alerts::AlertReach;
+use crate::evidence::Outage;
 use crate::objects::{Document, Object};
 use crate::slos::RunningMaintenance;
 use crate::time::{OptionalTime, Time};
@@ -27,6 +28,9 @@ pub struct Probe {
     /// When that verdict began.
     #[serde(default, with = "OptionalTime", skip_serializing_if = "Option::is_none")]
     pub since: Option<Timestamp>,
+    /// Present while a target is down: from the first to the newest bad run.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub outage: Option<Outage>,
     /// The counts of all runs of the probe.
     pub runs: Runs,
     /// The outcome of the newest run.
@@ -231,6 +235,9 @@ pub struct Check {
     /// When the verdict began.
     #[serde(default, with = "OptionalTime", skip_serializing_if = "Option::is_none")]
     pub since: Option<Timestamp>,
+    /// Present while the target is down: from the first to the newest bad run.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub outage: Option<Outage>,
     /// A number that rises with each change of the check.
     pub generation: u64,
     /// If the check has no prober: the reason.

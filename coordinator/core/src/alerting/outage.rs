@@ -152,9 +152,12 @@ pub(super) fn checks_of<'a>(
     }
 }
 
-/// Returns the first bad run of a check that is down.
-pub fn of_check(state: &State, check: &str) -> Option<i64> {
-    of_down_check(state, check, None).map(|runs| runs.first_us)
+/// Returns the outage of a check that is down, even if no alert covers it.
+pub fn of_check(state: &State, check: &str) -> Option<Outage> {
+    let runs = of_down_check(state, check, None)?;
+    let (start_us, end_us) = (runs.first_us, runs.last_us.max(runs.first_us));
+    let status = Status::Failing;
+    Some(Outage { start_us, last_bad_us: end_us, end_us, bad_runs: runs.bad, status })
 }
 
 /// Returns the bad runs of a check that is down. `known_us` is a time at which a quorum of probers

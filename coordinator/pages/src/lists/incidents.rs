@@ -1,91 +1,100 @@
 //! The list of incidents. It shows which are open, and whether a person is handling them.
 
 use maud::{Markup, html};
-use probity_api::{Alert, Episode, List, Object};
+use probity_api::{AlertState, Incident, List, Object, OutageState};
 
 use super::table::{Columns, contains_words, filter};
 use crate::attention::Handling;
 use crate::marks::{Mark, mark};
-use crate::shell::{Head, Section, Site, Tone, document, incident_path};
+use crate::outages::{began, lasted};
+use crate::shell::{Head, Section, Site, Tone, document};
 use crate::times::{Now, ago, moment};
-use crate::words::{between, text};
+use crate::words::{between, count, text};
 
 const COLUMNS: Columns =
     Columns("of-incidents", &["What", "Severity", "Began", "Lasted", "Acknowledged by"]);
 
-/// How much attention an incident needs. `None` if it is over.
-fn tone(episode: &Object<Episode>, alerts: &List<Alert>) -> Option<Tone> {
-    if episode.status.resolved_at.is_some() {
-        return None;
+/// The title of a section of the list, and the mark of its rows.
+type Part = (&'static str, Mark);
+const ALARM: Part = ("Needs you now", Mark::Down);
+const TAKEN: Part = ("Being handled", Mark::Down);
+const TICKET: Part = ("Not paging", Mark::Soon);
+const RECOVERED: Part = ("Recovered, but an alert still fires", Mark::Past);
+const COOLING: Part = ("Cooling down", Mark::Soon);
+const RESOLVED: Part = ("Resolved", Mark::Past);
+
+fn part(incident: &Incident) -> Part {
+    let handling = Handling::of_incident(incident);
+    match handling.tone() {
+        _ if incident.state == AlertState::Resolved => RESOLVED,
+        _ if handling.has_recovered() => RECOVERED,
+        Tone::Alarm => ALARM,
+        Tone::Taken => TAKEN,
+        Tone::Finding => TICKET,
+        Tone::Fine => COOLING,
     }
-    let alert = alerts
-        .items
-        .iter()
-        .find(|alert| alert.status.episode.as_ref() == Some(&episode.metadata.name));
-    let held_by = alert.map_or(&[][..], |alert| &alert.status.held_by);
-    Some(Handling::of_incident(&episode.status, held_by).tone())
 }
 
-fn summary(episode: &Object<Episode>) -> &str {
-    episode.status.annotations.get("summary").unwrap_or(&episode.metadata.name)
+fn matches(Object { metadata, status, .. }: &Object<Incident>, words: &str) -> bool {
+    let own = [&metadata.namespace, &status.headline, &status.severity];
+    let alerts = status.alerts.iter().map(|alert| &alert.metadata.name);
+    let texts = own.into_iter().chain(&status.service).chain(&status.probes).chain(alerts);
+    contains_words(&texts.map(String::as_str).collect::<Vec<_>>(), words)
 }
 
-/// Builds the list of the incidents that contain `words`. `alerts` holds the alerts that are
-/// pending, firing or cooling down.
-pub fn incidents(
-    site: &Site,
-    episodes: &List<Episode>,
-    alerts: &List<Alert>,
-    words: &str,
-) -> String {
+/// Builds the list of the incidents that contain `words`.
+pub fn incidents(site: &Site, incidents: &List<Incident>, words: &str) -> String {
     let now = site.now();
-    let mut all: Vec<_> = episodes.items.iter().map(|e| (tone(e, alerts), e)).collect();
-    let open: Vec<Tone> = all.iter().filter_map(|(tone, _)| *tone).collect();
-    let sentence = match open.len() {
-        0 if all.is_empty() => "No alert has fired yet.".to_owned(),
+    let statuses = || incidents.items.iter().map(|incident| &incident.status);
+    let open = statuses().filter(|incident| incident.state != AlertState::Resolved).count();
+    let sentence = match open {
+        0 if incidents.items.is_empty() => "No alert has fired yet.".to_owned(),
         0 => "No incident is open.".to_owned(),
         1 => "One incident is open.".to_owned(),
         count => format!("{count} incidents are open."),
     };
-    let worst = open.iter().copied().max().unwrap_or_default();
-    let mut head = Head::new(Section::Incidents, worst, "incidents", sentence);
-    let ended = episodes.items.iter().filter_map(|episode| episode.status.resolved_at).max();
-    if let Some(at) = ended.filter(|_| open.is_empty()) {
+    let worst = statuses().map(|incident| Handling::of_incident(incident).tone()).max();
+    let mut head = Head::new(Section::Incidents, worst.unwrap_or_default(), "incidents", sentence);
+    let ended = statuses().filter_map(|incident| incident.resolved_at).max();
+    if let Some(at) = ended.filter(|_| open == 0) {
         head.more = html! { "Last resolved: " (ago(at, now)) "." };
     }
-    all.retain(|(_, e)| contains_words(&[&e.metadata.name, &e.status.severity, summary(e)], words));
-    let sections = [
-        (Some(Tone::Alarm), Mark::Down, "Needs you now"),
-        (Some(Tone::Taken), Mark::Down, "Being handled"),
-        (Some(Tone::Finding), Mark::Soon, "Not paging"),
-        (Some(Tone::Fine), Mark::Soon, "Cooling down"),
-        (None, Mark::Past, "Resolved"),
-    ];
+    let found = incidents.items.iter().filter(|incident| matches(incident, words));
+    let found: Vec<_> = found.map(|incident| (part(&incident.status), incident)).collect();
     let main = html! {
-        (filter("incidents", words, all.len()))
-        @for (wanted, state, title) in sections {
-            @let of_tone: Vec<_> = all.iter().filter(|(tone, _)| *tone == wanted).collect();
-            (COLUMNS.section(title, &of_tone, |(_, episode)| row(episode, state, now)))
+        (filter("incidents", words, found.len()))
+        @for wanted in [ALARM, TAKEN, TICKET, RECOVERED, COOLING, RESOLVED] {
+            @let of_part: Vec<_> = found.iter().filter(|(part, _)| *part == wanted).collect();
+            (COLUMNS.section(wanted.0, &of_part, |(_, incident)| row(incident, wanted.1, now)))
         }
     };
     document(site, &head, &main)
 }
 
-fn row(episode: &Object<Episode>, state: Mark, now: Now<'_>) -> Markup {
-    let Object { metadata, status, .. } = episode;
+fn row(incident: &Object<Incident>, state: Mark, now: Now<'_>) -> Markup {
+    let Object { metadata, status, .. } = incident;
+    let began = began(status);
+    let is_unknown = status.outage.as_ref().is_some_and(|o| o.state == OutageState::Unknown);
+    let state = if is_unknown { Mark::Unknown } else { state };
     html! {
         tr {
             td {
-                a href=(incident_path(&metadata.name).unwrap_or_default()) data-row {
-                    (mark(state)) (text(summary(episode)))
+                a href={ "/incidents/" (metadata.namespace) "/" (status.number) } data-row {
+                    (mark(state)) (text(&status.headline))
                 }
-                " " small { (text(&metadata.namespace)) }
+                " " small {
+                    (text(&metadata.namespace))
+                    @if status.alert_count > 1 { ", " (count(status.alert_count as u64, "alert")) }
+                }
             }
             td { (text(&status.severity)) }
-            td data-l="began" { (moment(status.fired_at, now)) }
+            td data-l="began" { (moment(began, now)) }
             td data-l="lasted" {
-                (between(status.fired_at, status.resolved_at.unwrap_or(now.at)))
-                @if status.resolved_at.is_none() { " so far" }
+                @match (&status.outage, status.resolved_at) {
+                    (Some(outage), _) => (lasted(outage, now)),
+                    (None, Some(at)) => (between(began, at)),
+                    (None, None) => { (between(began, now)) " so far" }
+                }
             }
             td data-l="acknowledged by" {
                 @if let Some(taken) = &status.acknowledged { (text(&taken.by)) }

@@ -2,15 +2,16 @@
 
 use jiff::Timestamp;
 use maud::{Markup, html};
-use probity_api::{Alert, List, Metadata, Outcome, Voter};
+use probity_api::{Alert, List, Metadata, Outage, Outcome, Voter};
 use probity_proto::text::shorten;
 
 use super::table::{Columns, filter};
 use crate::attention::Handling;
 use crate::marks::{Mark, mark, ticks};
+use crate::outages::age;
 use crate::shell::{Head, Section, Site, Tone, document, probe_path};
 use crate::times::Now;
-use crate::words::{between, count, duration, optional, text, thousands};
+use crate::words::{count, duration, optional, text, thousands};
 
 /// How many probes a page of the list has.
 pub const PROBES_PER_PAGE: usize = 100;
@@ -48,6 +49,8 @@ pub struct ProbeRow {
     pub state: ProbeState,
     /// When the current verdict began.
     pub since: Option<Timestamp>,
+    /// The outage of the target, if it is down.
+    pub outage: Option<Outage>,
     /// `http`, `tcp` and so on.
     pub kind: &'static str,
     /// The target.
@@ -137,7 +140,7 @@ fn row(probe: &ProbeRow, now: Now<'_>) -> Markup {
             td { @if let Some(voter) = &probe.voter { (ticks(voter)) } }
             td data-l="last run" {
                 @if let Some(voter) = &probe.voter {
-                    @match voter.last_duration_seconds {
+                    @match voter.last_duration_seconds.filter(|seconds| *seconds > 0.0) {
                         Some(seconds) if voter.last_reason == Some(Outcome::GOOD) => {
                             (duration(seconds))
                         }
@@ -145,7 +148,7 @@ fn row(probe: &ProbeRow, now: Now<'_>) -> Markup {
                     }
                 }
             }
-            td.top { @if let Some(since) = probe.since { (between(since, now)) } }
+            td.top { (optional(&age(probe.outage.as_ref(), probe.since, now))) }
         }
     }
 }

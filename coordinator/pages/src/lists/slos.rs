@@ -1,25 +1,31 @@
 //! The list of SLOs: which budgets are in danger?
 
 use maud::{Markup, html};
-use probity_api::{Alert, AlertState, List, Object, Slo};
+use probity_api::{Alert, AlertState, List, Object, OutageState, Slo};
 
 use super::table::{Columns, contains_words, filter};
 use crate::marks::{Mark, mark};
 use crate::shell::{Head, Section, Site, document, probe_path, slo_path};
-use crate::slo::tone;
+use crate::slo::{outage_state, tone};
 use crate::words::{capitalized, duration, names, percent, text};
 
 const COLUMNS: Columns = Columns("of-slos", &["SLO", "Probe", "Objective", "Budget", "Left"]);
 
-/// The icon for an SLO. In order of priority: an alert fires, data is missing, the budget is spent,
-/// or all is fine.
-fn state(slo: &Slo) -> Mark {
-    if slo.rules.iter().any(|rule| rule.state == AlertState::Firing) {
+/// The icon for an SLO. In order of priority: an alert fires and runs fail, data is missing, the
+/// budget is spent, an alert fires for a past failure, or all is fine.
+fn state(slo: &Object<Slo>, alerts: &List<Alert>) -> Mark {
+    let is_firing = slo.status.rules.iter().any(|rule| rule.state == AlertState::Firing);
+    let outage = if is_firing { outage_state(&slo.metadata, alerts) } else { None };
+    let (is_unknown, is_over) =
+        (outage == Some(&OutageState::Unknown), outage == Some(&OutageState::Recovered));
+    if is_firing && !is_unknown && !is_over {
         Mark::Down
-    } else if slo.no_data {
+    } else if slo.status.no_data || is_unknown {
         Mark::Unknown
-    } else if slo.left() <= 0.0 {
+    } else if slo.status.left() <= 0.0 {
         Mark::Soon
+    } else if is_over {
+        Mark::Past
     } else {
         Mark::Up
     }
@@ -27,9 +33,9 @@ fn state(slo: &Slo) -> Mark {
 
 /// Builds the list of the SLOs that contain `words`. Those with the least budget come first.
 pub fn slos(site: &Site, slos: &List<Slo>, alerts: &List<Alert>, words: &str) -> String {
-    let mut all: Vec<_> = slos.items.iter().collect();
-    all.sort_by(|a, b| a.status.left().total_cmp(&b.status.left()));
-    let tone = all.iter().map(|slo| tone(slo, alerts)).max().unwrap_or_default();
+    let mut all: Vec<_> = slos.items.iter().map(|slo| (state(slo, alerts), slo)).collect();
+    all.sort_by(|(_, a), (_, b)| a.status.left().total_cmp(&b.status.left()));
+    let tone = all.iter().map(|(_, slo)| tone(slo, alerts)).max().unwrap_or_default();
     let mut head = Head::new(Section::Slos, tone, "SLOs", sentence(&all));
     if all.is_empty() {
         head.more = html! {
@@ -37,29 +43,30 @@ pub fn slos(site: &Site, slos: &List<Slo>, alerts: &List<Alert>, words: &str) ->
             code { "probity explain slo" }
         };
     }
-    all.retain(|Object { metadata, status, .. }| {
+    all.retain(|(_, Object { metadata, status, .. })| {
         contains_words(&[&metadata.namespace, &metadata.name, &status.probe], words)
     });
     let sections = [
         (Mark::Down, "Burning too fast"),
         (Mark::Unknown, "Too little data"),
         (Mark::Soon, "Spent"),
+        (Mark::Past, "Recovered, but an alert still fires"),
         (Mark::Up, "Budget left"),
     ];
     let main = html! {
         (filter("SLOs", words, all.len()))
         @for (wanted, title) in sections {
-            @let of_state = all.iter().filter(|slo| state(&slo.status) == wanted);
-            (COLUMNS.section(title, &of_state.collect::<Vec<_>>(), |slo| row(slo)))
+            @let of_state = all.iter().filter(|(state, _)| *state == wanted);
+            (COLUMNS.section(title, &of_state.collect::<Vec<_>>(), |(_, slo)| row(slo, wanted)))
         }
     };
     document(site, &head, &main)
 }
 
-fn sentence(all: &[&Object<Slo>]) -> String {
+fn sentence(all: &[(Mark, &Object<Slo>)]) -> String {
     let named = |wanted: Mark| -> Vec<&str> {
-        let of_state = all.iter().filter(|slo| state(&slo.status) == wanted);
-        of_state.map(|slo| slo.metadata.name.as_str()).collect()
+        let of_state = all.iter().filter(|(state, _)| *state == wanted);
+        of_state.map(|(_, slo)| slo.metadata.name.as_str()).collect()
     };
     let (burning, unknown, spent) = (named(Mark::Down), named(Mark::Unknown), named(Mark::Soon));
     match (burning.len(), unknown.len(), spent.len()) {
@@ -73,14 +80,14 @@ fn sentence(all: &[&Object<Slo>]) -> String {
     }
 }
 
-fn row(slo: &Object<Slo>) -> Markup {
+fn row(slo: &Object<Slo>, state: Mark) -> Markup {
     let Object { metadata, status, .. } = slo;
     let left = status.left().clamp(0.0, 1.0);
     html! {
         tr {
             td {
                 a href=(slo_path(metadata)) data-row {
-                    (mark(state(status))) (text(&metadata.name))
+                    (mark(state)) (text(&metadata.name))
                 }
                 " " small { (text(&metadata.namespace)) }
             }

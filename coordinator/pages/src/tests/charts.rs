@@ -44,9 +44,9 @@ fn slo_says_what_spent_the_budget_and_when_it_is_gone() {
 fn incident_offers_the_rollback_of_the_last_deploy_before_it_and_then_the_steps() {
     let page = incident(&site(), &samples::incident("v2"));
     let expected = [
-        "<ol class=\"do\"><li><b>Roll back.</b> V2, 20 s before the first bad run.",
-        "<code>undo v2 of 03:03:40</code>",
-        "</pre></li><li>Look at <code>v2</code></li><li>Call anna</li></ol>",
+        "<ol class=\"do\"><li><b>If this change is the cause, roll back.</b> V2, 20 s before the",
+        "<code>undo a &amp; b</code>",
+        "</pre></li><li>Look at <code>v2</code></li><li>Call anna</li><li>Run <code>describe<",
         "69 % of the budget so far.",
     ];
     assert_has(&page, &expected);

@@ -13,7 +13,8 @@ const NOW: &str = "2026-12-23T03:12:00Z";
 const BEGAN: &str = "2026-12-23T03:04:00Z";
 /// The names of the fields that hold a keyword, such as `down`. These keywords decide what a web
 /// page draws.
-const WORDS: [&str; 10] = [
+const WORDS: [&str; 11] = [
+    "kind",
     "verdict",
     "voice",
     "state",
@@ -106,6 +107,15 @@ fn metadata(name: &str) -> Value {
     json!({"name": name, "namespace": "shop"})
 }
 
+/// An outage that began at 03:04, with its last bad run `seconds` later.
+pub(super) fn outage(state: &str, seconds: i64) -> Value {
+    let end = (time(BEGAN) + jiff::SignedDuration::from_secs(seconds)).to_string();
+    json!({
+        "state": state, "startedAt": BEGAN, "lastBadAt": end, "endedAt": end, "seconds": seconds,
+        "recoveredAt": (state == "recovered").then_some(&end), "badRuns": 3,
+    })
+}
+
 pub(super) fn probe(name: &str, verdict: &str) -> Value {
     let prober = |zone: &str| {
         let run = json!({
@@ -123,6 +133,7 @@ pub(super) fn probe(name: &str, verdict: &str) -> Value {
         })
     };
     json!({"metadata": metadata(name), "status": {
+        "outage": (verdict == "down").then(|| outage("failing", 480)),
         "kind": "http", "target": "https://shop.example.com", "verdict": verdict, "since": BEGAN,
         "lastReason": "status_mismatch", "lastMessage": "status 502, want 200-299",
         "runs": {"planned": 30, "good": 24, "bad": 6, "missed": {"prober_off": 1}},
@@ -136,15 +147,32 @@ pub(super) fn probe(name: &str, verdict: &str) -> Value {
     }})
 }
 
-pub(super) fn alert(name: &str, severity: &str) -> Value {
+fn explanation(headline: &str) -> Value {
+    json!({
+        "headline": headline, "rollback": "undo a & b", "nextStep": "run `describe`",
+        "facts": [
+            {"kind": "why", "text": "status 502"},
+            {"kind": "changed", "text": "checkout v2 was deployed, 28 s before"},
+        ],
+    })
+}
+
+/// An alert whose runs fail now. It is the first alert of the incident with this number.
+pub(super) fn alert_in(incident: u64, name: &str, severity: &str) -> Value {
     json!({"metadata": metadata(name), "status": {
-        "state": "firing", "severity": severity, "since": BEGAN, "episode": "shop/x#7",
+        "state": "firing", "severity": severity, "since": BEGAN,
+        "episode": format!("shop/x#{incident}"), "incident": incident,
         "labels": {"service": "shop"},
-        "annotations": {"summary": format!("{name} is in danger"), "description": "Changed: v2"},
+        "annotations": {"summary": format!("{name} is in danger")},
+        "outage": outage("failing", 480), "explanation": explanation("in danger"),
         "receivers": [{
             "receiver": "oncall", "delivered": true, "deliveredAt": BEGAN, "lastError": "",
         }],
     }})
+}
+
+pub(super) fn alert(name: &str, severity: &str) -> Value {
+    alert_in(7, name, severity)
 }
 
 pub(super) fn slo(name: &str, probe: &str) -> Value {
@@ -161,17 +189,31 @@ pub(super) fn slo(name: &str, probe: &str) -> Value {
     }})
 }
 
-pub(super) fn episode() -> Value {
+fn episode() -> Value {
     json!({"metadata": metadata("shop/probe:checkout/down#7"), "status": {
-        "number": 7, "state": "firing", "severity": "page", "slo": "probe:checkout",
+        "number": 7, "incident": 7, "state": "firing", "severity": "page", "slo": "probe:checkout",
+        "source": {"kind": "probe", "name": "checkout", "origin": "resource"},
         "rule": "down", "firedAt": "2026-12-23T03:04:58Z",
-        "annotations": {
-            "summary": "checkout is down (status_mismatch)",
-            "description": "Changed: checkout v2 was deployed, 28 s before\nWhy: 502",
-            "next_step": "if the change is the cause, go back: `undo a & b`",
-        },
+        "annotations": {"summary": "checkout is down (status 502)"},
+        "explanation": explanation("checkout is down"),
         "receivers": [{"receiver": "oncall", "delivered": true, "deliveredAt": BEGAN}],
     }})
+}
+
+/// An incident of checkout with one alert. Its runs have failed for 8 min.
+pub(super) fn whole() -> Value {
+    json!({"metadata": metadata("7"), "status": {
+        "number": 7, "state": "firing", "headline": "checkout is down", "severity": "page",
+        "probes": ["shop/checkout"], "outage": outage("failing", 480),
+        "openedAt": "2026-12-23T03:04:58Z", "alertCount": 1, "alerts": [episode()],
+        "timeline": [{"at": BEGAN, "kind": "began", "text": "the first run failed"}],
+    }})
+}
+
+/// The page of an incident, without its probe.
+pub(super) fn page_of(whole: &Value) -> Incident {
+    let episode = of(whole["status"]["alerts"][0].clone());
+    Incident { whole: of(whole.clone()), episode, ..Incident::default() }
 }
 
 fn event(offset_s: f64, what: &str) -> Value {
@@ -237,7 +279,8 @@ pub(super) fn around(name: &str) -> Surroundings {
         to: to.map(at),
         name: name.to_owned(),
         path: "/incidents/shop/7".to_owned(),
-        rollback: format!("undo {name} of {from}"),
+        incidents: if kind == EventKind::Incident { vec![7] } else { Vec::new() },
+        rollback: if from == "03:03:40" { "undo a & b".to_owned() } else { name.to_owned() },
         ..Event::default()
     };
     let events = [
@@ -250,7 +293,6 @@ pub(super) fn around(name: &str) -> Surroundings {
     Surroundings {
         events: events.map(event).into(),
         timing: Timing { interval_seconds: 30.0, ..Timing::default() },
-        failing_since: Some(at("03:04:00")),
         fine_neighbours: vec![name.to_owned()],
         trace_url: "https://traces.example.com/{traceId}".to_owned(),
     }
@@ -291,11 +333,10 @@ pub(super) fn slo_page(text: &str) -> SloPage {
 pub(super) fn incident(text: &str) -> Incident {
     let SloPage { slo, spending, around, .. } = slo_page(text);
     Incident {
-        episode: of(episode()),
         probe: Some(of(probe("checkout", "down"))),
         around,
         slo: Some((slo, spending)),
         steps: vec![format!("1. look at `{text}`\n\n- call anna")],
-        ..Incident::default()
+        ..page_of(&whole())
     }
 }

@@ -18,6 +18,7 @@ use super::outage::{self, Outage, Status};
 use super::{HasSource, evidence};
 use crate::state::State;
 pub use fact::{Fact, FactKind};
+pub use problem::since_us;
 
 /// The annotation with the title of an alert.
 pub const SUMMARY: &str = "summary";

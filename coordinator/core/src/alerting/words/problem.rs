@@ -102,7 +102,7 @@ pub(super) fn describe(
 }
 
 /// When a problem began that is not about runs, if the alert waited before it fired.
-pub(super) fn since_us(episode: &EpisodeRecord) -> Option<i64> {
+pub fn since_us(episode: &EpisodeRecord) -> Option<i64> {
     if let Problem::Blind(Blind { since_us, .. })
     | Problem::MemberSilent(MemberSilent { since_us }) =
         episode.evidence.as_ref()?.problem.as_ref()?

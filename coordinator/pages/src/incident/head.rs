@@ -1,0 +1,71 @@
+//! The head of an incident's page: what is true now, since when, and who takes care.
+
+use maud::{Markup, html};
+use probity_api::{AlertState, Verdict};
+
+use super::view::Incident;
+use crate::attention::{Handling, incident_subject, outage};
+use crate::outages::{aftermath, length};
+use crate::runs::{failure, newest_bad};
+use crate::shell::{Head, Section};
+use crate::times::{Now, clock, moment};
+use crate::words::{between, capitalized, names, text};
+
+pub(super) fn head(view: &Incident, handling: &Handling<'_>, now: Now<'_>) -> Head {
+    let (incident, episode) = (&view.whole.status, &view.episode.status);
+    let about = match &view.probe {
+        Some(probe) => text(&probe.metadata.name),
+        None => incident_subject(incident),
+    };
+    let after = view.outage().and_then(|outage| aftermath(&capitalized(&about), outage, now));
+    let down = view.probe.as_ref().filter(|probe| {
+        view.outage().is_some() && after.is_none() && probe.status.verdict == Verdict::Down
+    });
+    let summary = text(episode.annotations.get("summary").unwrap_or(&incident.headline));
+    let sentence = match (after, down) {
+        (Some(after), _) => after,
+        (None, Some(probe)) => outage(probe, now),
+        (None, None) if incident.state == AlertState::CoolingDown => {
+            format!("The alert about {about} is cooling down.")
+        }
+        (None, None) => format!("{}.", capitalized(&summary)),
+    };
+    let mut head = Head::new(Section::Incidents, handling.tone(), &incident.headline, sentence);
+    head.more = html! {
+        @if let Some(probe) = down && let Some((_, run)) = newest_bad(probe.status.checks()) {
+            @let (step, what) = failure(&probe.status.kind, run);
+            @let began = probe.status.outage.as_ref().map_or(view.began(), |o| o.started_at);
+            (step) " " (what) " since " (clock(began, now))
+            @if let Some(change) = view.around.change_before(began) {
+                ", " (between(change.from, began)) " after a change"
+            }
+            ". "
+            // The probe worked in between, or another probe failed first.
+            @if let Some(whole) = view.outage().filter(|o| is_much_earlier(o.started_at, began)) {
+                "The incident has lasted " (length(whole)) ". "
+            }
+        } @else { (state(incident, handling, now)) " " }
+        @if incident.probes.len() > 1 {
+            "Its probes: " (names(incident.probes.iter().map(String::as_str))) ". "
+        }
+        @if incident.state != AlertState::Resolved { (handling.sentence(now)) }
+    };
+    head
+}
+
+fn is_much_earlier(one: jiff::Timestamp, other: jiff::Timestamp) -> bool {
+    other.duration_since(one).as_secs() >= 60
+}
+
+/// Says when the first alert fired, and whether an alert still fires.
+fn state(incident: &probity_api::Incident, handling: &Handling<'_>, now: Now<'_>) -> Markup {
+    let fired = moment(incident.opened_at, now);
+    match incident.resolved_at {
+        Some(at) => html! { "It opened at " (fired) " and was resolved at " (moment(at, now)) "." },
+        None if handling.has_recovered() => {
+            html! { "An alert fires until the bad runs have left its window." }
+        }
+        None if incident.state == AlertState::Firing => html! { "Firing since " (fired) "." },
+        None => html! { "It opened at " (fired) ", and its alerts are cooling down." },
+    }
+}

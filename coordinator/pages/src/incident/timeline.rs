@@ -1,0 +1,41 @@
+//! The section "Timeline" of an incident's page: what happened to all its alerts, the notes, and
+//! the changes that were announced around it.
+
+use maud::{Markup, html};
+use probity_api::{IncidentEvent, IncidentEventKind};
+
+use super::view::Incident;
+use crate::times::{Now, clock};
+use crate::words::{capitalized, text};
+
+/// The timeline includes the changes of this many seconds before the incident.
+const BEFORE_S: i64 = 3_600;
+
+/// An entry that begins with the name of a person, an alert or a receiver keeps its spelling.
+fn sentence(event: &IncidentEvent) -> String {
+    use IncidentEventKind::{Began, Escalated, Recovered, Reminded};
+    match [Began, Recovered, Reminded, Escalated].contains(&event.kind) {
+        true => capitalized(&text(&event.text)),
+        false => text(&event.text),
+    }
+}
+
+/// Draws the timeline, newest entry first.
+pub(super) fn timeline(view: &Incident, form: &Markup, now: Now<'_>) -> Markup {
+    let incident = &view.whole.status;
+    let mut all: Vec<_> = incident.timeline.iter().rev().map(|e| (e.at, sentence(e))).collect();
+    let changes = view.around.events.iter().filter(|event| {
+        event.kind.is_change()
+            && event.from.as_second() > view.began().as_second() - BEFORE_S
+            && event.from <= incident.resolved_at.unwrap_or(now.at)
+    });
+    all.extend(changes.map(|change| (change.from, format!("Change: {}", text(&change.name)))));
+    all.sort_by_key(|(at, _)| std::cmp::Reverse(*at));
+    html! {
+        section.o5 {
+            h2 { "Timeline" }
+            (form)
+            ol.log.tl { @for (at, what) in &all { li { (clock(*at, now)) span { (what) } } } }
+        }
+    }
+}

@@ -1,0 +1,70 @@
+//! The data of an incident's page, which all its sections read.
+
+use jiff::Timestamp;
+use probity_api::{Episode, History, Object, Outage, Probe, Slo};
+
+use crate::outages::{began, is_over};
+use crate::surroundings::{Spending, Surroundings};
+
+/// What the page of an incident shows.
+#[derive(Debug, Clone, Default)]
+pub struct Incident {
+    /// The incident, with its alerts and its timeline.
+    pub whole: Object<probity_api::Incident>,
+    /// The alert that the page describes: one that is still failing, if there is one.
+    pub episode: Object<Episode>,
+    /// The probe that the incident is about, if the probe still exists.
+    pub probe: Option<Object<Probe>>,
+    /// Background on the affected probe, such as its other incidents and recent deployments.
+    pub around: Surroundings,
+    /// The history of the incident's probe around [`Incident::past`].
+    pub history: History,
+    /// The SLO that the incident is about, and the history of its budget.
+    pub slo: Option<(Object<Slo>, Spending)>,
+    /// The instructions in the `steps` annotation of the probe, the SLO and the policy.
+    pub steps: Vec<String>,
+    /// Links to further information.
+    pub links: Vec<Link>,
+}
+
+/// A link, such as the runbook.
+#[derive(Debug, Clone)]
+pub struct Link {
+    /// The text of the link.
+    pub name: String,
+    /// The URL that the link opens.
+    pub url: String,
+}
+
+impl Incident {
+    /// The start and the end of an incident whose problem is over.
+    pub fn past(incident: &probity_api::Incident) -> Option<(Timestamp, Timestamp)> {
+        match &incident.outage {
+            Some(outage) => is_over(outage).then_some((outage.started_at, outage.ended_at)),
+            None => Some((incident.opened_at, incident.resolved_at?)),
+        }
+    }
+
+    /// The number that the episodes of this incident share.
+    pub(super) fn number(&self) -> u64 {
+        self.whole.status.alerts.first().map_or(0, |lead| lead.status.incident)
+    }
+
+    pub(super) fn outage(&self) -> Option<&Outage> {
+        self.whole.status.outage.as_ref()
+    }
+
+    pub(super) fn began(&self) -> Timestamp {
+        began(&self.whole.status)
+    }
+
+    pub(super) fn is_over(&self) -> bool {
+        Incident::past(&self.whole.status).is_some()
+    }
+
+    /// Returns the present status of the affected probe, if that probe still exists. Returns `None`
+    /// once the problem is over, because the probe's newest runs then say nothing about it.
+    pub(super) fn present(&self) -> Option<&Probe> {
+        self.probe.as_ref().filter(|_| !self.is_over()).map(|probe| &probe.status)
+    }
+}

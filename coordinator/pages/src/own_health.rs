@@ -1,0 +1,26 @@
+//! The sentences about Probity's own health. Without probers, silence is not good news, so they
+//! come before anything that the pages say about the targets.
+
+use probity_api::Status;
+
+use crate::words::{count, names};
+
+/// The title of a page while checks are blind.
+pub(crate) const BLIND: &str = "Probity is blind";
+
+/// Says how many checks have only silent or sick probers, if any has.
+pub(crate) fn blindness(status: &Status) -> Option<String> {
+    let blind = Some(status.checks.blind as u64).filter(|blind| *blind > 0)?;
+    Some(format!("{BLIND}: no working prober runs {}.", count(blind, "check")))
+}
+
+/// Names the coordinators that are known not to answer, if there are any.
+pub(crate) fn silent_coordinators(status: &Status) -> Option<String> {
+    let silent = status.members.iter().filter(|member| member.reachable == Some(false));
+    let silent: Vec<&str> = silent.map(|member| member.name.as_str()).collect();
+    match silent.len() {
+        0 => None,
+        1 => Some(format!("Coordinator {} does not answer.", names(silent))),
+        _ => Some(format!("Coordinators {} do not answer.", names(silent))),
+    }
+}

@@ -1,0 +1,51 @@
+//! The parts of a probe's page that only a push check has. A job reports to it, so it has a
+//! schedule and deadlines instead of probers.
+
+use maud::{Markup, html};
+use probity_api::Probe;
+
+use crate::marks::ticks;
+use crate::times::{Now, ago, moment};
+use crate::words::text;
+
+/// Says when the job last reported. `name` begins the sentence.
+pub(super) fn last_report(name: &str, probe: &Probe, now: Now<'_>) -> Option<String> {
+    let push = probe.push.as_ref()?;
+    Some(match (push.started_at, push.last_report_at) {
+        (Some(at), _) => format!("{name} has been running since {}.", moment(at, now)),
+        (None, Some(at)) => format!("{name} last reported at {}.", moment(at, now)),
+        (None, None) => format!("{name} has not reported yet."),
+    })
+}
+
+/// The sentences below the headline: the schedule, and what keeps Probity from watching the job.
+pub(super) fn schedule(probe: &Probe) -> Markup {
+    html! {
+        @if let Some(problem) = probe.push.as_ref().and_then(|push| push.problem.as_deref()) {
+            "Probity cannot watch the job: " (text(problem)) ". "
+        }
+        "A job reports to this push check: " (text(&probe.target)) "."
+    }
+}
+
+/// The section "Reports": the newest ones, and when the next one is due.
+pub(crate) fn reports(probe: &Probe, now: Now<'_>) -> Markup {
+    let push = probe.push.clone().unwrap_or_default();
+    let times = [
+        ("Newest", push.last_report_at),
+        ("Started", push.started_at),
+        ("Next due", push.expected_at),
+        ("Late after", push.late_at),
+    ];
+    html! {
+        h2 { "Reports" }
+        @for voter in probe.checks().iter().flat_map(|check| &check.probers) { (ticks(voter)) }
+        dl.facts {
+            @for (name, at) in times {
+                @if let Some(at) = at {
+                    div { dt { (name) } dd { (moment(at, now)) " " small { (ago(at, now)) } } }
+                }
+            }
+        }
+    }
+}
