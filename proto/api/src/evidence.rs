@@ -86,8 +86,8 @@ words! {
     }
 }
 
-/// The texts about an alert, in parts. They are made from present data, and their wording can change
-/// with any release.
+/// The texts about an alert, in parts. They are made from present data, and their wording can
+/// change with any release.
 #[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Explanation {

@@ -29,6 +29,7 @@ fields! {
         /// Further receivers for an incident that is not acknowledged in time.
         escalate: Vec<StepFields> = list_of(0..=ESCALATIONS_MAX, "steps", object(as_written)),
     }
+    rules [Rule::need(&["groupWait"], "groupBy")]
 }
 
 fields! {
@@ -46,10 +47,6 @@ pub(super) fn spec() -> Type<RouteSpec> {
 }
 
 fn route(f: RouteFields, mistakes: &mut Mistakes) -> RouteSpec {
-    if f.here.has("groupWait") && !f.here.has("groupBy") {
-        let hint = "add for example groupBy: [incident]";
-        f.here.mistake(mistakes, "groupWait", "groupWait needs groupBy", hint);
-    }
     let mut escalate: Vec<Escalation> = Vec::new();
     for step in f.escalate {
         let Some(after_us) = step.after else { continue };

@@ -1,7 +1,7 @@
 //! The outage behind an alert: when it began, how long it lasted, and whether it goes on.
 //!
 //! Every surface takes these from [`of`], so they all agree. Start and length come from the first
-//! and the last bad run, never from the clock or from the time at which the alert fired or resolved.
+//! and the last bad run, never from the clock or from the time when the alert fired or resolved.
 
 use probity_proto::bugs::{self, Bug};
 use probity_proto::check::CheckName;

@@ -25,7 +25,7 @@ impl Timers {
     }
 
     /// Whether an alert still calls for a person. A burn-rate alert fires long after the repair,
-    /// and that is no reason to wake anybody. The service may fail again, so a timer looks again.
+    /// and that must not wake anybody. The service may fail again, so a timer looks again.
     pub(super) fn needs_person(&mut self, state: &State, episode: &EpisodeRecord) -> bool {
         let outage = outage::of(state, episode);
         let has_recovered = outage.is_some_and(|o| matches!(o.status, Status::Recovered { .. }));

@@ -1,7 +1,7 @@
 //! Makes the words about an alert, when a page, a notification or a terminal needs them.
 //!
 //! The state holds only facts, so rewording changes no state hash, and no sentence can go stale. A
-//! sentence in the present tense is made from present data (rule R15). The order is always the same:
+//! sentence in the present tense is made from present data (rule R15). The order never changes:
 //! what is broken for users, since when, how bad, who sees it, why, what else happened, and what to
 //! do. The annotations of a policy take precedence over these words.
 

@@ -60,8 +60,8 @@ pub(super) fn subject(episode: &EpisodeRecord) -> String {
     }
 }
 
-/// Describes a problem. With a `state`, the parts are about its present. Without, they are about the
-/// moment at which the alert fired.
+/// Describes a problem. With a `state`, the parts are about its present. Without, they are about
+/// the moment at which the alert fired.
 pub(super) fn describe(
     episode: &EpisodeRecord,
     evidence: &AlertEvidence,
