@@ -266,6 +266,7 @@ async fn run(
     let path = result.facts.iter().find(|(name, _)| *name == "icmp.path");
     RunDone {
         http_status: result.http_status,
+        body_excerpt: result.body_excerpt,
         path: path.map(|(_, hops)| hops.clone()).unwrap_or_default(),
         certificate_expires_s: expiry.and_then(|(_, s)| s.parse().ok()).unwrap_or(0),
         reason: result.reason,

@@ -149,6 +149,7 @@ fn detail(n: u64, run: RunDone) -> RunDetail {
             .collect(),
         certificate_expires_s: run.certificate_expires_s,
         http_status: run.http_status.into(),
+        body_excerpt: truncate(run.body_excerpt),
         path: if run.reason == Reason::Good {
             String::new()
         } else {

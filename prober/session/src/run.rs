@@ -64,4 +64,6 @@ pub struct RunDone {
     pub path: String,
     /// The HTTP status that made the run bad, or 0.
     pub http_status: u16,
+    /// The start of the body that came with an error status, as one line.
+    pub body_excerpt: String,
 }

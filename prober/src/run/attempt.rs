@@ -9,6 +9,7 @@ use probity_session::Phase;
 use tokio::time::Instant;
 
 use super::context::ProbeContext;
+use super::excerpt;
 use super::failure::Failure;
 use super::phases::Phases;
 use super::result::RunResult;
@@ -89,7 +90,7 @@ impl Attempt<'_> {
         outcome: Result<(), Failure>,
         (duration, phases): Timed,
     ) -> RunResult {
-        let Failure { reason, message, http_status } =
+        let Failure { reason, message, http_status, body_start } =
             outcome.err().unwrap_or(Failure::new(Reason::Good, ""));
         for (_, fact) in &mut self.facts {
             // Do not redact plain numbers. They are measurements, not text from the target, and may
@@ -104,6 +105,7 @@ impl Attempt<'_> {
             phases,
             message: self.hidden.text(message),
             http_status,
+            body_excerpt: excerpt::of(body_start, &self.hidden),
             peer: self.peer,
             facts: self.facts,
             path: self.path,

@@ -16,17 +16,19 @@ pub(crate) struct Failure {
     pub(crate) message: String,
     /// The unexpected HTTP status, or 0.
     pub(crate) http_status: u16,
+    /// The start of the body that came with an error status. It can still contain secrets.
+    pub(crate) body_start: String,
 }
 
 impl Failure {
     pub(crate) fn new(reason: Reason, message: impl Into<String>) -> Failure {
-        Failure { reason, message: message.into(), http_status: 0 }
+        Failure { reason, message: message.into(), http_status: 0, body_start: String::new() }
     }
 
     /// The target sent the HTTP status `status` instead of `wanted`.
     pub(crate) fn wrong_status(status: u16, wanted: &str) -> Failure {
         let message = format!("status {status}, want {wanted}");
-        Failure { reason: Reason::StatusMismatch, message, http_status: status }
+        Failure { http_status: status, ..Failure::new(Reason::StatusMismatch, message) }
     }
 }
 

@@ -5,6 +5,7 @@ mod attempt;
 pub(crate) mod body_budget;
 pub(crate) mod capture;
 mod context;
+mod excerpt;
 pub(crate) mod failure;
 mod large_body;
 pub(crate) mod outcome_rules;

@@ -51,6 +51,8 @@ pub struct RunResult {
     pub message: String,
     /// The HTTP status that made the run bad, or 0.
     pub http_status: u16,
+    /// The start of the body that came with an error status, as one line.
+    pub body_excerpt: String,
     /// The address of the target.
     pub peer: String,
     /// The id of the run's trace. It is set even if the trace is not exported.

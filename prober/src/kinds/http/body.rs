@@ -45,7 +45,7 @@ impl Received {
     }
 
     /// The next chunk, or `None` at the end.
-    async fn chunk(&mut self) -> Option<Result<Bytes, Failure>> {
+    pub(super) async fn chunk(&mut self) -> Option<Result<Bytes, Failure>> {
         match self {
             Received::Tcp(body) => loop {
                 match body.frame().await? {

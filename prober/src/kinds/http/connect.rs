@@ -218,8 +218,11 @@ impl Exchange<'_> {
             let auth = self.step.and_then(|s| s.auth);
             attempt.context.tokens.forget(attempt.namespace, auth);
         }
-        if let Some(expect) = self.step.and_then(|s| s.expect) {
-            assert::status(expect, parts.status.as_u16())?;
+        if let Some(expect) = self.step.and_then(|s| s.expect)
+            && let Err(failure) = assert::status(expect, parts.status.as_u16())
+        {
+            let page = (&answer.headers, incoming);
+            return Err(super::error_page::add_start(attempt, check, page, failure).await.into());
         }
         let (body, held) = body::read(attempt, check, &answer.headers, incoming).await?;
         (answer.body, answer.held) = (body, Some(held));

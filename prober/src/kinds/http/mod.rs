@@ -6,6 +6,7 @@ mod body;
 mod connect;
 mod cookies;
 mod error;
+mod error_page;
 #[cfg(feature = "http3")]
 mod http3;
 mod oauth;

@@ -2,6 +2,7 @@
 
 mod compression;
 mod connections;
+mod error_pages;
 mod expectations;
 mod proxies;
 mod redirects;

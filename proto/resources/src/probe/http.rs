@@ -40,6 +40,9 @@ fields! {
         reuse: bool = flag().or("false"),
         /// Proxy to use. The proxy resolves names.
         proxy: Option<HttpProxy> = object(proxy),
+        /// Report the start of the body that comes with an unexpected status of 400 or more.
+        /// Notifications show it.
+        excerpt: bool = flag().or("true"),
         /// Content codings to request and decode.
         compression: Vec<String> = list(word(CODINGS)),
         /// Maximum size of the received body. A larger body is bad.
@@ -80,6 +83,7 @@ pub(super) fn http(f: HttpFields, mistakes: &mut Mistakes) -> HttpCheck {
         version: f.version.into(),
         reuse: f.reuse,
         proxy: f.proxy,
+        no_excerpt: !f.excerpt,
         compression: f.compression,
         max_body_bytes: f.max_body_bytes,
         max_decompressed_bytes: f.max_decompressed_bytes,

@@ -1,0 +1,46 @@
+//! Reads the start of the page that comes with an error status, for notifications. Other bodies are
+//! left alone, because they can hold private data.
+
+use std::time::Duration;
+
+use http::HeaderMap;
+use http::header::CONTENT_ENCODING;
+use probity_proto::v1::HttpCheck;
+use tokio::time::{Instant, timeout};
+
+use super::body::Received;
+use crate::run::{Attempt, Failure};
+
+/// Enough for an excerpt, even if most of the page's start is white space.
+const BYTES_MAX: usize = 1_024;
+/// The run is bad already, so it waits only briefly for the page.
+const WAIT_MAX: Duration = Duration::from_millis(100);
+
+/// Adds the start of an error page to the failure that its status caused.
+pub(super) async fn add_start(
+    attempt: &mut Attempt<'_>,
+    check: &HttpCheck,
+    (headers, mut body): (&HeaderMap, Received),
+    failure: Failure,
+) -> Failure {
+    if check.no_excerpt || failure.http_status < 400 || headers.contains_key(CONTENT_ENCODING) {
+        return failure;
+    }
+    // The wait must not turn the status into a timeout.
+    let wait = WAIT_MAX.min(attempt.deadline.duration_since(Instant::now()) / 2);
+    let mut start = Vec::new();
+    let read = async {
+        while start.len() < BYTES_MAX {
+            match body.chunk().await {
+                Some(Ok(data)) => start.extend(data.iter().take(BYTES_MAX - start.len())),
+                Some(Err(_)) => return false,
+                None => return true,
+            }
+        }
+        false
+    };
+    let is_whole = timeout(wait, read).await == Ok(true);
+    // The mark lets the redactor find a secret of which only the beginning has arrived.
+    let mark = if is_whole || start.is_empty() { "" } else { "\u{2026}" };
+    Failure { body_start: format!("{}{mark}", String::from_utf8_lossy(&start)), ..failure }
+}
