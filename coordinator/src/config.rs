@@ -69,6 +69,8 @@ pub struct CoordinatorConfig {
     pub auto_init: bool,
     /// The addresses that the coordinator may connect to, for receivers and discovery.
     pub address_policy: AddressPolicy,
+    /// The proxy for HTTP requests to other systems.
+    pub proxy: Option<ProxyConfig>,
     /// How long a prober collects the outcomes of a steady check before it reports them. A check is
     /// steady if its last five runs were good.
     pub flush: Duration,
@@ -76,6 +78,17 @@ pub struct CoordinatorConfig {
     pub trace_ppm: u32,
     /// Where spans and metrics are sent.
     pub otel: Otel,
+}
+
+/// The settings of an HTTP proxy.
+#[derive(Debug, Clone)]
+pub struct ProxyConfig {
+    /// `http://HOST:PORT`.
+    pub url: String,
+    /// The user's name, and the name of the secret with the password.
+    pub login: Option<(String, String)>,
+    /// The hosts, domains and networks that are reached directly.
+    pub except: Vec<String>,
 }
 
 /// The addresses of web pages that notifications link to. Without an address, there is no link.
@@ -182,6 +195,8 @@ config_object! {
         openid: Option<OpenIdFile>,
         /// Public page that tells users whether chosen services work.
         status_page: Option<StatusPageFile>,
+        /// HTTP proxy for receivers, discovery, heartbeats and OpenID. E-mail does not use it.
+        proxy: Option<ProxyFile>,
         /// Allow receivers and discovery on loopback addresses.
         allow_loopback: bool = "false",
         /// Allow receivers and discovery on link-local addresses and metadata services.
@@ -195,6 +210,32 @@ config_object! {
         http: ListenAddress,
         /// Address for probers, other members and the command line.
         grpc: ListenAddress,
+    }
+}
+
+config_object! {
+    struct ProxyFile {
+        /// Address of the proxy, as `http://HOST:PORT`.
+        url: String,
+        /// Name of the user at the proxy.
+        username: Option<String>,
+        /// Secret that contains the password. The coordinator reads it when it starts.
+        password: Option<SecretRef>,
+        /// Hosts that are reached directly: names, which include their subdomains, addresses and
+        /// networks such as `10.0.0.0/8`.
+        except: Vec<String> = "[]",
+    }
+}
+
+impl ProxyFile {
+    fn checked(self, problems: &mut Vec<String>) -> ProxyConfig {
+        let url = probity_resources::http_proxy_url(&self.url);
+        problems.extend(url.err().map(|message| format!("proxy.url: {message}")));
+        if self.username.is_some() != self.password.is_some() {
+            problems.push("proxy: set both username and password, or neither".to_owned());
+        }
+        let login = self.username.zip(self.password.map(|password| password.secret_ref));
+        ProxyConfig { url: self.url, login, except: self.except }
     }
 }
 
@@ -277,6 +318,7 @@ impl CoordinatorConfig {
             status_page: file.status_page.map(|page| Arc::new(page.checked(&mut problems))),
             auto_init: false,
             address_policy: AddressPolicy::of(file.allow_loopback, file.allow_link_local),
+            proxy: file.proxy.map(|proxy| proxy.checked(&mut problems)),
             flush: Duration::from_secs(10),
             trace_ppm: probity_core::desired::TRACE_PPM,
             otel: Otel::default(),

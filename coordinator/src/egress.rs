@@ -1,7 +1,11 @@
-//! HTTP from a coordinator to other systems: receivers and discovery.
+//! HTTP from a coordinator to other systems: receivers, discovery, heartbeats and OpenID.
 //!
 //! The address policy is checked when a connection is made, for every address of a name and on each
-//! redirect. So a name cannot pass the check with one address and then connect to another.
+//! redirect. So a name cannot pass the check with one address and then connect to another. A proxy
+//! resolves names itself, so there the policy sees only what this host can resolve.
+
+mod proxy;
+mod tls;
 
 use std::collections::HashMap;
 use std::net::{IpAddr, SocketAddr};
@@ -10,14 +14,20 @@ use std::time::Duration;
 
 use probity_rpc::address::AddressPolicy;
 use reqwest::dns::{Addrs, Name, Resolve, Resolving};
-use reqwest::redirect;
+use reqwest::{ClientBuilder, Url, redirect};
 use tokio::sync::OnceCell;
 
-/// Time limit for one HTTP request, from the connection to the end of the answer.
-const TIMEOUT: Duration = Duration::from_secs(10);
+pub(crate) use proxy::Proxy;
+pub(crate) use tls::TlsTexts;
 
-/// Decides which IP addresses the coordinator may connect to, and builds HTTP clients that obey
-/// this rule.
+/// The default time limit for one HTTP request, from the connection to the end of the answer.
+const TIMEOUT: Duration = Duration::from_secs(10);
+/// Time limit for looking up a name that only a proxy needs to know.
+const LOOKUP_TIMEOUT: Duration = Duration::from_millis(500);
+/// Some firewalls refuse a request without this header.
+const USER_AGENT: &str = concat!("probity/", env!("CARGO_PKG_VERSION"));
+
+/// Decides which IP addresses the coordinator may connect to.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Policy(pub(crate) AddressPolicy);
 
@@ -33,28 +43,92 @@ impl Policy {
         let host = url.host_str().unwrap_or_default().trim_matches(['[', ']']);
         host.parse().map_or(Ok(()), |ip| self.check(ip))
     }
+}
 
-    /// Builds a client that obeys the address policy and follows at most `redirects` redirects. The
-    /// client uses no proxy, because a proxy would hide the address of the target. It keeps no idle
-    /// connections, because thousands of receivers would use up all file descriptors.
-    pub(crate) fn client(self, redirects: usize) -> reqwest::ClientBuilder {
-        let follow = redirect::Policy::custom(move |attempt| match self.check_url(attempt.url()) {
-            Err(message) => attempt.error(message),
-            Ok(()) if attempt.previous().len() > redirects => attempt.stop(),
-            Ok(()) => attempt.follow(),
-        });
-        reqwest::Client::builder()
-            .timeout(TIMEOUT)
-            .pool_max_idle_per_host(0)
-            .no_proxy()
-            .dns_resolver(self)
-            .redirect(follow)
+/// How this host reaches other systems.
+#[derive(Debug, Clone)]
+pub(crate) struct Egress {
+    pub(crate) policy: Policy,
+    pub(crate) proxy: Option<Arc<Proxy>>,
+}
+
+impl From<Policy> for Egress {
+    fn from(policy: Policy) -> Egress {
+        Egress { policy, proxy: None }
     }
 }
 
-impl Resolve for Policy {
+impl Egress {
+    /// The proxy for a request to `url`, if there is one.
+    pub(crate) fn proxy_for(&self, url: &Url) -> Option<&Proxy> {
+        self.proxy.as_deref().filter(|proxy| proxy.applies_to(url))
+    }
+
+    /// Checks the parts of the address policy that a client cannot check when it connects: an IP
+    /// address in the URL, and the addresses of a name that goes to a proxy.
+    pub(crate) async fn check(&self, url: &Url) -> Result<(), String> {
+        self.policy.check_url(url)?;
+        let Some(name) = url.domain().filter(|_| self.proxy_for(url).is_some()) else {
+            return Ok(());
+        };
+        match tokio::time::timeout(LOOKUP_TIMEOUT, tokio::net::lookup_host((name, 0))).await {
+            Ok(Ok(mut found)) => found.try_for_each(|address| self.policy.check(address.ip())),
+            Ok(Err(_)) | Err(_) => Ok(()),
+        }
+    }
+
+    /// Builds a client for a URL that a resource names. The client obeys the address policy, and
+    /// follows at most `redirects` redirects. It keeps no idle connections, because thousands of
+    /// receivers would use up all file descriptors.
+    pub(crate) fn client(&self, redirects: usize, tls: &TlsTexts) -> Result<ClientBuilder, String> {
+        let egress = self.clone();
+        let follow = redirect::Policy::custom(move |attempt| {
+            let (url, first) = (attempt.url(), attempt.previous().first());
+            let is_unchecked =
+                egress.proxy_for(url).is_some() && first.is_some_and(|f| f.host() != url.host());
+            match egress.policy.check_url(url) {
+                Err(message) => attempt.error(message),
+                Ok(()) if attempt.previous().len() > redirects => attempt.stop(),
+                Ok(()) if is_unchecked => {
+                    attempt.error("a redirect to another host is not followed through the proxy")
+                }
+                Ok(()) => attempt.follow(),
+            }
+        });
+        let builder = self.builder(tls)?.pool_max_idle_per_host(0).redirect(follow);
+        let builder = if self.proxy.is_some() { builder } else { builder.no_proxy() };
+        Ok(builder.dns_resolver(self.clone()))
+    }
+
+    /// Builds a client for a URL that the coordinator's own configuration names. It may connect to
+    /// any address. Without a configured proxy, it obeys `HTTPS_PROXY` and the like.
+    pub(crate) fn own_client(&self) -> Result<ClientBuilder, String> {
+        self.builder(&TlsTexts::default())
+    }
+
+    fn builder(&self, tls: &TlsTexts) -> Result<ClientBuilder, String> {
+        let mut tls = tls.config()?;
+        tls.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
+        let builder = reqwest::Client::builder()
+            .timeout(TIMEOUT)
+            .connect_timeout(TIMEOUT)
+            .user_agent(USER_AGENT)
+            .tls_backend_preconfigured(tls);
+        let Some(proxy) = self.proxy.clone() else { return Ok(builder) };
+        let header = proxy.credentials.as_ref().and_then(|c| format!("Basic {c}").parse().ok());
+        let route =
+            reqwest::Proxy::custom(move |to| proxy.applies_to(to).then(|| proxy.url.clone()));
+        Ok(builder.proxy(header.into_iter().fold(route, reqwest::Proxy::custom_http_auth)))
+    }
+}
+
+impl Resolve for Egress {
     fn resolve(&self, name: Name) -> Resolving {
-        let policy = *self;
+        let is_own = |proxy: &Proxy| proxy.is_trusted && proxy.url.domain() == Some(name.as_str());
+        let policy = match self.proxy.as_deref().is_some_and(is_own) {
+            true => Policy(AddressPolicy::Anywhere),
+            false => self.policy,
+        };
         Box::pin(async move {
             let found: Vec<SocketAddr> =
                 tokio::net::lookup_host((name.as_str(), 0)).await?.collect();
@@ -64,15 +138,12 @@ impl Resolve for Policy {
     }
 }
 
-/// Maximum number of cached HTTP clients. Few are needed, because most discovery sources and
-/// receivers trust the same certificate authorities.
+/// Maximum number of cached HTTP clients. Few are needed, because most discovery sources
+/// trust the same certificate authorities.
 const CLIENTS_MAX: usize = 64;
 
-/// The clients, by their TLS settings.
-///
-/// Building a client reads all certificates of the host. That takes about 10 ms of processor time.
-/// With a new client for each request, a few discovery sources delayed the leader's heartbeats. So
-/// a client is built once, even if many requests need it at the same time.
+/// The clients of discovery, by their TLS settings. A client is built once, even if many requests
+/// need it at the same time.
 #[derive(Default)]
 pub(crate) struct Clients(Mutex<HashMap<String, Arc<OnceCell<reqwest::Client>>>>);
 
@@ -150,11 +221,35 @@ mod tests {
     #[tokio::test]
     async fn names_of_this_host_are_refused() {
         let _ = rustls::crypto::ring::default_provider().install_default();
-        let client = Policy(AddressPolicy::Remote).client(3).build().expect("a client");
+        let client = client(Policy(AddressPolicy::Remote).into(), 3);
         let port = answer_once(String::new()).await.port();
         let error =
             client.get(format!("http://localhost:{port}/")).send().await.expect_err("refused");
         assert!(cause(&error).contains("(allowLoopback: true"), "{}", cause(&error));
+    }
+
+    fn client(egress: Egress, redirects: usize) -> reqwest::Client {
+        let builder = egress.client(redirects, &TlsTexts::default()).expect("valid settings");
+        builder.build().expect("a client")
+    }
+
+    #[tokio::test]
+    async fn own_proxy_may_be_on_this_host_but_does_not_lead_to_it() {
+        let _ = rustls::crypto::ring::default_provider().install_default();
+        let port = answer_once("HTTP/1.1 204 OK\r\n\r\n".to_owned()).await.port();
+        let except = ["localhost".to_owned(), ".internal.test".to_owned()];
+        let mut proxy =
+            Proxy::new(&format!("http://localhost:{port}"), None, &except).expect("a URL");
+        proxy.is_trusted = true;
+        let egress = Egress { policy: Policy(AddressPolicy::Remote), proxy: Some(Arc::new(proxy)) };
+        let url = |text: &str| text.parse::<Url>().expect("a URL");
+
+        let answer = client(egress.clone(), 0).get("http://hooks.test/").send().await;
+
+        assert_eq!(answer.expect("the proxy's answer").status().as_u16(), 204);
+        assert!(egress.proxy_for(&url("https://am.internal.test/")).is_none());
+        let own = egress.check(&url(&format!("http://localhost:{port}/"))).await;
+        assert!(own.is_err_and(|error| error.contains("is not allowed")));
     }
 
     /// Answers one request with `answer`, and returns the address.
@@ -181,7 +276,7 @@ mod tests {
                  close\r\n\r\n"
             );
             let receiver = answer_once(redirect).await;
-            let client = policy.client(redirects).build().expect("a client");
+            let client = client(policy.into(), redirects);
             let answer = client.post(format!("http://{receiver}/")).send().await.expect("sent");
             assert_eq!(answer.status().as_u16(), status, "{redirects} redirects");
         }

@@ -33,7 +33,8 @@ impl Secrets {
     pub(crate) fn of(config: &CoordinatorConfig) -> Secrets {
         let of_heartbeats = config.heartbeats.iter().map(|h| h.url_secret_ref.as_str());
         let of_login = config.openid.as_ref().and_then(|openid| openid.client_secret());
-        let own = of_heartbeats.chain(of_login).map(str::to_owned).collect();
+        let of_proxy = config.proxy.iter().flat_map(|p| &p.login).map(|(_, name)| name.as_str());
+        let own = of_heartbeats.chain(of_login).chain(of_proxy).map(str::to_owned).collect();
         Secrets::new(config.secrets_dir.clone(), own, config.secrets_need_allow)
     }
 

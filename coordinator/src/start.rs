@@ -26,11 +26,10 @@ use crate::auth::issuer::cannot_issue;
 use crate::auth::openid::OpenId;
 use crate::auth::{Admitted, Authorizer};
 use crate::config::CoordinatorConfig;
-use crate::egress::Policy;
+use crate::egress::{Egress, Policy, Proxy};
 use crate::leader::discovery::{self, Sources};
 use crate::leader::endpoints::Endpoints;
 use crate::leader::notifier::Notifier;
-use crate::leader::reachability::Unreachable;
 use crate::leader::receiver_checks::watch_receivers;
 use crate::leader::traces::GameDayTraces;
 use crate::leader::{self, alertmanager_silences, heartbeat, maintenance};
@@ -146,6 +145,7 @@ async fn start_parts(
     stop: CancellationToken,
 ) -> Result<Running, StartError> {
     let _ = rustls::crypto::ring::default_provider().install_default();
+    let common = Common::new(&config).await.map_err(StartError::Client)?;
     let listeners = Listeners::open(&config).await?;
     let (http_addr, grpc_addr) = (listeners.http_addr, listeners.grpc_addr);
     let public = match &config.status_page {
@@ -156,7 +156,6 @@ async fn start_parts(
     if let Some((listener, page)) = public {
         member.spawn(public::serve(listener, page, member.node.clone(), member.stop.clone()));
     }
-    let common = Common::new(&config);
     member.spawn_leader_tasks(&config, &common);
     member.spawn_member_tasks(&config, &common);
     let operator = member.serve(&config, listeners, common).await?;
@@ -215,8 +214,7 @@ async fn bind(address: SocketAddr) -> Result<(TcpListener, SocketAddr), StartErr
 
 /// The parts that several tasks and services share.
 struct Common {
-    /// The addresses to which the coordinator may connect.
-    policy: Policy,
+    egress: Egress,
     secrets: Secrets,
     parsing: Parsing,
     endpoints: Endpoints,
@@ -225,13 +223,23 @@ struct Common {
 }
 
 impl Common {
-    fn new(config: &CoordinatorConfig) -> Common {
-        let policy = Policy(config.address_policy);
+    async fn new(config: &CoordinatorConfig) -> Result<Common, String> {
         let secrets = Secrets::of(config);
-        let endpoints = Endpoints::new(secrets.clone(), policy);
+        let mut egress = Egress::from(Policy(config.address_policy));
+        if let Some(own) = &config.proxy {
+            let password = match &own.login {
+                Some((_, name)) => secrets.read(name).await?,
+                None => String::new(),
+            };
+            let login = own.login.as_ref().map(|(user, _)| (user.as_str(), password.as_str()));
+            let mut proxy = Proxy::new(&own.url, login, &own.except)?;
+            proxy.is_trusted = true;
+            egress.proxy = Some(Arc::new(proxy));
+        }
+        let endpoints = Endpoints::new(secrets.clone(), egress.clone());
         let notifier = Notifier::new(endpoints.clone(), config.links.clone(), config.otel.clone());
         let tokens = Tokens::new(secrets.clone());
-        Common { policy, tokens, secrets, parsing: Parsing::default(), endpoints, notifier }
+        Ok(Common { egress, tokens, secrets, parsing: Parsing::default(), endpoints, notifier })
     }
 }
 
@@ -297,11 +305,11 @@ impl Member {
     /// Spawns the tasks that work while this member leads.
     fn spawn_leader_tasks(&self, config: &CoordinatorConfig, common: &Common) {
         let (node, stop) = (&self.node, &self.stop);
-        let Common { policy, tokens, secrets, parsing, endpoints, notifier } = common;
+        let Common { egress, tokens, secrets, parsing, endpoints, notifier } = common;
         let traces = GameDayTraces::new(config.otel.clone());
         self.spawn(leader::run(node.clone(), notifier.clone(), traces, stop.clone()));
         let targets_dir = config.targets_dir.clone();
-        let sources = Sources::new(secrets.clone(), targets_dir, *policy, parsing.clone());
+        let sources = Sources::new(secrets.clone(), targets_dir, egress.clone(), parsing.clone());
         self.spawn(discovery::run(node.clone(), sources, stop.clone()));
         self.spawn(maintenance::run(node.clone(), stop.clone()));
         self.spawn(push::plan::run(node.clone(), tokens.clone(), stop.clone()));
@@ -324,9 +332,8 @@ impl Member {
         let find = find_members(others, tls(), node.clone(), peers, own.clone(), stop.clone());
         self.spawn(find);
         let endpoints = common.endpoints.clone();
-        let (found, unreachable) = watch::channel(Unreachable::default());
-        let check = watch_receivers(node.clone(), endpoints.clone(), found, stop.clone());
-        self.spawn(check);
+        let unreachable = endpoints.unreachable.subscribe();
+        self.spawn(watch_receivers(node.clone(), endpoints.clone(), stop.clone()));
         self.spawn(upkeep::look_after(node.clone(), tls(), stop.clone()));
         let (own, stop) = (own.clone(), stop.clone());
         self.spawn(keep_own_record(node.clone(), own, tls(), endpoints, unreachable, stop));
@@ -341,7 +348,8 @@ impl Member {
         common: Common,
     ) -> Result<OperatorService, StartError> {
         let (node, stop) = (&self.node, &self.stop);
-        let openid = config.openid.clone().map(OpenId::new).transpose()?;
+        let openid = config.openid.clone().map(|openid| OpenId::new(openid, &common.egress));
+        let openid = openid.transpose().map_err(StartError::Client)?;
         let connections = Connections::new(ConnectionLimits::of_coordinator(descriptors::limit()));
         let (plain_text, watched) = (config.tls.is_none(), connections.clone());
         let gate =
@@ -365,14 +373,9 @@ impl Member {
         // another setting.
         let names: Vec<String> =
             config.http_names.iter().cloned().chain(config.links.host()).collect();
-        let pages = crate::web::router(
-            operator.clone(),
-            gate,
-            connections,
-            common.secrets,
-            common.tokens,
-            &names,
-        );
+        let Common { endpoints, tokens, .. } = common;
+        let pages =
+            crate::web::router(operator.clone(), gate, connections, endpoints, tokens, &names);
         self.spawn(web::serve(incoming, pages, stop.clone()));
         Ok(operator)
     }

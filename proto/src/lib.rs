@@ -17,6 +17,7 @@ pub mod key;
 pub mod lower;
 pub mod names;
 pub mod reason;
+pub mod receiver_kind;
 mod resource_kind;
 pub mod severity;
 pub mod slots;

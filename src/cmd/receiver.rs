@@ -31,6 +31,11 @@ pub(super) async fn test(api: &mut Api, name: String, format: Format) -> Outcome
             )],
             false => vec![format!("{name} did not accept the test notification, after {took}")],
         };
+        if reply.accepted && reply.status == 202 {
+            lines.push(
+                "it processes the notification later: check there that it arrived".to_owned(),
+            );
+        }
         if !reply.error.is_empty() {
             let whose =
                 if reply.accepted { "but some replicas or recipients did not: " } else { "" };

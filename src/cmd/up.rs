@@ -128,6 +128,7 @@ fn coordinator_config(
         status_page: None,
         auto_init: true,
         address_policy: AddressPolicy::Anywhere,
+        proxy: None,
         flush: FLUSH_INTERVAL,
         trace_ppm: if args.demo { 1_000_000 } else { probity_core::desired::TRACE_PPM },
         otel,

@@ -47,7 +47,8 @@ impl Mailbox {
 trait Stream: Read + Write + Send {}
 impl<S: Read + Write + Send> Stream for S {}
 
-/// One session. The login is `probity` with the password `hunter2-hunter2`.
+/// One session. The login is `probity` with the password `hunter2-hunter2`, or with the
+/// token `mail-token`.
 struct Session {
     stream: Box<dyn Stream>,
     is_encrypted: bool,
@@ -80,8 +81,13 @@ impl Session {
         }
     }
 
-    fn is_login(&self, encoded: &str) -> bool {
-        STANDARD.decode(encoded).is_ok_and(|login| login == b"\0probity\0hunter2-hunter2")
+    fn is_login(&self, command: &str) -> bool {
+        let (mechanism, encoded) = command.split_once(' ').unwrap_or_default();
+        let right: &[u8] = match mechanism {
+            "XOAUTH2" => b"user=probity\x01auth=Bearer mail-token\x01\x01",
+            _ => b"\0probity\0hunter2-hunter2",
+        };
+        STANDARD.decode(encoded).is_ok_and(|login| login == right)
     }
 
     fn data(&mut self) -> std::io::Result<Result<Mail, String>> {
@@ -129,7 +135,7 @@ impl Session {
             match verb {
                 "EHLO" if rest.is_empty() => self.say("501 5.5.4 a name is missing")?,
                 "EHLO" if self.is_encrypted => {
-                    self.say("250-hello\r\n250-8BITMIME\r\n250 AUTH PLAIN")?
+                    self.say("250-hello\r\n250-8BITMIME\r\n250 AUTH PLAIN XOAUTH2")?
                 }
                 "EHLO" => self.say("250-hello\r\n250 STARTTLS")?,
                 "STARTTLS" => {
@@ -144,7 +150,7 @@ impl Session {
                     self.say("530 5.7.0 Must issue a STARTTLS command first")?
                 }
                 "AUTH" => {
-                    self.is_logged_in = self.is_login(rest.trim_start_matches("PLAIN "));
+                    self.is_logged_in = self.is_login(rest);
                     let answer =
                         if self.is_logged_in { "235 2.7.0 ok" } else { "535 5.7.8 wrong password" };
                     self.say(answer)?;

@@ -34,6 +34,8 @@ struct Memory {
     /// allowed.
     throttled: BTreeMap<String, (usize, Option<Instant>)>,
     violations: Vec<String>,
+    /// The body of the successful answer to each path that has one.
+    answers: BTreeMap<String, String>,
 }
 
 /// The accepted requests, in order.
@@ -43,6 +45,12 @@ pub struct Inbox(Arc<Mutex<Memory>>);
 impl Inbox {
     pub fn all(&self) -> Vec<Accepted> {
         self.0.lock().expect("not poisoned").accepted.clone()
+    }
+
+    /// Sets the body of the answer to `path`. The server accepts any request to a path that it has
+    /// no rules for.
+    pub fn answer(&self, path: &str, body: &Value) {
+        self.0.lock().expect("not poisoned").answers.insert(path.to_owned(), body.to_string());
     }
 
     /// Refuses the next requests to a path with 429 and `Retry-After: 2`.
@@ -152,6 +160,15 @@ fn check_opsgenie(path: &str, body: &Value, open: &mut BTreeSet<String>) -> Resu
 
 /// Checks that `body` is a valid message for an incoming webhook in Slack.
 fn check_slack(body: &Value) -> Result<(), String> {
+    let blocks = [&body["blocks"], &body["attachments"][0]["blocks"]];
+    for blocks in blocks.into_iter().filter_map(Value::as_array) {
+        if blocks.len() > 50 {
+            return Err("invalid_blocks".to_owned());
+        }
+        for section in blocks.iter().filter(|block| block["type"] == "section") {
+            check_lengths(section, &[("/text/text", 1, 3_000)])?;
+        }
+    }
     match text(body, "/text").chars().count() {
         0 => Err("no_text".to_owned()),
         1..=40_000 => Ok(()),
@@ -260,6 +277,7 @@ fn answer(mut stream: impl Read + Write, credential: &str, inbox: &Inbox) -> std
         "/services/T0/B0/x" => ("200 OK", check_slack(&body)),
         "/workflows/x" => ("202 Accepted", check_teams(bytes.len(), &body)),
         "/hook" | "/secured" => ("200 OK", check_cloud_event(header("content-type"), &body)),
+        path if path != "/v2/alerts" && memory.answers.contains_key(path) => ("200 OK", Ok(())),
         path if path.starts_with("/v2/alerts") => {
             ("202 Accepted", check_opsgenie(path, &body, &mut memory.open))
         }
@@ -269,8 +287,9 @@ fn answer(mut stream: impl Read + Write, credential: &str, inbox: &Inbox) -> std
     let (status, answer) = match checked {
         Ok(()) => {
             memory.last.insert(path.clone(), Instant::now());
+            let answer = memory.answers.get(&path).cloned().unwrap_or_default();
             memory.accepted.push(Accepted { path, headers, text, body });
-            (status, String::new())
+            (status, answer)
         }
         Err(error) if status.starts_with('2') => ("400 Bad Request", error),
         Err(error) => (status, error),

@@ -158,6 +158,13 @@ pub(crate) fn incident_event(event_type: &str, occurred_at: &str, incident_key: 
     event.to_string()
 }
 
+/// Acknowledgements of alerts of another tool, and of other clusters whose keys resemble `key`.
+fn events_about_others(key: &str) -> [String; 3] {
+    let (_, episode) = key.split_once('/').expect("a cluster in the key");
+    ["of another tool", episode, &format!("other-cluster/{episode}")]
+        .map(|key| incident_event("incident.acknowledged", "2026-12-17T13:01:00Z", key))
+}
+
 pub(crate) fn sign(secret: &str, body: &str) -> String {
     let key = hmac::Key::new(hmac::HMAC_SHA256, secret.as_bytes());
     let digits = hmac::sign(&key, body.as_bytes());
@@ -245,8 +252,9 @@ fn people_acknowledge_a_page_here_or_in_pagerduty_while_its_ticket_waits() {
     // Neither a repeated request nor an event about an unknown incident changes anything.
     assert_eq!(client.run(&["alert", "ack", "door/page", "--undo"]).code, 0);
     assert_eq!(cluster.post(follower, hook, &sign(WEBHOOK_SECRET, &event), &event), "200");
-    let other = incident_event("incident.acknowledged", "2026-12-17T13:01:00Z", "of another tool");
-    assert_eq!(cluster.post(follower, hook, &sign(WEBHOOK_SECRET, &other), &other), "200");
+    for other in events_about_others(&episode) {
+        assert_eq!(cluster.post(follower, hook, &sign(WEBHOOK_SECRET, &other), &other), "200");
+    }
     cluster.alert("page", "the alert", |a| a["acknowledged"].is_null());
     assert_eq!(incidents.count(), 2, "PagerDuty hears nothing of its own news");
     assert_eq!(tickets.pages().len(), 0);

@@ -31,6 +31,21 @@ fn pagerduty(name: &str, address: SocketAddr) -> String {
     document("Receiver", &format!("name: {name}"), &spec)
 }
 
+fn resources(port: u16, [first, second, hook]: [SocketAddr; 3]) -> String {
+    let route = "match: {team: shop}, receivers: [first, hook], groupBy: [team], groupWait: 2s, \
+                 repeatEvery: 3s, escalate: [{after: 8s, receivers: [second]}]";
+    let resources = [
+        probe("db", port, ""),
+        probe("web", port, "db"),
+        pagerduty("first", first),
+        pagerduty("second", second),
+        document("Receiver", "name: hook", &format!("webhook: {{url: 'http://{hook}/'}}")),
+        document("Route", "name: pages", route),
+        quick_slo("default", "web", "web"),
+    ];
+    resources.concat()
+}
+
 fn kinds(incident: &Value) -> Vec<&str> {
     let timeline = incident["status"]["timeline"].as_array().expect("a timeline");
     timeline.iter().filter_map(|entry| entry["kind"].as_str()).collect()
@@ -46,22 +61,10 @@ fn outage_is_one_incident_with_one_key_and_one_acknowledgement() {
     let ((first_address, first), (second_address, second)) =
         (PagerDuty::start(), PagerDuty::start());
     let (hook, port) = (Pager::start(), free_ports(1)[0]);
-    let route = "match: {team: shop}, receivers: [first, hook], groupBy: [team], groupWait: 2s, \
-                 repeatEvery: 3s, escalate: [{after: 8s, receivers: [second]}]";
-    let resources = [
-        probe("db", port, ""),
-        probe("web", port, "db"),
-        pagerduty("first", first_address),
-        pagerduty("second", second_address),
-        document(
-            "Receiver",
-            "name: hook",
-            &format!("webhook: {{url: 'http://{}/'}}", hook.address),
-        ),
-        document("Route", "name: pages", route),
-        quick_slo("default", "web", "web"),
-    ];
-    cluster.group.client.apply(dir.path(), &resources.concat());
+    cluster
+        .group
+        .client
+        .apply(dir.path(), &resources(port, [first_address, second_address, hook.address]));
 
     let key = first.wait_for("trigger", 1);
     assert!(key.contains("default/pages#"), "{key}");

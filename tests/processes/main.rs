@@ -24,6 +24,7 @@ mod incidents;
 mod large_messages;
 mod maintenance;
 mod membership;
+mod messages;
 mod names;
 mod nemesis;
 mod pages;

@@ -18,7 +18,7 @@ use crate::common::{Server, free_ports, quick_slo, run, wait_for};
 const ROUTING_KEY: &str = "0123456789abcdef0123456789abcdef";
 
 /// Starts a coordinator that has these secrets.
-fn start_with_secrets(dir: &Path, secrets: &[(&str, String)]) -> Group {
+pub(crate) fn start_with_secrets(dir: &Path, secrets: &[(&str, String)]) -> Group {
     let folder = dir.join("secrets");
     std::fs::create_dir(&folder).expect("a directory");
     for (name, value) in secrets {
@@ -34,7 +34,7 @@ fn start_with_secrets(dir: &Path, secrets: &[(&str, String)]) -> Group {
     group
 }
 
-fn receiver(name: &str, spec: &str) -> String {
+pub(crate) fn receiver(name: &str, spec: &str) -> String {
     format!(
         "apiVersion: probity/v1\nkind: Receiver\nmetadata: {{name: {name}}}\nspec: \
          {{{spec}}}\n---\n"
@@ -43,7 +43,7 @@ fn receiver(name: &str, spec: &str) -> String {
 
 /// Returns the YAML of four receivers: `pd` (PagerDuty), `genie` (Opsgenie), `slack` and `teams`.
 /// They all send to `server`, a fake that enforces the rules of each vendor's API.
-fn services(server: SocketAddr) -> String {
+pub(crate) fn services(server: SocketAddr) -> String {
     let key = "{secretRef: key}";
     [
         receiver(
@@ -65,7 +65,7 @@ fn services(server: SocketAddr) -> String {
 
 /// Returns the secrets that the PagerDuty, Opsgenie, Slack and Teams receivers need, as (name,
 /// value) pairs. The function [`services`] defines these receivers.
-fn secrets_of_services(server: SocketAddr) -> Vec<(&'static str, String)> {
+pub(crate) fn secrets_of_services(server: SocketAddr) -> Vec<(&'static str, String)> {
     vec![
         ("key", format!("{ROUTING_KEY}\n")),
         ("genie", "genie".to_owned()),
@@ -200,7 +200,7 @@ fn receiver_can_demand_tls_a_client_certificate_and_a_token() {
 }
 
 /// Creates the certificates of a test cluster, and returns their directory.
-fn certificates(dir: &Path) -> PathBuf {
+pub(crate) fn certificates(dir: &Path) -> PathBuf {
     let tls = dir.join("tls");
     let at = tls.display().to_string();
     let made = run(&["ca", "init", "--dir", &at, "--coordinator", "c1=127.0.0.1", "--admin", "me"]);
@@ -209,7 +209,7 @@ fn certificates(dir: &Path) -> PathBuf {
 }
 
 /// Starts a prober.
-fn start_prober(dir: &Path, group: &Group) -> Server {
+pub(crate) fn start_prober(dir: &Path, group: &Group) -> Server {
     let prober = format!(
         "name: e1\ncoordinators: [\"{}\"]\ndataDir: {}\nlabels: {{zone: eu}}\nallowLoopback: \
          true\nselfCheck: {{route: false, resolver: false}}\n",

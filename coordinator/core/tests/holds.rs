@@ -96,7 +96,7 @@ impl Alerting {
                 error: if delivered { String::new() } else { "HTTP 503".to_owned() },
                 at_us: now,
                 next_at_us: if delivered { 0 } else { now + S },
-                given_up: false,
+                ..EffectDone::default()
             });
         }
         if !done.is_empty() {

@@ -3,6 +3,7 @@
 use probity_core::State;
 use probity_core::admission::Change;
 use probity_core::alerting::matchable;
+use probity_core::restore::{INDEX_JUMP, into_new_cluster};
 use probity_proto::v1::command::Op;
 use probity_proto::v1::command_result::Result as Answer;
 use probity_proto::v1::*;
@@ -234,4 +235,28 @@ fn silence_of_a_target_that_does_not_exist_is_refused() {
         };
         assert_eq!(refusal, expected);
     }
+}
+
+#[test]
+fn group_keeps_its_cluster_after_a_restore() {
+    let mut on_call = teams(grouped("team", &["pager"]));
+    on_call.break_(&["cart"]);
+    on_call.run(20);
+    let world = &mut on_call.world;
+    let old = world.state.meta().cluster_id.clone();
+    let name = "c1".to_owned();
+    let member = MemberRecord { id: 1, name, max_command_version: 2, ..MemberRecord::default() };
+    into_new_cluster(&mut world.state, world.index, "new", member, world.time_us)
+        .expect("restored");
+    world.index += INDEX_JUMP;
+    world.join("p0", "a");
+
+    on_call.break_(&["cart", "web", "db"]);
+    on_call.run(90);
+
+    let cluster_of = |probe: &str| {
+        let mut rows = on_call.world.state.outbox.iter();
+        rows.find(|row| row.episode.contains(probe)).map(|row| row.group_cluster_id.as_str())
+    };
+    assert_eq!(["cart", "web", "db"].map(cluster_of), [Some(&*old), Some(&*old), Some("new")]);
 }

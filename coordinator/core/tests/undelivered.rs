@@ -118,7 +118,7 @@ fn fire_three_times(world: &mut World) {
 
 #[test]
 fn people_get_the_newest_state_after_an_outage_and_programs_get_all() {
-    let slack = SlackReceiver { url_secret_ref: "slack".to_owned() };
+    let slack = SlackReceiver { url_secret_ref: "slack".to_owned(), proxy: None };
     let mut people = world(pager(Receiver::Slack(slack)));
     fire_three_times(&mut people);
     let newest = row(&people);
@@ -129,4 +129,25 @@ fn people_get_the_newest_state_after_an_outage_and_programs_get_all() {
     let mut programs = world(webhook("http://a.example"));
     fire_three_times(&mut programs);
     assert_eq!(programs.state.outbox.len(), 3);
+}
+
+#[test]
+fn deferred_recipient_keeps_a_mail_listed_but_delays_no_reminder() {
+    let mut world = world(pager(Receiver::Email(EmailReceiver::default())));
+    report_for(&mut world, 30, Reason::ConnectRefused);
+    let first_us = world.time_us;
+
+    for _ in 0..2 {
+        let (OutboxRecord { episode, receiver, revision, .. }, at_us) =
+            (row(&world), world.time_us);
+        let sent = EffectDone { episode, receiver, revision, at_us, ..EffectDone::default() };
+        let done =
+            vec![EffectDone { delivered: true, partly: true, next_at_us: at_us + S, ..sent }];
+        world.apply(Op::EffectsDone(EffectsDone { done }));
+        report_for(&mut world, 5, Reason::ConnectRefused);
+    }
+
+    let deferred = row(&world);
+    assert!(is_undelivered(&deferred) && outbox::due(&deferred, world.time_us), "{deferred:?}");
+    assert_eq!(deferred.delivered_at_us, first_us);
 }

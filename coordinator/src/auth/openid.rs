@@ -24,7 +24,7 @@ use probity_rpc::access::Caller;
 use probity_rpc::redact::Redactor;
 use serde_json::Value;
 
-use crate::egress::{cause, encode};
+use crate::egress::{Egress, cause, encode};
 use crate::secrets::Secrets;
 pub(crate) use attempt::Attempt;
 pub(crate) use config::{OpenIdConfig, OpenIdFile};
@@ -92,11 +92,13 @@ pub(crate) struct OpenId {
 }
 
 impl OpenId {
-    pub(crate) fn new(config: OpenIdConfig) -> Result<OpenId, reqwest::Error> {
-        let client = reqwest::Client::builder()
+    pub(crate) fn new(config: OpenIdConfig, egress: &Egress) -> Result<OpenId, String> {
+        let client = egress
+            .own_client()?
             .timeout(TIMEOUT)
             .redirect(reqwest::redirect::Policy::none())
-            .build()?;
+            .build()
+            .map_err(|e| cause(&e))?;
         let exchanges = tokio::sync::Semaphore::new(EXCHANGES_MAX);
         Ok(OpenId { config, client, keys: Mutex::default(), fetching: Arc::default(), exchanges })
     }

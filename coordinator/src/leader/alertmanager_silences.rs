@@ -20,6 +20,7 @@ use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
 use super::endpoints::{Endpoint, Endpoints};
+use super::receivers::alertmanager_labels;
 use crate::api;
 use crate::egress::encode;
 use crate::node::{Live, Node};
@@ -89,7 +90,7 @@ impl Accepted {
             episode: row.episode.clone(),
             ..ReceiverEvent::default()
         };
-        let mut labels = episode.labels.clone();
+        let mut labels = alertmanager_labels(episode);
         // Alertmanager drops labels without a value.
         labels.retain(|_, value| !value.is_empty());
         let is_silenced = episode.acknowledgement.is_some();
@@ -118,7 +119,7 @@ impl Accepted {
         let mut has_ended = false;
         for replica in &replicas {
             let Endpoint::Http(replica) = replica else { continue };
-            let Some(alerts) = endpoints.read(replica, &query(&self.labels)).await else {
+            let Ok(alerts) = replica.get(&query(&self.labels)).await else {
                 continue;
             };
             let Some(silences) = silences_of(&alerts, &self.labels) else { continue };
@@ -129,7 +130,7 @@ impl Accepted {
             if self.is_silenced {
                 return None;
             }
-            let silence = endpoints.read(replica, &format!("silence/{}", encode(id))).await?;
+            let silence = replica.get(&format!("silence/{}", encode(id))).await.ok()?;
             let author = silence["createdBy"].as_str().filter(|author| !author.is_empty());
             let author = hidden.text(author.unwrap_or(ALERTMANAGER).to_owned());
             let author = author.chars().take(AUTHOR_CHARS_MAX).collect();

@@ -7,30 +7,28 @@ use std::time::{Duration, Instant};
 
 use probity_proto::v1::OutboxRecord;
 
-/// Maximum number of concurrent deliveries.
-const DELIVERIES_MAX: usize = 128;
-/// Maximum number of concurrent deliveries to one receiver, so that a hanging receiver does not
-/// delay other receivers.
-const RECEIVER_MAX: usize = 4;
-/// Maximum number of concurrent deliveries in one namespace, so that many hanging receivers there
-/// do not delay other namespaces.
-const NAMESPACE_MAX: usize = 16;
+use super::queue::alert_of;
 
-/// Identifies a delivery in progress. A receiver gets one delivery per episode at a time; otherwise
-/// a resolve could overtake the alert that it resolves.
-#[derive(Debug, Clone, PartialEq, Eq, Hash)]
-struct DeliveryKey {
-    namespace: String,
-    receiver: String,
-    episode: String,
-}
+/// Maximum number of concurrent messages.
+const DELIVERIES_MAX: usize = 128;
+/// Maximum number of concurrent messages in one namespace, so that many hanging receivers there do
+/// not delay other namespaces.
+const NAMESPACE_MAX: usize = 32;
+/// Maximum number of concurrent messages to one receiver. A receiver that already has a message in
+/// progress may fill only half of the two limits above. The other half is for the first message of
+/// other receivers, so that a storm or a hanging receiver does not delay them.
+const RECEIVER_MAX: usize = 12;
 
 /// A receiver, by its namespace and its name.
 type ReceiverName = (String, String);
 
 #[derive(Debug, Default)]
 struct Deliveries {
-    in_progress: HashSet<DeliveryKey>,
+    /// The receiver of each message in progress.
+    messages: Vec<ReceiverName>,
+    /// The alerts and groups in these messages. A receiver gets one message about each at a time;
+    /// otherwise a resolve could overtake the alert that it resolves, or the alert's next firing.
+    alerts: HashSet<(ReceiverName, String)>,
     /// The paused receivers, each with the time at which its pause ends.
     pauses: HashMap<ReceiverName, Instant>,
 }
@@ -44,28 +42,38 @@ impl DeliveriesInProgress {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Registers a delivery, unless a limit is reached, the receiver needs a pause, or the same
-    /// delivery is already in progress. The delivery ends when the returned guard is dropped.
-    pub(super) fn begin(&self, row: &OutboxRecord) -> Option<InProgress> {
-        let key = DeliveryKey {
-            namespace: row.namespace.clone(),
-            receiver: row.receiver.clone(),
-            episode: row.episode.clone(),
-        };
+    /// Whether a message about the alert or the group of `row` is in progress.
+    pub(super) fn has(&self, row: &OutboxRecord) -> bool {
+        let all = self.lock();
+        subjects(row).any(|subject| all.alerts.contains(&subject))
+    }
+
+    /// Registers one message about `rows`, which have the same receiver. Fails if a limit is
+    /// reached, the receiver needs a pause, or one of the alerts is in progress. The delivery ends
+    /// when the returned guard is dropped.
+    pub(super) fn begin<'a>(
+        &self,
+        rows: impl IntoIterator<Item = &'a OutboxRecord>,
+    ) -> Option<InProgress> {
+        let alerts: Vec<(ReceiverName, String)> = rows.into_iter().flat_map(subjects).collect();
+        let receiver = alerts.first()?.0.clone();
         let mut all = self.lock();
         let now = Instant::now();
         all.pauses.retain(|_, until| *until > now);
-        let of_namespace = all.in_progress.iter().filter(|t| t.namespace == key.namespace);
-        let of_receiver = of_namespace.clone().filter(|t| t.receiver == key.receiver).count();
-        if all.in_progress.len() >= DELIVERIES_MAX
-            || of_namespace.count() >= NAMESPACE_MAX
+        let of_namespace = all.messages.iter().filter(|(namespace, _)| *namespace == receiver.0);
+        let of_receiver = of_namespace.clone().filter(|other| **other == receiver).count();
+        let share = if of_receiver == 0 { 1 } else { 2 };
+        if all.messages.len() >= DELIVERIES_MAX / share
+            || of_namespace.count() >= NAMESPACE_MAX / share
             || of_receiver >= RECEIVER_MAX
-            || all.pauses.contains_key(&receiver_of(row))
-            || !all.in_progress.insert(key.clone())
+            || all.pauses.contains_key(&receiver)
+            || alerts.iter().any(|alert| all.alerts.contains(alert))
         {
             return None;
         }
-        Some(InProgress { all: self.clone(), key })
+        all.messages.push(receiver.clone());
+        all.alerts.extend(alerts.iter().cloned());
+        Some(InProgress { all: self.clone(), receiver, alerts })
     }
 
     /// Pauses new deliveries to the receiver of `row` for `time`.
@@ -79,6 +87,12 @@ impl DeliveriesInProgress {
     }
 }
 
+/// The alert of a row, and its group.
+fn subjects(row: &OutboxRecord) -> impl Iterator<Item = (ReceiverName, String)> {
+    let group = (row.group != 0).then(|| format!("#{}", row.group));
+    std::iter::once(alert_of(row).to_owned()).chain(group).map(|name| (receiver_of(row), name))
+}
+
 fn receiver_of(row: &OutboxRecord) -> ReceiverName {
     (row.namespace.clone(), row.receiver.clone())
 }
@@ -87,12 +101,19 @@ fn receiver_of(row: &OutboxRecord) -> ReceiverName {
 #[derive(Debug)]
 pub(super) struct InProgress {
     all: DeliveriesInProgress,
-    key: DeliveryKey,
+    receiver: ReceiverName,
+    alerts: Vec<(ReceiverName, String)>,
 }
 
 impl Drop for InProgress {
     fn drop(&mut self) {
-        self.all.lock().in_progress.remove(&self.key);
+        let mut all = self.all.lock();
+        for alert in &self.alerts {
+            all.alerts.remove(alert);
+        }
+        if let Some(at) = all.messages.iter().position(|receiver| *receiver == self.receiver) {
+            all.messages.swap_remove(at);
+        }
     }
 }
 
@@ -114,26 +135,36 @@ mod tests {
     #[test]
     fn receivers_that_hang_keep_no_other_waiting() {
         let deliveries = DeliveriesInProgress::default();
-        let hung: Vec<InProgress> =
-            (0..100).filter_map(|n| deliveries.begin(&row("search", "blackhole", n, 1))).collect();
+        let hung: Vec<InProgress> = (0..100)
+            .filter_map(|n| deliveries.begin([&row("search", "blackhole", n, 1)]))
+            .collect();
         assert_eq!(hung.len(), RECEIVER_MAX);
         let more: Vec<InProgress> = (0..100)
-            .filter_map(|n| deliveries.begin(&row("search", &format!("hangs-{n}"), n, 1)))
+            .filter_map(|n| deliveries.begin([&row("search", &format!("hangs-{n}"), n, 1)]))
             .collect();
         assert_eq!(hung.len() + more.len(), NAMESPACE_MAX);
-        let page = deliveries.begin(&row("shop", "pager", 7, 1));
+        let page = deliveries.begin([&row("shop", "pager", 7, 1)]);
         assert!(page.is_some(), "another namespace has its own room");
         drop((hung, more));
-        assert!(deliveries.begin(&row("search", "blackhole", 1, 1)).is_some());
+        assert!(deliveries.begin([&row("search", "blackhole", 1, 1)]).is_some());
     }
 
     #[test]
     fn a_resolve_does_not_overtake_what_it_resolves() {
         let deliveries = DeliveriesInProgress::default();
-        let firing = deliveries.begin(&row("shop", "pager", 7, 1));
-        assert!(firing.is_some() && deliveries.begin(&row("shop", "pager", 7, 2)).is_none());
+        let firing = deliveries.begin([&row("shop", "pager", 7, 1)]);
+        assert!(firing.is_some() && deliveries.begin([&row("shop", "pager", 7, 2)]).is_none());
         drop(firing);
-        assert!(deliveries.begin(&row("shop", "pager", 7, 2)).is_some());
+        assert!(deliveries.begin([&row("shop", "pager", 7, 2)]).is_some());
+    }
+
+    #[test]
+    fn group_has_one_message_at_a_time() {
+        let deliveries = DeliveriesInProgress::default();
+        let of_group = |episode, group| OutboxRecord { group, ..row("shop", "pager", episode, 1) };
+        let _first = deliveries.begin([&of_group(7, 7)]);
+        assert!(deliveries.has(&of_group(8, 7)));
+        assert!(!deliveries.has(&of_group(8, 8)));
     }
 
     #[test]
@@ -141,8 +172,8 @@ mod tests {
         let deliveries = DeliveriesInProgress::default();
         deliveries.pause(&row("shop", "slack", 1, 1), Duration::from_secs(3_600));
         deliveries.pause(&row("shop", "slack", 1, 1), Duration::from_secs(1));
-        assert!(deliveries.begin(&row("shop", "slack", 2, 1)).is_none());
-        assert!(deliveries.begin(&row("shop", "pager", 2, 1)).is_some());
-        assert!(deliveries.begin(&row("search", "slack", 2, 1)).is_some());
+        assert!(deliveries.begin([&row("shop", "slack", 2, 1)]).is_none());
+        assert!(deliveries.begin([&row("shop", "pager", 2, 1)]).is_some());
+        assert!(deliveries.begin([&row("search", "slack", 2, 1)]).is_some());
     }
 }

@@ -4,13 +4,15 @@ use std::time::Duration;
 
 /// A delivery that failed.
 #[derive(Debug, Clone, Default)]
-pub(super) struct Failure {
+pub(crate) struct Failure {
     /// The status code of HTTP or SMTP; 0 without an answer.
-    pub(super) status: u16,
+    pub(crate) status: u16,
+    /// The receiver's own name for the error, such as `5.4.5` in SMTP or `error.code` in JSON.
+    pub(crate) code: String,
     /// A text for people. It never contains the URL, which may be a secret.
-    pub(super) text: String,
+    pub(crate) text: String,
     /// The delay that the receiver requests before the next attempt.
-    pub(super) retry_after: Option<Duration>,
+    pub(crate) retry_after: Option<Duration>,
 }
 
 /// Turns an error message into a failure with status 0, which means that the receiver sent no

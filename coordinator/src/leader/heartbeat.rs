@@ -10,7 +10,7 @@
 //!   the heartbeats going, so a single team cannot set off the alarm for the whole cluster.
 //!
 //! A receiver is broken if deliveries to it are stuck, or if the leader cannot read one of its
-//! secrets.
+//! secrets or cannot connect to it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -71,7 +71,11 @@ pub(crate) async fn run(
     endpoints: Endpoints,
     stop: CancellationToken,
 ) {
-    let Ok(client) = reqwest::Client::builder().timeout(CALL_TIMEOUT).build() else { return };
+    let client = endpoints.egress.own_client();
+    let client = match client.and_then(|c| c.timeout(CALL_TIMEOUT).build().map_err(|e| cause(&e))) {
+        Ok(client) => client,
+        Err(error) => return log_change(&config, Some(&error)),
+    };
     let mut leadership = node.leadership();
     let mut next = NextCall::Never;
     let mut problem = None;
@@ -218,7 +222,7 @@ async fn check_receivers(
         let problem = if stuck.contains(name) {
             Some("could not be notified: see `probity alert undelivered`".to_owned())
         } else {
-            let checked = endpoints.check(&name.0, receiver).await;
+            let checked = endpoints.check_now(name, receiver).await;
             checked.err().map(|error| format!("cannot be notified: {error}"))
         };
         match problem {
@@ -292,7 +296,8 @@ mod tests {
 
     fn checked(state: &State, switch: &HeartbeatConfig) -> Result<(), String> {
         let stuck = state.outbox.iter().filter_map(|row| stuck_receiver(state, row)).collect();
-        let endpoints = Endpoints::new(Secrets::default(), Policy(AddressPolicy::LoopbackToo));
+        let endpoints =
+            Endpoints::new(Secrets::default(), Policy(AddressPolicy::LoopbackToo).into());
         let covered = covered_receivers(state, switch)?;
         let runtime = tokio::runtime::Builder::new_current_thread().build().expect("a runtime");
         runtime.block_on(check_receivers(&covered, switch, &stuck, &endpoints))

@@ -2,14 +2,19 @@
 
 use std::time::{Duration, SystemTime};
 
+use serde_json::Value;
+
 use super::failure::Failure;
+use super::receivers::{Body, Message};
 use super::signature::SigningKeys;
-use crate::egress::cause;
+use crate::egress::{Egress, TlsTexts, cause};
 
 /// Maximum number of bytes of a receiver's answer that an error message quotes.
 const ANSWER_BYTES_MAX: usize = 512;
 /// Limit for an answer that is read as JSON.
-const JSON_BYTES_MAX: usize = 256 * 1_024;
+const JSON_BYTES_MAX: usize = 1 << 20;
+/// Time limit for a request that reads the state of an alert from a receiver.
+const READ_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// How a request proves that it may notify the receiver.
 pub(super) enum Credential {
@@ -19,19 +24,13 @@ pub(super) enum Credential {
         username: String,
         password: String,
     },
-    /// An Opsgenie API key. It is sent in the header `Authorization: GenieKey <key>`.
-    GenieKey(String),
-    /// PagerDuty expects its key in the body.
-    RoutingKey(String),
-}
-
-/// The PEM-encoded certificates and key for TLS. Empty strings are ignored.
-#[derive(Default)]
-pub(super) struct TlsTexts {
-    /// Authorities that are trusted in addition to those of the host.
-    pub(super) ca: String,
-    /// The client's certificate and its key.
-    pub(super) identity: String,
+    /// The whole value of the header `Authorization`.
+    Header(String),
+    /// A field of the JSON body.
+    Field {
+        name: &'static str,
+        value: String,
+    },
 }
 
 /// One URL of a receiver, with everything that a request to it needs.
@@ -40,77 +39,106 @@ pub(super) struct HttpEndpoint {
     pub(super) credential: Credential,
     pub(super) keys: SigningKeys,
     pub(super) tls: TlsTexts,
+    pub(super) egress: Egress,
 }
 
-/// The content of an HTTP request to a receiver. The credentials are added later, when the request
-/// is sent.
-pub(super) struct HttpContent<'m> {
-    pub(super) url: reqwest::Url,
-    pub(super) id: &'m str,
-    pub(super) content_type: &'static str,
-    pub(super) body: serde_json::Value,
+/// Parses a URL. The error does not contain the URL, which may be a secret.
+pub(super) fn parse_url(url: &str) -> Result<reqwest::Url, String> {
+    url.parse().map_err(|e| format!("invalid receiver URL: {e} (expected http://host:port/path)"))
 }
 
 impl HttpEndpoint {
-    fn authorize(&self, request: reqwest::RequestBuilder) -> reqwest::RequestBuilder {
-        match &self.credential {
-            Credential::None | Credential::RoutingKey(_) => request,
+    /// Begins a request with the endpoint's credential, if the address policy allows the URL.
+    pub(super) async fn request(
+        &self,
+        method: reqwest::Method,
+        url: reqwest::Url,
+    ) -> Result<reqwest::RequestBuilder, String> {
+        self.egress.check(&url).await?;
+        let client = self.egress.client(0, &self.tls)?.build().map_err(|e| cause(&e))?;
+        let request = client.request(method, url);
+        Ok(match &self.credential {
+            Credential::None | Credential::Field { .. } => request,
             Credential::Bearer(token) => request.bearer_auth(token),
             Credential::Basic { username, password } => {
                 request.basic_auth(username, Some(password))
             }
-            Credential::GenieKey(key) => request.header("authorization", format!("GenieKey {key}")),
-        }
+            Credential::Header(value) => request.header("authorization", value),
+        })
     }
 
-    /// Reads a JSON document. Returns `None` after any failure.
-    pub(super) async fn get(
-        &self,
-        client: &reqwest::Client,
-        url: reqwest::Url,
-    ) -> Option<serde_json::Value> {
-        let response = self.authorize(client.get(url)).send().await.ok()?;
-        let (mut response, mut body) = (response.error_for_status().ok()?, Vec::new());
-        while let Some(chunk) = response.chunk().await.ok()? {
-            body.extend_from_slice(&chunk);
-            if body.len() > JSON_BYTES_MAX {
-                return None;
-            }
-        }
-        serde_json::from_slice(&body).ok()
+    /// Reads a JSON document. `path` is relative to the endpoint's URL.
+    pub(super) async fn get(&self, path: &str) -> Result<Value, Failure> {
+        let url = parse_url(&self.url)?.join(path).map_err(|e| e.to_string())?;
+        let request = self.request(reqwest::Method::GET, url).await?;
+        json(execute(request.timeout(READ_TIMEOUT)).await?).await
     }
 
-    /// Posts a message, and returns the status.
+    /// Posts a message, and returns the successful response.
     pub(super) async fn post(
         &self,
-        client: &reqwest::Client,
-        content: HttpContent<'_>,
-    ) -> Result<u16, Failure> {
-        let HttpContent { url, id, content_type, mut body } = content;
-        let mut request = self.authorize(client.post(url)).header("content-type", content_type);
-        if let Credential::RoutingKey(key) = &self.credential {
-            body["routing_key"] = key.as_str().into();
-        }
-        let body = body.to_string();
-        let now = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
-        for (name, value) in self.keys.headers(id, now.as_secs(), &body) {
+        message: &Message,
+        timeout: Duration,
+    ) -> Result<reqwest::Response, Failure> {
+        let url = parse_url(&format!("{}{}", self.url, message.path))?;
+        let body = match (&message.body, &self.credential) {
+            (Body::Json(body), Credential::Field { name, value }) => {
+                let mut body = body.clone();
+                body[*name] = value.as_str().into();
+                body.to_string()
+            }
+            (Body::Json(body), _) => body.to_string(),
+            (Body::Text(body), _) => body.clone(),
+        };
+        let mut request = self.request(reqwest::Method::POST, url).await?;
+        for (name, value) in self.keys.headers(&message.id, since_1970().as_secs(), &body) {
             request = request.header(name, value);
         }
-        let sent = request.body(body).send().await;
-        let response = sent.map_err(|e| Failure::from(cause(&e.without_url())))?;
-        let status = response.status();
-        if status.is_success() {
-            return Ok(status.as_u16());
-        }
-        let retry_after = response
-            .headers()
-            .get("retry-after")
-            .and_then(|value| retry_after(value.to_str().ok()?, now));
-        let answer = answer_text(response).await;
-        let detail = if answer.is_empty() { String::new() } else { format!(": {answer}") };
-        let text = format!("the receiver answered {status}{detail}");
-        Err(Failure { status: status.as_u16(), text, retry_after })
+        execute(request.header("content-type", &message.content_type).body(body).timeout(timeout))
+            .await
     }
+}
+
+fn since_1970() -> Duration {
+    SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default()
+}
+
+/// Sends a request. Any status but 2xx is a failure, which quotes the start of the answer.
+pub(super) async fn execute(
+    request: reqwest::RequestBuilder,
+) -> Result<reqwest::Response, Failure> {
+    let mut response = request.send().await.map_err(|e| cause(&e.without_url()))?;
+    let status = response.status();
+    if status.is_success() {
+        return Ok(response);
+    }
+    let retry_after = response.headers().get("retry-after");
+    let retry_after = retry_after.and_then(|v| self::retry_after(v.to_str().ok()?, since_1970()));
+    let mut body = start_of(&mut response, ANSWER_BYTES_MAX).await;
+    let answer: Value = serde_json::from_slice(&body).unwrap_or_default();
+    let code = answer["error"]["code"].as_str().unwrap_or_default().to_owned();
+    body.truncate(ANSWER_BYTES_MAX);
+    let line = String::from_utf8_lossy(&body).split_whitespace().collect::<Vec<_>>().join(" ");
+    let colon = if line.is_empty() { "" } else { ": " };
+    let text = format!("the receiver answered {status}{colon}{line}");
+    Err(Failure { status: status.as_u16(), code, text, retry_after })
+}
+
+/// Reads the body of a response as JSON.
+pub(super) async fn json(mut response: reqwest::Response) -> Result<Value, Failure> {
+    let body = start_of(&mut response, JSON_BYTES_MAX).await;
+    serde_json::from_slice(&body).map_err(|e| format!("the answer is not JSON: {e}").into())
+}
+
+/// Reads a body until it ends, breaks, or has at least `bytes` bytes.
+async fn start_of(response: &mut reqwest::Response, bytes: usize) -> Vec<u8> {
+    let mut body = Vec::new();
+    while body.len() < bytes
+        && let Ok(Some(chunk)) = response.chunk().await
+    {
+        body.extend_from_slice(&chunk);
+    }
+    body
 }
 
 /// Reads the header Retry-After: a number of seconds, or a date. `now` is the time since 1970.
@@ -121,20 +149,6 @@ fn retry_after(value: &str, now: Duration) -> Option<Duration> {
     let date = jiff::fmt::rfc2822::parse(value.trim()).ok()?;
     let seconds = u64::try_from(date.timestamp().as_second()).ok()?;
     Some(Duration::from_secs(seconds).saturating_sub(now))
-}
-
-/// Returns the start of a receiver's response body, as one line. This text often explains why the
-/// receiver rejected a notification.
-async fn answer_text(mut response: reqwest::Response) -> String {
-    let mut body = Vec::new();
-    while body.len() < ANSWER_BYTES_MAX {
-        match response.chunk().await {
-            Ok(Some(chunk)) => body.extend_from_slice(&chunk),
-            Ok(None) | Err(_) => break,
-        }
-    }
-    body.truncate(ANSWER_BYTES_MAX);
-    String::from_utf8_lossy(&body).split_whitespace().collect::<Vec<_>>().join(" ")
 }
 
 #[cfg(test)]

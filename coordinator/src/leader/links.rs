@@ -13,6 +13,8 @@ pub(crate) struct Links {
     /// The page of the incident.
     pub(crate) incident: String,
     pub(crate) runbook: String,
+    /// The first page of the cluster, for a message about many incidents.
+    pub(crate) overview: String,
     /// The trace of a failed run.
     pub(crate) trace: String,
 }
@@ -26,8 +28,10 @@ impl Links {
             (base, 0) => format!("{base}/"),
             (base, number) => format!("{base}/incidents/{}/{number}", episode.namespace),
         };
+        let overview =
+            if incident.is_empty() { String::new() } else { format!("{}/", config.external_url) };
         if episode.resolved_at_us != 0 {
-            return Links { incident, ..Links::default() };
+            return Links { incident, overview, ..Links::default() };
         }
         // The trace id comes from a prober and may be any text, so check it before it goes into a
         // URL.
@@ -39,7 +43,7 @@ impl Links {
         };
         let runbook = episode.annotations.get("runbook_url").map(|url| printable(url));
         let runbook = runbook.filter(|url| check_web_url(url).is_ok()).unwrap_or_default();
-        Links { incident, runbook: runbook.into_owned(), trace }
+        Links { incident, overview, runbook: runbook.into_owned(), trace }
     }
 
     /// Returns the name and URL of each link that is set. The most important comes first: incident,

@@ -2,18 +2,16 @@
 //! can recognise a repeat, and a resolve is never lost (rule R4). The outcome of each attempt is
 //! committed to the replicated state.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use probity_core::State;
 use probity_core::alerting::outbox;
-use probity_core::{Record, State, resource_key};
 use probity_otel::Otel;
 use probity_otel::work::WORK;
-use probity_proto::ResourceKind;
-use probity_proto::severity;
+use probity_proto::receiver_kind::Audience;
 use probity_proto::v1::command::Op;
-use probity_proto::v1::receiver_spec::Receiver;
-use probity_proto::v1::resource::Spec;
 use probity_proto::v1::*;
 use probity_rpc::redact::Redactor;
 use probity_rpc::v1::TestReceiverReply;
@@ -25,36 +23,21 @@ use tracing::{Instrument, Span, info_span};
 use super::deliveries::{DeliveriesInProgress, InProgress};
 use super::endpoints::Endpoints;
 use super::failure::Failure;
-use super::limits;
-use super::links::Links;
-use super::messages::{Delivery, Message, message};
+use super::notification_trace::Attempt;
+use super::queue::{self, Batch, Due};
+use super::reachability::ReceiverName;
+use super::reached::{Progress, Reached};
+use super::receivers::{Accepted, Notification, kind, message};
+use super::{notifications, retries};
 use crate::api;
 use crate::config::LinkConfig;
-use crate::leader::notification_trace::Attempt;
 use crate::node::{Live, Node};
 
-const SECOND_US: i64 = 1_000_000;
-/// Interval at which an alert is resent to Alertmanager. Each send sets a firing alert's `endsAt`
-/// to 5 minutes later. Alertmanager resolves an alert that is not resent by then.
-const RESEND_US: i64 = 60 * SECOND_US;
-/// How long a resolved alert keeps being resent to Alertmanager, in case one of its replicas was
-/// unreachable.
-const RESEND_RESOLVED_FOR_US: i64 = 300 * SECOND_US;
-/// If only some Alertmanager replicas accepted an alert, it is sent again after this long.
-const RETRY_REPLICA_US: i64 = 15 * SECOND_US;
-/// The longest pause that a receiver can ask for. A wrong `Retry-After` must not stop its
-/// notifications for days.
-const RETRY_AFTER_MAX: Duration = Duration::from_secs(600);
-/// How long the leader keeps trying to notify a receiver that an alert has ended.
-const RESOLVE_FOR_US: i64 = 3 * 24 * 3_600 * SECOND_US;
-/// Maximum delay between attempts. The delay doubles up to this value.
-const RETRY_MAX_US: i64 = 60 * SECOND_US;
-
-/// The result of a delivery that the receiver accepted.
-struct Accepted {
-    status: u16,
-    /// The error, if some Alertmanager replicas or e-mail recipients did not get the notification.
-    partial_error: Option<String>,
+/// The due notifications of one receiver.
+struct Queue {
+    takes_digests: bool,
+    pause: Duration,
+    due: Vec<Due>,
 }
 
 /// Delivers the notifications that are due.
@@ -63,6 +46,7 @@ pub(crate) struct Notifier {
     endpoints: Endpoints,
     links: Arc<LinkConfig>,
     in_progress: DeliveriesInProgress,
+    reached: Reached,
     tasks: TaskTracker,
     otel: Otel,
 }
@@ -73,60 +57,79 @@ impl Notifier {
             endpoints,
             links: Arc::new(links),
             in_progress: DeliveriesInProgress::default(),
+            reached: Reached::default(),
             tasks: TaskTracker::new(),
             otel,
         }
     }
 
-    /// Starts every delivery that is due and not in progress.
+    /// Starts the messages that are due, as far as the limits of their receivers allow.
     pub(crate) async fn deliver_due(&self, node: &Node) {
-        let now = node.now_us();
-        let due = move |due: &mut Vec<_>, state: &State, _: &Live<'_>, row: &OutboxRecord| {
-            // Skip the rows of a deleted receiver. They stay due, but must not count against the
-            // limit for deliveries in progress.
-            if outbox::due(row, now)
-                && let Some((receiver, _)) = receiver(state, row)
-            {
-                due.push((row.clone(), limits::pause_between_messages(receiver)));
-            }
-        };
-        let Ok(mut due) = api::fold(node, |state| &state.outbox, Vec::new(), due).await else {
-            return;
-        };
-        // New notifications go before those that failed, and alerts that fire before those that are
-        // over.
-        due.sort_by_key(|(row, _)| (row.attempts, row.resolved));
-        let mut begun: Vec<(OutboxRecord, InProgress)> = Vec::new();
-        for (row, pause) in due {
-            if let Some(delivery) = self.in_progress.begin(&row) {
-                self.in_progress.pause(&row, pause);
-                begun.push((row, delivery));
-            }
-        }
+        let (batches, begun): (Vec<Batch>, Vec<InProgress>) =
+            self.begin_due(node).await.into_iter().unzip();
         if begun.is_empty() {
             return;
         }
-        let rows: Vec<OutboxRecord> = begun.iter().map(|(row, _)| row.clone()).collect();
         let links = self.links.clone();
         let look = move |state: &State, _: &Live<'_>| {
-            rows.into_iter().map(|row| delivery(state, row, &links)).collect::<Vec<_>>()
+            let all =
+                batches.into_iter().map(|batch| notifications::of_batch(state, batch, &links));
+            (all.collect::<Vec<_>>(), state.has_version_2())
         };
-        let Ok(deliveries) = node.query(look).await else { return };
-        for (delivery, (_, begun)) in deliveries.into_iter().zip(begun.drain(..)) {
-            let Some(delivery) = delivery else { continue };
-            let (effects, node) = (self.clone(), node.clone());
+        let Ok((all, has_version_2)) = node.query(look).await else { return };
+        for (notification, begun) in all.into_iter().zip(begun) {
+            let Some(notification) = notification else { continue };
+            let (notifier, node) = (self.clone(), node.clone());
             self.tasks.spawn(async move {
-                let attempt = Attempt::begin(&delivery.row, &delivery.episode);
-                let done = effects.deliver(&node, &delivery).instrument(attempt.span.clone()).await;
-                attempt.end(&effects.otel, &delivery.row, &delivery.episode, &done);
-                // If this is not committed, the row is still due, and the notification is sent
-                // again.
-                let _ = node
-                    .propose(Node::command(Op::EffectsDone(EffectsDone { done: vec![done] })))
-                    .await;
+                let begin = |(row, episode)| Attempt::begin(row, episode);
+                let attempts: Vec<Attempt> = notification.alerts().map(begin).collect();
+                let span = attempts.first().map_or_else(Span::none, |first| first.span.clone());
+                let mut done = notifier.deliver(&node, &notification).instrument(span).await;
+                for ((attempt, (row, episode)), done) in
+                    attempts.into_iter().zip(notification.alerts()).zip(&mut done)
+                {
+                    attempt.end(&notifier.otel, row, episode, done);
+                    done.partly &= has_version_2;
+                }
+                // If this is not committed, the rows are still due, and the message is sent again.
+                let _ = node.propose(Node::command(Op::EffectsDone(EffectsDone { done }))).await;
                 drop(begun);
             });
         }
+    }
+
+    /// Chooses the next messages, and registers them as in progress.
+    async fn begin_due(&self, node: &Node) -> Vec<(Batch, InProgress)> {
+        let (now, in_progress) = (node.now_us(), self.in_progress.clone());
+        let add = move |all: &mut BTreeMap<ReceiverName, Queue>,
+                        state: &State,
+                        _: &Live<'_>,
+                        row: &OutboxRecord| {
+            // The rows of a deleted receiver stay due, and are skipped.
+            if outbox::due(row, now)
+                && !in_progress.has(row)
+                && let Some((receiver, _)) = notifications::receiver(state, row)
+            {
+                let queue = all.entry((row.namespace.clone(), row.receiver.clone()));
+                let queue = queue.or_insert_with(|| Queue {
+                    takes_digests: receiver.audience() == Audience::Readers,
+                    pause: kind(receiver).habits().pause,
+                    due: Vec::new(),
+                });
+                queue.due.extend(notifications::due(state, row));
+            }
+        };
+        let queues = api::fold(node, |state| &state.outbox, BTreeMap::new(), add).await;
+        let mut begun = Vec::new();
+        for Queue { takes_digests, pause, due } in queues.unwrap_or_default().into_values() {
+            for batch in queue::plan(due, takes_digests, now) {
+                let rows = || batch.iter().flatten().map(|due| &due.row);
+                let Some(delivery) = self.in_progress.begin(rows()) else { break };
+                rows().take(1).for_each(|row| self.in_progress.pause(row, pause));
+                begun.push((batch, delivery));
+            }
+        }
+        begun
     }
 
     pub(crate) async fn finish(&self) {
@@ -134,106 +137,103 @@ impl Notifier {
         let _ = tokio::time::timeout(Duration::from_secs(2), self.tasks.wait()).await;
     }
 
-    async fn deliver(&self, node: &Node, delivery: &Delivery) -> EffectDone {
-        let sent = self.send(node, delivery).await;
+    /// Sends one message, and returns the outcome for each of its alerts.
+    async fn deliver(&self, node: &Node, notification: &Notification) -> Vec<EffectDone> {
+        let (lead, hidden) = (notification.lead(), Redactor::default());
+        let progress = self.reached.of(notification.alerts().map(|(row, _)| row));
+        let sent = self.send(node, notification, &progress, &hidden).await;
+        let (kind, at_us) = (kind(&lead.receiver), node.now_us());
+        let (status, error) = match &sent {
+            Ok(accepted) => (accepted.status, accepted.partial_error.clone().unwrap_or_default()),
+            Err(failure) => (failure.status, failure.text.clone()),
+        };
         // A receiver's error response can contain its secrets. So every error is redacted here,
         // before it reaches the log and the state.
-        let sent = match sent {
-            Ok(Accepted { status, partial_error }) => Ok(Accepted {
-                status,
-                partial_error: partial_error.map(|error| delivery.hidden.text(error)),
-            }),
-            Err(failure) => Err(Failure { text: delivery.hidden.text(failure.text), ..failure }),
-        };
-        let row = &delivery.row;
-        let at_us = node.now_us();
-        let mut done = EffectDone {
-            episode: row.episode.clone(),
-            receiver: row.receiver.clone(),
-            revision: row.revision,
-            at_us,
-            ..EffectDone::default()
-        };
-        match sent {
-            Ok(Accepted { status, partial_error }) => {
-                done.delivered = true;
-                done.status = u32::from(status);
-                done.next_at_us = resend_at(delivery, at_us);
-                if let Some(error) = partial_error {
-                    tracing::warn!(
-                        receiver = row.receiver,
-                        episode = row.episode,
-                        error,
-                        "a notification did not reach all replicas or recipients"
-                    );
-                    done.error = error;
-                    // After the resend period, the alert is not sent again, not even to the replica
-                    // that failed.
-                    if done.next_at_us != 0 {
-                        done.next_at_us = done.next_at_us.min(at_us + RETRY_REPLICA_US);
-                    }
+        let error = hidden.text(error);
+        let outcome = |(row, episode): (&OutboxRecord, &EpisodeRecord)| {
+            let mut partly = false;
+            let next_at_us = match &sent {
+                Ok(Accepted { unfinished: Some(settled), .. }) => {
+                    let since_us = if progress.since_us == 0 { at_us } else { progress.since_us };
+                    let next = retries::after_deferral(since_us, at_us);
+                    self.reached
+                        .set(row, next.map(|_| Progress { settled: settled.clone(), since_us }));
+                    partly = true;
+                    next
                 }
+                Ok(accepted) => {
+                    self.reached.set(row, None);
+                    retries::refresh(kind.habits(), episode, accepted, at_us)
+                        .filter(|_| !lead.has_successor)
+                }
+                Err(failure) if kind.is_final(failure) => None,
+                Err(failure) => retries::after_failure((row, episode), failure, at_us),
+            };
+            EffectDone {
+                episode: row.episode.clone(),
+                receiver: row.receiver.clone(),
+                revision: row.revision,
+                delivered: sent.is_ok(),
+                partly,
+                given_up: (partly || sent.is_err()) && next_at_us.is_none(),
+                status: status.into(),
+                error: error.clone(),
+                at_us,
+                next_at_us: next_at_us.unwrap_or(0),
             }
-            Err(failure) => {
-                self.plan_next_attempt(delivery, &failure, &mut done);
-                tracing::warn!(
-                    receiver = row.receiver,
-                    episode = row.episode,
-                    error = failure.text,
-                    given_up = done.given_up,
-                    "could not deliver a notification"
-                );
-                done.status = u32::from(failure.status);
-                done.error = failure.text;
-            }
+        };
+        let done: Vec<EffectDone> = notification.alerts().map(outcome).collect();
+        let (receiver, episode, alerts) = (&lead.row.receiver, &lead.row.episode, done.len());
+        if let Err(failure) = &sent {
+            self.in_progress.pause(&lead.row, retries::asked_pause(failure));
+            let given_up = done.iter().any(|done| done.given_up);
+            tracing::warn!(
+                receiver,
+                episode,
+                alerts,
+                error,
+                given_up,
+                "could not deliver a notification"
+            );
+        } else if !error.is_empty() {
+            tracing::warn!(
+                receiver,
+                episode,
+                alerts,
+                error,
+                "a notification did not reach all replicas or recipients"
+            );
         }
         done
     }
 
-    /// Decides when to retry a notification, or gives it up if a retry cannot help.
-    fn plan_next_attempt(&self, delivery: &Delivery, failure: &Failure, done: &mut EffectDone) {
-        let asked = failure.retry_after.unwrap_or_default().min(RETRY_AFTER_MAX);
-        self.in_progress.pause(&delivery.row, asked);
-        done.given_up = limits::is_final(&delivery.receiver, failure.status)
-            || is_too_old(delivery, done.at_us);
-        if !done.given_up {
-            let wait = (SECOND_US << delivery.row.attempts.min(6)).min(RETRY_MAX_US);
-            done.next_at_us = done.at_us + wait.max(asked.as_micros() as i64);
-        }
-    }
-
-    /// Sends a notification to all endpoints of its receiver concurrently, because one endpoint may
+    /// Sends a message to all endpoints of its receiver concurrently, because one endpoint may
     /// hang.
-    async fn send(&self, node: &Node, delivery: &Delivery) -> Result<Accepted, Failure> {
-        let namespace = &delivery.row.namespace;
-        let endpoints =
-            self.endpoints.resolve(namespace, &delivery.receiver, &delivery.hidden).await?;
-        let explain = match &delivery.receiver {
-            Receiver::Webhook(_) => {
-                let (name, namespace) = (delivery.episode.slo.clone(), namespace.clone());
-                let look =
-                    move |state: &State, _: &Live<'_>| api::slo_status(state, &namespace, &name);
-                node.query(look).await.ok().flatten()
-            }
-            Receiver::Alertmanager(_)
-            | Receiver::Pagerduty(_)
-            | Receiver::Opsgenie(_)
-            | Receiver::Slack(_)
-            | Receiver::Teams(_)
-            | Receiver::Email(_) => None,
-        };
-        let message: Arc<Message> = Arc::new(message(delivery, node.now_us(), explain)?);
+    async fn send(
+        &self,
+        node: &Node,
+        notification: &Notification,
+        progress: &Progress,
+        hidden: &Redactor,
+    ) -> Result<Accepted, Failure> {
+        let lead = notification.lead();
+        let endpoints = self.endpoints.resolve(&lead.row.namespace, &lead.receiver, hidden).await?;
+        let message = message(notification, node.now_us())?;
+        let shared = Arc::new((lead.receiver.clone(), message, progress.settled.clone()));
         let mut sent = JoinSet::new();
-        let has_replicas = matches!(delivery.receiver, Receiver::Alertmanager(_));
         for endpoint in endpoints {
-            let replica = if has_replicas {
+            let replica = if kind(&lead.receiver).habits().needs_refresh {
                 let host = endpoint.host();
                 info_span!(target: WORK, "replica", otel.kind = "client", server.address = host)
             } else {
                 Span::current()
             };
-            let (endpoints, message) = (self.endpoints.clone(), message.clone());
-            let send = async move { endpoints.send(&endpoint, &message).await };
+            let (endpoints, shared, hidden) =
+                (self.endpoints.clone(), shared.clone(), hidden.clone());
+            let send = async move {
+                let (receiver, message, settled) = &*shared;
+                endpoints.send((kind(receiver), &endpoint), message, settled, &hidden).await
+            };
             sent.spawn(send.instrument(replica));
         }
         let (mut accepted, mut failed) = (None, None);
@@ -243,12 +243,12 @@ impl Notifier {
                 Err(failure) => failed = Some(failure),
             }
         }
-        // One replica that accepts the alert is enough: it informs the others, unless the network
-        // separates them. The alert is sent again soon for the replica that failed.
+        // One replica that has the alert is enough to notify people. The alert is sent again soon
+        // for the replica that failed, because replicas do not pass alerts on.
         match (accepted, failed) {
-            (Some((status, partial_error)), failed) => {
-                let partial_error = partial_error.or(failed.map(|failure| failure.text));
-                Ok(Accepted { status, partial_error })
+            (Some(accepted), None) => Ok(accepted),
+            (Some(accepted), Some(failure)) => {
+                Ok(Accepted { partial_error: Some(failure.text), ..accepted })
             }
             (None, Some(failure)) => Err(failure),
             (None, None) => Err("the receiver has no URL".to_owned().into()),
@@ -270,122 +270,24 @@ impl Notifier {
             revision: 1,
             ..OutboxRecord::default()
         };
-        let Some(_begun) = self.in_progress.begin(&row) else {
+        let Some(_begun) = self.in_progress.begin([&row]) else {
             return Err(Status::resource_exhausted(format!(
                 "{} does not answer earlier notifications, or needs a pause; try again in 10 s",
                 row.receiver
             )));
         };
         let links = self.links.clone();
-        let look = move |state: &State, _: &Live<'_>| test_delivery(state, row, &links, now_us);
+        let look =
+            move |state: &State, _: &Live<'_>| notifications::test(state, row, &links, now_us);
         let delivery = node.query(look).await.map_err(Status::from)?;
         let delivery = delivery.ok_or_else(|| Status::not_found("the receiver was deleted"))?;
         let begun_at = Instant::now();
-        let done = self.deliver(node, &delivery).await;
+        let done = self.deliver(node, &delivery).await.pop().unwrap_or_default();
         Ok(TestReceiverReply {
             accepted: done.delivered,
             status: done.status,
             error: done.error,
             duration_us: begun_at.elapsed().as_micros() as u64,
         })
-    }
-}
-
-/// Builds a notification that is marked as a test. It has the severity `page`.
-fn test_delivery(
-    state: &State,
-    row: OutboxRecord,
-    links: &LinkConfig,
-    now_us: i64,
-) -> Option<Delivery> {
-    let text = |pairs: &[(&str, &str)]| {
-        pairs.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect()
-    };
-    let episode = EpisodeRecord {
-        id: row.episode.clone(),
-        namespace: row.namespace.clone(),
-        slo: "test".to_owned(),
-        rule: row.receiver.clone(),
-        severity_text: severity::PAGE.to_owned(),
-        labels: text(&[
-            ("alertname", "ProbityTest"),
-            ("severity", severity::PAGE),
-            ("namespace", &row.namespace),
-            ("receiver", &row.receiver),
-            ("test", "true"),
-        ]),
-        annotations: text(&[(
-            "summary",
-            &format!(
-                "TEST of receiver {} in {}: nothing is broken, and nothing has to be done",
-                row.receiver, row.namespace
-            ),
-        )]),
-        fired_at_us: now_us,
-        ..EpisodeRecord::default()
-    };
-    to_receiver(state, row, episode, links)
-}
-
-/// Collects everything that is needed to send one notification from the outbox. Returns `None` if
-/// the receiver was deleted, or if the outbox entry has changed since the caller read it.
-fn delivery(state: &State, row: OutboxRecord, links: &LinkConfig) -> Option<Delivery> {
-    if state.outbox.get(&row.key()) != Some(&row) {
-        return None;
-    }
-    let episode = state.episodes.get(&row.episode)?.clone();
-    to_receiver(state, row, episode, links)
-}
-
-fn to_receiver(
-    state: &State,
-    row: OutboxRecord,
-    episode: EpisodeRecord,
-    links: &LinkConfig,
-) -> Option<Delivery> {
-    let (receiver, template) = receiver(state, &row)?;
-    Some(Delivery {
-        receiver: receiver.clone(),
-        template: template.cloned().unwrap_or_default(),
-        cluster: state.meta().cluster_name.clone(),
-        links: Links::of(links, &episode),
-        words: probity_core::alerting::words::of(state, &episode),
-        hidden: Redactor::default(),
-        row,
-        episode,
-    })
-}
-
-fn receiver<'a>(
-    state: &'a State,
-    row: &OutboxRecord,
-) -> Option<(&'a Receiver, Option<&'a MessageTemplate>)> {
-    let resource = state.resources.get(&resource_key(
-        ResourceKind::Receiver.name(),
-        &row.namespace,
-        &row.receiver,
-    ))?;
-    match &resource.spec {
-        Some(Spec::Receiver(spec)) => Some((spec.receiver.as_ref()?, spec.template.as_ref())),
-        _ => None,
-    }
-}
-
-/// Whether an alert ended so long ago that its receiver no longer needs to be notified.
-fn is_too_old(delivery: &Delivery, now: i64) -> bool {
-    let since = delivery.episode.resolved_at_us.max(delivery.row.undelivered_since_us);
-    delivery.row.resolved && since != 0 && now - since > RESOLVE_FOR_US
-}
-
-/// When to send the same notification again; 0 means never.
-fn resend_at(delivery: &Delivery, now: i64) -> i64 {
-    let resolved_at = delivery.episode.resolved_at_us;
-    match &delivery.receiver {
-        Receiver::Alertmanager(_)
-            if resolved_at == 0 || now < resolved_at + RESEND_RESOLVED_FOR_US =>
-        {
-            now + RESEND_US
-        }
-        _ => 0,
     }
 }

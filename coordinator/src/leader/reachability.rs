@@ -6,17 +6,17 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use rustls::pki_types::pem::PemObject;
-use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
-use rustls::{ClientConfig, RootCertStore};
+use probity_rpc::address::AddressPolicy;
+use rustls::pki_types::ServerName;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
-use tokio::sync::OnceCell;
 use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
 
-use super::http_endpoint::TlsTexts;
-use crate::egress::Policy;
+use crate::egress::{Egress, Policy, Proxy, TlsTexts};
 
+/// Limit for the head of a proxy's answer to CONNECT.
+const HEAD_BYTES_MAX: usize = 8 << 10;
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Namespace and name of a receiver.
@@ -24,23 +24,61 @@ pub(super) type ReceiverName = (String, String);
 /// The receivers that this host cannot reach, each with its error.
 pub(crate) type Unreachable = BTreeMap<ReceiverName, String>;
 
-/// Connects to the host of a URL, with TLS if the URL asks for it.
+/// Connects to the host of a URL, with TLS if the URL asks for it. Without TLS, a proxy takes whole
+/// requests, so only the connection to the proxy can be tested.
 pub(super) async fn connect(
-    policy: Policy,
+    egress: &Egress,
     url: &reqwest::Url,
     tls: &TlsTexts,
 ) -> Result<(), String> {
-    let host = url.host_str().unwrap_or_default().trim_matches(['[', ']']).to_owned();
-    let port = url.port_or_known_default().unwrap_or_default();
+    let ((host, port), is_secure) = (host_and_port(url), url.scheme() == "https");
     let connected = tokio::time::timeout(CONNECT_TIMEOUT, async {
-        let stream = open(policy, &host, port).await?;
-        if url.scheme() != "https" {
+        let stream = match egress.proxy_for(url) {
+            None => open(egress.policy, host, port).await?,
+            Some(proxy) => {
+                let policy =
+                    if proxy.is_trusted { Policy(AddressPolicy::Anywhere) } else { egress.policy };
+                let (host, port) = host_and_port(&proxy.url);
+                let stream = open(policy, host, port).await.map_err(|e| format!("proxy: {e}"))?;
+                if is_secure { tunnel(stream, proxy, url).await? } else { stream }
+            }
+        };
+        if !is_secure {
             return Ok(());
         }
-        secure(stream, &host, port, tls).await.map(drop)
+        secure(stream, host, port, tls).await.map(drop)
     });
     let seconds = CONNECT_TIMEOUT.as_secs();
     connected.await.unwrap_or_else(|_| Err(format!("{host}:{port} does not answer in {seconds} s")))
+}
+
+fn host_and_port(url: &reqwest::Url) -> (&str, u16) {
+    let host = url.host_str().unwrap_or_default().trim_matches(['[', ']']);
+    (host, url.port_or_known_default().unwrap_or_default())
+}
+
+/// Asks a proxy for a connection to the host of `url`.
+async fn tunnel(
+    mut stream: TcpStream,
+    proxy: &Proxy,
+    url: &reqwest::Url,
+) -> Result<TcpStream, String> {
+    let broken = |error: std::io::Error| format!("the connection to the proxy failed: {error}");
+    let to = format!("{}:{}", url.host_str().unwrap_or_default(), host_and_port(url).1);
+    let login = proxy.credentials.as_ref().map(|c| format!("Proxy-Authorization: Basic {c}\r\n"));
+    let request =
+        format!("CONNECT {to} HTTP/1.1\r\nHost: {to}\r\n{}\r\n", login.unwrap_or_default());
+    stream.write_all(request.as_bytes()).await.map_err(broken)?;
+    let mut head = Vec::new();
+    while !head.ends_with(b"\r\n\r\n") && head.len() < HEAD_BYTES_MAX {
+        head.push(stream.read_u8().await.map_err(broken)?);
+    }
+    let status = head.split(|byte| *byte == b' ').nth(1).map(http::StatusCode::from_bytes);
+    match status {
+        Some(Ok(status)) if status.is_success() => Ok(stream),
+        Some(Ok(status)) => Err(format!("the proxy answered {status} for {to}")),
+        Some(Err(_)) | None => Err("the proxy does not speak HTTP".to_owned()),
+    }
 }
 
 /// Resolves `host` and opens a TCP connection to it. Fails without connecting if `policy` forbids
@@ -69,37 +107,7 @@ pub(super) async fn secure(
     tls: &TlsTexts,
 ) -> Result<TlsStream<TcpStream>, String> {
     let name = ServerName::try_from(host.to_owned()).map_err(|e| e.to_string())?;
-    let connector = TlsConnector::from(Arc::new(client_config(tls).await?));
+    let connector = TlsConnector::from(Arc::new(tls.config()?));
     let secured = connector.connect(name, stream).await;
     secured.map_err(|e| format!("the TLS handshake with {host}:{port} fails: {e}"))
-}
-
-/// Builds a TLS configuration that trusts the same certificate authorities as a real delivery:
-/// those of this host, and those in the receiver's settings.
-async fn client_config(tls: &TlsTexts) -> Result<ClientConfig, String> {
-    /// The certificate authorities that this host trusts. Reading them takes about 10 ms of
-    /// processor time.
-    static HOST: OnceCell<RootCertStore> = OnceCell::const_new();
-    let load = || {
-        let mut roots = RootCertStore::empty();
-        roots.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
-        roots
-    };
-    let host = HOST.get_or_try_init(|| crate::tasks::run_blocking(load)).await;
-    let mut roots = host.map_err(|e| e.to_string())?.clone();
-    let (added, _) = roots.add_parsable_certificates(
-        CertificateDer::pem_slice_iter(tls.ca.as_bytes()).filter_map(Result::ok),
-    );
-    if added == 0 && !tls.ca.is_empty() {
-        return Err("the secret of ca has no certificate in PEM".to_owned());
-    }
-    let config = ClientConfig::builder().with_root_certificates(roots);
-    if tls.identity.is_empty() {
-        return Ok(config.with_no_client_auth());
-    }
-    let own = CertificateDer::pem_slice_iter(tls.identity.as_bytes());
-    let own = own.filter_map(Result::ok).collect();
-    let key = PrivateKeyDer::from_pem_slice(tls.identity.as_bytes());
-    let key = key.map_err(|_| "tls.clientKey has no key in PEM".to_owned())?;
-    config.with_client_auth_cert(own, key).map_err(|e| format!("tls.clientCertificate: {e}"))
 }

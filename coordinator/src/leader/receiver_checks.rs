@@ -5,12 +5,11 @@ use std::collections::{HashMap, HashSet};
 use std::time::{Duration, Instant};
 
 use probity_proto::v1::receiver_spec::Receiver;
-use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
 use super::endpoints::{Endpoints, receivers};
-use super::reachability::{ReceiverName, Unreachable};
+use super::reachability::ReceiverName;
 use crate::node::Node;
 
 /// How often new and changed receivers are looked for.
@@ -28,12 +27,7 @@ struct Checked {
 }
 
 /// Checks all receivers until `stop`, and publishes those that cannot be reached.
-pub(crate) async fn watch_receivers(
-    node: Node,
-    endpoints: Endpoints,
-    unreachable: watch::Sender<Unreachable>,
-    stop: CancellationToken,
-) {
+pub(crate) async fn watch_receivers(node: Node, endpoints: Endpoints, stop: CancellationToken) {
     let mut checked: HashMap<ReceiverName, Checked> = HashMap::new();
     loop {
         tokio::select! {
@@ -57,7 +51,7 @@ pub(crate) async fn watch_receivers(
         let failed = checked.iter().filter_map(|(name, checked)| {
             checked.error.as_ref().map(|error| (name.clone(), error.clone()))
         });
-        unreachable.send_replace(failed.collect());
+        endpoints.unreachable.send_replace(failed.collect());
     }
 }
 

@@ -4,6 +4,7 @@
 //! on them. The module can thus enforce the address policy, and limit the size of the server's
 //! answers after decryption.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use lettre::Address;
@@ -17,13 +18,19 @@ use tokio::io::AsyncReadExt;
 use tokio::net::TcpStream;
 
 use super::failure::Failure;
-use super::http_endpoint::TlsTexts;
+use super::mail_token::TokenRequest;
 use super::reachability;
+use super::receivers::{Accepted, is_final_in_smtp};
 use super::smtp_stream::LimitedStream;
-use crate::egress::Policy;
+use crate::egress::{Policy, TlsTexts};
 
-/// The time limit for one message. Some servers answer slowly on purpose, to annoy senders of spam.
+/// The time limit for the commands before a message. Some servers answer slowly on purpose, to
+/// annoy senders of spam.
 const TIMEOUT: Duration = Duration::from_secs(30);
+/// The time limit for the message itself. A server that still scans it would deliver it and also
+/// its retry, so the limit is generous.
+const MESSAGE_TIMEOUT: Duration = Duration::from_secs(120);
+const QUIT_TIMEOUT: Duration = Duration::from_secs(5);
 /// The time limit for testing the connection to a mail server, without sending a message. Receivers
 /// are tested in rounds, so one slow server delays the next round.
 const CHECK_TIMEOUT: Duration = Duration::from_secs(15);
@@ -35,76 +42,115 @@ pub(super) struct MailServer {
     pub(super) tls: EmailTls,
     /// PEM text of authorities that are trusted in addition to those of the host.
     pub(super) ca: String,
-    /// Username and password.
-    pub(super) login: Option<(String, String)>,
+    /// The user's name, and how the user proves it.
+    pub(super) login: Option<(String, Proof)>,
     pub(super) from: Address,
     pub(super) to: Vec<Address>,
 }
 
-/// The recipients that the server accepted or refused.
+/// What a mail server wants for a login.
+pub(super) enum Proof {
+    Password(String),
+    Token(Box<TokenRequest>),
+}
+
+/// The answers of a server to the recipients of one message.
 #[derive(Default)]
 struct Recipients {
-    accepted: usize,
+    is_any_accepted: bool,
+    /// The recipients that need no further attempt, because the server accepted them or refused
+    /// them for good.
+    settled: BTreeSet<String>,
+    /// The first refusal that may end, such as greylisting.
+    deferred: Option<Failure>,
     refused: Vec<Failure>,
 }
 
 impl MailServer {
-    /// Sends a message, and returns the SMTP status. The delivery succeeds if the server accepts at
-    /// least one recipient. The second value then lists the refused recipients, if any.
+    /// Sends a message to the recipients that are not in `settled`. `secret` is the password or the
+    /// token of the login. The delivery succeeds once the server has accepted one recipient.
     pub(super) async fn send(
         &self,
         policy: Policy,
+        secret: &str,
         mail: &[u8],
-    ) -> Result<(u16, Option<String>), Failure> {
-        within(TIMEOUT, self.exchange(policy, mail)).await
+        settled: &BTreeSet<String>,
+    ) -> Result<Accepted, Failure> {
+        let (mut connection, recipients) = within(TIMEOUT, async {
+            let mut connection = self.connect(policy).await?;
+            self.log_in(&mut connection, secret).await?;
+            let recipients = self.name_recipients(&mut connection, settled).await?;
+            Ok((connection, recipients))
+        })
+        .await?;
+        let Recipients { is_any_accepted, settled: now_settled, deferred, refused } = recipients;
+        let text = refused.iter().map(|one| one.text.as_str()).collect::<Vec<_>>().join("; ");
+        let mut accepted = Accepted {
+            status: 250,
+            partial_error: (!text.is_empty()).then(|| text.clone()),
+            unfinished: deferred.is_some().then(|| settled | &now_settled),
+        };
+        if is_any_accepted {
+            let answer = within(MESSAGE_TIMEOUT, async {
+                connection.command(Data).await.map_err(failure)?;
+                connection.message(mail).await.map_err(failure)
+            });
+            accepted.status = status(&answer.await?);
+        }
+        quit(connection);
+        if !is_any_accepted && settled.is_empty() {
+            let first = deferred.or(refused.into_iter().next()).unwrap_or_default();
+            return Err(Failure { text, ..first });
+        }
+        Ok(accepted)
     }
 
     /// Connects to the server and quits, without sending a message.
     pub(super) async fn try_connect(&self, policy: Policy) -> Result<(), String> {
-        let check = async {
-            let _ = self.connect(policy).await?.quit().await;
-            Ok(())
-        };
-        within(CHECK_TIMEOUT, check).await.map_err(|failure| failure.text)
+        within(CHECK_TIMEOUT, self.connect(policy)).await.map(quit).map_err(|failure| failure.text)
     }
 
-    async fn exchange(
+    async fn log_in(
         &self,
-        policy: Policy,
-        mail: &[u8],
-    ) -> Result<(u16, Option<String>), Failure> {
-        let mut connection = self.connect(policy).await?;
-        if let Some((username, password)) = &self.login {
-            let credentials = Credentials::new(username.clone(), password.clone());
-            let mechanisms = [Mechanism::Plain, Mechanism::Login];
-            connection.auth(&mechanisms, &credentials).await.map_err(failure)?;
-        }
-        let sender = Mail::new(Some(self.from.clone()), Vec::new());
-        connection.command(sender).await.map_err(failure)?;
+        connection: &mut AsyncSmtpConnection,
+        secret: &str,
+    ) -> Result<(), String> {
+        let Some((username, proof)) = &self.login else { return Ok(()) };
+        let mechanisms: &[Mechanism] = match proof {
+            Proof::Password(_) => &[Mechanism::Plain, Mechanism::Login],
+            Proof::Token(_) => &[Mechanism::Xoauth2],
+        };
+        let credentials = Credentials::new(username.clone(), secret.to_owned());
+        // The error has no status, so it is never final: a person can repair any login.
+        let done = connection.auth(mechanisms, &credentials).await;
+        done.map(drop).map_err(|error| format!("the login failed: {}", failure(error).text))
+    }
+
+    async fn name_recipients(
+        &self,
+        connection: &mut AsyncSmtpConnection,
+        settled: &BTreeSet<String>,
+    ) -> Result<Recipients, Failure> {
+        connection
+            .command(Mail::new(Some(self.from.clone()), Vec::new()))
+            .await
+            .map_err(failure)?;
         let mut recipients = Recipients::default();
-        for to in &self.to {
-            match connection.command(Rcpt::new(to.clone(), Vec::new())).await {
-                Ok(_) => recipients.accepted += 1,
-                Err(error) => {
-                    let failure = failure(error);
-                    let text = format!("{to}: {}", failure.text);
-                    recipients.refused.push(Failure { text, ..failure });
-                }
+        for to in self.to.iter().filter(|to| !settled.contains(&to.to_string())) {
+            let Err(error) = connection.command(Rcpt::new(to.clone(), Vec::new())).await else {
+                recipients.is_any_accepted = true;
+                recipients.settled.insert(to.to_string());
+                continue;
+            };
+            let failure = failure(error);
+            if is_final_in_smtp(&failure) {
+                recipients.settled.insert(to.to_string());
+            } else {
+                recipients.deferred.get_or_insert_with(|| failure.clone());
             }
+            recipients.refused.push(Failure { text: format!("{to}: {}", failure.text), ..failure });
         }
-        let texts = recipients.refused.iter().map(|refused| refused.text.clone());
-        let refused = texts.collect::<Vec<_>>().join("; ");
-        if recipients.accepted == 0 {
-            connection.abort().await;
-            // A retry can help if the server refused one of them only temporarily.
-            let for_now = recipients.refused.iter().find(|refused| refused.status < 500);
-            let first = for_now.or(recipients.refused.first()).cloned().unwrap_or_default();
-            return Err(Failure { text: refused, ..first });
-        }
-        connection.command(Data).await.map_err(failure)?;
-        let answer = connection.message(mail).await.map_err(failure)?;
-        let _ = connection.quit().await;
-        Ok((status(&answer), (!refused.is_empty()).then_some(refused)))
+        Ok(recipients)
     }
 
     async fn connect(&self, policy: Policy) -> Result<AsyncSmtpConnection, Failure> {
@@ -153,6 +199,12 @@ impl MailServer {
     }
 }
 
+/// Ends a connection in the background. The server has the message already, so its answer to QUIT
+/// does not matter.
+fn quit(mut connection: AsyncSmtpConnection) {
+    tokio::spawn(async move { tokio::time::timeout(QUIT_TIMEOUT, connection.quit()).await });
+}
+
 async fn within<T>(
     limit: Duration,
     work: impl Future<Output = Result<T, Failure>>,
@@ -182,13 +234,15 @@ fn failure(error: lettre::transport::smtp::Error) -> Failure {
         0 => return unusable(detail),
         status => format!("the mail server answered {status} {detail}"),
     };
-    Failure { status, text, retry_after: None }
+    // The enhanced status code (RFC 2034) is the first word of the answer.
+    let code = detail.split(' ').next().unwrap_or_default().to_owned();
+    Failure { status, code, text, retry_after: None }
 }
 
 #[cfg(test)]
 mod tests {
     use probity_rpc::address::AddressPolicy;
-    use tokio::io::AsyncWriteExt;
+    use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 
     use super::*;
 
@@ -211,6 +265,73 @@ mod tests {
             let _ = stream.read_to_end(&mut Vec::new()).await;
         });
         server.try_connect(Policy(AddressPolicy::of(true, false))).await.expect_err("a failure")
+    }
+
+    /// Sends a mail to a server that gives these answers to the verbs, and never answers QUIT.
+    async fn send_with(answers: &'static [(&str, &str)]) -> Result<Accepted, Failure> {
+        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.expect("a free port");
+        let server = MailServer {
+            host: "127.0.0.1".to_owned(),
+            port: listener.local_addr().expect("its address").port(),
+            tls: EmailTls::None,
+            ca: String::new(),
+            login: Some(("me".to_owned(), Proof::Password(String::new()))),
+            from: "me@example.com".parse().expect("an address"),
+            to: ["a@example.com", "b@example.com"].map(|to| to.parse().expect("valid")).into(),
+        };
+        tokio::spawn(async move {
+            let (mut stream, _) = listener.accept().await.expect("a connection");
+            let (input, mut output) = stream.split();
+            let mut lines = BufReader::new(input).lines();
+            let _ = output.write_all(b"220 hello\r\n").await;
+            let usual = [
+                ("EHLO", "250-hello\r\n250 AUTH PLAIN"),
+                ("AUTH", "235 ok"),
+                ("MAIL", "250 ok"),
+                ("RCPT", "250 ok"),
+                ("DATA", "354 go"),
+                (".", "250 queued"),
+            ];
+            while let Ok(Some(line)) = lines.next_line().await {
+                if let Some((_, answer)) =
+                    answers.iter().chain(&usual).find(|(verb, _)| line.starts_with(verb))
+                {
+                    let _ = output.write_all(format!("{answer}\r\n").as_bytes()).await;
+                }
+                if line == "QUIT" && !answers.is_empty() {
+                    break;
+                }
+            }
+        });
+        server.send(Policy(AddressPolicy::LoopbackToo), "password", b"text", &BTreeSet::new()).await
+    }
+
+    #[tokio::test]
+    async fn accepted_mail_does_not_depend_on_the_answer_to_quit() {
+        let accepted = send_with(&[]).await.expect("accepted");
+        assert_eq!((accepted.status, accepted.unfinished), (250, None));
+    }
+
+    #[tokio::test]
+    async fn only_a_deferred_recipient_is_left_for_the_next_attempt() {
+        let grey = send_with(&[("RCPT TO:<b", "451 4.7.1 later")]).await.expect("accepted");
+        assert_eq!(grey.unfinished, Some(["a@example.com".to_owned()].into()));
+        let gone = send_with(&[("RCPT TO:<b", "550 5.1.1 unknown")]).await.expect("accepted");
+        assert_eq!(gone.unfinished, None);
+    }
+
+    #[tokio::test]
+    async fn refusals_that_can_end_are_retried() {
+        let cases: [(&'static [(&str, &str)], bool); 4] = [
+            (&[("AUTH", "550 5.7.30 Basic authentication is not supported")], false),
+            (&[("DATA", "550 5.4.5 Daily user sending limit exceeded")], false),
+            (&[("RCPT", "552 5.2.2 Mailbox full")], false),
+            (&[("RCPT", "550 5.1.1 unknown")], true),
+        ];
+        for (answers, is_final) in cases {
+            let failure = send_with(answers).await.expect_err("refused");
+            assert_eq!(is_final_in_smtp(&failure), is_final, "{failure:?}");
+        }
     }
 
     #[tokio::test]

@@ -12,6 +12,7 @@ use probity_server::preflight::{self, Addresses, Report};
 use super::{StartError, issuer_warning, load_tls, refusal_of_store, replica_config};
 use crate::auth::openid::OpenId;
 use crate::config::CoordinatorConfig;
+use crate::egress::Policy;
 use crate::node::format::{self, STATE_FILE};
 use crate::node::trial_file::{TrialFile, open_files};
 use crate::secrets::Secrets;
@@ -28,7 +29,9 @@ pub async fn check(config: &CoordinatorConfig) -> Result<Report, StartError> {
     for address in [config.http, config.grpc].into_iter().chain(public) {
         addresses.check_tcp(address).map_err(|source| StartError::Listen { address, source })?;
     }
-    config.openid.clone().map(OpenId::new).transpose()?;
+    let egress = Policy(config.address_policy).into();
+    let openid = config.openid.clone().map(|openid| OpenId::new(openid, &egress));
+    openid.transpose().map_err(StartError::Client)?;
     let mut warnings = Secrets::of(config).check_own().await;
     warnings.extend(issuer_warning(config));
     Ok(Report { is_running, warnings })

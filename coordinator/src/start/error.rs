@@ -72,9 +72,9 @@ pub enum StartError {
     /// The TLS files are not usable.
     #[error(transparent)]
     Tls(#[from] TlsError),
-    /// The HTTP client for notifications cannot be created.
-    #[error("cannot make the HTTP client")]
-    Client(#[from] reqwest::Error),
+    /// The client for requests to other systems cannot be created.
+    #[error("cannot make the HTTP client: {0}")]
+    Client(String),
     /// The cluster could not be formed at the start (`auto_init`).
     #[error("cannot form the cluster: {0}")]
     Form(String),

@@ -54,9 +54,9 @@ use tower_http::timeout::TimeoutLayer;
 
 use crate::api;
 use crate::auth::{Authorizer, outside_pages};
+use crate::leader::endpoints::Endpoints;
 use crate::operator::OperatorService;
 use crate::push::tokens::Tokens;
-use crate::secrets::Secrets;
 use errors::error;
 use shared::Shared;
 use viewers::Viewer;
@@ -76,13 +76,14 @@ pub(crate) fn router(
     operator: OperatorService,
     gate: Authorizer,
     connections: Arc<Connections>,
-    secrets: Secrets,
+    endpoints: Endpoints,
     tokens: Tokens,
     names: &[String],
 ) -> Router {
     let names: Vec<String> = names.iter().cloned().chain([operator.own.address.clone()]).collect();
     let node = operator.node.clone();
-    let webhooks = Webhooks::new(node.clone(), secrets.clone(), operator.forward.clone());
+    let secrets = endpoints.secrets.clone();
+    let webhooks = Webhooks::new(node.clone(), endpoints, operator.forward.clone());
     let reports = push::router(node.clone(), operator.forward.clone(), tokens);
     let shared = Shared { node, gate, connections, operator, secrets, viewers: Arc::default() };
     let routes = Router::new()

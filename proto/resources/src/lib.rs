@@ -43,6 +43,7 @@ pub use probe::{
 };
 pub use problem::Problem;
 pub use read::choose;
+pub use receivers::http_proxy_url;
 pub use status_page::STATUS_PAGE_PROBES_MAX;
 pub use stored_document::current_form;
 

@@ -23,11 +23,9 @@ fields! {
         /// An Opsgenie integration (Alert API v2).
         opsgenie: Option<Receiver> = object(opsgenie),
         /// A Slack channel, through an incoming webhook.
-        slack: Option<Receiver> =
-            object(|f: ChatFields, _| Receiver::Slack(SlackReceiver { url_secret_ref: f.url })),
+        slack: Option<Receiver> = object(slack),
         /// A Microsoft Teams channel or chat, through a Workflows webhook.
-        teams: Option<Receiver> =
-            object(|f: ChatFields, _| Receiver::Teams(TeamsReceiver { url_secret_ref: f.url })),
+        teams: Option<Receiver> = object(teams),
         /// E-mail through an SMTP server. All recipients get the same message.
         email: Option<Receiver> = object(email),
         /// A URL that receives CloudEvents 1.0 as structured JSON.
@@ -44,7 +42,8 @@ fields! {
         kind: Option<Receiver> = inline(kind),
         /// Custom notification texts, in Jinja syntax (values, if blocks and for loops). The values
         /// are status, summary, description, next_step, severity, alertname, namespace, service,
-        /// slo, rule, labels, annotations, starts_at, ends_at, cluster and receiver.
+        /// slo, rule, labels, annotations, starts_at, ends_at, cluster, receiver, heading, text,
+        /// target, http_status, response and url.
         template: Option<MessageTemplate> =
             object(|f: TemplateFields, _| MessageTemplate { title: f.title, text: f.text }),
     }
@@ -59,14 +58,14 @@ pub(super) fn spec() -> Type<ReceiverSpec> {
 fields! {
     struct TemplateFields {
         /// The short text, such as '{{ severity }}: {{ summary }}'.
-        title: String = message_template(),
+        title: String = message_template("{{ summary }}"),
         /// The long text.
-        text: String = message_template(),
+        text: String = message_template("{{ summary }}"),
     }
 }
 
-fn message_template() -> Type<String> {
-    text_like("{{ summary }}").then(|text, at, mistakes| {
+fn message_template(example: &'static str) -> Type<String> {
+    text_like(example).then(|text, at, mistakes| {
         for problem in template::check(&text) {
             let (line, column) = (problem.line, problem.column);
             let message = format!("line {line}, column {column}: {}", problem.message);
@@ -85,6 +84,8 @@ fields! {
         auth: Option<ReceiverAuth> = auth(),
         /// TLS options.
         tls: Option<ReceiverTls> = object(tls),
+        /// An HTTP proxy for this receiver, instead of the one in coordinator.yaml.
+        proxy: Option<HttpProxy> = proxy(),
     }
 }
 
@@ -93,7 +94,12 @@ fn alertmanager(f: AlertmanagerFields, mistakes: &mut Mistakes) -> Receiver {
         let (path, place) = f.here.at().locate("urls");
         mistakes.warn(&path, place, "is empty, so no alert is delivered", "add a URL");
     }
-    Receiver::Alertmanager(AlertmanagerReceiver { urls: f.urls, auth: f.auth, tls: f.tls })
+    Receiver::Alertmanager(AlertmanagerReceiver {
+        urls: f.urls,
+        auth: f.auth,
+        tls: f.tls,
+        proxy: f.proxy,
+    })
 }
 
 fields! {
@@ -104,14 +110,28 @@ fields! {
         url: String = service_url(http_url, "https://events.eu.pagerduty.com/v2/enqueue"),
         /// With this secret, acknowledgements in PagerDuty come back to Probity.
         webhook_secret: String = secret(),
+        /// A read-only key of the REST API. Probity needs it for an acknowledgement whose webhook
+        /// has no incident_key.
+        api_key: String = secret(),
+        /// The URL of the REST API. By default, it is that of the region of url.
+        api_url: String = service_url(http_url, "https://api.eu.pagerduty.com"),
+        /// An HTTP proxy for this receiver, instead of the one in coordinator.yaml.
+        proxy: Option<HttpProxy> = proxy(),
     }
+    rules [Rule::need(&["apiUrl"], "apiKey")]
 }
 
-fn pagerduty(f: PagerDutyFields, _: &mut Mistakes) -> Receiver {
+fn pagerduty(f: PagerDutyFields, mistakes: &mut Mistakes) -> Receiver {
+    if f.webhook_secret.is_empty() {
+        f.here.warn_unused(mistakes, &["apiKey"], "without webhookSecret");
+    }
     Receiver::Pagerduty(PagerDutyReceiver {
         routing_key_secret_ref: f.routing_key,
+        api_key_secret_ref: f.api_key,
+        api_url: f.api_url,
         url: f.url,
         webhook_secret_ref: f.webhook_secret,
+        proxy: f.proxy,
     })
 }
 
@@ -123,6 +143,8 @@ fields! {
         url: String = service_url(url_without_api, "https://api.eu.opsgenie.com"),
         /// With this secret, acknowledgements in Opsgenie come back to Probity.
         webhook_secret: String = secret(),
+        /// An HTTP proxy for this receiver, instead of the one in coordinator.yaml.
+        proxy: Option<HttpProxy> = proxy(),
     }
 }
 
@@ -131,6 +153,7 @@ fn opsgenie(f: OpsgenieFields, _: &mut Mistakes) -> Receiver {
         api_key_secret_ref: f.api_key,
         url: f.url,
         webhook_secret_ref: f.webhook_secret,
+        proxy: f.proxy,
     })
 }
 
@@ -138,7 +161,17 @@ fields! {
     struct ChatFields {
         /// The URL of the webhook.
         url: String = secret().required(),
+        /// An HTTP proxy for this receiver, instead of the one in coordinator.yaml.
+        proxy: Option<HttpProxy> = proxy(),
     }
+}
+
+fn slack(f: ChatFields, _: &mut Mistakes) -> Receiver {
+    Receiver::Slack(SlackReceiver { url_secret_ref: f.url, proxy: f.proxy })
+}
+
+fn teams(f: ChatFields, _: &mut Mistakes) -> Receiver {
+    Receiver::Teams(TeamsReceiver { url_secret_ref: f.url, proxy: f.proxy })
 }
 
 fields! {
@@ -154,7 +187,7 @@ fields! {
         to: Vec<String> =
             list_of(1..=50, "addresses", string(mailbox, "oncall@example.com")).required(),
         /// The account on the mail server.
-        auth: Option<BasicAuth> = object(|f: EmailAuthFields, _| f.basic),
+        auth: Option<EmailAuthFields> = object(|f: EmailAuthFields, _| f),
         /// How the connection is encrypted. If the server does not support the chosen encryption,
         /// no message is sent.
         tls: EmailTls = words(EMAIL_TLS).or("starttls"),
@@ -162,6 +195,8 @@ fields! {
         allow_plain_text: bool = flag().or("false"),
         /// Certificate authorities in PEM, in addition to those of the host.
         ca: String = secret(),
+        /// Give all mails about one alert the same subject. Gmail needs this for a thread.
+        same_subject: bool = flag().or("false"),
     }
 }
 
@@ -169,6 +204,37 @@ fields! {
     struct EmailAuthFields {
         /// The user's name and password.
         basic: Option<BasicAuth> = basic(),
+        /// A login with an OAuth 2 token (XOAUTH2), as Microsoft 365 and Gmail want.
+        oauth2: Option<EmailOAuth2> = object(oauth2),
+    }
+    rules [Rule::excludes("basic", &["oauth2"]).at("oauth2")]
+}
+
+fields! {
+    struct OAuth2Fields {
+        /// The mailbox that sends.
+        username: String = text().required(),
+        /// The URL that issues the tokens.
+        token_url: String = string(http_url, "https://login.example.com/token").required(),
+        /// The client's id.
+        client_id: String = text().required(),
+        /// The client's secret.
+        client_secret: String = secret().required(),
+        /// The scopes to request.
+        scopes: Vec<String> = list(text()),
+        /// A user's refresh token. Without it, the client asks for a token in its own name.
+        refresh_token: String = secret(),
+    }
+}
+
+fn oauth2(f: OAuth2Fields, _: &mut Mistakes) -> EmailOAuth2 {
+    EmailOAuth2 {
+        username: f.username,
+        token_url: f.token_url,
+        client_id: f.client_id,
+        client_secret_ref: f.client_secret,
+        scopes: f.scopes,
+        refresh_token_secret_ref: f.refresh_token,
     }
 }
 
@@ -182,11 +248,14 @@ fn email(f: EmailFields, mistakes: &mut Mistakes) -> Receiver {
         }
     }
     let (host, port) = f.server.unwrap_or_default();
+    let (auth, oauth2) = f.auth.map(|auth| (auth.basic, auth.oauth2)).unwrap_or_default();
     Receiver::Email(EmailReceiver {
         server: format!("{host}:{}", port.unwrap_or(default_port(f.tls))),
         from: f.from,
         to: f.to,
-        auth: f.auth,
+        auth,
+        oauth2,
+        same_subject: f.same_subject,
         tls: f.tls.into(),
         ca_secret_ref: f.ca,
     })
@@ -206,8 +275,12 @@ fields! {
         token: String = secret(),
         /// Signs each request as in Standard Webhooks.
         hmac: String = secret(),
+        /// A request body of your own, instead of the CloudEvent.
+        body: Option<WebhookBody> = object(body),
         /// TLS options.
         tls: Option<ReceiverTls> = object(tls),
+        /// An HTTP proxy for this receiver, instead of the one in coordinator.yaml.
+        proxy: Option<HttpProxy> = proxy(),
     }
     rules [Rule::excludes("auth", &["token"]).at("token")]
 }
@@ -221,6 +294,60 @@ fn webhook(f: WebhookFields, _: &mut Mistakes) -> Receiver {
         hmac_secret_ref: f.hmac,
         auth: f.auth,
         tls: f.tls,
+        proxy: f.proxy,
+        body: f.body,
+    })
+}
+
+fields! {
+    struct BodyFields {
+        /// The body, with the syntax and the values of the receiver's template. Each value is
+        /// escaped for contentType. In JSON, write it between quotes.
+        template: String = message_template(r#"{"text": "{{ summary }}"}"#).required(),
+        /// JSON, XML, HTML, a form or plain text.
+        content_type: String = string(content_type, "text/plain").or("application/json"),
+    }
+}
+
+fn body(f: BodyFields, mistakes: &mut Mistakes) -> WebhookBody {
+    if let Some(error) = template::try_body(&f.template, &f.content_type) {
+        let hint = r#"write each value between quotes, as in {"text": "{{ summary }}"}"#;
+        f.here.mistake(mistakes, "template", error, hint);
+    }
+    WebhookBody { template: f.template, content_type: f.content_type }
+}
+
+fn content_type(text: &str) -> Result<String, String> {
+    template::Escaping::of(text).map(|_| text.to_owned())
+}
+
+fields! {
+    struct ProxyFields {
+        /// http://host:port.
+        url: String = string(http_proxy_url, "http://proxy:3128").required(),
+        /// The user's name at the proxy.
+        username: String = text(),
+        /// The password at the proxy.
+        password: String = secret(),
+    }
+    rules [Rule::need(&["username"], "password"), Rule::need(&["password"], "username")]
+}
+
+fn proxy() -> Type<HttpProxy> {
+    object(|f: ProxyFields, _| HttpProxy {
+        url: f.url,
+        username: f.username,
+        password_secret_ref: f.password,
+    })
+}
+
+/// Checks the URL of a proxy that a coordinator uses.
+pub fn http_proxy_url(text: &str) -> Result<String, String> {
+    crate::probe::proxy_url(text).ok().filter(|url| url.starts_with("http://")).ok_or_else(|| {
+        format!(
+            "invalid proxy URL {text:?}: expected http://host:port (set username and password \
+             separately)"
+        )
     })
 }
 

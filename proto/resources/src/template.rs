@@ -15,6 +15,9 @@ use minijinja::{Environment, Error, ErrorKind};
 use probity_proto::text::shorten;
 
 use super::read::suggest;
+pub use escaping::{Escaping, html};
+
+mod escaping;
 
 /// Limit for the length of a template.
 const TEMPLATE_BYTES_MAX: usize = 8_192;
@@ -48,8 +51,15 @@ pub const VARIABLES: &[(&str, &str)] = &[
     ("ends_at", "when the alert was resolved; empty while it fires"),
     ("cluster", "the name of the Probity cluster"),
     ("receiver", "the name of the receiver"),
+    ("heading", "the summary with FIRING or RESOLVED in front"),
+    ("text", "the description, what to do, and notes such as a delay"),
+    ("target", "the URL or address that fails; may be empty"),
+    ("http_status", "the status of the bad response, such as 503; may be empty"),
+    ("response", "the start of the body of the bad response; may be empty"),
+    ("url", "the page of the incident; empty without externalUrl"),
 ];
-const FILTERS: [&str; 6] = ["upper", "lower", "trim", "default", "truncate", "items"];
+const FILTERS: [&str; 8] =
+    ["upper", "lower", "trim", "default", "truncate", "items", "html", "markdown"];
 
 /// A mistake in a template.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -301,6 +311,14 @@ fn text(value: &Value) -> Result<String, Error> {
     Ok(value.to_string())
 }
 
+/// Applies a filter that escapes. It refuses a long text, because each use can double the length.
+fn escaped(value: &Value, escape: fn(&str) -> String) -> Result<String, Error> {
+    match text(value)? {
+        text if text.len() <= OUTPUT_BYTES_MAX => Ok(escape(&text)),
+        _ => Err(Error::new(ErrorKind::InvalidOperation, "the text is too long")),
+    }
+}
+
 fn environment() -> Environment<'static> {
     let mut environment = Environment::empty();
     environment.set_debug(false);
@@ -314,6 +332,8 @@ fn environment() -> Environment<'static> {
     environment.add_filter("truncate", |value: Value, length: usize| {
         text(&value).map(|t| shorten(&t, length))
     });
+    environment.add_filter("html", |value: Value| escaped(&value, escaping::html));
+    environment.add_filter("markdown", |value: Value| escaped(&value, escaping::markdown));
     environment.add_filter(
         "default",
         |value: Value, other: Value| {
@@ -351,12 +371,44 @@ impl Write for Output {
 /// Fills in the values of a template. `values` is an object with the [`VARIABLES`]. The error says
 /// why there is no text, and on which line.
 pub fn render(template: &str, values: &serde_json::Value) -> Result<String, String> {
+    fill(template, values, Escaping::None)
+}
+
+/// Like [`render`], for the body of a request. Each value is escaped for `content_type`.
+pub fn render_body(
+    template: &str,
+    content_type: &str,
+    values: &serde_json::Value,
+) -> Result<String, String> {
+    let escaping = Escaping::of(content_type)?;
+    let body = fill(template, values, escaping)?;
+    escaping.check(&body).map(|()| body)
+}
+
+/// Returns why a template gives an invalid body for a firing or a resolved example. Other mistakes
+/// are left to `check`.
+pub(crate) fn try_body(template: &str, content_type: &str) -> Option<String> {
+    let escaping = Escaping::of(content_type).ok()?;
+    ["firing", "resolved"].into_iter().find_map(|status| {
+        let mut values: serde_json::Value =
+            VARIABLES.iter().map(|(name, _)| (*name, "an example")).collect();
+        values["status"] = status.into();
+        values["labels"] = serde_json::json!({"severity": "page", "namespace": "shop"});
+        values["annotations"] = serde_json::json!({"summary": "a", "description": "b"});
+        escaping.check(&fill(template, &values, escaping).ok()?).err()
+    })
+}
+
+fn fill(template: &str, values: &serde_json::Value, escaping: Escaping) -> Result<String, String> {
     // Check the template again: another version of Probity may have stored it, and may have
     // accepted a dangerous one.
     if let Some(problem) = check(template).first() {
         return Err(format!("line {}: {}", problem.line, problem.message));
     }
-    let environment = environment();
+    let mut environment = environment();
+    environment.set_formatter(move |output, _, value| {
+        Ok(output.write_str(&escaping.apply(&value.to_string()))?)
+    });
     let mut output = Output::default();
     let rendered = environment
         .template_from_str(template)
@@ -370,97 +422,4 @@ pub fn render(template: &str, values: &serde_json::Value) -> Result<String, Stri
 }
 
 #[cfg(test)]
-mod tests {
-    use serde_json::json;
-
-    use super::*;
-
-    #[test]
-    fn template_prints_chooses_and_loops() {
-        let values = json!({
-            "severity": "page", "summary": "checkout is failing", "status": "firing",
-            "labels": {"team": "payments", "slo": "web"}, "ends_at": "",
-        });
-        for (template, text) in [
-            ("{{ severity | upper }}: {{ summary }}", "PAGE: checkout is failing"),
-            ("{{ labels.team }}/{{ labels['slo'] }}{{ labels.absent }}", "payments/web"),
-            ("{% if severity in ['page', 'critical'] %}!{% else %}.{% endif %}", "!"),
-            (
-                "{% for k, v in labels | items %}\n{{ k }}={{ v }}\n{% endfor %}\n",
-                "slo=web\nteam=payments",
-            ),
-            ("{{ ends_at | default('now') }} {{ summary | truncate(10) }}", "now checkout\u{2026}"),
-        ] {
-            assert_eq!(check(template), [], "{template}");
-            assert_eq!(render(template, &values).as_deref(), Ok(text), "{template}");
-        }
-    }
-
-    #[test]
-    fn mistake_has_its_line_and_column() {
-        let place = |template: &str| {
-            let problem = check(template).into_iter().next().expect("a problem");
-            (problem.line, problem.column, format!("{} ({})", problem.message, problem.hint))
-        };
-        for (template, line, column, part) in [
-            ("ü {{ summry }}", 1, 6, "unknown variable \"summry\" (did you mean \"summary\"?)"),
-            ("a\n{{ slo | shout }}", 2, 10, "unknown filter \"shout\" (known here: upper"),
-            ("a\n  {% if slo %}", 2, 3, ""),
-            ("{{ slo", 1, 1, ""),
-            ("{% include '/etc/passwd' %}", 1, 4, ""),
-        ] {
-            let (found_line, found_column, text) = place(template);
-            assert!(text.contains(part), "{template}: {text}");
-            assert_eq!(found_line, line, "{template}: {text}");
-            if !part.is_empty() {
-                assert_eq!(found_column, column, "{template}: {text}");
-            }
-        }
-    }
-
-    #[test]
-    fn template_cannot_use_up_memory_or_time() {
-        for template in [
-            "{% set a = summary ~ summary %}{{ a }}",
-            "{{ summary * 100000000 }}",
-            "{{ 'a' * 100000000 }}",
-            "{% for a in [summary ~ summary] %}{{ a }}{% endfor %}",
-            "{% for a in summary | items %}{{ summary ~ a }}{% endfor %}",
-            "{{ range(100000) }}",
-            "{{ labels.items() }}",
-        ] {
-            assert_ne!(check(template), [], "{template}");
-            assert!(render(template, &json!({"summary": "x"})).is_err(), "{template}");
-        }
-        let labels: serde_json::Map<_, _> =
-            (0..100).map(|n| (n.to_string(), "x".repeat(100).into())).collect();
-        let nested = "{% for a in labels %}{% for b in labels %}{% for c in labels %}{{ a }}\
-                      {% endfor %}{% endfor %}{% endfor %}";
-        let rendered = render(nested, &json!({"labels": labels}));
-        assert!(rendered.is_err_and(|error| error.contains("fuel")));
-        let long = render("{{ summary }}", &json!({"summary": "x".repeat(OUTPUT_BYTES_MAX + 1)}));
-        assert!(long.is_err());
-    }
-
-    #[test]
-    fn filters_cannot_multiply_a_text() {
-        for template in ["{{ [[slo] | upper] | upper }}", "{{ slo | items }}"] {
-            let rendered = render(template, &json!({"slo": "web"}));
-            assert!(rendered.is_err_and(|error| error.contains("needs a")), "{template}");
-        }
-    }
-
-    #[test]
-    fn template_cannot_overflow_the_stack() {
-        for template in [
-            ["{{ labels", &".a".repeat(4_000), " }}"].concat(),
-            ["{{ ", &"-".repeat(8_000), "1 }}"].concat(),
-            ["{% if 0 %}", &"{%elif 0%}".repeat(800), "{% endif %}"].concat(),
-        ] {
-            assert_eq!(check(&template)[0].message, "the template is too complex");
-        }
-        // The deepest template within the limits does not overflow the parser's stack.
-        let deepest = ["{% if 1 %}".repeat(BRANCHES_MAX), "[".repeat(TAG_TOKENS_MAX)].join("{{");
-        assert!(check(&deepest)[0].message.contains("unexpected end"), "{:?}", check(&deepest));
-    }
-}
+mod tests;

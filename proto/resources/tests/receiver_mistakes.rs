@@ -137,3 +137,19 @@ fn mistake_in_a_template_has_its_place() {
     );
     assert!(lines[1].starts_with("9:7 line 2, column "), "{lines:?}");
 }
+
+#[test]
+fn body_proxy_and_token_login_are_checked() {
+    let hook = |rest: &str| format!("webhook: {{url: 'https://example.com', {rest}}}");
+    let mail = "email: {server: m, from: a@example.com, to: [b@example.com], auth: {oauth2: {}}}";
+    for (spec, path, part) in [
+        (hook("body: {template: '[{{ summary }}]'}"), "body.template", "between quotes"),
+        (hook("body: {template: x, contentType: image/png}"), "contentType", "cannot be escaped"),
+        (hook("proxy: {url: 'socks5://p:1080'}"), "proxy.url", "expected http://host:port"),
+        (hook("proxy: {url: 'http://p:3128', username: me}"), "proxy", "password"),
+        (mail.to_owned(), "auth.oauth2", "tokenUrl"),
+    ] {
+        let problems = problems(&spec);
+        assert!(problems.iter().any(|p| p.contains(path) && p.contains(part)), "{problems:?}");
+    }
+}

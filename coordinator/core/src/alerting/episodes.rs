@@ -31,8 +31,12 @@ pub(crate) fn open(
     let number = meta.next_episode;
     let id = format!("{}#{number}", path_key([&alert.namespace, &alert.slo, &alert.rule]));
     add_labels(&mut labels, &alert.namespace, alert.severity_text());
+    let own = labels.clone();
     labels::add_of_source(state, &mut labels, &alert.namespace, alert.source());
+    let inherited_labels = labels.keys().filter(|name| !own.contains_key(*name)).cloned().collect();
     let run = found.evidence.observed.as_ref().and_then(|observed| observed.run.as_ref());
+    let cluster_id =
+        if state.has_version_2() { state.meta().cluster_id.clone() } else { String::new() };
     let episode = EpisodeRecord {
         id: id.clone(),
         namespace: alert.namespace.clone(),
@@ -44,6 +48,8 @@ pub(crate) fn open(
         fired_at_us: now,
         seen_at_us: now,
         number,
+        cluster_id,
+        inherited_labels,
         trace_id: run.map(|run| run.trace_id.clone()).unwrap_or_default(),
         began_at_us: found.outage.map_or(0, |outage| outage.first_us),
         source: Some(alert.source().record()),

@@ -13,7 +13,6 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use probity_proto::ResourceKind;
 use probity_proto::key;
-use probity_proto::v1::receiver_spec::Receiver;
 use probity_proto::v1::resource::Spec;
 use probity_proto::v1::*;
 
@@ -157,6 +156,7 @@ pub(super) fn cover(state: &mut State, key: &str, by: OutboxRecord) {
     let Some(row) = state.outbox.get_mut(key) else { return };
     (row.covered, row.offered, row.suppressed) = (true, true, false);
     (row.group, row.group_labels) = (by.group, by.group_labels);
+    row.group_cluster_id = by.group_cluster_id;
     row.delivered_revision = row.revision;
     row.first_delivered_at_us = by.first_delivered_at_us;
     row.delivered_at_us = by.delivered_at_us;
@@ -308,20 +308,7 @@ fn understands(state: &State, row: &OutboxRecord, notice: Notice) -> bool {
     let Some(Spec::Receiver(spec)) = state.resources.get(&key).and_then(|r| r.spec.as_ref()) else {
         return false;
     };
-    match &spec.receiver {
-        // PagerDuty's Events API cannot end an acknowledgement.
-        Some(Receiver::Pagerduty(_)) => notice == Notice::Acknowledged,
-        Some(Receiver::Opsgenie(_)) => true,
-        // Alertmanager gets the state with the next repeat. The others need no extra message.
-        Some(
-            Receiver::Alertmanager(_)
-            | Receiver::Webhook(_)
-            | Receiver::Slack(_)
-            | Receiver::Teams(_)
-            | Receiver::Email(_),
-        )
-        | None => false,
-    }
+    spec.receiver.as_ref().is_some_and(|receiver| receiver.understands(notice))
 }
 
 /// Updates the outbox after the leader has tried to deliver notifications. `done` holds the result
@@ -348,7 +335,10 @@ pub(crate) fn on_effects_done(state: &mut State, done: &[EffectDone]) {
         if effect.delivered {
             row.attempts = 0;
             row.delivered_revision = effect.revision;
-            row.delivered_at_us = effect.at_us;
+            // Reminders count from this time, so a deferred recipient must not move it.
+            if is_news || !effect.partly {
+                row.delivered_at_us = effect.at_us;
+            }
             // The receiver knows of the alert now, so a hold that began meanwhile has no effect.
             row.suppressed = false;
         } else {

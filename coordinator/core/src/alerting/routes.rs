@@ -1,6 +1,6 @@
 //! Finds the routes of a namespace, and what their receivers can do.
 
-use probity_proto::v1::receiver_spec::Receiver;
+pub(super) use probity_proto::receiver_kind::Audience;
 use probity_proto::v1::resource::Spec;
 use probity_proto::v1::*;
 use probity_proto::{ResourceKind, key};
@@ -52,29 +52,11 @@ pub(super) fn with_timers(state: &State, namespace: &str) -> Vec<TimedRoute> {
     timed.map(copy).collect()
 }
 
-/// How a receiver treats alerts.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Audience {
-    /// It keeps an alert open under a key, until that key is resolved.
-    Pager,
-    /// People read its messages one after the other.
-    Readers,
-    /// A program that relies on single alerts.
-    Webhook,
-    /// It groups and repeats alerts itself.
-    Alertmanager,
-}
-
 /// The audience of a receiver. `None` if the receiver does not exist.
 pub(super) fn audience(state: &State, namespace: &str, receiver: &str) -> Option<Audience> {
     let key = resource_key(ResourceKind::Receiver.name(), namespace, receiver);
     let Some(Spec::Receiver(spec)) = &state.resources.get(&key)?.spec else { return None };
-    Some(match spec.receiver.as_ref()? {
-        Receiver::Pagerduty(_) | Receiver::Opsgenie(_) => Audience::Pager,
-        Receiver::Slack(_) | Receiver::Teams(_) | Receiver::Email(_) => Audience::Readers,
-        Receiver::Webhook(_) => Audience::Webhook,
-        Receiver::Alertmanager(_) => Audience::Alertmanager,
-    })
+    Some(spec.receiver.as_ref()?.audience())
 }
 
 /// Whether a route sends groups to this receiver.

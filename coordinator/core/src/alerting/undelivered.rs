@@ -8,10 +8,9 @@
 //! people get only the newest state of that alert, not one message for each firing.
 
 use probity_proto::ResourceKind;
-use probity_proto::v1::receiver_spec::Receiver;
-use probity_proto::v1::resource::Spec;
 use probity_proto::v1::*;
 
+use super::routes::{self, Audience};
 use crate::state::{State, events, resource_key};
 use crate::table::{Key, Record};
 
@@ -48,7 +47,7 @@ pub(crate) fn retry(state: &mut State, namespace: &str, receiver: &str) {
 /// Updates a notification after an attempt to send it. Records whether the receiver accepted it,
 /// and whether the leader gave up.
 pub(super) fn on_answer(row: &mut OutboxRecord, effect: &EffectDone) {
-    if effect.delivered {
+    if effect.delivered && !effect.partly {
         row.undelivered_since_us = 0;
         row.given_up = false;
         row.replaced = 0;
@@ -83,7 +82,7 @@ pub(super) fn record_given_up(state: &mut State, row: &OutboxRecord) {
 pub(super) fn replace_earlier(state: &mut State, key: &str) {
     let Some(new) = state.outbox.get(key) else { return };
     let Some((alert, _)) = new.episode.rsplit_once('#') else { return };
-    if !is_read_by_people(state, &new.namespace, &new.receiver) {
+    if routes::audience(state, &new.namespace, &new.receiver) != Some(Audience::Readers) {
         return;
     }
     let is_replaced = |row: &&OutboxRecord| {
@@ -102,23 +101,5 @@ pub(super) fn replace_earlier(state: &mut State, key: &str) {
         new.undelivered_since_us = oldest.undelivered_since_us;
         new.last_error.clone_from(&oldest.last_error);
         new.replaced = replaced.iter().map(|row| row.replaced + 1).sum();
-    }
-}
-
-fn is_read_by_people(state: &State, namespace: &str, receiver: &str) -> bool {
-    let resource =
-        state.resources.get(&resource_key(ResourceKind::Receiver.name(), namespace, receiver));
-    let Some(Spec::Receiver(spec)) = resource.and_then(|resource| resource.spec.as_ref()) else {
-        return false;
-    };
-    match &spec.receiver {
-        Some(Receiver::Slack(_) | Receiver::Teams(_) | Receiver::Email(_)) => true,
-        Some(
-            Receiver::Alertmanager(_)
-            | Receiver::Webhook(_)
-            | Receiver::Pagerduty(_)
-            | Receiver::Opsgenie(_),
-        )
-        | None => false,
     }
 }

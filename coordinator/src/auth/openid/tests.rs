@@ -142,7 +142,7 @@ fn token_with(provider: &Provider, claim: &str, value: Value) -> String {
 async fn groups_of_a_user_decide_what_it_may_read() {
     let _ = rustls::crypto::ring::default_provider().install_default();
     let provider = Provider::start().await;
-    let openid = Arc::new(OpenId::new(config(&provider.issuer)).expect("a client"));
+    let openid = open_id(&provider.issuer);
     let check = async |token: &str| {
         openid.caller(token, NOW, "10.0.0.1:5".to_owned()).await.expect("a known user")
     };
@@ -163,7 +163,7 @@ async fn groups_of_a_user_decide_what_it_may_read() {
 async fn only_valid_tokens_of_the_provider_are_accepted() {
     let _ = rustls::crypto::ring::default_provider().install_default();
     let provider = Provider::start().await;
-    let openid = Arc::new(OpenId::new(config(&provider.issuer)).expect("a client"));
+    let openid = open_id(&provider.issuer);
     let with = |claim: &str, value: Value| token_with(&provider, claim, value);
     let with_header = |header: Value| provider.token(header, claims(&provider));
 
@@ -200,7 +200,7 @@ async fn token_is_rejected_if_its_provider_is_unreachable() {
     let _ = rustls::crypto::ring::default_provider().install_default();
     let provider = Provider::start().await;
     let token = provider.token(json!({"alg": "ES256", "kid": "e1"}), json!({"iss": "x"}));
-    let gone = Arc::new(OpenId::new(config("http://127.0.0.1:1")).expect("a client"));
+    let gone = open_id("http://127.0.0.1:1");
     let error = gone.caller(&token, NOW, String::new()).await.expect_err("no provider");
     assert!(error.contains("cannot fetch the keys of http://127.0.0.1:1"), "{error}");
 }
@@ -244,7 +244,7 @@ async fn endless_key_documents_are_given_up() {
     let size = format!("more than {DOCUMENT_BYTES_MAX} bytes");
     for (part, why) in [(vec![b' '; 64 << 10], size.as_str()), (vec![b' '], "timed out")] {
         let (issuer, _) = endless_provider(part).await;
-        let openid = Arc::new(OpenId::new(config(&issuer)).expect("a client"));
+        let openid = open_id(&issuer);
         let started = Instant::now();
         let error = openid.caller(&token, NOW, String::new()).await.expect_err("no keys");
         assert!(error.contains(why), "{error:?} does not contain {why:?}");
@@ -258,7 +258,7 @@ async fn callers_that_disconnect_cause_one_request_to_the_provider() {
     let signer = Provider::start().await;
     let token = signer.token(json!({"alg": "ES256", "kid": "e1"}), json!({}));
     let (issuer, asked) = endless_provider(vec![b' ']).await;
-    let openid = Arc::new(OpenId::new(config(&issuer)).expect("a client"));
+    let openid = open_id(&issuer);
     for _ in 0..10 {
         let caller = openid.caller(&token, NOW, String::new());
         let waited = tokio::time::timeout(Duration::from_millis(100), caller).await;
@@ -311,4 +311,9 @@ async fn refusal_has_the_explanation_of_the_provider_without_the_secret() {
 
     assert!(error.contains("answered 400 Bad Request (invalid_client: "), "{error}");
     assert!(error.ends_with(" has expired)") && !error.contains("K9vTq2"), "{error}");
+}
+
+fn open_id(issuer: &str) -> Arc<OpenId> {
+    let egress = crate::egress::Policy(Default::default()).into();
+    Arc::new(OpenId::new(config(issuer), &egress).expect("a client"))
 }

@@ -7,7 +7,7 @@ use probity_resources::discovery::{Inventory, read_groups};
 use reqwest::{RequestBuilder, Response};
 
 use super::sources::{BODY_BYTES_MAX, Sources};
-use crate::egress::{Policy, cause};
+use crate::egress::{TlsTexts, cause};
 
 const REDIRECTS_MAX: usize = 5;
 
@@ -42,29 +42,18 @@ pub(super) async fn query(
 
 /// Returns a client that also trusts the authorities in `ca_pem`.
 pub(super) async fn client(sources: &Sources, ca_pem: &str) -> Result<reqwest::Client, String> {
-    let (policy, authorities) = (sources.policy, ca_pem.to_owned());
     let build = async {
-        // Other namespaces wait for this client too, so it is built in a separate queue.
-        sources.parsing.run("\0HTTP clients", move || build_client(policy, &authorities)).await?
+        let tls = TlsTexts { ca: ca_pem.to_owned(), ..TlsTexts::default() };
+        sources.egress.client(REDIRECTS_MAX, &tls)?.build().map_err(|e| cause(&e))
     };
     sources.clients.get(ca_pem, build).await
-}
-
-fn build_client(policy: Policy, ca_pem: &str) -> Result<reqwest::Client, String> {
-    let mut builder = policy.client(REDIRECTS_MAX);
-    if !ca_pem.is_empty() {
-        let certificates = reqwest::Certificate::from_pem_bundle(ca_pem.as_bytes())
-            .map_err(|_| "ca is not a list of certificates in PEM format".to_owned())?;
-        builder = builder.tls_certs_merge(certificates);
-    }
-    builder.build().map_err(|e| cause(&e))
 }
 
 /// Returns the body of a successful response, if it is not too large.
 pub(super) async fn body(sources: &Sources, request: RequestBuilder) -> Result<String, String> {
     let (client, request) = request.build_split();
     let request = request.map_err(|e| cause(&e))?;
-    sources.policy.check_url(request.url())?;
+    sources.egress.check(request.url()).await?;
     let mut response: Response = client.execute(request).await.map_err(|e| cause(&e))?;
     if !response.status().is_success() {
         return Err(format!("the server answered {}", response.status()));
@@ -86,6 +75,7 @@ mod tests {
     use probity_rpc::address::AddressPolicy;
 
     use super::*;
+    use crate::egress::Policy;
 
     /// Runs a discovery against a server that answers with `text`. Returns the number of targets.
     async fn discover_from(text: String) -> Result<usize, String> {

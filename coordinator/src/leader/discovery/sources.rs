@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use probity_rpc::redact::Redactor;
 
-use crate::egress::{Clients, Policy, host_of};
+use crate::egress::{Clients, Egress, Policy, host_of};
 use crate::parsing::Parsing;
 use crate::secrets::Secrets;
 
@@ -21,6 +21,7 @@ pub(crate) struct Sources {
     pub(super) namespace: String,
     pub(super) targets_dir: Option<PathBuf>,
     pub(super) policy: Policy,
+    pub(super) egress: Egress,
     pub(super) parsing: Parsing,
     pub(super) clients: Arc<Clients>,
     /// Redacts the secrets that were sent to the source, for example in error messages.
@@ -31,12 +32,21 @@ impl Sources {
     pub(crate) fn new(
         secrets: Secrets,
         targets_dir: Option<PathBuf>,
-        policy: Policy,
+        egress: impl Into<Egress>,
         parsing: Parsing,
     ) -> Sources {
         let (namespace, hidden) = (String::new(), Redactor::default());
-        let clients = Arc::default();
-        Sources { secrets, namespace, targets_dir, policy, parsing, clients, hidden }
+        let (clients, egress) = (Arc::default(), egress.into());
+        Sources {
+            secrets,
+            namespace,
+            targets_dir,
+            policy: egress.policy,
+            egress,
+            parsing,
+            clients,
+            hidden,
+        }
     }
 
     /// Runs `parse` on a separate thread. The sources of one namespace share a queue, so their

@@ -52,6 +52,8 @@ enum Step {
     Send {
         group: u64,
         labels: Labels,
+        /// The cluster in which the group began. `None`: it begins now.
+        cluster_id: Option<String>,
     },
     /// The route no longer groups.
     SendAlone,
@@ -138,6 +140,8 @@ fn plan_messages(
         });
         messages.entry(labels.clone()).or_default().push(member);
     }
+    let clusters: BTreeMap<u64, &String> =
+        members.iter().map(|member| (member.row.group, &member.row.group_cluster_id)).collect();
     for (labels, waiting) in messages {
         let is_due = waiting.iter().any(|m| {
             let wait_us = if m.row.escalated_after_us == 0 { route.group_wait_us } else { 0 };
@@ -150,7 +154,9 @@ fn plan_messages(
                 Some(earlier) if earlier.is_urgent() || !member.is_urgent() => earlier.row.group,
                 Some(_) | None => *shared.get_or_insert(member.episode.number),
             };
-            steps.push((member.row.key(), Step::Send { group, labels: labels.clone() }));
+            let cluster_id = clusters.get(&group).map(|id| (*id).clone());
+            steps
+                .push((member.row.key(), Step::Send { group, labels: labels.clone(), cluster_id }));
         }
     }
 }
@@ -165,10 +171,11 @@ fn group_labels(route: &RouteSpec, member: Member<'_>) -> Labels {
 }
 
 fn take(state: &mut State, key: &str, step: Step) {
-    let now = state.now();
+    let (now, own_id) = (state.now(), state.meta().cluster_id.clone());
     let Some(row) = state.outbox.get_mut(key) else { return };
     match step {
-        Step::Send { group, labels } => {
+        Step::Send { group, labels, cluster_id } => {
+            row.group_cluster_id = cluster_id.unwrap_or(own_id);
             (row.group, row.group_labels) = (group, labels);
             outbox::release(state, key);
         }

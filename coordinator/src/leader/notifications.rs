@@ -1,0 +1,139 @@
+//! Reads from the replicated state what is due, and everything that a message about it needs.
+
+use probity_core::alerting::words;
+use probity_core::{Record, State, resource_key};
+use probity_proto::v1::receiver_spec::Receiver;
+use probity_proto::v1::resource::Spec;
+use probity_proto::v1::*;
+use probity_proto::{ResourceKind, severity};
+
+use super::links::Links;
+use super::queue::{Batch, Due, alert_of};
+use super::receivers::{Delivery, Notification, Part, kind};
+use crate::api;
+use crate::config::LinkConfig;
+
+/// Returns the receiver of a row with its template, unless it was deleted.
+pub(super) fn receiver<'a>(
+    state: &'a State,
+    row: &OutboxRecord,
+) -> Option<(&'a Receiver, Option<&'a MessageTemplate>)> {
+    let key = resource_key(ResourceKind::Receiver.name(), &row.namespace, &row.receiver);
+    let Some(Spec::Receiver(spec)) = &state.resources.get(&key)?.spec else { return None };
+    Some((spec.receiver.as_ref()?, spec.template.as_ref()))
+}
+
+/// Describes a row for the queue of its receiver.
+pub(super) fn due(state: &State, row: &OutboxRecord) -> Option<Due> {
+    let episode = state.episodes.get(&row.episode)?;
+    // The alerts of all targets of a probe have the same source.
+    let probe = episode.labels.get("probe").filter(|_| !episode.labels.contains_key("slo"));
+    Some(Due {
+        row: row.clone(),
+        source: probe.unwrap_or(&episode.slo).clone(),
+        number: episode.number,
+        leads_incident: episode.incident == episode.number,
+        is_urgent: severity::is_urgent(episode.severity_text()),
+    })
+}
+
+/// Collects the alerts of one message. Leaves out the rows that have changed since they were read.
+pub(super) fn of_batch(state: &State, batch: Batch, links: &LinkConfig) -> Option<Notification> {
+    let part = |dues: Vec<Due>| {
+        let name = dues.first()?.source.clone();
+        let rows = dues.into_iter().map(|due| due.row);
+        let mut alerts =
+            rows.filter(|row| state.outbox.get(&row.key()) == Some(row)).filter_map(|row| {
+                let episode = state.episodes.get(&row.episode)?.clone();
+                Some((row, episode))
+            });
+        let (row, episode) = alerts.next()?;
+        Some(Part { name, lead: delivery(state, row, episode, links)?, others: alerts.collect() })
+    };
+    let mut parts = batch.into_iter().filter_map(part);
+    Some(Notification { first: parts.next()?, more: parts.collect() })
+}
+
+fn delivery(
+    state: &State,
+    row: OutboxRecord,
+    mut episode: EpisodeRecord,
+    links: &LinkConfig,
+) -> Option<Delivery> {
+    let (receiver, template) = receiver(state, &row)?;
+    let habits = kind(receiver).habits();
+    let mut successor = successor(state, &row, &episode);
+    // For this receiver, both episodes are one alert, and the old end would end the new firing. So
+    // it gets the newest state instead.
+    if habits.needs_refresh {
+        successor = successor.filter(|newer| newer.labels == episode.labels);
+        episode = successor.cloned().unwrap_or(episode);
+    }
+    Some(Delivery {
+        receiver: receiver.clone(),
+        template: template.cloned().unwrap_or_default(),
+        cluster: state.meta().cluster_name.clone(),
+        words: words::of(state, &episode),
+        links: Links::of(links, &episode),
+        slo: habits
+            .shows_slo
+            .then(|| api::slo_status(state, &row.namespace, &episode.slo))
+            .flatten(),
+        has_successor: successor.is_some(),
+        row,
+        episode,
+    })
+}
+
+/// Returns the newest later episode of the same alert that was sent to the receiver of `row`.
+fn successor<'a>(
+    state: &'a State,
+    row: &OutboxRecord,
+    episode: &EpisodeRecord,
+) -> Option<&'a EpisodeRecord> {
+    let prefix = format!("{}#", alert_of(row));
+    let is_sent =
+        |other: &&OutboxRecord| other.receiver == row.receiver && other.attempted_at_us != 0;
+    let sent = state.outbox.prefix(&prefix).filter(is_sent);
+    let sent = sent.filter_map(|other| state.episodes.get(&other.episode));
+    sent.filter(|other| other.number > episode.number).max_by_key(|other| other.number)
+}
+
+/// Builds a notification that is marked as a test. It has the severity `page`.
+pub(super) fn test(
+    state: &State,
+    row: OutboxRecord,
+    links: &LinkConfig,
+    now_us: i64,
+) -> Option<Notification> {
+    let text = |pairs: &[(&str, &str)]| {
+        pairs.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect()
+    };
+    let episode = EpisodeRecord {
+        id: row.episode.clone(),
+        namespace: row.namespace.clone(),
+        slo: "test".to_owned(),
+        rule: row.receiver.clone(),
+        severity_text: severity::PAGE.to_owned(),
+        labels: text(&[
+            ("alertname", "ProbityTest"),
+            ("severity", severity::PAGE),
+            ("namespace", &row.namespace),
+            ("receiver", &row.receiver),
+            ("test", "true"),
+        ]),
+        annotations: text(&[(
+            "summary",
+            &format!(
+                "TEST of receiver {} in {}: nothing is broken, and nothing has to be done",
+                row.receiver, row.namespace
+            ),
+        )]),
+        fired_at_us: now_us,
+        cluster_id: state.meta().cluster_id.clone(),
+        ..EpisodeRecord::default()
+    };
+    let lead = delivery(state, row, episode, links)?;
+    let first = Part { name: String::new(), lead, others: Vec::new() };
+    Some(Notification { first, more: Vec::new() })
+}

@@ -1,0 +1,158 @@
+//! One message about several alerts.
+//!
+//! The alerts come in parts, one for each probe or SLO. The message describes the first parts in a
+//! line each, and names the others. A digest takes only as many parts as it can name. If all alerts
+//! belong to one part or one incident, the message keeps all details of the first.
+
+use probity_proto::text::{printable, shorten};
+use probity_proto::v1::{EpisodeRecord, OutboxRecord};
+
+use super::delivery::{Delivery, Event, hash};
+use super::texts::{STILL_FIRING, Texts, join_lines, late_note, route_notes};
+
+/// How many parts get a line of their own. These limits keep a digest within 4,000 characters.
+const LINES_MAX: usize = 12;
+const LINE_CHARS_MAX: usize = 170;
+/// Limit for a list of names.
+const NAMES_CHARS_MAX: usize = 1_400;
+
+/// The alerts of one message.
+#[derive(Debug)]
+pub(crate) struct Notification {
+    pub(crate) first: Part,
+    pub(crate) more: Vec<Part>,
+}
+
+/// The alerts of one probe or SLO.
+#[derive(Debug)]
+pub(crate) struct Part {
+    pub(crate) name: String,
+    pub(crate) lead: Delivery,
+    pub(crate) others: Vec<(OutboxRecord, EpisodeRecord)>,
+}
+
+/// How many parts with these names fit into one digest.
+pub(crate) fn fitting_parts<'a>(names: impl Iterator<Item = &'a str>) -> usize {
+    let mut chars = 0;
+    let fits = |(at, name): &(usize, &str)| {
+        chars += if *at < LINES_MAX { 0 } else { name.len() + ", ".len() };
+        chars <= NAMES_CHARS_MAX
+    };
+    names.enumerate().take_while(fits).count()
+}
+
+/// Joins as many names as fit, and counts the rest.
+fn list(names: &[&str]) -> String {
+    let shown = fitting_parts(std::iter::repeat_n("", LINES_MAX).chain(names.iter().copied()));
+    let (shown, rest) = names.split_at(shown - LINES_MAX);
+    let more = (!rest.is_empty()).then(|| format!("{} more", rest.len()));
+    let all: Vec<&str> = shown.iter().copied().chain(more.as_deref()).collect();
+    printable(&all.join(", ")).into_owned()
+}
+
+impl Notification {
+    pub(crate) fn lead(&self) -> &Delivery {
+        &self.first.lead
+    }
+
+    fn parts(&self) -> impl Iterator<Item = &Part> {
+        std::iter::once(&self.first).chain(&self.more)
+    }
+
+    /// Each alert of the message, with its row in the outbox.
+    pub(crate) fn alerts(&self) -> impl Iterator<Item = (&OutboxRecord, &EpisodeRecord)> {
+        self.parts().flat_map(|part| {
+            let others = part.others.iter().map(|(row, episode)| (row, episode));
+            std::iter::once((&part.lead.row, &part.lead.episode)).chain(others)
+        })
+    }
+
+    pub(super) fn texts(&self, now_us: i64) -> Texts {
+        let (lead, count) = (self.lead(), self.alerts().count());
+        let mut texts = Texts::of(lead, now_us);
+        if count > 1 {
+            self.describe_all(&mut texts, count, now_us);
+        }
+        if let Some(group) = self.group() {
+            texts.footer += &format!(", group {group}");
+        }
+        texts
+    }
+
+    /// The labels of the route's group, such as `team=shop`, if all alerts are in one.
+    fn group(&self) -> Option<String> {
+        let first = &self.lead().row;
+        let is_one = self.alerts().all(|(row, _)| row.group == first.group);
+        let labels = first.group_labels.iter().map(|(name, value)| format!("{name}={value}"));
+        let labels = shorten(&printable(&labels.collect::<Vec<_>>().join(" ")), LINE_CHARS_MAX);
+        (is_one && !labels.is_empty()).then_some(labels)
+    }
+
+    fn describe_all(&self, texts: &mut Texts, count: usize, now_us: i64) {
+        let lead = self.lead();
+        let incident = lead.episode.incident;
+        let is_one_incident = incident != 0 && self.alerts().all(|(_, e)| e.incident == incident);
+        if self.more.is_empty() || is_one_incident {
+            let more = and_more(count - 1);
+            texts.title += &more;
+            texts.heading += &more;
+            let mut names = self.first.other_names();
+            names.extend(self.more.iter().map(|part| part.name.as_str()));
+            texts.text = join_lines(&[texts.text.clone(), format!("Also: {}", list(&names))]);
+        } else {
+            self.describe_parts(texts, count, now_us);
+        }
+        // A mail program drops a mail with a known id, so other alerts need another id.
+        let mut ids: Vec<String> =
+            self.alerts().map(|(row, _)| format!("{} {}", row.episode, row.revision)).collect();
+        ids.sort_unstable();
+        let since = self.alerts().map(|(_, episode)| episode.fired_at_us).min().unwrap_or(0);
+        texts.id = hash(&format!("{}\n{since}\n{}", lead.cluster, ids.join("\n")));
+        texts.footer = format!("{count} alerts in {}", lead.episode.namespace);
+        texts.is_digest = true;
+        texts.annotations.insert("description".to_owned(), texts.text.clone());
+    }
+
+    fn describe_parts(&self, texts: &mut Texts, count: usize, now_us: i64) {
+        let names: Vec<&str> = self.parts().map(|part| part.name.as_str()).collect();
+        let line = |part: &Part| {
+            let (title, more) = (Texts::of(&part.lead, now_us).title, and_more(part.others.len()));
+            format!("\u{2022} {}{more}", shorten(&title, LINE_CHARS_MAX - more.len()))
+        };
+        let mut lines: Vec<String> = self.parts().take(LINES_MAX).map(line).collect();
+        if names.len() > LINES_MAX {
+            lines.push(format!("Also: {}", list(&names[LINES_MAX..])));
+        }
+        texts.title = shorten(&format!("{count} alerts: {}", list(&names)), LINE_CHARS_MAX);
+        lines.extend(route_notes(self.lead()));
+        lines.extend(self.alerts().find_map(|(row, _)| late_note(row, now_us)));
+        let word = match self.lead().event() {
+            Event::Resolved => "RESOLVED",
+            Event::Reminder => STILL_FIRING,
+            Event::Firing | Event::Acknowledged | Event::Unacknowledged => "FIRING",
+        };
+        texts.heading = format!("{word}: {}", texts.title);
+        (texts.text, texts.response) = (lines.join("\n"), String::new());
+        let overview = Some(self.lead().links.overview.clone()).filter(|url| !url.is_empty());
+        texts.links = overview.map(|url| ("Overview", url)).into_iter().collect();
+        texts.annotations.clear();
+    }
+}
+
+fn and_more(others: usize) -> String {
+    match others {
+        0 => String::new(),
+        1 => " (and 1 more alert)".to_owned(),
+        others => format!(" (and {others} more alerts)"),
+    }
+}
+
+impl Part {
+    /// The targets of the other alerts, or their rules.
+    fn other_names(&self) -> Vec<&str> {
+        let names = self.others.iter().map(|(_, episode)| {
+            episode.labels.get("target").filter(|t| !t.is_empty()).unwrap_or(&episode.rule).as_str()
+        });
+        names.collect()
+    }
+}

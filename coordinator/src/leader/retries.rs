@@ -1,0 +1,67 @@
+//! Decides when a notification is sent again: after a failure, after a partial success, and for a
+//! receiver that forgets alerts.
+
+use std::time::Duration;
+
+use probity_proto::v1::{EpisodeRecord, OutboxRecord};
+
+use super::failure::Failure;
+use super::receivers::{Accepted, Habits};
+
+const SECOND_US: i64 = 1_000_000;
+/// Interval at which an alert is resent to Alertmanager. Each send sets a firing alert's `endsAt`
+/// to 5 minutes later. Alertmanager resolves an alert that is not resent by then.
+const RESEND_US: i64 = 60 * SECOND_US;
+/// How long a resolved alert keeps being resent to Alertmanager, in case one of its replicas was
+/// unreachable.
+const RESEND_RESOLVED_FOR_US: i64 = 300 * SECOND_US;
+/// If only some Alertmanager replicas accepted an alert, it is sent again after this long.
+const RETRY_REPLICA_US: i64 = 15 * SECOND_US;
+/// The longest pause that a receiver can ask for. A wrong `Retry-After` must not stop its
+/// notifications for days.
+const RETRY_AFTER_MAX: Duration = Duration::from_secs(600);
+/// How long the leader keeps trying to notify a receiver that an alert has ended.
+const RESOLVE_FOR_US: i64 = 3 * 24 * 3_600 * SECOND_US;
+/// Maximum delay between attempts. The delay doubles up to this value.
+const RETRY_MAX_US: i64 = 60 * SECOND_US;
+/// How long the leader keeps trying a recipient that defers a mail which others have got.
+const DEFERRED_FOR_US: i64 = 24 * 3_600 * SECOND_US;
+
+/// The pause that a receiver has asked for.
+pub(super) fn asked_pause(failure: &Failure) -> Duration {
+    failure.retry_after.unwrap_or_default().min(RETRY_AFTER_MAX)
+}
+
+/// When to retry a notification that failed. Returns `None` if its alert ended so long ago that the
+/// receiver no longer needs it.
+pub(super) fn after_failure(
+    (row, episode): (&OutboxRecord, &EpisodeRecord),
+    failure: &Failure,
+    now_us: i64,
+) -> Option<i64> {
+    let since = episode.resolved_at_us.max(row.undelivered_since_us);
+    if row.resolved && since != 0 && now_us - since > RESOLVE_FOR_US {
+        return None;
+    }
+    let wait = (SECOND_US << row.attempts.min(6)).min(RETRY_MAX_US);
+    Some(now_us + wait.max(asked_pause(failure).as_micros() as i64))
+}
+
+/// When to try the recipients again that have deferred a mail since `since_us`.
+pub(super) fn after_deferral(since_us: i64, now_us: i64) -> Option<i64> {
+    let waited = now_us - since_us;
+    (waited < DEFERRED_FOR_US).then(|| now_us + waited.clamp(2 * SECOND_US, RETRY_MAX_US))
+}
+
+/// When to resend a notification that the receiver has accepted.
+pub(super) fn refresh(
+    habits: Habits,
+    episode: &EpisodeRecord,
+    accepted: &Accepted,
+    now_us: i64,
+) -> Option<i64> {
+    let resolved_at = episode.resolved_at_us;
+    let wait = if accepted.partial_error.is_some() { RETRY_REPLICA_US } else { RESEND_US };
+    (habits.needs_refresh && (resolved_at == 0 || now_us < resolved_at + RESEND_RESOLVED_FOR_US))
+        .then_some(now_us + wait)
+}
