@@ -61,6 +61,8 @@ impl Cluster {
                 return Err(String::from_utf8_lossy(&said.stderr).into());
             }
         }
+        let secrets = dir.path().join("secrets");
+        std::fs::create_dir(&secrets)?;
         let ports = free_ports(6);
         let servers: Vec<String> = ports[..3].iter().map(|p| format!("127.0.0.1:{p}")).collect();
         let list: Vec<String> =
@@ -69,10 +71,11 @@ impl Cluster {
             let mut text = format!(
                 "cluster: bench\nname: c{i}\ndataDir: {}/c{i}\nlisten: {{http: \"127.0.0.1:{}\", \
                  grpc: \"{server}\"}}\nadvertise: \"{server}\"\ninitialMembers: \
-                 {{{}}}\nallowLoopback: true\n",
+                 {{{}}}\nallowLoopback: true\nsecretsDir: {}\n",
                 dir.path().display(),
                 ports[3 + i],
-                list.join(", ")
+                list.join(", "),
+                secrets.display()
             );
             if is_secure {
                 text.push_str(&format!("tls: {{dir: {}/tls/c{i}}}\n", dir.path().display()));
@@ -116,6 +119,11 @@ impl Cluster {
             .stderr(log)
             .spawn()?;
         Ok(Process(child))
+    }
+
+    /// Gives all members a secret.
+    pub(crate) fn add_secret(&self, name: &str, value: &str) -> std::io::Result<()> {
+        std::fs::write(self.dir.path().join("secrets").join(name), value)
     }
 
     /// A client that knows all members.

@@ -22,6 +22,7 @@ mod prober;
 mod proxy;
 mod rows;
 mod stats;
+mod storm;
 mod target;
 
 use std::path::{Path, PathBuf};
@@ -73,9 +74,12 @@ enum Benchmark {
     /// Time from a failed answer of a target to the arrival of its alert at the receiver, with
     /// three members and a prober
     Notify {
-        /// Number of alerts to fire within one minute
+        /// Number of alerts to fire within one minute, and then within one second
         #[arg(long, default_value_t = 1_000)]
         alerts: usize,
+        /// Measure only how long unrelated pages take when all alerts fire within one second
+        #[arg(long)]
+        only_storm: bool,
     },
     /// First paint and size of the web pages, and the cost of their updates
     Pages {
@@ -214,6 +218,17 @@ fn main() -> ExitCode {
     }
 }
 
+async fn notify(
+    probity: &Path,
+    alerts: usize,
+    only_storm: bool,
+) -> Result<(), Box<dyn std::error::Error>> {
+    if !only_storm {
+        notify::run(probity, alerts.max(1)).await?;
+    }
+    storm::run(probity, alerts.max(1)).await
+}
+
 async fn bench(cli: Cli) -> ExitCode {
     let probity = cli.probity.unwrap_or_else(|| {
         let mut path = std::env::current_exe().unwrap_or_default();
@@ -234,7 +249,7 @@ async fn bench(cli: Cli) -> ExitCode {
                 .await
         }
         Benchmark::Failover { kills } => failover::run(&probity, kills).await,
-        Benchmark::Notify { alerts } => notify::run(&probity, alerts.max(1)).await,
+        Benchmark::Notify { alerts, only_storm } => notify(&probity, alerts, only_storm).await,
         Benchmark::Pages { probes, viewers } => pages::run(&probity, probes, viewers).await,
         Benchmark::Connections { connections, rounds, compare } => {
             let programs: Vec<&Path> =

@@ -3,7 +3,7 @@
 //! a real prober.
 //!
 //! Each probe runs once a minute and always fails. Its first run fires an alert of its own. So
-//! 1,000 probes fire 1,000 alerts within one minute.
+//! 1,000 probes fire 1,000 alerts within one minute. `storm` has the second part of the benchmark.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -68,11 +68,23 @@ pub(crate) async fn run(probity: &Path, alerts: usize) -> Result<(), Error> {
     let times = Shared::default();
     let (target, receiver) = (listen().await?, listen().await?);
     let resources = resources(alerts, target.local_addr()?.port(), receiver.local_addr()?.port());
-    tokio::spawn(serve(target, times.clone(), fail));
-    tokio::spawn(serve(receiver, times.clone(), take_notification));
+    let (of_target, of_receiver) = (times.clone(), times.clone());
+    tokio::spawn(serve(target, move |path, _| fail(&of_target, path)));
+    tokio::spawn(serve(receiver, move |_, body| take_notification(&of_receiver, body)));
     let cluster = Cluster::start(probity).await?;
     let dir = tempfile::tempdir()?;
     let _prober = start_prober(probity, dir.path(), &cluster.servers)?;
+    apply(&cluster, resources).await?;
+    println!("{alerts} probes fail once a minute; waiting for their alerts");
+    let deadline = Instant::now() + 2 * MINUTE + GRACE;
+    while lock(&times).notified.len() < alerts && Instant::now() < deadline {
+        tokio::time::sleep(Duration::from_millis(500)).await;
+    }
+    report(alerts, lock(&times).notified.values().copied().collect());
+    Ok(())
+}
+
+pub(crate) async fn apply(cluster: &Cluster, resources: String) -> Result<(), Error> {
     let request = ApplyRequest {
         request_id: request_id(),
         files: vec![SourceFile { name: "bench.yaml".to_owned(), text: resources }],
@@ -83,12 +95,6 @@ pub(crate) async fn run(probity: &Path, alerts: usize) -> Result<(), Error> {
     if let Some(problem) = reply.problems.first() {
         return Err(format!("the resources were refused: {}", problem.message).into());
     }
-    println!("{alerts} probes fail once a minute; waiting for their alerts");
-    let deadline = Instant::now() + 2 * MINUTE + GRACE;
-    while lock(&times).notified.len() < alerts && Instant::now() < deadline {
-        tokio::time::sleep(Duration::from_millis(500)).await;
-    }
-    report(alerts, lock(&times).notified.values().copied().collect());
     Ok(())
 }
 
@@ -116,7 +122,7 @@ fn lock(times: &Shared) -> std::sync::MutexGuard<'_, Times> {
     times.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-async fn listen() -> std::io::Result<TcpListener> {
+pub(crate) async fn listen() -> std::io::Result<TcpListener> {
     TcpListener::bind("127.0.0.1:0").await
 }
 
@@ -137,7 +143,11 @@ fn resources(alerts: usize, target: u16, receiver: u16) -> String {
     text
 }
 
-fn start_prober(probity: &Path, dir: &Path, servers: &[String]) -> Result<Process, Error> {
+pub(crate) fn start_prober(
+    probity: &Path,
+    dir: &Path,
+    servers: &[String],
+) -> Result<Process, Error> {
     let config = dir.join("prober.yaml");
     let text = format!(
         "name: e1\ncoordinators: {servers:?}\ndataDir: {}\nallowLoopback: true\n\
@@ -158,20 +168,22 @@ fn start_prober(probity: &Path, dir: &Path, servers: &[String]) -> Result<Proces
 }
 
 /// Answers each request with the status that `answer` returns for its path and body.
-async fn serve(listener: TcpListener, times: Shared, answer: fn(&Shared, &str, &[u8]) -> u16) {
+pub(crate) async fn serve(
+    listener: TcpListener,
+    answer: impl Fn(&str, &[u8]) -> u16 + Clone + Send + 'static,
+) {
     while let Ok((stream, _)) = listener.accept().await {
-        let times = times.clone();
+        let answer = answer.clone();
         tokio::spawn(async move {
             // An aborted request shows up as a missing notification.
-            let _ = exchange(stream, &times, answer).await;
+            let _ = exchange(stream, answer).await;
         });
     }
 }
 
 async fn exchange(
     mut stream: TcpStream,
-    times: &Shared,
-    answer: fn(&Shared, &str, &[u8]) -> u16,
+    answer: impl Fn(&str, &[u8]) -> u16,
 ) -> std::io::Result<()> {
     let (mut request, mut end) = (Vec::new(), None);
     let body = loop {
@@ -189,21 +201,21 @@ async fn exchange(
     };
     let head = String::from_utf8_lossy(&request[..body]).into_owned();
     let path = head.split(' ').nth(1).unwrap_or_default();
-    let status = answer(times, path, &request[body..]);
+    let status = answer(path, &request[body..]);
     let text = format!("HTTP/1.1 {status} x\r\ncontent-length: 0\r\nconnection: close\r\n\r\n");
     stream.write_all(text.as_bytes()).await
 }
 
 /// Answers a request as the probed target: returns status 500, and records when the probe first
 /// failed.
-fn fail(times: &Shared, path: &str, _: &[u8]) -> u16 {
+fn fail(times: &Shared, path: &str) -> u16 {
     let probe = path.trim_start_matches('/').to_owned();
     lock(times).failed.entry(probe).or_insert_with(Instant::now);
     500
 }
 
 /// Answers a notification as the receiver, and records how long ago the alert's probe failed.
-fn take_notification(times: &Shared, _: &str, body: &[u8]) -> u16 {
+fn take_notification(times: &Shared, body: &[u8]) -> u16 {
     let event: Value = serde_json::from_slice(body).unwrap_or_default();
     let name = event["data"]["labels"]["slo"].as_str().unwrap_or_default();
     let mut times = lock(times);
