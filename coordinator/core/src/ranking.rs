@@ -82,7 +82,7 @@ fn tls_options(kind: &Kind) -> Option<&TlsOptions> {
         Kind::Tls(check) => check.options.as_ref(),
         Kind::Websocket(check) => check.tls.as_ref(),
         Kind::Grpc(check) => check.tls.as_ref(),
-        Kind::Icmp(_) | Kind::Udp(_) => None,
+        Kind::Icmp(_) | Kind::Udp(_) | Kind::Push(_) => None,
     }
 }
 

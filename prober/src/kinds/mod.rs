@@ -256,6 +256,7 @@ fn effects(kind: &Kind) -> Effects {
         // An HTTP probe concludes the tries of each request itself, so it is never repeated whole.
         Kind::Http(_) => Effects::Request,
         Kind::Dns(_) | Kind::Tls(_) | Kind::Grpc(_) | Kind::Icmp(_) | Kind::Udp(_) => Effects::None,
+        Kind::Push(_) => Effects::None,
     }
 }
 

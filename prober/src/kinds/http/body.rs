@@ -39,7 +39,10 @@ impl Received<'_> {
     }
 
     /// The next chunk, or `None` at the end. A body that ends too early is a failure.
-    async fn chunk(&mut self, attempt: &mut Attempt<'_>) -> Result<Option<Bytes>, Failure> {
+    pub(super) async fn chunk(
+        &mut self,
+        attempt: &mut Attempt<'_>,
+    ) -> Result<Option<Bytes>, Failure> {
         match self {
             Received::H1(connection) => connection.chunk(attempt).await,
             Received::H2(body) => {

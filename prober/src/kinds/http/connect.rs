@@ -232,9 +232,12 @@ impl Exchange<'_> {
             let auth = self.step.and_then(|s| s.auth);
             attempt.context.tokens.forget(attempt.namespace, auth);
         }
-        if let Some(expect) = self.step.and_then(|s| s.expect) {
-            let checked = assert::status(expect, parts.status.as_u16());
-            checked.map_err(|f| if self.to_proxy { blame_proxy(f, &answer) } else { f })?;
+        if let Some(expect) = self.step.and_then(|s| s.expect)
+            && let Err(failure) = assert::status(expect, parts.status.as_u16())
+        {
+            let failure = if self.to_proxy { blame_proxy(failure, &answer) } else { failure };
+            let page = (&answer.headers, incoming);
+            return Err(super::error_page::add_start(attempt, check, page, failure).await.into());
         }
         if answer.lacks_announced_body() {
             let message = "the answer has status 204, but its content-length announces a body";

@@ -8,6 +8,7 @@ mod coding;
 mod connect;
 mod cookies;
 mod error;
+mod error_page;
 pub(super) mod http1;
 #[cfg(feature = "http3")]
 mod http3;

@@ -145,7 +145,7 @@ async fn fetch(
 /// Reads a token response: JSON, or a form as in early drafts of OAuth 2.
 fn read_answer(body: &[u8]) -> Option<Answer> {
     serde_json::from_slice(body).ok().or_else(|| {
-        let fields = form_urlencoded::parse(body.trim_ascii());
+        let fields = ::url::form_urlencoded::parse(body.trim_ascii());
         serde_json::from_value(fields.map(|(k, v)| (k.into_owned(), v.into_owned())).collect()).ok()
     })
 }

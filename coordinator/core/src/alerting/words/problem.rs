@@ -60,8 +60,8 @@ pub(super) fn subject(episode: &EpisodeRecord) -> String {
     }
 }
 
-/// Describes a problem. With a `state`, the parts are about its present. Without, they are about the
-/// moment at which the alert fired.
+/// Describes a problem. With a `state`, the parts are about its present. Without, they are about
+/// the moment at which the alert fired.
 pub(super) fn describe(
     episode: &EpisodeRecord,
     evidence: &AlertEvidence,
@@ -102,7 +102,7 @@ pub(super) fn describe(
 }
 
 /// When a problem began that is not about runs, if the alert waited before it fired.
-pub(super) fn since_us(episode: &EpisodeRecord) -> Option<i64> {
+pub fn since_us(episode: &EpisodeRecord) -> Option<i64> {
     if let Problem::Blind(Blind { since_us, .. })
     | Problem::MemberSilent(MemberSilent { since_us }) =
         episode.evidence.as_ref()?.problem.as_ref()?
