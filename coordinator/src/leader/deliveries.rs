@@ -73,7 +73,7 @@ impl DeliveriesInProgress {
         }
         all.messages.push(receiver.clone());
         all.alerts.extend(alerts.iter().cloned());
-        Some(InProgress { all: self.clone(), receiver, alerts })
+        Some(InProgress { all: self.clone(), receiver: Some(receiver), alerts })
     }
 
     /// Pauses new deliveries to the receiver of `row` for `time`.
@@ -101,18 +101,29 @@ fn receiver_of(row: &OutboxRecord) -> ReceiverName {
 #[derive(Debug)]
 pub(super) struct InProgress {
     all: DeliveriesInProgress,
-    receiver: ReceiverName,
+    /// `None` once the receiver has answered.
+    receiver: Option<ReceiverName>,
     alerts: Vec<(ReceiverName, String)>,
+}
+
+impl InProgress {
+    /// Makes room for the receiver's next message. The alerts stay in progress until the outcome is
+    /// committed.
+    pub(super) fn answered(&mut self) {
+        let Some(receiver) = self.receiver.take() else { return };
+        let mut all = self.all.lock();
+        if let Some(at) = all.messages.iter().position(|other| *other == receiver) {
+            all.messages.swap_remove(at);
+        }
+    }
 }
 
 impl Drop for InProgress {
     fn drop(&mut self) {
+        self.answered();
         let mut all = self.all.lock();
         for alert in &self.alerts {
             all.alerts.remove(alert);
-        }
-        if let Some(at) = all.messages.iter().position(|receiver| *receiver == self.receiver) {
-            all.messages.swap_remove(at);
         }
     }
 }
@@ -156,6 +167,15 @@ mod tests {
         assert!(firing.is_some() && deliveries.begin([&row("shop", "pager", 7, 2)]).is_none());
         drop(firing);
         assert!(deliveries.begin([&row("shop", "pager", 7, 2)]).is_some());
+    }
+
+    #[test]
+    fn slow_commit_holds_its_alert_but_no_other() {
+        let deliveries = DeliveriesInProgress::default();
+        let begin = |n| deliveries.begin([&row("shop", "pager", n, 1)]);
+        let mut all: Vec<InProgress> = (0..100).filter_map(begin).collect();
+        all[0].answered();
+        assert!(begin(0).is_none() && begin(100).is_some());
     }
 
     #[test]

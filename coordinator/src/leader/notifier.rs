@@ -77,7 +77,7 @@ impl Notifier {
             (all.collect::<Vec<_>>(), state.has_version_2())
         };
         let Ok((all, has_version_2)) = node.query(look).await else { return };
-        for (notification, begun) in all.into_iter().zip(begun) {
+        for (notification, mut begun) in all.into_iter().zip(begun) {
             let Some(notification) = notification else { continue };
             let (notifier, node) = (self.clone(), node.clone());
             self.tasks.spawn(async move {
@@ -85,6 +85,7 @@ impl Notifier {
                 let attempts: Vec<Attempt> = notification.alerts().map(begin).collect();
                 let span = attempts.first().map_or_else(Span::none, |first| first.span.clone());
                 let mut done = notifier.deliver(&node, &notification).instrument(span).await;
+                begun.answered();
                 for ((attempt, (row, episode)), done) in
                     attempts.into_iter().zip(notification.alerts()).zip(&mut done)
                 {
