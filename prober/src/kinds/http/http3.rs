@@ -41,7 +41,7 @@ impl Drop for Sender {
 pub(super) async fn open(
     quic: QuicConnection,
     work: &WorkClock,
-) -> Result<(Sender, super::pool::Driver), Failure> {
+) -> Result<(Sender, AbortOnDropHandle<Option<Failure>>), Failure> {
     let mut builder = ::h3::client::builder();
     builder.max_field_section_size(HEAD_BYTES_MAX as u64).send_grease(false);
     let built = builder.build(h3_quinn::Connection::new(quic.connection.clone())).await;
