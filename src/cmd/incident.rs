@@ -90,11 +90,15 @@ fn lines(incident: &Object<Incident>) -> Vec<Line> {
     let number = status.number;
     let mut facts = vec![format!("state: {}, severity {}", status.state, status.severity)];
     facts.extend(status.outage.as_ref().map(|outage| {
-        let (start, length) = (date_time(outage.started_at), duration(outage.seconds));
+        let (start, length) = (date_time(outage.started_at), duration(outage.seconds.floor()));
+        let length = if outage.end_unseen { format!("at least {length}") } else { length };
         match outage.state {
             OutageState::Failing => format!("outage: since {start}, {length} so far"),
             OutageState::Recovered | OutageState::Ended => {
                 format!("outage: from {start}, {length}")
+            }
+            OutageState::Unknown if outage.recovered_at.is_some() => {
+                format!("outage: from {start}, {length}; newer runs are missing")
             }
             OutageState::Unknown | OutageState::Other(_) => {
                 format!("outage: since {start}, at least {length}; newer runs are missing")

@@ -205,7 +205,7 @@ const INCIDENTS: Layout<Incident> = Layout::<Incident>::of(&[
     ("STATE", |i| cell(&i.status.state)),
     ("SEVERITY", |i| cell(&i.status.severity)),
     ("BEGAN", |i| ago(i.status.outage.as_ref().map_or(i.status.opened_at, |o| o.started_at))),
-    ("OUTAGE", |i| duration(i.status.outage.as_ref().map(|outage| outage.seconds))),
+    ("OUTAGE", |i| duration(i.status.outage.as_ref().map(|outage| outage.seconds.floor()))),
     ("ALERTS", |i| cell(i.status.alert_count)),
     ("ACKNOWLEDGED", |i| optional(&i.status.acknowledged.as_ref().map(|a| &a.by))),
     ("PROBLEM", |i| cell(&i.status.headline)),

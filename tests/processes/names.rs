@@ -203,7 +203,7 @@ fn texts_that_a_cluster_shows_cannot_control_the_terminal() {
     group.client.apply(
         dir.path(),
         "apiVersion: probity/v1\nkind: Probe\nmetadata: {name: web, labels: {team: \
-         \"\\e]0;x\\a\"}}\nspec: {target: \"\\e[2J:80\", tcp: {}, interval: 1s}\n",
+         \"\\e]0;x\\a\"}}\nspec: {target: \"http://127.0.0.1:9/\\e[2J:80\", interval: 1s}\n",
     );
     let run_of = |args: &[&str]| group.client.run(args);
     group

@@ -12,7 +12,7 @@ const NOT_STORED: [&str; 5] =
     [".ageSeconds", ".runs.planned", ".runs.pending", ".stateHash", ".stateHashIndex"];
 
 /// Values that today's program rightly gives in another way: the release, and the end of the place.
-const CHANGED: [(&str, &str); 4] = [
+const CHANGED: [(&str, &str); 5] = [
     // The class `descriptor-lifetime` is called `automatic`.
     ("4742b6e", ".undo"),
     // This release counted up to the moment of the read.
@@ -20,6 +20,8 @@ const CHANGED: [(&str, &str); 4] = [
     // These sentences have other words.
     ("4742b6e", ".degraded[]"),
     ("4742b6e", ".timeline[].detail"),
+    // The stored title of a resolved episode is quoted, not put into the past tense.
+    ("46b040b8", "episodes.items[].status.annotations.summary"),
 ];
 
 /// Returns each value of `old` that `new` lacks or has changed. Added fields are no difference.

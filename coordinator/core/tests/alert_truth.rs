@@ -3,7 +3,7 @@
 
 use probity_core::alerting::outage::{self, Outage, Status};
 use probity_core::alerting::words::{self, FactKind, Words};
-use probity_core::alerting::{AlertSource, HasSource, shown_state};
+use probity_core::alerting::{AlertSource, HasSource, incidents, shown_state};
 use probity_core::{assign, slo};
 use probity_proto::times::moment;
 use probity_proto::v1::command::Op;
@@ -389,4 +389,36 @@ fn alert_names_the_status_and_the_target_without_its_credentials() {
     let words = said(&world, "down");
     assert_eq!(words.summary, "web is down (status 503)");
     assert_eq!(fact(&words, FactKind::Target), "https://shop.example/pay");
+}
+
+#[test]
+fn slow_alert_that_counts_two_outages_does_not_lengthen_the_second_incident() {
+    let mut world = world();
+    run(&mut world, 150 * S, BAD);
+    run(&mut world, 3 * MINUTE, Reason::Good);
+    let second = next_run(&world);
+    run(&mut world, 130 * S, BAD);
+    run(&mut world, MINUTE, Reason::Good);
+
+    let incident = incidents::of_episode(&world.state, episode(&world, "down"));
+    assert!(incident.own().count() > 1, "a ticket needs both outages to fire");
+    let outage = incident.outage(&world.state).expect("an outage");
+    assert_eq!((outage.start_us, outage.length_us()), (second, 130 * S as u64));
+}
+
+#[test]
+fn length_is_exact_only_if_the_end_was_seen() {
+    for (good_us, length) in [(30 * S, "2 min 35 s"), (0, "at least 2 min 3")] {
+        let mut world = world();
+        run(&mut world, 155 * S, BAD);
+        run(&mut world, good_us, Reason::Good);
+        run(&mut world, 2 * MINUTE, Reason::Overloaded);
+        let blind = outage(&world, "page-1h");
+        assert_eq!((blind.status, blind.is_end_seen), (Status::Unknown, good_us > 0));
+
+        run(&mut world, MINUTE, Reason::Good);
+        let seen = outage(&world, "page-1h");
+        assert!(seen.length_text().starts_with(length), "{seen:?}");
+        assert_eq!(seen.length_us(), blind.length_us());
+    }
 }

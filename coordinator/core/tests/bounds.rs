@@ -87,6 +87,7 @@ fn huge(field: &FieldDescriptor) -> Value {
         Kind::Bytes => (Value::Bytes(text(HUGE).into()), Value::Bytes("x".into())),
         Kind::Message(m) => (Value::Bool(false), Value::Message(DynamicMessage::new(m))),
         Kind::Uint64 => (Value::Bool(false), Value::U64(7)),
+        Kind::Int64 => (Value::Bool(false), Value::I64(7)),
         Kind::Uint32 => (Value::Bool(false), Value::U32(7)),
         Kind::Enum(_) => (Value::Bool(false), Value::EnumNumber(1)),
         kind => panic!("{}: {kind:?}", field.full_name()),

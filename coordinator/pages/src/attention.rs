@@ -3,6 +3,7 @@
 
 use std::collections::BTreeSet;
 
+use jiff::Timestamp;
 use maud::{Markup, html};
 use probity_api::{
     Acknowledged, Alert, AlertState, Delivery, Fact, FactKind, Hold, Incident, MaintenanceProbing,
@@ -73,6 +74,8 @@ pub(crate) struct Handling<'a> {
     receivers: Vec<&'a Delivery>,
     /// Whether the runs are good again.
     is_over: bool,
+    /// When the outage began.
+    began: Option<Timestamp>,
 }
 
 impl<'a> Handling<'a> {
@@ -84,6 +87,7 @@ impl<'a> Handling<'a> {
             held_by: &alert.held_by,
             receivers: alert.receivers.iter().collect(),
             is_over: alert.outage.as_ref().is_some_and(is_over),
+            began: alert.outage.as_ref().map(|outage| outage.started_at),
         }
     }
 
@@ -95,6 +99,7 @@ impl<'a> Handling<'a> {
             held_by: &incident.held_by,
             receivers: Vec::new(),
             is_over: incident.outage.as_ref().is_some_and(is_over),
+            began: incident.outage.as_ref().map(|outage| outage.started_at),
         };
         handling.with(incident.alerts.iter().flat_map(|alert| &alert.status.receivers))
     }
@@ -102,6 +107,12 @@ impl<'a> Handling<'a> {
     /// Adds the deliveries of further alerts. Each receiver keeps the one that it accepted first.
     pub(crate) fn with(mut self, more: impl Iterator<Item = &'a Delivery>) -> Handling<'a> {
         self.receivers.extend(more);
+        // An alert that still fires from an earlier outage has told nobody about this one.
+        let began = self.began;
+        let is_new = |d: &&Delivery| d.first_delivered_at.is_none_or(|at| Some(at) >= began);
+        if self.receivers.iter().any(is_new) {
+            self.receivers.retain(is_new);
+        }
         self.receivers.sort_by_key(|delivery| {
             let at = delivery.first_delivered_at;
             (&delivery.receiver, at.is_none(), at, !knows(delivery))

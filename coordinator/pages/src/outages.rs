@@ -19,9 +19,10 @@ pub(crate) fn began(incident: &Incident) -> Timestamp {
     incident.outage.as_ref().map(|o| o.started_at).or_else(of_alert).unwrap_or(incident.opened_at)
 }
 
-/// The length: `2 min 35 s`.
+/// The length: `2 min 35 s`, or `at least 2 min 35 s` if nobody saw the end.
 pub(crate) fn length(outage: &Outage) -> String {
-    between(outage.started_at, outage.ended_at)
+    let least = if outage.end_unseen { "at least " } else { "" };
+    format!("{least}{}", between(outage.started_at, outage.ended_at))
 }
 
 /// Whether only one round of runs has failed so far. For a daily job, that lasts a day.
@@ -42,6 +43,7 @@ pub(crate) fn lasted(outage: &Outage, now: Now<'_>) -> String {
     match outage.state {
         _ if has_no_length(outage) => for_how_long(outage, now),
         OutageState::Failing => format!("{} so far", length(outage)),
+        OutageState::Unknown if outage.recovered_at.is_some() => length(outage),
         OutageState::Unknown | OutageState::Other(_) => format!("at least {}", length(outage)),
         OutageState::Recovered | OutageState::Ended => length(outage),
     }
@@ -71,9 +73,14 @@ pub(crate) fn aftermath(subject: &str, outage: &Outage, now: Now<'_>) -> Option<
             let since = moment(outage.recovered_at.unwrap_or(outage.ended_at), now);
             Some(format!("{subject} recovered at {since}, after failing for {length}."))
         }
+        OutageState::Unknown if outage.recovered_at.is_some() => Some(format!(
+            "{subject} recovered at {end}, after failing for {length}, but its state is not known \
+             now."
+        )),
         OutageState::Unknown => Some(format!(
             "{subject} failed for {length} until {end}, and its state is not known since."
         )),
+        OutageState::Ended if outage.end_unseen => Some(format!("{subject} failed for {length}.")),
         OutageState::Ended => Some(format!("{subject} failed for {length}, until {end}.")),
     }
 }

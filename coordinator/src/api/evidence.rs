@@ -31,7 +31,9 @@ pub(super) fn outage(outage: Outage) -> wire::Outage {
     let (state, recovered_at) = match outage.status {
         Status::Failing => (wire::OutageState::Failing, None),
         Status::Recovered { since_us } => (wire::OutageState::Recovered, Some(timestamp(since_us))),
-        Status::Unknown => (wire::OutageState::Unknown, None),
+        Status::Unknown => {
+            (wire::OutageState::Unknown, outage.is_end_seen.then(|| timestamp(outage.end_us)))
+        }
         Status::Ended => (wire::OutageState::Ended, None),
     };
     wire::Outage {
@@ -41,6 +43,7 @@ pub(super) fn outage(outage: Outage) -> wire::Outage {
         ended_at: timestamp(outage.end_us),
         recovered_at,
         seconds: seconds_u(outage.length_us()),
+        end_unseen: outage.has_unseen_end(),
         bad_runs: outage.bad_runs,
     }
 }

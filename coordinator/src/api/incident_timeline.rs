@@ -30,7 +30,13 @@ pub(super) fn of(state: &State, incident: &Incident<'_>) -> Vec<IncidentEvent> {
     if let Some(outage) = incident.outage(state) {
         entries.push(entry(outage.start_us, Kind::Began, "the first run failed".to_owned()));
         if matches!(outage.status, Status::Recovered { .. } | Status::Ended) {
-            let text = format!("the failures ended after {}", duration(outage.length_us()));
+            let length = duration(outage.length_us());
+            let text = match outage.is_end_seen {
+                true => format!("the failures ended after {length}"),
+                false => {
+                    format!("runs went missing after {length} of failures, and came back good")
+                }
+            };
             entries.push(entry(outage.end_us, Kind::Recovered, text));
         }
     }
@@ -44,7 +50,9 @@ pub(super) fn of(state: &State, incident: &Incident<'_>) -> Vec<IncidentEvent> {
         };
         for event in episode.timeline.iter().filter(is_within) {
             let entry = of_event(episode, event);
-            if entry.alert.is_some() || seen.insert((entry.at, entry.text.clone())) {
+            // An alert that joins an escalated incident does not escalate it again.
+            let at = Some(entry.at).filter(|_| entry.kind != Kind::Escalated);
+            if entry.alert.is_some() || seen.insert((at, entry.text.clone())) {
                 entries.push(entry);
             }
         }

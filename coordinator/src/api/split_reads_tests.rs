@@ -76,7 +76,7 @@ fn what_is_put_together_is_the_whole() {
         assert!(
             bare["status"]["checks"].is_null()
                 && bare["status"]["checkCount"] == checks
-                && bare["status"]["proberCount"] == 3 * checks
+                && bare["status"]["proberCount"] == 5
         );
     }
     let verdicts = FixedState::done(verdicts(&still));

@@ -282,7 +282,7 @@ async fn hostile_dialogues_end_with_a_reason() {
             "tcp, slow",
             &format!("target: {slow}\ntcp: {{expect: hello}}"),
             Reason::TransferTimeout,
-            "in transfer",
+            "no match within 1s",
         )
         .await;
 }

@@ -60,14 +60,19 @@ pub struct Outage {
     #[serde(with = "Time")]
     pub last_bad_at: Timestamp,
     /// The first good run after the last bad one, but at most one interval after it. While the
-    /// state is `failing` or `unknown`: the last bad run.
+    /// outage goes on, or nothing is known after it: the last bad run.
     #[serde(with = "Time")]
     pub ended_at: Timestamp,
-    /// In the state `recovered`: since when the runs are good.
+    /// In the state `recovered`: since when the runs are good. In the state `unknown`: when they
+    /// became good, if they did before they went missing.
     #[serde(default, with = "OptionalTime", skip_serializing_if = "Option::is_none")]
     pub recovered_at: Option<Timestamp>,
     /// The length, from `startedAt` to `endedAt`.
     pub seconds: f64,
+    /// True if the outage is over, but runs are missing after the last bad one. It may then have
+    /// lasted longer.
+    #[serde(default)]
+    pub end_unseen: bool,
     /// The number of bad runs. 0 if an older release did not count them.
     pub bad_runs: u64,
 }

@@ -5,6 +5,7 @@
 
 use probity_proto::bugs::{self, Bug};
 use probity_proto::check::CheckName;
+use probity_proto::times::duration;
 use probity_proto::v1::probe_alert::Condition;
 use probity_proto::v1::*;
 
@@ -39,18 +40,31 @@ pub struct Outage {
     /// The last bad run.
     pub last_bad_us: i64,
     /// The first good run after the last bad one, but at most one interval after it. While the
-    /// outage goes on or its state is unknown: the last bad run.
+    /// outage goes on, or nothing is known after it: the last bad run.
     pub end_us: i64,
     /// The number of bad runs. 0: an older release did not count them.
     pub bad_runs: u64,
     /// What the newest runs say.
     pub status: Status,
+    /// Whether good runs followed the last bad one at once. If not, the outage may be longer.
+    pub is_end_seen: bool,
 }
 
 impl Outage {
     /// How long the outage is known to have lasted.
     pub fn length_us(&self) -> u64 {
         (self.end_us - self.start_us).max(0) as u64
+    }
+
+    /// Whether the outage is over, but runs are missing where it ended.
+    pub fn has_unseen_end(&self) -> bool {
+        matches!(self.status, Status::Recovered { .. } | Status::Ended) && !self.is_end_seen
+    }
+
+    /// The length in words: `2 min`, or `at least 2 min`.
+    pub fn length_text(&self) -> String {
+        let least = if self.has_unseen_end() { "at least " } else { "" };
+        format!("{least}{}", duration(self.length_us()))
     }
 
     /// Returns the outage that covers both. The two may count the same runs, so the larger number
@@ -69,6 +83,9 @@ impl Outage {
             end_us: self.end_us.max(other.end_us),
             bad_runs: self.bad_runs.max(other.bad_runs),
             status: std::cmp::max_by_key(self.status, other.status, urgency),
+            is_end_seen: [self, other]
+                .iter()
+                .all(|o| o.is_end_seen || o.last_bad_us < self.last_bad_us.max(other.last_bad_us)),
         }
     }
 }
@@ -80,19 +97,28 @@ pub fn of(state: &State, episode: &EpisodeRecord) -> Option<Outage> {
         0 => status(state, episode, &runs),
         _ => Status::Ended,
     };
+    let checks = || checks_of(state, &episode.namespace, episode.source());
+    let is_job = || checks().iter().any(|check| checks::push_spec(check).is_some());
+    let is_end_seen = match status {
+        Status::Failing => false,
+        // The probers may have gone after the recovery.
+        Status::Unknown => {
+            bad_runs::is_over(&runs) && !bad_runs::ends_in_gap(&runs) && checks().len() == 1
+        }
+        Status::Recovered { .. } | Status::Ended => !bad_runs::ends_in_gap(&runs) || is_job(),
+    };
+    let good_us = runs.first_good_us.min(runs.last_us + runs.interval_us as i64);
     let end_us = match status {
         Status::Failing | Status::Unknown if bugs::is_active(Bug::OutageFollowsClock) => {
             state.now()
         }
-        Status::Recovered { .. } | Status::Ended if runs.good_after > 0 => {
-            runs.first_good_us.min(runs.last_us + runs.interval_us as i64)
-        }
+        _ if is_end_seen && runs.good_after > 0 => good_us,
         Status::Failing | Status::Unknown | Status::Recovered { .. } | Status::Ended => {
             runs.last_us
         }
     };
     let (start_us, last_bad_us) = (runs.first_us, runs.last_us);
-    Some(Outage { start_us, last_bad_us, end_us, bad_runs: runs.bad, status })
+    Some(Outage { start_us, last_bad_us, end_us, bad_runs: runs.bad, status, is_end_seen })
 }
 
 fn status(state: &State, episode: &EpisodeRecord, runs: &BadRuns) -> Status {
@@ -157,7 +183,14 @@ pub fn of_check(state: &State, check: &str) -> Option<Outage> {
     let runs = of_down_check(state, check, None)?;
     let (start_us, end_us) = (runs.first_us, runs.last_us.max(runs.first_us));
     let status = Status::Failing;
-    Some(Outage { start_us, last_bad_us: end_us, end_us, bad_runs: runs.bad, status })
+    Some(Outage {
+        start_us,
+        last_bad_us: end_us,
+        end_us,
+        bad_runs: runs.bad,
+        status,
+        is_end_seen: false,
+    })
 }
 
 /// Returns the bad runs of a check that is down. `known_us` is a time at which a quorum of probers

@@ -31,6 +31,11 @@ pub(crate) fn is_over(outage: &BadRuns) -> bool {
             >= outage.good_between.saturating_mul(CALM_FACTOR)
 }
 
+/// Whether runs are missing between the last bad run and the first good one.
+pub(crate) fn ends_in_gap(outage: &BadRuns) -> bool {
+    outage.good_after > 0 && outage.first_good_us - outage.last_us > calm_us(outage)
+}
+
 /// Whether an outage has gone on long enough to tell the share of bad runs by itself.
 pub(crate) fn is_sustained(outage: &BadRuns) -> bool {
     outage.last_us - outage.first_us >= calm_us(outage)
@@ -161,12 +166,14 @@ pub(crate) fn take_back(outages: &mut Vec<BadRuns>, span: &SlotSpan<'_>) {
 }
 
 /// Returns the outage that explains the `bad` runs of a recent window: the newest one, joined with
-/// as many earlier ones as it takes to hold half of these runs.
+/// as many earlier ones as it takes to hold half of these runs. That is for scattered failures: an
+/// earlier outage in which most runs failed was one of its own.
 pub(crate) fn explaining(outages: &[BadRuns], bad: u64) -> Option<BadRuns> {
     let (newest, earlier) = outages.split_last()?;
     let mut joined = *newest;
     for outage in earlier.iter().rev() {
-        if joined.bad.saturating_mul(2) > bad {
+        let is_own = is_sustained(outage) && outage.bad > outage.good_between;
+        if is_own || joined.bad.saturating_mul(2) > bad {
             break;
         }
         joined.first_us = joined.first_us.min(outage.first_us);

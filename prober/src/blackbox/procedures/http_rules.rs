@@ -88,7 +88,11 @@ impl Rules<'_> {
                 None if rule.allow_missing => continue,
                 None => "is missing".to_owned(),
                 Some(_) if matches == is_wanted => continue,
-                Some(_) => mismatch(&rule.pattern, is_wanted),
+                Some(first) => {
+                    let value = String::from_utf8_lossy(first.as_bytes()).into_owned();
+                    let value = probity_proto::text::shorten(&attempt.hidden.text(value), 200);
+                    format!("{}: {value:?}", mismatch(&rule.pattern, is_wanted))
+                }
             };
             self.blame(Some(Rule::Regex));
             let message = format!("header {:?} {problem}", rule.header);

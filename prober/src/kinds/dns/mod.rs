@@ -132,9 +132,6 @@ fn query(check: &DnsCheck, transport: DnsTransport) -> Result<Message, Failure> 
     query.metadata.id = if transport == DnsTransport::Https { 0 } else { rand::random() };
     query.metadata.recursion_desired = !check.no_recursion;
     query.metadata.checking_disabled = check.checking_disabled;
-    // A resolver sets `ad` only for a client that asks for it (RFC 6840, section 5.7).
-    let mut flags = check.expect.iter().flat_map(|e| e.flags_set.iter().chain(&e.flags_clear));
-    query.metadata.authentic_data = flags.any(|flag| flag == "ad");
     query.add_query(question);
     if check.edns_bytes > 0 || check.dnssec_ok || check.validate.is_some() {
         let mut edns = Edns::new();

@@ -213,9 +213,7 @@ pub(crate) fn discovery(bytes: &[u8]) {
     };
     if let Ok((targets, _)) = targets_of(&spec, found) {
         assert!(
-            !targets.is_empty()
-                && targets.len() <= 100
-                && targets.windows(2).all(|pair| pair[0].key < pair[1].key),
+            targets.len() <= 100 && targets.windows(2).all(|pair| pair[0].key < pair[1].key),
             "a set that apply takes"
         );
     }

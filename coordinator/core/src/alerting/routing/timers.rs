@@ -28,7 +28,12 @@ impl Timers {
     /// and that must not wake anybody. The service may fail again, so a timer looks again.
     pub(super) fn needs_person(&mut self, state: &State, episode: &EpisodeRecord) -> bool {
         let outage = outage::of(state, episode);
-        let has_recovered = outage.is_some_and(|o| matches!(o.status, Status::Recovered { .. }));
+        let has_recovered = outage.is_some_and(|o| match o.status {
+            Status::Recovered { .. } => true,
+            // Missing runs after a recovery have their own alerts.
+            Status::Unknown => o.is_end_seen,
+            Status::Failing | Status::Ended => false,
+        });
         let last_check = self.now - self.now.rem_euclid(RECOVERED_RECHECK_US);
         !has_recovered || self.has_passed(last_check, RECOVERED_RECHECK_US as u64)
     }

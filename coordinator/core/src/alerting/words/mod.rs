@@ -189,7 +189,7 @@ fn seen_from(observed: &Observed) -> String {
 
 /// Rewrites the words about an open episode whose runs are good again, or missing.
 fn say_status(words: &mut Words, episode: &EpisodeRecord, outage: &Outage, now: i64) {
-    let (subject, length) = (problem::subject(episode), duration(outage.length_us()));
+    let (subject, length) = (problem::subject(episode), outage.length_text());
     let (headline, detail, consequence) = match outage.status {
         Status::Failing | Status::Ended => return,
         Status::Recovered { since_us } => {
@@ -221,7 +221,7 @@ fn say_resolved(words: &mut Words, episode: &EpisodeRecord, outage: Option<Outag
     }
     let since_us = problem::since_us(episode);
     let open_us = (episode.resolved_at_us - since_us.unwrap_or(episode.fired_at_us)).max(0) as u64;
-    let lasted = duration(outage.map_or(open_us, |outage| outage.length_us()));
+    let lasted = outage.map_or_else(|| duration(open_us), |outage| outage.length_text());
     let was = std::mem::take(&mut words.summary);
     if outage.is_some() || since_us.is_some() {
         words.summary = format!("resolved after {lasted}: {was}");

@@ -195,7 +195,7 @@ fn budget(state: &State, episode: &EpisodeRecord) -> Option<String> {
     }
     let (gone_us, now) = (slo::budget_gone_at_us(state, namespace, name)?, state.now());
     let (left, at) = (duration((gone_us - now).max(0) as u64), moment(gone_us, now));
-    Some(format!("at this rate the {window} budget is gone in {left}, at {at}"))
+    Some(format!("at the present rate the {window} budget is gone in {left}, at {at}"))
 }
 
 fn blind(checks: u64) -> Parts {
