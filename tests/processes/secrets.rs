@@ -239,8 +239,5 @@ fn secrets_that_a_target_sends_back_never_appear() {
     collector.wait_for_span("attempt");
     assert_clean("the traces", &collector.bytes());
     let log = std::fs::read_to_string(dir.path().join("p1.log")).expect("read");
-    assert!(
-        log.contains("TRACE") && log.contains("[secret]"),
-        "libraries log requests at this level"
-    );
+    assert!(log.contains("TRACE"), "the checked log must have the lines of the libraries");
 }

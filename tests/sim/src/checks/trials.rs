@@ -78,6 +78,18 @@ fn within(t: Trial, limit_s: u64, is_reached: bool, then: Outcome, why: &'static
     }
 }
 
+/// What a reader needs to understand a failed trial.
+fn describe(state: &State) -> String {
+    let open = state.episodes.iter().filter(|e| e.resolved_at_us == 0);
+    let open: Vec<_> = open.map(|e| (&e.id, e.fired_at_us, e.held)).collect();
+    let (blind, silent) = (Vec::from_iter(state.blindness.iter()), &state.meta().silent_members);
+    let probers: Vec<_> = state.probers.iter().map(|p| (&p.name, p.alive, p.sick)).collect();
+    let runs: Vec<_> =
+        state.assignments.iter().map(|a| (&a.check, &a.prober, a.until_us)).collect();
+    let checks: Vec<_> = state.checks.iter().map(|check| &check.check).collect();
+    format!("open {open:?}, {blind:?}, {silent:?}, {probers:?}, {checks:?}, {runs:?}")
+}
+
 /// A check must not count as blind while all probers work.
 pub(super) fn false_blindness(state: &State) -> Option<String> {
     let all_work = state.probers.iter().all(|prober| prober.alive && !prober.sick);
@@ -142,7 +154,10 @@ impl World {
                 self.counts.add(what);
                 self.phase = Phase::Done;
             }
-            Outcome::Failed(why) => self.violate("R15", format!("{why}: {trial:?}")),
+            Outcome::Failed(why) => {
+                let state = self.leader_state().map(describe).unwrap_or_default();
+                self.violate("R15", format!("{why}: {trial:?}; {state}"));
+            }
         }
         self.checks.trial = Some(trial);
         self.after(SECOND_US, Event::Progress);
@@ -197,6 +212,11 @@ impl World {
         let follower = self.group().filter(|(_, s)| s.voters.len() >= 3).and_then(|(leader, s)| {
             s.voters.iter().copied().find(|id| *id != self.members[leader].id)
         });
+        self.cut_off(follower);
+        follower
+    }
+
+    fn cut_off(&mut self, follower: Option<u64>) {
         let member = follower.and_then(|id| self.member_of(id)).map(Host::Member);
         for lost in (0..self.probers.len()).map(Host::Prober).chain(member) {
             for other in (0..self.members.len()).map(Host::Member) {
@@ -204,7 +224,6 @@ impl World {
                 self.net.block(other, lost);
             }
         }
-        follower
     }
 
     /// Commits which members do not answer the leader (`coordinator/src/members/upkeep.rs`).
@@ -221,6 +240,8 @@ impl World {
     }
 
     fn blackout(&mut self, trial: Trial, member: Option<u64>) -> Outcome {
+        // The end of an earlier fault can open a link again.
+        self.cut_off(member);
         self.commit_silent_members();
         let name = member.and_then(|id| self.member_of(id)).map(|m| format!("c{m}"));
         let is_it =
