@@ -108,7 +108,9 @@ impl Rows {
 fn counted(state: &State) -> u64 {
     let total = account::total(state, state.now());
     let sick = total.missed.get(&(Reason::ProberSick as u32)).copied().unwrap_or(0);
-    total.good + total.bad + total.extra + sick
+    // No prober makes the runs of a job.
+    let job = account::of_check(state, super::trials::JOB, state.now());
+    total.good + total.bad + total.extra + sick - (job.good + job.bad)
 }
 
 /// Whether an operator removed the prober at some time.

@@ -21,7 +21,7 @@ const SEEDS_PER_TRIAL: u64 = 40;
 const PATIENCE_S: u64 = 60;
 /// The time from a decision to the arrival of its notification.
 const DELIVERY_S: u64 = 5;
-const JOB: &str = "default/job";
+pub(super) const JOB: &str = "default/job";
 
 /// The step of a trial that is in progress.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -212,11 +212,11 @@ impl World {
         let follower = self.group().filter(|(_, s)| s.voters.len() >= 3).and_then(|(leader, s)| {
             s.voters.iter().copied().find(|id| *id != self.members[leader].id)
         });
-        self.cut_off(follower);
+        self.cut_links(follower);
         follower
     }
 
-    fn cut_off(&mut self, follower: Option<u64>) {
+    fn cut_links(&mut self, follower: Option<u64>) {
         let member = follower.and_then(|id| self.member_of(id)).map(Host::Member);
         for lost in (0..self.probers.len()).map(Host::Prober).chain(member) {
             for other in (0..self.members.len()).map(Host::Member) {
@@ -241,7 +241,7 @@ impl World {
 
     fn blackout(&mut self, trial: Trial, member: Option<u64>) -> Outcome {
         // The end of an earlier fault can open a link again.
-        self.cut_off(member);
+        self.cut_links(member);
         self.commit_silent_members();
         let name = member.and_then(|id| self.member_of(id)).map(|m| format!("c{m}"));
         let is_it =
