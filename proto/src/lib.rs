@@ -12,6 +12,7 @@ pub mod v1 {
 pub mod bugs;
 pub mod check;
 pub mod docs;
+pub mod drill_mode;
 mod json_text;
 pub mod key;
 pub mod lower;

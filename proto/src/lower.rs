@@ -100,6 +100,7 @@ pub fn check_spec(probe: &ProbeSpec, target: &Target) -> Result<CheckSpec, Lower
         attempt_timeout_us: probe.attempt_timeout_us,
         limits: probe.limits.clone(),
         fail_on: probe.fail_on.clone(),
+        ..CheckSpec::default()
     })
 }
 
