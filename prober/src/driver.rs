@@ -31,8 +31,8 @@ use crate::error::Error;
 use crate::faults::FaultOrders;
 use crate::health::Health;
 use crate::http::Site;
-use crate::run::{ContextConfig, ProbeContext};
-use crate::runs::Runs;
+use crate::run::ProbeContext;
+use crate::runs::{Runs, context_config};
 use crate::selfcheck::{self, SelfCheckResult};
 use crate::store_file;
 use crate::stream::{self, StreamEvent};
@@ -139,7 +139,7 @@ async fn drive(
         started.map_err(|e| Error::Host(std::io::Error::other(e)))??;
     let mut inbox = Inbox { events, fault_events, checks };
     let mut driver = Driver {
-        runs: Runs::new(context.clone(), health.clone(), &config.name).map_err(Error::Host)?,
+        runs: Runs::new(context.clone(), health.clone(), &config).map_err(Error::Host)?,
         config,
         session,
         clock: Clock::new(0),
@@ -230,16 +230,7 @@ impl Services {
             tracing::info!(api = %format!("http://{address}"), "serving the API of Toxiproxy");
             tokio::spawn(engine.api().serve(listener, connections, stop.clone()));
         }
-        let context = ContextConfig {
-            address_policy: config.address_policy,
-            secrets_dir: config.secrets_dir.clone(),
-            secrets_need_allow: config.secrets_need_allow,
-            own_secrets: config.http_token.iter().cloned().collect(),
-            bodies_bytes_max: config.bodies_bytes_max,
-            otel: config.otel.clone(),
-            ..ContextConfig::default()
-        };
-        let context = Arc::new(ProbeContext::new(context));
+        let context = Arc::new(ProbeContext::new(context_config(&config)));
         if let Some(address) = config.http {
             let listener = listen(address).await?;
             let blackbox = config
@@ -330,7 +321,7 @@ impl Driver {
             self.runs.start(slots, now);
         }
         for done in self.runs.take_outcomes() {
-            if done.run.reason.class() == Class::Bad {
+            if done.run.reason.class() == Class::Bad && !done.is_copy {
                 self.doubt.notify_one();
             }
             self.session.on_run_done(done.assignment, done.n, done.run, now);

@@ -50,14 +50,16 @@ pub(crate) trait Scheduled: Send + 'static {
 /// of work.
 #[derive(Debug)]
 pub(crate) struct Lanes<T> {
+    /// The last queue is that of the lane for copies.
     queues: Vec<mpsc::Sender<Vec<T>>>,
 }
 
 impl<T: Scheduled> Lanes<T> {
-    /// Starts the lanes, which are the threads that execute runs. There is one lane per processor.
+    /// Starts the lanes, which are the threads that execute runs. There is one lane per processor,
+    /// and one for the copies of drills.
     pub(crate) fn spawn() -> io::Result<Lanes<T>> {
         let count = std::thread::available_parallelism().map_or(1, usize::from);
-        Ok(Lanes { queues: (0..count).map(spawn_lane).collect::<io::Result<_>>()? })
+        Ok(Lanes { queues: (0..=count).map(spawn_lane).collect::<io::Result<_>>()? })
     }
 
     pub(crate) fn count(&self) -> usize {
@@ -70,7 +72,12 @@ impl<T: Scheduled> Lanes<T> {
     /// which fits exactly into a second. So a check that runs every second then always gets the
     /// same thread.
     pub(crate) fn thread_for(&self, due_us: i64) -> usize {
-        (due_us.max(0) / SLICE_US) as usize % self.queues.len()
+        (due_us.max(0) / SLICE_US) as usize % self.lane_of_copies()
+    }
+
+    /// The index of the thread that executes copies. No real run waits behind a copy.
+    pub(crate) fn lane_of_copies(&self) -> usize {
+        self.queues.len() - 1
     }
 
     /// Gives a batch of slots to a lane. Returns the batch if the lane's queue is full.

@@ -4,7 +4,7 @@
 //! milliseconds later.
 
 use std::io;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::time::{Duration, Instant};
 
 use probity_proto::v1::{AssignmentSpec, CheckSpec, FailedAttempt, Reason};
@@ -14,15 +14,21 @@ use tokio_util::task::TaskTracker;
 use tokio_util::task::task_tracker::TaskTrackerToken;
 
 use crate::cache::Cache;
+use crate::config::ProberConfig;
+use crate::copies::Copies;
 use crate::health::Health;
 use crate::kinds;
-use crate::run::{ProbeContext, RunInfo, RunResult};
+use crate::run::{ContextConfig, ProbeContext, RunInfo, RunResult};
 use crate::run_metrics;
 use crate::run_threads::{Lanes, Scheduled};
 
 /// Maximum number of concurrent runs. Further slots count as missed(overloaded). They are not
 /// queued, because their runs would start late.
 const RUNS_MAX: usize = 4_096;
+/// Maximum number of concurrent runs of copies. They do not count towards [`RUNS_MAX`].
+const COPIES_MAX: usize = 2_048;
+/// A copy has three sockets, and copies may use a quarter of the process's file descriptors.
+const DESCRIPTORS_PER_COPY: usize = 12;
 /// How long after its planned time a run may still start. If the delay is longer, the run is
 /// skipped, and counts as missed with the reason `overloaded`. This keeps a busy thread from
 /// starting many overdue runs in a burst.
@@ -53,13 +59,30 @@ struct Prepared {
 pub(crate) struct Done {
     pub(crate) assignment: u64,
     pub(crate) n: u64,
+    pub(crate) is_copy: bool,
     pub(crate) run: RunDone,
+}
+
+/// The part of a prober's configuration that runs need.
+pub(crate) fn context_config(config: &ProberConfig) -> ContextConfig {
+    ContextConfig {
+        address_policy: config.address_policy,
+        secrets_dir: config.secrets_dir.clone(),
+        secrets_need_allow: config.secrets_need_allow,
+        own_secrets: config.http_token.iter().cloned().collect(),
+        bodies_bytes_max: config.bodies_bytes_max,
+        otel: config.otel.clone(),
+        ..ContextConfig::default()
+    }
 }
 
 /// What all runs of a prober share.
 #[derive(Debug)]
 struct Shared {
     context: Arc<ProbeContext>,
+    /// Made from `config` for the first drill.
+    copies: OnceLock<Copies>,
+    config: ContextConfig,
     health: Health,
     prober: String,
     /// Outcomes that the driver has not collected yet. A run counts as active until its outcome is
@@ -81,7 +104,7 @@ impl Shared {
             return Ok(kept);
         }
         let prepared = Arc::new(Prepared { packed: slot.packed.clone(), spec: slot.spec()? });
-        if prepared.spec.interval_us <= KEPT_INTERVAL_MAX_US {
+        if prepared.spec.interval_us <= KEPT_INTERVAL_MAX_US && !slot.is_copy {
             self.prepared.put(slot.assignment, prepared.clone());
         } else {
             // An earlier version of the check may have had a shorter interval.
@@ -121,6 +144,8 @@ pub(crate) struct Runs {
     lanes: Lanes<Start>,
     tasks: TaskTracker,
     active: usize,
+    active_copies: usize,
+    copies_max: usize,
     /// The revision and the number of the assignments that the exported metrics know.
     followed: Option<(u64, usize)>,
 }
@@ -129,12 +154,14 @@ impl Runs {
     pub(crate) fn new(
         context: Arc<ProbeContext>,
         health: Health,
-        prober: &str,
+        config: &ProberConfig,
     ) -> io::Result<Runs> {
         let shared = Shared {
             context,
             health,
-            prober: prober.to_owned(),
+            copies: OnceLock::new(),
+            config: context_config(config),
+            prober: config.name.clone(),
             outcomes: Mutex::default(),
             prepared: Cache::new(KEPT_MAX),
         };
@@ -143,6 +170,9 @@ impl Runs {
             lanes: Lanes::spawn()?,
             tasks: TaskTracker::new(),
             active: 0,
+            active_copies: 0,
+            copies_max: COPIES_MAX
+                .min(probity_server::descriptors::limit() as usize / DESCRIPTORS_PER_COPY),
             followed: None,
         })
     }
@@ -158,7 +188,7 @@ impl Runs {
 
     /// Whether any run is active or has an outcome to collect.
     pub(crate) fn is_busy(&self) -> bool {
-        self.active > 0
+        self.active + self.active_copies > 0
     }
 
     /// Schedules one run for each slot, and returns without waiting. `now_us` is the current
@@ -167,18 +197,24 @@ impl Runs {
         let now = Moment { at: Instant::now(), cluster_us: now_us };
         let mut of_lanes: Vec<Vec<Start>> = (0..self.lanes.count()).map(|_| Vec::new()).collect();
         for slot in slots {
-            self.active += 1;
+            let (active, max, lane) = if slot.is_copy {
+                (&mut self.active_copies, self.copies_max, self.lanes.lane_of_copies())
+            } else {
+                (&mut self.active, RUNS_MAX, self.lanes.thread_for(slot.due_us))
+            };
+            *active += 1;
             let report = Report {
                 shared: self.shared.clone(),
                 assignment: slot.assignment,
                 n: slot.n,
+                is_copy: slot.is_copy,
                 run: None,
             };
             let start = Start { slot, now, report, _tracked: self.tasks.token() };
-            if self.active > RUNS_MAX {
+            if *active > max {
                 start.overloaded();
             } else {
-                of_lanes[self.lanes.thread_for(start.slot.due_us)].push(start);
+                of_lanes[lane].push(start);
             }
         }
         for (lane, batch) in of_lanes.into_iter().enumerate().filter(|(_, batch)| !batch.is_empty())
@@ -192,7 +228,9 @@ impl Runs {
         let ended = std::mem::take(
             &mut *self.shared.outcomes.lock().unwrap_or_else(PoisonError::into_inner),
         );
-        self.active -= ended.len();
+        let copies = ended.iter().filter(|done| done.is_copy).count();
+        self.active_copies -= copies;
+        self.active -= ended.len() - copies;
         ended
     }
 
@@ -219,7 +257,9 @@ impl Start {
     }
 
     fn missed(self, reason: Reason, message: String) {
-        if let Ok(prepared) = self.report.shared.prepare(&self.slot) {
+        if !self.slot.is_copy
+            && let Ok(prepared) = self.report.shared.prepare(&self.slot)
+        {
             self.report.shared.health.count(&prepared.spec.check, reason, 0);
             self.report.shared.export_missed(&prepared.spec, reason);
         }
@@ -256,9 +296,11 @@ impl Scheduled for Start {
                         .missed(Reason::ProberError, format!("cannot decode the assignment: {e}"));
                 }
             };
-            let run = run(shared, &prepared, self.slot.n, times).await;
-            shared.health.count(&prepared.spec.check, run.reason, run.duration_us);
-            shared.health.started(run.lag_us, run.failed_attempts.len());
+            let run = run(shared, &prepared, &self.slot, times).await;
+            if !self.slot.is_copy {
+                shared.health.count(&prepared.spec.check, run.reason, run.duration_us);
+                shared.health.started(run.lag_us, run.failed_attempts.len());
+            }
             self.report.send(run);
         });
     }
@@ -269,14 +311,14 @@ impl Scheduled for Start {
 async fn run(
     shared: &Shared,
     prepared: &Prepared,
-    n: u64,
+    slot: &SlotStart,
     (started_at_us, lag_us): (i64, u64),
 ) -> RunDone {
     let spec = &prepared.spec;
     let info = RunInfo {
         check: &spec.check,
         prober: &shared.prober,
-        n,
+        n: slot.n,
         game_day_trace: &spec.game_day_trace,
         trace_ppm: spec.trace_ppm,
         started_at_us,
@@ -285,7 +327,12 @@ async fn run(
         hidden: None,
     };
     let default = CheckSpec::default();
-    let result = kinds::run(&shared.context, spec.spec.as_ref().unwrap_or(&default), &info).await;
+    let check = spec.spec.as_ref().unwrap_or(&default);
+    let result = if slot.is_copy {
+        shared.copies.get_or_init(|| Copies::new(shared.config.clone())).run(check, &info).await
+    } else {
+        kinds::run(&shared.context, check, &info).await
+    };
     let path = result.facts.iter().find(|(name, _)| *name == "icmp.path");
     RunDone {
         http_status: result.http_status,
@@ -319,6 +366,7 @@ struct Report {
     shared: Arc<Shared>,
     assignment: u64,
     n: u64,
+    is_copy: bool,
     run: Option<RunDone>,
 }
 
@@ -335,7 +383,7 @@ impl Drop for Report {
             .run
             .take()
             .unwrap_or_else(|| RunDone { reason: Reason::ProberError, ..RunDone::default() });
-        let done = Done { assignment: self.assignment, n: self.n, run };
+        let done = Done { assignment: self.assignment, n: self.n, is_copy: self.is_copy, run };
         self.shared.outcomes.lock().unwrap_or_else(PoisonError::into_inner).push(done);
     }
 }

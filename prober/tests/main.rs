@@ -3,6 +3,7 @@
 
 mod blackbox;
 mod common;
+mod copies;
 mod dns;
 mod icmp;
 mod knot;

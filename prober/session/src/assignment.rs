@@ -48,10 +48,17 @@ pub(crate) fn pack(spec: &AssignmentSpec) -> Packed {
     spec.encode_to_vec().into()
 }
 
+/// Counts the copies of drills. They have higher ids than all real assignments.
+pub(crate) fn count_copies(all: &BTreeMap<u64, Assignment>) -> usize {
+    all.values().rev().take_while(|assignment| assignment.is_copy).count()
+}
+
 /// An assignment and its progress.
 #[derive(Debug)]
 pub(crate) struct Assignment {
     id: u64,
+    /// Whether the check is a copy in a drill, even in a mode that this release does not know.
+    pub(crate) is_copy: bool,
     schedule: Schedule,
     /// Slots that are due at or after this time are not planned.
     until_us: i64,
@@ -85,6 +92,7 @@ impl Assignment {
     pub(crate) fn new(spec: &AssignmentSpec, not_before: (i64, Reason)) -> Assignment {
         Assignment {
             id: spec.id,
+            is_copy: spec.spec.as_ref().is_some_and(|check| check.drill_mode != 0),
             schedule: schedule(spec),
             until_us: until_us(spec),
             thresholds_us: spec.thresholds_us.clone().into(),
@@ -146,7 +154,12 @@ impl Assignment {
     pub(crate) fn next_row_at(&self, flush_us: u64, unsteady_flush_us: u64) -> Deadline {
         let doubted =
             self.finished.get(&self.row_n).and_then(|p| p.held_back).map(|(_, until)| until);
-        doubted.into_iter().chain(self.row.due_at(flush_us, unsteady_flush_us)).min()
+        doubted.into_iter().chain(self.row_due_at(flush_us, unsteady_flush_us)).min()
+    }
+
+    /// When the open row is to be sent. A drill waits for good and missed runs too.
+    pub(crate) fn row_due_at(&self, flush_us: u64, unsteady_flush_us: u64) -> Deadline {
+        self.row.due_at(if self.is_copy { unsteady_flush_us } else { flush_us }, unsteady_flush_us)
     }
 
     /// Starts the slot that is due at `now_us`. Slots that can no longer start in time count as
@@ -169,6 +182,7 @@ impl Assignment {
                 assignment: self.id,
                 n,
                 due_us: schedule.due(n),
+                is_copy: self.is_copy,
                 packed: self.packed.clone(),
             });
         }

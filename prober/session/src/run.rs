@@ -14,6 +14,8 @@ pub struct SlotStart {
     pub n: u64,
     /// When the slot is due.
     pub due_us: i64,
+    /// Whether the check is a copy in a drill.
+    pub is_copy: bool,
     /// The encoded assignment. All slots of the assignment share one copy, until the assignment
     /// changes.
     pub packed: Arc<[u8]>,

@@ -36,10 +36,11 @@ impl Trust {
     /// Adjusts a finished run's outcome to the state of the prober's own network. If the prober is
     /// sick and the run started during the sickness, the outcome becomes missed. If self-checks are
     /// enabled and the prober is not sick, a bad outcome is marked to wait for the next self-check.
-    pub(crate) fn classify_run(&self, piece: &mut PendingOutcome, now_us: i64) {
+    /// The bad outcome of a copy in a drill says nothing about the network, and does not wait.
+    pub(crate) fn classify_run(&self, piece: &mut PendingOutcome, is_copy: bool, now_us: i64) {
         match &self.sick {
             Some((since, _)) if piece.run.started_at_us >= *since => mark_as_prober_sick(piece),
-            None if self.checked && piece.run.reason.class() == Class::Bad => {
+            None if self.checked && !is_copy && piece.run.reason.class() == Class::Bad => {
                 piece.held_back = Some((now_us, now_us + HOLD_BACK_MAX_US))
             }
             _ => {}

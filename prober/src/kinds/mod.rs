@@ -185,6 +185,7 @@ async fn attempt(
         namespace: scope.namespace,
         net,
         family,
+        detour: None,
         deadline,
         phases: Phases::start(),
         peer: String::new(),
@@ -260,7 +261,10 @@ fn effects(kind: &Kind) -> Effects {
     }
 }
 
-async fn try_kind(attempt: &mut Attempt<'_>, kind: Option<&Kind>) -> Result<(), Failure> {
+pub(crate) async fn try_kind(
+    attempt: &mut Attempt<'_>,
+    kind: Option<&Kind>,
+) -> Result<(), Failure> {
     // Box each kind separately. Otherwise, every run would need the memory of the largest kind, and
     // moving it would cost more.
     match kind {

@@ -1,6 +1,7 @@
 //! Resolves and connects to targets. Addresses are checked against the policy after resolution.
 //! Connections use Happy Eyeballs (RFC 8305) and the source address or interface of the probe.
 
+pub(crate) mod detour;
 pub(crate) mod host_drops;
 pub(crate) mod proxy;
 pub(crate) mod resolve;
@@ -21,6 +22,7 @@ use tokio::net::{TcpSocket, TcpStream, UdpSocket};
 pub(crate) use crate::run::failure::{error_with_causes, io_reason};
 use crate::run::{Attempt, Failure, ProbeContext};
 use crate::tls::TlsStream;
+use detour::{Detour, LOOPBACK};
 
 /// How long an address is tried before the next one is tried in parallel (RFC 8305, section 5).
 const ATTEMPT_DELAY: Duration = Duration::from_millis(250);
@@ -66,6 +68,9 @@ impl Attempt<'_> {
     /// them. Their port is 0. They are socket addresses, because an IPv6 address can have a zone.
     pub(crate) async fn resolve(&mut self, host: &str) -> Result<Vec<SocketAddr>, Failure> {
         self.phases.begin("resolve");
+        if let Some(detour) = self.detour {
+            return Box::pin(self.resolve_for_copy(host, detour)).await;
+        }
         self.resolver_allowed()?;
         let source: Option<IpAddr> = self.net.source_address.parse().ok();
         let wanted = match (self.family, source) {
@@ -91,6 +96,20 @@ impl Attempt<'_> {
             self.allowed(first)?;
         }
         Ok(interleave(found, self.family))
+    }
+
+    /// Never returns an address of the real target, whatever the lookup finds.
+    async fn resolve_for_copy(
+        &self,
+        host: &str,
+        detour: Detour,
+    ) -> Result<Vec<SocketAddr>, Failure> {
+        if let Some(net) = detour.resolver() {
+            let ProbeContext { resolvers, tls, .. } = self.context;
+            resolvers.lookup(host, Family::Any, &net, tls.roots(), self.deadline).await?;
+            return Err(Failure::new(Reason::Unsupported, format!("{host} resolves without DNS")));
+        }
+        Ok(vec![LOOPBACK])
     }
 
     /// Checks an address against the policy.
@@ -127,6 +146,7 @@ impl Attempt<'_> {
         open: impl Fn(SocketAddr) -> F,
     ) -> Result<T, Failure> {
         self.phases.begin("connect");
+        let port = self.detour.map_or(port, Detour::port);
         if let [only] = *addresses {
             // Usually there is only one address, so no race is needed.
             let address = with_port(only, port);
@@ -186,6 +206,7 @@ impl Attempt<'_> {
         port: u16,
     ) -> Result<SocketAddr, Failure> {
         let addresses = self.resolve(host).await?;
+        let port = self.detour.map_or(port, Detour::port);
         let first = addresses
             .first()
             .copied()

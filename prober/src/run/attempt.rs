@@ -18,6 +18,7 @@ use super::phases::Phases;
 use super::result::RunResult;
 use super::work::OwnWork;
 use crate::kinds::icmp::Hop;
+use crate::net::detour::Detour;
 use crate::secret::Purpose;
 use crate::tls::Fallback;
 
@@ -39,6 +40,8 @@ pub(crate) struct Attempt<'c> {
     /// The address family to use. If a probe tests both IPv4 and IPv6, each attempt uses one of
     /// them.
     pub(crate) family: AddressFamily,
+    /// Set if a copy in a drill talks to a stand-in.
+    pub(crate) detour: Option<Detour>,
     pub(crate) deadline: Instant,
     pub(crate) phases: Phases,
     pub(crate) peer: String,

@@ -114,6 +114,7 @@ mod tests {
         deadline: Instant,
     ) -> Attempt<'c> {
         Attempt {
+            detour: None,
             context,
             namespace: "",
             net,

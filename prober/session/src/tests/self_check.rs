@@ -86,3 +86,15 @@ fn runs_of_a_sick_prober_are_missed_from_the_first_doubtful_one() {
         "the message keeps the original outcome"
     );
 }
+
+#[test]
+fn copy_in_a_drill_does_not_wait_for_a_self_check() {
+    let mut session = open_session(100 * SECOND);
+    session.enable_self_checks();
+    let spec = Some(CheckSpec { drill_mode: DrillMode::Refused as i32, ..CheckSpec::default() });
+    let copy = AssignmentSpec { spec, ..assignment_spec(2, 101) };
+    session.on_desired(desired(vec![assignment_spec(1, 101), copy]), 100 * SECOND);
+    assert_eq!(bad_run(&mut session, 101), 1);
+    assert_eq!(session.rows_to_send()[0].assignment, 2);
+    assert_eq!(session.assignments(), 1, "the metric counts the copy");
+}

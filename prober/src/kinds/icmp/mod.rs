@@ -55,7 +55,7 @@ pub(crate) async fn run(attempt: &mut Attempt<'_>, check: &IcmpCheck) -> Result<
         &mut stats,
         check,
         ip,
-        &sending,
+        Some(&sending).filter(|_| attempt.detour != Some(net::detour::Detour::Lost)),
         attempt.deadline.checked_sub(TIMEOUT_MARGIN).unwrap_or(attempt.deadline),
     )
     .await;
@@ -158,13 +158,14 @@ fn sending(net: &NetOptions, check: &IcmpCheck, to: SocketAddr) -> Result<Packet
     })
 }
 
-/// Sends the echo requests on schedule, then waits for missing replies.
+/// Sends the echo requests on schedule, then waits for missing replies. Without `sending`, a drill
+/// loses each request.
 async fn exchange(
     session: &mut Session,
     stats: &mut Stats,
     check: &IcmpCheck,
     ip: IpAddr,
-    sending: &PacketOptions,
+    sending: Option<&PacketOptions>,
     until: Instant,
 ) -> Result<(), Failure> {
     let interval = Duration::from_micros(check.packet_interval_us);
@@ -186,6 +187,7 @@ async fn exchange(
             return Err(late());
         }
         stats.on_sent();
+        let Some(sending) = sending else { continue };
         // The send waits while the queue of the socket is full.
         timeout_at(until, session.send(ip, check.payload_bytes as usize, sending))
             .await
