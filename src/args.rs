@@ -23,7 +23,7 @@ pub(crate) use blackbox::{BlackboxArgs, BlackboxImportArgs, Level, LogFormat};
 pub(crate) use ca::{CaCommand, CaEnrolArgs, CaInitArgs, CaRevokeArgs, CaSignArgs, CaTokenArgs};
 pub(crate) use cluster::ClusterCommand;
 pub(crate) use fault::{FaultCommand, FaultRunArgs, InjectorArgs};
-pub(crate) use gameday::{GameDayCommand, GameDayRunArgs};
+pub(crate) use gameday::{ApproveArgs, GameDayCommand, GameDayRunArgs};
 pub(crate) use history::HistoryArgs;
 pub(crate) use incident::IncidentCommand;
 pub(crate) use maintenance::{MaintenanceCommand, MaintenanceStartArgs};

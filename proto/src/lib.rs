@@ -13,6 +13,7 @@ pub mod bugs;
 pub mod check;
 pub mod docs;
 pub mod drill_mode;
+pub mod footprint;
 mod json_text;
 pub mod key;
 pub mod lower;

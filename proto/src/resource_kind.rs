@@ -71,6 +71,8 @@ resource_kinds! {
     Scenario: API_VERSION, "Scenario", "scenario", "scenarios", [];
     /// What the public status page shows.
     StatusPage: API_VERSION, "StatusPage", "statuspage", "statuspages", [];
+    /// Rules for the game days of a namespace.
+    GameDayPolicy: API_VERSION, "GameDayPolicy", "gamedaypolicy", "gamedaypolicies", [];
 }
 
 impl ResourceKind {

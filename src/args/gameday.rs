@@ -11,6 +11,8 @@ pub(crate) enum GameDayCommand {
             shop-slow --set delay=500ms --yes\n\nExit codes: 0 passed, 1 failed, 4 aborted, 5 \
             inconclusive")]
     Run(GameDayRunArgs),
+    /// Start a game day that waits for a second person; `get scenarios` lists the requests
+    Approve(ApproveArgs),
     /// List game days, newest first
     List,
     /// Show the report of a game day
@@ -29,6 +31,21 @@ pub(crate) enum GameDayCommand {
         #[arg(long, default_value = "requested by the operator")]
         reason: String,
     },
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct ApproveArgs {
+    /// Name of the scenario
+    pub(crate) scenario: String,
+    /// Number of the request; the command fails if another request waits instead
+    #[arg(long, value_name = "NUMBER")]
+    pub(crate) request: Option<u64>,
+    /// Reject the request, or withdraw your own
+    #[arg(long)]
+    pub(crate) reject: bool,
+    /// Approve without asking for confirmation
+    #[arg(long)]
+    pub(crate) yes: bool,
 }
 
 #[derive(Debug, Args)]

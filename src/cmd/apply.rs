@@ -116,6 +116,7 @@ fn check_files(files: &[SourceFile], namespace: &str) -> Shape {
     let mut parsed = probity_resources::parse(&parser_files(files), namespace);
     let now = jiff::Timestamp::now();
     maintenance::resolve_all(&mut parsed, now);
+    probity_coordinator::schedules::check_all(&mut parsed, now);
     probity_coordinator::push::resolve_all(&mut parsed, now);
     probity_coordinator::status_page::check_time_zones(&mut parsed);
     let note = |parsed: &probity_resources::ParsedResource| match &parsed.resource.spec {

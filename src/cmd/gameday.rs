@@ -13,6 +13,7 @@ use probity_rpc::v1::{AbortGameDayRequest, StartGameDayRequest};
 use serde_json::Value;
 use tokio::signal::unix::{SignalKind, signal};
 
+use super::approval_request;
 use crate::api::{Api, Watch, parse, print_answer, request_id};
 use crate::args::{Format, GameDayRunArgs};
 use crate::cells::{cell, optional, seconds};
@@ -125,7 +126,17 @@ pub(super) async fn run(api: &mut Api, args: GameDayRunArgs, format: Format) -> 
         return Err(Fail::no("not run"));
     }
     let request = start_request(api, &args, false)?;
-    let reply = api.call(async |mut c| c.start_game_day(request.clone()).await).await?;
+    let mut reply = api.call(async |mut c| c.start_game_day(request.clone()).await).await?;
+    if reply.request != 0 {
+        if args.detach {
+            print_out!(
+                "{}",
+                approval_request::advice(&api.namespace, &args.scenario, reply.request)
+            );
+            return Ok(ExitCode::SUCCESS);
+        }
+        reply.name = approval_request::wait(api, &args.scenario, reply.request).await?;
+    }
     if args.detach {
         print_out!(
             "{} started; `probity gameday report {}` shows its progress",

@@ -6,6 +6,8 @@ mod alert;
 mod alert_cells;
 mod annotate;
 mod apply;
+mod approval_request;
+mod approve;
 pub(crate) mod audit_change;
 mod blackbox;
 mod blackbox_log;
@@ -169,6 +171,7 @@ async fn run_on_cluster(
 
 async fn run_game_day(api: &mut Api, command: GameDayCommand, format: Format) -> Outcome {
     match command {
+        GameDayCommand::Approve(args) => approve::approve(api, args, format).await,
         GameDayCommand::Plan(args) => gameday::plan(api, args, format).await,
         GameDayCommand::Run(args) => gameday::run(api, args, format).await,
         GameDayCommand::List => get::plain(api, Kind::GameDay, format).await,

@@ -48,7 +48,7 @@ pub(super) fn explanation(slo: &Object<Slo>) -> Vec<Line> {
     let Window { planned, good, bad, missed, excluded } = status.window;
     let excluded = match excluded {
         0 => String::new(),
-        count => format!(", {count} excluded by maintenance"),
+        count => format!(", {count} excluded by maintenance or game days"),
     };
     let head = [
         headline(slo),

@@ -14,7 +14,7 @@ use serde_json::Value;
 
 use super::alert_cells::{acknowledged, deliveries, held_by, next_attempt};
 use super::audit_change::change;
-use super::{cluster, maintenance_cells};
+use super::{approval_request, cluster, maintenance_cells};
 use crate::Fail;
 use crate::api::parse;
 use crate::cells::{
@@ -87,12 +87,15 @@ impl<S: DeserializeOwned> AnyLayout for Layout<S> {
 }
 
 pub(super) fn layout(kind: Kind) -> &'static dyn AnyLayout {
-    use ResourceKind::{BurnRatePolicy, Receiver, Route, Scenario, StatusPage};
+    use ResourceKind::{BurnRatePolicy, GameDayPolicy, Receiver, Route, StatusPage};
     match kind {
         Kind::Resource(ResourceKind::Probe) => &PROBES,
         Kind::Resource(ResourceKind::Slo) => &SLOS,
         Kind::Resource(ResourceKind::Maintenance) => &MAINTENANCES,
-        Kind::Resource(BurnRatePolicy | Receiver | Route | Scenario | StatusPage) => &DOCUMENTS,
+        Kind::Resource(ResourceKind::Scenario) => &SCENARIOS,
+        Kind::Resource(BurnRatePolicy | Receiver | Route | GameDayPolicy | StatusPage) => {
+            &DOCUMENTS
+        }
         Kind::Prober => &PROBERS,
         Kind::Member => &MEMBERS,
         Kind::Alert => &ALERTS,
@@ -120,6 +123,25 @@ const DOCUMENTS: Layout<Option<IgnoredAny>> = Layout::of(&[
     ("GENERATION", |d| optional(&d.metadata.generation)),
     ("AGE", |d| age(d.metadata.created_at)),
 ]);
+
+/// A coordinator of an earlier release sends no status.
+const SCENARIOS: Layout<Option<probity_api::Scenario>> = Layout {
+    columns: &[
+        ("NAME", name),
+        ("GENERATION", |s| optional(&s.metadata.generation)),
+        ("AGE", |s| age(s.metadata.created_at)),
+        ("NEXT (UTC)", |s| date_time(s.status.as_ref().and_then(|status| status.next_at))),
+        ("LAST ATTEMPT", |s| {
+            let last = s.status.as_ref().and_then(|status| status.attempts.last());
+            optional(&last.map(|last| format!("{}, {}", ago(last.at), last.message)))
+        }),
+    ],
+    wide: &[],
+    hint: |s| {
+        let number = s.status.as_ref()?.request.as_ref()?.number;
+        Some(approval_request::advice(&s.metadata.namespace, &s.metadata.name, number))
+    },
+};
 
 const PROBES: Layout<Probe> = Layout {
     columns: &[

@@ -3,6 +3,7 @@
 mod access;
 mod acknowledgements;
 mod annotations;
+mod approvals;
 mod back_pressure;
 mod bad_input;
 mod blackbox;

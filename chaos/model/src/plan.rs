@@ -61,6 +61,8 @@ pub fn plan(
         seed,
         max_duration_us: spec.max_duration_us,
         exclude_budget: spec.exclude_budget,
+        notifications: spec.notifications.clone(),
+        alert_sources: spec.alert_sources.clone(),
         steady_state: spec.steady_state.clone(),
         steps,
         abort_if: spec.abort_if.clone(),

@@ -281,6 +281,11 @@ impl FieldChecks {
             .labels("the silence", &op.r#match);
     }
 
+    fn advance_schedule(&mut self, op: &AdvanceSchedule) {
+        let start = StartGameDay { plan: op.plan.clone(), trace_id: op.trace_id.clone() };
+        self.resource(&op.namespace, &op.scenario).start_game_day(&start);
+    }
+
     fn plan_maintenance(&mut self, op: &PlanMaintenance) {
         self.at_most("the plan", op.plans.len(), NAMESPACE_MAINTENANCES_MAX, "maintenances");
         for plan in &op.plans {
@@ -371,6 +376,8 @@ impl FieldChecks {
             Op::TestReceiver(op) => {
                 self.resource(&op.namespace, &op.name);
             }
+            Op::AdvanceSchedule(op) => self.advance_schedule(op),
+            Op::DecideGameDay(op) => _ = self.resource(&op.namespace, &op.scenario),
             Op::PlanMaintenance(op) => self.plan_maintenance(op),
             Op::EndMaintenance(op) => {
                 self.resource(&op.namespace, &op.name);

@@ -54,7 +54,7 @@ fn step(step: &PlannedStep, candidates: &[Candidate]) -> wire::PlannedStep {
 }
 
 /// `candidates` lists the possible targets of each step. For a stored plan, it is empty.
-fn plan(cluster: &str, plan: &GameDayPlan, candidates: &[Vec<Candidate>]) -> wire::Plan {
+pub(super) fn plan(cluster: &str, plan: &GameDayPlan, candidates: &[Vec<Candidate>]) -> wire::Plan {
     let explain =
         |(number, planned)| step(planned, candidates.get(number).map_or(&[], Vec::as_slice));
     wire::Plan {
@@ -151,6 +151,8 @@ pub(super) fn game_day(state: &State, d: &GameDayRecord) -> Object<wire::GameDay
         },
         reason: text(&d.result_reason),
         actor: d.actor.clone(),
+        scheduled: d.scheduled,
+        approved_by: text(&d.approved_by),
         started_at: timestamp(d.started_at_us),
         injected_at: time(d.injected_at_us),
         undone_at: time(d.undone_at_us),

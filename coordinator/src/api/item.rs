@@ -48,6 +48,7 @@ macro_rules! items {
 items! {
     Slo: Kind::Resources(ResourceKind::Slo),
     Maintenance: Kind::Resources(ResourceKind::Maintenance),
+    Scenario: Kind::Resources(ResourceKind::Scenario),
     Prober: Kind::Probers,
     Member: Kind::Members,
     Alert: Kind::Alerts,

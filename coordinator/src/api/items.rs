@@ -12,7 +12,7 @@ use super::convert::{alert_state, milli, seconds_u, text, time, timestamp, undo}
 use super::item::{Item, named};
 use super::kind::Kind;
 use super::scope::Scope;
-use super::{alerts, game_days, incidents, maintenance, members};
+use super::{alerts, game_days, incidents, maintenance, members, scenarios};
 use crate::node::Live;
 
 /// The data that one item needs from the state. The replica's thread copies it, and another thread
@@ -28,6 +28,7 @@ pub(super) enum ResourceStatus {
     None,
     Slo(Box<wire::Slo>),
     Maintenance(wire::Maintenance),
+    Scenario(Box<wire::Scenario>),
 }
 
 impl Picked {
@@ -51,6 +52,9 @@ impl Picked {
             Picked::Resource(r, ResourceStatus::Slo(status)) => document(*r).with(*status).into(),
             Picked::Resource(r, ResourceStatus::Maintenance(status)) => {
                 document(*r).with(status).into()
+            }
+            Picked::Resource(r, ResourceStatus::Scenario(status)) => {
+                document(*r).with(*status).into()
             }
             Picked::Audit(a) => audit(a).into(),
             Picked::Made(item) => item,
@@ -115,6 +119,7 @@ pub(super) fn pick_resource(state: &State, r: &Resource) -> Picked {
         Some(Spec::Slo(_)) => slo_status(state, &r.namespace, &r.name)
             .map_or(ResourceStatus::None, |status| ResourceStatus::Slo(Box::new(status))),
         Some(Spec::Maintenance(_)) => ResourceStatus::Maintenance(maintenance::status(state, r)),
+        Some(Spec::Scenario(_)) => ResourceStatus::Scenario(Box::new(scenarios::status(state, r))),
         _ => ResourceStatus::None,
     };
     Picked::Resource(Box::new(without_spec(r)), status)

@@ -112,6 +112,9 @@ impl Kind {
             Kind::Resources(ResourceKind::Maintenance) => {
                 Some(&[Resource::TABLE, MaintenanceWindowRecord::TABLE])
             }
+            Kind::Resources(ResourceKind::Scenario) => {
+                Some(&[Resource::TABLE, ScenarioRecord::TABLE])
+            }
             Kind::Resources(_) => Some(&[Resource::TABLE]),
             Kind::Alerts => Some(&[
                 AlertRecord::TABLE,

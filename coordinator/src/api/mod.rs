@@ -34,6 +34,7 @@ mod problems;
 mod read_slots;
 mod request;
 mod routes;
+mod scenarios;
 mod scope;
 pub(crate) mod spending;
 #[cfg(test)]

@@ -86,6 +86,7 @@ impl Route {
             Kind::Resources(ResourceKind::Probe) => list_or_one::<ProbePart, OneProbe<ProbePart>>,
             Kind::Resources(ResourceKind::Slo) => objects::<Slo>,
             Kind::Resources(ResourceKind::Maintenance) => objects::<Maintenance>,
+            Kind::Resources(ResourceKind::Scenario) => objects::<Scenario>,
             Kind::Resources(_) => list_or_one::<Document, Document>,
             Kind::Probers => objects::<Prober>,
             Kind::Members => objects::<Member>,

@@ -30,7 +30,7 @@ pub(super) fn due(state: &State, row: &OutboxRecord) -> Option<Due> {
     let probe = episode.labels.get("probe").filter(|_| !episode.labels.contains_key("slo"));
     Some(Due {
         row: row.clone(),
-        source: probe.unwrap_or(&episode.slo).clone(),
+        source: words::marked(episode, probe.unwrap_or(&episode.slo)),
         number: episode.number,
         leads_incident: episode.incident == episode.number,
         is_urgent: severity::is_urgent(episode.severity_text()),

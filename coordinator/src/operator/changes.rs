@@ -110,6 +110,7 @@ fn parse_request(mut asked: ApplyRequest, admitted: &Admitted) -> Result<Box<Rev
     let mut parsed = probity_resources::parse(&files, &asked.default_namespace);
     maintenance::resolve_all(&mut parsed, Timestamp::now());
     crate::push::resolve_all(&mut parsed, Timestamp::now());
+    crate::schedules::check_all(&mut parsed, Timestamp::now());
     crate::status_page::check_time_zones(&mut parsed);
     let mut namespaces: BTreeSet<&str> =
         parsed.resources.iter().map(|p| p.resource.namespace.as_str()).collect();

@@ -5,8 +5,10 @@
 mod access_service;
 mod alerts;
 mod annotate;
+mod approvals;
 mod change_report;
 mod changes;
+mod fault_rights;
 mod file_problems;
 mod form_cluster;
 mod from_pages;
@@ -55,6 +57,13 @@ impl Operator for OperatorService {
 
     async fn watch(&self, request: Request<ReadRequest>) -> Result<Response<WatchStream>, Status> {
         self.open_watch(request).await
+    }
+
+    async fn decide_game_day(
+        &self,
+        request: Request<DecideGameDayRequest>,
+    ) -> Result<Response<DecideGameDayReply>, Status> {
+        self.decide_request(request).await.map(Response::new)
     }
 
     async fn start_game_day(

@@ -23,6 +23,7 @@ use probity_proto::v1::resource::Spec;
 use probity_proto::v1::*;
 use probity_replica::Draft;
 use probity_resources::{Parsed, ParsedResource, Problem};
+use probity_rpc::access::Caller;
 use probity_rpc::v1::*;
 use prost::Message;
 
@@ -30,6 +31,7 @@ use super::change_report::{
     Replaced, key_of, maintenance_note, placed, problem_message, slo_note, stored_window,
     to_applied_change, would_change,
 };
+use super::fault_rights;
 use super::file_problems::problems_of_file;
 use super::unusable_targets::UnusableTargets;
 use crate::api::{self, TimeSlice};
@@ -69,8 +71,8 @@ struct Prune {
 
 /// A change, and the results of its review so far.
 pub(crate) struct Review {
-    /// The caller's name. Request ids are unique per caller.
-    actor: String,
+    /// Request ids are unique per caller.
+    caller: Caller,
     request_id: String,
     dry_run: bool,
     diff: bool,
@@ -142,7 +144,7 @@ impl Review {
             unreachable!("fitting a command keeps its operation")
         };
         Ok(Review {
-            actor: admitted.caller.name.clone(),
+            caller: admitted.caller.clone(),
             request_id: request_id.to_owned(),
             dry_run: false,
             diff: false,
@@ -253,7 +255,8 @@ impl Review {
         if self.part == Stage::Request {
             self.revision = revision;
             // A request that was answered before gets the same answer, whatever has changed since.
-            if !self.dry_run && requests::find(state, &self.actor, &self.request_id).is_some() {
+            if !self.dry_run && requests::find(state, &self.caller.name, &self.request_id).is_some()
+            {
                 return Some(self.command());
             }
             let exists = |key: &ResourceKey| {
@@ -321,6 +324,7 @@ impl Review {
     fn read_puts(&mut self, state: &State, turn: &mut TimeSlice) -> Option<Stage> {
         while let Some(new) = self.change.puts.get(self.next) {
             self.found.extend(admission::put_problems(state, &self.change, new));
+            self.found.extend(fault_rights::of_put(state, &self.caller, new));
             self.found.extend(self.unusable.review(state, self.next, new));
             let note = self.windows.get(&self.next).map(|if_new| {
                 let stored = stored_window(state, new, Timestamp::now());
@@ -355,6 +359,8 @@ impl Review {
                 return None;
             }
         }
+        let deletes = self.change.deletes.iter();
+        self.found.extend(deletes.filter_map(|key| fault_rights::of_policy(&self.caller, key)));
         self.found.extend(capacity::problem(state, &self.change));
         Some(Stage::Placements)
     }

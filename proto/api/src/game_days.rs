@@ -28,6 +28,12 @@ pub struct GameDay {
     pub reason: Option<String>,
     /// The person who started the game day.
     pub actor: String,
+    /// Whether a schedule started the game day. `actor` has then applied the schedule.
+    #[serde(default)]
+    pub scheduled: bool,
+    /// The second person, if the game day needed an approval.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub approved_by: Option<String>,
     /// When the game day began.
     #[serde(with = "Time")]
     pub started_at: Timestamp,

@@ -18,6 +18,7 @@ mod incidents;
 mod objects;
 mod probes;
 mod records;
+mod scenarios;
 mod slos;
 mod time;
 mod words;
@@ -32,6 +33,7 @@ pub use incidents::*;
 pub use objects::*;
 pub use probes::*;
 pub use records::*;
+pub use scenarios::*;
 pub use slos::*;
 
 #[cfg(test)]

@@ -79,7 +79,7 @@ pub struct Window {
     pub bad: u64,
     /// The runs that did not happen or do not count.
     pub missed: u64,
-    /// The runs that a maintenance excludes.
+    /// The runs that a maintenance or a game day excludes.
     #[serde(default)]
     pub excluded: u64,
 }

@@ -8,7 +8,9 @@ use probity_proto::{ResourceKind, names};
 
 use crate::define::*;
 use crate::stored_document::SERVER_METADATA;
-use crate::{alerting, maintenance, probe, receivers, route, scenario, slo, status_page};
+use crate::{
+    alerting, maintenance, probe, receivers, route, scenario, scenario_options, slo, status_page,
+};
 
 /// The definition of the documents of one kind.
 pub(crate) struct Definition {
@@ -56,6 +58,10 @@ fn define(kind: ResourceKind) -> Definition {
         ResourceKind::Scenario => (
             "A game day: the steady state, the faults to inject, and the expected effects.",
             scenario::spec().map(Spec::Scenario),
+        ),
+        ResourceKind::GameDayPolicy => (
+            "Rules for all game days of its namespace. Only an admin can change or delete it.",
+            scenario_options::policy_spec().map(Spec::GameDayPolicy),
         ),
         ResourceKind::StatusPage => (
             "What the public status page shows. A coordinator serves it if statusPage.resource in \

@@ -27,6 +27,7 @@ mod read;
 mod receivers;
 mod route;
 mod scenario;
+mod scenario_options;
 mod slo;
 mod status_page;
 mod stored_document;

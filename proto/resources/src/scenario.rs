@@ -8,6 +8,7 @@ use probity_proto::v1::expectation::Expect;
 use probity_proto::v1::*;
 
 use crate::define::*;
+use crate::scenario_options as options;
 
 /// Limit for the parameters, target groups, steps, conditions or expectations of one scenario.
 const LIST_MAX: usize = 100;
@@ -36,9 +37,13 @@ fields! {
         parameters: BTreeMap<String, ParameterFields> = map_of(LIST_MAX, None, object(as_written)),
         /// A game day that takes longer is aborted.
         max_duration: u64 = duration().or("15m"),
-        /// The bad runs of a game day always spend the error budget: exclude has no effect yet, and
-        /// gets a warning.
+        /// Whether the failures that the scenario expects spend the error budget. Alerts and
+        /// budgetSpent count them in both cases.
         budget: bool = words(&[("count", false), ("exclude", true)]).or("count"),
+        /// What happens to the notifications about the failures that the scenario expects.
+        notifications: Option<ScenarioNotifications> = options::notifications().or("deliver"),
+        /// Runs the scenario at regular times. Its author needs the role chaos or admin.
+        schedule: Option<ScenarioSchedule> = options::schedule(),
         /// Hosts or pods that get faults, by name.
         targets: BTreeMap<String, TargetFields> = map_of(LIST_MAX, None, object(as_written)),
         /// Conditions that must hold before the first fault is injected.
@@ -58,22 +63,21 @@ pub(super) fn spec() -> Type<ScenarioSpec> {
 }
 
 fn scenario(f: ScenarioFields, mistakes: &mut Mistakes) -> ScenarioSpec {
-    if f.budget {
-        let (path, place) = f.here.at().locate("budget");
-        let message = "exclude has no effect yet: the game day still spends the error budget";
-        let hint = "a Maintenance with budget: exclude and notifications: deliver spares it";
-        mistakes.warn(&path, place, message, hint);
-    }
-    ScenarioSpec {
+    let spec = ScenarioSpec {
         parameters: f.parameters.into_iter().map(parameter).collect(),
         max_duration_us: f.max_duration,
         exclude_budget: f.budget,
+        notifications: f.notifications,
+        schedule: f.schedule,
+        alert_sources: Vec::new(),
         targets: f.targets.into_iter().map(target).collect(),
         steady_state: f.steady_state,
         steps: f.steps,
         abort_if: f.abort_if,
         expect: f.expect,
-    }
+    };
+    options::check(&spec, &f.here, mistakes);
+    spec
 }
 
 fields! {

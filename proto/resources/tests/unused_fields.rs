@@ -68,7 +68,8 @@ fn fields_of_scenarios() {
     check(
         "Scenario",
         &[
-            (&with("budget: @"), "count", "exclude", "the game day still spends the error budget"),
+            (&with("budget: @"), "count", "exclude", "the scenario expects no probe to fail"),
+            (&with("notifications: @"), "deliver", "mark", "the scenario expects no probe to fail"),
             (&with("abortIf: [{alert: a/b, @}]"), "", "verdict: up", "verdict: does not belong"),
             (
                 &with("expect: [{alert: a/b, firesWithin: 1m, @}]"),

@@ -356,6 +356,7 @@ pub const RULES: &[Rule] = &[
     write("Operator/Delete", CHANGE, Scope::Namespace),
     rule("Operator/Read", READ, Scope::Namespace),
     rule("Operator/Watch", READ, Scope::Namespace),
+    write("Operator/DecideGameDay", START_FAULTS, Scope::Namespace),
     write("Operator/StartGameDay", START_FAULTS, Scope::Namespace),
     write("Operator/AbortGameDay", END_FAULTS, Scope::Namespace),
     rule("Operator/Halt", END_FAULTS, Scope::Any),

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use probity_proto::v1::*;
 
 use super::evidence::Found;
-use super::{HasSource, labels, migration, outbox, timeline, words};
+use super::{HasSource, labels, migration, outbox, rehearsals, timeline, words};
 use crate::state::facts::Fact;
 use crate::state::{State, events};
 use crate::table::path_key;
@@ -37,7 +37,7 @@ pub(crate) fn open(
     let run = found.evidence.observed.as_ref().and_then(|observed| observed.run.as_ref());
     let cluster_id =
         if state.has_version_2() { state.meta().cluster_id.clone() } else { String::new() };
-    let episode = EpisodeRecord {
+    let mut episode = EpisodeRecord {
         id: id.clone(),
         namespace: alert.namespace.clone(),
         slo: alert.slo.clone(),
@@ -58,6 +58,7 @@ pub(crate) fn open(
         timeline: vec![timeline::event(now, EpisodeEventKind::Fired)],
         ..EpisodeRecord::default()
     };
+    rehearsals::claim(state, &mut episode);
     state.episodes.put(episode.clone());
     migration::write_for_older_members(state, &id);
     outbox::open(state, &episode);

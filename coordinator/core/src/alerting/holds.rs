@@ -15,7 +15,7 @@ use std::fmt;
 use probity_proto::v1::*;
 use probity_proto::{key, severity};
 
-use super::{after_maintenance, outbox, silences};
+use super::{after_maintenance, outbox, rehearsals, silences};
 use crate::maintenance;
 use crate::state::State;
 use crate::table::Key;
@@ -34,6 +34,8 @@ pub enum Hold {
     },
     /// A maintenance has ended, and the service does not fail now.
     AfterMaintenance,
+    /// The game day with this name has caused the alert, and suppresses its notifications.
+    GameDay(String),
     /// A person silenced the alert.
     Silence {
         /// The id of the silence. A person needs it to end the silence early.
@@ -57,7 +59,7 @@ impl Hold {
     pub fn until_us(&self) -> Option<i64> {
         match self {
             Hold::Maintenance { until_us, .. } | Hold::Silence { until_us, .. } => Some(*until_us),
-            Hold::AfterMaintenance | Hold::Page { .. } => None,
+            Hold::AfterMaintenance | Hold::GameDay(_) | Hold::Page { .. } => None,
         }
     }
 }
@@ -78,6 +80,7 @@ impl fmt::Display for Hold {
             Hold::Silence { id, actor, reason, .. } => {
                 write!(f, "silence {id} of {actor}: {reason}")
             }
+            Hold::GameDay(name) => write!(f, "game day {name}"),
             Hold::Page { rule } => write!(f, "{rule}, which fires too and is more urgent"),
         }
     }
@@ -150,6 +153,7 @@ pub fn of_episode(state: &State, episode: &EpisodeRecord) -> Vec<Hold> {
     if holds.is_empty() && episode.held_by_maintenance {
         holds.push(Hold::AfterMaintenance);
     }
+    holds.extend(rehearsals::suppressed_by(episode).cloned().map(Hold::GameDay));
     holds.extend(silences::matching(state, episode).map(silence));
     holds.extend(page(state, episode));
     holds
@@ -229,6 +233,7 @@ fn page(state: &State, episode: &EpisodeRecord) -> Option<Hold> {
     }
     let prefix = key::prefix(&[&episode.namespace, &episode.slo]);
     let mut firing = state.episodes.prefix(&prefix).filter(|e| e.resolved_at_us == 0);
-    let page = firing.find(|e| is_urgent(e) && outbox::is_heard(state, &e.id))?;
+    let is_alike = |e: &EpisodeRecord| e.rehearsal.is_none() || episode.rehearsal.is_some();
+    let page = firing.find(|e| is_urgent(e) && is_alike(e) && outbox::is_heard(state, &e.id))?;
     Some(Hold::Page { rule: page.rule.clone() })
 }

@@ -17,7 +17,7 @@ use probity_proto::v1::resource::Spec;
 use probity_proto::v1::*;
 
 use super::routes::{self, Audience};
-use super::{HasSource, timeline, undelivered};
+use super::{HasSource, rehearsals, timeline, undelivered};
 use crate::state::facts::Fact;
 use crate::state::{State, resource_key};
 use crate::table::{Key, pair_key, pair_prefix};
@@ -54,6 +54,10 @@ fn missing_rows(
                 *first = None;
             }
         }
+    }
+    // An alert that no route delivers is not diverted either, so that its game day finds the gap.
+    if let Some(receiver) = rehearsals::diverted_to(episode).filter(|_| !grouped_by.is_empty()) {
+        grouped_by = [(receiver, None)].into();
     }
     grouped_by.retain(|receiver, _| {
         only.is_none_or(|route| route.receivers.contains(receiver))

@@ -21,6 +21,7 @@ pub fn next_deadline(state: &State) -> Option<i64> {
         probe_alerts::next_deadline(state),
         gameday::next_deadline(state),
         windows::next_deadline(state),
+        gameday::launch::next_deadline(state),
         state_differences::next_deadline(state),
         silent_members::next_deadline(state),
         blindness::next_deadline(state),

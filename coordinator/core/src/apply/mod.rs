@@ -15,6 +15,7 @@ use probity_proto::v1::*;
 use crate::alerting::{self, annotations, probe_alerts, slo_alerts};
 use crate::cluster::{access, members, silent_members, state_differences, upgrade};
 use crate::fleet::{self, blindness, lost_slots, prober_health, push, rebalance, rows};
+use crate::gameday::launch;
 use crate::refusal::refused;
 use crate::resources::{self, discovery, windows};
 use crate::state::{CurrentCommand, State, audit, desired_changes, events, requests};
@@ -81,7 +82,9 @@ fn run(state: &mut State, index: u64, command: &Command) -> Result<Applied, Refu
         Op::AcceptRows(op) => rows::accept(state, &op.rows),
         Op::PushReport(op) => push::report(state, op)?,
         Op::PlanPushChecks(op) => push::plan(state, &op.plans),
-        Op::StartGameDay(op) => applied.name = start_game_day(state, command, op)?,
+        Op::AdvanceSchedule(op) => launch::advance_schedule(state, index, op)?,
+        Op::DecideGameDay(op) => applied.name = launch::decide(state, command, op)?,
+        Op::StartGameDay(op) => applied = launch::start_or_request(state, index, command, op)?,
         Op::AbortGameDay(op) => abort_game_day(state, command, op)?,
         Op::FaultReports(op) => gameday::on_reports(state, &clamp_times(state, &op.reports)),
         Op::SetHalt(op) => halt(state, command, &op.reason),
@@ -151,10 +154,12 @@ fn follow_up(state: &mut State, before: i64) {
     silent_members::alert_due(state);
     blindness::page_due(state);
     alerting::incidents::joining::update(state);
+    alerting::outlasting::update(state);
     alerting::holds::update(state);
     alerting::routing::update(state);
     gameday::advance(state);
     history::advance(state);
+    launch::expire_requests(state);
     requests::prune(state);
 }
 
@@ -239,34 +244,6 @@ fn lift_halt(state: &mut State, command: &Command) {
         audit::record(state, command, "lift halt", "Halt/cluster", &halt.reason, "");
         events::record(state, "halt", "", "Halt/cluster", format!("lifted by {}", command.actor));
     }
-}
-
-fn start_game_day(
-    state: &mut State,
-    command: &Command,
-    op: &StartGameDay,
-) -> Result<String, Refused> {
-    if let Some(halt) = &state.meta().halt {
-        return Err(refused(
-            RefusalCode::Halted,
-            format!("halted by {}: {} (`probity halt lift` ends it)", halt.actor, halt.reason),
-        ));
-    }
-    let name = gameday::start(state, op, &command.actor)?;
-    let (namespace, scenario) = op
-        .plan
-        .as_ref()
-        .map_or_else(Default::default, |p| (p.namespace.clone(), p.scenario.clone()));
-    audit::record_in(
-        state,
-        command,
-        &namespace,
-        "start",
-        &format!("GameDay/{name}"),
-        "",
-        &format!("Scenario/{scenario}"),
-    );
-    Ok(name)
 }
 
 /// Clamps the times in fault reports to a range in which arithmetic cannot overflow.

@@ -27,6 +27,7 @@ pub(super) fn texts(op: &mut Op) -> Vec<&mut String> {
             member.iter_mut().flat_map(member_texts).collect()
         }
         Op::InitCluster(op) => op.members.iter_mut().flat_map(member_texts).collect(),
+        Op::AdvanceSchedule(op) => vec![&mut op.problem],
         Op::RecordIssue(op) => vec![&mut op.before, &mut op.after],
         Op::DiscoverTargets(op) => vec![&mut op.error, &mut op.note],
         Op::LeaderStarted(_)
@@ -48,6 +49,7 @@ pub(super) fn texts(op: &mut Op) -> Vec<&mut String> {
         | Op::AcceptTargets(_)
         | Op::PlanMaintenance(_)
         | Op::EndMaintenance(_)
+        | Op::DecideGameDay(_)
         | Op::PublishNews(_)
         | Op::RetryNotifications(_)
         | Op::EndSilence(_)
@@ -69,6 +71,7 @@ pub(super) fn has_text(op: &Op) -> bool {
         | Op::EffectsDone(_)
         | Op::PutMember(_)
         | Op::AddMember(_)
+        | Op::AdvanceSchedule(_)
         | Op::RecordIssue(_)
         | Op::InitCluster(_)
         | Op::DiscoverTargets(_)
@@ -93,6 +96,7 @@ pub(super) fn has_text(op: &Op) -> bool {
         | Op::AcceptTargets(_)
         | Op::PlanMaintenance(_)
         | Op::EndMaintenance(_)
+        | Op::DecideGameDay(_)
         | Op::PublishNews(_)
         | Op::RetryNotifications(_)
         | Op::EndSilence(_)

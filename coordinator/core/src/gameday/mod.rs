@@ -15,6 +15,7 @@ mod engine;
 mod faults;
 pub mod lanes;
 mod late;
+pub mod launch;
 mod observe;
 mod report;
 mod steps;
@@ -23,7 +24,7 @@ mod traces;
 mod undo;
 
 pub(crate) use engine::{
-    abort, abort_for_upgrade, advance, mark_cut_by_upgrade, next_deadline, on_halt, start,
+    abort, abort_for_upgrade, advance, mark_cut_by_upgrade, next_deadline, on_halt,
 };
 pub(crate) use faults::on_reports;
 pub use report::tested_ppm;

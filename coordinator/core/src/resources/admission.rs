@@ -202,7 +202,7 @@ fn check(after: &After<'_>, resource: &Resource, found: &mut Vec<Found>) {
             }
         }
         // These refer to no other resource.
-        Some(Spec::BurnRatePolicy(_) | Spec::Receiver(_)) | None => {}
+        Some(Spec::BurnRatePolicy(_) | Spec::Receiver(_) | Spec::GameDayPolicy(_)) | None => {}
     }
 }
 
@@ -243,6 +243,10 @@ fn scenario_references(scenario: &ScenarioSpec) -> Vec<(String, &'static str, St
             found.push((path, kind, name.to_owned()));
         }
     };
+    if let Some(ScenarioNotifications { receiver, .. }) = &scenario.notifications {
+        let path = "spec.notifications.divert.receiver".to_owned();
+        add(path, ResourceKind::Receiver.name(), receiver);
+    }
     for (list, conditions) in
         [("steadyState", &scenario.steady_state), ("abortIf", &scenario.abort_if)]
     {

@@ -78,6 +78,7 @@ pub(crate) fn apply(
         changes.iter().filter(|c| c.action != "unchanged").filter_map(|c| c.key.as_ref()).collect();
     slo_alerts::on_resources_changed(state, &changed);
     alerting::on_resources_changed(state, &changed);
+    crate::gameday::launch::on_resources_changed(state, &changed, &command.actor);
     Ok(changes)
 }
 
@@ -146,6 +147,7 @@ fn note_probe(resource: &Resource, probes: &mut BTreeSet<(String, String)>) {
             | Spec::Route(_)
             | Spec::Maintenance(_)
             | Spec::Scenario(_)
+            | Spec::GameDayPolicy(_)
             | Spec::StatusPage(_),
         )
         | None => false,

@@ -21,7 +21,7 @@ use probity_proto::reason::Class;
 use probity_proto::slots::Schedule;
 use probity_proto::v1::*;
 
-use super::{bad_runs, of_probe, policy};
+use super::{bad_runs, fault_periods, of_probe, policy};
 use crate::checks;
 use crate::checks::assign::{self, SlotSpan};
 use crate::state::State;
@@ -161,7 +161,7 @@ pub(crate) fn class_for(span: &SlotSpan<'_>, max_duration_us: u64) -> Class {
 ///
 /// Calls `change` on each series (list of time buckets) in these ledgers, and passes the outcome
 /// and the slots. The outcome is passed as bad if the runs were too slow for the SLO. A ledger's
-/// `excluded` series gets only the slots that maintenance excludes from the budget. Then calls
+/// `excluded` series gets only the slots that a maintenance or a game day excludes. Then calls
 /// `finish` with the ledger's key and the outcome.
 fn each_series(
     state: &mut State,
@@ -172,7 +172,9 @@ fn each_series(
     let Some((namespace, probe)) = checks::probe_of(state, &span.assignment.check) else { return };
     let slos: Vec<(Key, u64, Vec<Range<u64>>)> = of_probe(state, namespace, probe)
         .map(|(r, s)| {
-            let excluded = maintenance::excluded_slots(state, r, span);
+            let mut excluded = maintenance::excluded_slots(state, r, span);
+            excluded.extend(fault_periods::excluded_slots(state, namespace, probe, span));
+            let excluded = maintenance::merged(excluded);
             (path_key([&r.namespace, &r.name]), s.max_duration_us, excluded)
         })
         .collect();

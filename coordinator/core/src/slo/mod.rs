@@ -6,6 +6,7 @@ pub mod budget;
 pub(crate) mod burn;
 pub mod detection_time;
 mod explain;
+pub(crate) mod fault_periods;
 mod forecast;
 pub mod ledger;
 pub mod policy;

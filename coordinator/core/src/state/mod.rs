@@ -227,6 +227,8 @@ state! {
     /// Runs of scenarios. Only the newest are kept.
     game_days: GameDayRecord = 12,
         key |r| r.plan.as_ref().map(|p| path_key([&p.namespace, &p.name])).unwrap_or_default();
+    /// The schedules of scenarios, and their requests for an approval.
+    scenarios: ScenarioRecord = 110, key |r| path_key([&r.namespace, &r.scenario]);
     /// Faults that are requested, active or ended.
     faults: FaultRecord = 13, key |r| Key::from(&r.id);
     /// Events. Only the newest are kept.

@@ -72,6 +72,7 @@ pub(crate) fn bytes(resource: &Resource) -> usize {
             | Spec::Route(_)
             | Spec::Maintenance(_)
             | Spec::Scenario(_)
+            | Spec::GameDayPolicy(_)
             | Spec::StatusPage(_),
         )
         | None => 0,

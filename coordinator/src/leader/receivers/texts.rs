@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use probity_core::alerting::outage::Status;
+use probity_core::alerting::words::marked;
 use probity_proto::text::{printable, printable_lines};
 use probity_proto::times::duration;
 use probity_proto::v1::*;
@@ -132,7 +133,7 @@ impl Texts {
                 .ok()
         };
         if let Some(title) = render("title", title) {
-            let mut title = title.replace('\n', " ");
+            let mut title = marked(&delivery.episode, &title.replace('\n', " "));
             if delivery.episode.labels.contains_key("test") && !title.contains("TEST") {
                 title.insert_str(0, "TEST: ");
             }

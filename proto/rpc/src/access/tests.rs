@@ -50,6 +50,7 @@ fn access_by_method_and_role_is_as_documented() {
         ("Operator/Delete", "      .     .    .    y    .     y       .   y   .   y    .   . "),
         ("Operator/Read", "        .     .    y    y    y     y       y   y   y   y    .   . "),
         ("Operator/Watch", "       .     .    y    y    y     y       y   y   y   y    .   . "),
+        ("Operator/DecideGameDay", ".    .    .    .    y     y       .   .   y   y    .   . "),
         ("Operator/StartGameDay", ".     .    .    .    y     y       .   .   y   y    .   . "),
         ("Operator/AbortGameDay", ".     .    .    y    y     y       .   y   y   y    .   . "),
         ("Operator/Halt", "        .     .    .    y    y     y       .   y   y   y    .   . "),

@@ -13,6 +13,8 @@ pub(super) enum Topic<'a> {
     Probe { namespace: &'a str, name: &'a str },
     /// The runs of a probe of this service fail, or are slow.
     Service { namespace: &'a str, name: &'a str },
+    /// A game day causes the alert on purpose. A real alert must not join such an incident.
+    GameDay { namespace: &'a str, name: &'a str },
     /// Another problem of a probe or a part of Probity. A certificate can be about to expire for
     /// weeks, so it must not become the incident of an outage.
     Other { namespace: &'a str, name: &'a str, alert_name: &'a str },
@@ -30,6 +32,9 @@ pub(super) fn ends_with_its_outage(episode: &EpisodeRecord) -> bool {
 /// The topics of an episode, with its probe first.
 pub(super) fn of<'a>(state: &'a State, episode: &'a EpisodeRecord) -> Vec<Topic<'a>> {
     let (namespace, alert_name) = (episode.namespace.as_str(), alert_name(episode));
+    if let Some(rehearsal) = &episode.rehearsal {
+        return vec![Topic::GameDay { namespace, name: &rehearsal.game_day }];
+    }
     let probe = news::probe_of(state, episode);
     if ![labels::PROBE_DOWN, labels::PROBE_SLOW, labels::BUDGET_BURN].contains(&alert_name) {
         return vec![Topic::Other { namespace, name: probe.unwrap_or(&episode.slo), alert_name }];

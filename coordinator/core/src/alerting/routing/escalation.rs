@@ -7,7 +7,7 @@ use probity_proto::v1::*;
 
 use super::timers::Timers;
 use crate::alerting::routes::{self, TimedRoute};
-use crate::alerting::{incidents, outbox, timeline};
+use crate::alerting::{incidents, outbox, rehearsals, timeline};
 use crate::state::State;
 use crate::table::pair_key;
 
@@ -39,6 +39,7 @@ fn due_rows(
 ) -> Vec<OutboxRecord> {
     let episodes = state.episodes.prefix(&key::prefix(&[namespace])).filter(|e| {
         e.routed_at_us != 0
+            && rehearsals::diverted_to(e).is_none()
             && e.acknowledgement.is_none()
             && routes::matches(&route.spec, &e.labels)
     });

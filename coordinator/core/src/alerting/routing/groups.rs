@@ -17,7 +17,7 @@ use probity_proto::{key, severity};
 use super::timers::Timers;
 use crate::alerting::labels::Labels;
 use crate::alerting::routes::{self, Audience, BY_INCIDENT, TimedRoute};
-use crate::alerting::{incidents, outbox};
+use crate::alerting::{incidents, outbox, rehearsals};
 use crate::state::State;
 use crate::table::{Key, Record};
 
@@ -167,7 +167,13 @@ fn group_labels(route: &RouteSpec, member: Member<'_>) -> Labels {
         BY_INCIDENT => Some(member.incident().to_string()),
         name => member.episode.labels.get(name).cloned(),
     };
-    route.group_by.iter().filter_map(|name| Some((name.clone(), value(name)?))).collect()
+    let apart = member.episode.rehearsal.as_ref().map(|_| rehearsals::LABEL.to_owned());
+    route
+        .group_by
+        .iter()
+        .chain(&apart)
+        .filter_map(|name| Some((name.clone(), value(name)?)))
+        .collect()
 }
 
 fn take(state: &mut State, key: &str, step: Step) {

@@ -7,6 +7,7 @@
 
 mod context;
 mod fact;
+mod mark;
 mod problem;
 
 use std::collections::BTreeMap;
@@ -18,6 +19,7 @@ use super::outage::{self, Outage, Status};
 use super::{HasSource, evidence};
 use crate::state::State;
 pub use fact::{Fact, FactKind};
+pub use mark::marked;
 pub use problem::since_us;
 
 /// The annotation with the title of an alert.
@@ -84,6 +86,10 @@ pub fn of(state: &State, episode: &EpisodeRecord) -> Words {
     if is_resolved {
         own.remove(NEXT_STEP);
         say_resolved(&mut words, episode, outage, own.contains_key(SUMMARY));
+    }
+    if episode.rehearsal.is_some() {
+        own.remove(SUMMARY);
+        say_rehearsed(&mut words, episode);
     }
     words.facts.retain(|fact| !fact.text.is_empty());
     words.facts.sort_by_key(|fact| fact.kind);
@@ -231,6 +237,15 @@ fn say_resolved(words: &mut Words, episode: &EpisodeRecord, outage: Option<Outag
         words.summary = format!("{} after {lasted}; {was}", words.headline);
         words.heading = format!("RESOLVED: {}", words.summary);
     }
+}
+
+/// Marks the titles of an episode that a game day has caused on purpose.
+fn say_rehearsed(words: &mut Words, episode: &EpisodeRecord) {
+    let outlasted = mark::outlasted(episode, &problem::subject(episode));
+    for title in [&mut words.headline, &mut words.summary, &mut words.heading] {
+        *title = marked(episode, outlasted.as_ref().unwrap_or(title));
+    }
+    words.label = marked(episode, &words.label);
 }
 
 /// Adds the words to the policy's `own` annotations.

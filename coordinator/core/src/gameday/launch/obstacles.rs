@@ -1,0 +1,42 @@
+//! Finds the reasons to skip a game day that was asked for some time ago.
+
+use probity_proto::key;
+use probity_proto::v1::*;
+
+use super::records::{self, attempt};
+use crate::alerting::{incidents, watched};
+use crate::slo;
+use crate::state::State;
+
+/// The person who asked for a game day at `asked_at_us` has lost access since.
+pub(super) fn revoked(state: &State, actor: &str, asked_at_us: i64) -> Option<LaunchAttempt> {
+    let revocation = state.revocations.get(&format!("name/{actor}"))?;
+    (revocation.at_us >= asked_at_us).then(|| attempt(LaunchOutcome::Revoked, actor))
+}
+
+/// The namespace has an open incident, or too little budget for a scheduled game day.
+pub(super) fn bad_moment(state: &State, plan: &GameDayPlan) -> Option<LaunchAttempt> {
+    open_incident(state, &plan.namespace).or_else(|| low_budget(state, plan))
+}
+
+fn open_incident(state: &State, namespace: &str) -> Option<LaunchAttempt> {
+    let open = state.episodes.prefix(&key::prefix(&[namespace])).filter(|episode| {
+        episode.resolved_at_us == 0
+            && episode.source.as_ref().is_none_or(|source| source.origin() == Origin::Resource)
+    });
+    let number = open.map(incidents::current_number).min()?;
+    Some(attempt(LaunchOutcome::IncidentOpen, &number.to_string()))
+}
+
+fn low_budget(state: &State, plan: &GameDayPlan) -> Option<LaunchAttempt> {
+    let (_, spec) = records::scenario(state, &plan.namespace, &plan.scenario)?;
+    let needed_ppm = spec.schedule.as_ref()?.budget_left_ppm;
+    let probes = watched::probes(state, plan);
+    let slos = probes.iter().flat_map(|probe| slo::of_probe(state, &plan.namespace, probe));
+    let left = slos.filter_map(|(slo, _)| {
+        let spent_ppm = slo::budget_spent_ppm(state, &plan.namespace, &slo.name)?;
+        Some((1_000_000u64.saturating_sub(spent_ppm) as u32, &slo.name))
+    });
+    let (left_ppm, name) = left.min().filter(|(left_ppm, _)| *left_ppm < needed_ppm)?;
+    Some(LaunchAttempt { left_ppm, needed_ppm, ..attempt(LaunchOutcome::BudgetLow, name) })
+}

@@ -1,0 +1,75 @@
+//! The periods in which the faults of a game day explain the bad runs of a probe.
+//!
+//! A period lasts from the order of a fault to its undo, plus the time that the scenario allows for
+//! the recovery. It never outlasts the game day. A run belongs to it by the time of its slot, so a
+//! late report changes nothing.
+
+use std::ops::Range;
+
+use probity_proto::footprint::{self, Failing};
+use probity_proto::key;
+use probity_proto::v1::*;
+
+use crate::checks::assign::{self, SlotSpan};
+use crate::state::{State, slos};
+
+/// A run that was due this long before a fault can still be under way when the fault begins.
+const UNDER_WAY_US: i64 = 1_000_000;
+
+/// How long `probe` may still fail after an undo. `None` if the plan does not expect it to fail.
+pub(crate) fn recovery_us(state: &State, plan: &GameDayPlan, probe: &str) -> Option<u64> {
+    let of_probe = |failing| match failing {
+        Failing::Probe { name, recovers_within_us } => {
+            (name == probe).then_some(recovers_within_us)
+        }
+        Failing::AlertOf(name) => (probe_behind(state, plan, name) == probe).then_some(0),
+    };
+    footprint::failing(&plan.expect, &plan.alert_sources).filter_map(of_probe).max()
+}
+
+/// The probe of the SLO `name`. Any other name is that of a probe.
+fn probe_behind<'a>(state: &'a State, plan: &GameDayPlan, name: &'a str) -> &'a str {
+    slos::find(state, &plan.namespace, name).map_or(name, |(_, slo)| &slo.probe)
+}
+
+/// Returns one period for each fault of a game day. The periods can overlap.
+pub(crate) fn of(state: &State, day: &GameDayRecord, recovery_us: u64) -> Vec<Range<i64>> {
+    let Some(plan) = &day.plan else { return Vec::new() };
+    let or_never = |at_us: i64| if at_us == 0 { i64::MAX } else { at_us };
+    let period = |fault: &FaultRecord| {
+        let undone_us = or_never(fault.ended_at_us).min(fault.not_after_us);
+        let until_us = undone_us.saturating_add_unsigned(recovery_us.max(fault.clock_error_us));
+        fault.created_at_us - UNDER_WAY_US..until_us.min(or_never(day.ended_at_us))
+    };
+    let faults = state.faults.prefix(&key::prefix(&[&plan.namespace, &plan.name]));
+    faults.filter(|fault| fault.active_at_us != 0 || fault.wanted).map(period).collect()
+}
+
+/// Returns the slots of `span` that game days exclude from the budgets of `probe`. The ranges can
+/// overlap.
+pub(super) fn excluded_slots(
+    state: &State,
+    namespace: &str,
+    probe: &str,
+    span: &SlotSpan<'_>,
+) -> Vec<Range<u64>> {
+    let schedule = assign::schedule(span.assignment);
+    let (first, end) = (span.first_n, span.first_n + span.count);
+    let first_us = schedule.due(first);
+    let mut slots = Vec::new();
+    for day in state.game_days.iter().filter(|d| d.ended_at_us == 0 || d.ended_at_us > first_us) {
+        let plan = day.plan.as_ref().filter(|p| p.exclude_budget && p.namespace == namespace);
+        let Some(plan) = plan.filter(|_| state.has_version_2()) else { continue };
+        let spends = footprint::spending(&plan.expect, &plan.abort_if)
+            .any(|slo| probe_behind(state, plan, slo) == probe);
+        let Some(recovery_us) = recovery_us(state, plan, probe).or(spends.then_some(0)) else {
+            continue;
+        };
+        for period in of(state, day, recovery_us) {
+            let from = schedule.first_at_or_after(period.start).max(first);
+            let to = schedule.first_at_or_after(period.end.min(schedule.due(end)));
+            slots.extend((from < to).then_some(from..to));
+        }
+    }
+    slots
+}

@@ -1,0 +1,98 @@
+//! Defines the fields `notifications` and `schedule` of a scenario, and `kind: GameDayPolicy`.
+//!
+//! The cron pattern and the time zone stay text. The coordinators check them, because this crate
+//! reads no files.
+
+use probity_proto::footprint;
+use probity_proto::v1::*;
+
+use crate::define::*;
+
+const MODES: &[(&str, NotificationMode)] = &[
+    ("deliver", NotificationMode::Deliver),
+    ("mark", NotificationMode::Mark),
+    ("suppress", NotificationMode::Suppress),
+];
+
+fields! {
+    struct NotificationFields {
+        /// Marks the notifications, and sends them to one receiver instead of those of the routes.
+        divert: String = object(|f: DivertFields, _| f.receiver).required(),
+    }
+}
+
+fields! {
+    struct DivertFields {
+        /// The name of a Receiver.
+        receiver: String = name().required(),
+    }
+}
+
+/// `deliver` is stored as an absent field, as in the scenarios of earlier releases.
+pub(super) fn notifications() -> Type<Option<ScenarioNotifications>> {
+    fn with(mode: NotificationMode, receiver: String) -> Option<ScenarioNotifications> {
+        let notifications = ScenarioNotifications { mode: mode.into(), receiver };
+        (mode != NotificationMode::Deliver).then_some(notifications)
+    }
+    either(
+        words(MODES).map(|mode| with(mode, String::new())),
+        object(|f: NotificationFields, _| with(NotificationMode::Divert, f.divert)),
+    )
+}
+
+fields! {
+    struct ScheduleFields {
+        /// When the game day starts, as a cron pattern with five fields.
+        cron: String = text_like("0 10 * * TUE").required(),
+        /// The time zone of cron, such as Europe/Berlin.
+        time_zone: String = text().or("UTC"),
+        /// A run is skipped if an SLO of the scenario's probes has less of its error budget left.
+        budget_left: u32 = percent().or("25%"),
+        /// A run is skipped if the cluster cannot start it within this time.
+        start_within: u64 = duration_in("30s", "1d").or("10m"),
+    }
+}
+
+pub(super) fn schedule() -> Type<ScenarioSchedule> {
+    object(|f: ScheduleFields, _| ScenarioSchedule {
+        cron: f.cron,
+        time_zone: f.time_zone,
+        budget_left_ppm: f.budget_left,
+        start_within_us: f.start_within,
+    })
+}
+
+/// Warns of options that apply to nothing.
+pub(super) fn check(spec: &ScenarioSpec, here: &Here, mistakes: &mut Mistakes) {
+    let mut warn = |key: &str| {
+        let (path, place) = here.at().locate(key);
+        let message = "applies to nothing, because the scenario expects no probe to fail";
+        mistakes.warn(&path, place, message, "add {probe: NAME, verdict: down} to expect");
+    };
+    if footprint::failing(&spec.expect, &spec.alert_sources).next().is_some() {
+        return;
+    }
+    if spec.notifications.is_some() {
+        warn("notifications");
+    }
+    if spec.exclude_budget && footprint::spending(&spec.expect, &spec.abort_if).next().is_none() {
+        warn("budget");
+    }
+}
+
+fields! {
+    struct PolicyFields {
+        /// Whether a second person must approve each game day of the namespace.
+        approval: bool = words(&[("required", true), ("none", false)]).required(),
+        /// A request for approval expires after this time.
+        approve_within: u64 = duration_in("1s", "7d").or("1h"),
+    }
+}
+
+/// The `spec` of a policy.
+pub(super) fn policy_spec() -> Type<GameDayPolicySpec> {
+    object(|f: PolicyFields, _| GameDayPolicySpec {
+        requires_approval: f.approval,
+        approve_within_us: f.approve_within,
+    })
+}

@@ -1,0 +1,58 @@
+//! The footprint of a scenario: what it says that its faults will break.
+//!
+//! A scenario also names probes and alerts that must stay healthy. Their failures are real, so
+//! `notifications` and `budget: exclude` apply only to the footprint.
+
+use crate::v1::expectation::Expect;
+use crate::v1::*;
+
+/// Something that a scenario expects to fail.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Failing<'a> {
+    /// A probe goes down.
+    Probe {
+        /// The name of the probe.
+        name: &'a str,
+        /// How long it may still fail after the undo.
+        recovers_within_us: u64,
+    },
+    /// An alert of the SLO or probe with this name fires.
+    AlertOf(&'a str),
+}
+
+/// Returns what is expected to fail, without the alerts of other systems.
+pub fn failing<'a>(
+    expect: &'a [Expectation],
+    sources: &'a [ExternalSource],
+) -> impl Iterator<Item = Failing<'a>> {
+    expect.iter().filter_map(|expectation| match expectation.expect.as_ref()? {
+        Expect::Verdict(e) if e.verdict() == Verdict::Down || e.recovers_within_us != 0 => {
+            Some(Failing::Probe { name: &e.probe, recovers_within_us: e.recovers_within_us })
+        }
+        Expect::Alert(e) if !e.never && external(sources, &e.alert).is_none() => {
+            Some(Failing::AlertOf(e.alert.split_once('/')?.0))
+        }
+        Expect::Verdict(_) | Expect::Alert(_) | Expect::Budget(_) => None,
+    })
+}
+
+/// Returns the SLOs for which a scenario limits the budget that it spends.
+pub fn spending<'a>(
+    expect: &'a [Expectation],
+    abort_if: &'a [Condition],
+) -> impl Iterator<Item = &'a String> {
+    let expected = expect.iter().filter_map(|expectation| match expectation.expect.as_ref()? {
+        Expect::Budget(e) => Some(&e.slo),
+        Expect::Verdict(_) | Expect::Alert(_) => None,
+    });
+    expected.chain(abort_if.iter().filter(|c| c.budget_spent_ppm.is_some()).map(|c| &c.slo))
+}
+
+/// If `alert` belongs to another system, returns that source and the alert's name in it.
+pub fn external<'a>(
+    sources: &'a [ExternalSource],
+    alert: &'a str,
+) -> Option<(&'a ExternalSource, &'a str)> {
+    let (source, name) = alert.split_once('/')?;
+    Some((sources.iter().find(|known| known.name == source)?, name))
+}
