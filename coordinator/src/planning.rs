@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use probity_core::{State, resource_key};
+use probity_core::{State, gameday, resource_key};
 use probity_proto::ResourceKind;
 use probity_proto::v1::*;
 use probity_scenario::FleetHost;
@@ -25,12 +25,14 @@ pub(crate) async fn plan(
     let look = move |state: &State, _: &Live<'_>| {
         let scenario =
             state.resources.get(&resource_key(ResourceKind::Scenario.name(), &namespace, &name));
-        let scenario = scenario
-            .cloned()
-            .ok_or_else(|| format!("no Scenario {name:?} in namespace {namespace:?}"));
-        (scenario, state.meta().cluster_name.clone())
+        let scenario =
+            scenario.ok_or_else(|| format!("no Scenario {name:?} in namespace {namespace:?}"))?;
+        match gameday::unknown_alerts(state, &Default::default(), scenario).first() {
+            Some(p) => Err(format!("Scenario {name}: {}: {} ({})", p.path, p.message, p.hint)),
+            None => Ok(scenario.clone()),
+        }
     };
-    let (scenario, cluster) = node.query(look).await.map_err(Status::from)?;
+    let scenario = node.query(look).await.map_err(Status::from)?;
     let scenario = scenario.map_err(Status::failed_precondition)?;
     let take = |all: &mut Vec<FleetHost>, _: &State, live: &Live<'_>, p: &ProberRecord| {
         let pods = live.fleet.get(&p.name).map(|heard| heard.pods.clone()).unwrap_or_default();
@@ -40,13 +42,16 @@ pub(crate) async fn plan(
         api::fold(node, |state| &state.probers, Vec::new(), take).await.map_err(Status::from)?;
     let planned = run_blocking(move || {
         let plan = probity_scenario::plan(&scenario, &parameters, &probers, seed);
-        let planned = plan.map_err(|problems| {
+        plan.map_err(|problems| {
             problems.iter().map(ToString::to_string).collect::<Vec<_>>().join("; ")
-        })?;
-        let json = api::plan_json(&cluster, &planned.plan, &planned.candidates);
-        Ok::<_, String>((planned.plan, json))
+        })
     })
     .await
     .map_err(|e| Status::internal(e.to_string()))?;
-    planned.map_err(Status::failed_precondition)
+    let planned = planned.map_err(Status::failed_precondition)?;
+    let preview = move |state: &State, _: &Live<'_>| {
+        let json = api::plan_json(state, &planned.plan, &planned.candidates);
+        (planned.plan, json)
+    };
+    node.query(preview).await.map_err(Status::from)
 }

@@ -38,6 +38,10 @@ pub enum Bug {
     /// Discovery finds far fewer targets than before, and the smaller set is accepted without a
     /// person's confirmation.
     SmallSetTaken,
+    /// A game day takes a probe without runs for one that is up.
+    SilenceIsEvidence,
+    /// A step of a game day gets the credit for the outage and the page of an earlier step.
+    StepsShareEvidence,
     /// A silent prober that keeps a check counts as running it.
     SilentProberRunsChecks,
     /// A maintenance releases its pages when it ends, even if the service has recovered.
@@ -70,6 +74,8 @@ pub const BUGS: &[(&str, Bug)] = &[
     ("wall-clock-unchecked", Bug::WallClockUnchecked),
     ("request-forgotten", Bug::RequestForgotten),
     ("small-set-taken", Bug::SmallSetTaken),
+    ("silence-is-evidence", Bug::SilenceIsEvidence),
+    ("steps-share-evidence", Bug::StepsShareEvidence),
     ("silent-prober-runs-checks", Bug::SilentProberRunsChecks),
     ("held-page-always-sent", Bug::HeldPageAlwaysSent),
     ("deafness-blames-job", Bug::DeafnessBlamesJob),

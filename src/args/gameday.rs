@@ -23,6 +23,21 @@ pub(crate) enum GameDayCommand {
         #[arg(long, value_name = "FILE")]
         html: Option<std::path::PathBuf>,
     },
+    /// Add a note to the timeline of a game day, also after its end
+    Note {
+        /// Name, such as shop-outage-1
+        name: String,
+        /// What you saw or did
+        text: String,
+    },
+    /// Let a game day pass the gate at which it waits
+    Continue {
+        /// Name, such as shop-outage-1
+        name: String,
+        /// Your answer to the gate's question, which the report shows
+        #[arg(long, value_name = "TEXT")]
+        note: Option<String>,
+    },
     /// Abort a game day now, and undo its faults
     Abort {
         /// Name, such as shop-outage-1

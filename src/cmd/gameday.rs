@@ -96,7 +96,17 @@ fn plan_lines(plan: &Plan) -> Vec<Line> {
             lines.push(Line::from(format!("{more} more targets do not get the fault")).indented());
         }
     }
+    lines.extend(plan.costs.iter().map(cost_line));
+    lines.extend(plan.warnings.iter().map(|warning| Line::from(format!("warning: {warning}"))));
     lines
+}
+
+fn cost_line(cost: &probity_api::PlannedCost) -> Line {
+    let [full, left] = [cost.full_outage_ppm, cost.left_ppm].map(|ppm| ppm as f64 / 10_000.0);
+    let full = if full < 0.1 { "less than 0.1".to_owned() } else { format!("{full:.1}") };
+    let (verb, but) =
+        if cost.excluded { ("would cost", ", but is excluded") } else { ("costs", "") };
+    format!("budget of {}: a full outage {verb} {full}%{but}; {left:.1}% is left", cost.slo).into()
 }
 
 /// Asks the user a yes-or-no question.

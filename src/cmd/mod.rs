@@ -19,6 +19,7 @@ mod describe;
 mod fault;
 mod files;
 mod gameday;
+mod gameday_notes;
 mod get;
 mod halt;
 mod history;
@@ -172,6 +173,8 @@ async fn run_on_cluster(
 async fn run_game_day(api: &mut Api, command: GameDayCommand, format: Format) -> Outcome {
     match command {
         GameDayCommand::Approve(args) => approve::approve(api, args, format).await,
+        GameDayCommand::Note { name, text } => gameday_notes::note(api, &name, text).await,
+        GameDayCommand::Continue { name, note } => gameday_notes::open_gate(api, &name, note).await,
         GameDayCommand::Plan(args) => gameday::plan(api, args, format).await,
         GameDayCommand::Run(args) => gameday::run(api, args, format).await,
         GameDayCommand::List => get::plain(api, Kind::GameDay, format).await,

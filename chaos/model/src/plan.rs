@@ -12,6 +12,7 @@ use probity_proto::{key, lower, units};
 
 use crate::any_kind::AnyKind;
 use crate::fault::undo_word;
+use crate::steps;
 use crate::targets::{Candidate, FleetHost, Need, check_parameters, choose_targets};
 
 /// A reason why a scenario cannot be planned with the given parameters and fleet.
@@ -44,11 +45,12 @@ pub fn plan(
     };
     let mut problems = Vec::new();
     let values = fill_parameters(spec, parameters, &mut problems);
-    let (steps, candidates) = spec
+    let (mut steps, candidates): (Vec<_>, _) = spec
         .steps
         .iter()
-        .filter_map(|s| plan_step(spec, s, &values, fleet, seed, &mut problems))
+        .flat_map(|s| plan_round(spec, s, &values, fleet, seed, &mut problems))
         .collect();
+    make_ids_unique(&mut steps);
     if !problems.is_empty() {
         return Err(problems);
     }
@@ -123,6 +125,76 @@ fn fill_parameters(
     values
 }
 
+/// Plans one step of the scenario. Each member of a parallel step, and each level of a ramp,
+/// becomes a step of the plan.
+fn plan_round(
+    spec: &ScenarioSpec,
+    step: &ScenarioStep,
+    values: &BTreeMap<String, String>,
+    fleet: &[FleetHost],
+    seed: u64,
+    problems: &mut Vec<PlanProblem>,
+) -> Vec<(PlannedStep, Vec<Candidate>)> {
+    let pause = lower::with_parameters(&step.after, values).and_then(|t| units::parse_duration(&t));
+    let after_us = match pause {
+        Ok(after_us) => after_us,
+        Err(message) => {
+            problems.push(PlanProblem(format!("step {}: {message}", step.name)));
+            return Vec::new();
+        }
+    };
+    if !step.gate.is_empty() {
+        let (name, gate) = (step.name.clone(), step.gate.clone());
+        return vec![(PlannedStep { name, gate, after_us, ..PlannedStep::default() }, Vec::new())];
+    }
+    let (mut round, mut whole) = (Vec::new(), Vec::new());
+    for member in steps::members(step) {
+        let levels = steps::levels(member);
+        for (number, level) in (1..).zip(&levels) {
+            let planned = plan_step(spec, level, values, fleet, seed, problems);
+            let Some((mut planned, candidates)) = planned else { break };
+            if !step.parallel.is_empty() {
+                planned.group.clone_from(&step.name);
+                planned.after_us += after_us;
+            }
+            if number == 1 {
+                problems.extend(whole.iter().find_map(|other| shared_proxy(other, &planned)));
+                whole.push(planned.clone());
+            } else {
+                planned.after_us = 0;
+            }
+            planned.level = if member.ramp.is_empty() { 0 } else { number };
+            planned.hold_us /= levels.len() as u64;
+            round.push((planned, candidates));
+        }
+    }
+    round
+}
+
+/// A fault proxy takes one fault at a time, so two members of a parallel step cannot share it.
+fn shared_proxy(a: &PlannedStep, b: &PlannedStep) -> Option<PlanProblem> {
+    let proxy = |s: &PlannedStep| s.faults.first()?.spec.as_ref()?.params.get("proxy").cloned();
+    let overlaps = a.after_us <= b.after_us + b.hold_us && b.after_us <= a.after_us + a.hold_us;
+    let name = proxy(a).filter(|_| overlaps && proxy(a) == proxy(b))?;
+    let shared = a.faults.iter().find(|f| b.faults.iter().any(|other| other.prober == f.prober))?;
+    Some(PlanProblem(format!(
+        "steps {} and {} both disturb fault proxy {name:?} on {}, which takes one fault at a time",
+        a.name, b.name, shared.prober
+    )))
+}
+
+/// A prober never starts an id twice, but the levels of a ramp have one name, and so can two steps.
+fn make_ids_unique(steps: &mut [PlannedStep]) {
+    let mut names = std::collections::BTreeSet::new();
+    for (index, step) in steps.iter_mut().enumerate() {
+        if !names.insert(step.name.clone()) {
+            for fault in &mut step.faults {
+                fault.fault_id.push_str(&format!("/step-{}", index + 1));
+            }
+        }
+    }
+}
+
 fn plan_step(
     spec: &ScenarioSpec,
     step: &ScenarioStep,
@@ -170,7 +242,8 @@ fn plan_step(
         PlannedFault { fault_id, prober: target.prober.clone(), spec: Some(spec) }
     };
     let faults = candidates.iter().filter(|c| c.is_chosen).enumerate().map(plan_fault).collect();
-    Some((PlannedStep { name: step.name.clone(), after_us, hold_us, faults }, candidates))
+    let name = step.name.clone();
+    Some((PlannedStep { name, after_us, hold_us, faults, ..PlannedStep::default() }, candidates))
 }
 
 #[cfg(test)]
@@ -220,6 +293,7 @@ mod tests {
                 after: "0s".to_owned(),
                 r#for: "5m".to_owned(),
                 undo: UndoClass::Automatic as i32,
+                ..ScenarioStep::default()
             }],
             ..ScenarioSpec::default()
         };

@@ -8,6 +8,7 @@ use probity_proto::v1::*;
 
 use crate::any_kind::{AnyKind, similar_kinds};
 use crate::fault::undo_word;
+use crate::steps;
 use crate::targets::check_parameters;
 
 /// A problem in a scenario, and its place in the document.
@@ -33,15 +34,19 @@ pub fn validate(spec: &ScenarioSpec) -> Vec<SpecProblem> {
         if found.len() >= PROBLEMS_MAX {
             return found;
         }
-        check_step(spec, step, &format!("spec.steps[{i}]"), &mut found);
+        let path = format!("spec.steps[{i}]");
+        if step.gate.is_empty() && step.parallel.is_empty() {
+            check_levels(spec, step, &path, &mut found);
+        } else {
+            check_references(spec, step, &path, &mut found);
+        }
+        for (j, member) in step.parallel.iter().enumerate() {
+            check_levels(spec, member, &format!("{path}.parallel[{j}]"), &mut found);
+        }
     }
-    let total: u64 = spec
-        .steps
-        .iter()
-        .filter_map(|s| {
-            Some(units::parse_duration(&s.after).ok()? + units::parse_duration(&s.r#for).ok()?)
-        })
-        .sum();
+    check_names(spec, &mut found);
+    let time = |text: &str| units::parse_duration(text).ok();
+    let total: u64 = spec.steps.iter().filter_map(|step| steps::duration_us(step, &time)).sum();
     if total > spec.max_duration_us {
         found.push(SpecProblem {
             path: "spec.maxDuration".to_owned(),
@@ -55,19 +60,62 @@ pub fn validate(spec: &ScenarioSpec) -> Vec<SpecProblem> {
     found
 }
 
-fn check_step(spec: &ScenarioSpec, step: &ScenarioStep, path: &str, found: &mut Vec<SpecProblem>) {
+/// Checks that each name of a step that the scenario relies on means exactly one step.
+fn check_names(spec: &ScenarioSpec, found: &mut Vec<SpecProblem>) {
+    let with_faults = spec.steps.iter().filter(|step| step.gate.is_empty());
+    let all = with_faults.flat_map(|step| std::iter::once(step).chain(&step.parallel));
+    let names: Vec<&str> = all.map(|step| step.name.as_str()).collect();
+    if names.is_empty() && !spec.steps.is_empty() {
+        let (message, hint) = ("has only gates".to_owned(), "add a step with a fault".to_owned());
+        found.push(SpecProblem { path: "spec.steps".to_owned(), message, hint });
+    }
+    let groups = spec.steps.iter().enumerate().filter(|(_, step)| !step.parallel.is_empty());
+    let groups = groups.map(|(i, step)| (format!("spec.steps[{i}].name"), &step.name));
+    let expected = spec.expect.iter().enumerate().filter(|(_, e)| !e.step.is_empty());
+    let expected = expected.map(|(i, e)| (format!("spec.expect[{i}].step"), &e.step));
+    for (path, name) in groups.chain(expected) {
+        let (message, hint) = match names.iter().filter(|known| *known == name).count() {
+            1 => continue,
+            0 => (
+                format!("no step {name:?} injects a fault"),
+                format!("known: {}", names[..names.len().min(PROBLEMS_MAX)].join(", ")),
+            ),
+            n => (format!("{n} steps are named {name:?}"), "give each its own name".to_owned()),
+        };
+        found.push(SpecProblem { path, message, hint });
+    }
+}
+
+/// Checks each level of a step's ramp as a step of its own.
+fn check_levels(spec: &ScenarioSpec, step: &ScenarioStep, path: &str, all: &mut Vec<SpecProblem>) {
+    for level in steps::levels(step) {
+        if all.len() >= PROBLEMS_MAX {
+            return;
+        }
+        let mut found = Vec::new();
+        check_references(spec, &level, path, &mut found);
+        check_step(spec, &level, path, &mut found);
+        for mut problem in found.into_iter().take(PROBLEMS_MAX) {
+            let is_it = |p: &&RampParameter| problem.path == format!("{path}.with.{}", p.name);
+            if let Some(parameter) = step.ramp.iter().find(is_it) {
+                problem.path = format!("{path}.ramp.{}", parameter.name);
+            }
+            if !all.contains(&problem) {
+                all.push(problem);
+            }
+        }
+    }
+}
+
+fn check_references(
+    spec: &ScenarioSpec,
+    step: &ScenarioStep,
+    path: &str,
+    found: &mut Vec<SpecProblem>,
+) {
     let mut add = |field: &str, message: String, hint: String| {
         found.push(SpecProblem { path: format!("{path}.{field}"), message, hint })
     };
-    let group = spec.targets.iter().find(|t| t.name == step.target);
-    if group.is_none() {
-        let known: Vec<&str> = spec.targets.iter().map(|t| t.name.as_str()).collect();
-        add(
-            "target",
-            format!("unknown target group {:?}", step.target),
-            format!("known: {}", known.join(", ")),
-        );
-    }
     let texts = step
         .with
         .iter()
@@ -87,6 +135,21 @@ fn check_step(spec: &ScenarioSpec, step: &ScenarioStep, path: &str, found: &mut 
                 );
             }
         }
+    }
+}
+
+fn check_step(spec: &ScenarioSpec, step: &ScenarioStep, path: &str, found: &mut Vec<SpecProblem>) {
+    let mut add = |field: &str, message: String, hint: String| {
+        found.push(SpecProblem { path: format!("{path}.{field}"), message, hint })
+    };
+    let group = spec.targets.iter().find(|t| t.name == step.target);
+    if group.is_none() {
+        let known: Vec<&str> = spec.targets.iter().map(|t| t.name.as_str()).collect();
+        add(
+            "target",
+            format!("unknown target group {:?}", step.target),
+            format!("known: {}", known.join(", ")),
+        );
     }
     let Some(kind) = AnyKind::find(&step.fault) else {
         add(

@@ -199,6 +199,11 @@ impl FieldChecks {
         }
     }
 
+    fn note_game_day(&mut self, op: &NoteGameDay) {
+        self.resource(&op.namespace, &op.name);
+        self.at_most("the note", op.text.len(), TEXT_BYTES_MAX, "bytes");
+    }
+
     fn start_game_day(&mut self, op: &StartGameDay) {
         if let Some(plan) = &op.plan {
             self.valid(Name::check(&plan.namespace)).valid(Name::check(&plan.scenario));
@@ -348,6 +353,7 @@ impl FieldChecks {
                 self.name("the name of a prober", &row.prober).id("the spool id", &row.spool_id);
             }),
             Op::StartGameDay(op) => self.start_game_day(op),
+            Op::NoteGameDay(op) => self.note_game_day(op),
             Op::AbortGameDay(op) => {
                 self.resource(&op.namespace, &op.name);
             }

@@ -61,7 +61,8 @@ fn policy_must_be_able_to_fire_for_slos_that_stay_and_for_new_ones() {
 fn scenario_can_expect_the_alert_of_a_probe() {
     let alert = |name: &str| {
         let expect = AlertExpectation { alert: name.to_owned(), ..AlertExpectation::default() };
-        let expect = Expectation { expect: Some(expectation::Expect::Alert(expect)) };
+        let expect =
+            Expectation { expect: Some(expectation::Expect::Alert(expect)), step: String::new() };
         resource(
             "Scenario",
             "day",

@@ -205,7 +205,7 @@ fn numbers_of_a_game_day_cover_only_the_slots_planned_within_its_time() {
     };
     let stays_up = VerdictExpectation { probe: "web".to_owned(), ..VerdictExpectation::default() };
     let cheap = BudgetExpectation { slo: "web-slo".to_owned(), at_most_ppm: 1_000_000 };
-    let expectation = |expect| Expectation { expect: Some(expect) };
+    let expectation = |expect| Expectation { expect: Some(expect), step: String::new() };
     let plan = GameDayPlan {
         namespace: "default".to_owned(),
         scenario: "steady".to_owned(),
@@ -328,7 +328,7 @@ fn run_outage(world: &mut World, alert: &str, status: u32) -> GameDayRecord {
             faults: vec![fault],
             ..PlannedStep::default()
         }],
-        expect: [outage, page].map(|e| Expectation { expect: Some(e) }).into(),
+        expect: [outage, page].map(|e| Expectation { expect: Some(e), step: String::new() }).into(),
         ..GameDayPlan::default()
     };
     world.apply(Op::StartGameDay(StartGameDay { plan: Some(plan), trace_id: String::new() }));
@@ -407,24 +407,14 @@ fn alert_counts_as_paged_only_if_a_receiver_accepted_it() {
 
 #[test]
 fn aborted_game_day_says_never_only_of_an_event_whose_time_had_passed() {
-    for (held_us, lines) in [(5 * S, &[][..]), (20 * S, &["detected after injection: never"])] {
-        let mut world = world_with_active_fault();
-        let mut day = world.state.game_days.get("default/outage-1").expect("there").clone();
-        let verdict = VerdictExpectation {
-            probe: "web".to_owned(),
-            verdict: Verdict::Down as i32,
-            within_us: 10 * S as u64,
-            recovers_within_us: 10 * S as u64,
-        };
-        let expect = Expectation { expect: Some(Expect::Verdict(verdict)) };
-        day.plan.as_mut().expect("a plan").expect.push(expect);
-        day.progress.push(ExpectationProgress::default());
-        world.state.game_days.put(day);
-        world.pass(held_us);
-        world.apply(Op::SetHalt(SetHalt::default()));
-        report_state(&mut world, FaultState::Undone, "", 0);
+    for (held_us, lines) in [(2 * S, &[][..]), (20 * S, &["detected after injection: never"])] {
+        let mut stage = game_day::Stage::new();
+        let (harmless, outage) = (game_day::step("a", "other", 60), game_day::goes_down("shop", 0));
+        stage.start(game_day::plan(vec![harmless], vec![outage]));
+        stage.play((held_us / S) as u32);
+        stage.world.apply(Op::SetHalt(SetHalt::default()));
 
-        let measured = &world.state.game_days.get("default/outage-1").expect("there").measured;
+        let measured = stage.finish().measured;
         let said: Vec<String> =
             measured.iter().map(|m| format!("{}: {}", m.what, m.text)).collect();
         assert_eq!(said, lines, "aborted after {held_us} us");

@@ -15,6 +15,7 @@ mod discovery;
 mod encoding;
 mod fleet;
 mod gameday;
+mod gameday_evidence;
 mod history;
 mod holds;
 mod incidents;

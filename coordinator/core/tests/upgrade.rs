@@ -94,7 +94,10 @@ fn game_day_that_an_upgrade_cuts_is_inconclusive() {
         // Only the end of the game day shows that an alert never fires, so it lasts some seconds.
         let never =
             AlertExpectation { alert: "web/down".to_owned(), never: true, ..Default::default() };
-        let expect = vec![Expectation { expect: Some(expectation::Expect::Alert(never)) }];
+        let expect = vec![Expectation {
+            step: String::new(),
+            expect: Some(expectation::Expect::Alert(never)),
+        }];
         let (namespace, scenario) = ("default".to_owned(), "calm".to_owned());
         let plan = GameDayPlan {
             namespace,

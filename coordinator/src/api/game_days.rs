@@ -65,13 +65,25 @@ pub(super) fn plan(cluster: &str, plan: &GameDayPlan, candidates: &[Vec<Candidat
         seed: plan.seed,
         max_duration_seconds: seconds_u(plan.max_duration_us),
         steps: plan.steps.iter().enumerate().map(explain).collect(),
+        ..wire::Plan::default()
     }
 }
 
 /// The JSON of a plan, for `gameday plan`. Unlike in a game day's status, a step without an object
 /// has `"object": null` here (rule R16).
-pub(crate) fn plan_json(cluster: &str, of: &GameDayPlan, candidates: &[Vec<Candidate>]) -> String {
-    let mut json = serde_json::to_value(plan(cluster, of, candidates)).unwrap_or_default();
+pub(crate) fn plan_json(state: &State, of: &GameDayPlan, candidates: &[Vec<Candidate>]) -> String {
+    let cost = |cost: gameday::preview::Cost| wire::PlannedCost {
+        slo: cost.slo,
+        full_outage_ppm: cost.full_outage_ppm,
+        left_ppm: cost.left_ppm,
+        excluded: of.exclude_budget,
+    };
+    let previewed = wire::Plan {
+        warnings: gameday::preview::warnings(state, of),
+        costs: gameday::preview::costs(state, of).into_iter().map(cost).collect(),
+        ..plan(&state.meta().cluster_name, of, candidates)
+    };
+    let mut json = serde_json::to_value(previewed).unwrap_or_default();
     for step in json["steps"].as_array_mut().into_iter().flatten().filter_map(Value::as_object_mut)
     {
         step.entry("object").or_insert(Value::Null);

@@ -12,6 +12,7 @@ mod fault_rights;
 mod file_problems;
 mod form_cluster;
 mod from_pages;
+mod game_day_notes;
 mod game_days;
 mod halt;
 mod members;
@@ -71,6 +72,20 @@ impl Operator for OperatorService {
         request: Request<StartGameDayRequest>,
     ) -> Result<Response<StartGameDayReply>, Status> {
         self.plan_and_start(request).await.map(Response::new)
+    }
+
+    async fn note_game_day(
+        &self,
+        request: Request<NoteGameDayRequest>,
+    ) -> Result<Response<NoteGameDayReply>, Status> {
+        self.add_game_day_note(request, false).await
+    }
+
+    async fn continue_game_day(
+        &self,
+        request: Request<NoteGameDayRequest>,
+    ) -> Result<Response<NoteGameDayReply>, Status> {
+        self.add_game_day_note(request, true).await
     }
 
     async fn abort_game_day(

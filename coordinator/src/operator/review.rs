@@ -325,7 +325,7 @@ impl Review {
         while let Some(new) = self.change.puts.get(self.next) {
             self.found.extend(admission::put_problems(state, &self.change, new));
             self.found.extend(fault_rights::of_put(state, &self.caller, new));
-            self.found.extend(self.unusable.review(state, self.next, new));
+            self.found.extend(self.unusable.review(state, &self.change, &self.sources, self.next));
             let note = self.windows.get(&self.next).map(|if_new| {
                 let stored = stored_window(state, new, Timestamp::now());
                 maintenance_note(state, &self.change, new, stored.as_ref().unwrap_or(if_new))

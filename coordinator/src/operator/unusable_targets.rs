@@ -1,11 +1,13 @@
-//! Decides about probes with a target that can never work. A new or changed one is refused. One
-//! that is stored already only gets a warning, so that files of earlier releases still apply.
+//! Decides about probes with a target that can never work, and about scenarios with an alert that
+//! does not exist. A new or changed one is refused. One that is stored already only gets a warning,
+//! so that files of earlier releases still apply.
 
 use std::collections::BTreeMap;
 
-use probity_core::admission::AdmissionProblem;
-use probity_core::{Record, State};
+use probity_core::admission::{AdmissionProblem, Change};
+use probity_core::{Record, State, gameday};
 use probity_proto::v1::Resource;
+use probity_proto::v1::resource::Spec;
 use probity_resources::{ParsedResource, Problem};
 
 use super::change_report::key_of;
@@ -16,9 +18,9 @@ const REPORTED_MAX: usize = 100;
 /// The unusable targets of a change.
 #[derive(Default)]
 pub(super) struct UnusableTargets {
-    /// The key is the index of the probe in the change.
-    by_probe: BTreeMap<usize, Vec<Problem>>,
-    /// The indexes of the probes that are stored as they are.
+    /// The key is the index of the resource in the change.
+    by_resource: BTreeMap<usize, Vec<Problem>>,
+    /// The indexes of the resources that are stored as they are.
     unchanged: Vec<usize>,
     refused: usize,
 }
@@ -26,18 +28,25 @@ pub(super) struct UnusableTargets {
 impl UnusableTargets {
     pub(super) fn of(resources: &[ParsedResource]) -> UnusableTargets {
         let found = resources.iter().map(ParsedResource::unusable_targets).enumerate();
-        let by_probe = found.filter(|(_, problems)| !problems.is_empty()).collect();
-        UnusableTargets { by_probe, ..UnusableTargets::default() }
+        let by_resource = found.filter(|(_, problems)| !problems.is_empty()).collect();
+        UnusableTargets { by_resource, ..UnusableTargets::default() }
     }
 
     /// Returns the problems for which the resource with this index is refused.
     pub(super) fn review(
         &mut self,
         state: &State,
+        change: &Change<'_>,
+        sources: &[ParsedResource],
         index: usize,
-        new: &Resource,
     ) -> Vec<AdmissionProblem> {
-        let Some(problems) = self.by_probe.get(&index) else { return Vec::new() };
+        let new = &change.puts[index];
+        if let (Some(Spec::Scenario(_)), Some(source)) = (&new.spec, sources.get(index)) {
+            let unknown = gameday::unknown_alerts(state, change, new).into_iter();
+            let problems = unknown.map(|p| source.problem(&p.path, p.message, p.hint));
+            self.by_resource.insert(index, problems.collect());
+        }
+        let Some(problems) = self.by_resource.get(&index) else { return Vec::new() };
         // Releases differ in how they store a document, and in the defaults that they fill in.
         let is_same = |old: &Resource| {
             old.labels == new.labels
@@ -66,6 +75,6 @@ impl UnusableTargets {
 
     /// The unusable targets of the unchanged probes.
     pub(super) fn warnings(&self) -> impl Iterator<Item = &Problem> {
-        self.unchanged.iter().filter_map(|i| self.by_probe.get(i)).flatten().take(REPORTED_MAX)
+        self.unchanged.iter().filter_map(|i| self.by_resource.get(i)).flatten().take(REPORTED_MAX)
     }
 }

@@ -63,6 +63,8 @@ pub(crate) struct Assignment {
     /// Slots that are due at or after this time are not planned.
     until_us: i64,
     thresholds_us: Box<[u64]>,
+    /// Whether a game day waits for the runs, so that good ones are reported as soon as bad ones.
+    is_watched: bool,
     /// The encoded assignment, which is decoded only for a run. This saves memory, because a
     /// decoded assignment is six times as large. A prober can have a hundred thousand assignments,
     /// and nearly all are idle at any time.
@@ -97,6 +99,7 @@ impl Assignment {
             until_us: until_us(spec),
             thresholds_us: spec.thresholds_us.clone().into(),
             packed: pack(spec),
+            is_watched: !spec.game_day_trace.is_empty(),
             first_n: spec.next_n,
             next_n: spec.next_n,
             row_n: spec.next_n,
@@ -122,6 +125,7 @@ impl Assignment {
         }
         (self.schedule, self.until_us, self.thresholds_us, self.packed) =
             (schedule(&new), until_us(&new), new.thresholds_us.clone().into(), packed);
+        self.is_watched = !new.game_day_trace.is_empty();
         Some(self.stored(new))
     }
 
@@ -159,7 +163,8 @@ impl Assignment {
 
     /// When the open row is to be sent. A drill waits for good and missed runs too.
     pub(crate) fn row_due_at(&self, flush_us: u64, unsteady_flush_us: u64) -> Deadline {
-        self.row.due_at(if self.is_copy { unsteady_flush_us } else { flush_us }, unsteady_flush_us)
+        let is_awaited = self.is_copy || self.is_watched;
+        self.row.due_at(if is_awaited { unsteady_flush_us } else { flush_us }, unsteady_flush_us)
     }
 
     /// Starts the slot that is due at `now_us`. Slots that can no longer start in time count as

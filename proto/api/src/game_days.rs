@@ -129,6 +129,26 @@ pub struct Plan {
     /// The steps, in their order.
     #[serde(default)]
     pub steps: Vec<PlannedStep>,
+    /// Why the plan may prove less than expected. Empty once the game day has started.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub warnings: Vec<String>,
+    /// What the plan can cost. Empty once the game day has started.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub costs: Vec<PlannedCost>,
+}
+
+/// What a plan costs one SLO of a probe that the scenario refers to.
+#[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct PlannedCost {
+    /// The name of the SLO.
+    pub slo: String,
+    /// The share of the budget that is spent if each run fails while a fault is in force.
+    pub full_outage_ppm: u64,
+    /// The share of the budget that is left now.
+    pub left_ppm: u64,
+    /// Whether the scenario excludes its runs from the budget.
+    pub excluded: bool,
 }
 
 /// One step of a plan.
@@ -237,6 +257,14 @@ words! {
         Delivered = "delivered",
         /// A receiver knows that an alert is over.
         ToldResolved = "told_resolved",
+        /// The game day waits for probes or alerts before it injects a fault.
+        Waiting = "waiting",
+        /// The game day waits for a person's answer.
+        Gate = "gate",
+        /// A person has answered.
+        Continued = "continued",
+        /// A person's note.
+        Note = "note",
     }
 }
 

@@ -28,6 +28,7 @@ mod receivers;
 mod route;
 mod scenario;
 mod scenario_options;
+mod scenario_steps;
 mod slo;
 mod status_page;
 mod stored_document;

@@ -3,12 +3,12 @@
 
 use std::collections::BTreeMap;
 
-use probity_proto::units;
 use probity_proto::v1::expectation::Expect;
 use probity_proto::v1::*;
 
 use crate::define::*;
 use crate::scenario_options as options;
+use crate::scenario_steps;
 
 /// Limit for the parameters, target groups, steps, conditions or expectations of one scenario.
 const LIST_MAX: usize = 100;
@@ -16,26 +16,11 @@ const LIST_MAX: usize = 100;
 const VERDICTS: &[(&str, Verdict)] =
     &[("up", Verdict::Up), ("down", Verdict::Down), ("unknown", Verdict::Unknown)];
 
-const UNDO: &[(&str, UndoClass)] = &[
-    ("automatic", UndoClass::Automatic),
-    ("supervised", UndoClass::Supervised),
-    ("permanent", UndoClass::Permanent),
-];
-
-/// The words of release 4742b6e. Each accepts the same faults as the class that it stands for.
-const EARLIER_UNDO: &[(&str, UndoClass)] = &[
-    ("kernel-lease", UndoClass::Automatic),
-    ("descriptor-lifetime", UndoClass::Automatic),
-    ("guardian", UndoClass::Supervised),
-    ("journal-only", UndoClass::Supervised),
-    ("irreversible", UndoClass::Permanent),
-];
-
 fields! {
     struct ScenarioFields {
         /// Parameters, by name. Other fields refer to them as $(params.NAME).
         parameters: BTreeMap<String, ParameterFields> = map_of(LIST_MAX, None, object(as_written)),
-        /// A game day that takes longer is aborted.
+        /// A game day whose steps and gates take longer is aborted.
         max_duration: u64 = duration().or("15m"),
         /// Whether the failures that the scenario expects spend the error budget. Alerts and
         /// budgetSpent count them in both cases.
@@ -46,11 +31,13 @@ fields! {
         schedule: Option<ScenarioSchedule> = options::schedule(),
         /// Hosts or pods that get faults, by name.
         targets: BTreeMap<String, TargetFields> = map_of(LIST_MAX, None, object(as_written)),
-        /// Conditions that must hold before the first fault is injected.
+        /// Conditions that must hold before the first step. All but those about a budget must hold
+        /// again after the last.
         steady_state: Vec<Condition> = list_of(0..=LIST_MAX, "conditions", object(condition)),
         /// Steps that run in order.
-        steps: Vec<ScenarioStep> = list_of(1..=LIST_MAX, "steps", object(step)).required(),
-        /// Conditions that abort the game day immediately.
+        steps: Vec<ScenarioStep> =
+            list_of(1..=LIST_MAX, "steps", scenario_steps::step()).required(),
+        /// Conditions that abort the game day immediately, also if they cannot be checked.
         abort_if: Vec<Condition> = list_of(0..=LIST_MAX, "conditions", object(condition)),
         /// Expected effects.
         expect: Vec<Expectation> = list_of(0..=LIST_MAX, "expectations", object(expectation)),
@@ -150,7 +137,7 @@ fields! {
         budget_left: Option<u32> = percent(),
         /// The game day has spent this much of the error budget.
         budget_spent: Option<u32> = percent(),
-        /// This alert fires, as SLO/RULE.
+        /// This alert fires, as SLO/RULE or PROBE/RULE.
         alert: String = text_like("web/fast"),
     }
     rules [
@@ -192,51 +179,15 @@ fn condition(f: ConditionFields, mistakes: &mut Mistakes) -> Condition {
     }
 }
 
-fields! {
-    struct StepFields {
-        /// Name of the step.
-        name: String = name().required(),
-        /// The kind of fault, such as network.loss.
-        fault: String = text().required(),
-        /// One of the names in targets.
-        target: String = text().required(),
-        /// Parameters of the fault.
-        with: BTreeMap<String, String> = map_of(LIST_MAX, None, text()),
-        /// How long to wait before the fault: a duration or a parameter.
-        after: String = string(time, "30s").or("0s"),
-        /// How long the fault lasts: a duration or a parameter.
-        r#for: String = string(time, "5m").required(),
-        /// The least reliable undo class that the step accepts.
-        undo: UndoClass = words_and_earlier(UNDO, EARLIER_UNDO).or("supervised"),
-    }
-}
-
-fn step(f: StepFields, _: &mut Mistakes) -> ScenarioStep {
-    ScenarioStep {
-        name: f.name,
-        fault: f.fault,
-        target: f.target,
-        with: f.with,
-        after: f.after,
-        r#for: f.r#for,
-        undo: f.undo.into(),
-    }
-}
-
-fn time(text: &str) -> Result<String, String> {
-    if !text.contains("$(") {
-        units::parse_duration(text)?;
-    }
-    Ok(text.to_owned())
-}
-
 const ALERT_KEYS: &[&str] = &["firesWithin", "resolvesWithin", "fires"];
 const ALERT_HAS_NO_GOAL: &str = "does not say what the alert must do";
 const ALERT_GOALS: &str = "firesWithin, resolvesWithin or fires: never";
 
 fields! {
     struct ExpectationFields {
-        /// An alert, as SLO/RULE.
+        /// The step that this is expected of. Without it: of each step.
+        step: String = name(),
+        /// An alert, as SLO/RULE or PROBE/RULE.
         alert: Option<String> = string(rule_name, "web/fast"),
         /// The alert must reach a receiver within this time of the injection.
         fires_within: u64 = duration(),
@@ -265,6 +216,7 @@ fields! {
         Rule::need(&["verdict", "within", "recoversWithin"], "probe"),
         Rule::requires("slo", "budgetSpent"),
         Rule::need(&["budgetSpent"], "slo"),
+        Rule::excludes("step", &["slo"]).hint("budgetSpent counts all steps together"),
     ]
 }
 
@@ -296,5 +248,5 @@ fn expectation(f: ExpectationFields, mistakes: &mut Mistakes) -> Expectation {
     } else {
         Expect::Budget(BudgetExpectation { slo: f.slo, at_most_ppm: f.budget_spent })
     };
-    Expectation { expect: Some(expect) }
+    Expectation { expect: Some(expect), step: f.step }
 }

@@ -358,6 +358,8 @@ pub const RULES: &[Rule] = &[
     rule("Operator/Watch", READ, Scope::Namespace),
     write("Operator/DecideGameDay", START_FAULTS, Scope::Namespace),
     write("Operator/StartGameDay", START_FAULTS, Scope::Namespace),
+    write("Operator/NoteGameDay", END_FAULTS, Scope::Namespace),
+    write("Operator/ContinueGameDay", START_FAULTS, Scope::Namespace),
     write("Operator/AbortGameDay", END_FAULTS, Scope::Namespace),
     rule("Operator/Halt", END_FAULTS, Scope::Any),
     write("Operator/LiftHalt", START_FAULTS, Scope::Cluster),

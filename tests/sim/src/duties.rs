@@ -77,8 +77,8 @@ impl World {
             let key = (row.episode.clone(), row.receiver.clone(), row.revision);
             let fresh = self.members[m].node.as_mut().is_some_and(|n| n.deliveries.insert(key));
             if fresh {
-                let arrives =
-                    self.phase != crate::world::Phase::Chaos || self.rng.hosts.percent(75);
+                let arrives = self.receivers_up
+                    && (self.phase != crate::world::Phase::Chaos || self.rng.hosts.percent(75));
                 let took = self.rng.hosts.skewed(1_000, 2_000_000);
                 if arrives {
                     self.checks.delivered(&row, self.now);

@@ -256,23 +256,31 @@ fn timed_route() -> [Resource; 3] {
     ]
 }
 
+/// A fault that lets all runs of one prober fail.
+pub(crate) fn reset(fault_id: String, prober: u64) -> PlannedFault {
+    let params = [("proxy".to_owned(), "shop".to_owned())].into();
+    let spec = Some(FaultSpec { kind: "proxy.reset".to_owned(), params, undo: 0 });
+    PlannedFault { fault_id, prober: format!("p{prober}"), spec }
+}
+
+/// The expectations that the probe `steady` stays up, and that its alert does not fire.
+pub(crate) fn no_harm() -> Vec<Expectation> {
+    let (probe, alert) = ("steady".to_owned(), "steady/down".to_owned());
+    let up = VerdictExpectation { probe, verdict: Verdict::Up as i32, ..Default::default() };
+    let quiet = AlertExpectation { alert, never: true, ..Default::default() };
+    let both = [expectation::Expect::Verdict(up), expectation::Expect::Alert(quiet)];
+    both.map(|expect| Expectation { expect: Some(expect), step: String::new() }).into()
+}
+
 /// A game day with one or two steps. Each step has one fault on one prober.
 pub(crate) fn game_day(rng: &mut Rng, client: usize, probers: usize) -> GameDayPlan {
-    let faults = |rng: &mut Rng, step: u64| {
-        let prober = format!("p{}", rng.below(probers as u64));
-        let params = [("proxy".to_owned(), "shop".to_owned())].into();
-        PlannedFault {
-            fault_id: format!("{step}/f"),
-            prober,
-            spec: Some(FaultSpec { kind: "proxy.reset".to_owned(), params, undo: 0 }),
-        }
-    };
     let steps = (0..rng.between(1, 2))
         .map(|step| PlannedStep {
             name: format!("step{step}"),
             after_us: rng.below(2 * SECOND_US),
             hold_us: rng.skewed(SECOND_US, 8 * SECOND_US),
-            faults: vec![faults(rng, step)],
+            faults: vec![reset(format!("{step}/f"), rng.below(probers as u64))],
+            ..PlannedStep::default()
         })
         .collect();
     GameDayPlan {
@@ -280,6 +288,7 @@ pub(crate) fn game_day(rng: &mut Rng, client: usize, probers: usize) -> GameDayP
         scenario: format!("day{client}"),
         max_duration_us: 20 * SECOND_US,
         steps,
+        expect: if client == 1 { no_harm() } else { Vec::new() },
         ..GameDayPlan::default()
     }
 }

@@ -137,6 +137,8 @@ pub(crate) struct World {
     pub(crate) trace: Trace,
     /// Whether the targets of the probes answer.
     pub(crate) targets_up: bool,
+    /// Whether the receivers answer.
+    pub(crate) receivers_up: bool,
     pub(crate) inventory: Inventory,
 }
 
@@ -172,6 +174,7 @@ impl World {
             counts: Counts::default(),
             trace: Trace::new(),
             targets_up: true,
+            receivers_up: true,
             inventory: Inventory::new(),
             plan,
         };

@@ -405,6 +405,7 @@ fn record_notified(state: &mut State, row: &OutboxRecord, at_us: i64) {
         status: row.last_status,
         resolved: row.resolved,
         at_us,
+        fired_at_us: episode.fired_at_us,
     };
     state.record_fact(fact);
 }

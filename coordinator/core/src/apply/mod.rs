@@ -85,6 +85,7 @@ fn run(state: &mut State, index: u64, command: &Command) -> Result<Applied, Refu
         Op::AdvanceSchedule(op) => launch::advance_schedule(state, index, op)?,
         Op::DecideGameDay(op) => applied.name = launch::decide(state, command, op)?,
         Op::StartGameDay(op) => applied = launch::start_or_request(state, index, command, op)?,
+        Op::NoteGameDay(op) => gameday::note(state, command, op)?,
         Op::AbortGameDay(op) => abort_game_day(state, command, op)?,
         Op::FaultReports(op) => gameday::on_reports(state, &clamp_times(state, &op.reports)),
         Op::SetHalt(op) => halt(state, command, &op.reason),

@@ -17,7 +17,7 @@ use super::{closing, prober_health};
 use crate::alerting::probe_alerts;
 use crate::checks::assign::{self, SlotSpan};
 use crate::checks::votes;
-use crate::gameday::lanes;
+use crate::gameday::{lanes, step_runs};
 use crate::state::State;
 use crate::state::facts::{Fact, Moment};
 use crate::{history, number_key, slo};
@@ -286,6 +286,7 @@ fn count_as(
     slo::ledger::on_slots(state, &span);
     history::on_slots(state, &span, reported.row);
     lanes::on_slots(state, &span);
+    step_runs::on_slots(state, &span);
     probe_alerts::on_slots(state, &span);
     assign::record_late_slots(state, &span, false);
     if reason.class() == Class::Bad || reported.slower_than > 0 {

@@ -2,9 +2,10 @@
 
 use probity_proto::v1::*;
 
+use super::{readings, step_runs};
 use crate::checks::verdict::verdict_label;
+use crate::slo;
 use crate::state::State;
-use crate::{alerting, slo};
 
 /// Returns the worst verdict among a probe's checks, or unknown if it has none.
 pub(crate) fn verdict_of_probe(state: &State, namespace: &str, probe: &str) -> Verdict {
@@ -26,51 +27,59 @@ pub(crate) fn percent(ppm: u64) -> String {
     format!("{text}%")
 }
 
-/// Returns whether a condition holds, and a text that describes the present value.
-///
-/// A limit on spent budget counts only the budget spent during this game day. `spent_before_ppm`
-/// returns how much an SLO had already spent when the game day started.
-pub(crate) fn holds(
+/// Returns whether a condition holds, and a text that describes the present value. The answer is
+/// `None` without evidence, except under the rules of command version 1.
+pub(super) fn read(
     state: &State,
-    namespace: &str,
+    day: &GameDayRecord,
     condition: &Condition,
-    spent_before_ppm: impl Fn(&str) -> u64,
-) -> (bool, String) {
-    if !condition.probe.is_empty() {
-        let now = verdict_of_probe(state, namespace, &condition.probe);
-        return (
-            now == condition.verdict(),
-            format!("probe {} is {}", condition.probe, verdict_label(now)),
-        );
+) -> (Option<bool>, String) {
+    let (namespace, is_strict) = (readings::namespace_of(day), state.has_version_2());
+    let Condition { probe, alert, slo: name, .. } = condition;
+    if !probe.is_empty() {
+        if !is_strict {
+            let now = verdict_of_probe(state, namespace, probe);
+            let what = format!("probe {probe} is {}", verdict_label(now));
+            return (Some(now == condition.verdict()), what);
+        }
+        let now = readings::probe(state, namespace, probe);
+        let holds = now == readings::of_verdict(condition.verdict());
+        let what = format!("probe {probe} is {}", readings::word(now));
+        return ((holds || now != Reading::Unknown).then_some(holds), what);
     }
-    if !condition.alert.is_empty() {
-        let firing = alerting::named(state, namespace, &condition.alert)
-            .iter()
-            .any(|a| a.state() == AlertState::Firing);
-        return (
-            firing,
-            format!(
-                "alert {} is {}",
-                condition.alert,
-                if firing { "firing" } else { "not firing" }
-            ),
-        );
+    if !alert.is_empty() {
+        return match readings::alert(state, day, alert) {
+            Reading::Bad => (Some(true), format!("alert {alert} is firing")),
+            Reading::Unknown if is_strict => (None, format!("alert {alert} has no data")),
+            Reading::Good | Reading::Unknown => {
+                (Some(false), format!("alert {alert} is not firing"))
+            }
+        };
+    }
+    let has_data = |(_, spec): (_, &SloSpec)| readings::is_known(state, namespace, &spec.probe);
+    if is_strict && !slo::find(state, namespace, name).is_some_and(has_data) {
+        return (None, format!("slo {name} has no data"));
     }
     if let Some(left) = condition.budget_left_ppm {
-        let spent = slo::budget_spent_ppm(state, namespace, &condition.slo).unwrap_or(0);
+        let spent = slo::budget_spent_ppm(state, namespace, name).unwrap_or(0);
         let now = 1_000_000u64.saturating_sub(spent);
-        return (
-            now >= u64::from(left),
-            format!("slo {} has {} of its budget left", condition.slo, percent(now)),
-        );
+        let what = format!("slo {name} has {} of its budget left", percent(now));
+        return (Some(now >= u64::from(left)), what);
     }
-    // A maintenance can exclude the bad runs of a game day from the budget. This condition still
-    // counts all of them.
-    let spent = slo::budget_burnt_ppm(state, namespace, &condition.slo).unwrap_or(0);
-    let here = spent.saturating_sub(spent_before_ppm(&condition.slo));
-    let limit = u64::from(condition.budget_spent_ppm.unwrap_or(0));
-    (
-        here >= limit,
-        format!("slo {} spent {} of its budget in this game day", condition.slo, percent(here)),
-    )
+    let here = spent_ppm(state, day, name);
+    let what = format!("slo {name} spent {} of its budget in this game day", percent(here));
+    (Some(here >= u64::from(condition.budget_spent_ppm.unwrap_or(0))), what)
+}
+
+/// How much of an SLO's budget a game day has spent. Bad runs count even if they are excluded from
+/// the budget, because users notice them.
+pub(super) fn spent_ppm(state: &State, day: &GameDayRecord, name: &str) -> u64 {
+    let namespace = readings::namespace_of(day);
+    let before = day.budgets.iter().find(|b| b.slo == name).map_or(0, |b| b.start_ppm);
+    let growth = slo::budget_burnt_ppm(state, namespace, name).unwrap_or(0).saturating_sub(before);
+    // An old outage that leaves the SLO's window hides this growth, but not the runs of a step.
+    let probe = slo::find(state, namespace, name).map_or("", |(_, spec)| &spec.probe);
+    let bad_in = |i| step_runs::of_probe(day, probe, i..i + 1).map(|runs| runs.bad).sum::<u64>();
+    let bad = (0..day.plan.as_ref().map_or(0, |plan| plan.steps.len())).map(bad_in).max();
+    growth.max(slo::share_of_budget_ppm(state, namespace, name, bad.unwrap_or(0)).unwrap_or(0))
 }

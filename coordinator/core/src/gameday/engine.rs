@@ -6,20 +6,17 @@
 use probity_proto::v1::*;
 
 use super::observe::observe;
-use super::timeline::{Event, note};
-use super::{KEPT, RUNNING_MAX, conditions, faults, key, lanes, report, steps, traces, undo};
+use super::readiness::{self, Obstacle};
+use super::timeline::{self, Event, note};
+use super::{
+    KEPT, RUNNING_MAX, clocks, conditions, end_of_steps_us, faults, judge, key, lanes, overlap,
+    report, steps, traces, undo, version_1,
+};
 use crate::alerting::watched;
 use crate::refusal::refused;
 use crate::state::facts::Moment;
 use crate::state::{State, events};
 use crate::table::path_key;
-
-/// The minimum time between undoing a game day's faults and the deadline for its expectations.
-///
-/// The deadline normally comes from the time limits in the expectations. But the expectation "this
-/// alert never fires" has no time limit. Without a minimum, the game day could stop watching that
-/// alert too soon.
-const SETTLE_US: i64 = 2 * 1_000_000;
 
 /// The reason in the report of a game day that two releases have worked on.
 const CUT_BY_UPGRADE: &str = "an upgrade of Probity interrupted it: run it again";
@@ -38,7 +35,6 @@ pub(crate) fn start(state: &mut State, op: &StartGameDay, actor: &str) -> Result
         actor: actor.to_owned(),
         started_at_us: now,
         trace_id: op.trace_id.clone(),
-        progress: vec![ExpectationProgress::default(); plan.expect.len()],
         accounts: report::accounts_at_start(state, &plan),
         budgets: report::budgets_at_start(state, &plan),
         plan: Some(plan.clone()),
@@ -46,16 +42,12 @@ pub(crate) fn start(state: &mut State, op: &StartGameDay, actor: &str) -> Result
     };
     let subject = format!("GameDay/{name}");
     events::record(state, "gameday", &plan.namespace, &subject, format!("started by {actor}"));
-    let unmet = unmet_steady_state(state, &plan);
-    if unmet.is_empty() {
-        let met = "steady state met".to_owned();
-        note(&mut day, now, Event::SteadyStateMet, Moment::exact(now), met);
-        day.phase = GameDayPhase::Steps as i32;
-        day.deadline_us = now + plan.steps.first().map_or(0, |s| s.after_us as i64);
+    if state.has_version_2() {
+        day.evidence = Some(GameDayEvidence::default());
     } else {
-        let reason = format!("steady state not met: {}", unmet.join("; "));
-        end(state, &mut day, GameDayResult::Inconclusive, reason);
+        day.progress = vec![ExpectationProgress::default(); plan.expect.len()];
     }
+    await_steady_state(state, &mut day, &plan);
     state.index.add_game_day(&day);
     state.game_days.put(day);
     traces::traces_changed(state, &plan.namespace, &watched::probes(state, &plan));
@@ -64,8 +56,8 @@ pub(crate) fn start(state: &mut State, op: &StartGameDay, actor: &str) -> Result
     Ok(name)
 }
 
-/// Refuses to start a game day if too many are already running, or if its scenario is already
-/// running.
+/// Refuses to start a game day if too many are already running, if its scenario is already
+/// running, or if it would overlap with another.
 fn check_may_start(state: &State, plan: &GameDayPlan) -> Result<(), Refused> {
     if super::running(state).len() >= RUNNING_MAX {
         let message = format!("{RUNNING_MAX} game days are already running, which is the limit");
@@ -76,6 +68,9 @@ fn check_may_start(state: &State, plan: &GameDayPlan) -> Result<(), Refused> {
             RefusalCode::Conflict,
             format!("a game day of {:?} is already running", plan.scenario),
         ));
+    }
+    if let Some(overlap) = overlap::find(state, plan).filter(|_| state.has_version_2()) {
+        return Err(refused(RefusalCode::Conflict, overlap));
     }
     Ok(())
 }
@@ -106,14 +101,27 @@ fn name_plan(state: &State, plan: &mut GameDayPlan) {
     }
 }
 
-/// Describes the conditions of the steady state that do not hold.
-fn unmet_steady_state(state: &State, plan: &GameDayPlan) -> Vec<String> {
-    plan.steady_state
-        .iter()
-        .map(|c| conditions::holds(state, &plan.namespace, c, |_| 0))
-        .filter(|(met, _)| !met)
-        .map(|(_, what)| what)
-        .collect()
+/// Begins the steps if the steady state is met. A condition without data gets some time.
+fn await_steady_state(state: &mut State, day: &mut GameDayRecord, plan: &GameDayPlan) {
+    let now = state.now();
+    // Before the steps, `budgetSpent` counts all that the SLO has spent.
+    let unspent = GameDayRecord { budgets: Vec::new(), ..day.clone() };
+    let all = plan.steady_state.iter().map(|c| conditions::read(state, &unspent, c));
+    let (answers, unmet): (Vec<_>, Vec<_>) = all.filter(|(met, _)| *met != Some(true)).unzip();
+    if unmet.is_empty() {
+        readiness::stop_waiting(day, now);
+        note(day, now, Event::SteadyStateMet, Moment::exact(now), "steady state met".to_owned());
+        day.phase = GameDayPhase::Steps as i32;
+        day.deadline_us = now + steps::pause_us(&plan.steps[clocks::round_at(plan, 0)]) as i64;
+        return;
+    }
+    let obstacle = Obstacle {
+        what: format!("steady state not met: {}", unmet.join("; ")),
+        patience_us: judge::patience_us(state, day, plan),
+    };
+    if answers.contains(&Some(false)) || !readiness::wait(day, now, &obstacle) {
+        end(state, day, GameDayResult::Inconclusive, obstacle.what);
+    }
 }
 
 /// If there are more than [`KEPT`] game days, removes the oldest ones that have ended, with their
@@ -220,34 +228,37 @@ fn advance_one(state: &mut State, day: &mut GameDayRecord) {
         GameDayPhase::Steps => steps::advance(state, day, &plan),
         GameDayPhase::Undoing => finish_undo(state, day, &plan),
         GameDayPhase::Settling => {
-            if report::settled(state, day, &plan, now) {
+            let is_settled = match day.evidence {
+                Some(_) => judge::is_settled(state, day, &plan),
+                None => version_1::settled(state, day, &plan, now),
+            };
+            if is_settled {
                 let (result, reason) = report::result(state, day, &plan);
                 end(state, day, result, reason);
             }
         }
-        GameDayPhase::Unspecified | GameDayPhase::Steady | GameDayPhase::Ended => {}
+        GameDayPhase::Steady => await_steady_state(state, day, &plan),
+        GameDayPhase::Unspecified | GameDayPhase::Ended => {}
     }
 }
 
-/// Returns why a game day must stop early: a condition of `abortIf` holds, or its longest duration
-/// has passed.
+/// Returns why a game day must stop early: a condition of `abortIf` holds or is unknown, or its
+/// longest duration has passed.
 fn reason_to_abort(state: &State, day: &GameDayRecord, plan: &GameDayPlan) -> Option<String> {
     let may_last_longer = match day.phase() {
-        GameDayPhase::Steps => state.now() < day.started_at_us + plan.max_duration_us as i64,
+        GameDayPhase::Steps => day.waiting_since_us != 0 || state.now() < end_of_steps_us(day),
         GameDayPhase::Settling => true,
         GameDayPhase::Unspecified
         | GameDayPhase::Steady
         | GameDayPhase::Undoing
         | GameDayPhase::Ended => return None,
     };
-    let before = |slo: &str| day.budgets.iter().find(|b| b.slo == slo).map_or(0, |b| b.start_ppm);
-    let broken = plan
-        .abort_if
-        .iter()
-        .map(|c| conditions::holds(state, &plan.namespace, c, before))
-        .find(|(met, _)| *met);
-    match broken {
-        Some((_, what)) => Some(format!("abortIf: {what}")),
+    // Before the first fault, the game day waits for an unknown guard instead.
+    let has_begun = clocks::faults_of(state, &plan.steps).next().is_some();
+    let mut guards = plan.abort_if.iter().map(|guard| conditions::read(state, day, guard));
+    match guards.find(|(holds, _)| holds.unwrap_or(has_begun)) {
+        Some((Some(_), what)) => Some(format!("abortIf: {what}")),
+        Some((None, what)) => Some(format!("abortIf cannot be checked: {what}")),
         None if may_last_longer => None,
         None => Some("its maxDuration has passed".to_owned()),
     }
@@ -270,7 +281,9 @@ fn finish_undo(state: &mut State, day: &mut GameDayRecord, plan: &GameDayPlan) {
     if day.abort_asked {
         let never_injected = day.injected_at_us == 0 && !faults.is_empty();
         let refused = faults.iter().any(|f| f.state() == FaultState::Refused);
-        let result = if refused || never_injected {
+        let lacks_step =
+            day.evidence.is_some() && timeline::entries(day, Event::FaultMissing).next().is_some();
+        let result = if refused || never_injected || lacks_step {
             GameDayResult::Inconclusive
         } else {
             GameDayResult::Aborted
@@ -280,7 +293,9 @@ fn finish_undo(state: &mut State, day: &mut GameDayRecord, plan: &GameDayPlan) {
         return;
     }
     day.phase = GameDayPhase::Settling as i32;
-    day.deadline_us = report::settle_by(day, plan).max(state.now() + SETTLE_US);
+    if day.evidence.is_none() {
+        day.deadline_us = version_1::settle_by(day, plan).max(state.now() + version_1::SETTLE_US);
+    }
 }
 
 /// The reason for the result of a game day that an upgrade has cut. `other` is what else went
@@ -302,13 +317,14 @@ fn end(state: &mut State, day: &mut GameDayRecord, result: GameDayResult, reason
     };
     day.phase = GameDayPhase::Ended as i32;
     day.result = result as i32;
-    day.result_reason = reason.clone();
+    day.result_reason = reason;
     day.ended_at_us = state.now();
     state.index.add_game_day(day);
     report::close(state, day);
     let Some(plan) = &day.plan else { return };
     traces::traces_changed(state, &plan.namespace, &watched::probes(state, plan));
-    let word = match result {
+    let reason = &day.result_reason;
+    let word = match day.result() {
         GameDayResult::Passed => "passed",
         GameDayResult::Failed => "failed",
         GameDayResult::Aborted => "aborted",
@@ -327,7 +343,7 @@ pub(crate) fn next_deadline(state: &State) -> Option<i64> {
         .iter()
         .filter(|d| d.phase() != GameDayPhase::Ended)
         .map(|d| {
-            let longest = d.started_at_us + d.plan.as_ref().map_or(0, |p| p.max_duration_us as i64);
+            let longest = end_of_steps_us(d);
             // Wake up at least once a second, to evaluate the conditions.
             let wanted = if d.deadline_us > now { d.deadline_us } else { now + 1_000_000 };
             let longest = if longest > now { longest } else { wanted };

@@ -28,14 +28,9 @@ pub(super) fn kind_of(fault: &FaultRecord) -> &str {
 }
 
 /// Asks the probers to inject the faults of a step.
-pub(super) fn request(
-    state: &mut State,
-    day: &GameDayRecord,
-    plan: &GameDayPlan,
-    step: &PlannedStep,
-) {
+pub(super) fn request(state: &mut State, day: &GameDayRecord, step: &PlannedStep) {
     let now = state.now();
-    let end_of_day = day.started_at_us + plan.max_duration_us as i64;
+    let end_of_day = super::end_of_steps_us(day);
     let not_after_us =
         (now + CONFIRM_US + step.hold_us as i64 + MARGIN_US).min(end_of_day + MARGIN_US);
     let fence = state.meta().fence;

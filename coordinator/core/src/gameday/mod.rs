@@ -4,29 +4,45 @@
 //! The phases are: steady -> steps -> undoing -> settling -> ended. Each step waits, injects its
 //! faults, keeps them in force for a while, and withdraws them.
 //!
+//! `sightings` and `step_runs` collect the evidence, and `judge` makes the report from it.
+//!
 //! An abort or a halt moves a game day from any phase to undoing. Reaching `maxDuration` during the
 //! steps counts as an abort. After an abort or a halt, the game day skips settling.
 //!
 //! When a game day ends, all of its faults have been withdrawn. Each fault also ends by itself, at
 //! `notAfter` or when its lease expires (rules R4, R5).
 
+mod clocks;
 mod conditions;
 mod engine;
 mod faults;
+mod judge;
 pub mod lanes;
 mod late;
 pub mod launch;
+mod names;
 mod observe;
+mod overlap;
+mod pages;
+mod people;
+pub mod preview;
+mod readiness;
+mod readings;
 mod report;
+mod sightings;
+pub(crate) mod step_runs;
 mod steps;
 mod timeline;
 mod traces;
 mod undo;
+mod version_1;
 
 pub(crate) use engine::{
     abort, abort_for_upgrade, advance, mark_cut_by_upgrade, next_deadline, on_halt,
 };
 pub(crate) use faults::on_reports;
+pub use names::unknown_alerts;
+pub(crate) use people::note;
 pub use report::tested_ppm;
 pub(crate) use traces::{trace_of_check, traceparent};
 
@@ -54,4 +70,10 @@ pub(crate) fn key(day: &GameDayRecord) -> String {
 /// Returns the keys of the running game days.
 pub fn running(state: &State) -> Vec<String> {
     state.game_days.iter().filter(|d| d.phase() != GameDayPhase::Ended).map(key).collect()
+}
+
+/// When the steps of a game day must be over. Waits for probes and alerts do not count.
+fn end_of_steps_us(day: &GameDayRecord) -> i64 {
+    let longest_us = day.plan.as_ref().map_or(0, |plan| plan.max_duration_us);
+    day.started_at_us + longest_us as i64 + day.waited_us as i64
 }

@@ -11,19 +11,21 @@ use probity_proto::v1::expectation::Expect;
 use probity_proto::v1::*;
 
 use super::timeline::{self, Event, note};
-use super::{late, running};
+use super::{late, pages, running, sightings};
 use crate::alerting::watched;
 use crate::state::State;
 use crate::state::facts::{Fact, Moment};
+
+/// A timeline of this length takes no more events of probes and alerts. The result does not depend
+/// on them.
+const TIMELINE_MAX: usize = 2_000;
 
 /// Updates all running game days with what happened in the current command, such as bad runs and
 /// alerts.
 pub(super) fn observe(state: &mut State) {
     let facts = std::mem::take(&mut state.current.facts);
-    if facts.is_empty() {
-        return;
-    }
     for fact in &facts {
+        pages::record(state, fact);
         if let Fact::LateSlots(slots) = fact {
             late::correct(state, slots);
         }
@@ -40,7 +42,8 @@ pub(super) fn observe(state: &mut State) {
         for fact in &facts {
             observer.observe(fact);
         }
-        let day = observer.day;
+        let mut day = observer.day;
+        sightings::record(state, &mut day, plan, &facts);
         if *old != day {
             state.game_days.put(day);
         }
@@ -83,7 +86,7 @@ impl Observer<'_> {
                     self.alert_resolved(alert);
                 }
             }
-            Fact::Notified { namespace, alert, receiver, status, resolved, at_us } => {
+            Fact::Notified { namespace, alert, receiver, status, resolved, at_us, .. } => {
                 if self.expects_alert(namespace, alert) {
                     let detail = format!("{alert} to {receiver} ({status})");
                     let at = Moment::exact(*at_us);
@@ -99,7 +102,9 @@ impl Observer<'_> {
     }
 
     fn note(&mut self, event: Event, at: Moment, detail: String) {
-        note(&mut self.day, self.now, event, at, detail);
+        if self.day.timeline.len() < TIMELINE_MAX || self.day.evidence.is_none() {
+            note(&mut self.day, self.now, event, at, detail);
+        }
     }
 
     /// The name of a check's probe. `None` if the game day does not watch that probe.
@@ -174,7 +179,7 @@ impl Observer<'_> {
 
     fn alert_resolved(&mut self, alert: &str) {
         let now = Moment::exact(self.now);
-        self.note(Event::Resolved, now, alert.to_owned());
+        self.note(Event::Resolved, now, format!("{alert} stopped firing"));
         self.progress_of_alert(alert).for_each(|(_, progress)| mark_recovered(progress, now));
     }
 

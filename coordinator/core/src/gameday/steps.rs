@@ -1,10 +1,12 @@
 //! The steps of a game day. Each step injects its faults together, holds them, and undoes them.
+//! The members of a parallel step do so side by side, and the levels of a ramp in turn.
 
 use probity_proto::v1::*;
 
-use super::timeline::Event;
-use super::{faults, undo};
+use super::timeline::{Event, note};
+use super::{clocks, faults, readiness, undo};
 use crate::state::State;
+use crate::state::facts::Moment;
 
 /// The stage of a step. It follows from the records of the step's faults.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -60,44 +62,107 @@ impl Stage {
     }
 }
 
-/// Does the work that is due in a game day's current step, such as injecting or withdrawing faults.
-/// When that step is done, goes on to the next one. After the last step, the game day undoes any
-/// remaining faults.
+/// Does the work that is due in a game day's current round, such as injecting or withdrawing faults.
+/// When that round is done, goes on to the next one.
 pub(super) fn advance(state: &mut State, day: &mut GameDayRecord, plan: &GameDayPlan) {
     let now = state.now();
-    let Some(step) = plan.steps.get(day.step as usize) else {
+    let Some(first) = plan.steps.get(day.step as usize) else {
         undo::begin(state, day);
         return;
     };
-    let faults: Vec<FaultRecord> =
-        step.faults.iter().filter_map(|f| state.faults.get(&f.fault_id)).cloned().collect();
-    let stage = Stage::of(step, &faults, now);
+    let round = &plan.steps[clocks::round_at(plan, day.step as usize)];
+    let began_us = match clocks::ordered_at_us(state, round) {
+        Some(at_us) => at_us,
+        None if now < day.deadline_us => return,
+        None if !first.gate.is_empty() => return ask(day, plan, first, now),
+        None if day.evidence.is_none() => now,
+        None if readiness::await_round(state, day, plan) => {
+            day.first_bad_seen.clear();
+            now
+        }
+        None => return,
+    };
+    let (mut deadlines, mut is_previous_done, mut is_done) = (Vec::new(), true, true);
+    for step in round {
+        let due_us = match step.level {
+            0 | 1 => began_us + (step.after_us - pause_us(round)) as i64,
+            _ if is_previous_done => now,
+            _ => continue,
+        };
+        let faults: Vec<FaultRecord> =
+            clocks::faults_of(state, std::slice::from_ref(step)).cloned().collect();
+        is_previous_done = Stage::of(step, &faults, now) == Stage::Done;
+        is_done &= is_previous_done;
+        deadlines.extend(advance_step(state, day, step, &faults, due_us));
+        if day.abort_asked {
+            return;
+        }
+    }
+    day.deadline_us = deadlines.into_iter().min().unwrap_or(day.deadline_us);
+    if is_done {
+        begin_next_round(day, now);
+    }
+}
+
+/// Advances one entry of the plan, which is injected at `due_us`. Returns its next deadline.
+fn advance_step(
+    state: &mut State,
+    day: &mut GameDayRecord,
+    step: &PlannedStep,
+    faults: &[FaultRecord],
+    due_us: i64,
+) -> Option<i64> {
+    let now = state.now();
+    let stage = Stage::of(step, faults, now);
     if stage.is_confirmed() && day.injected_at_us == 0 {
         day.injected_at_us = faults.iter().map(|f| f.active_at_us).max().unwrap_or(now);
         day.injected_error_us = faults.iter().map(|f| f.clock_error_us).max().unwrap_or(0);
     }
+    let confirm_by_us = faults.first().map_or(now, |f| f.created_at_us) + faults::CONFIRM_US;
     match stage {
-        Stage::Waiting if now >= day.deadline_us => {
-            faults::request(state, day, plan, step);
-            day.deadline_us = now + faults::CONFIRM_US;
+        Stage::Waiting if now < due_us => return Some(due_us),
+        Stage::Waiting => {
+            faults::request(state, day, step);
+            return Some(confirm_by_us);
         }
-        Stage::Waiting => {}
         Stage::Refused { reason } => undo::abort(state, day, Event::FaultMissing, &reason),
-        Stage::Confirming if now >= day.deadline_us => {
+        Stage::Confirming if now < confirm_by_us => return Some(confirm_by_us),
+        Stage::Confirming => {
             let reason = format!("a fault of step {:?} was not confirmed in time", step.name);
             undo::abort(state, day, Event::FaultMissing, &reason);
         }
-        Stage::Confirming => {}
-        Stage::Holding { until_us } => day.deadline_us = until_us,
-        Stage::Held => faults::withdraw(state, &faults),
-        Stage::Undoing => faults::end_unreported(state, &faults),
-        Stage::Done => {
-            day.step += 1;
-            match plan.steps.get(day.step as usize) {
-                Some(next) => day.deadline_us = now + next.after_us as i64,
-                None => day.phase = GameDayPhase::Undoing as i32,
-            }
-        }
+        Stage::Holding { until_us } => return Some(until_us),
+        Stage::Held => faults::withdraw(state, faults),
+        Stage::Undoing => faults::end_unreported(state, faults),
+        Stage::Done => {}
+    }
+    None
+}
+
+/// The pause before the first fault of a round.
+pub(super) fn pause_us(round: &[PlannedStep]) -> u64 {
+    round.iter().filter(|step| step.level <= 1).map(|step| step.after_us).min().unwrap_or(0)
+}
+
+/// Ends the current round. After the last one, the game day undoes any remaining faults.
+pub(super) fn begin_next_round(day: &mut GameDayRecord, now: i64) {
+    let Some(plan) = &day.plan else { return };
+    let next = clocks::round_at(plan, clocks::round_at(plan, day.step as usize).end);
+    day.step = next.start as u32;
+    day.at_gate = false;
+    if next.is_empty() {
+        day.phase = GameDayPhase::Undoing as i32;
+    } else {
+        day.deadline_us = now + pause_us(&plan.steps[next]) as i64;
+    }
+}
+
+/// Puts the question of a gate into the timeline, once.
+fn ask(day: &mut GameDayRecord, plan: &GameDayPlan, step: &PlannedStep, now: i64) {
+    if !std::mem::replace(&mut day.at_gate, true) {
+        let GameDayPlan { namespace, name, .. } = plan;
+        let detail = format!("{} (`probity gameday continue {name} -n {namespace}`)", step.gate);
+        note(day, now, Event::Gate, Moment::exact(now), detail);
     }
 }
 

@@ -37,6 +37,14 @@ pub(super) enum Event {
     FiringDelivered,
     /// A receiver knows that an alert is over.
     ResolvedDelivered,
+    /// The game day waits for probes or alerts before it injects a fault.
+    Waiting,
+    /// The game day waits for a person's answer.
+    Gate,
+    /// A person has answered.
+    Continued,
+    /// A person's note.
+    Note,
 }
 
 impl Event {
@@ -58,6 +66,10 @@ impl Event {
             Event::Resolved => "resolved",
             Event::FiringDelivered => "delivered",
             Event::ResolvedDelivered => "told_resolved",
+            Event::Waiting => "waiting",
+            Event::Gate => "gate",
+            Event::Continued => "continued",
+            Event::Note => "note",
         }
     }
 }

@@ -11,6 +11,7 @@ use crate::state::facts::Moment;
 pub(super) fn begin(state: &mut State, day: &mut GameDayRecord) {
     let wanted: Vec<FaultRecord> = faults::of_game_day(state, &key(day)).cloned().collect();
     faults::withdraw(state, &wanted);
+    day.at_gate = false;
     day.phase = GameDayPhase::Undoing as i32;
 }
 

@@ -49,6 +49,8 @@ pub(crate) enum Fact {
         /// True if the notification said "resolved", false if it said "firing".
         resolved: bool,
         at_us: i64,
+        /// When the alert began to fire.
+        fired_at_us: i64,
     },
     /// The outcome of some slots arrived late or was changed. These slots may belong to a game day.
     LateSlots(Box<LateSlots>),

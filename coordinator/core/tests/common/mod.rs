@@ -2,6 +2,8 @@
 //! the invariants after each command.
 #![allow(dead_code, unreachable_pub, missing_docs)]
 
+pub mod game_day;
+
 use std::collections::BTreeMap;
 
 use probity_core::{State, apply, assign, invariants, number_key};

@@ -384,6 +384,7 @@ fn plan(prober: &str) -> GameDayPlan {
             ..PlannedStep::default()
         }],
         expect: vec![Expectation {
+            step: String::new(),
             expect: Some(expectation::Expect::Verdict(VerdictExpectation {
                 probe: "web".to_owned(),
                 verdict: Verdict::Down as i32,

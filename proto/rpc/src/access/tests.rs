@@ -52,6 +52,8 @@ fn access_by_method_and_role_is_as_documented() {
         ("Operator/Watch", "       .     .    y    y    y     y       y   y   y   y    .   . "),
         ("Operator/DecideGameDay", ".    .    .    .    y     y       .   .   y   y    .   . "),
         ("Operator/StartGameDay", ".     .    .    .    y     y       .   .   y   y    .   . "),
+        ("Operator/NoteGameDay", ".     .    .    y    y     y       .   y   y   y    .   . "),
+        ("Operator/ContinueGameDay", ".     .    .    .    y     y       .   .   y   y    .   . "),
         ("Operator/AbortGameDay", ".     .    .    y    y     y       .   y   y   y    .   . "),
         ("Operator/Halt", "        .     .    .    y    y     y       .   y   y   y    .   . "),
         ("Operator/LiftHalt", "    .     .    .    .    y     y       .   .   .   .    .   . "),

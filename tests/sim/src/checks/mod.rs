@@ -6,6 +6,8 @@
 
 mod damage;
 mod discovery;
+mod game_day_trial;
+mod game_days;
 pub(crate) mod history;
 mod notifications;
 mod progress;
@@ -72,6 +74,7 @@ pub(crate) struct Checks {
     pub(crate) history: History,
     progress: progress::Wait,
     trial: Option<trials::Trial>,
+    judged_days: BTreeSet<String>,
     damage: damage::Damage,
 }
 
@@ -272,6 +275,7 @@ impl Checks {
                     self.violate(now, "R2", format!("at index {applied}: {detail}"));
                 }
                 let statement = self.truth.false_statement(state);
+                let statement = statement.or_else(|| self.false_pass(state));
                 if let Some(detail) = statement.or_else(|| self.false_delivery(state)) {
                     self.violate(now, "R15", format!("at index {applied}: {detail}"));
                 }

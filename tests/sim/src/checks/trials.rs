@@ -8,6 +8,7 @@ use probity_core::{State, account, silent_members};
 use probity_proto::v1::command::Op;
 use probity_proto::v1::*;
 
+use super::game_day_trial::GameDayTrial;
 use crate::client::Ask;
 use crate::member::{Request, Waiter, command};
 use crate::net::Host;
@@ -15,7 +16,7 @@ use crate::setup::{self, JOB_EVERY_S, JOB_GRACE_S, TRIAL_WINDOW_S};
 use crate::world::{Event, Phase, World};
 
 const SECOND_US: u64 = 1_000_000;
-/// Each trial runs with one of this many seeds.
+/// Each trial runs with one of this many seeds, and the game day with ten of them.
 const SEEDS_PER_TRIAL: u64 = 40;
 /// The time that a step may take if no promise limits it.
 const PATIENCE_S: u64 = 60;
@@ -28,6 +29,8 @@ pub(super) const JOB: &str = "default/job";
 enum Step {
     /// An upgrade is completed, and the alerts of the earlier faults resolve.
     Calm(Kind),
+    /// A game day runs.
+    GameDay(GameDayTrial),
     /// All probers are cut off, and the coordinator with this id.
     Blackout(Option<u64>),
     /// The network works again.
@@ -46,6 +49,7 @@ enum Step {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Kind {
+    GameDay,
     Blackout,
     Maintenance { goes_well: bool },
     Job,
@@ -110,6 +114,7 @@ impl World {
             1 => Kind::Maintenance { goes_well: true },
             2 => Kind::Maintenance { goes_well: false },
             3 => Kind::Job,
+            10..20 => Kind::GameDay,
             _ => return,
         };
         self.phase = Phase::Heal;
@@ -125,6 +130,11 @@ impl World {
         trial.seconds += 1;
         let outcome = match trial.step {
             Step::Calm(kind) => self.calm(&mut trial, kind),
+            Step::GameDay(day) => match self.follow_game_day(day, trial.seconds) {
+                None => Outcome::Waits,
+                Some(Ok(what)) => Outcome::Passed(what),
+                Some(Err(why)) => return self.violate("R15", format!("{day:?}: {why}")),
+            },
             Step::Blackout(member) => self.blackout(trial, member),
             Step::Reconnected => self.reconnected(trial),
             Step::Announced { goes_well } => {
@@ -184,6 +194,7 @@ impl World {
         }
         trial.began_us = state.now();
         Outcome::Next(match kind {
+            Kind::GameDay => Step::GameDay(self.begin_game_day()),
             Kind::Blackout => Step::Blackout(self.cut_off_probers_and_a_follower()),
             Kind::Maintenance { goes_well } => {
                 self.clients[0].script.push_back(Ask::Put(setup::long_maintenance()));

@@ -63,6 +63,13 @@ impl Truth {
         });
     }
 
+    /// How many good and how many bad runs of a probe with one target were due in this time.
+    pub(super) fn count_runs(&self, probe: &str, time: std::ops::Range<i64>) -> (usize, usize) {
+        let runs = self.runs.get(&(probe.to_owned(), String::new())).into_iter().flatten();
+        let runs = runs.filter(|run| time.contains(&run.due_us));
+        (runs.clone().filter(|run| !run.is_bad).count(), runs.filter(|run| run.is_bad).count())
+    }
+
     pub(super) fn committed(&mut self, op: Option<&Op>) {
         let Some(Op::AcceptRows(op)) = op else { return };
         for row in &op.rows {

@@ -1,0 +1,97 @@
+//! The clocks of a game day's steps: when each step injected its faults, and when it undid them.
+//!
+//! A plan is a flat list, in which the levels of a ramp and the members of a parallel step have an
+//! entry each. A *round* is one step as the scenario lists it, with all of its entries.
+
+use std::ops::Range;
+
+use probity_proto::v1::*;
+
+use crate::state::State;
+use crate::state::facts::Moment;
+
+/// The entries of the round that begins with the entry `first`.
+pub(super) fn round_at(plan: &GameDayPlan, first: usize) -> Range<usize> {
+    let Some(step) = plan.steps.get(first) else { return first..first };
+    let belongs =
+        |next: &&PlannedStep| next.level > 1 || !step.group.is_empty() && next.group == step.group;
+    first..first + 1 + plan.steps[first + 1..].iter().take_while(belongs).count()
+}
+
+/// The rounds that have faults.
+pub(super) fn rounds(plan: &GameDayPlan) -> impl Iterator<Item = Range<usize>> {
+    std::iter::successors(Some(round_at(plan, 0)), |round| Some(round_at(plan, round.end)))
+        .take_while(|round| !round.is_empty())
+        .filter(|round| !plan.steps[round.start].faults.is_empty())
+}
+
+/// The name of the round that an entry belongs to.
+pub(super) fn round_name(step: &PlannedStep) -> &str {
+    if step.group.is_empty() { &step.name } else { &step.group }
+}
+
+/// The entries of `round` that an expectation for `step` is about, with their name. An empty `step`
+/// means the whole round.
+pub(super) fn select<'p>(
+    plan: &'p GameDayPlan,
+    round: &Range<usize>,
+    step: &'p str,
+) -> Option<(&'p str, Range<usize>)> {
+    let name = round_name(plan.steps.get(round.start)?);
+    if step.is_empty() || step == name {
+        return Some((name, round.clone()));
+    }
+    let mut named = round.clone().filter(|i| plan.steps[*i].name == step);
+    let first = named.next()?;
+    Some((step, first..named.next_back().unwrap_or(first) + 1))
+}
+
+/// The faults of these entries that have been ordered.
+pub(super) fn faults_of<'a>(
+    state: &'a State,
+    steps: &'a [PlannedStep],
+) -> impl Iterator<Item = &'a FaultRecord> + Clone {
+    steps.iter().flat_map(|step| &step.faults).filter_map(|f| state.faults.get(&f.fault_id))
+}
+
+/// When the first fault of these entries was ordered.
+pub(super) fn ordered_at_us(state: &State, steps: &[PlannedStep]) -> Option<i64> {
+    faults_of(state, steps).map(|fault| fault.created_at_us).min()
+}
+
+/// The times of a step that is over.
+#[derive(Debug, Clone)]
+pub(super) struct Clock<'p> {
+    pub(super) name: &'p str,
+    pub(super) entries: Range<usize>,
+    /// The step is blamed for what happens after this log time.
+    pub(super) ordered_us: i64,
+    /// When the first fault was in force.
+    pub(super) injected: Moment,
+    /// When the last fault ended.
+    pub(super) undone: Moment,
+    /// When the next round was ordered, or `i64::MAX`.
+    pub(super) until_us: i64,
+}
+
+/// The clocks of the steps with this name, or of all rounds if `step` is empty. A step that was
+/// never injected has no clock.
+pub(super) fn of_step<'p>(state: &State, plan: &'p GameDayPlan, step: &'p str) -> Vec<Clock<'p>> {
+    let clock = |round: Range<usize>| {
+        let (name, entries) = select(plan, &round, step)?;
+        let steps = &plan.steps[entries.clone()];
+        let faults = faults_of(state, steps);
+        let first =
+            faults.clone().filter(|f| f.active_at_us != 0).min_by_key(|f| f.active_at_us)?;
+        let last = faults.max_by_key(|f| f.ended_at_us)?;
+        Some(Clock {
+            name,
+            entries,
+            ordered_us: ordered_at_us(state, steps)?,
+            injected: Moment { at_us: first.active_at_us, clock_error_us: first.clock_error_us },
+            undone: Moment { at_us: last.ended_at_us, clock_error_us: last.clock_error_us },
+            until_us: ordered_at_us(state, &plan.steps[round.end..]).unwrap_or(i64::MAX),
+        })
+    };
+    rounds(plan).filter_map(clock).collect()
+}

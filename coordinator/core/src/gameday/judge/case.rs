@@ -1,0 +1,140 @@
+//! The evidence about one probe or alert in one step, and the line of the report that it leads to.
+
+use probity_proto::bugs::{self, Bug};
+use probity_proto::v1::*;
+
+use crate::gameday::clocks::Clock;
+use crate::gameday::sightings::reading_of;
+use crate::gameday::{readings, step_runs};
+use crate::state::State;
+
+/// How long a game day keeps waiting after a time limit. An event may have happened in time, while
+/// the message about it is still on its way.
+pub(super) const MARGIN_US: i64 = 1_000_000;
+
+/// A line of the report, as far as it is known now.
+pub(super) struct Line {
+    pub(super) measured: Measured,
+    /// Whether further evidence can change the line.
+    pub(super) is_open: bool,
+    /// The index of its step in the plan.
+    pub(super) position: usize,
+}
+
+impl Line {
+    /// A line about the whole game day.
+    pub(super) fn new(kind: MeasuredKind, subject: &str, what: String) -> Line {
+        let (kind, subject) = (kind as i32, subject.to_owned());
+        let measured = Measured { what, kind, subject, ..Measured::default() };
+        Line { measured, is_open: false, position: usize::MAX }
+    }
+
+    pub(super) fn judged(mut self, ok: bool, text: &str, note: String) -> Line {
+        self.measured = Measured { ok, text: text.to_owned(), note, ..self.measured };
+        self
+    }
+
+    pub(super) fn unknown(mut self, why: String) -> Line {
+        self.measured.unknown = true;
+        self.judged(false, "unknown", why)
+    }
+
+    pub(super) fn open_if(self, is_open: bool) -> Line {
+        Line { is_open, ..self }
+    }
+}
+
+pub(super) struct Case<'a> {
+    pub(super) state: &'a State,
+    pub(super) day: &'a GameDayRecord,
+    pub(super) plan: &'a GameDayPlan,
+    pub(super) clock: Clock<'a>,
+    /// The name of the probe or the alert.
+    pub(super) subject: &'a str,
+    /// The probe whose runs the subject depends on.
+    pub(super) probe: Option<&'a str>,
+}
+
+impl Case<'_> {
+    pub(super) fn line(&self, kind: MeasuredKind, what: impl Into<String>) -> Line {
+        let mut line = Line::new(kind, self.subject, what.into());
+        line.measured.step = self.clock.name.to_owned();
+        line.position = self.clock.entries.start;
+        line
+    }
+
+    /// Whether the next step has not begun yet.
+    pub(super) fn is_current(&self) -> bool {
+        self.clock.until_us == i64::MAX
+    }
+
+    fn all_sightings(&self) -> impl DoubleEndedIterator<Item = &Sighting> {
+        let all = self.day.evidence.iter().flat_map(|evidence| &evidence.sightings);
+        all.filter(|sighting| sighting.subject == self.subject)
+    }
+
+    /// Whether something at this log time belongs to the step.
+    pub(super) fn covers(&self, log_time_us: i64) -> bool {
+        (log_time_us > self.clock.ordered_us || bugs::is_active(Bug::StepsShareEvidence))
+            && log_time_us <= self.clock.until_us
+    }
+
+    pub(super) fn sightings(&self) -> impl DoubleEndedIterator<Item = &Sighting> {
+        self.all_sightings().filter(|sighting| self.covers(sighting.log_time_us))
+    }
+
+    pub(super) fn first(&self, reading: Reading) -> Option<&Sighting> {
+        self.sightings().find(|sighting| reading_of(sighting) == Some(reading))
+    }
+
+    pub(super) fn reading_at(&self, log_time_us: i64) -> Reading {
+        let mut before = self.all_sightings().filter(|s| s.log_time_us <= log_time_us).rev();
+        before.find_map(reading_of).unwrap_or(Reading::Unknown)
+    }
+
+    /// Whether the subject had this reading at any time of the step.
+    pub(super) fn was(&self, reading: Reading) -> bool {
+        self.reading_at(self.clock.ordered_us) == reading || self.first(reading).is_some()
+    }
+
+    /// The sighting with which the step's last outage ended.
+    pub(super) fn recovery(&self) -> Option<&Sighting> {
+        let since = self.sightings().rev().take_while(|s| reading_of(s) != Some(Reading::Bad));
+        let first_good = since.filter(|s| reading_of(s) == Some(Reading::Good)).last();
+        first_good.filter(|_| self.was(Reading::Bad))
+    }
+
+    pub(super) fn runs(&self) -> impl Iterator<Item = &StepRuns> + Clone {
+        step_runs::of_probe(self.day, self.probe.unwrap_or(""), self.clock.entries.clone())
+    }
+
+    /// Whether the runs of the probe are reported up to this time.
+    pub(super) fn is_reported(&self, until_us: i64) -> bool {
+        let namespace = &self.plan.namespace;
+        self.probe.is_none_or(|probe| readings::is_reported(self.state, namespace, probe, until_us))
+    }
+
+    /// Says why the lack of an event proves nothing, or returns `None`.
+    pub(super) fn doubt(&self) -> Option<String> {
+        let gap = |probe| step_runs::gap(self.state, self.day, probe, self.clock.entries.clone());
+        let name = self.probe.unwrap_or(self.subject);
+        if let Some(gap) = self.probe.and_then(gap) {
+            Some(gap)
+        } else if self.was(Reading::Unknown) {
+            Some(format!("{name} had no data for a part of step {}", self.clock.name))
+        } else if !self.is_reported(self.clock.undone.at_us) {
+            Some(format!("runs of {name} during step {} are not reported", self.clock.name))
+        } else {
+            None
+        }
+    }
+
+    /// Whether the runs prove that the step did not disturb the probe.
+    pub(super) fn is_undisturbed(&self) -> bool {
+        let is_alert = readings::is_alert(self.subject);
+        self.probe.is_some()
+            && self.runs().all(|runs| runs.bad == 0 && (runs.slow == 0 || !is_alert))
+            && !self.was(Reading::Bad)
+            && self.doubt().is_none()
+    }
+}

@@ -1,0 +1,120 @@
+//! Judges the expectations of a game day, for each step on its own clock.
+//!
+//! A line of the report is met, missed or unknown (rule R15). While evidence can still arrive, it
+//! is also *open*: the next step and the end of the game day wait for it, up to a deadline.
+
+mod case;
+mod steady;
+mod timed;
+
+use probity_proto::v1::expectation::Expect;
+use probity_proto::v1::*;
+
+use super::{clocks, names, readings, sightings};
+use crate::state::State;
+use case::{Case, Line, MARGIN_US};
+pub(super) use timed::{predicted_note, predicted_us};
+
+/// The shortest time for which a game day waits for a service to come back.
+const PATIENCE_MIN_US: i64 = 30 * 1_000_000;
+
+/// Whether an expectation says that a probe goes down, or that an alert fires.
+pub(super) fn expects_outage(expectation: &Expectation) -> bool {
+    match &expectation.expect {
+        Some(Expect::Alert(e)) => !e.never,
+        Some(Expect::Verdict(e)) => {
+            e.recovers_within_us > 0 || e.within_us > 0 && e.verdict() == Verdict::Down
+        }
+        Some(Expect::Budget(_)) | None => false,
+    }
+}
+
+/// The probe whose runs decide an expectation. An alert of another system has none.
+pub(super) fn probe_of<'a>(
+    state: &'a State,
+    plan: &GameDayPlan,
+    expectation: &'a Expectation,
+) -> Option<&'a str> {
+    let subject = sightings::subject_of(state, &plan.namespace, expectation)?;
+    if readings::is_alert(subject) {
+        return names::probe_of_alert(state, &plan.namespace, subject);
+    }
+    Some(subject)
+}
+
+/// How long a game day waits for evidence that has no time limit in the scenario.
+pub(super) fn patience_us(state: &State, day: &GameDayRecord, plan: &GameDayPlan) -> i64 {
+    let lags = day.accounts.iter().map(|a| readings::lag_us(state, &plan.namespace, &a.probe));
+    lags.max().unwrap_or(0).min(plan.max_duration_us as i64).max(PATIENCE_MIN_US)
+}
+
+/// Whether the steps so far are judged, or have had all their time.
+pub(super) fn is_settled(state: &State, day: &GameDayRecord, plan: &GameDayPlan) -> bool {
+    let Some(last) = clocks::of_step(state, plan, "").pop() else { return true };
+    let limit_us = |e: &Expectation| match &e.expect {
+        Some(Expect::Alert(e)) => e.fires_within_us.max(e.resolves_within_us),
+        Some(Expect::Verdict(e)) => e.within_us.max(e.recovers_within_us),
+        Some(Expect::Budget(_)) | None => 0,
+    };
+    let own = plan.expect.iter().filter(|e| clocks::select(plan, &last.entries, &e.step).is_some());
+    let longest_us = own.map(|e| limit_us(e) as i64).fold(patience_us(state, day, plan), i64::max);
+    let is_reported = |account: &ProbeAccount| {
+        readings::is_reported(state, &plan.namespace, &account.probe, last.undone.at_us)
+    };
+    state.now() > last.undone.at_us.saturating_add(longest_us).saturating_add(MARGIN_US)
+        || day.accounts.iter().all(is_reported)
+            && !lines(state, day, plan).iter().any(|l| l.is_open)
+}
+
+/// The lines of the report. An aborted game day leaves out what still had time to happen.
+pub(super) fn measure(state: &State, day: &GameDayRecord, plan: &GameDayPlan) -> Vec<Measured> {
+    let mut lines = lines(state, day, plan);
+    lines.retain(|line| !(day.abort_asked && line.is_open && line.measured.unknown));
+    lines.sort_by_key(|line| (line.position, line.measured.kind));
+    lines.into_iter().map(|line| line.measured).collect()
+}
+
+fn lines(state: &State, day: &GameDayRecord, plan: &GameDayPlan) -> Vec<Line> {
+    let mut lines = Vec::new();
+    let is_over = day.phase() != GameDayPhase::Steps;
+    for expectation in &plan.expect {
+        let subject = sightings::subject_of(state, &plan.namespace, expectation).unwrap_or("");
+        let probe = probe_of(state, plan, expectation);
+        let case = |clock| Case { state, day, plan, clock, subject, probe };
+        let cases: Vec<Case<'_>> =
+            clocks::of_step(state, plan, &expectation.step).into_iter().map(case).collect();
+        // Without `step`, an outage is expected of the steps that disturb the probe, if any does.
+        let may_skip = expectation.step.is_empty()
+            && expects_outage(expectation)
+            && (!is_over || !cases.iter().all(Case::is_undisturbed));
+        match &expectation.expect {
+            Some(Expect::Budget(e)) => lines.extend(steady::budget(&cases, e)),
+            Some(Expect::Verdict(e)) if e.within_us == 0 && e.recovers_within_us == 0 => {
+                match (e.verdict(), cases.last()) {
+                    (Verdict::Up, _) => lines.extend(cases.iter().map(steady::stays_up)),
+                    (other, Some(last)) if is_over || !expectation.step.is_empty() => {
+                        lines.push(steady::ends_as(last, other));
+                    }
+                    (Verdict::Down | Verdict::Unknown, _) => {}
+                }
+            }
+            Some(Expect::Alert(e)) if e.never => {
+                lines.extend(cases.iter().map(steady::never_fires));
+            }
+            Some(expect) => {
+                for case in &cases {
+                    if may_skip && case.is_undisturbed() {
+                        lines.push(steady::undisturbed(case));
+                    } else {
+                        lines.extend(timed::lines(case, expect));
+                    }
+                }
+            }
+            None => {}
+        }
+    }
+    if is_over && !day.abort_asked {
+        lines.extend(plan.steady_state.iter().filter_map(|c| steady::restored(state, day, c)));
+    }
+    lines
+}

@@ -1,0 +1,120 @@
+//! Judges the expectations that something does not happen, and the steady state at the end. Each
+//! needs runs as evidence, because nothing happens to a probe that does not run.
+
+use probity_proto::units::format_duration;
+use probity_proto::v1::*;
+
+use super::case::{Case, Line};
+use crate::gameday::conditions::{self, percent};
+use crate::gameday::{readings, step_runs};
+use crate::state::State;
+use crate::{alerting, slo};
+
+/// An alert is evaluated shortly after its last bad run, so it is watched this long after the undo.
+const AFTERMATH_US: i64 = 2 * 1_000_000;
+
+/// The runs of a step in words.
+pub(super) fn counts(case: &Case<'_>) -> String {
+    if case.probe.is_none() {
+        return String::new();
+    }
+    let sum = |count: fn(&StepRuns) -> u64| case.runs().map(count).sum::<u64>();
+    format!("runs during the fault: {} good, {} bad", sum(|r| r.good), sum(|r| r.bad))
+}
+
+pub(super) fn stays_up(case: &Case<'_>) -> Line {
+    let line = case.line(MeasuredKind::Verdict, format!("{} stays up", case.subject));
+    if case.was(Reading::Bad) {
+        return line.judged(false, "was down", counts(case));
+    }
+    if let Some(doubt) = case.doubt() {
+        return line.unknown(doubt);
+    }
+    if case.runs().any(|runs| step_runs::is_short_outage(case.state, runs)) {
+        let note = format!("{}; too short for the verdict down", counts(case));
+        return line.judged(false, "was failing", note);
+    }
+    line.judged(true, "up", counts(case))
+}
+
+/// Judges a verdict other than "up" that has no time limit: the probe has it at the undo.
+pub(super) fn ends_as(case: &Case<'_>, verdict: Verdict) -> Line {
+    let expected = readings::of_verdict(verdict);
+    let what = format!("{} stays {}", case.subject, readings::word(expected));
+    let line = case.line(MeasuredKind::Verdict, what);
+    let found = case.reading_at(case.clock.undone.at_us);
+    match case.doubt().filter(|_| expected != Reading::Unknown) {
+        Some(doubt) => line.unknown(doubt),
+        None => line.judged(found == expected, readings::word(found), counts(case)),
+    }
+}
+
+pub(super) fn never_fires(case: &Case<'_>) -> Line {
+    let (state, namespace) = (case.state, &case.plan.namespace);
+    let line = case.line(MeasuredKind::NeverFires, format!("{} never fires", case.subject));
+    if case.was(Reading::Bad) {
+        return line.judged(false, "fired", String::new());
+    }
+    if let Some(doubt) = case.doubt() {
+        return line.unknown(doubt);
+    }
+    let is_last = case.is_current() && case.day.phase() != GameDayPhase::Steps;
+    let failing = case.probe.filter(|p| readings::probe(state, namespace, p) == Reading::Bad);
+    if let Some(probe) = failing.filter(|_| is_last) {
+        return line.unknown(format!("{probe} is still down, so it may yet fire")).open_if(true);
+    }
+    let is_pending = |alert: &&AlertRecord| alert.state() == AlertState::Pending;
+    let may_fire =
+        is_last || alerting::named(state, namespace, case.subject).iter().any(is_pending);
+    let is_early = case.is_current() && state.now() < case.clock.undone.at_us + AFTERMATH_US;
+    line.judged(true, "did not fire", counts(case)).open_if(may_fire && is_early)
+}
+
+pub(super) fn undisturbed(case: &Case<'_>) -> Line {
+    let line = case.line(MeasuredKind::Undisturbed, format!("{} if disturbed", case.subject));
+    let note = format!("{}; to demand an outage, add step: {}", counts(case), case.clock.name);
+    line.judged(true, "not disturbed", note)
+}
+
+/// Judges the cost of all steps together.
+pub(super) fn budget(cases: &[Case<'_>], e: &BudgetExpectation) -> Option<Line> {
+    let Case { state, day, plan, .. } = cases.first()?;
+    let mut line = Line::new(MeasuredKind::Budget, &e.slo, "budget spent".to_owned());
+    line.measured.limit = percent(u64::from(e.at_most_ppm));
+    let Some((_, spec)) = slo::find(state, &plan.namespace, &e.slo) else {
+        return Some(line.unknown(format!("SLO {} does not exist", e.slo)));
+    };
+    let ppm = conditions::spent_ppm(state, day, &e.slo);
+    let ok = ppm <= u64::from(e.at_most_ppm);
+    if let Some(doubt) = cases.iter().find_map(Case::doubt).filter(|_| ok) {
+        return Some(line.unknown(doubt));
+    }
+    let whole_us = slo::budget::full_outage_us(spec);
+    let spent_us = (u128::from(whole_us) * u128::from(ppm) / 1_000_000) as u64;
+    let spent = format_duration(spent_us / 100_000 * 100_000);
+    let shown_ppm = if ok && ppm >= 1_000 { ppm / 1_000 * 1_000 } else { ppm };
+    Some(line.judged(ok, &percent(shown_ppm), format!("{spent} of {}", format_duration(whole_us))))
+}
+
+/// Judges a condition of the steady state after the last step. A game day spends budget on purpose,
+/// so a condition about a budget holds only for the start.
+pub(super) fn restored(state: &State, day: &GameDayRecord, condition: &Condition) -> Option<Line> {
+    let subject = [&condition.probe, &condition.alert].into_iter().find(|name| !name.is_empty())?;
+    let line = Line::new(MeasuredKind::SteadyState, subject, "steady at the end".to_owned());
+    let (mut holds, mut what) = conditions::read(state, day, condition);
+    if holds == Some(true) && !condition.probe.is_empty() && condition.verdict() == Verdict::Up {
+        // The verdict can be older than the fault.
+        let namespace = readings::namespace_of(day);
+        match readings::newest_runs(state, namespace, subject, day.undone_at_us) {
+            Reading::Good => {}
+            Reading::Bad => (holds, what) = (Some(false), format!("probe {subject} is failing")),
+            Reading::Unknown => {
+                (holds, what) = (None, format!("{subject} had too few runs after the undo"));
+            }
+        }
+    }
+    Some(match holds {
+        Some(ok) => line.judged(ok, if ok { "yes" } else { "no" }, what).open_if(!ok),
+        None => line.unknown(what).open_if(true),
+    })
+}

@@ -1,0 +1,199 @@
+//! Judges the expectations that have a time limit: detection and page count from the step's
+//! injection, and recovery from its undo.
+
+use probity_proto::units::format_duration;
+use probity_proto::v1::expectation::Expect;
+use probity_proto::v1::sighting::What;
+use probity_proto::v1::*;
+
+use super::case::{Case, Line, MARGIN_US};
+use super::steady;
+use crate::alerting::{HasSource, holds, probe_alerts, reach};
+use crate::gameday::readings;
+use crate::slo;
+use crate::state::State;
+use crate::state::facts::Moment;
+
+pub(super) fn lines(case: &Case<'_>, expect: &Expect) -> Vec<Line> {
+    let mut lines = Vec::new();
+    let (kind, what, recovery_us) = match expect {
+        Expect::Verdict(e) => {
+            if e.within_us > 0 {
+                lines.push(reaches(case, e));
+            }
+            (MeasuredKind::Recovery, "recovered after undo", e.recovers_within_us)
+        }
+        Expect::Alert(e) => {
+            if e.fires_within_us > 0 {
+                lines.push(paged(case, e.fires_within_us));
+            }
+            (MeasuredKind::Resolution, "resolved after undo", e.resolves_within_us)
+        }
+        Expect::Budget(_) => return lines,
+    };
+    if recovery_us > 0 {
+        let line = recovered(case, case.line(kind, what), case.clock.undone, recovery_us);
+        // An outage that did not begin in time has no end to wait for.
+        let is_awaited = case.was(Reading::Bad) || lines.iter().all(|onset| onset.is_open);
+        lines.push(match is_awaited || case.doubt().is_some() {
+            true => Line { is_open: line.is_open && is_awaited, ..line },
+            false => missed(line, "there was no outage to end".to_owned()),
+        });
+    }
+    lines
+}
+
+fn missed(mut line: Line, note: String) -> Line {
+    line.measured.unknown = false;
+    line.judged(false, "never", note).open_if(false)
+}
+
+/// Measures the time from `from` to `event`.
+fn time(
+    case: &Case<'_>,
+    mut line: Line,
+    from: Moment,
+    event: Option<&Sighting>,
+    within_us: u64,
+) -> Line {
+    line.measured.within_us = within_us;
+    let limit_us = from.at_us.saturating_add_unsigned(within_us);
+    if let Some(event) = event {
+        line.measured.measured_us = (event.at_us - from.at_us).max(0);
+        line.measured.error_us = from.clock_error_us + event.clock_error_us;
+        let is_in_time = event.at_us <= limit_us;
+        let was_blind = case.first(Reading::Unknown).is_some_and(|s| s.at_us < limit_us);
+        return match case.doubt().filter(|_| was_blind && !is_in_time) {
+            Some(doubt) => line.unknown(doubt),
+            None => line.judged(is_in_time, "", String::new()),
+        };
+    }
+    let has_time = case.state.now() <= limit_us.saturating_add(MARGIN_US);
+    match (case.doubt(), case.is_current() && (has_time || !case.is_reported(limit_us))) {
+        (Some(doubt), is_open) => line.unknown(doubt).open_if(is_open),
+        (None, true) if has_time || case.day.abort_asked => {
+            line.unknown("its time was not over".to_owned()).open_if(true)
+        }
+        (None, is_open) => missed(line, String::new()).open_if(is_open),
+    }
+}
+
+/// Like [`time`], for an event that the injection must have caused.
+fn onset(case: &Case<'_>, line: Line, event: Option<&Sighting>, within_us: u64) -> Line {
+    let injected = case.clock.injected;
+    let line = time(case, line, injected, event, within_us);
+    let is_earlier = |bad: &Sighting| {
+        let error_us = bad.clock_error_us + injected.clock_error_us;
+        bad.at_us.saturating_add_unsigned(error_us) + MARGIN_US < injected.at_us
+    };
+    let was_there = case.reading_at(case.clock.ordered_us) == Reading::Bad
+        || case
+            .first(Reading::Bad)
+            .is_some_and(|s| s.log_time_us > case.clock.ordered_us && is_earlier(s));
+    if was_there {
+        return line.unknown("the outage began before the injection".to_owned()).open_if(false);
+    }
+    line
+}
+
+/// Measures how soon after the injection a probe has the expected verdict.
+fn reaches(case: &Case<'_>, e: &VerdictExpectation) -> Line {
+    let reading = readings::of_verdict(e.verdict());
+    let what = format!("{} after injection", readings::word(reading));
+    let line = case.line(MeasuredKind::Verdict, what);
+    match reading {
+        Reading::Unknown => time(case, line, case.clock.injected, case.first(reading), e.within_us),
+        // With `recoversWithin`, "up" is the verdict after the recovery.
+        Reading::Good if e.recovers_within_us == 0 => match case.was(Reading::Bad) {
+            true => recovered(case, line, case.clock.injected, e.within_us),
+            false => steady::stays_up(case),
+        },
+        Reading::Good | Reading::Bad => {
+            let line = case.line(MeasuredKind::Detection, "detected after injection");
+            let mut line = onset(case, line, case.first(Reading::Bad), e.within_us);
+            if !case.was(Reading::Bad) && !line.measured.unknown {
+                line.measured.note = steady::counts(case);
+            }
+            line
+        }
+    }
+}
+
+/// Measures how soon a receiver accepted the alert. Before that, no person has been paged.
+fn paged(case: &Case<'_>, within_us: u64) -> Line {
+    let is_page = |s: &&Sighting| matches!(s.what, Some(What::ToldOfUs(at)) if case.covers(at));
+    let page = case.sightings().find(is_page);
+    let line = case.line(MeasuredKind::Paged, "paged after injection");
+    let mut line = onset(case, line, page, within_us);
+    if !line.measured.unknown {
+        line.measured.note = match page {
+            Some(_) => predicted_note(case.state, &case.plan.namespace, case.subject),
+            None => why_not_paged(case),
+        };
+    }
+    line
+}
+
+/// Measures the end of the step's last outage.
+fn recovered(case: &Case<'_>, line: Line, from: Moment, within_us: u64) -> Line {
+    let event = case.recovery();
+    let mut line = time(case, line, from, event, within_us);
+    let tenths = |us: i64| format_duration(us.max(0) as u64 / 100_000 * 100_000);
+    let undone_us = case.clock.undone.at_us;
+    match event {
+        _ if line.measured.unknown => {}
+        // The outage may have come back in runs that are missing.
+        Some(event) if event.at_us < undone_us => match case.doubt() {
+            Some(doubt) => return line.unknown(doubt),
+            None => {
+                line.measured.note = format!("{} before the undo", tenths(undone_us - event.at_us));
+            }
+        },
+        // The limit is missed, but the report should say by how much.
+        None if case.was(Reading::Bad) => {
+            let watched_us = case.state.now().min(case.clock.until_us) - undone_us;
+            line.measured.note = format!("not over {} after the undo", tenths(watched_us));
+            line.is_open = case.is_current();
+        }
+        Some(_) | None => {}
+    }
+    line
+}
+
+/// Explains why an expected alert paged no person.
+fn why_not_paged(case: &Case<'_>) -> String {
+    let (state, namespace, alert) = (case.state, &case.plan.namespace, case.subject);
+    if !case.was(Reading::Bad) {
+        return format!("{alert} did not fire");
+    }
+    let episode = state.episodes.iter().find(|e| {
+        case.covers(e.fired_at_us)
+            && e.namespace == *namespace
+            && e.source().alert_name(&e.rule) == alert
+    });
+    if let Some(hold) = episode.and_then(|e| holds::of_episode(state, e).into_iter().next()) {
+        return format!("{alert} fired, but was held back: {hold}");
+    }
+    match reach::obstacle_of(state, namespace, alert) {
+        Some(obstacle) => format!("{alert} fired, but no receiver accepted it: {obstacle}"),
+        None => format!("{alert} fired, but was not delivered in time"),
+    }
+}
+
+/// Predicts how long an alert takes to fire in a full outage.
+pub(crate) fn predicted_us(state: &State, namespace: &str, alert: &str) -> Option<u64> {
+    let (name, rule) = alert.split_once('/')?;
+    let of_slo = || {
+        let (_, spec) = slo::find(state, namespace, name)?;
+        let policy = slo::policy::of(state, namespace, spec)?;
+        let rule = policy.rules.iter().find(|r| r.name == rule)?;
+        Some(slo::detection_time::full_outage_us(spec.target_ppm, rule))
+    };
+    of_slo().or_else(|| probe_alerts::predicted_us(state, namespace, name, rule))
+}
+
+/// That time as a note, such as "theory 8.6 s".
+pub(crate) fn predicted_note(state: &State, namespace: &str, alert: &str) -> String {
+    let tenths = |us: u64| format!("theory {}.{} s", us / 1_000_000, us / 100_000 % 10);
+    predicted_us(state, namespace, alert).map_or_else(String::new, tenths)
+}

@@ -1,0 +1,87 @@
+//! Lists every alert that fires during a game day, and the receivers that accept it. A fault can
+//! wake a person through an alert that the scenario does not name.
+
+use probity_proto::v1::expectation::Expect;
+use probity_proto::v1::*;
+
+use super::{clocks, key};
+use crate::alerting;
+use crate::state::State;
+use crate::state::facts::Fact;
+
+/// How many alerts a report lists.
+const PAGES_MAX: usize = 100;
+/// How many receivers it lists for each.
+const RECEIVERS_MAX: usize = 10;
+
+/// Adds a firing or a notification to the game days that ran when the alert fired. A notification
+/// can arrive after the end of a game day.
+pub(super) fn record(state: &mut State, fact: &Fact) {
+    let (namespace, alert, fired_at_us, told) = match fact {
+        Fact::AlertFired { namespace, alert } => (namespace, alert, state.now(), None),
+        Fact::Notified {
+            namespace, alert, receiver, resolved: false, at_us, fired_at_us, ..
+        } => (namespace, alert, *fired_at_us, Some((receiver, *at_us))),
+        Fact::Notified { .. }
+        | Fact::AlertResolved { .. }
+        | Fact::BadRun { .. }
+        | Fact::VerdictChanged { .. }
+        | Fact::LateSlots(_) => return,
+    };
+    let ran = |day: &&GameDayRecord| {
+        day.evidence.is_some()
+            && day.started_at_us <= fired_at_us
+            && (day.ended_at_us == 0 || fired_at_us <= day.ended_at_us)
+    };
+    let found: Vec<(String, GameDayPage)> = (state.game_days.iter().filter(ran))
+        .filter_map(|day| {
+            Some((key(day), page(state, day.plan.as_ref()?, namespace, alert, fired_at_us)))
+        })
+        .collect();
+    for (day, new) in found {
+        let Some(day) = state.game_days.get_mut(&day) else { continue };
+        let known = day.pages.iter().position(|p| p.alert == new.alert && p.step == new.step);
+        let index = known.unwrap_or(day.pages.len());
+        if index >= PAGES_MAX {
+            day.pages_dropped += u64::from(told.is_none());
+            continue;
+        }
+        if known.is_none() {
+            day.pages.push(new);
+        }
+        let (page, Some((receiver, at_us))) = (&mut day.pages[index], told) else { continue };
+        if page.told_at_us == 0 {
+            page.told_at_us = at_us;
+        }
+        let has_room = !page.alert.is_empty() && page.receivers.len() < RECEIVERS_MAX;
+        if has_room && !page.receivers.contains(receiver) {
+            page.receivers.push(receiver.clone());
+        }
+    }
+}
+
+fn page(
+    state: &State,
+    plan: &GameDayPlan,
+    namespace: &str,
+    alert: &str,
+    fired_at_us: i64,
+) -> GameDayPage {
+    let had_begun = |step: &&PlannedStep| {
+        clocks::ordered_at_us(state, std::slice::from_ref(*step)).is_some_and(|at| at < fired_at_us)
+    };
+    let step = plan.steps.iter().rfind(had_begun).map_or("", clocks::round_name).to_owned();
+    let page = GameDayPage { fired_at_us, step, ..GameDayPage::default() };
+    // A reader of this report may have no role in the other namespace.
+    if namespace != plan.namespace {
+        return page;
+    }
+    let records = alerting::named(state, namespace, alert);
+    let expects = |e: &Expectation| matches!(&e.expect, Some(Expect::Alert(e)) if e.alert == alert && !e.never);
+    GameDayPage {
+        alert: alert.to_owned(),
+        severity: records.first().map_or("", |record| record.severity_text()).to_owned(),
+        expected: plan.expect.iter().any(expects),
+        ..page
+    }
+}

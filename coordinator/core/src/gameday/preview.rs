@@ -1,0 +1,188 @@
+//! Looks at a plan before it runs: which expectations cannot be measured or met, and what the game
+//! day can cost. Only `gameday plan` and `gameday run` show this; it decides nothing.
+
+use probity_proto::units::format_duration;
+use probity_proto::v1::expectation::Expect;
+use probity_proto::v1::*;
+
+use super::{clocks, conditions, judge, overlap, readiness, report};
+use crate::alerting::{reach, watched};
+use crate::checks::{self, verdict};
+use crate::slo;
+use crate::state::{State, slos};
+
+/// More warnings than this would not be read.
+const WARNINGS_MAX: usize = 30;
+
+/// What a game day costs one SLO if each run fails while a fault is in force.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Cost {
+    /// The name of the SLO.
+    pub slo: String,
+    /// The cost, in parts per million of the whole budget.
+    pub full_outage_ppm: u64,
+    /// The share of the budget that is left now.
+    pub left_ppm: u64,
+}
+
+/// The costs for the SLOs of the probes that a plan refers to.
+pub fn costs(state: &State, plan: &GameDayPlan) -> Vec<Cost> {
+    let faults_us: u64 = clocks::rounds(plan).map(|round| in_force_us(&plan.steps[round])).sum();
+    let mut costs = Vec::new();
+    for probe in watched::probes(state, plan) {
+        for (resource, spec) in slos::of_probe(state, &plan.namespace, &probe) {
+            let whole_us = u128::from(slo::budget::full_outage_us(spec).max(1));
+            let spent = slo::budget_spent_ppm(state, &plan.namespace, &resource.name).unwrap_or(0);
+            costs.push(Cost {
+                slo: resource.name.clone(),
+                full_outage_ppm: (u128::from(faults_us) * 1_000_000 / whole_us) as u64,
+                left_ppm: 1_000_000u64.saturating_sub(spent),
+            });
+        }
+    }
+    costs
+}
+
+/// For how long at least one fault of these entries of a round is in force.
+fn in_force_us(steps: &[PlannedStep]) -> u64 {
+    let mut times: Vec<(u64, u64)> = Vec::new();
+    for step in steps {
+        let start = times.last().filter(|_| step.level > 1).map_or(step.after_us, |time| time.1);
+        times.push((start, start + step.hold_us));
+    }
+    times.sort_unstable();
+    let add = |(sum, until): (u64, u64), (start, end): (u64, u64)| {
+        (sum + end.saturating_sub(start.max(until)), until.max(end))
+    };
+    times.into_iter().fold((0, 0), add).0
+}
+
+/// The reasons why a plan may prove less than its author expects.
+pub fn warnings(state: &State, plan: &GameDayPlan) -> Vec<String> {
+    let mut found = of_present(state, plan);
+    if plan.expect.is_empty() {
+        found.push("the scenario has no expect, so it measures neither probes nor alerts".into());
+    }
+    let mut faults = plan.steps.iter().flat_map(|step| &step.faults).flat_map(|f| &f.spec);
+    if let Some(fault) = faults.find(|fault| fault.undo() == UndoClass::Permanent)
+        && plan.steady_state.iter().all(|condition| condition.probe.is_empty())
+    {
+        let kind = &fault.kind;
+        found.push(format!("{kind} is not undone, and no probe in steadyState checks the end"));
+    }
+    for expectation in &plan.expect {
+        for round in clocks::rounds(plan) {
+            if let Some((name, entries)) = clocks::select(plan, &round, &expectation.step) {
+                let problems = of_step(state, plan, expectation, &plan.steps[entries]);
+                found.extend(problems.into_iter().map(|problem| format!("step {name}: {problem}")));
+            }
+        }
+        if let Some(Expect::Alert(e)) = &expectation.expect
+            && !e.never
+            && e.fires_within_us > 0
+            && let Some(obstacle) = reach::obstacle_of(state, &plan.namespace, &e.alert)
+        {
+            found.push(format!("alert {} may reach no receiver: {obstacle}", e.alert));
+        }
+    }
+    found.extend(of_budgets(state, plan));
+    let mut seen = std::collections::BTreeSet::new();
+    found.retain(|warning| seen.insert(warning.clone()));
+    if let more @ 1.. = found.len().saturating_sub(WARNINGS_MAX) {
+        found.truncate(WARNINGS_MAX);
+        found.push(format!("{more} more warnings"));
+    }
+    found
+}
+
+/// What would delay or stop the game day if it started now.
+fn of_present(state: &State, plan: &GameDayPlan) -> Vec<String> {
+    let day = GameDayRecord {
+        budgets: report::budgets_at_start(state, plan),
+        plan: Some(plan.clone()),
+        ..GameDayRecord::default()
+    };
+    let mut found: Vec<String> = overlap::find(state, plan).into_iter().collect();
+    for condition in &plan.steady_state {
+        if let (None | Some(false), what) = conditions::read(state, &day, condition) {
+            found.push(format!("the steady state is not met now: {what}"));
+        }
+    }
+    for guard in &plan.abort_if {
+        if let (Some(true), what) = conditions::read(state, &day, guard) {
+            found.push(format!("abortIf holds now: {what}"));
+        }
+    }
+    let obstacle = readiness::obstacle(state, &day, plan);
+    found.extend(obstacle.map(|o| format!("the first step cannot begin now: {}", o.what)));
+    found
+}
+
+/// Compares the times of a step and of an expectation with those of the probe and of the alert.
+fn of_step(
+    state: &State,
+    plan: &GameDayPlan,
+    expectation: &Expectation,
+    steps: &[PlannedStep],
+) -> Vec<String> {
+    let probe = judge::probe_of(state, plan, expectation).unwrap_or_default();
+    let Some(check) = checks::records_of_probe(state, &plan.namespace, probe).next() else {
+        return Vec::new();
+    };
+    let (rule, interval_us) = (verdict::rule(state, &check.check), check.interval_us);
+    let mut found = Vec::new();
+    let mut compare = |what: &str, has_us: u64, need: &str, needs_us: u64| {
+        if has_us > 0 && has_us < needs_us {
+            let (has, needs) = (format_duration(has_us), format_duration(needs_us / 1_000 * 1_000));
+            found.push(format!("{what} {has}, but {need} {needs}"));
+        }
+    };
+    let is_undone = |f: &PlannedFault| f.spec.iter().all(|s| s.undo() != UndoClass::Permanent);
+    let ends = steps.iter().flat_map(|step| &step.faults).all(is_undone);
+    let outage_us = if ends { in_force_us(steps) } else { 0 };
+    match &expectation.expect {
+        Some(Expect::Verdict(e)) if judge::expects_outage(expectation) => {
+            let down_us = u64::from(rule.down_after) * interval_us;
+            let need = format!("the verdict down of {probe} can take");
+            compare("the fault lasts", outage_us, &need, down_us);
+            compare("within is", e.within_us, &need, down_us);
+            let need = format!("the verdict up of {probe} can take");
+            let up_us = u64::from(rule.recover_after) * interval_us;
+            compare("recoversWithin is", e.recovers_within_us, &need, up_us);
+        }
+        Some(Expect::Alert(e)) if !e.never => {
+            let fires_us = judge::predicted_us(state, &plan.namespace, &e.alert).unwrap_or(0);
+            let need = format!("a full outage fires {} after about", e.alert);
+            compare("the fault lasts", outage_us, &need, fires_us);
+            compare("firesWithin is", e.fires_within_us, &need, fires_us);
+        }
+        Some(Expect::Verdict(_) | Expect::Alert(_) | Expect::Budget(_)) | None => {
+            let shortest_us = steps.iter().map(|step| step.hold_us).min().unwrap_or(0);
+            let need = format!("it may meet no run: {probe} runs every");
+            compare("a fault lasts", shortest_us, &need, interval_us);
+        }
+    }
+    found
+}
+
+/// The limits on budgets that an expected outage would exceed.
+fn of_budgets(state: &State, plan: &GameDayPlan) -> Vec<String> {
+    let guards =
+        plan.abort_if.iter().filter_map(|c| Some(("abortIf", &c.slo, c.budget_spent_ppm?)));
+    let expected = plan.expect.iter().filter_map(|expectation| match &expectation.expect {
+        Some(Expect::Budget(e)) => Some(("expect", &e.slo, e.at_most_ppm)),
+        Some(Expect::Alert(_) | Expect::Verdict(_)) | None => None,
+    });
+    let costs = costs(state, plan);
+    let warning = |(list, name, limit_ppm): (&str, &String, u32)| {
+        let (_, spec) = slo::find(state, &plan.namespace, name)?;
+        let mut outages = plan.expect.iter().filter(|e| judge::expects_outage(e));
+        outages.find(|e| judge::probe_of(state, plan, e) == Some(&spec.probe))?;
+        let cost = costs.iter().find(|c| c.slo == *name && c.full_outage_ppm > limit_ppm.into())?;
+        let [limit, cost] = [limit_ppm.into(), cost.full_outage_ppm].map(conditions::percent);
+        Some(format!(
+            "{list} allows {limit} of the budget of {name}, but a full outage costs {cost}"
+        ))
+    };
+    guards.chain(expected).filter_map(warning).collect()
+}

@@ -1,0 +1,118 @@
+//! Decides whether a step may inject its faults. A step can be measured only if the earlier steps
+//! are judged, its probes have data, and the outage that it should cause is not there already.
+
+use probity_proto::v1::expectation::Expect;
+use probity_proto::v1::*;
+
+use super::timeline::{self, Event};
+use super::{clocks, conditions, judge, readings, sightings, undo};
+use crate::alerting;
+use crate::state::State;
+use crate::state::facts::Moment;
+
+/// A wait shorter than this is not worth a line in the timeline.
+const QUIET_US: i64 = 1_000_000;
+
+/// Why a step cannot begin.
+pub(super) struct Obstacle {
+    pub(super) what: String,
+    /// How long the game day waits for it to go away.
+    pub(super) patience_us: i64,
+}
+
+/// Whether the current round may begin now. If not, the game day waits, or gives up.
+pub(super) fn await_round(state: &mut State, day: &mut GameDayRecord, plan: &GameDayPlan) -> bool {
+    let now = state.now();
+    let found = if judge::is_settled(state, day, plan) {
+        obstacle(state, day, plan)
+    } else {
+        let what = "the previous step is still being measured".to_owned();
+        Some(Obstacle { what, patience_us: i64::MAX })
+    };
+    let Some(obstacle) = found else {
+        stop_waiting(day, now);
+        return true;
+    };
+    if !wait(day, now, &obstacle) {
+        let name = clocks::round_name(&plan.steps[day.step as usize]);
+        let reason = format!("step {name} was not injected: {}", obstacle.what);
+        undo::abort(state, day, Event::FaultMissing, &reason);
+    }
+    false
+}
+
+/// Waits for an obstacle to go away. Returns false when the patience is over.
+pub(super) fn wait(day: &mut GameDayRecord, now: i64, obstacle: &Obstacle) -> bool {
+    if day.waiting_since_us == 0 {
+        day.waiting_since_us = now;
+    }
+    let since_us = day.waiting_since_us;
+    if now - since_us >= obstacle.patience_us {
+        return false;
+    }
+    let is_said = timeline::entries(day, Event::Waiting)
+        .any(|entry| entry.at_us >= since_us && entry.detail == obstacle.what);
+    if now - since_us >= QUIET_US && !is_said {
+        timeline::note(day, now, Event::Waiting, Moment::exact(now), obstacle.what.clone());
+    }
+    true
+}
+
+pub(super) fn stop_waiting(day: &mut GameDayRecord, now: i64) {
+    if day.waiting_since_us != 0 {
+        day.waited_us += now.abs_diff(std::mem::take(&mut day.waiting_since_us));
+    }
+}
+
+/// The obstacle of the current round that the game day has the least patience with.
+pub(super) fn obstacle(state: &State, day: &GameDayRecord, plan: &GameDayPlan) -> Option<Obstacle> {
+    let round = clocks::round_at(plan, day.step as usize);
+    let guards = plan.abort_if.iter().map(|guard| conditions::read(state, day, guard));
+    let guards = guards.filter(|(holds, _)| holds.is_none()).map(|(_, what)| Obstacle {
+        what: format!("abortIf cannot be checked: {what}"),
+        patience_us: judge::patience_us(state, day, plan),
+    });
+    let expected = plan.expect.iter().filter(|e| clocks::select(plan, &round, &e.step).is_some());
+    let expected = expected.filter_map(|e| of_expectation(state, day, plan, e));
+    guards.chain(expected).min_by_key(|obstacle| obstacle.patience_us)
+}
+
+fn of_expectation(
+    state: &State,
+    day: &GameDayRecord,
+    plan: &GameDayPlan,
+    expectation: &Expectation,
+) -> Option<Obstacle> {
+    let name = sightings::subject_of(state, &plan.namespace, expectation)?;
+    let (short_us, long_us) = (judge::patience_us(state, day, plan), plan.max_duration_us as i64);
+    let (is_first, expects_outage) = (day.injected_at_us == 0, judge::expects_outage(expectation));
+    let is_down = |probe: &&str| readings::probe(state, &plan.namespace, probe) == Reading::Bad;
+    let down = judge::probe_of(state, plan, expectation).filter(is_down);
+    let (what, patience_us) =
+        match (expectation.expect.as_ref()?, readings::subject(state, day, name)) {
+            (Expect::Verdict(e), _) if e.verdict() == Verdict::Unknown => return None,
+            (Expect::Alert(_), Reading::Unknown) => (format!("alert {name} has no data"), short_us),
+            (_, Reading::Unknown) => (format!("probe {name} has no verdict"), short_us),
+            (Expect::Verdict(e), Reading::Bad) if expects_outage || e.verdict() == Verdict::Up => {
+                (format!("probe {name} is down already"), if is_first { 0 } else { short_us })
+            }
+            (Expect::Alert(_), Reading::Bad) => {
+                let patience_us = match (is_first, expects_outage && down.is_none()) {
+                    (_, true) => long_us,
+                    (true, false) => 0,
+                    (false, false) => short_us,
+                };
+                (format!("alert {name} fires already"), patience_us)
+            }
+            (Expect::Alert(_), Reading::Good) if expects_outage && down.is_some() => {
+                (format!("probe {} is down already", down?), if is_first { 0 } else { short_us })
+            }
+            (Expect::Alert(e), Reading::Good) if e.fires_within_us > 0 => {
+                let alerts = alerting::named(state, &plan.namespace, name);
+                alerts.iter().find(|alert| !alert.episode.is_empty())?;
+                (format!("alert {name} is cooling down, and would not page again yet"), long_us)
+            }
+            (_, Reading::Good | Reading::Bad) => return None,
+        };
+    Some(Obstacle { what, patience_us })
+}

@@ -1,0 +1,139 @@
+//! Reads the present state of probes and alerts for a game day: good, bad or unknown (rule R15).
+//!
+//! A verdict alone is not evidence, because it outlives the runs that made it. So a reading also
+//! needs a quorum of probers whose reports are not overdue.
+
+use probity_proto::bugs::{self, Bug};
+use probity_proto::reason::Class;
+use probity_proto::v1::*;
+
+use super::names;
+use crate::checks::{self, assign, verdict};
+use crate::state::State;
+use crate::{alerting, pair_key};
+
+/// How long after its time-out a run may stay unreported. This covers the election of a leader, and
+/// probers of older releases, which report good runs every 10 s.
+const REPORT_US: i64 = 12 * 1_000_000;
+
+/// The namespace of a game day.
+pub(super) fn namespace_of(day: &GameDayRecord) -> &str {
+    day.plan.as_ref().map_or("", |plan| &plan.namespace)
+}
+
+/// Whether the name of a subject is that of an alert, and not that of a probe.
+pub(super) fn is_alert(subject: &str) -> bool {
+    subject.contains('/')
+}
+
+/// Reads a probe or an alert.
+pub(super) fn subject(state: &State, day: &GameDayRecord, name: &str) -> Reading {
+    if is_alert(name) { alert(state, day, name) } else { probe(state, namespace_of(day), name) }
+}
+
+/// Reads an alert. A silent alert is good only if it exists, and if its probe delivers data.
+pub(super) fn alert(state: &State, day: &GameDayRecord, name: &str) -> Reading {
+    let namespace = namespace_of(day);
+    if alerting::named(state, namespace, name).iter().any(|a| a.state() == AlertState::Firing) {
+        return Reading::Bad;
+    }
+    match names::probe_of_alert(state, namespace, name) {
+        Some(probe) if is_known(state, namespace, probe) => Reading::Good,
+        Some(_) | None => Reading::Unknown,
+    }
+}
+
+/// Reads a probe: the worst reading of its checks.
+pub(super) fn probe(state: &State, namespace: &str, name: &str) -> Reading {
+    worst(checks::records_of_probe(state, namespace, name).map(|check| of_check(state, check)))
+}
+
+/// Whether a probe has checks, and each of them delivers data.
+pub(super) fn is_known(state: &State, namespace: &str, probe: &str) -> bool {
+    let mut all = checks::records_of_probe(state, namespace, probe).peekable();
+    all.peek().is_some() && all.all(|check| of_check(state, check) != Reading::Unknown)
+}
+
+/// Reads a probe from the newest run of each prober, if that run was due at `since_us` or later.
+pub(super) fn newest_runs(state: &State, namespace: &str, probe: &str, since_us: i64) -> Reading {
+    let newest = |a: &AssignmentRecord| {
+        let voter = state.voters.get(&pair_key(&a.check, &a.prober));
+        match voter.filter(|v| v.last_at_us >= since_us).map(|v| v.last_reason().class()) {
+            Some(Class::Good) => Verdict::Up,
+            Some(Class::Bad) => Verdict::Down,
+            Some(Class::Missed) | None => Verdict::Unknown,
+        }
+    };
+    worst(checks::records_of_probe(state, namespace, probe).map(|c| combine(state, c, newest)))
+}
+
+/// Whether the working probers have reported all runs of a probe that were due before `until_us`.
+pub(super) fn is_reported(state: &State, namespace: &str, probe: &str, until_us: i64) -> bool {
+    assign::of_probe(state, namespace, probe).all(|a| {
+        a.prober == assign::JOB
+            || !verdict::is_trusted(state, &a.prober)
+            || a.next_n >= assign::last_end_n(a)
+            || assign::schedule(a).due(a.next_n) >= until_us
+    })
+}
+
+/// The longest time that a probe needs to follow a change of its target with its verdict.
+pub(super) fn lag_us(state: &State, namespace: &str, probe: &str) -> i64 {
+    let Some(check) = checks::records_of_probe(state, namespace, probe).next() else { return 0 };
+    let rule = verdict::rule(state, &check.check);
+    let runs = u64::from(rule.down_after.max(rule.recover_after)) + 1;
+    let timeout_us = check.spec.as_ref().map_or(0, |spec| spec.timeout_us);
+    REPORT_US.saturating_add_unsigned(runs.saturating_mul(check.interval_us) + timeout_us)
+}
+
+/// The reading of a probe that has this verdict.
+pub(super) fn of_verdict(verdict: Verdict) -> Reading {
+    match verdict {
+        Verdict::Up => Reading::Good,
+        Verdict::Down => Reading::Bad,
+        Verdict::Unknown if bugs::is_active(Bug::SilenceIsEvidence) => Reading::Good,
+        Verdict::Unknown => Reading::Unknown,
+    }
+}
+
+/// The word for a probe's reading.
+pub(super) fn word(reading: Reading) -> &'static str {
+    match reading {
+        Reading::Good => "up",
+        Reading::Bad => "down",
+        Reading::Unknown => "unknown",
+    }
+}
+
+fn of_check(state: &State, check: &CheckRecord) -> Reading {
+    let is_overdue = |a: &AssignmentRecord| {
+        assign::schedule(a).due(a.next_n) + a.timeout_us as i64 + REPORT_US < state.now()
+    };
+    combine(state, check, |a| if is_overdue(a) { Verdict::Unknown } else { check.verdict() })
+}
+
+/// Combines one vote for each prober of a check, by the check's quorum. A push check has no
+/// probers, and its verdict is always current.
+fn combine(
+    state: &State,
+    check: &CheckRecord,
+    vote: impl Fn(&AssignmentRecord) -> Verdict,
+) -> Reading {
+    if checks::push_spec(check).is_some() {
+        return of_verdict(check.verdict());
+    }
+    let votes: Vec<Verdict> = assign::of_check(state, &check.check)
+        .filter(|a| a.until_us == 0)
+        .map(|a| if verdict::is_trusted(state, &a.prober) { vote(a) } else { Verdict::Unknown })
+        .collect();
+    of_verdict(verdict::from_votes(verdict::rule(state, &check.check).quorum, &votes))
+}
+
+fn worst(readings: impl Iterator<Item = Reading>) -> Reading {
+    let rank = |reading: &Reading| match reading {
+        Reading::Good => 0,
+        Reading::Unknown => 1,
+        Reading::Bad => 2,
+    };
+    readings.max_by_key(rank).unwrap_or(Reading::Unknown)
+}

@@ -1,0 +1,134 @@
+//! Counts the runs that were due while a step's faults were in force. "The probe stayed up" and
+//! "the alert did not fire" mean nothing without such runs (rule R15).
+
+use std::ops::Range;
+
+use probity_proto::bugs::{self, Bug};
+use probity_proto::check::CheckName;
+use probity_proto::reason::Class;
+use probity_proto::v1::*;
+
+use super::clocks;
+use crate::checks::assign::{self, SlotSpan};
+use crate::checks::{self, verdict};
+use crate::state::State;
+
+/// How many pairs of a step and a check are counted separately. Each report writes them again.
+const ENTRIES_MAX: usize = 1_000;
+
+/// Adds the outcomes in `span` to each running game day that watches their probe.
+pub(crate) fn on_slots(state: &mut State, span: &SlotSpan<'_>) {
+    if state.faults.is_empty() {
+        return;
+    }
+    let check = &span.assignment.check;
+    let Some(name) = CheckName::parse(check) else { return };
+    let schedule = assign::schedule(span.assignment);
+    let mut found = Vec::new();
+    for day in state.game_days.iter().filter(|day| day.ended_at_us == 0) {
+        let Some(plan) = day.plan.as_ref().filter(|p| p.namespace == name.namespace) else {
+            continue;
+        };
+        if day.evidence.is_none() || !day.accounts.iter().any(|a| a.probe == name.probe) {
+            continue;
+        }
+        for (index, step) in plan.steps.iter().enumerate() {
+            let Some(time) = in_force(state, step, span.reason.class()) else { continue };
+            let first = span.first_n.max(schedule.first_at_or_after(time.start));
+            let end = (span.first_n + span.count).min(schedule.first_at_or_after(time.end));
+            if first < end {
+                found.push((super::key(day), index as u32, end - first));
+            }
+        }
+    }
+    for (day, step, count) in found {
+        let evidence = state.game_days.get_mut(&day).and_then(|day| day.evidence.as_mut());
+        let Some(evidence) = evidence else { continue };
+        let runs = entry(&mut evidence.runs, step, name.probe, check);
+        match span.reason.class() {
+            Class::Good => runs.good += count,
+            Class::Bad => runs.bad += count,
+            Class::Missed => runs.missed += count,
+        }
+        if span.slower_than > 0 {
+            runs.slow += count;
+        }
+    }
+}
+
+/// The time in which a run of this class counts for a step. A good run counts only while all faults
+/// are known to be in force. Any other run may be reported before the faults are confirmed.
+fn in_force(state: &State, step: &PlannedStep, class: Class) -> Option<Range<i64>> {
+    let faults = clocks::faults_of(state, std::slice::from_ref(step));
+    let ordered_us = faults.clone().next()?.created_at_us;
+    if faults.clone().any(|fault| fault.active_at_us == 0) {
+        return (class != Class::Good).then_some(ordered_us..state.now());
+    }
+    let start = faults.clone().map(|fault| fault.active_at_us).max()?;
+    let ends = faults.map(|fault| fault.ended_at_us).filter(|at_us| *at_us != 0);
+    Some(start..ends.fold(start.saturating_add_unsigned(step.hold_us), i64::min))
+}
+
+fn entry<'a>(all: &'a mut Vec<StepRuns>, step: u32, probe: &str, check: &str) -> &'a mut StepRuns {
+    let find =
+        |c: &str| all.iter().position(|r| r.step == step && r.check == c && r.probe == probe);
+    let new = if all.len() < ENTRIES_MAX { check } else { "" };
+    let index = find(check).or_else(|| find(new)).unwrap_or(all.len());
+    if index == all.len() {
+        let (probe, check) = (probe.to_owned(), new.to_owned());
+        all.push(StepRuns { step, probe, check, ..StepRuns::default() });
+    }
+    &mut all[index]
+}
+
+/// The counts of a probe for some entries of the plan.
+pub(super) fn of_probe<'a>(
+    day: &'a GameDayRecord,
+    probe: &'a str,
+    entries: Range<usize>,
+) -> impl Iterator<Item = &'a StepRuns> + Clone {
+    let all = day.evidence.iter().flat_map(|evidence| &evidence.runs);
+    all.filter(move |runs| runs.probe == probe && entries.contains(&(runs.step as usize)))
+}
+
+/// Says why the runs of a probe are too few to judge these entries, or returns `None`.
+pub(super) fn gap(
+    state: &State,
+    day: &GameDayRecord,
+    probe: &str,
+    mut entries: Range<usize>,
+) -> Option<String> {
+    if bugs::is_active(Bug::SilenceIsEvidence) {
+        return None;
+    }
+    let plan = day.plan.as_ref()?;
+    let all = checks::records_of_probe(state, &plan.namespace, probe);
+    let targets = all.filter(|check| check.created_at_us <= day.started_at_us).count();
+    entries.find_map(|index| {
+        let fault = match &plan.steps[index] {
+            PlannedStep { level: 0, name, .. } => format!("step {name}"),
+            PlannedStep { level, name, .. } => format!("level {level} of step {name}"),
+        };
+        let mut counts = of_probe(day, probe, index..index + 1);
+        let seen = counts.clone().map(|r| if r.check.is_empty() { r.good + r.bad } else { 1 });
+        match seen.sum::<u64>() as usize {
+            0 => return Some(format!("{probe} had no run during {fault}")),
+            n if n < targets => {
+                return Some(format!(
+                    "only {n} of {targets} targets of {probe} ran during {fault}"
+                ));
+            }
+            _ => {}
+        }
+        let StepRuns { good, bad, missed, .. } = counts.find(|r| r.missed > r.good + r.bad)?;
+        Some(format!("{probe} missed {missed} of {} runs during {fault}", good + bad + missed))
+    })
+}
+
+/// Whether these runs show an outage that was too short for the verdict "down": all runs were bad,
+/// or most were while each prober had hardly enough runs to change its vote.
+pub(super) fn is_short_outage(state: &State, runs: &StepRuns) -> bool {
+    let probers = assign::of_check(state, &runs.check).count().max(1) as u64;
+    let needed = u64::from(verdict::rule(state, &runs.check).down_after) * probers;
+    runs.bad > runs.good && (runs.good == 0 || runs.good + runs.bad <= needed)
+}

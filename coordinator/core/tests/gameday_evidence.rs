@@ -1,0 +1,262 @@
+//! A game day passes only with evidence, and each step has its own clock (rule R15).
+
+use probity_core::gameday::{self, preview};
+use probity_proto::v1::GameDayResult::{Aborted, Failed, Inconclusive, Passed};
+use probity_proto::v1::command::Op;
+use probity_proto::v1::expectation::Expect;
+use probity_proto::v1::resource::Spec;
+use probity_proto::v1::*;
+
+use crate::common::game_day::*;
+use crate::common::{S, paging_rule, resource, slo};
+
+/// Adds the SLO `sales` on `shop`, whose alert `sales/fast` cools down for 10 s.
+fn stage_with_slo() -> Stage {
+    let mut stage = Stage::new();
+    let rules = vec![paging_rule("fast", 10 * S)];
+    let policy = Spec::BurnRatePolicy(BurnRatePolicySpec { rules, ..Default::default() });
+    let mut sales = slo("sales", "shop", 0);
+    if let Some(Spec::Slo(spec)) = &mut sales.spec {
+        spec.policy = "quick".to_owned();
+    }
+    stage.world.put(vec![resource("BurnRatePolicy", "quick", policy), sales]);
+    stage.play(5);
+    stage
+}
+
+fn cheap() -> Expect {
+    Expect::Budget(BudgetExpectation { slo: "sales".to_owned(), at_most_ppm: 5_000 })
+}
+
+#[test]
+fn guard_without_data_aborts() {
+    let spent = Condition { budget_spent_ppm: Some(900_000), ..Condition::default() };
+    for (guard, reason) in [
+        (has_verdict("shop", Verdict::Down), "probe shop is unknown"),
+        (
+            Condition { alert: "shop/down".into(), ..Default::default() },
+            "alert shop/down has no data",
+        ),
+        (Condition { slo: "sales".to_owned(), ..spent }, "slo sales has no data"),
+    ] {
+        // A prober can also send heartbeats, but no runs.
+        for is_dead in [true, false] {
+            let mut stage = stage_with_slo();
+            let abort_if = vec![guard.clone()];
+            stage.start(GameDayPlan { abort_if, ..plan(vec![step("a", "shop", 60)], vec![]) });
+            stage.probers_report = false;
+            if is_dead {
+                stage.world.leave(&PROBERS);
+            }
+            let day = stage.finish();
+            assert_result(&day, Aborted, &format!("abortIf cannot be checked: {reason}"));
+            assert!(day.undone_at_us - day.injected_at_us < 20 * S, "{day:?}");
+        }
+    }
+}
+
+#[test]
+fn nothing_is_proved_by_dead_probers() {
+    for expect in [never("shop/down"), stays_up("shop"), cheap(), pages("shop/down")] {
+        for (alive_s, reason) in
+            [(0, "shop had no run during step a"), (15, "shop had no data for a part of step a")]
+        {
+            let mut stage = stage_with_slo();
+            stage.start(plan(vec![step("a", "other", 20)], vec![expect.clone()]));
+            stage.play(alive_s);
+            stage.probers_report = false;
+            stage.world.leave(&PROBERS);
+            assert_result(&stage.finish(), Inconclusive, reason);
+        }
+    }
+}
+
+#[test]
+fn harmless_fault_passes() {
+    let expect = vec![never("shop/down"), never("sales/fast"), stays_up("shop"), cheap()];
+    let steady_state = vec![has_verdict("shop", Verdict::Up)];
+    let harmless = GameDayPlan { steady_state, ..plan(vec![step("a", "other", 5)], expect) };
+    let day = stage_with_slo().run(harmless);
+    assert_result(&day, Passed, "");
+    assert_eq!(day.measured[0].note, "runs during the fault: 10 good, 0 bad");
+}
+
+#[test]
+fn probe_stays_up_only_with_good_runs() {
+    for (interval_us, hold_s, result, reason) in [
+        (S, 3, Failed, "shop stays up"),
+        (30 * S, 1, Inconclusive, "shop had no run during step a"),
+    ] {
+        let mut stage = Stage::new();
+        stage.world.put(vec![alerting_probe("shop", interval_us, 5)]);
+        stage.play(65);
+        let day = stage.run(plan(vec![step("a", "shop", hold_s)], vec![stays_up("shop")]));
+        assert_result(&day, result, reason);
+    }
+}
+
+#[test]
+fn outage_that_is_there_already_gets_no_fault() {
+    for (expect, reason) in [
+        (never("shop/down"), "alert shop/down fires already"),
+        (pages("shop/down"), "alert shop/down fires already"),
+        (goes_down("shop", 0), "probe shop is down already"),
+        (never("shop/dwn"), "alert shop/dwn has no data"),
+    ] {
+        let mut stage = Stage { broken: Some("shop"), ..Stage::new() };
+        stage.play(8);
+        let day = stage.run(plan(vec![step("a", "shop", 5)], vec![expect]));
+        assert_result(&day, Inconclusive, &format!("step a was not injected: {reason}"));
+        assert!(stage.world.state.faults.is_empty(), "{reason}");
+    }
+}
+
+#[test]
+fn misspelt_alert_is_named_with_the_known_ones() {
+    let spec = ScenarioSpec {
+        abort_if: vec![Condition { alert: "shop/dwn".to_owned(), ..Condition::default() }],
+        expect: plan(vec![], vec![never("shop/down"), never("sales/slow")]).expect,
+        ..ScenarioSpec::default()
+    };
+    let scenario = resource("Scenario", "typo", Spec::Scenario(spec));
+    let found =
+        gameday::unknown_alerts(&stage_with_slo().world.state, &Default::default(), &scenario);
+    assert_eq!(
+        found.iter().map(|p| (&*p.path, &*p.hint)).collect::<Vec<_>>(),
+        [
+            ("spec.abortIf[0].alert", "known: shop/down"),
+            ("spec.expect[1].alert", "known: sales/fast")
+        ]
+    );
+}
+
+#[test]
+fn recovery_counts_from_the_undo_of_its_own_step() {
+    let steps = vec![step("a", "shop", 6), step("b", "other", 6)];
+    let day = Stage::new().run(plan(steps, vec![goes_down("shop", S / 5)]));
+    assert_result(&day, Failed, "recovered after undo");
+    assert!((S..3 * S).contains(&day.measured[1].measured_us), "{:?}", day.measured);
+}
+
+#[test]
+fn each_outage_must_page() {
+    for (receiver_works, result, reason) in
+        [(true, Passed, ""), (false, Failed, "step b: paged after injection")]
+    {
+        let mut stage = Stage::new();
+        let steps = vec![step("a", "shop", 8), step("b", "shop", 8)];
+        stage.start(plan(steps, vec![pages("shop/down")]));
+        stage.play(8);
+        stage.receiver_works = receiver_works;
+        assert_result(&stage.finish(), result, reason);
+    }
+}
+
+#[test]
+fn expectation_without_a_step_is_for_the_steps_that_disturb_its_probe() {
+    let steps = || vec![step("a", "shop", 6), step("b", "cart", 6)];
+    let mut both = plan(steps(), vec![goes_down("shop", 5 * S), goes_down("cart", 0)]);
+    assert_result(&Stage::new().run(both.clone()), Passed, "");
+
+    both.expect[1].step = "a".to_owned();
+    assert_result(&Stage::new().run(both), Failed, "cart detected after injection");
+
+    let none = plan(vec![step("a", "other", 6)], vec![goes_down("shop", 0)]);
+    assert_result(&Stage::new().run(none), Failed, "detected after injection");
+}
+
+#[test]
+fn service_that_stays_dead_fails() {
+    // After 1 s, the verdict is still "up".
+    for hold_s in [1, 6] {
+        let mut stage = Stage::new();
+        let steady_state = vec![has_verdict("shop", Verdict::Up)];
+        stage.start(GameDayPlan { steady_state, ..plan(vec![step("a", "shop", hold_s)], vec![]) });
+        stage.broken = Some("shop");
+        assert_result(&stage.finish(), Failed, "not steady at the end: probe shop is down");
+    }
+}
+
+#[test]
+fn page_that_the_scenario_does_not_name_is_reported() {
+    let day = Stage::new().run(plan(vec![step("a", "cart", 8)], vec![stays_up("shop")]));
+    let [page] = &day.pages[..] else { panic!("{:?}", day.pages) };
+    assert_eq!((&*page.alert, &*page.step, page.expected), ("cart/down", "a", false));
+    assert_eq!(page.receivers, ["pager"]);
+}
+
+#[test]
+fn second_run_waits_until_the_alert_can_page_again() {
+    let mut stage = stage_with_slo();
+    let outage =
+        plan(vec![step("a", "shop", 14)], vec![pages("sales/fast"), goes_down("shop", 5 * S)]);
+    assert_result(&stage.run(outage.clone()), Passed, "");
+
+    let second = stage.run(outage);
+    assert_result(&second, Passed, "");
+    let wait = "alert sales/fast is cooling down, and would not page again yet";
+    assert!(second.timeline.iter().any(|entry| entry.detail == wait), "{:?}", second.timeline);
+}
+
+#[test]
+fn second_game_day_on_one_object_is_refused() {
+    for (proxy, probe, refusal) in [
+        ("shop", "cart", "outage-1 already disturbs shop on injector: wait for its end"),
+        ("other", "shop", "outage-1 already measures probe shop: wait for its end"),
+        ("other", "cart", ""),
+    ] {
+        let mut stage = Stage::new();
+        stage.start(plan(vec![step("a", "shop", 8)], vec![pages("shop/down")]));
+        let second = plan(vec![step("a", proxy, 8)], vec![stays_up(probe)]);
+        let said = match stage.start(GameDayPlan { scenario: "second".to_owned(), ..second }) {
+            command_result::Result::Refused(refused) => refused.message,
+            command_result::Result::Applied(_) => String::new(),
+        };
+        assert_eq!(said, refusal);
+    }
+}
+
+#[test]
+fn members_run_side_by_side_and_levels_in_turn() {
+    let member = |step, level| PlannedStep { group: "both".to_owned(), level, ..step };
+    let late = PlannedStep { after_us: S as u64, ..step("z", "late", 4) };
+    let (low, high) = (step("ramp", "low", 2), step("ramp", "high", 2));
+    let steps = vec![member(low, 1), member(high, 2), member(late, 0), step("next", "next", 1)];
+    let mut stage = Stage::new();
+    stage.start(plan(steps, vec![stays_up("shop")]));
+    for active in ["low", "low late", "high late", "high late", "late", "next", ""] {
+        assert_eq!(stage.active().join(" "), active);
+        stage.play(1);
+    }
+    assert_result(&stage.finish(), Passed, "");
+}
+
+#[test]
+fn gate_waits_for_a_person() {
+    let gate = PlannedStep { gate: "Drained?".to_owned(), ..PlannedStep::default() };
+    let gated = plan(vec![gate, step("a", "other", 2)], vec![]);
+    assert_result(&Stage::new().run(gated.clone()), Aborted, "its maxDuration has passed");
+
+    let mut stage = Stage::new();
+    stage.start(gated);
+    for (opens_gate, is_refused, faults) in [(false, false, 0), (true, false, 1), (true, true, 1)] {
+        let (namespace, name, text) = ("default".into(), "outage-1".into(), "yes".into());
+        let note = NoteGameDay { namespace, name, text, opens_gate };
+        let result = stage.world.apply(Op::NoteGameDay(note));
+        assert_eq!(matches!(result, command_result::Result::Refused(_)), is_refused);
+        assert_eq!(stage.world.state.faults.len(), faults);
+    }
+    assert_result(&stage.finish(), Passed, "");
+}
+
+#[test]
+fn preview_names_what_cannot_be_met_and_the_cost() {
+    let expect = vec![goes_down("shop", S / 5), pages("sales/fast"), cheap()];
+    let (stage, short) = (stage_with_slo(), plan(vec![step("a", "shop", 5)], expect));
+    let warnings = [
+        "step a: recoversWithin is 200ms, but the verdict up of shop can take 2s",
+        "step a: the fault lasts 5s, but a full outage fires sales/fast after about 8.64s",
+        "expect allows 0.5% of the budget of sales, but a full outage costs 0.5787%",
+    ];
+    assert_eq!(preview::warnings(&stage.world.state, &short), warnings);
+}

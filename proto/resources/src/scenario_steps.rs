@@ -1,0 +1,122 @@
+//! Defines the steps of a scenario: a fault, a gate, or several faults side by side.
+
+use std::collections::BTreeMap;
+
+use probity_proto::units;
+use probity_proto::v1::*;
+
+use crate::define::*;
+
+/// Limit for the parameters of a fault.
+const PARAMETERS_MAX: usize = 100;
+/// Limit for the members of a parallel step, and for the levels of a ramp.
+const PARTS_MAX: usize = 20;
+/// The question of a gate must fit in a line or two.
+const QUESTION_BYTES_MAX: usize = 300;
+
+const UNDO: &[(&str, UndoClass)] = &[
+    ("automatic", UndoClass::Automatic),
+    ("supervised", UndoClass::Supervised),
+    ("permanent", UndoClass::Permanent),
+];
+
+/// The words of release 4742b6e. Each accepts the same faults as the class that it stands for.
+const EARLIER_UNDO: &[(&str, UndoClass)] = &[
+    ("kernel-lease", UndoClass::Automatic),
+    ("descriptor-lifetime", UndoClass::Automatic),
+    ("guardian", UndoClass::Supervised),
+    ("journal-only", UndoClass::Supervised),
+    ("irreversible", UndoClass::Permanent),
+];
+
+const FAULT_KEYS: &[&str] = &["target", "with", "ramp", "for", "undo"];
+
+fields! {
+    struct FaultFields {
+        /// Name of the step.
+        name: String = name().required(),
+        /// The kind of fault, such as network.loss.
+        fault: String = text(),
+        /// One of the names in targets.
+        target: String = text(),
+        /// Parameters of the fault.
+        with: BTreeMap<String, String> = map_of(PARAMETERS_MAX, None, text()),
+        /// Parameters that take several values in turn, each for an equal share of the step.
+        ramp: BTreeMap<String, Vec<String>> =
+            map_of(PARAMETERS_MAX, None, list_of(1..=PARTS_MAX, "values", text())),
+        /// How long to wait before the step: a duration or a parameter.
+        after: String = string(time, "30s").or("0s"),
+        /// How long the fault lasts: a duration or a parameter.
+        r#for: String = string(time, "5m"),
+        /// The least reliable undo class that the step accepts.
+        undo: UndoClass = words_and_earlier(UNDO, EARLIER_UNDO).or("supervised"),
+    }
+    rules [Rule::requires("fault", "target"), Rule::requires("fault", "for")]
+}
+
+fn fault(f: FaultFields, mistakes: &mut Mistakes) -> ScenarioStep {
+    if let Some(name) = f.ramp.keys().find(|name| f.with.contains_key(*name)) {
+        f.here.mistake(mistakes, "ramp", format!("{name} is also set in with"), "keep one");
+    }
+    let lengths = || f.ramp.values().map(Vec::len);
+    if lengths().min() != lengths().max() {
+        let hint = "give each parameter one value for each level";
+        f.here.mistake(mistakes, "ramp", "has lists of different lengths", hint);
+    }
+    ScenarioStep {
+        name: f.name,
+        fault: f.fault,
+        target: f.target,
+        with: f.with,
+        ramp: f.ramp.into_iter().map(|(name, values)| RampParameter { name, values }).collect(),
+        after: f.after,
+        r#for: f.r#for,
+        undo: f.undo.into(),
+        ..ScenarioStep::default()
+    }
+}
+
+fields! {
+    struct MemberFields {
+        step: ScenarioStep = inline(fault),
+    }
+    rules [Rule::one_of("action", &["fault"])]
+}
+
+fields! {
+    struct StepFields {
+        step: ScenarioStep = inline(fault),
+        /// A question. The game day waits until a person runs `probity gameday continue`.
+        gate: String = string(question, "Is the queue draining?"),
+        /// Steps that run side by side. The next step follows the last of them.
+        parallel: Vec<ScenarioStep> =
+            list_of(1..=PARTS_MAX, "steps", object(|f: MemberFields, _| f.step)),
+    }
+    rules [
+        Rule::one_of("action", &["fault", "gate", "parallel"]),
+        Rule::excludes("gate", FAULT_KEYS),
+        Rule::excludes("parallel", FAULT_KEYS),
+    ]
+}
+
+/// An item of `steps`.
+pub(super) fn step() -> Type<ScenarioStep> {
+    object(|f: StepFields, _| ScenarioStep { gate: f.gate, parallel: f.parallel, ..f.step })
+}
+
+fn question(text: &str) -> Result<String, String> {
+    if text.trim().is_empty() || text.len() > QUESTION_BYTES_MAX {
+        let bytes = text.trim().len();
+        return Err(format!(
+            "has {bytes} bytes (expected a question of 1 to {QUESTION_BYTES_MAX})"
+        ));
+    }
+    Ok(text.to_owned())
+}
+
+fn time(text: &str) -> Result<String, String> {
+    if !text.contains("$(") {
+        units::parse_duration(text)?;
+    }
+    Ok(text.to_owned())
+}
