@@ -12,7 +12,7 @@ const NOT_STORED: [&str; 5] =
     [".ageSeconds", ".runs.planned", ".runs.pending", ".stateHash", ".stateHashIndex"];
 
 /// Values that today's program rightly gives in another way: the release, and the end of the place.
-const CHANGED: [(&str, &str); 5] = [
+const CHANGED: [(&str, &str); 4] = [
     // The class `descriptor-lifetime` is called `automatic`.
     ("4742b6e", ".undo"),
     // This release counted up to the moment of the read.
@@ -20,8 +20,21 @@ const CHANGED: [(&str, &str); 5] = [
     // These sentences have other words.
     ("4742b6e", ".degraded[]"),
     ("4742b6e", ".timeline[].detail"),
-    // The stored title of a resolved episode is quoted, not put into the past tense.
-    ("46b040b8", "episodes.items[].status.annotations.summary"),
+];
+
+/// Summaries of 46b040b8, and today's. The stored title of a resolved episode is quoted, and not
+/// put into the past tense.
+const REWORDED: [(&str, &str); 2] = [
+    (
+        "resolved after 13 h: silenced was failing: 90 % of runs in the last 9 s (status_mismatch)",
+        "resolved after 13 h: when it fired: silenced is failing: 90 % of runs in the last 9 s \
+         (status_mismatch)",
+    ),
+    (
+        "resolved after 13 h: burning was failing: 100 % of runs in the last 9 s (status_mismatch)",
+        "resolved after 13 h: when it fired: burning is failing: 100 % of runs in the last 9 s \
+         (status_mismatch)",
+    ),
 ];
 
 /// Returns each value of `old` that `new` lacks or has changed. Added fields are no difference.
@@ -30,6 +43,8 @@ pub(crate) fn differences(commit: &str, place: &str, old: &Value, new: &Value) -
     if changed.chain(&NOT_STORED).any(|end| place.ends_with(end)) {
         return Vec::new();
     }
+    let reworded = REWORDED.iter().find(|(was, _)| old == was).map(|(_, is)| Value::from(*is));
+    let old = reworded.as_ref().unwrap_or(old);
     match (old, new) {
         (Value::Object(old), Value::Object(_)) => old
             .iter()
