@@ -235,12 +235,14 @@ pub fn describe_window(window: TimeWindow, zone: &str) -> String {
     format!("{} to {end} {name}", start.strftime(day))
 }
 
-/// Formats a duration in the largest unit that fits, rounded: `4 d`.
+/// Formats a duration, rounded to the last unit that is shown: `1 min 30 s`, `12 h`.
 pub fn rough(seconds: u64) -> String {
-    let units = [(86_400, "d"), (3_600, "h"), (60, "min")];
-    let unit = units.into_iter().find(|(size, _)| seconds >= *size);
-    let (size, name) = unit.unwrap_or((1, "s"));
-    format!("{} {name}", (seconds + size / 2) / size)
+    // A second unit is shown below 10 of the first.
+    let step = [86_400, 3_600, 60].into_iter().find(|size| seconds >= 10 * size).unwrap_or(1);
+    match seconds.saturating_add(step / 2) / step * step {
+        0 => "0 s".to_owned(),
+        rounded => probity_proto::times::duration(rounded.saturating_mul(1_000_000)),
+    }
 }
 
 #[cfg(test)]
@@ -275,6 +277,12 @@ mod tests {
     fn shown(windows: &[TimeWindow]) -> Vec<[String; 2]> {
         let time = |at_us| Timestamp::from_microsecond(at_us).expect("in range").to_string();
         windows.iter().map(|w| [time(w.start_us), time(w.end_us)]).collect()
+    }
+
+    #[test]
+    fn length_is_the_one_that_was_asked_for() {
+        let said = [0, 90, 1_199, 5_400, 7_199, 36 * 3_600].map(rough);
+        assert_eq!(said, ["0 s", "1 min 30 s", "20 min", "1 h 30 min", "2 h", "1 d 12 h"]);
     }
 
     #[test]

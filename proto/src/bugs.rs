@@ -54,6 +54,8 @@ pub enum Bug {
     OutageStartsWithBucket,
     /// An alert says that its service is failing for as long as it fires.
     FailingWhileFiring,
+    /// The forecast of a budget averages a young outage with the good runs before it.
+    ForecastFromWindow,
     /// Each repeat of a notification counts as its first delivery.
     FirstDeliveryMoves,
 }
@@ -82,6 +84,7 @@ pub const BUGS: &[(&str, Bug)] = &[
     ("outage-follows-clock", Bug::OutageFollowsClock),
     ("outage-starts-with-bucket", Bug::OutageStartsWithBucket),
     ("failing-while-firing", Bug::FailingWhileFiring),
+    ("forecast-from-window", Bug::ForecastFromWindow),
     ("first-delivery-moves", Bug::FirstDeliveryMoves),
 ];
 

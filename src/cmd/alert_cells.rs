@@ -1,9 +1,19 @@
 //! Cells of the tables about alerts: the answer of each receiver, the acknowledgement of an alert,
 //! and the holds on its notifications.
 
-use probity_api::{Alert, AlertState, Delivery, Hold, Undelivered};
+use probity_api::{Alert, AlertState, Delivery, Hold, Outage, Undelivered};
 
-use crate::cells::{ago, cell, date_time, joined, optional, remaining};
+use crate::cells::{ago, cell, date_time, duration, joined, optional, remaining};
+
+/// The length of an outage: `2m35s`, `at least 2m35s`, or `3m in 2 outages`.
+pub(super) fn outage_length(outage: &Outage) -> String {
+    let least = if outage.end_unseen { "at least " } else { "" };
+    let length = duration(outage.seconds.floor());
+    match outage.relapses {
+        0 => format!("{least}{length}"),
+        relapses => format!("{least}{length} in {} outages", relapses + 1),
+    }
+}
 
 /// The time of the next attempt to send a notification.
 pub(super) fn next_attempt(notification: &Undelivered) -> String {

@@ -33,11 +33,13 @@ const VOTER_COLUMNS: &[Column<Voter>] = &[
     ("SAYS", |v| cell(&v.voice)),
     ("LAST RUN", |v| optional(&v.last_reason)),
     ("TOOK", |v| duration(v.last_duration_seconds)),
-    // Oldest first, for example `14 good, 30 connection_reset, 16 good`.
-    ("NEWEST OUTCOMES", |v| {
-        joined(v.recent.iter().map(|runs| format!("{} {}", runs.count, runs.reason)), ", ")
-    }),
+    ("NEWEST OUTCOMES", outcomes),
 ];
+
+/// Oldest first, for example `14 good, 30 connection_reset, 16 good`.
+fn outcomes(voter: &Voter) -> String {
+    joined(voter.recent.iter().map(|runs| format!("{} {}", runs.count, runs.reason)), ", ")
+}
 
 const CAPABILITY_COLUMNS: &[Column<Capability>] = &[
     ("CAPABILITY", |c| cell(&c.name)),
@@ -132,6 +134,23 @@ fn job(push: &probity_api::Push) -> Vec<(&'static str, String)> {
     rows.into_iter().filter_map(|(name, value)| Some((name, value?))).collect()
 }
 
+/// Describes the newest runs of a job, which the API lists as the only voter of its check.
+fn job_runs(job: &Voter) -> Vec<String> {
+    if job.recent.is_empty() {
+        return Vec::new();
+    }
+    let mut lines = vec![String::new(), format!("newest outcomes: {}", outcomes(job))];
+    for run in &job.details {
+        let mut line = format!("  {} ago: {}", time_since(run.at), run.reason);
+        if run.duration_seconds > 0.0 {
+            line += &format!(" in {}", duration(run.duration_seconds));
+        }
+        line.extend(run.message.iter().map(|message| format!(", {message}")));
+        lines.push(line);
+    }
+    lines
+}
+
 fn probe(item: &Object<Probe>) -> Vec<Line> {
     let status = &item.status;
     let mut rows = vec![("kind", cell(&status.kind))];
@@ -156,6 +175,10 @@ fn probe(item: &Object<Probe>) -> Vec<Line> {
     lines.extend(found.map(Line::from));
     lines.extend(status.silent.iter().flatten().map(Line::from));
     for check in status.checks.iter().flatten() {
+        if status.kind == "push" {
+            lines.extend(check.probers.iter().flat_map(job_runs).map(Line::from));
+            continue;
+        }
         lines.push(Line::default());
         let (name, target, verdict) = (&check.check, cell(&check.target), &check.verdict);
         lines.push(format!("{name}  {target}  {verdict} for {}", age(check.since)).into());
@@ -328,6 +351,24 @@ mod tests {
         ] {
             assert!(text.contains(words), "{words:?} is not in\n{text}");
         }
+    }
+
+    #[test]
+    fn job_is_not_shown_as_a_prober() {
+        let (reason, message) = (Reason::JobFailed, Some("exit code 3".to_owned()));
+        let job = Voter {
+            prober: "(job)".to_owned(),
+            recent: vec![Outcomes { count: 1, reason: reason.into() }],
+            details: vec![Run { reason: reason.into(), message, ..Run::default() }],
+            ..Voter::default()
+        };
+        let checks = Some(vec![Check { probers: vec![job], ..Check::default() }]);
+        let status = Probe { kind: "push".to_owned(), checks, ..Probe::default() };
+
+        let text = format!("{:?}", probe(&Object { status, ..Object::default() }));
+
+        assert!(text.contains("ago: job_failed, exit code 3"), "{text}");
+        assert!(!text.contains("PROBER") && !text.contains("(job)"), "{text}");
     }
 
     #[test]

@@ -2,15 +2,15 @@
 
 use std::process::ExitCode;
 
-use probity_api::{Episode, Incident, IncidentEvent, Object, OutageState};
+use probity_api::{Episode, Incident, IncidentEvent, Object, Outage, OutageState};
 use probity_rpc::v1::{AcknowledgeAlertRequest, AnnotateRequest};
 use serde_json::{Value, json};
 
-use super::alert_cells::held_by;
+use super::alert_cells::{held_by, outage_length};
 use super::get;
 use crate::api::{Api, print_answer, request_id};
 use crate::args::{Format, IncidentCommand};
-use crate::cells::{ago, cell, date_time, duration, joined};
+use crate::cells::{ago, cell, date_time, joined};
 use crate::kind::Kind;
 use crate::output::{Column, Line, Table, print_result};
 use crate::{Fail, Outcome};
@@ -85,26 +85,27 @@ fn after_ack(asked: &AcknowledgeAlertRequest, incident: &Object<Incident>) -> St
     format!("acknowledged incident {number}: {}", incident.status.headline)
 }
 
+/// When an outage began, and how long it lasted.
+fn period(outage: &Outage) -> String {
+    let (start, length) = (date_time(outage.started_at), outage_length(outage));
+    match outage.state {
+        OutageState::Failing => format!("since {start}, {length} so far"),
+        OutageState::Recovered | OutageState::Ended => format!("from {start}, {length}"),
+        OutageState::Unknown if outage.recovered_at.is_some() => {
+            format!("from {start}, {length}; newer runs are missing")
+        }
+        OutageState::Unknown | OutageState::Other(_) => {
+            format!("since {start}, at least {length}; newer runs are missing")
+        }
+    }
+}
+
 fn lines(incident: &Object<Incident>) -> Vec<Line> {
     let (status, namespace) = (&incident.status, &incident.metadata.namespace);
     let number = status.number;
     let mut facts = vec![format!("state: {}, severity {}", status.state, status.severity)];
-    facts.extend(status.outage.as_ref().map(|outage| {
-        let (start, length) = (date_time(outage.started_at), duration(outage.seconds.floor()));
-        let length = if outage.end_unseen { format!("at least {length}") } else { length };
-        match outage.state {
-            OutageState::Failing => format!("outage: since {start}, {length} so far"),
-            OutageState::Recovered | OutageState::Ended => {
-                format!("outage: from {start}, {length}")
-            }
-            OutageState::Unknown if outage.recovered_at.is_some() => {
-                format!("outage: from {start}, {length}; newer runs are missing")
-            }
-            OutageState::Unknown | OutageState::Other(_) => {
-                format!("outage: since {start}, at least {length}; newer runs are missing")
-            }
-        }
-    }));
+    facts.extend(status.outage.iter().map(|whole| format!("outage: {}", period(whole))));
+    facts.extend(status.probe_outages.iter().map(|(of, own)| format!("  {of}: {}", period(own))));
     match &status.acknowledged {
         Some(a) => facts.push(format!("acknowledged: by {}, {}", a.by, ago(a.at))),
         None if status.resolved_at.is_some() => {}

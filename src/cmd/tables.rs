@@ -12,7 +12,7 @@ use probity_proto::v1::Reason;
 use serde::de::{DeserializeOwned, IgnoredAny};
 use serde_json::Value;
 
-use super::alert_cells::{acknowledged, deliveries, held_by, next_attempt};
+use super::alert_cells::{acknowledged, deliveries, held_by, next_attempt, outage_length};
 use super::audit_change::change;
 use super::{approval_request, cluster, maintenance_cells};
 use crate::Fail;
@@ -227,7 +227,7 @@ const INCIDENTS: Layout<Incident> = Layout::<Incident>::of(&[
     ("STATE", |i| cell(&i.status.state)),
     ("SEVERITY", |i| cell(&i.status.severity)),
     ("BEGAN", |i| ago(i.status.outage.as_ref().map_or(i.status.opened_at, |o| o.started_at))),
-    ("OUTAGE", |i| duration(i.status.outage.as_ref().map(|outage| outage.seconds.floor()))),
+    ("OUTAGE", |i| optional(&i.status.outage.as_ref().map(outage_length))),
     ("ALERTS", |i| cell(i.status.alert_count)),
     ("ACKNOWLEDGED", |i| optional(&i.status.acknowledged.as_ref().map(|a| &a.by))),
     ("PROBLEM", |i| cell(&i.status.headline)),

@@ -1,6 +1,8 @@
 //! What alerts say about an outage agrees with what really happened (rule R15). Three probers run a
 //! probe every 5 s, which has an alert with `downFor: 20s` and an SLO of 99.9 % over 30 days.
 
+mod interruptions;
+
 use probity_core::alerting::outage::{self, Outage, Status};
 use probity_core::alerting::words::{self, FactKind, Words};
 use probity_core::alerting::{AlertSource, HasSource, incidents, shown_state};

@@ -194,3 +194,17 @@ fn upgrade_joins_stored_episodes_and_keeps_the_labels_of_firing_alerts() {
     let with_team = on_call.world.state.episodes.iter().filter(|e| e.labels.contains_key("team"));
     assert_eq!(with_team.map(|e| e.slo.as_str()).collect::<Vec<_>>(), ["probe:cart"]);
 }
+
+#[test]
+fn cause_keeps_its_own_length_beside_the_longer_outage_of_its_dependant() {
+    let probes = vec![watched("db", "a", 3, &[]), watched("web", "a", 3, &["db"])];
+    let mut on_call = OnCall::new(to(&["chat"]), probes);
+    for broken in [&["db", "web"][..], &["web"], &["web"], &[]] {
+        on_call.break_(broken);
+        on_call.run(10);
+    }
+    let state = &on_call.world.state;
+    let outages = incidents::find(state, "default", 1).expect("an incident").probe_outages(state);
+    let lengths = ["db", "web"].map(|probe| outages[&("default", probe)].length_text());
+    assert_eq!(lengths, ["10 s", "30 s"]);
+}

@@ -60,8 +60,58 @@ fn pager_gets_the_resolve_of_a_group_last_and_chat_gets_one_for_each_incident() 
     on_call.break_(&["web", "cart"]);
     assert_eq!(on_call.run(20), ["chat firing cart,web", "pager firing cart,web"]);
     on_call.break_(&[]);
-    assert_eq!(on_call.run(10), ["chat resolved cart"]);
-    assert_eq!(on_call.run(90), ["chat resolved web,shop", "pager resolved cart,web,shop"]);
+    assert_eq!(on_call.run(15), ["chat resolved cart,web"]);
+    assert_eq!(on_call.run(90), ["pager resolved cart,web,shop"]);
+}
+
+#[test]
+fn chat_learns_of_the_end_of_each_outage_while_one_burn_alert_spans_both() {
+    let mut on_call = teams(grouped("team", &["chat"]));
+    for _ in 0..2 {
+        on_call.break_(&["web"]);
+        assert_eq!(on_call.run(20), ["chat firing web"]);
+        on_call.break_(&[]);
+        assert_eq!(on_call.run(15), ["chat resolved web"]);
+    }
+    assert_eq!(on_call.run(120), NOTHING);
+    assert_eq!(on_call.incidents(), ["web,shop resolved"; 2]);
+    assert!(on_call.world.state.outbox.iter().all(|row| row.delivered_revision == row.revision));
+}
+
+/// An outage is repaired, its burn alert still fires, and a reminder and an escalation are overdue.
+fn repaired() -> OnCall {
+    let route = RouteSpec { repeat_every_us: 15 * S as u64, ..escalating(to(&["chat"]), 15) };
+    let mut on_call = OnCall::new(route, [vec![probe("web", S)], burning("web", "page")].concat());
+    on_call.break_(&["web"]);
+    assert_eq!(on_call.run(20), ["chat firing shop"]);
+    on_call.break_(&[]);
+    assert_eq!(on_call.run(8), NOTHING);
+    on_call
+}
+
+#[test]
+fn blip_after_a_repair_calls_no_person_but_a_second_outage_does() {
+    // A timer looks at a recovered service every 10 s.
+    for wait_s in 0..10 {
+        let mut on_call = repaired();
+        on_call.run(wait_s);
+        on_call.break_(&["web"]);
+        assert_eq!(on_call.run(2), NOTHING);
+        on_call.break_(&[]);
+        assert_eq!(on_call.run(10), NOTHING);
+        on_call.break_(&["web"]);
+        assert_eq!(on_call.run(14), ["chat reminder shop", "second escalated shop"]);
+    }
+}
+
+#[test]
+fn missing_runs_after_a_repair_cause_no_reminder() {
+    let mut world = repaired().world;
+    world.leave(&["p0"]);
+    world.pass(20 * S);
+    assert!(world.state.episodes.iter().all(|e| e.cooling_since_us == 0), "the alert still fires");
+    let rows: Vec<_> = world.state.outbox.iter().map(|r| (&*r.receiver, r.reminders)).collect();
+    assert_eq!(rows, [("chat", 0)]);
 }
 
 #[test]
@@ -131,7 +181,7 @@ fn reminders_go_on_until_a_person_acknowledges() {
     assert_eq!(on_call.run(5), ["chat reminder web,shop"]);
 
     on_call.break_(&[]);
-    assert_eq!(on_call.run(30), ["am resolved web"], "the burn alert fires, but all is well");
+    assert_eq!(on_call.run(30), ["am resolved web", "chat resolved web"], "all is well");
 }
 
 #[test]

@@ -38,6 +38,11 @@ impl Downtime {
         }
     }
 
+    /// The share of the watched time without downtime.
+    pub fn uptime(self) -> f64 {
+        1.0 - self.seconds / self.watched_seconds.max(self.seconds)
+    }
+
     /// The length in seconds, rounded down like that of an incident. Any downtime is at least one.
     pub fn whole_seconds(self) -> u64 {
         ((self.seconds + 1e-6) as u64).max(u64::from(self.seconds > 0.0))
@@ -62,8 +67,10 @@ pub struct Timing {
     pub targets: usize,
     /// How many probers run each target while none of them is silent.
     pub probers: usize,
-    /// Whether a job reports the runs. Each then stands for one interval, however rare they are.
+    /// Whether a job reports the runs. Each then stands for up to one interval.
     pub is_job: bool,
+    /// The time from the creation of the probe until now.
+    pub lifetime: Option<Range<Timestamp>>,
     /// The outages that alerts have recorded. They may overlap.
     pub outages: Vec<Range<Timestamp>>,
 }
@@ -75,23 +82,37 @@ impl Timing {
         let targets = self.targets.saturating_sub(hours.targets_left_out);
         let planned = (targets * self.probers) as f64 / self.interval_seconds.max(1e-3);
         let of_hour = |hour: usize| {
+            let from_s = hours.from.as_second() as f64 + hour as f64 * HOUR_S;
+            // The outage of a rare job goes on through hours without runs, which count nothing.
+            let is_rare = self.is_job && self.interval_seconds >= HOUR_S;
+            let slowest = 1.0 / self.interval_seconds.max(1e-3);
             let rate = match self.is_job {
-                true => 1.0 / self.interval_seconds.max(1e-3),
+                true if is_rare => slowest,
+                // A job may report more often than it has to.
+                true => slowest.max(ran(runs, hour) / self.lived_seconds(from_s)),
                 false => runs_per_second(runs, hour, planned),
             };
             let estimate = count(&runs.bad, hour) / rate;
-            let from_s = hours.from.as_second() as f64 + hour as f64 * HOUR_S;
+            // A silent job has only one bad run in each interval.
+            let most = if self.is_job { count(&runs.bad, hour) / slowest } else { estimate };
             let overlap = |o: &Range<f64>| o.end.min(from_s + HOUR_S) - o.start.max(from_s);
             let exact: f64 = outages.iter().map(|outage| overlap(outage).max(0.0)).sum();
             let tolerance = TOLERANCE * exact + 2.0 * self.interval_seconds;
-            // The outage of a rare job goes on through hours without runs, which count nothing.
-            let is_rare = self.is_job && self.interval_seconds >= HOUR_S;
-            let is_exact = !is_rare && exact > 0.0 && (estimate - exact).abs() <= tolerance;
+            let agrees = (estimate - tolerance..=most + tolerance).contains(&exact);
+            let is_exact = !is_rare && exact > 0.0 && agrees;
             let seconds = if is_exact { exact } else { estimate };
             let watched_seconds = (ran(runs, hour) / rate).max(seconds);
             Downtime { seconds, is_estimate: !is_exact && estimate > 0.0, watched_seconds }
         };
         (0..runs.good.len()).map(|hour| (ran(runs, hour) > 0.0).then(|| of_hour(hour))).collect()
+    }
+
+    /// For how long the probe existed in the hour that begins at `from_s`.
+    fn lived_seconds(&self, from_s: f64) -> f64 {
+        let within = |at: Timestamp| (at.as_second() as f64 - from_s).clamp(0.0, HOUR_S);
+        let lived = self.lifetime.as_ref().map(|life| within(life.end) - within(life.start));
+        // Older runs are those of a deleted probe with the same name.
+        lived.filter(|seconds| *seconds > 0.0).unwrap_or(HOUR_S)
     }
 
     /// The outages in seconds since 1970, without overlaps.
@@ -138,7 +159,7 @@ mod tests {
         let at = |second| Timestamp::from_second(second).expect("a time");
         let outages = outages.iter().map(|outage| at(outage.start)..at(outage.end)).collect();
         let timing =
-            Timing { interval_seconds: 5.0, targets: 1, probers: 2, is_job: false, outages };
+            Timing { interval_seconds: 5.0, targets: 1, probers: 2, outages, ..Timing::default() };
         let total = Series { good: good.into(), bad: bad.into(), ..Series::default() };
         let hours = timing.downtimes(&History { total, ..History::default() });
         let sum = hours.into_iter().flatten().reduce(Downtime::plus).expect("runs");
@@ -169,6 +190,24 @@ mod tests {
         let total = Series { good: vec![1, 0], bad: vec![0, 1], ..Series::default() };
         let hours = timing.downtimes(&History { total, ..History::default() });
         assert_eq!(hours[1].map(Downtime::whole_seconds), Some(86_400));
+    }
+
+    #[test]
+    fn uptime_of_a_job_does_not_depend_on_how_often_it_reports() {
+        let at = |second| Timestamp::from_second(second).expect("a time");
+        let timing = Timing {
+            interval_seconds: 30.0,
+            is_job: true,
+            lifetime: Some(at(600)..at(2_100)),
+            outages: vec![at(900)..at(1_080)],
+            ..Timing::default()
+        };
+        // Every 30 s; every 10 s with silence in the outage; every 10 s with failures in it.
+        for (good, bad) in [(44, 6), (132, 6), (132, 18)] {
+            let total = Series { good: vec![good], bad: vec![bad], ..Series::default() };
+            let hours = timing.downtimes(&History { total, ..History::default() });
+            assert_eq!(hours[0].map(|hour| (hour.uptime() * 1e3).round()), Some(880.0), "{bad}");
+        }
     }
 
     #[test]

@@ -88,7 +88,7 @@ pub(crate) struct Firing<'a> {
     pub(crate) slo: Option<&'a Object<Slo>>,
     pub(crate) probe: Option<&'a Object<Probe>>,
     probe_name: Option<&'a str>,
-    /// The outage of the alert's incident, or else of the alert.
+    /// The outage of the alert's probe in its incident, or else of the alert.
     outage: Option<&'a Outage>,
     /// When the problem of the incident began, or else when the alert fired.
     since: Option<Timestamp>,
@@ -114,7 +114,8 @@ impl<'a> Firing<'a> {
         });
         let mut incidents = view.incidents.items.iter().map(|incident| &incident.status);
         let incident = incidents.find(|incident| Some(incident.number) == alert.status.incident);
-        let outage = incident.and_then(|i| i.outage.as_ref()).or(alert.status.outage.as_ref());
+        let outage = incident.and_then(|i| i.outage_of(namespace, probe_name.unwrap_or_default()));
+        let outage = outage.or(alert.status.outage.as_ref());
         let since = incident.map(began).or(alert.status.since);
         Firing { alert, slo, probe, probe_name, outage, since, others: Vec::new() }
     }

@@ -19,6 +19,7 @@ use crate::attention::{Handling, acknowledge_button, fact, is_job, place};
 use crate::charts::{Axis, lane, readout, strip};
 use crate::controls::{note_form, silence_form};
 use crate::marks::{Mark, mark, runs_by_prober};
+use crate::outages::length;
 use crate::probe::job::reports;
 use crate::runs::{ladder, newest_bad, newest_bad_runs};
 use crate::shell::{Site, document, probe_path, slo_path};
@@ -182,7 +183,7 @@ fn why(view: &Incident, now: Now<'_>) -> Markup {
                     li {
                         (mark(Mark::Past)) "The last time, " (moment(event.from, now)) ": "
                         a href=(event.path) { (text(&event.name)) } ", for "
-                        (between(event.from, to)) "."
+                        (event.outage.as_ref().map_or_else(|| between(event.from, to), length)) "."
                     }
                 }
             }

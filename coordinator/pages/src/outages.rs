@@ -6,7 +6,7 @@ use jiff::Timestamp;
 use probity_api::{Incident, Outage, OutageState};
 
 use crate::times::{Now, moment};
-use crate::words::between;
+use crate::words::{between, duration};
 
 /// Whether the runs are good again.
 pub(crate) fn is_over(outage: &Outage) -> bool {
@@ -19,10 +19,13 @@ pub(crate) fn began(incident: &Incident) -> Timestamp {
     incident.outage.as_ref().map(|o| o.started_at).or_else(of_alert).unwrap_or(incident.opened_at)
 }
 
-/// The length: `2 min 35 s`, or `at least 2 min 35 s` if nobody saw the end.
+/// The length: `2 min 35 s`, `3 min in 2 outages`, or `at least 2 min` if nobody saw the end.
 pub(crate) fn length(outage: &Outage) -> String {
     let least = if outage.end_unseen { "at least " } else { "" };
-    format!("{least}{}", between(outage.started_at, outage.ended_at))
+    match outage.relapses {
+        0 => format!("{least}{}", between(outage.started_at, outage.ended_at)),
+        more => format!("{least}{} in {} outages", duration(outage.seconds.floor()), more + 1),
+    }
 }
 
 /// Whether only one round of runs has failed so far. For a daily job, that lasts a day.

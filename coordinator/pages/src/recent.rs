@@ -68,7 +68,11 @@ fn outages(now: Now<'_>, view: &Overview) -> Vec<Bar> {
             None => (began(incident), incident.resolved_at.unwrap_or(now.at)),
         };
         let class = if is_urgent(&incident.severity) { "down" } else { "path" };
-        Bar { from, to, class, name: incident_subject(incident) }
+        let name = match incident.probe_outages.len() {
+            0 | 1 => incident_subject(incident),
+            probes => format!("{} and {} more", incident_subject(incident), probes - 1),
+        };
+        Bar { from, to, class, name }
     };
     down.chain(incidents().map(bar)).collect()
 }

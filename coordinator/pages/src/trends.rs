@@ -8,6 +8,7 @@ use maud::{Markup, html};
 use probity_api::{GameDay, GameDayPhase, List, Series};
 
 use crate::charts::strip;
+use crate::downtime::Timing;
 use crate::marks::{Mark, mark};
 use crate::search::Grouping;
 use crate::shell::{game_day_path, probe_path};
@@ -34,6 +35,8 @@ pub struct Trend {
     /// The share of good runs in the last 30 days. It is calculated only for a small overview, with
     /// at most [`FEW_PROBES`] probes. On a larger overview it is `None`.
     pub uptime: Option<f64>,
+    /// For a push check: the facts that make `uptime` a share of time, because its runs are uneven.
+    pub job: Option<Timing>,
     /// Whether an urgent alert of this probe can reach a receiver. Only a small overview page needs
     /// the answer. If the page has charts for more than [`FEW_PROBES`] probes, the field is always
     /// false.

@@ -3,7 +3,6 @@
 use probity_api::{self as wire, Object};
 use probity_core::admission::Change;
 use probity_core::alerting::holds::{self, Hold};
-use probity_core::alerting::outage::{self, Outage};
 use probity_core::alerting::reach::{self, Answers, ReceiverReach, RuleReach};
 use probity_core::alerting::{AlertSource, incidents, shown_state, words};
 use probity_core::{State, pair_prefix};
@@ -26,22 +25,13 @@ pub(super) fn alert(state: &State, a: &AlertRecord) -> Object<wire::Alert> {
         long_burn: milli(a.long_burn_milli),
         short_burn: milli(a.short_burn_milli),
         labels: episode.map(|e| e.labels.clone()),
-        outage: episode.and_then(|e| newest_outage(state, e)).map(evidence::outage),
+        outage: words.as_ref().and_then(|words| words.outage).map(evidence::outage),
         explanation: words.as_ref().map(evidence::explanation),
         annotations: words.map(|words| words.annotations),
         acknowledged: episode.and_then(acknowledged),
         held_by: episode.map(|e| held_by(state, e)).unwrap_or_default(),
         receivers: deliveries(state, &a.episode),
     })
-}
-
-/// The outage of an alert. An alert that went on into a later incident spans two outages and the
-/// good time between them, so it gets the outage of that incident.
-fn newest_outage(state: &State, e: &EpisodeRecord) -> Option<Outage> {
-    let later = Some(e.continued_in).filter(|number| *number != 0);
-    let later = later.and_then(|number| incidents::find(state, &e.namespace, number));
-    let later = later.and_then(|incident| incident.within(|namespace| namespace == e.namespace));
-    later.and_then(|incident| incident.outage(state)).or_else(|| outage::of(state, e))
 }
 
 pub(super) fn episode(state: &State, e: &EpisodeRecord) -> Object<wire::Episode> {

@@ -43,6 +43,7 @@ pub(super) fn outage(outage: Outage) -> wire::Outage {
         ended_at: timestamp(outage.end_us),
         recovered_at,
         seconds: seconds_u(outage.length_us()),
+        relapses: outage.relapses,
         end_unseen: outage.has_unseen_end(),
         bad_runs: outage.bad_runs,
     }

@@ -27,9 +27,10 @@ pub(super) fn notes<'a>(state: &'a State, incident: &Incident<'_>) -> Vec<&'a An
 /// The timeline, oldest first.
 pub(super) fn of(state: &State, incident: &Incident<'_>) -> Vec<IncidentEvent> {
     let mut entries = Vec::new();
-    if let Some(outage) = incident.outage(state) {
-        entries.push(entry(outage.start_us, Kind::Began, "the first run failed".to_owned()));
-        if matches!(outage.status, Status::Recovered { .. } | Status::Ended) {
+    for outage in incident.periods(state) {
+        let began = if entries.is_empty() { "the first run failed" } else { "runs failed again" };
+        entries.push(entry(outage.start_us, Kind::Began, began.to_owned()));
+        if outage.is_end_seen || matches!(outage.status, Status::Recovered { .. } | Status::Ended) {
             let length = duration(outage.length_us());
             let text = match outage.is_end_seen {
                 true => format!("the failures ended after {length}"),
@@ -79,6 +80,9 @@ fn of_event(episode: &EpisodeRecord, event: &EpisodeEvent) -> IncidentEvent {
     let place = if receiver.is_empty() { String::new() } else { format!(" in {receiver}") };
     let why = if reason.is_empty() { String::new() } else { format!(": {reason}") };
     let (kind, sentence) = match event.kind() {
+        EpisodeEventKind::Fired if episode.reported_late => {
+            (Kind::Fired, format!("{alert} would have fired, but the runs were reported only now"))
+        }
         EpisodeEventKind::Fired => (Kind::Fired, format!("{alert} fired")),
         EpisodeEventKind::FiredAgain => (Kind::Fired, format!("{alert} fired again")),
         EpisodeEventKind::Cooling => (Kind::CoolingDown, format!("{alert} began to cool down")),
@@ -102,5 +106,37 @@ fn of_event(episode: &EpisodeRecord, event: &EpisodeEvent) -> IncidentEvent {
         by: text(actor),
         receiver: text(receiver),
         ..entry(event.at_us, kind, sentence)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use probity_core::alerting::incidents;
+
+    use super::*;
+
+    #[test]
+    fn incident_escalates_to_each_receiver_once() {
+        let mut state = State::new();
+        for (number, receiver) in [(1, "second"), (2, "second"), (3, "third")] {
+            let escalated = EpisodeEvent {
+                at_us: number as i64 * 1_000_000,
+                kind: EpisodeEventKind::Escalated as i32,
+                receiver: receiver.to_owned(),
+                ..EpisodeEvent::default()
+            };
+            state.episodes.put(EpisodeRecord {
+                id: format!("default/shop/page#{number}"),
+                number,
+                incident: 1,
+                timeline: vec![escalated],
+                ..EpisodeRecord::default()
+            });
+        }
+
+        let timeline = of(&state, &incidents::all(&state)[&1]);
+
+        let said: Vec<_> = timeline.iter().map(|e| (e.at.as_second(), e.text.as_str())).collect();
+        assert_eq!(said, [(1, "escalated to second"), (3, "escalated to third")]);
     }
 }

@@ -1,9 +1,12 @@
 //! Converts incidents to the objects of the read API. An incident can span namespaces, and a reader
 //! gets only the part that the reader may see.
 
+use std::collections::BTreeMap;
+
 use probity_api::{self as wire, Object};
 use probity_core::State;
 use probity_core::alerting::incidents::{self, Incident};
+use probity_core::alerting::outage::{self, Status};
 use probity_core::alerting::{news, words};
 use probity_proto::v1::EpisodeRecord;
 
@@ -51,6 +54,8 @@ fn object(state: &State, incident: &Incident<'_>, alerts_max: usize) -> Object<w
     shown[1..].sort_by_key(|episode| episode.resolved_at_us != 0);
     shown.truncate(alerts_max);
     let resolved_at_us = incident.resolved_at_us();
+    let probes = probes(state, incident);
+    let outages = if probes.len() > 1 { incident.probe_outages(state) } else { BTreeMap::new() };
     named("Incident", &lead.namespace, &lead.number.to_string()).with(wire::Incident {
         number: lead.number,
         state: match resolved_at_us {
@@ -58,10 +63,15 @@ fn object(state: &State, incident: &Incident<'_>, alerts_max: usize) -> Object<w
             None if incident.open().any(|e| e.cooling_since_us == 0) => wire::AlertState::Firing,
             None => wire::AlertState::CoolingDown,
         },
-        headline: words::of(state, speaker(incident)).headline,
+        headline: headline(state, incident, outages.keys().copied()),
         severity: incident.worst().severity_text().to_owned(),
         service: incident.own().find_map(|e| e.labels.get("service")).cloned(),
-        probes: probes(state, incident),
+        probe_outages: outages
+            .into_iter()
+            .map(|((namespace, name), own)| (format!("{namespace}/{name}"), evidence::outage(own)))
+            .filter(|(probe, _)| probes.contains(probe))
+            .collect(),
+        probes,
         outage: incident.outage(state).map(evidence::outage),
         opened_at: timestamp(incident.opened_at_us()),
         resolved_at: resolved_at_us.map(timestamp),
@@ -74,11 +84,28 @@ fn object(state: &State, incident: &Incident<'_>, alerts_max: usize) -> Object<w
     })
 }
 
+/// The headline stands beside the length of the whole incident, so it mentions the other probes.
+fn headline<'a>(
+    state: &State,
+    incident: &Incident<'_>,
+    failed: impl Iterator<Item = (&'a str, &'a str)>,
+) -> String {
+    let speaker = speaker(state, incident);
+    let named = news::probe_of(state, speaker).map(|probe| (speaker.namespace.as_str(), probe));
+    let headline = words::of(state, speaker).headline;
+    match &failed.filter(|probe| Some(*probe) != named).collect::<Vec<_>>()[..] {
+        [] => headline,
+        [(_, other)] => format!("{headline}; the incident includes {other}"),
+        others => format!("{headline}; the incident includes {} more probes", others.len()),
+    }
+}
+
 /// The alert whose words describe the incident: the leading one, unless others have outlasted it.
-fn speaker<'a>(incident: &Incident<'a>) -> &'a EpisodeRecord {
-    let is_target = |episode: &&EpisodeRecord| episode.labels.contains_key("probe");
-    let lead = incident.open().next().filter(|episode| episode.number == incident.lead().number);
-    let open = lead.or_else(|| incident.open().find(is_target)).or_else(|| incident.open().next());
+fn speaker<'a>(state: &State, incident: &Incident<'a>) -> &'a EpisodeRecord {
+    let open = incident.open().min_by_key(|e| {
+        let is_failing = outage::newest(state, e).is_some_and(|o| o.status == Status::Failing);
+        (!is_failing, e.number != incident.lead().number, !e.labels.contains_key("probe"))
+    });
     open.or_else(|| incident.current().next()).unwrap_or(incident.lead())
 }
 

@@ -107,7 +107,9 @@ fn incident(state: &State, incident: &Incident<'_>, probe: &str) -> Option<Event
     let own: Vec<_> = incident.own().filter(|e| news::probe_of(state, e) == Some(probe)).collect();
     let name = words::of(state, own.first()?).label;
     let (lead, opened_at_us) = (incident.lead(), incident.opened_at_us());
-    let outage = incident.outage(state).map(|o| Outage { bad_runs: bad_runs(state, &own), ..o });
+    let outage = incident.probe_outages(state).remove(&(own[0].namespace.as_str(), probe));
+    let outage = outage.or_else(|| incident.outage(state));
+    let outage = outage.map(|o| Outage { bad_runs: o.bad_runs.max(bad_runs(state, &own)), ..o });
     Some(Event {
         kind: if outage.is_some() { EventKind::Incident } else { EventKind::Warning },
         from: timestamp(outage.map_or(opened_at_us, |outage| outage.start_us)),

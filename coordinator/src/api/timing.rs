@@ -17,14 +17,14 @@ pub(crate) fn of_probe(state: &State, namespace: &str, probe: &str) -> Timing {
         targets: 1 + all.count(),
         probers: checks::usual_probers(state, first),
         is_job: checks::push_spec(first).is_some(),
+        lifetime: Some(timestamp(first.created_at_us)..timestamp(state.now())),
         outages: outages(state, namespace, probe).into_iter().map(period).collect(),
     }
 }
 
-/// The outages that the alerts of a probe have recorded. They can overlap. An alert that went on
-/// into a later incident spans two outages, so it is left out.
+/// The outages that the alerts of a probe have recorded. They can overlap.
 pub(crate) fn outages(state: &State, namespace: &str, probe: &str) -> Vec<Outage> {
     let episodes = state.episodes.prefix(&key::prefix(&[namespace]));
-    let own = episodes.filter(|e| e.continued_in == 0 && news::probe_of(state, e) == Some(probe));
-    own.filter_map(|episode| outage::of(state, episode)).collect()
+    let own = episodes.filter(|e| news::probe_of(state, e) == Some(probe));
+    own.flat_map(|episode| outage::periods(state, episode)).collect()
 }

@@ -93,13 +93,16 @@ fn sum_days(
         day.is_estimate = sum.is_some_and(|sum| sum.is_estimate);
     }
     let total = sums.into_iter().flatten().reduce(Downtime::plus);
-    (days, total.map(|total| 1.0 - total.seconds / total.watched_seconds))
+    // The run of a daily job stands for the same day as the hours of the other probes.
+    let watched = downtimes.iter().map(|of| of.iter().flatten().map(|h| h.watched_seconds).sum());
+    let watched_seconds = watched.fold(0.0, f64::max);
+    (days, total.map(|total| Downtime { watched_seconds, ..total }.uptime()))
 }
 
-/// The downtime of a probe in each hour, without single bad runs.
+/// The downtime of a probe in each hour, without the single bad runs of probers.
 fn downtimes(probe: &History, timing: &Timing) -> Vec<Option<Downtime>> {
     let without_single = |(down, bad): (Option<Downtime>, &u64)| match down? {
-        down if down.is_estimate && *bad < BAD_RUNS_MIN => {
+        down if down.is_estimate && !timing.is_job && *bad < BAD_RUNS_MIN => {
             Some(Downtime { watched_seconds: down.watched_seconds, ..Downtime::default() })
         }
         down => Some(down),
@@ -112,6 +115,21 @@ mod tests {
     use probity_api::Series;
 
     use super::*;
+
+    #[test]
+    fn one_failed_run_of_a_daily_job_costs_a_day() {
+        let from = "2026-12-13T00:00:00Z".parse::<Timestamp>().expect("a time");
+        let at = |hours: &[usize]| (0..96).map(|hour| u64::from(hours.contains(&hour))).collect();
+        let job = Series { good: at(&[0, 24, 72]), bad: at(&[48]), ..Series::default() };
+        let web = Series { good: vec![60; 96], bad: vec![0; 96], ..Series::default() };
+        let probes = [web, job].map(|total| History { from, total, ..History::default() });
+        let daily = Timing { interval_seconds: 86_400.0, is_job: true, ..Timing::default() };
+        let timings = [Timing::default(), daily];
+
+        let (_, uptime) = sum_days(&probes, &timings, from + 96.hours(), &TimeZone::UTC);
+
+        assert_eq!(uptime.map(|share| (share * 1e3).round()), Some(750.0));
+    }
 
     #[test]
     fn worst_probe_of_each_hour_counts_on_its_local_day() {

@@ -67,8 +67,11 @@ pub struct Outage {
     /// became good, if they did before they went missing.
     #[serde(default, with = "OptionalTime", skip_serializing_if = "Option::is_none")]
     pub recovered_at: Option<Timestamp>,
-    /// The length, from `startedAt` to `endedAt`.
+    /// The length, from `startedAt` to `endedAt`, without the good time before each relapse.
     pub seconds: f64,
+    /// How often the runs failed again after a recovery.
+    #[serde(default)]
+    pub relapses: u32,
     /// True if the outage is over, but runs are missing after the last bad one. It may then have
     /// lasted longer.
     #[serde(default)]

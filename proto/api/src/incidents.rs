@@ -1,5 +1,7 @@
 //! The status of incidents.
 
+use std::collections::BTreeMap;
+
 use jiff::Timestamp;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -33,6 +35,9 @@ pub struct Incident {
     /// The start, the end and the length of the failure. Absent if no alert is about failed runs.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub outage: Option<Outage>,
+    /// If there are several `probes`: the outage of each. `outage` covers all of them.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub probe_outages: BTreeMap<String, Outage>,
     /// When the first alert fired.
     #[serde(with = "Time")]
     pub opened_at: Timestamp,
@@ -55,6 +60,16 @@ pub struct Incident {
     /// What happened, oldest first. Only a single incident has it: the first and the last 100.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub timeline: Vec<IncidentEvent>,
+}
+
+impl Incident {
+    /// The outage of one of the incident's probes, which can be shorter than the whole.
+    pub fn outage_of(&self, namespace: &str, probe: &str) -> Option<&Outage> {
+        match self.probe_outages.is_empty() {
+            true => self.outage.as_ref(),
+            false => self.probe_outages.get(&format!("{namespace}/{probe}")),
+        }
+    }
 }
 
 /// One entry in the timeline of an incident.

@@ -103,6 +103,7 @@ const WANTED: &[&str] = &[
     "statement judged: recovered",
     "statement judged: unknown",
     "statement judged: ended",
+    "statement judged: forecast",
     "one-way or partial partition",
     "prober cut off",
     "prober declared silent",
@@ -163,6 +164,7 @@ const WITHIN: &[(Bug, u64)] = &[
     (Bug::OutageFollowsClock, 30),
     (Bug::OutageStartsWithBucket, 30),
     (Bug::FailingWhileFiring, 100),
+    (Bug::ForecastFromWindow, 100),
     (Bug::FirstDeliveryMoves, 30),
 ];
 

@@ -85,6 +85,16 @@ pub(super) fn of_probe_alert(
     gather(state, alert, problem, outage)
 }
 
+/// Gathers the evidence for an outage of one check that is over.
+pub(super) fn of_past_outage(state: &State, alert: &AlertRecord, runs: BadRuns) -> Found {
+    let mut found = gather(state, alert, Problem::Down(Down {}), Some(runs));
+    let checks = outage::checks_of(state, &alert.namespace, alert.source());
+    // A vote describes only its newest bad run, which can belong to a later outage.
+    let saw_it = |v: &VoterRecord| (runs.first_us..=runs.last_us).contains(&v.last_bad_at_us);
+    found.evidence.observed = Some(observe(state, &checks, |_, voter| saw_it(voter)));
+    found
+}
+
 /// Counts the blind checks whose page fires in `namespace`.
 pub(crate) fn of_blindness(state: &State, namespace: &str) -> Blind {
     let paged = || state.blindness.iter().filter(|blindness| blindness.paged_in == namespace);

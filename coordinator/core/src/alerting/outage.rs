@@ -2,6 +2,7 @@
 //!
 //! Every surface takes these from [`of`], so they all agree. Start and length come from the first
 //! and the last bad run, never from the clock or from the time when the alert fired or resolved.
+//! An alert can outlast several periods of failure. Its outage is then their [`total`].
 
 use probity_proto::bugs::{self, Bug};
 use probity_proto::check::CheckName;
@@ -10,7 +11,7 @@ use probity_proto::v1::probe_alert::Condition;
 use probity_proto::v1::*;
 
 use super::probe_alerts::evidence::{probers_down, rules_of};
-use super::{AlertSource, HasSource};
+use super::{AlertSource, HasSource, labels};
 use crate::checks::{self, verdict};
 use crate::slo::{self, bad_runs};
 use crate::state::State;
@@ -48,12 +49,16 @@ pub struct Outage {
     pub status: Status,
     /// Whether good runs followed the last bad one at once. If not, the outage may be longer.
     pub is_end_seen: bool,
+    /// How often the runs failed again after a recovery.
+    pub relapses: u32,
+    /// The good time before these relapses.
+    pub pauses_us: i64,
 }
 
 impl Outage {
     /// How long the outage is known to have lasted.
     pub fn length_us(&self) -> u64 {
-        (self.end_us - self.start_us).max(0) as u64
+        (self.end_us - self.start_us - self.pauses_us).max(0) as u64
     }
 
     /// Whether the outage is over, but runs are missing where it ended.
@@ -61,13 +66,17 @@ impl Outage {
         matches!(self.status, Status::Recovered { .. } | Status::Ended) && !self.is_end_seen
     }
 
-    /// The length in words: `2 min`, or `at least 2 min`.
+    /// The length in words: `2 min`, `at least 2 min`, or `2 min in 3 outages`.
     pub fn length_text(&self) -> String {
         let least = if self.has_unseen_end() { "at least " } else { "" };
-        format!("{least}{}", duration(self.length_us()))
+        let length = duration(self.length_us());
+        match self.relapses {
+            0 => format!("{least}{length}"),
+            relapses => format!("{least}{length} in {} outages", relapses + 1),
+        }
     }
 
-    /// Returns the outage that covers both. The two may count the same runs, so the larger number
+    /// Returns the period that covers both. The two may count the same runs, so the larger number
     /// of bad runs is kept.
     #[must_use]
     pub fn join(self, other: Outage) -> Outage {
@@ -86,17 +95,75 @@ impl Outage {
             is_end_seen: [self, other]
                 .iter()
                 .all(|o| o.is_end_seen || o.last_bad_us < self.last_bad_us.max(other.last_bad_us)),
+            relapses: 0,
+            pauses_us: 0,
         }
     }
 }
 
+/// Joins the periods that overlap. The result is sorted.
+pub fn merge(mut periods: Vec<Outage>) -> Vec<Outage> {
+    periods.sort_by_key(|period| period.start_us);
+    let mut merged: Vec<Outage> = Vec::new();
+    for period in periods {
+        match merged.last_mut() {
+            Some(last) if period.start_us <= last.end_us || last.status == Status::Failing => {
+                *last = last.join(period);
+            }
+            Some(_) | None => merged.push(period),
+        }
+    }
+    merged
+}
+
+/// Sums up periods of failure, which may overlap.
+pub fn total(periods: Vec<Outage>) -> Option<Outage> {
+    merge(periods).into_iter().reduce(|sum, next| Outage {
+        bad_runs: sum.bad_runs + next.bad_runs,
+        is_end_seen: sum.is_end_seen && next.is_end_seen,
+        relapses: sum.relapses + 1,
+        pauses_us: sum.pauses_us + next.start_us - sum.end_us,
+        ..sum.join(next)
+    })
+}
+
 /// Returns the outage of an episode. Returns `None` if the alert is not about bad or slow runs.
 pub fn of(state: &State, episode: &EpisodeRecord) -> Option<Outage> {
+    let earlier = episode.earlier_outages.iter();
+    let earlier = earlier.map(|runs| period(state, episode, *runs, Status::Ended));
+    total(earlier.chain(newest(state, episode)).collect())
+}
+
+/// Returns all periods of failure that an episode has recorded for its probe. They can overlap.
+pub fn periods(state: &State, episode: &EpisodeRecord) -> Vec<Outage> {
+    let past = episode.left_outages.iter().chain(&episode.earlier_outages);
+    let past = past.map(|runs| period(state, episode, *runs, Status::Ended));
+    past.chain(newest(state, episode)).collect()
+}
+
+/// Returns the newest period of failure of an episode.
+pub fn newest(state: &State, episode: &EpisodeRecord) -> Option<Outage> {
     let runs = episode.outage.or_else(|| reconstruct(state, episode))?;
     let status = match episode.resolved_at_us {
         0 => status(state, episode, &runs),
         _ => Status::Ended,
     };
+    Some(period(state, episode, runs, status))
+}
+
+/// Whether the runs have failed again after a recovery, but too briefly to call a person. Blips
+/// that keep coming are a problem, and so is each failed run of a job.
+pub(super) fn is_blip(state: &State, episode: &EpisodeRecord) -> bool {
+    /// The number of relapses of an episode that can pass as blips.
+    const BLIPS_MAX: usize = 3;
+    let checks = || checks_of(state, &episode.namespace, episode.source());
+    (1..=BLIPS_MAX).contains(&episode.earlier_outages.len())
+        && episode.outage.is_some_and(|runs| !bad_runs::is_sustained(&runs))
+        && checks().iter().all(|check| checks::push_spec(check).is_none())
+        && episode.labels.get("alertname").is_none_or(|name| name != labels::PROBE_DOWN)
+}
+
+fn period(state: &State, episode: &EpisodeRecord, runs: BadRuns, status: Status) -> Outage {
     let checks = || checks_of(state, &episode.namespace, episode.source());
     let is_job = || checks().iter().any(|check| checks::push_spec(check).is_some());
     let is_end_seen = match status {
@@ -117,8 +184,16 @@ pub fn of(state: &State, episode: &EpisodeRecord) -> Option<Outage> {
             runs.last_us
         }
     };
-    let (start_us, last_bad_us) = (runs.first_us, runs.last_us);
-    Some(Outage { start_us, last_bad_us, end_us, bad_runs: runs.bad, status, is_end_seen })
+    Outage {
+        start_us: runs.first_us,
+        last_bad_us: runs.last_us,
+        end_us,
+        bad_runs: runs.bad,
+        status,
+        is_end_seen,
+        relapses: 0,
+        pauses_us: 0,
+    }
 }
 
 fn status(state: &State, episode: &EpisodeRecord, runs: &BadRuns) -> Status {
@@ -190,6 +265,8 @@ pub fn of_check(state: &State, check: &str) -> Option<Outage> {
         bad_runs: runs.bad,
         status,
         is_end_seen: false,
+        relapses: 0,
+        pauses_us: 0,
     })
 }
 
@@ -208,8 +285,10 @@ pub(super) fn of_down_check(state: &State, check: &str, known_us: Option<i64>) -
     let mut starts: Vec<i64> = probers_down(state, check).map(|(_, v)| streak(v)).collect();
     starts.sort_unstable();
     let quorum = verdict::rule(state, check).quorum as usize;
-    let quorum_us = *starts.get(quorum - 1).or(starts.last())?;
-    let first_us = known_us.map_or(quorum_us, |known_us| known_us.min(quorum_us));
+    let quorum_us = starts.get(quorum - 1).or(starts.last()).copied();
+    // The probers that saw the start may have handed the check over.
+    let stored_us = Some(record.failing_since_us).filter(|at| *at != 0);
+    let first_us = [quorum_us, known_us, stored_us].into_iter().flatten().min()?;
     let mut runs = BadRuns { first_us, interval_us: record.interval_us, ..BadRuns::default() };
     let is_trusted = |v: &&VoterRecord| verdict::is_witness(state, &v.prober);
     for voter in state.voters.prefix(&pair_prefix(check)).filter(is_trusted) {

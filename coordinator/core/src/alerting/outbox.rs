@@ -161,8 +161,11 @@ pub(super) fn cover(state: &mut State, key: &str, by: OutboxRecord) {
     (row.covered, row.offered, row.suppressed) = (true, true, false);
     (row.group, row.group_labels) = (by.group, by.group_labels);
     row.group_cluster_id = by.group_cluster_id;
+    row.next_attempt_at_us = 0;
     row.delivered_revision = row.revision;
-    row.first_delivered_at_us = by.first_delivered_at_us;
+    if !row.resolved {
+        row.first_delivered_at_us = by.first_delivered_at_us;
+    }
     row.delivered_at_us = by.delivered_at_us;
     row.last_status = by.last_status;
     let row = row.clone();

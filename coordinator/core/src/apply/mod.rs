@@ -151,6 +151,7 @@ fn follow_up(state: &mut State, before: i64) {
     prober_health::compare_suspects(state, &turned);
     slo_alerts::evaluate(state);
     probe_alerts::evaluate(state);
+    probe_alerts::late::record_outages(state);
     state_differences::resolve_due(state);
     silent_members::alert_due(state);
     blindness::page_due(state);

@@ -5,6 +5,7 @@
 
 pub mod account;
 pub mod assign;
+pub(crate) mod failures;
 pub mod verdict;
 pub mod votes;
 

@@ -39,21 +39,30 @@ pub fn from_votes(quorum: u32, voices: &[Verdict]) -> Verdict {
 /// Updates the verdict of a check after a change that was observed at `seen_at_us`.
 pub(crate) fn update(state: &mut State, check: &str, seen_at_us: i64, clock_error_us: u64) {
     let Some(record) = state.checks.get(check) else { return };
-    let quorum = rule(state, check).quorum;
-    let voices: Vec<Verdict> = assign::of_check(state, check)
-        .filter(|a| a.until_us == 0)
-        .map(|a| effective_vote(state, check, &a.prober))
-        .collect();
-    let (old, new) = (record.verdict(), from_votes(quorum, &voices));
+    let (rule, old) = (rule(state, check), record.verdict());
+    let open = || assign::of_check(state, check).filter(|a| a.until_us == 0);
+    // A move to another prober says nothing about the target, so it must not change the verdict.
+    let voice = |a: &AssignmentRecord| match effective_vote(state, check, &a.prober) {
+        Verdict::Unknown if is_newcomer(state, a, &rule) => old,
+        vote => vote,
+    };
+    let voices: Vec<Verdict> = open().map(voice).collect();
+    let new = from_votes(rule.quorum, &voices);
     if old == new {
         return;
     }
-    let down = voices.iter().filter(|v| **v == Verdict::Down).count();
+    let down = open().filter(|a| effective_vote(state, check, &a.prober) == Verdict::Down);
+    let down = down.filter_map(|a| state.voters.get(&pair_key(check, &a.prober)));
+    let mut starts: Vec<i64> = down.map(|voter| voter.failing_since_us).collect();
+    starts.sort_unstable();
+    let down = starts.len();
+    let failing_since_us = starts.get(rule.quorum as usize - 1).or(starts.last()).copied();
     let (namespace, probe) = (record.namespace.clone(), record.probe.clone());
     let now = state.now();
     if let Some(record) = state.checks.get_mut(check) {
         record.verdict = new as i32;
         record.verdict_since_us = now;
+        record.failing_since_us = failing_since_us.filter(|_| new == Verdict::Down).unwrap_or(0);
         record.verdict_seen_at_us = seen_at_us;
         record.verdict_clock_error_us = clock_error_us;
     }
@@ -72,6 +81,17 @@ pub(crate) fn update(state: &mut State, check: &str, seen_at_us: i64, clock_erro
         probers: voices.len(),
     };
     state.record_fact(fact);
+}
+
+/// Whether a working prober has had a check too briefly for a vote. This ends with its first missed
+/// run, or after enough runs for a streak.
+fn is_newcomer(state: &State, a: &AssignmentRecord, rule: &VerdictRule) -> bool {
+    let runs_max = u64::from(rule.down_after) + u64::from(rule.recover_after) - 1;
+    state.has_version_2()
+        && a.prober != assign::JOB
+        && is_trusted(state, &a.prober)
+        && a.missed.is_empty()
+        && a.good + a.bad < runs_max
 }
 
 /// A verdict as a word for people.

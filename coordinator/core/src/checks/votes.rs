@@ -9,7 +9,7 @@ use probity_proto::v1::*;
 use prost::Message;
 
 use super::assign::{self, SlotSpan};
-use super::verdict;
+use super::{failures, verdict};
 use crate::state::State;
 use crate::{pair_key, pair_prefix};
 
@@ -36,6 +36,7 @@ pub(crate) fn on_slots(state: &mut State, span: &SlotSpan<'_>, row: Option<&Repo
     let rule = verdict::rule(state, &a.check);
     let first_timely = schedule.first_at_or_after(state.now() - LATE_US);
     let key = pair_key(&a.check, &a.prober);
+    let has_version_2 = state.has_version_2();
     if state.voters.get(&key).is_none() {
         state.voters.put(VoterRecord {
             check: a.check.clone(),
@@ -53,6 +54,9 @@ pub(crate) fn on_slots(state: &mut State, span: &SlotSpan<'_>, row: Option<&Repo
     voter.last_n = last_n;
     voter.last_at_us = schedule.due(last_n);
     keep_outcome(voter, span);
+    if has_version_2 && let Some(ended) = failures::note_end(voter, span, &rule) {
+        state.current.ended_failures.push((a.check.clone(), ended));
+    }
     match span.reason.class() {
         Class::Bad if voter.bad_streak == 0 => voter.failing_since_us = schedule.due(span.first_n),
         Class::Good => voter.failing_since_us = 0,
@@ -61,6 +65,10 @@ pub(crate) fn on_slots(state: &mut State, span: &SlotSpan<'_>, row: Option<&Repo
     let before = voter.voice();
     let (next, after) = count_streak(voter, span, &rule, schedule.due(last_n));
     if next == before || last_n < first_timely {
+        if has_version_2 && before == Verdict::Unknown {
+            // The time in which a new prober upholds the verdict may be over.
+            verdict::update(state, &a.check, state.now(), 0);
+        }
         return;
     }
     voter.voice = next as i32;

@@ -74,6 +74,7 @@ fn put(state: &mut State, fleet: &placement::Fleet, mut new: CheckRecord) {
                 created_at_us: old.created_at_us,
                 verdict: old.verdict,
                 verdict_since_us: old.verdict_since_us,
+                failing_since_us: old.failing_since_us,
                 verdict_seen_at_us: old.verdict_seen_at_us,
                 verdict_clock_error_us: old.verdict_clock_error_us,
                 closed: old.closed.clone(),
@@ -96,6 +97,10 @@ fn put(state: &mut State, fleet: &placement::Fleet, mut new: CheckRecord) {
     push::follow_check(state, &check);
     // Assignments may have ended above, and the rule for verdicts may have changed.
     votes::drop_unassigned(state, &check);
+    if changed && state.has_version_2() {
+        // The verdict was about other runs, so the next probers must not inherit it.
+        checks::verdict::update(state, &check, state.now(), 0);
+    }
     probe_alerts::follow_check(state, &check);
     rebalance::place_or_defer(state, fleet, &check);
 }

@@ -19,6 +19,11 @@ const CALM_INTERVALS: i64 = 2;
 /// If only some runs fail, a few good runs in a row prove nothing. So an outage is over only after
 /// this many times its usual number of good runs per bad run. Chance does that in 1 of 150 cases.
 const CALM_FACTOR: u64 = 5;
+/// The same factor for beginning another outage in an episode. Scattered failures can go on for
+/// thousands of runs, and chance must not cut them into pieces.
+const RELAPSE_FACTOR: u64 = 15;
+/// How many past outages an episode keeps.
+const EPISODE_OUTAGES_KEPT: usize = 32;
 
 fn calm_us(outage: &BadRuns) -> i64 {
     (outage.interval_us as i64).saturating_mul(CALM_INTERVALS)
@@ -26,9 +31,13 @@ fn calm_us(outage: &BadRuns) -> i64 {
 
 /// Whether enough good runs have followed the last bad run to say that the outage is over.
 pub(crate) fn is_over(outage: &BadRuns) -> bool {
+    is_calm(outage, CALM_FACTOR)
+}
+
+fn is_calm(outage: &BadRuns, factor: u64) -> bool {
     outage.newest_good_us - outage.last_us >= calm_us(outage)
         && outage.good_after.saturating_mul(outage.bad.max(1))
-            >= outage.good_between.saturating_mul(CALM_FACTOR)
+            >= outage.good_between.saturating_mul(factor)
 }
 
 /// Whether runs are missing between the last bad run and the first good one.
@@ -117,6 +126,11 @@ pub(crate) fn count_in_list(outages: &mut Vec<BadRuns>, span: &SlotSpan<'_>, cla
         return;
     }
     let Some(runs) = Runs::of(span) else { return };
+    count(outages, runs, class, CALM_FACTOR);
+    outages.drain(..outages.len().saturating_sub(OUTAGES_KEPT));
+}
+
+fn count(outages: &mut Vec<BadRuns>, runs: Runs, class: Class, calm_factor: u64) {
     match class {
         Class::Good => {
             let mut until_us = i64::MAX;
@@ -128,7 +142,9 @@ pub(crate) fn count_in_list(outages: &mut Vec<BadRuns>, span: &SlotSpan<'_>, cla
         }
         Class::Bad => {
             let earlier = outages.iter().rposition(|o| o.first_us - calm_us(o) <= runs.last_us);
-            let goes_on = |o: &&mut BadRuns| !is_over(o) || runs.first_us - o.last_us < calm_us(o);
+            let goes_on = |o: &&mut BadRuns| {
+                !is_calm(o, calm_factor) || runs.first_us - o.last_us < calm_us(o)
+            };
             if let Some(outage) = earlier.map(|place| &mut outages[place]).filter(goes_on) {
                 return count_bad(outage, runs);
             }
@@ -138,20 +154,32 @@ pub(crate) fn count_in_list(outages: &mut Vec<BadRuns>, span: &SlotSpan<'_>, cla
             }
             count_bad(&mut new, runs);
             outages.insert(earlier.map_or(0, |place| place + 1), new);
-            outages.drain(..outages.len().saturating_sub(OUTAGES_KEPT));
         }
         Class::Missed => {}
     }
 }
 
-/// Counts the runs of `span` in the outage of an open episode, which takes all later bad runs.
+/// Counts the runs of `span` in the outages of an open episode. Bad runs after a recovery begin
+/// another outage, so that the good time between them counts for neither.
 pub(crate) fn count_in_episode(state: &mut State, id: &str, span: &SlotSpan<'_>, class: Class) {
     let Some(runs) = Runs::of(span).filter(|_| class != Class::Missed) else { return };
-    let Some(outage) = state.episodes.get_mut(id).and_then(|e| e.outage.as_mut()) else { return };
-    if class == Class::Good {
-        count_good(outage, runs);
-    } else if runs.last_us >= outage.first_us - calm_us(outage) {
-        count_bad(outage, runs);
+    let Some(episode) = state.episodes.get_mut(id) else { return };
+    let Some(newest) = episode.outage else { return };
+    let outages = &mut episode.earlier_outages;
+    let first = outages.first().unwrap_or(&newest);
+    if runs.last_us < first.first_us - calm_us(first) {
+        return;
+    }
+    outages.push(newest);
+    count(outages, runs, class, RELAPSE_FACTOR);
+    episode.outage = outages.pop();
+    limit(outages);
+}
+
+/// Limits the past outages of an episode. The first one and the largest ones stay.
+pub(crate) fn limit(outages: &mut Vec<BadRuns>) {
+    while outages.len() > EPISODE_OUTAGES_KEPT {
+        outages.remove((1..outages.len()).min_by_key(|at| outages[*at].bad).unwrap_or(0));
     }
 }
 
@@ -167,14 +195,17 @@ pub(crate) fn take_back(outages: &mut Vec<BadRuns>, span: &SlotSpan<'_>) {
 
 /// Returns the outage that explains the `bad` runs of a recent window: the newest one, joined with
 /// as many earlier ones as it takes to hold half of these runs. That is for scattered failures: an
-/// earlier outage in which most runs failed was one of its own.
+/// outage in which most runs failed is one of its own, and so are the blips around it.
 pub(crate) fn explaining(outages: &[BadRuns], bad: u64) -> Option<BadRuns> {
     let (newest, earlier) = outages.split_last()?;
+    let is_own = |outage: &BadRuns| is_sustained(outage) && outage.bad > outage.good_between;
     let mut joined = *newest;
     for outage in earlier.iter().rev() {
-        let is_own = is_sustained(outage) && outage.bad > outage.good_between;
-        if is_own || joined.bad.saturating_mul(2) > bad {
+        if joined.bad.saturating_mul(2) > bad {
             break;
+        }
+        if is_own(newest) || is_own(outage) {
+            return Some(*newest);
         }
         joined.first_us = joined.first_us.min(outage.first_us);
         joined.bad += outage.bad;

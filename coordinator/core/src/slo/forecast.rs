@@ -1,5 +1,7 @@
 //! Predicts when an error budget is used up. Alerts, pages and the API all show this one time.
 
+use probity_proto::bugs::{self, Bug};
+
 use super::{bad_runs, budget, burn, find};
 use crate::checks;
 use crate::state::State;
@@ -30,7 +32,8 @@ pub fn budget_gone_at_us(state: &State, namespace: &str, name: &str) -> Option<i
         return None;
     }
     // A window that begins before the outage would understate its rate.
-    let (bad, good) = match state.now() - outage.first_us < window_us as i64 {
+    let is_young = state.now() - outage.first_us < window_us as i64;
+    let (bad, good) = match is_young && !bugs::is_active(Bug::ForecastFromWindow) {
         true => (outage.bad, outage.good_between),
         false => (recent.bad, recent.good),
     };

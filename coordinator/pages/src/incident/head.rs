@@ -17,7 +17,12 @@ pub(super) fn head(view: &Incident, handling: &Handling<'_>, now: Now<'_>) -> He
         Some(probe) => text(&probe.metadata.name),
         None => incident_subject(incident),
     };
-    let after = view.outage().and_then(|outage| aftermath(&capitalized(&about), outage, now));
+    let own = match &view.probe {
+        Some(probe) => incident.outage_of(&probe.metadata.namespace, &probe.metadata.name),
+        None => view.outage(),
+    };
+    let own = own.or(episode.outage.as_ref());
+    let after = own.and_then(|outage| aftermath(&capitalized(&about), outage, now));
     let down = view.probe.as_ref().filter(|probe| {
         view.outage().is_some() && after.is_none() && probe.status.verdict == Verdict::Down
     });
@@ -47,6 +52,9 @@ pub(super) fn head(view: &Incident, handling: &Handling<'_>, now: Now<'_>) -> He
         } @else { (state(incident, handling, now)) " " }
         @if incident.probes.len() > 1 {
             "Its probes: " (names(incident.probes.iter().map(String::as_str))) ". "
+            @if let Some(whole) = view.outage().filter(|_| down.is_none()) {
+                "Together they failed for " (length(whole)) ". "
+            }
         }
         @if incident.state != AlertState::Resolved { (handling.sentence(now)) }
     };

@@ -43,10 +43,13 @@ pub(super) fn uptime(hours: &History, timing: &Timing, now: Now<'_>) -> Markup {
         dl.uptime {
             @for (name, steps) in periods.map(|(_, name, minutes)| (name, minutes as usize / 60)) {
                 div { dt { (name) } dd {
-                    b { (total.uptime(steps).map_or("–".to_owned(), percent)) }
+                    @let newest = downtimes.iter().rev().take(steps).flatten().copied();
+                    @let down = newest.reduce(Downtime::plus);
+                    // The runs of a job are not evenly spread, so their share is not one of time.
+                    @let of_job = down.filter(|_| timing.is_job).map(Downtime::uptime);
+                    b { (of_job.or(total.uptime(steps)).map_or("–".to_owned(), percent)) }
                     small {
-                        @let newest = downtimes.iter().rev().take(steps).flatten().copied();
-                        @match newest.reduce(Downtime::plus) {
+                        @match down {
                             None => "no runs",
                             Some(down) if down.seconds > 0.0 => { "down " (down.words()) }
                             Some(_) => "no bad run",

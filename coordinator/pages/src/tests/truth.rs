@@ -262,3 +262,37 @@ fn push_check_has_reports_instead_of_probers() {
         assert!(!page.contains("Probers") && !head(&page)[3].contains("prober"), "{page}");
     }
 }
+
+#[test]
+fn delivery_about_an_earlier_outage_is_not_shown_for_a_new_incident() {
+    let accepted = |at| json!([{"receiver": "oncall", "delivered": true, "firstDeliveredAt": at}]);
+    let mut whole = samples::whole();
+    let mut old = whole["status"]["alerts"][0].clone();
+    old["status"]["receivers"] = accepted("2026-12-23T02:40:00Z");
+    whole["status"]["alerts"][0]["status"]["receivers"] = accepted("2026-12-23T03:05:00Z");
+    whole["status"]["alerts"].as_array_mut().expect("a list").push(old);
+
+    let text = words(&incident(&site(), &samples::page_of(&whole)));
+
+    assert!(text.contains("oncall accepted it at 03:05.") && !text.contains("02:40"), "{text}");
+}
+
+#[test]
+fn cause_is_named_with_its_own_outage() {
+    let (mut whole, mut own) = (samples::whole(), outage("recovered", 120));
+    (own["seconds"], own["relapses"]) = (json!(65), json!(1));
+    whole["status"]["probes"] = json!(["shop/checkout", "shop/cart"]);
+    whole["status"]["outage"] = outage("recovered", 300);
+    whole["status"]["probeOutages"] =
+        json!({"shop/checkout": own, "shop/cart": outage("ended", 300)});
+    let probe = Some(of(samples::probe("checkout", "up")));
+    let mut firing = alert("probe:checkout/slow", "page");
+    firing["status"]["outage"] = own;
+
+    let one = head(&incident(&site(), &Incident { probe, ..samples::page_of(&whole) }));
+    let first = Overview { incidents: list(&whole), ..view(&[UP], &[&firing]) };
+
+    assert_eq!(one[2], "Checkout recovered at 03:06, after failing for 1 min 5 s in 2 outages.");
+    assert!(one[3].contains("Together they failed for 5 min."), "{}", one[3]);
+    assert_eq!(head(&overview(&site(), &first))[2], one[2]);
+}

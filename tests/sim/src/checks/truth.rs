@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 
 use probity_core::alerting::outage::{self, Outage, Status};
 use probity_core::alerting::{AlertSource, HasSource, incidents};
-use probity_core::{State, assign, checks};
+use probity_core::{State, assign, checks, slo};
 use probity_proto::check::CheckName;
 use probity_proto::reason::{Class, from_number};
 use probity_proto::v1::command::Op;
@@ -113,7 +113,8 @@ impl Truth {
             let open = checks.flat_map(|check| assign::of_check(state, &check.check));
             let open: Vec<&AssignmentRecord> = open.filter(|a| a.until_us == 0).collect();
             let wrong = wrong_extent(&outage, &runs);
-            if let Some(wrong) = wrong.or_else(|| self.wrong_status(state, &outage, &runs, &open)) {
+            let newest = outage::newest(state, episode).unwrap_or(outage);
+            if let Some(wrong) = wrong.or_else(|| self.wrong_status(state, &newest, &runs, &open)) {
                 return Some(format!("{}: {wrong}: {outage:?}", episode.id));
             }
             let incident = incidents::current_number(episode);
@@ -127,7 +128,32 @@ impl Truth {
                 }
             }
         }
-        None
+        state.ledgers.iter().find_map(|ledger| self.false_forecast(state, ledger))
+    }
+
+    /// Judges "the budget is gone at". A budget is a time of full outage, and each bad run spends
+    /// at most one interval of it. While all runs fail, the rest goes by with the clock.
+    fn false_forecast(&mut self, state: &State, ledger: &LedgerRecord) -> Option<String> {
+        let gone_us = slo::budget_gone_at_us(state, &ledger.namespace, &ledger.slo)?;
+        let (_, spec) = slo::find(state, &ledger.namespace, &ledger.slo)?;
+        let (name, outage) = (&ledger.slo, ledger.outages.last()?);
+        let runs = self.runs.iter().filter(|((probe, _), _)| *probe == spec.probe);
+        let runs: Vec<&Run> = runs.flat_map(|(_, runs)| runs).collect();
+        let interval_us = tolerance_us(&runs);
+        let budget_us = spec.window_us as i64 / 1_000_000 * i64::from(1_000_000 - spec.target_ppm);
+        let spent_us = runs.iter().filter(|run| run.is_bad).count() as i64 * interval_us;
+        if !has_run_near(&runs, true, outage.last_us) {
+            return Some(format!("the forecast of {name} counts from a run that did not fail"));
+        }
+        let lasts_us = gone_us - outage.last_us;
+        if lasts_us < budget_us - spent_us - interval_us {
+            return Some(format!("the budget of {name} cannot be gone in {lasts_us} us"));
+        }
+        let is_full = outage.last_us - outage.first_us >= 2 * interval_us
+            && runs.iter().all(|run| run.is_bad || run.due_us < outage.first_us);
+        self.counts.add_n("statement judged: forecast", u64::from(is_full));
+        (is_full && lasts_us > budget_us)
+            .then(|| format!("all runs fail, but the budget of {name} lasts {lasts_us} us"))
     }
 
     /// Judges "is failing" and "has recovered". `open` are the present assignments of the checks.

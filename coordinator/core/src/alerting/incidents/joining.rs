@@ -13,16 +13,22 @@ use probity_proto::v1::*;
 use super::dependencies;
 use super::topics::{self, Topic};
 use super::view::{self, Incident, current_number};
+use crate::alerting::news;
 use crate::alerting::outage::{self, Status};
 use crate::checks;
+use crate::slo::bad_runs;
 use crate::state::State;
 use crate::state::facts::Fact;
 use crate::table::{Key, Record};
 
+/// How long alerts can join an outage that was reported late. The probers reconnect one by one.
+const LATE_JOIN_US: i64 = 120 * 1_000_000;
+
 /// Finds the incidents of the episodes that this command has opened.
 pub(crate) fn update(state: &mut State) {
     let has_fired = state.current.facts.iter().any(|fact| matches!(fact, Fact::AlertFired { .. }));
-    if !has_fired || !state.has_version_2() {
+    let has_late = state.current.has_late_episodes;
+    if !(has_fired || has_late) || !state.has_version_2() {
         return;
     }
     let new = join_by_topic(state);
@@ -40,16 +46,24 @@ enum Relation {
     NextOutage,
 }
 
+fn began_us(state: &State, episode: &EpisodeRecord) -> i64 {
+    outage::of(state, episode).map_or(episode.fired_at_us, |outage| outage.start_us)
+}
+
 fn relation(state: &State, members: &[&EpisodeRecord], episode: &EpisodeRecord) -> Relation {
     let is_open =
         |e: &&&EpisodeRecord| e.resolved_at_us == 0 || e.resolved_at_us > episode.fired_at_us;
     if members.iter().filter(is_open).any(|e| topics::ends_with_its_outage(e)) {
         return Relation::SameOutage;
     }
+    let began_us = began_us(state, episode);
+    // The alerts about an outage that was reported late fire after its end, in any order.
+    if members.iter().any(|e| e.reported_late && e.outage.is_some_and(|o| began_us <= o.last_us)) {
+        return Relation::SameOutage;
+    }
     if !members.iter().any(|e| is_open(&e)) {
         return Relation::None;
     }
-    let began_us = outage::of(state, episode).map_or(episode.fired_at_us, |o| o.start_us);
     let repaired_us = members.iter().filter(|e| !is_open(e)).map(|e| e.cooling_since_us).max();
     match repaired_us {
         Some(repaired_us) if repaired_us < began_us => Relation::NextOutage,
@@ -69,7 +83,8 @@ impl<'a> Known<'a> {
     fn of(state: &'a State) -> Known<'a> {
         let mut known = Known::default();
         for episode in state.episodes.iter().filter(|episode| episode.incident != 0) {
-            let is_open = episode.resolved_at_us == 0;
+            let is_open = episode.resolved_at_us == 0
+                || episode.reported_late && state.now() - episode.fired_at_us < LATE_JOIN_US;
             let topics = if is_open { topics::of(state, episode) } else { Vec::new() };
             known.add(current_number(episode), episode, topics);
         }
@@ -82,6 +97,13 @@ impl<'a> Known<'a> {
             let newest = self.by_topic.entry(topic).or_default();
             *newest = incident.max(*newest);
         }
+    }
+
+    /// Finds a resolved episode about the same probe in the incident of `episode`.
+    fn heir_of(&self, state: &'a State, episode: &'a EpisodeRecord) -> Option<Key> {
+        let probe = |e: &'a EpisodeRecord| (&e.namespace, news::probe_of(state, e));
+        let mut members = self.members.get(&current_number(episode))?.iter();
+        members.find(|e| e.resolved_at_us != 0 && probe(e) == probe(episode)).map(|e| e.key())
     }
 
     fn about(&self, topic: &Topic<'a>) -> Option<(u64, &[&'a EpisodeRecord])> {
@@ -118,15 +140,41 @@ pub(crate) fn join_by_topic(state: &mut State) -> BTreeSet<u64> {
             }
         }
         for (key, earlier) in left_over {
+            let heir = known.heir_of(state, earlier);
             known.add(incident, earlier, topics::of(state, earlier));
-            continued.push((key, incident));
+            continued.push((key, Takeover { incident, began_us: began_us(state, episode), heir }));
         }
         known.add(incident, episode, topics);
         joined.push((episode.key(), incident));
     }
     change_each(state, joined, |episode, incident| episode.incident = incident);
-    change_each(state, continued, |episode, incident| episode.continued_in = incident);
+    for (key, takeover) in continued {
+        take_over(state, &key, takeover);
+    }
     numbers
+}
+
+/// The move of an open episode to the incident of a later outage.
+struct Takeover {
+    incident: u64,
+    /// When that outage began.
+    began_us: i64,
+    /// The episode that keeps the older outages for the earlier incident.
+    heir: Option<Key>,
+}
+
+fn take_over(state: &mut State, key: &str, Takeover { incident, began_us, heir }: Takeover) {
+    let Some(episode) = state.episodes.get_mut(key) else { return };
+    episode.continued_in = incident;
+    let is_older = |runs: &BadRuns| runs.last_us < began_us;
+    let all = episode.earlier_outages.iter().copied().chain(episode.outage);
+    let mut older: Vec<BadRuns> = all.filter(is_older).collect();
+    episode.earlier_outages.retain(|runs| !is_older(runs));
+    if let Some(heir) = heir.and_then(|key| state.episodes.get_mut(&key)) {
+        older.retain(|runs| !heir.left_outages.contains(runs));
+        heir.left_outages.extend(older);
+        bad_runs::limit(&mut heir.left_outages);
+    }
 }
 
 fn change_each<T>(state: &mut State, all: Vec<(Key, T)>, change: impl Fn(&mut EpisodeRecord, T)) {

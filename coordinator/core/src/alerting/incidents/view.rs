@@ -2,13 +2,14 @@
 //!
 //! A burn-rate alert can fire for hours after its outage. If the next outage begins meanwhile, the
 //! new incident takes that alert over. The episode stays in the history of its own incident, but no
-//! longer keeps it open, and counts for the length of neither outage.
+//! longer keeps it open, and tells only of the new outage.
 
 use std::collections::BTreeMap;
 
 use probity_proto::v1::*;
 use probity_proto::{key, severity};
 
+use crate::alerting::news;
 use crate::alerting::outage::{self, Outage};
 use crate::state::State;
 
@@ -115,18 +116,26 @@ impl<'a> Incident<'a> {
         self.open().next().is_none().then(|| last.unwrap_or(self.opened_at_us()))
     }
 
-    /// The time from the first to the last bad run. `None` if no alert is about failed runs.
-    ///
-    /// An alert that this incident took over tells whether runs still fail, but not since when.
+    /// The time in which runs of any probe failed. `None` if no alert is about failed runs.
     pub fn outage(&self, state: &State) -> Option<Outage> {
-        let episodes = self.own().filter(|episode| episode.continued_in == 0);
-        let own = episodes.filter_map(|episode| outage::of(state, episode)).reduce(Outage::join)?;
-        let taken_over = self.current().filter(|episode| episode.continued_in != 0);
-        let tail = |other: Outage| match other.last_bad_us > own.end_us {
-            true => Outage { start_us: own.start_us, bad_runs: 0, ..other },
-            false => Outage { status: other.status, ..own },
-        };
-        Some(taken_over.filter_map(|e| outage::of(state, e)).map(tail).fold(own, Outage::join))
+        outage::total(self.periods(state))
+    }
+
+    /// The periods in which runs of any probe failed, oldest first.
+    pub fn periods(&self, state: &State) -> Vec<Outage> {
+        outage::merge(periods(state, &self.current().collect::<Vec<_>>()))
+    }
+
+    /// The outage of each probe, by namespace and name. A cause can end before its consequences.
+    pub fn probe_outages(&self, state: &'a State) -> BTreeMap<(&'a str, &'a str), Outage> {
+        let mut by_probe: BTreeMap<_, Vec<&EpisodeRecord>> = BTreeMap::new();
+        for episode in self.current() {
+            if let Some(probe) = news::probe_of(state, episode) {
+                by_probe.entry((episode.namespace.as_str(), probe)).or_default().push(episode);
+            }
+        }
+        let all = by_probe.into_iter();
+        all.filter_map(|(probe, own)| Some((probe, outage::total(periods(state, &own))?))).collect()
     }
 
     /// The newest acknowledgement. An open incident has none while one of its alerts lacks one.
@@ -139,4 +148,24 @@ impl<'a> Incident<'a> {
         };
         newest(&mut self.open()).or_else(|| newest(&mut self.current()))
     }
+}
+
+/// The periods of failure of some episodes of one incident. An alert that the incident took over
+/// does not date its start: scattered failures, or another probe's, can reach further back.
+fn periods(state: &State, episodes: &[&EpisodeRecord]) -> Vec<Outage> {
+    let of = |is_own: bool| {
+        let chosen = episodes.iter().filter(move |e| (e.continued_in == 0) == is_own);
+        chosen.flat_map(|episode| outage::periods(state, episode))
+    };
+    let Some(first) = of(true).min_by_key(|period| period.start_us) else { return Vec::new() };
+    let cut = |period: Outage| {
+        if period.start_us >= first.start_us {
+            period
+        } else if period.last_bad_us > first.end_us {
+            Outage { start_us: first.start_us, bad_runs: 0, ..period }
+        } else {
+            Outage { status: period.status, ..first }
+        }
+    };
+    of(true).chain(of(false).map(cut)).collect()
 }

@@ -16,6 +16,9 @@ pub(super) const BUCKETS: u64 = 12;
 /// Minimum number of slow runs for a `slowerThan` alert, so that one slow run never fires it.
 const SLOW_RUNS_MIN: u64 = 2;
 
+/// How often a pending alert looks for a vote after its check has moved to other probers.
+const CONFIRM_US: i64 = 2 * 1_000_000;
+
 /// A check whose alerts are evaluated.
 pub(super) struct Subject<'a> {
     pub(super) check: &'a str,
@@ -54,7 +57,11 @@ pub(super) fn down(state: &State, check: &str, for_us: u64, since: Option<i64>) 
         Some(Verdict::Down) => {
             let since_us = since.unwrap_or_else(|| failing_since_us(state, check));
             let for_us = i64::try_from(for_us).unwrap_or(NEVER);
-            Evidence::Holds { since_us, fires_at_us: since_us.saturating_add(for_us) }
+            // New probers uphold the verdict, but an alert waits until one of them confirms it.
+            let is_unconfirmed = state.has_version_2() && probers_down(state, check).count() == 0;
+            let earliest_us = if is_unconfirmed { state.now() + CONFIRM_US } else { 0 };
+            let fires_at_us = since_us.saturating_add(for_us).max(earliest_us);
+            Evidence::Holds { since_us, fires_at_us }
         }
         Some(Verdict::Up) => Evidence::Absent { until_us: NEVER },
         Some(Verdict::Unknown) | None => Evidence::Unknown,

@@ -9,6 +9,7 @@
 //! rules are in `rules.rs`, and `evidence.rs` evaluates their conditions.
 
 pub(super) mod evidence;
+pub(crate) mod late;
 mod rules;
 
 use probity_proto::ResourceKind;

@@ -6,15 +6,16 @@
 //! - A new alert waits `groupWait` for others. If it resolves meanwhile, nothing is sent.
 //! - A later alert of an incident that the receiver knows is *covered*, and needs no message,
 //!   unless it is the first urgent one.
-//! - A resolved alert waits for the rest of its incident. At a pager it waits for the whole group,
-//!   because the group has only one key there.
+//! - A resolved alert waits until the rest of its incident has recovered. That message also covers
+//!   the resolves of the covered alerts, which can come hours later.
+//! - At a pager, a resolved alert waits for the whole group, which has only one key there.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use probity_proto::v1::*;
 use probity_proto::{key, severity};
 
-use super::timers::Timers;
+use super::timers::{Timers, has_recovered};
 use crate::alerting::labels::Labels;
 use crate::alerting::routes::{self, Audience, BY_INCIDENT, TimedRoute};
 use crate::alerting::{incidents, outbox, rehearsals};
@@ -40,6 +41,21 @@ impl Member<'_> {
     /// Whether the receiver may have the alert, and will get its resolve.
     fn is_live(self) -> bool {
         self.row.offered && !self.row.resolved
+    }
+
+    fn owes_resolve(self) -> bool {
+        self.row.resolved && self.row.offered && self.row.delivered_revision != self.row.revision
+    }
+
+    /// Whether no message has named the alert.
+    fn is_untold(self) -> bool {
+        self.row.covered && self.row.reminders == 0
+    }
+
+    /// The step that delays or sends the resolve, unless the row is in that state.
+    fn resolve(self, waits: bool) -> Option<(Key, Step)> {
+        let step = if waits { Step::DelayResolve } else { Step::SendResolve };
+        (waits != self.row.suppressed).then(|| (self.row.key(), step))
     }
 
     fn is_waiting(self) -> bool {
@@ -74,8 +90,11 @@ pub(super) fn update(state: &mut State, namespace: &str, all: &[TimedRoute], tim
     let mut steps = Vec::new();
     for ((name, receiver), mut members) in by_route {
         members.sort_unstable_by_key(|member| member.episode.number);
-        let is_pager = routes::audience(state, namespace, receiver) == Some(Audience::Pager);
-        plan_resolves(&members, is_pager, &mut steps);
+        if routes::audience(state, namespace, receiver) == Some(Audience::Pager) {
+            plan_pager_resolves(&members, &mut steps);
+        } else {
+            plan_reader_resolves(state, &members, timers, &mut steps);
+        }
         let route = all.iter().find(|route| route.name == name).map(|route| &route.spec);
         match route.filter(|route| routes::groups_for(state, namespace, route, receiver)) {
             Some(route) => plan_messages(&members, route, timers, &mut steps),
@@ -90,15 +109,39 @@ pub(super) fn update(state: &mut State, namespace: &str, all: &[TimedRoute], tim
     }
 }
 
-fn plan_resolves(members: &[Member<'_>], is_pager: bool, steps: &mut Vec<(Key, Step)>) {
-    let scope = |m: &Member<'_>| if is_pager { m.row.group } else { m.incident() };
-    let live: BTreeSet<u64> = members.iter().filter(|m| m.is_live()).map(scope).collect();
+fn plan_pager_resolves(members: &[Member<'_>], steps: &mut Vec<(Key, Step)>) {
+    let live: BTreeSet<u64> = members.iter().filter(|m| m.is_live()).map(|m| m.row.group).collect();
+    let owed = members.iter().filter(|member| member.owes_resolve());
+    steps.extend(owed.filter_map(|member| member.resolve(live.contains(&member.row.group))));
+}
+
+fn plan_reader_resolves(
+    state: &State,
+    members: &[Member<'_>],
+    timers: &mut Timers,
+    steps: &mut Vec<(Key, Step)>,
+) {
+    let mut by_incident: BTreeMap<u64, Vec<Member<'_>>> = BTreeMap::new();
     for member in members {
-        let row = member.row;
-        let is_owed = row.resolved && row.offered && row.delivered_revision != row.revision;
-        let waits = live.contains(&scope(member));
-        if is_owed && waits != row.suppressed {
-            steps.push((row.key(), if waits { Step::DelayResolve } else { Step::SendResolve }));
+        by_incident.entry(incidents::current_number(member.episode)).or_default().push(*member);
+    }
+    for members in by_incident.values().filter(|all| all.iter().any(|m| m.owes_resolve())) {
+        let live = || members.iter().filter(|member| member.is_live());
+        let goes_on = live().any(|member| !has_recovered(state, member.episode));
+        if goes_on {
+            timers.look_again();
+        }
+        let told = members.iter().filter(|m| m.row.resolved && m.row.offered && !m.owes_resolve());
+        let told = told.max_by_key(|member| member.row.delivered_at_us);
+        for member in members.iter().filter(|member| member.owes_resolve()) {
+            // The readers know of the end, unless runs have failed since that message.
+            let last_bad_us = member.episode.outage.map_or(i64::MAX, |runs| runs.last_us);
+            match told.filter(|told| member.is_untold() && last_bad_us < told.row.delivered_at_us) {
+                Some(told) => {
+                    steps.push((member.row.key(), Step::Cover(Box::new(told.row.clone()))));
+                }
+                None => steps.extend(member.resolve(goes_on)),
+            }
         }
     }
 }

@@ -27,14 +27,26 @@ impl Timers {
     /// Whether an alert still calls for a person. A burn-rate alert fires long after the repair,
     /// and that must not wake anybody. The service may fail again, so a timer looks again.
     pub(super) fn needs_person(&mut self, state: &State, episode: &EpisodeRecord) -> bool {
-        let outage = outage::of(state, episode);
-        let has_recovered = outage.is_some_and(|o| match o.status {
-            Status::Recovered { .. } => true,
-            // Missing runs after a recovery have their own alerts.
-            Status::Unknown => o.is_end_seen,
-            Status::Failing | Status::Ended => false,
-        });
-        let last_check = self.now - self.now.rem_euclid(RECOVERED_RECHECK_US);
-        !has_recovered || self.has_passed(last_check, RECOVERED_RECHECK_US as u64)
+        let is_fine = has_recovered(state, episode) || outage::is_blip(state, episode);
+        if is_fine {
+            self.look_again();
+        }
+        !is_fine
     }
+
+    /// Sets a timer for a decision that depends on the newest runs.
+    pub(super) fn look_again(&mut self) {
+        let last_check = self.now - self.now.rem_euclid(RECOVERED_RECHECK_US);
+        self.has_passed(last_check, RECOVERED_RECHECK_US as u64);
+    }
+}
+
+/// Whether the runs behind an open alert are good again.
+pub(super) fn has_recovered(state: &State, episode: &EpisodeRecord) -> bool {
+    outage::newest(state, episode).is_some_and(|outage| match outage.status {
+        Status::Recovered { .. } => true,
+        // Missing runs after a recovery have their own alerts.
+        Status::Unknown => outage.is_end_seen,
+        Status::Failing | Status::Ended => false,
+    })
 }

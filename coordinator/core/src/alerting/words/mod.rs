@@ -125,24 +125,32 @@ fn from_evidence(
         episode.resolved_at_us == 0 && outage.is_none_or(|o| o.status == Status::Failing);
     let present = if is_present { evidence::present(state, episode) } else { None };
     let evidence = present.as_ref().unwrap_or(stored);
-    let parts = problem::describe(episode, evidence, Some(state).filter(|_| is_present));
+    let mut parts = problem::describe(episode, evidence, Some(state).filter(|_| is_present));
     let began_us = outage.map(|outage| outage.start_us).or(problem::since_us(episode));
     let start_us = began_us.unwrap_or(episode.fired_at_us);
-    let around = evidence.context.as_ref();
+    // The stored evidence of an alert that a later incident took over is about another outage.
+    let is_taken_over = episode.continued_in != 0 && start_us > episode.fired_at_us;
+    let is_outdated = is_taken_over && !is_present;
+    if is_outdated {
+        (parts.extent, parts.why) = Default::default();
+    }
+    let observed = evidence.observed.as_ref().filter(|_| !is_outdated);
+    let around = evidence.context.as_ref().filter(|_| !is_taken_over);
     let (mut facts, rollback) =
         around.map(|c| context::describe(c, start_us, episode.fired_at_us)).unwrap_or_default();
     if began_us.is_some() {
-        let earlier = duration((episode.fired_at_us - start_us).max(0) as u64);
-        let since = format!("{}, {earlier} before this alert", moment(start_us, state.now()));
-        facts.push(FactKind::Since.with(since));
+        facts.push(FactKind::Since.with(since(episode, start_us, is_taken_over, state.now())));
+    }
+    if episode.reported_late {
+        let late = "the runs were reported after the outage, so this alert sent no message";
+        facts.push(FactKind::Text.with(late.to_owned()));
     }
     if is_present {
         let how_bad = [parts.extent.as_str(), &parts.outlook];
         let how_bad: Vec<&str> = how_bad.into_iter().filter(|part| !part.is_empty()).collect();
         facts.push(FactKind::HowBad.with(how_bad.join("; ")));
     }
-    if let Some(observed) = evidence.observed.as_ref().filter(|o| o.probers_bad > 0 && !o.from_job)
-    {
+    if let Some(observed) = observed.filter(|o| o.probers_bad > 0 && !o.from_job) {
         facts.push(FactKind::SeenFrom.with(seen_from(observed)));
         facts.push(FactKind::Target.with(observed.target.clone()));
     }
@@ -160,8 +168,22 @@ fn from_evidence(
         facts,
         rollback,
         next_step: runbook.map_or(parts.next_step, |url| format!("follow {url}")),
-        observed: evidence.observed.clone(),
+        observed: observed.cloned(),
         ..Words::default()
+    }
+}
+
+/// Says when a problem began, and when it last came back.
+fn since(episode: &EpisodeRecord, start_us: i64, is_taken_over: bool, now: i64) -> String {
+    let start = moment(start_us, now);
+    let earlier = duration((episode.fired_at_us - start_us).max(0) as u64);
+    let first = match is_taken_over {
+        true => format!("{start}, while this alert still fired for an earlier outage"),
+        false => format!("{start}, {earlier} before this alert"),
+    };
+    match episode.outage.filter(|_| !episode.earlier_outages.is_empty()) {
+        Some(newest) => format!("{first}; again from {}", moment(newest.first_us, now)),
+        None => first,
     }
 }
 

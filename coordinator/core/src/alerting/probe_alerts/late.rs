@@ -1,0 +1,79 @@
+//! Records the outages that were over when their runs were reported, such as one during which no
+//! coordinator ran.
+//!
+//! Each `downFor` rule that would have fired gets an episode that is resolved at once, so the
+//! outage has an incident. No receiver is notified, because nothing is left to do.
+
+use std::collections::BTreeMap;
+
+use probity_proto::check::CheckName;
+use probity_proto::v1::probe_alert::Condition;
+use probity_proto::v1::*;
+
+use super::evidence::rules_of;
+use super::rules::labels_of;
+use crate::alerting::{AlertSource, episodes, evidence, outbox};
+use crate::checks::failures::{self, Failure};
+use crate::state::State;
+use crate::table::path_key;
+
+/// Examines the streaks of bad runs that have ended during this command.
+pub(crate) fn record_outages(state: &mut State) {
+    for (check, during) in std::mem::take(&mut state.current.ended_failures) {
+        for failure in failures::find(state, &check, &during) {
+            let good_us = failure.runs.first_good_us.min(state.now());
+            if let Some(record) = state.checks.get_mut(&check)
+                && record.verdict() == Verdict::Up
+            {
+                record.verdict_since_us = record.verdict_since_us.max(good_us);
+            }
+            for rule in rules_of(state, &check).to_vec() {
+                record(state, &check, &rule, &failure);
+            }
+        }
+    }
+}
+
+fn record(state: &mut State, check: &str, rule: &ProbeAlert, failure: &Failure) {
+    let Some(condition @ Condition::DownForUs(for_us)) = &rule.condition else { return };
+    let Some(CheckName { namespace, probe, target }) = CheckName::parse(check) else { return };
+    let source = AlertSource::Probe { probe, target };
+    let key = path_key([namespace, &source.to_string(), &rule.name]);
+    let is_noticed = state.alerts.get(&key).is_some_and(|a| a.failing_since_us < failure.until_us);
+    if is_noticed || failure.until_us.abs_diff(failure.since_us) < *for_us {
+        return;
+    }
+    let alert = AlertRecord {
+        namespace: namespace.to_owned(),
+        slo: source.to_string(),
+        source: Some(source.record()),
+        rule: rule.name.clone(),
+        severity_text: rule.severity.clone(),
+        ..AlertRecord::default()
+    };
+    let covers = |e: &&EpisodeRecord| {
+        e.began_at_us < failure.until_us
+            && e.outage.map_or(e.resolved_at_us, |runs| runs.last_us) >= failure.runs.first_us
+    };
+    let known = state.episodes.prefix(&format!("{}#", &*key)).find(covers);
+    if known.is_some_and(|episode| !episode.reported_late) {
+        return;
+    }
+    let found = evidence::of_past_outage(state, &alert, failure.runs);
+    let id = known.map(|episode| episode.id.clone()).unwrap_or_else(|| {
+        let labels = labels_of(probe, target, &rule.name, condition);
+        // A game day must not take this for an alert that has fired.
+        let facts = state.current.facts.len();
+        let id = episodes::open(state, &alert, labels, BTreeMap::new(), found.clone());
+        outbox::forget(state, &id);
+        episodes::resolve(state, &id);
+        state.current.facts.truncate(facts);
+        state.current.has_late_episodes = true;
+        id
+    });
+    // Each further prober adds its runs.
+    if let Some(episode) = state.episodes.get_mut(&id) {
+        episode.reported_late = true;
+        (episode.outage, episode.evidence) = (found.outage, Some(found.evidence));
+    }
+}

@@ -1,0 +1,112 @@
+//! Finds out afterwards when a check was down, from the streaks of bad runs of its probers.
+//!
+//! A verdict needs a quorum of votes at one moment. After a time without coordinators, each prober
+//! reports a whole outage at once, so that moment never comes. Each vote therefore keeps its newest
+//! streaks, and this module compares them by the times of their runs.
+
+use std::ops::Range;
+
+use probity_proto::reason::Class;
+use probity_proto::v1::*;
+
+use super::assign::{self, SlotSpan};
+use super::verdict;
+use crate::pair_key;
+use crate::state::State;
+
+/// How many ended streaks a vote keeps.
+const STREAKS_KEPT: usize = 8;
+
+/// A period in which a quorum of probers found a check down.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Failure {
+    /// When the quorum had each seen a bad run. `downFor` counts from here.
+    pub(crate) since_us: i64,
+    /// When fewer probers than the quorum were left failing.
+    pub(crate) until_us: i64,
+    pub(crate) runs: BadRuns,
+}
+
+/// The present streak of a prober, if it is long enough for a vote.
+fn streak(voter: &VoterRecord, a: &AssignmentRecord, rule: &VerdictRule) -> Option<BadRuns> {
+    (voter.bad_streak >= rule.down_after && voter.failing_since_us != 0).then(|| BadRuns {
+        first_us: voter.failing_since_us,
+        last_us: voter.last_bad_at_us,
+        bad: voter.bad_streak.into(),
+        interval_us: a.interval_us,
+        ..BadRuns::default()
+    })
+}
+
+/// Keeps and returns the streak that `span` ends. Call this before the vote counts `span`.
+pub(super) fn note_end(
+    voter: &mut VoterRecord,
+    span: &SlotSpan<'_>,
+    rule: &VerdictRule,
+) -> Option<Range<i64>> {
+    let a = span.assignment;
+    if span.reason.class() != Class::Good || a.prober == assign::JOB {
+        return None;
+    }
+    let first_good_us = assign::schedule(a).due(span.first_n);
+    // No prober has older runs left to report.
+    voter.failures.retain(|streak| first_good_us - streak.last_us < assign::SPOOL_AGE_US);
+    let ended = BadRuns { first_good_us, ..streak(voter, a, rule)? };
+    voter.failures.push(ended);
+    voter.failures.drain(..voter.failures.len().saturating_sub(STREAKS_KEPT));
+    Some(ended.first_us..first_good_us)
+}
+
+/// Returns the failures of a check that overlap the time `during`, oldest first.
+pub(crate) fn find(state: &State, check: &str, during: &Range<i64>) -> Vec<Failure> {
+    let rule = verdict::rule(state, check);
+    let (mut streaks, mut probers) = (Vec::new(), 0);
+    for a in assign::of_check(state, check).filter(|a| a.until_us == 0) {
+        probers += 1;
+        let voter = state.voters.get(&pair_key(check, &a.prober));
+        if let Some((voter, prober)) = voter.zip(state.probers.get(&a.prober)) {
+            let all = voter.failures.iter().copied().chain(streak(voter, a, &rule));
+            streaks.extend(all.filter(|s| !prober.sick && s.first_us >= prober.sick_until_us));
+        }
+    }
+    let quorum = rule.quorum.min(probers).max(1) as usize;
+    // When a streak is a vote for "down". Missed runs within a streak do not make it longer.
+    let vote = |s: &BadRuns| {
+        let run_us = |n: u64| s.first_us.saturating_add_unsigned(n.saturating_mul(s.interval_us));
+        run_us(u64::from(rule.down_after) - 1)..run_us(s.bad)
+    };
+    let mut edges: Vec<i64> = streaks.iter().map(vote).flat_map(|v| [v.start, v.end]).collect();
+    edges.sort_unstable();
+    let (mut found, mut since) = (Vec::new(), None);
+    for at_us in edges {
+        let down = streaks.iter().filter(|streak| vote(streak).contains(&at_us));
+        let mut starts: Vec<i64> = down.map(|streak| streak.first_us).collect();
+        starts.sort_unstable();
+        if let Some(start_us) = starts.get(quorum - 1) {
+            since.get_or_insert(*start_us);
+        } else if let Some(since_us) = since.take() {
+            found.extend(failure(&streaks, since_us, at_us));
+        }
+    }
+    found.retain(|failure| failure.since_us < during.end && during.start < failure.until_us);
+    found
+}
+
+/// Sums up the streaks of a failure. A prober that failed much longer than the quorum has a problem
+/// of its own, and is left out. Returns `None` if no prober has seen the end.
+fn failure(streaks: &[BadRuns], since_us: i64, until_us: i64) -> Option<Failure> {
+    let overlapping = || streaks.iter().filter(|s| s.first_us < until_us && s.last_us >= since_us);
+    let began_with_it = |s: &&BadRuns| s.first_us > since_us - s.interval_us as i64;
+    let ended = || overlapping().filter(|s| s.first_good_us != 0 && s.last_us < until_us);
+    let last = ended().max_by_key(|streak| streak.last_us)?;
+    let good_us = ended().map(|s| s.first_good_us).filter(|at| *at > last.last_us).min()?;
+    let runs = BadRuns {
+        first_us: overlapping().filter(began_with_it).map(|streak| streak.first_us).min()?,
+        bad: ended().filter(began_with_it).map(|streak| streak.bad).sum(),
+        good_after: 1,
+        first_good_us: good_us,
+        newest_good_us: good_us,
+        ..*last
+    };
+    Some(Failure { since_us, until_us, runs })
+}

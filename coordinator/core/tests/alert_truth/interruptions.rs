@@ -1,0 +1,146 @@
+//! Outages that come back, checks that move to other probers, and runs that are reported late.
+
+use super::*;
+
+fn lengths(world: &World) -> Vec<String> {
+    let all = incidents::all(&world.state);
+    all.values().filter_map(|i| i.outage(&world.state)).map(|o| o.length_text()).collect()
+}
+
+#[test]
+fn blips_add_only_their_own_time_to_an_outage() {
+    let mut world = world();
+    run(&mut world, 5 * MINUTE, BAD);
+    for length in ["5 min 5 s in 2 outages", "5 min 10 s in 3 outages"] {
+        run(&mut world, 3 * MINUTE, Reason::Good);
+        run(&mut world, INTERVAL, BAD);
+        assert_eq!(said(&world, "page-6h").headline, "shop is failing");
+        let since_us = next_run(&world);
+        run(&mut world, 2 * INTERVAL, Reason::Good);
+
+        assert_eq!(outage(&world, "page-6h").status, Status::Recovered { since_us });
+        assert!(said(&world, "page-6h").summary.ends_with(length));
+        assert_eq!(lengths(&world), [length]);
+    }
+}
+
+#[test]
+fn alert_that_is_taken_over_tells_only_of_the_new_outage() {
+    let mut world = world();
+    announce(&mut world, "Service/shop", "v2");
+    for bad_us in [5 * MINUTE, INTERVAL] {
+        run(&mut world, bad_us, BAD);
+        run(&mut world, MINUTE, Reason::Good);
+    }
+    let second = next_run(&world);
+    run(&mut world, 40 * S, Reason::ConnectTimeout);
+
+    assert_eq!(outage(&world, "page-1h").start_us, second);
+    assert_eq!(said(&world, "page-1h").rollback, None);
+    run(&mut world, 12 * MINUTE, Reason::Good);
+    assert_eq!(said(&world, "page-1h").summary, "resolved after 40 s: shop was failing");
+    assert_eq!(lengths(&world), ["5 min 5 s in 2 outages", "40 s"]);
+}
+
+#[test]
+fn blip_does_not_date_the_alert_of_the_next_outage() {
+    let mut world = world();
+    for bad_us in [4 * MINUTE, INTERVAL, MINUTE] {
+        run(&mut world, bad_us, BAD);
+        run(&mut world, MINUTE, Reason::Good);
+    }
+    assert_eq!(lengths(&world), ["4 min 5 s in 2 outages", "1 min"]);
+}
+
+/// Runs the check on the probers that have it now.
+fn run_assigned(world: &mut World, rounds: usize, reason: Reason) {
+    for _ in 0..rounds {
+        world.pass(INTERVAL);
+        world.runners(CHECK).iter().for_each(|prober| world.report(CHECK, prober, reason));
+    }
+}
+
+#[test]
+fn verdict_and_its_start_stay_when_probers_get_their_check_back() {
+    for reason in [Reason::Good, BAD] {
+        let mut world = world();
+        world.leave(&["p1", "p2"]);
+        run_assigned(&mut world, 6, reason);
+        let shown = |world: &World| {
+            let check = world.state.checks.get(CHECK).expect("the check");
+            let start_us = outage::of_check(&world.state, CHECK).map(|outage| outage.start_us);
+            (check.verdict(), check.verdict_since_us, start_us)
+        };
+        let before = shown(&world);
+        ["p1", "p2"].iter().for_each(|prober| world.join(prober, "eu"));
+        run_assigned(&mut world, 12, reason);
+
+        assert_eq!(world.runners(CHECK), PROBERS);
+        assert_eq!(shown(&world), before, "{reason:?}");
+    }
+}
+
+#[test]
+fn new_prober_upholds_a_verdict_only_until_it_should_have_voted() {
+    for reasons in [&[Reason::Overloaded][..], &[Reason::Good, BAD, Reason::Good]] {
+        let mut world = world();
+        world.join("p3", "eu");
+        world.leave(&PROBERS);
+        let a = world.open(CHECK, "p3").expect("an assignment");
+        world.pass(4 * INTERVAL);
+        for (n, reason) in (a.next_n..).zip(reasons) {
+            assert_eq!(world.verdict(CHECK), Verdict::Up);
+            let row = world.next_row("p3", a.id, n, &[(1, *reason)]);
+            world.rows(vec![row]);
+        }
+        assert_eq!(world.verdict(CHECK), Verdict::Unknown, "{reasons:?}");
+    }
+}
+
+#[test]
+fn changed_target_does_not_inherit_the_verdict() {
+    let mut world = world();
+    world.put(vec![probe_with("web", INTERVAL, Placement::default(), &[("", "127.0.0.1:2")])]);
+    assert_eq!(world.verdict(CHECK), Verdict::Unknown);
+}
+
+/// No coordinator runs for `rounds` intervals. Then the probers report one after the other, each
+/// with the first bad round and the number of bad rounds that `failures` gives.
+fn report_late(world: &mut World, rounds: u32, failures: [(u32, u32); 3]) {
+    world.time_us += i64::from(rounds) * INTERVAL;
+    for (prober, (first, bad)) in PROBERS.into_iter().zip(failures) {
+        let a = world.open(CHECK, prober).expect("an assignment");
+        let outcomes = [(first, Reason::Good), (bad, BAD), (rounds - first - bad, Reason::Good)];
+        let row = world.next_row(prober, a.id, a.next_n, &outcomes);
+        world.rows(vec![row]);
+    }
+    run(world, 30 * S, Reason::Good);
+}
+
+#[test]
+fn outage_without_coordinators_becomes_one_incident_afterwards() {
+    // The outage of a minute also fires a burn alert, after the third prober's report.
+    for (rounds, bad, length) in [(14, 8, "40 s"), (50, 8, "40 s"), (20, 12, "1 min")] {
+        let mut world = world();
+        let first_bad = next_run(&world) + 2 * INTERVAL;
+        report_late(&mut world, rounds, [(2, bad); 3]);
+
+        assert_eq!(lengths(&world), [length], "{rounds} rounds");
+        let (outage, id) = (outage(&world, "down"), &episode(&world, "down").id);
+        assert_eq!((outage.start_us, outage.bad_runs), (first_bad, 3 * u64::from(bad)));
+        let summary = format!("resolved after {length}: web was down (connect_refused)");
+        assert_eq!(said(&world, "down").summary, summary);
+        let up_since_us = world.state.checks.get(CHECK).expect("the check").verdict_since_us;
+        assert!(up_since_us.abs_diff(outage.end_us) < INTERVAL as u64, "{up_since_us} {outage:?}");
+        assert!(world.state.outbox.iter().all(|row| row.episode != *id));
+    }
+}
+
+#[test]
+fn late_runs_make_no_incident_without_a_quorum_for_long_enough() {
+    for failures in [[(2, 3); 3], [(1, 6), (9, 6), (17, 6)], [(1, 20), (2, 2), (18, 2)]] {
+        let mut world = world();
+        report_late(&mut world, 26, failures);
+        assert!(world.state.episodes.is_empty(), "{failures:?}");
+    }
+}
