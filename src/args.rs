@@ -5,6 +5,7 @@ mod alert;
 mod blackbox;
 mod ca;
 mod cluster;
+mod drill;
 mod fault;
 mod gameday;
 mod history;
@@ -22,6 +23,7 @@ pub(crate) use alert::{AlertCommand, SilenceArgs};
 pub(crate) use blackbox::{BlackboxArgs, BlackboxImportArgs, Level, LogFormat};
 pub(crate) use ca::{CaCommand, CaEnrolArgs, CaInitArgs, CaRevokeArgs, CaSignArgs, CaTokenArgs};
 pub(crate) use cluster::ClusterCommand;
+pub(crate) use drill::{DrillArgs, Every};
 pub(crate) use fault::{FaultCommand, FaultRunArgs, InjectorArgs};
 pub(crate) use gameday::{ApproveArgs, GameDayCommand, GameDayRunArgs};
 pub(crate) use history::HistoryArgs;
@@ -184,6 +186,8 @@ pub(crate) enum Command {
     /// Run game days: inject the faults of a scenario, and measure their effects
     #[command(subcommand, name = "gameday")]
     GameDay(GameDayCommand),
+    /// Find out which failures would wake somebody, by showing them to copies of a probe
+    Drill(DrillArgs),
     /// Inject faults into this host, and undo them; needs no cluster
     #[command(subcommand)]
     Fault(FaultCommand),

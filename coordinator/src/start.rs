@@ -307,6 +307,7 @@ impl Member {
         let (node, stop) = (&self.node, &self.stop);
         let Common { egress, tokens, secrets, parsing, endpoints, notifier } = common;
         let traces = GameDayTraces::new(config.otel.clone());
+        self.spawn(leader::drill_notices::run(node.clone(), notifier.clone(), stop.clone()));
         self.spawn(leader::run(node.clone(), notifier.clone(), traces, stop.clone()));
         let targets_dir = config.targets_dir.clone();
         let sources = Sources::new(secrets.clone(), targets_dir, egress.clone(), parsing.clone());

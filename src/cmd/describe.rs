@@ -59,6 +59,9 @@ pub(super) async fn describe(api: &mut Api, args: OneArgs, format: Format) -> Ou
         (Format::Table | Format::Wide, Kind::PROBE) => described(&parse(&value)?, probe),
         (Format::Table | Format::Wide, Kind::SLO) => described(&parse(&value)?, slo::explanation),
         (Format::Table | Format::Wide, Kind::Prober) => described(&parse(&value)?, prober),
+        (Format::Table | Format::Wide, Kind::Drill) => {
+            described(&parse(&value)?, super::drill_report::of_one)
+        }
         (Format::Table | Format::Wide, Kind::GameDay) => {
             described(&parse(&value)?, gameday::report_lines)
         }

@@ -16,6 +16,8 @@ mod cluster;
 mod context;
 mod demo;
 mod describe;
+mod drill;
+mod drill_report;
 mod fault;
 mod files;
 mod gameday;
@@ -145,6 +147,7 @@ async fn run_on_cluster(
         Command::Receiver(ReceiverCommand::Test { name }) => {
             receiver::test(api, name, format).await
         }
+        Command::Drill(args) => drill::run(api, args, format).await,
         Command::Annotate(args) => annotate::annotate(api, args, format).await,
         Command::Maintenance(command) => maintenance::run(api, command, format).await,
         Command::Halt(args) => halt::run(api, args, format).await,

@@ -101,6 +101,7 @@ pub(super) fn layout(kind: Kind) -> &'static dyn AnyLayout {
         Kind::Alert => &ALERTS,
         Kind::Episode => &EPISODES,
         Kind::Incident => &INCIDENTS,
+        Kind::Drill => &DRILLS,
         Kind::Silence => &SILENCES,
         Kind::Undelivered => &UNDELIVERED,
         Kind::GameDay => &GAME_DAYS,
@@ -116,6 +117,15 @@ pub(super) fn layout(kind: Kind) -> &'static dyn AnyLayout {
 fn name<S>(object: &Object<S>) -> String {
     cell(&object.metadata.name)
 }
+
+const DRILLS: Layout<probity_api::Drill> = Layout::of(&[
+    ("PROBE", name),
+    ("RESULT", |d| d.status.result.as_ref().map_or_else(|| "running".to_owned(), cell)),
+    ("PAGED", |d| super::drill_report::score(&d.status)),
+    ("AGE", |d| age(d.status.started_at)),
+    ("OUTDATED", |d| yes_no(d.status.outdated)),
+    ("NEXT", |d| remaining(d.status.next_at)),
+]);
 
 /// Resources that have no status.
 const DOCUMENTS: Layout<Option<IgnoredAny>> = Layout::of(&[

@@ -14,6 +14,7 @@ mod common;
 mod connections;
 mod demo;
 mod discovery;
+mod drills;
 mod failing_disk;
 mod fault_ends;
 mod first_release;

@@ -190,8 +190,8 @@ fn natural_circles_still_exist() {
 #[test]
 fn modules_of_the_core_use_only_lower_levels() {
     const FOLDER: &str = "coordinator/core/src/";
-    const LEVELS: &str = "lib apply desired resources cluster fleet gameday alerting slo history \
-                          maintenance checks state";
+    const LEVELS: &str = "lib apply desired resources cluster drills fleet gameday alerting slo \
+                          history maintenance checks state";
     // A module that is not listed is a helper, below all levels.
     let depth = |file: &str| {
         let module = file[FOLDER.len()..].split(['/', '.']).next();

@@ -72,6 +72,8 @@ pub const PLAN_BYTES_MAX: usize = 1 << 20;
 
 /// Maximum number of names in the selector of a maintenance.
 pub const SELECTED_NAMES_MAX: usize = 50;
+/// Maximum number of probes that a command about drills names.
+pub const DRILLED_NAMES_MAX: usize = 1_000;
 
 /// Checks one field after the other, and keeps the first problem.
 #[derive(Default)]
@@ -313,6 +315,15 @@ impl FieldChecks {
         }
     }
 
+    fn drill(&mut self, namespace: &str, probes: &[String], options: Option<&DrillOptions>) {
+        self.valid(Name::check(namespace))
+            .at_most("the drill", probes.len(), DRILLED_NAMES_MAX, "probes")
+            .name("the receiver", options.map_or("", |options| &options.receiver));
+        for probe in probes {
+            self.valid(Name::check(probe));
+        }
+    }
+
     fn push_report(&mut self, op: &PushReport) {
         self.name("the check", &op.check);
         self.at_most("the message", op.message.len(), PUSH_MESSAGE_BYTES_MAX, "bytes");
@@ -345,6 +356,9 @@ impl FieldChecks {
             Op::InitCluster(op) => self.init_cluster(op),
             Op::StatesCompared(op) => self.states_compared(op),
             Op::MembersSilent(op) => self.members_silent(op),
+            Op::StartDrill(op) => self.drill(&op.namespace, &op.probes, op.options.as_ref()),
+            Op::AbortDrill(op) => self.drill(&op.namespace, &op.probes, None),
+            Op::UnscheduleDrill(op) => self.drill(&op.namespace, &op.probes, None),
             Op::PushReport(op) => self.push_report(op),
             Op::PlanPushChecks(op) => self.plan_push_checks(op),
             Op::ApplyResources(op) => self.apply_resources(op),

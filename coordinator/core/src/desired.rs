@@ -15,7 +15,7 @@ use crate::state::State;
 use crate::state::desired_changes::changes;
 pub use crate::state::desired_changes::{Touched, is_news, knows_changes, touched_since};
 pub use crate::state::desired_log::CHANGES_KEPT;
-use crate::{gameday, number_key};
+use crate::{drills, gameday, number_key};
 
 /// The share of good runs that are traced, in parts per million.
 pub const TRACE_PPM: u32 = 10_000;
@@ -41,7 +41,10 @@ pub fn desired_since(state: &State, prober: &str, revision: u64, trace_ppm: u32)
     for id in changed {
         match state.assignments.get(&number_key(id)) {
             Some(a) => set.assignments.push(assignment(state, a, trace_ppm, disturbed)),
-            None => set.removed.push(id),
+            None => match drills::desired(state, id) {
+                Some(copy) => set.assignments.push(copy),
+                None => set.removed.push(id),
+            },
         }
     }
     set.faults = faults(state, prober);
@@ -84,6 +87,7 @@ impl WholeSet {
                 return false;
             }
         }
+        self.set.assignments.extend(drills::desired_of(state, prober));
         self.set.fence = meta.fence;
         self.set.halted = meta.halt.is_some();
         self.set.lease_us = gameday::LEASE_US as u64;
@@ -106,6 +110,7 @@ pub fn desired_set(
     let disturbed = !gameday::running(state).is_empty();
     let assignments = assign::of_prober(state, prober)
         .map(|a| assignment(state, a, trace_ppm, disturbed))
+        .chain(drills::desired_of(state, prober))
         .collect();
     (assignments, faults(state, prober))
 }

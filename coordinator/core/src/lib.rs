@@ -7,8 +7,8 @@
 //! state hash.
 //!
 //! The modules are levels, and each uses only those after it: `apply`, `desired`, `resources`,
-//! `cluster`, `fleet`, `gameday`, `alerting`, `slo`, `history`, `maintenance`, `checks`, `state`.
-//! The others are helpers that do not know the state.
+//! `cluster`, `drills`, `fleet`, `gameday`, `alerting`, `slo`, `history`, `maintenance`, `checks`,
+//! `state`. The others are helpers that do not know the state.
 
 pub mod alerting;
 mod apply;
@@ -16,6 +16,7 @@ pub mod bounds;
 pub mod checks;
 mod cluster;
 pub mod desired;
+pub mod drills;
 pub mod fleet;
 pub mod gameday;
 pub mod history;

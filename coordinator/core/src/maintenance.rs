@@ -161,7 +161,9 @@ pub fn hold<'a>(state: &'a State, episode: &EpisodeRecord) -> Option<&'a Mainten
     holds.peek()?;
     let object = match episode.source() {
         AlertSource::Slo(name) => find(state, ResourceKind::Slo.name(), namespace, name)?,
-        AlertSource::Targets(probe) | AlertSource::Probe { probe, .. } => {
+        AlertSource::Targets(probe)
+        | AlertSource::Drills(probe)
+        | AlertSource::Probe { probe, .. } => {
             find(state, ResourceKind::Probe.name(), namespace, probe)?
         }
         // Probers and members belong to no namespace, so no maintenance selects them.

@@ -12,6 +12,7 @@ mod commands;
 mod common;
 mod desired;
 mod discovery;
+mod drills;
 mod encoding;
 mod fleet;
 mod gameday;

@@ -101,7 +101,10 @@ impl<'a> Firing<'a> {
         let namespace = &alert.metadata.namespace;
         let (mut slo, mut probe_name) = (None, None);
         let (source, _) = source(&alert.metadata);
-        if let AlertSource::Probe { probe, .. } | AlertSource::Targets(probe) = source {
+        if let AlertSource::Probe { probe, .. }
+        | AlertSource::Targets(probe)
+        | AlertSource::Drills(probe) = source
+        {
             probe_name = Some(probe);
         }
         if let AlertSource::Slo(name) = source {

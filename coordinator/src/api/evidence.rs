@@ -15,11 +15,13 @@ pub(super) fn source(episode: &EpisodeRecord) -> wire::Source {
             SourceKind::Slo => wire::SourceKind::Slo,
             SourceKind::Probe => wire::SourceKind::Probe,
             SourceKind::Targets => wire::SourceKind::Targets,
+            SourceKind::Drills => wire::SourceKind::Drills,
             SourceKind::Prober => wire::SourceKind::Prober,
             SourceKind::Member => wire::SourceKind::Member,
             SourceKind::Fleet => wire::SourceKind::Fleet,
         },
         origin: match source.origin() {
+            Origin::Drill => wire::Origin::Drill,
             Origin::Resource => wire::Origin::Resource,
         },
         target: text(&source.target),

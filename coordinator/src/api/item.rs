@@ -54,6 +54,7 @@ items! {
     Alert: Kind::Alerts,
     Episode: Kind::Episodes,
     Incident: Kind::Incidents,
+    Drill: Kind::Drills,
     Silence: Kind::Silences,
     Undelivered: Kind::Undelivered,
     GameDay: Kind::GameDays,

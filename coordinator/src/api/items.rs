@@ -87,6 +87,10 @@ pub(super) fn find_item(
         (Kind::Incidents, [namespace, number]) => {
             incidents::find(state, namespace, number.parse().ok()?, scope).map(Picked::made)
         }
+        (Kind::Drills, [namespace, probe]) => {
+            let found = state.drills.get(&path_key([namespace, probe]))?;
+            Some(Picked::made(super::drills::drill(state, found)))
+        }
         (Kind::Silences, [namespace, id]) => {
             Some(Picked::made(alerts::silence(state.silences.get(&path_key([namespace, id]))?)))
         }

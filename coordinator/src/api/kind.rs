@@ -16,6 +16,7 @@ pub(crate) enum Kind {
     Episodes,
     Incidents,
     Silences,
+    Drills,
     /// Notifications that receivers have not accepted yet.
     Undelivered,
     GameDays,
@@ -38,6 +39,7 @@ impl Kind {
             Kind::Episodes,
             Kind::Incidents,
             Kind::Silences,
+            Kind::Drills,
             Kind::Undelivered,
             Kind::GameDays,
             Kind::Faults,
@@ -59,6 +61,7 @@ impl Kind {
             Kind::Episodes => "episodes",
             Kind::Incidents => "incidents",
             Kind::Silences => "silences",
+            Kind::Drills => "drills",
             Kind::Undelivered => "undelivered",
             Kind::GameDays => "gamedays",
             Kind::Faults => "faults",
@@ -81,6 +84,7 @@ impl Kind {
     pub(super) fn names(self) -> &'static [&'static str] {
         match self {
             Kind::Resources(_) | Kind::Silences | Kind::GameDays => &["namespace", "name"],
+            Kind::Drills => &["namespace", "probe"],
             Kind::Incidents => &["namespace", "number"],
             Kind::Alerts => &["namespace", "source", "rule"],
             Kind::Probers | Kind::Members => &["name"],
@@ -123,6 +127,9 @@ impl Kind {
                 SilenceRecord::TABLE,
             ]),
             Kind::Episodes => Some(&[EpisodeRecord::TABLE, OutboxRecord::TABLE]),
+            Kind::Drills => {
+                Some(&[DrillRecord::TABLE, DrillScheduleRecord::TABLE, Resource::TABLE])
+            }
             Kind::Silences => Some(&[SilenceRecord::TABLE]),
             Kind::Undelivered => Some(&[OutboxRecord::TABLE, Resource::TABLE]),
             Kind::GameDays => Some(&[GameDayRecord::TABLE, FaultRecord::TABLE]),

@@ -123,6 +123,9 @@ impl List {
             }),
             Kind::Episodes => self.pick_episodes(state, query, turn),
             Kind::Incidents => self.pick_incidents(state, query, turn),
+            Kind::Drills => self.rows(state.drills.after(&self.after), turn, |d| {
+                sees(&d.namespace).then(|| Picked::made(super::drills::drill(state, d)))
+            }),
             Kind::Silences => self.rows(state.silences.after(&self.after), turn, |s| {
                 sees(&s.namespace).then(|| Picked::made(alerts::silence(s)))
             }),

@@ -8,6 +8,7 @@ mod as_of;
 mod checks;
 mod convert;
 mod diff;
+mod drills;
 mod error;
 mod evidence;
 #[cfg(any(test, feature = "fuzz"))]

@@ -93,6 +93,7 @@ impl Route {
             Kind::Alerts => objects::<Alert>,
             Kind::Episodes => objects::<Episode>,
             Kind::Incidents => objects::<Incident>,
+            Kind::Drills => objects::<Drill>,
             Kind::Silences => objects::<Silence>,
             Kind::Undelivered => objects::<Undelivered>,
             Kind::GameDays => objects::<GameDay>,

@@ -5,6 +5,7 @@
 pub(crate) mod alertmanager_silences;
 mod deliveries;
 pub(crate) mod discovery;
+pub(crate) mod drill_notices;
 pub(crate) mod endpoints;
 mod failure;
 pub(crate) mod heartbeat;

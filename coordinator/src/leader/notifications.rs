@@ -54,7 +54,7 @@ pub(super) fn of_batch(state: &State, batch: Batch, links: &LinkConfig) -> Optio
     Some(Notification { first: parts.next()?, more: parts.collect() })
 }
 
-fn delivery(
+pub(super) fn delivery(
     state: &State,
     row: OutboxRecord,
     mut episode: EpisodeRecord,

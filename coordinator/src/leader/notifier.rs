@@ -44,8 +44,8 @@ struct Queue {
 #[derive(Debug, Clone)]
 pub(crate) struct Notifier {
     endpoints: Endpoints,
-    links: Arc<LinkConfig>,
-    in_progress: DeliveriesInProgress,
+    pub(super) links: Arc<LinkConfig>,
+    pub(super) in_progress: DeliveriesInProgress,
     reached: Reached,
     tasks: TaskTracker,
     otel: Otel,
@@ -139,7 +139,11 @@ impl Notifier {
     }
 
     /// Sends one message, and returns the outcome for each of its alerts.
-    async fn deliver(&self, node: &Node, notification: &Notification) -> Vec<EffectDone> {
+    pub(super) async fn deliver(
+        &self,
+        node: &Node,
+        notification: &Notification,
+    ) -> Vec<EffectDone> {
         let (lead, hidden) = (notification.lead(), Redactor::default());
         let progress = self.reached.of(notification.alerts().map(|(row, _)| row));
         let sent = self.send(node, notification, &progress, &hidden).await;

@@ -8,6 +8,7 @@ mod annotate;
 mod approvals;
 mod change_report;
 mod changes;
+mod drills;
 mod fault_rights;
 mod file_problems;
 mod form_cluster;
@@ -50,6 +51,20 @@ impl Operator for OperatorService {
         request: Request<DeleteRequest>,
     ) -> Result<Response<ApplyReply>, Status> {
         self.delete_resource(request).await.map(Response::new)
+    }
+
+    async fn start_drill(
+        &self,
+        request: Request<StartDrillRequest>,
+    ) -> Result<Response<StartDrillReply>, Status> {
+        self.start_drills(request).await.map(Response::new)
+    }
+
+    async fn abort_drill(
+        &self,
+        request: Request<AbortDrillRequest>,
+    ) -> Result<Response<AbortDrillReply>, Status> {
+        self.abort_drills(request).await.map(Response::new)
     }
 
     async fn read(&self, request: Request<ReadRequest>) -> Result<Response<ReadReply>, Status> {

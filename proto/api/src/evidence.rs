@@ -30,6 +30,8 @@ words! {
         Probe = "probe",
         /// The discovered targets of a probe.
         Targets = "targets",
+        /// The scheduled drills of a probe.
+        Drills = "drills",
         /// A prober.
         Prober = "prober",
         /// A coordinator.
@@ -44,6 +46,8 @@ words! {
     Origin {
         /// It is an applied resource, or a part of Probity.
         Resource = "resource",
+        /// A drill's copy of a probe.
+        Drill = "drill",
     }
 }
 

@@ -11,6 +11,7 @@
 mod alerts;
 mod changes;
 mod cluster;
+mod drills;
 mod evidence;
 mod game_days;
 mod history;
@@ -26,6 +27,7 @@ mod words;
 pub use alerts::*;
 pub use changes::*;
 pub use cluster::*;
+pub use drills::*;
 pub use evidence::*;
 pub use game_days::*;
 pub use history::*;

@@ -363,6 +363,8 @@ pub const RULES: &[Rule] = &[
     write("Operator/AbortGameDay", END_FAULTS, Scope::Namespace),
     rule("Operator/Halt", END_FAULTS, Scope::Any),
     write("Operator/LiftHalt", START_FAULTS, Scope::Cluster),
+    write("Operator/StartDrill", START_FAULTS, Scope::Namespace),
+    write("Operator/AbortDrill", END_FAULTS, Scope::Namespace),
     rule("Operator/InitCluster", ADMINISTER, Scope::Cluster),
     write("Operator/JoinMember", ADMINISTER, Scope::Cluster),
     write("Operator/RemoveMember", ADMINISTER, Scope::Cluster),

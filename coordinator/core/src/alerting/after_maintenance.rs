@@ -71,6 +71,7 @@ fn still_matters(state: &State, episode: &EpisodeRecord) -> bool {
         AlertSource::Prober(_)
         | AlertSource::Fleet
         | AlertSource::Member(_)
+        | AlertSource::Drills(_)
         | AlertSource::Targets(_) => true,
     }
 }

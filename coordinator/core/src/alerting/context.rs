@@ -41,6 +41,7 @@ pub(super) fn around(state: &State, alert: &AlertRecord, start_us: i64) -> Alert
         AlertSource::Prober(_)
         | AlertSource::Fleet
         | AlertSource::Member(_)
+        | AlertSource::Drills(_)
         | AlertSource::Targets(_) => {
             return AlertContext::default();
         }

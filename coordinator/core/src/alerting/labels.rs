@@ -46,7 +46,9 @@ pub(super) fn add_of_source(
 ) {
     let name = match source {
         AlertSource::Slo(name) => slo::find(state, namespace, name).map(|(_, s)| s.probe.as_str()),
-        AlertSource::Probe { probe, .. } | AlertSource::Targets(probe) => Some(probe),
+        AlertSource::Probe { probe, .. }
+        | AlertSource::Targets(probe)
+        | AlertSource::Drills(probe) => Some(probe),
         AlertSource::Prober(_) | AlertSource::Fleet | AlertSource::Member(_) => None,
     };
     let key = name.map(|name| resource_key(ResourceKind::Probe.name(), namespace, name));

@@ -118,6 +118,14 @@ fn of_probe(after: &After<'_>, probe: &Resource, wanted: &Labels) -> bool {
             return true;
         }
     }
+    let is_scheduled = |probe| after.state.drill_schedules.holds(&key::joined(&[namespace, probe]));
+    if is_scheduled(name) || is_scheduled("") {
+        let mut labels = tickets::labels_of(Ticket::DrillRegressed { namespace, probe: name });
+        labels::add_of_probe(after.state, &mut labels, Some(probe));
+        if labels::has_all(&labels, wanted) {
+            return true;
+        }
+    }
     let mut shared = wanted.clone();
     let has_target = shared.remove("target").is_none_or(|key| {
         let mut discovered = checks::records_of_probe(after.state, namespace, name);

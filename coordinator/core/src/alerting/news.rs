@@ -33,6 +33,7 @@ pub fn probe_of<'a>(state: &'a State, episode: &'a EpisodeRecord) -> Option<&'a 
         AlertSource::Prober(_)
         | AlertSource::Fleet
         | AlertSource::Member(_)
+        | AlertSource::Drills(_)
         | AlertSource::Targets(_) => None,
     }
 }

@@ -249,6 +249,7 @@ pub(super) fn checks_of<'a>(
         AlertSource::Prober(_)
         | AlertSource::Fleet
         | AlertSource::Member(_)
+        | AlertSource::Drills(_)
         | AlertSource::Targets(_) => Vec::new(),
     }
 }
@@ -326,6 +327,7 @@ pub(super) fn reconstruct(state: &State, episode: &EpisodeRecord) -> Option<BadR
         AlertSource::Prober(_)
         | AlertSource::Fleet
         | AlertSource::Member(_)
+        | AlertSource::Drills(_)
         | AlertSource::Targets(_) => false,
     };
     let voters = || checks.iter().flat_map(|c| state.voters.prefix(&pair_prefix(&c.check)));

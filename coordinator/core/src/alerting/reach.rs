@@ -225,7 +225,7 @@ fn of_rules(after: &After<'_>, resource: &Resource, answers: &Answers) -> Vec<Ru
     matchable::rules_of(after, resource).into_iter().map(reach).collect()
 }
 
-fn of_alert(
+pub(crate) fn of_alert(
     after: &After<'_>,
     namespace: &str,
     rule: &str,

@@ -34,6 +34,8 @@ pub(crate) enum Ticket<'a> {
     MemberSilent { namespace: &'a str, member: &'a str },
     /// A new set of discovered targets is held back until a person accepts it.
     TargetsHeld { namespace: &'a str, probe: &'a str },
+    /// A way to fail that paged in an earlier drill no longer does.
+    DrillRegressed { namespace: &'a str, probe: &'a str },
     /// The state of a member differed from that of the others.
     StateDiffers { namespace: &'a str, member: &'a str },
 }
@@ -79,6 +81,12 @@ impl<'a> Ticket<'a> {
                 rule: "held",
                 alert_name: "ProbityTargetsHeld",
             },
+            Ticket::DrillRegressed { namespace, probe } => Identity {
+                namespace,
+                source: AlertSource::Drills(probe),
+                rule: "regressed",
+                alert_name: "ProbityDrillRegressed",
+            },
             Ticket::StateDiffers { namespace, member } => Identity {
                 namespace,
                 source: AlertSource::Member(member),
@@ -93,6 +101,7 @@ impl<'a> Ticket<'a> {
             Ticket::ProberSick { .. }
             | Ticket::ProberSilent { .. }
             | Ticket::MemberSilent { .. }
+            | Ticket::DrillRegressed { .. }
             | Ticket::TargetsHeld { .. } => severity::TICKET,
             Ticket::Blind { .. } | Ticket::StateDiffers { .. } => severity::PAGE,
         }

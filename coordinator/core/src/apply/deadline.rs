@@ -17,6 +17,7 @@ pub fn next_deadline(state: &State) -> Option<i64> {
         lost_slots::next_deadline(state),
         fleet::next_deadline(state),
         push::next_deadline(state),
+        crate::drills::next_deadline(state),
         slo_alerts::next_deadline(state),
         probe_alerts::next_deadline(state),
         gameday::next_deadline(state),

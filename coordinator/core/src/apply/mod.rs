@@ -19,7 +19,7 @@ use crate::gameday::launch;
 use crate::refusal::refused;
 use crate::resources::{self, discovery, windows};
 use crate::state::{CurrentCommand, State, audit, desired_changes, events, requests};
-use crate::{bounds, gameday, history};
+use crate::{bounds, drills, gameday, history};
 
 /// Applies the command at `index` of the log. It never fails: a refusal is a result, too.
 pub fn apply(state: &mut State, index: u64, command: &Command) -> CommandResult {
@@ -79,7 +79,7 @@ fn run(state: &mut State, index: u64, command: &Command) -> Result<Applied, Refu
         Op::Tick(_) => {}
         Op::ApplyResources(op) => applied.changes = resources::apply(state, command, op)?,
         Op::FleetChange(op) => fleet::change(state, op),
-        Op::AcceptRows(op) => rows::accept(state, &op.rows),
+        Op::AcceptRows(op) => rows::accept(state, &op.rows, drills::take_row),
         Op::PushReport(op) => push::report(state, op)?,
         Op::PlanPushChecks(op) => push::plan(state, &op.plans),
         Op::AdvanceSchedule(op) => launch::advance_schedule(state, index, op)?,
@@ -90,7 +90,7 @@ fn run(state: &mut State, index: u64, command: &Command) -> Result<Applied, Refu
         Op::FaultReports(op) => gameday::on_reports(state, &clamp_times(state, &op.reports)),
         Op::SetHalt(op) => halt(state, command, &op.reason),
         Op::LiftHalt(_) => lift_halt(state, command),
-        Op::EffectsDone(op) => alerting::outbox::on_effects_done(state, &op.done),
+        Op::EffectsDone(op) => effects_done(state, &op.done),
         Op::SetClusterVersion(op) => upgrade::set_version(state, command, op.version)?,
         Op::StatesCompared(op) => state_differences::record(state, op),
         Op::MembersSilent(op) => silent_members::record(state, op),
@@ -112,6 +112,9 @@ fn run(state: &mut State, index: u64, command: &Command) -> Result<Applied, Refu
         Op::Revoke(op) => applied.name = access::revoke(state, command, op)?.to_owned(),
         Op::DiscoverTargets(op) => discovery::apply_discovery(state, op)?,
         Op::AcceptTargets(op) => discovery::accept(state, command, op)?,
+        Op::StartDrill(op) => applied.name = drills::start(state, command, op)?.to_string(),
+        Op::AbortDrill(op) => drills::abort(state, command, op)?,
+        Op::UnscheduleDrill(op) => drills::unschedule(state, command, op)?,
         Op::TestReceiver(op) => alerting::record_test(state, command, op)?,
         Op::PlanMaintenance(op) => windows::plan_all(state, &op.plans),
         Op::EndMaintenance(op) => windows::end_now(state, command, op)?,
@@ -155,6 +158,7 @@ fn follow_up(state: &mut State, before: i64) {
     state_differences::resolve_due(state);
     silent_members::alert_due(state);
     blindness::page_due(state);
+    drills::advance(state);
     alerting::incidents::joining::update(state);
     alerting::outlasting::update(state);
     alerting::holds::update(state);
@@ -163,6 +167,11 @@ fn follow_up(state: &mut State, before: i64) {
     history::advance(state);
     launch::expire_requests(state);
     requests::prune(state);
+}
+
+fn effects_done(state: &mut State, done: &[EffectDone]) {
+    alerting::outbox::on_effects_done(state, done);
+    drills::notices::on_effects_done(state, done);
 }
 
 fn init(state: &mut State, command: &Command, op: &InitCluster) -> Result<(), Refused> {

@@ -41,6 +41,7 @@ pub fn is_long(state: &State, command: &Command, rows_max: usize) -> bool {
         Some(Op::DiscoverTargets(op)) => {
             op.targets.len() + checks_of(&op.namespace, &op.probe) > rows_max
         }
+        Some(Op::StartDrill(_) | Op::AbortDrill(_)) => state.resources.len() > rows_max,
         Some(Op::AcceptTargets(op)) => {
             let found = state.discoveries.get(&path_key([&op.namespace, &op.probe]));
             let held = found.map_or(0, |discovery| discovery.held.len());

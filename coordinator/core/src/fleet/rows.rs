@@ -79,10 +79,14 @@ pub fn position(state: &State, prober: &str, spool_id: &str) -> RowsAck {
     RowsAck { spool_id: spool_id.to_owned(), sequence }
 }
 
-/// Applies rows in their order.
-pub(crate) fn accept(state: &mut State, rows: &[ReportRow]) {
+/// Applies rows in their order. `divert` takes the rows that belong to no real check.
+pub(crate) fn accept(
+    state: &mut State,
+    rows: &[ReportRow],
+    divert: fn(&mut State, &ReportRow) -> bool,
+) {
     for row in rows {
-        if next_in_order(state, row) && !count_row(state, row) {
+        if next_in_order(state, row) && !divert(state, row) && !count_row(state, row) {
             state.meta_mut().refused_rows += 1;
         }
     }
@@ -119,7 +123,7 @@ fn next_in_order(state: &mut State, row: &ReportRow) -> bool {
 }
 
 /// Counts the outcomes of a row. Returns false if the row is invalid.
-fn count_row(state: &mut State, row: &ReportRow) -> bool {
+pub(crate) fn count_row(state: &mut State, row: &ReportRow) -> bool {
     if malformed(row).is_some() {
         return false;
     }

@@ -79,6 +79,7 @@ pub(crate) fn apply(
     slo_alerts::on_resources_changed(state, &changed);
     alerting::on_resources_changed(state, &changed);
     crate::gameday::launch::on_resources_changed(state, &changed, &command.actor);
+    crate::drills::on_resources_changed(state, &changed);
     Ok(changes)
 }
 

@@ -11,6 +11,7 @@ use crate::table::{Key, path_key};
 const PROBER: &str = "prober";
 const MEMBER: &str = "member";
 const TARGETS: &str = "targets";
+const DRILLS: &str = "drills";
 const PROBE: &str = "probe";
 const FLEET: &str = "fleet";
 const PROBERS: &str = "probers";
@@ -30,6 +31,8 @@ pub enum AlertSource<'a> {
     Member(&'a str),
     /// The discovered targets of the probe with this name.
     Targets(&'a str),
+    /// The scheduled drills of the probe with this name.
+    Drills(&'a str),
     /// A target of a probe, with its key. The key is empty for a probe with one unnamed target.
     Probe {
         /// The name of the probe.
@@ -73,6 +76,7 @@ impl<'a> AlertSource<'a> {
             SourceKind::Slo => AlertSource::Slo(name),
             SourceKind::Probe => AlertSource::Probe { probe: name, target: &record.target },
             SourceKind::Targets => AlertSource::Targets(name),
+            SourceKind::Drills => AlertSource::Drills(name),
             SourceKind::Prober => AlertSource::Prober(name),
             SourceKind::Fleet => AlertSource::Fleet,
             SourceKind::Member => AlertSource::Member(name),
@@ -85,6 +89,7 @@ impl<'a> AlertSource<'a> {
             AlertSource::Slo(name) => (SourceKind::Slo, name, ""),
             AlertSource::Probe { probe, target } => (SourceKind::Probe, probe, target),
             AlertSource::Targets(name) => (SourceKind::Targets, name, ""),
+            AlertSource::Drills(name) => (SourceKind::Drills, name, ""),
             AlertSource::Prober(name) => (SourceKind::Prober, name, ""),
             AlertSource::Fleet => (SourceKind::Fleet, PROBERS, ""),
             AlertSource::Member(name) => (SourceKind::Member, name, ""),
@@ -101,6 +106,7 @@ impl<'a> AlertSource<'a> {
             Some((FLEET, _)) => AlertSource::Fleet,
             Some((MEMBER, name)) => AlertSource::Member(name),
             Some((TARGETS, probe)) => AlertSource::Targets(probe),
+            Some((DRILLS, probe)) => AlertSource::Drills(probe),
             Some((PROBE, name)) => {
                 let (probe, target) = name.split_once('/').unwrap_or((name, ""));
                 AlertSource::Probe { probe, target }
@@ -117,7 +123,9 @@ impl<'a> AlertSource<'a> {
             AlertSource::Prober(name) => format!("Prober/{name}"),
             AlertSource::Fleet => "Cluster/cluster".to_owned(),
             AlertSource::Member(name) => format!("Member/{name}"),
-            AlertSource::Targets(probe) | AlertSource::Probe { probe, .. } => {
+            AlertSource::Targets(probe)
+            | AlertSource::Drills(probe)
+            | AlertSource::Probe { probe, .. } => {
                 format!("Probe/{probe}")
             }
         }
@@ -130,7 +138,9 @@ impl<'a> AlertSource<'a> {
             AlertSource::Prober(name) => ("prober", name),
             AlertSource::Fleet => (FLEET, PROBERS),
             AlertSource::Member(name) => ("member", name),
-            AlertSource::Targets(probe) | AlertSource::Probe { probe, .. } => ("probe", probe),
+            AlertSource::Targets(probe)
+            | AlertSource::Drills(probe)
+            | AlertSource::Probe { probe, .. } => ("probe", probe),
         }
     }
 
@@ -143,6 +153,7 @@ impl<'a> AlertSource<'a> {
             | AlertSource::Prober(_)
             | AlertSource::Fleet
             | AlertSource::Member(_)
+            | AlertSource::Drills(_)
             | AlertSource::Targets(_) => path_key([&self.to_string(), rule]),
         }
     }
@@ -156,6 +167,7 @@ impl fmt::Display for AlertSource<'_> {
             AlertSource::Fleet => write!(f, "{FLEET}:{PROBERS}"),
             AlertSource::Member(name) => write!(f, "{MEMBER}:{name}"),
             AlertSource::Targets(probe) => write!(f, "{TARGETS}:{probe}"),
+            AlertSource::Drills(probe) => write!(f, "{DRILLS}:{probe}"),
             AlertSource::Probe { probe, target: "" } => write!(f, "{PROBE}:{probe}"),
             AlertSource::Probe { probe, target } => write!(f, "{PROBE}:{probe}/{target}"),
         }
@@ -174,6 +186,7 @@ mod tests {
             (AlertSource::Fleet, "fleet:probers"),
             (AlertSource::Member("c1"), "member:c1"),
             (AlertSource::Targets("tills"), "targets:tills"),
+            (AlertSource::Drills("tills"), "drills:tills"),
             (AlertSource::Probe { probe: "web", target: "" }, "probe:web"),
             (AlertSource::Probe { probe: "web", target: "http://a/b" }, "probe:web/http://a/b"),
         ] {

@@ -252,6 +252,15 @@ state! {
     retired_checks: RetiredCheckRecord = 71, key |r| Key::from(&r.check);
     /// Probers that are gone. Only the newest are kept.
     departed: DepartedProberRecord = 73, key |r| Key::from(&r.name);
+    /// The newest drill of each probe.
+    drills: DrillRecord = 75, key |r| path_key([&r.namespace, &r.probe]);
+    /// The copies of the drills that run.
+    drill_runs: DrillRunRecord = 76, key |r| number_key(r.id);
+    /// The notifications of drills that receivers should get.
+    drill_notices: DrillNoticeRecord = 77,
+        key |r| r.row.as_ref().map(Record::key).unwrap_or_default();
+    /// When drills repeat.
+    drill_schedules: DrillScheduleRecord = 78, key |r| path_key([&r.namespace, &r.probe]);
     /// Notes in which people announce a change to their systems, such as a deploy. Only the newest
     /// notes are kept.
     annotations: AnnotationRecord = 98, key |r| number_key(r.sequence);

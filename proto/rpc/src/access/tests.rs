@@ -57,6 +57,8 @@ fn access_by_method_and_role_is_as_documented() {
         ("Operator/AbortGameDay", ".     .    .    y    y     y       .   y   y   y    .   . "),
         ("Operator/Halt", "        .     .    .    y    y     y       .   y   y   y    .   . "),
         ("Operator/LiftHalt", "    .     .    .    .    y     y       .   .   .   .    .   . "),
+        ("Operator/StartDrill", "  .     .    .    .    y     y       .   .   y   y    .   . "),
+        ("Operator/AbortDrill", "  .     .    .    y    y     y       .   y   y   y    .   . "),
         ("Operator/InitCluster", " .     .    .    .    .     y       .   .   .   .    .   . "),
         ("Operator/RemoveProber", ".     .    .    y    .     y       .   .   .   .    .   . "),
         ("Operator/Annotate", "    .     .    .    y    y     y       .   y   y   y     y   y "),

@@ -1,15 +1,18 @@
 //! Marks the alerts that are caused on purpose, so that a reader sees this first.
 
-use probity_proto::v1::EpisodeRecord;
+use probity_proto::v1::{EpisodeRecord, Origin};
 
 const GAME_DAY: &str = "[game day]";
+const DRILL: &str = "[drill]";
 
 /// Returns a title with the mark of its episode in front. A real alert has no mark.
 pub fn marked(episode: &EpisodeRecord, title: &str) -> String {
-    if episode.rehearsal.is_none() || title.contains(GAME_DAY) {
+    let is_drill = episode.source.as_ref().is_some_and(|source| source.origin() == Origin::Drill);
+    let mark = if is_drill { DRILL } else { GAME_DAY };
+    if !is_drill && episode.rehearsal.is_none() || title.contains(mark) {
         return title.to_owned();
     }
-    format!("{GAME_DAY} {title}")
+    format!("{mark} {title}")
 }
 
 /// The title of a rehearsal that has ended although its problem has not.

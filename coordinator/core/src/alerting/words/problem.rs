@@ -92,6 +92,11 @@ pub(super) fn describe(
             "discovery found {found} targets for probe {name} instead of {kept}: the {kept} are \
              kept until `probity targets accept {name} -n {namespace}`"
         ),
+        Some(Problem::DrillRegressed(found)) => format!(
+            "a drill found failures of {name} that no longer paged ({}): see `probity describe \
+             drill {name} -n {namespace}`",
+            found.modes.join(", ")
+        ),
         Some(Problem::StateDiffers(difference)) => state_differs(name, difference),
         Some(Problem::Blind(counted)) => return blind(counted.checks),
         Some(Problem::MemberSilent(_)) => return member_silent(name, state),

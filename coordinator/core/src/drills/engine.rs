@@ -1,0 +1,169 @@
+//! Drives the drills at the end of each command: gives waiting drills their turn, stops drills
+//! that have lost their footing, and advances the others.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use probity_proto::drill_mode;
+use probity_proto::v1::drill_copy::Stage;
+use probity_proto::v1::drill_doubt::Cause;
+use probity_proto::v1::drill_finding::Outcome;
+use probity_proto::v1::*;
+
+use super::records::{self, SECOND_US, doubt};
+use super::stages::Turn;
+use super::{commands, ending};
+use crate::checks::{self, assign, verdict};
+use crate::state::State;
+use crate::state::facts::Fact;
+use crate::table::{Key, Record, path_key};
+
+/// Maximum number of probes that are drilled at once. The others wait.
+const RUNNING_MAX: usize = 100;
+/// Maximum number of probers of a drilled check. Each row loads a sandbox with all of them.
+const PROBERS_MAX: usize = 100;
+/// Limits the work on sandboxes in one command to a few milliseconds.
+const WORK_PER_COMMAND: usize = 2_000;
+
+pub(crate) fn next_deadline(state: &State) -> Option<i64> {
+    Some(state.meta().drills_due_at_us).filter(|at| *at != 0)
+}
+
+pub(crate) fn advance(state: &mut State) {
+    let now = state.now();
+    if !state.drill_runs.is_empty() || state.meta().drills_may_begin {
+        abort_for_people(state);
+    }
+    if next_deadline(state).is_none_or(|at| at > now) {
+        return;
+    }
+    commands::start_scheduled(state);
+    let mut work = WORK_PER_COMMAND;
+    let due = state.drill_runs.iter().filter(|run| run.due_at_us <= now);
+    for key in due.map(Record::key).collect::<Vec<Key>>() {
+        if work > 0 {
+            advance_run(state, &key, &mut work);
+        }
+    }
+    if std::mem::take(&mut state.meta_mut().drills_may_begin) {
+        let waiting = state.drills.iter().filter(|d| d.run == 0 && d.ended_at_us == 0);
+        let room = RUNNING_MAX.saturating_sub(state.drill_runs.len());
+        for drill in waiting.take(room).cloned().collect::<Vec<_>>() {
+            begin(state, drill);
+        }
+    }
+    let runs = state.drill_runs.iter().map(|run| run.due_at_us);
+    let schedules = state.drill_schedules.iter().map(|schedule| schedule.next_at_us);
+    let next = runs.chain(schedules).min().unwrap_or_default();
+    state.meta_mut().drills_due_at_us = if state.meta().drills_may_begin { now } else { next };
+}
+
+/// A halt aborts all drills, and a real page aborts those of its namespace.
+fn abort_for_people(state: &mut State) {
+    if let Some(halt) = &state.meta().halt {
+        let stop = doubt(Cause::Halted, &halt.actor);
+        ending::stop_all(state, None, |_| true, &stop);
+    }
+    let mut fired: BTreeMap<String, BTreeSet<Key>> = BTreeMap::new();
+    for fact in &state.current.facts {
+        if let Fact::AlertFired { namespace, alert, .. } = fact {
+            fired.entry(namespace.clone()).or_default().insert(alert.clone());
+        }
+    }
+    for (namespace, alerts) in fired {
+        let page = commands::pages(state, &namespace).find(|page| alerts.contains(page));
+        if let Some(page) = page {
+            ending::stop_all(state, Some(&namespace), |_| true, &doubt(Cause::RealPage, &page));
+        }
+    }
+}
+
+/// Chooses the check, the probers and the modes of a drill, and starts its baseline.
+fn begin(state: &mut State, mut drill: DrillRecord) {
+    state.meta_mut().next_drill += 1;
+    drill.run = state.meta().next_drill;
+    drill.rules_stamp = records::rules_stamp(state, &drill);
+    drill.routes_stamp = records::routes_stamp(state, &drill.namespace);
+    let all = || checks::records_of_probe(state, &drill.namespace, &drill.probe);
+    let check = all().find(|check| check.verdict() == Verdict::Up).or_else(|| all().next());
+    let CheckRecord { check, spec, thresholds_us, .. } = check.cloned().unwrap_or_default();
+    let open = assign::of_check(state, &check).filter(|a| a.until_us == 0);
+    drill.probers = open.take(PROBERS_MAX + 1).map(|a| a.prober.clone()).collect();
+    drill.probers.sort();
+    drill.check = check;
+    drill.findings = spec.as_ref().map(|spec| findings(state, &drill, spec)).unwrap_or_default();
+    if let Err(stop) = check_footing(state, &drill) {
+        return ending::end(state, drill, Some(stop));
+    }
+    let (id, namespace, probe) = (drill.run, drill.namespace.clone(), drill.probe.clone());
+    let run = DrillRunRecord { id, namespace, probe, spec, thresholds_us, ..Default::default() };
+    let mut turn = Turn { state, drill, run, work: &mut 1 };
+    turn.add_copy(Stage::Baseline, 0);
+    store(turn, None);
+}
+
+fn findings(state: &State, drill: &DrillRecord, spec: &CheckSpec) -> Vec<DrillFinding> {
+    let finding = |(mode, obstacle): (DrillMode, Option<DrillObstacle>)| DrillFinding {
+        mode: mode as i32,
+        outcome: obstacle.map(|obstacle| Outcome::Obstacle(obstacle as i32)),
+        ..DrillFinding::default()
+    };
+    let mut all: Vec<DrillFinding> = drill_mode::modes(spec).into_iter().map(finding).collect();
+    let mut zones: BTreeMap<&String, usize> = BTreeMap::new();
+    for zone in drill.probers.iter().filter_map(|p| records::zone_of(state, &drill.check, p)) {
+        *zones.entry(zone).or_default() += 1;
+    }
+    let outage = all.iter().find(|finding| finding.mode() == drill_mode::outage(spec)).cloned();
+    // The zone with the fewest probers is the hardest to notice.
+    let smallest = zones.iter().min_by_key(|(_, probers)| **probers).filter(|_| zones.len() > 1);
+    if let Some((outage, (zone, _))) = outage.zip(smallest) {
+        all.push(DrillFinding { zone: Some((*zone).clone()), ..outage });
+    }
+    all
+}
+
+/// Checks that the copies still stand for the real check.
+fn check_footing(state: &State, drill: &DrillRecord) -> Result<(), DrillDoubt> {
+    if drill.probers.is_empty() {
+        return Err(doubt(Cause::NoProber, ""));
+    }
+    if drill.probers.len() > PROBERS_MAX {
+        return Err(doubt(Cause::TooManyProbers, ""));
+    }
+    for name in &drill.probers {
+        if !verdict::is_trusted(state, name) {
+            return Err(doubt(Cause::ProberLost, name));
+        }
+        let mut capabilities = state.probers.get(name).into_iter().flat_map(|p| &p.capabilities);
+        if !capabilities.any(|c| c.available && c.name == drill_mode::CAPABILITY) {
+            return Err(doubt(Cause::OldProber, name));
+        }
+    }
+    let check = state.checks.get(&drill.check);
+    match check.filter(|_| drill.rules_stamp == records::rules_stamp(state, drill)) {
+        None => Err(doubt(Cause::RulesChanged, "")),
+        Some(check) if check.verdict() == Verdict::Down => Err(doubt(Cause::OriginalFails, "")),
+        Some(_) => Ok(()),
+    }
+}
+
+fn advance_run(state: &mut State, key: &str, work: &mut usize) {
+    let Some(run) = state.drill_runs.remove(key) else { return };
+    let drill = state.drills.get(&path_key([&run.namespace, &run.probe]));
+    let Some(drill) = drill.cloned() else { return };
+    let mut turn = Turn { state, drill, run, work };
+    let stop = check_footing(turn.state, &turn.drill).and_then(|()| turn.advance()).err();
+    store(turn, stop);
+}
+
+fn store(Turn { state, drill, mut run, work }: Turn<'_>, stop: Option<DrillDoubt>) {
+    // All drills are looked at on the full second, so that one tick serves them.
+    let now = state.now();
+    run.due_at_us = if *work == 0 { now } else { (now / SECOND_US + 1) * SECOND_US };
+    let is_over = stop.is_some() || run.copies.is_empty();
+    state.drill_runs.put(run);
+    if is_over {
+        ending::end(state, drill, stop);
+    } else if state.drills.get(&drill.key()) != Some(&drill) {
+        state.drills.put(drill);
+    }
+}

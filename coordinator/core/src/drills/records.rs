@@ -1,0 +1,88 @@
+//! Answers small questions about the records of a drill.
+
+use probity_proto::v1::drill_doubt::Cause;
+use probity_proto::v1::drill_finding::Outcome;
+use probity_proto::v1::*;
+use probity_proto::{ResourceKind, key};
+
+use crate::state::{State, resource_key, slos};
+use crate::table::path_key;
+
+pub(super) const SECOND_US: i64 = 1_000_000;
+
+pub(super) fn doubt(cause: Cause, subject: &str) -> DrillDoubt {
+    DrillDoubt { cause: cause as i32, subject: subject.to_owned(), reason: None }
+}
+
+/// Asks the engine to look at the drills at the end of this command.
+pub(super) fn wake(state: &mut State) {
+    state.meta_mut().drills_due_at_us = state.now();
+}
+
+/// The name of a way to fail, in labels and JSON.
+pub fn mode_name(finding: &DrillFinding) -> String {
+    if finding.zone.is_some() { "one_zone".to_owned() } else { finding.mode().label() }
+}
+
+/// The result of a drill. It passes only if each mode that can be shown pages (rule R15).
+pub fn result(drill: &DrillRecord) -> GameDayResult {
+    let outcomes = || drill.findings.iter().filter_map(|finding| finding.outcome.as_ref());
+    if drill.ended_at_us == 0 {
+        GameDayResult::None
+    } else if let Some(stop) = &drill.stop {
+        let is_abort = matches!(stop.cause(), Cause::Aborted | Cause::Halted | Cause::RealPage);
+        if is_abort { GameDayResult::Aborted } else { GameDayResult::Inconclusive }
+    } else if outcomes().any(|outcome| matches!(outcome, Outcome::Gap(_))) {
+        GameDayResult::Failed
+    } else if outcomes().any(|outcome| matches!(outcome, Outcome::Unknown(_)))
+        || !outcomes().any(|outcome| matches!(outcome, Outcome::Paged(_)))
+    {
+        GameDayResult::Inconclusive
+    } else {
+        GameDayResult::Passed
+    }
+}
+
+/// The resources that decide when an alert fires: the probe, its SLOs and their policies.
+pub(super) fn rules<'a>(state: &'a State, drill: &DrillRecord) -> Vec<&'a Resource> {
+    let get = |kind: ResourceKind, name: &str| {
+        state.resources.get(&resource_key(kind.name(), &drill.namespace, name))
+    };
+    let of_slos = slos::of_probe(state, &drill.namespace, &drill.probe)
+        .flat_map(|(slo, spec)| [Some(slo), get(ResourceKind::BurnRatePolicy, &spec.policy)]);
+    of_slos.chain([get(ResourceKind::Probe, &drill.probe)]).flatten().collect()
+}
+
+/// A number that changes when a resource is added, changed or deleted.
+fn stamp<'a>(resources: impl IntoIterator<Item = &'a Resource>) -> u64 {
+    resources.into_iter().fold(0, |sum, r| sum.wrapping_add(r.updated_at_us as u64 + r.generation))
+}
+
+pub(super) fn rules_stamp(state: &State, drill: &DrillRecord) -> u64 {
+    stamp(rules(state, drill))
+}
+
+pub(super) fn routes_stamp(state: &State, namespace: &str) -> u64 {
+    let all = |kind: ResourceKind| state.resources.prefix(&key::prefix(&[kind.name(), namespace]));
+    stamp(all(ResourceKind::Route).chain(all(ResourceKind::Receiver)))
+}
+
+/// Whether a resource that the result depends on has changed since the drill had its turn.
+pub fn is_outdated(state: &State, drill: &DrillRecord) -> bool {
+    drill.run != 0
+        && (drill.rules_stamp != rules_stamp(state, drill)
+            || drill.routes_stamp != routes_stamp(state, &drill.namespace))
+}
+
+/// When a schedule repeats the drill.
+pub fn next_at_us(state: &State, drill: &DrillRecord) -> Option<i64> {
+    let schedule = |probe| state.drill_schedules.get(&path_key([&drill.namespace, probe]));
+    [drill.probe.as_str(), ""].into_iter().filter_map(schedule).map(|s| s.next_at_us).min()
+}
+
+/// The zone of a prober, by the label over which the check is spread.
+pub(super) fn zone_of<'a>(state: &'a State, check: &str, prober: &str) -> Option<&'a String> {
+    let placement = state.checks.get(check)?.placement.as_ref();
+    let label = placement.map(|p| p.spread_by.as_str()).filter(|label| !label.is_empty());
+    state.probers.get(prober)?.labels.get(label.unwrap_or("zone"))
+}

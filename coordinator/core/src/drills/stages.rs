@@ -1,0 +1,277 @@
+//! Takes the copies of a drill through their stages.
+//!
+//! 1. Baseline: each prober passes one run without a fault.
+//! 2. Sample: for each mode, each prober makes a few quick runs with the fault.
+//! 3. Compute: the samples show whether and when the rules would page. A gap ends here.
+//! 4. Measure: the copy runs at the probe's interval until it pages. A quick drill skips this.
+//! 5. Deliver: the receivers get the page, if the drill notifies.
+
+use probity_proto::drill_mode;
+use probity_proto::reason::Class;
+use probity_proto::v1::drill_copy::Stage;
+use probity_proto::v1::drill_doubt::Cause;
+use probity_proto::v1::drill_finding::Outcome;
+use probity_proto::v1::drill_told::Status;
+use probity_proto::v1::*;
+
+use super::assignments::{self, is_sampled};
+use super::records::{SECOND_US, doubt};
+use super::sandbox::Sandbox;
+use super::{forecast, notices, paging};
+use crate::pair_prefix;
+use crate::state::State;
+
+/// The time in which a prober must hear of a copy.
+const LEAD_US: i64 = SECOND_US;
+/// The longest interval of the baseline and of a sample, and the number of their slots.
+const SAMPLE_INTERVAL_US: u64 = SECOND_US as u64;
+const SAMPLE_SLOTS: u64 = 15;
+/// How long a row may take, for example during a change of the leader.
+const REPORT_US: i64 = 60 * SECOND_US;
+/// A drill waits for a page that is due within this time. A later one stays computed.
+const WAIT_US_MAX: u64 = 10 * 60 * SECOND_US as u64;
+/// The time for a page to reach its receivers. A chat takes one message a second.
+const DELIVER_US: i64 = 30 * 60 * SECOND_US;
+/// The work of evaluating a sandbox once, in counted outcomes.
+const STEP_WORK: usize = 10;
+
+/// A drill while a command works on it.
+pub(super) struct Turn<'a> {
+    pub(super) state: &'a mut State,
+    pub(super) drill: DrillRecord,
+    pub(super) run: DrillRunRecord,
+    /// The work on sandboxes that is left for this command.
+    pub(super) work: &'a mut usize,
+}
+
+impl Turn<'_> {
+    fn interval_us(&self) -> u64 {
+        self.state.checks.get(&self.drill.check).map_or(1, |check| check.interval_us.max(1))
+    }
+
+    fn delivery(&self) -> DrillDelivery {
+        self.drill.options.as_ref().map_or(DrillDelivery::None, DrillOptions::delivery)
+    }
+
+    /// Adds the baseline, or a copy that takes a sample.
+    pub(super) fn add_copy(&mut self, stage: Stage, finding: u32) {
+        let interval_us = self.interval_us().min(SAMPLE_INTERVAL_US);
+        let since_us = self.state.now() + LEAD_US;
+        let until_us = since_us + (SAMPLE_SLOTS * interval_us) as i64;
+        let timeout_us = self.run.spec.as_ref().map_or(0, |spec| spec.timeout_us as i64);
+        let (stage, deadline_us) = (stage as i32, until_us + timeout_us + REPORT_US);
+        let mut copy = DrillCopy { finding, stage, since_us, deadline_us, ..DrillCopy::default() };
+        let of = (&self.drill, &mut self.run);
+        assignments::assign(self.state, of, &mut copy, interval_us, until_us);
+        self.run.copies.push(copy);
+    }
+
+    /// Advances each copy, and removes those that have an outcome. An error ends the drill.
+    pub(super) fn advance(&mut self) -> Result<(), DrillDoubt> {
+        for mut copy in std::mem::take(&mut self.run.copies) {
+            let outcome = match copy.stage() {
+                Stage::Baseline => return self.baseline(copy),
+                Stage::Sample => self.sample(&mut copy),
+                Stage::Compute => self.compute(&mut copy),
+                Stage::Measure => self.measure(&mut copy),
+                Stage::Deliver => self.delivered(&copy),
+            };
+            if outcome.is_some() {
+                assignments::withdraw(self.state, &mut copy);
+                self.drill.findings[copy.finding as usize].outcome = outcome;
+            } else {
+                self.run.copies.push(copy);
+            }
+        }
+        Ok(())
+    }
+
+    fn voters(&self) -> impl Iterator<Item = &VoterRecord> {
+        self.state.voters.prefix(&pair_prefix(&self.drill.check))
+    }
+
+    /// Whether each prober has delivered its sample. An error means that one never will.
+    fn has_samples(&self, copy: &DrillCopy) -> Result<bool, DrillDoubt> {
+        let is_late = self.state.now() >= copy.deadline_us;
+        let mut lacking = copy.assignments.iter().filter(|a| !is_sampled(a));
+        let Some(a) = lacking.find(|a| is_late || a.next_n >= assignments::end_n(a)) else {
+            return Ok(copy.assignments.iter().all(is_sampled));
+        };
+        let missed = a.sample.iter().find(|run| run.reason().class() == Class::Missed);
+        let (cause, run) = if missed.is_some() || a.next_n < assignments::end_n(a) {
+            (Cause::RunsMissing, missed)
+        } else if a.mode() == DrillMode::Baseline {
+            (Cause::BaselineFailed, a.sample.last())
+        } else {
+            (Cause::RunsErratic, None)
+        };
+        Err(DrillDoubt { reason: run.map(|run| run.reason), ..doubt(cause, &a.prober) })
+    }
+
+    fn baseline(&mut self, mut copy: DrillCopy) -> Result<(), DrillDoubt> {
+        let mut passed = self.has_samples(&copy);
+        if passed == Ok(true) {
+            assignments::withdraw(self.state, &mut copy);
+            // Such a copy never contacts the target, so only a real run shows that it works.
+            if self.run.spec.as_ref().is_some_and(drill_mode::changes_target)
+                && !self.voters().any(|voter| voter.good_streak > 0)
+            {
+                let until_us = copy.deadline_us + self.interval_us().min(WAIT_US_MAX) as i64;
+                let is_late = self.state.now() >= until_us;
+                passed = if is_late { Err(doubt(Cause::OriginalFails, "")) } else { Ok(false) };
+            }
+        }
+        if passed != Ok(true) {
+            self.run.copies.push(copy);
+            return passed.map(drop);
+        }
+        let durations = copy.assignments.iter().map(|a| a.duration_us);
+        let real = self.voters().map(|voter| voter.last_duration_us);
+        self.drill.usual_us = durations.chain(real).max().unwrap_or_default();
+        for index in 0..self.drill.findings.len() {
+            if self.drill.findings[index].outcome.is_none() {
+                self.add_copy(Stage::Sample, index as u32);
+            }
+        }
+        Ok(())
+    }
+
+    fn sample(&mut self, copy: &mut DrillCopy) -> Option<Outcome> {
+        let is_unsupported = |run: &OutcomeRun| run.reason() == Reason::Unsupported;
+        if let Some(a) = copy.assignments.iter().find(|a| a.sample.iter().any(is_unsupported)) {
+            return Some(Outcome::Unsupported(a.message.clone()));
+        }
+        match self.has_samples(copy) {
+            Ok(true) => {}
+            Ok(false) => return None,
+            Err(doubt) => return Some(Outcome::Unknown(doubt)),
+        }
+        let is_unseen = |a: &DrillAssignment| {
+            a.certificate_expires_s == 0 && a.sample.iter().all(assignments::is_clean)
+        };
+        if copy.assignments.iter().all(is_unseen) {
+            return Some(Outcome::Gap(DrillGap::Unseen as i32));
+        }
+        // The copy may have seen a real failure, and not the drill's.
+        if self.voters().any(|voter| voter.last_bad_at_us >= copy.since_us) {
+            return Some(Outcome::Unknown(doubt(Cause::OriginalFails, "")));
+        }
+        assignments::withdraw(self.state, copy);
+        let sandbox = Sandbox::new(self.state, &self.drill, copy);
+        let horizon_us = forecast::horizon_us(&sandbox);
+        copy.deadline_us =
+            copy.since_us + horizon_us.min(forecast::RUNS_MAX * self.interval_us()) as i64;
+        copy.set_stage(Stage::Compute);
+        sandbox.store(copy);
+        self.drill.findings[copy.finding as usize].computed = true;
+        self.compute(copy)
+    }
+
+    fn note_seen(&mut self, sandbox: &Sandbox, copy: &DrillCopy) {
+        let finding = &mut self.drill.findings[copy.finding as usize];
+        if finding.seen_us.is_none() && sandbox.has_seen() {
+            finding.seen_us = Some((sandbox.0.now() - copy.since_us).max(0) as u64);
+        }
+    }
+
+    fn page(&mut self, sandbox: &Sandbox, copy: &DrillCopy) -> Result<EpisodeRecord, DrillGap> {
+        let delivery = self.delivery();
+        let finding = &mut self.drill.findings[copy.finding as usize];
+        paging::find_page(self.state, (sandbox, copy.since_us), delivery, finding)
+    }
+
+    fn compute(&mut self, copy: &mut DrillCopy) -> Option<Outcome> {
+        if *self.work == 0 {
+            return None;
+        }
+        let mut sandbox = Sandbox::load(copy);
+        while *self.work > 0 {
+            let known = sandbox.fired().len();
+            *self.work = self.work.saturating_sub(STEP_WORK + forecast::jump(&mut sandbox, copy));
+            self.note_seen(&sandbox, copy);
+            let is_over = sandbox.0.now() >= copy.deadline_us;
+            if !is_over && sandbox.fired().len() == known {
+                continue;
+            }
+            let is_cut = forecast::horizon_us(&sandbox) > (copy.deadline_us - copy.since_us) as u64;
+            match self.page(&sandbox, copy) {
+                Ok(page) => return self.on_computed(copy, page),
+                Err(_) if !is_over => {}
+                Err(_) if is_cut => return Some(Outcome::Unknown(doubt(Cause::WindowTooLong, ""))),
+                Err(gap) => return Some(Outcome::Gap(gap as i32)),
+            }
+        }
+        sandbox.store(copy);
+        None
+    }
+
+    fn on_computed(&mut self, copy: &mut DrillCopy, page: EpisodeRecord) -> Option<Outcome> {
+        let fired_us = (page.fired_at_us - copy.since_us).max(0) as u64;
+        if fired_us.max(self.interval_us()) > WAIT_US_MAX
+            || self.drill.options.as_ref().is_some_and(|o| o.quick)
+        {
+            return self.deliver(copy, page);
+        }
+        // The fault begins at another point of the interval, and of the round of partial errors.
+        let interval_us = self.interval_us();
+        let wait_us = 2 * fired_us + drill_mode::PARTIAL_ONE_IN * interval_us;
+        copy.set_stage(Stage::Measure);
+        copy.since_us = self.state.now() + LEAD_US;
+        copy.deadline_us = copy.since_us + wait_us as i64 + REPORT_US;
+        let (of, until_us) = ((&self.drill, &mut self.run), copy.deadline_us);
+        assignments::assign(self.state, of, copy, interval_us, until_us);
+        Sandbox::new(self.state, &self.drill, copy).store(copy);
+        let finding = &mut self.drill.findings[copy.finding as usize];
+        let (mode, zone) = (finding.mode, finding.zone.take());
+        *finding = DrillFinding { mode, zone, ..DrillFinding::default() };
+        None
+    }
+
+    fn measure(&mut self, copy: &mut DrillCopy) -> Option<Outcome> {
+        let now = self.state.now();
+        if *self.work == 0 || now < copy.evaluate_at_us.min(copy.deadline_us) {
+            return None;
+        }
+        *self.work = self.work.saturating_sub(3 * STEP_WORK);
+        let mut sandbox = Sandbox::load(copy);
+        sandbox.step(now, &[]);
+        self.note_seen(&sandbox, copy);
+        match self.page(&sandbox, copy) {
+            Ok(page) => self.deliver(copy, page),
+            Err(_) if now < copy.deadline_us => {
+                sandbox.store(copy);
+                None
+            }
+            Err(gap) if gap >= DrillGap::NoRoute => Some(Outcome::Gap(gap as i32)),
+            Err(_) => Some(Outcome::Unknown(doubt(Cause::PageOverdue, ""))),
+        }
+    }
+
+    fn deliver(&mut self, copy: &mut DrillCopy, page: EpisodeRecord) -> Option<Outcome> {
+        if self.delivery() == DrillDelivery::None {
+            return Some(Outcome::Paged(DrillPaged {}));
+        }
+        if !notices::send(self.state, &mut self.drill, copy.finding, page) {
+            return Some(Outcome::Unknown(doubt(Cause::NotDelivered, "")));
+        }
+        assignments::withdraw(self.state, copy);
+        copy.set_stage(Stage::Deliver);
+        copy.sandbox.clear();
+        copy.deadline_us = self.state.now() + DELIVER_US;
+        None
+    }
+
+    fn delivered(&self, copy: &DrillCopy) -> Option<Outcome> {
+        let told = &self.drill.findings[copy.finding as usize].told;
+        let any = |status| told.iter().any(|told| told.status() == status);
+        if any(Status::Sending) && self.state.now() < copy.deadline_us {
+            None
+        } else if any(Status::Accepted) {
+            Some(Outcome::Paged(DrillPaged {}))
+        } else if any(Status::Sending) || self.delivery() == DrillDelivery::Diverted {
+            Some(Outcome::Unknown(doubt(Cause::NotDelivered, "")))
+        } else {
+            Some(Outcome::Gap(DrillGap::BrokenReceiver as i32))
+        }
+    }
+}

@@ -1,0 +1,59 @@
+//! Handles `drill`: starts, schedules and aborts drills.
+
+use probity_core::drills;
+use probity_proto::v1::command::Op;
+use probity_proto::v1::*;
+use probity_rpc::v1::*;
+use tonic::{Request, Status};
+
+use super::service::OperatorService;
+use crate::auth::Admitted;
+use crate::node::ProposeError;
+
+impl OperatorService {
+    pub(super) async fn start_drills(
+        &self,
+        request: Request<StartDrillRequest>,
+    ) -> Result<StartDrillReply, Status> {
+        let admitted = Admitted::of(&request)?;
+        self.must_lead_or_hint().await?;
+        let asked = request.into_inner();
+        admitted.in_namespace(&asked.namespace)?;
+        let (delivery, receiver) = match asked.deliver.as_str() {
+            "" | "none" => (DrillDelivery::None, String::new()),
+            "marked" => (DrillDelivery::Marked, String::new()),
+            name => (DrillDelivery::Diverted, name.to_owned()),
+        };
+        let options = DrillOptions { quick: asked.quick, delivery: delivery as i32, receiver };
+        let StartDrillRequest { namespace, probes, every_us, dry_run, .. } = asked;
+        let op = if asked.unschedule {
+            if dry_run || every_us != 0 || options != DrillOptions::default() {
+                return Err(Status::invalid_argument("removing a schedule takes no other option"));
+            }
+            Op::UnscheduleDrill(UnscheduleDrill { namespace, probes })
+        } else {
+            let start = StartDrill { namespace, probes, options: Some(options), every_us };
+            if dry_run {
+                let chosen = self.node.query(move |state, _| drills::choose_probes(state, &start));
+                let probes = chosen.await?.map_err(ProposeError::Refused)?;
+                return Ok(StartDrillReply { number: 0, probes });
+            }
+            Op::StartDrill(start)
+        };
+        let applied = self.node.propose(admitted.command(&asked.request_id, op)).await?;
+        Ok(StartDrillReply { number: applied.name.parse().unwrap_or(0), probes: Vec::new() })
+    }
+
+    pub(super) async fn abort_drills(
+        &self,
+        request: Request<AbortDrillRequest>,
+    ) -> Result<AbortDrillReply, Status> {
+        let admitted = Admitted::of(&request)?;
+        self.must_lead_or_hint().await?;
+        let AbortDrillRequest { request_id, namespace, probes, number } = request.into_inner();
+        admitted.in_namespace(&namespace)?;
+        let op = Op::AbortDrill(AbortDrill { namespace, probes, number });
+        self.node.propose(admitted.command(&request_id, op)).await?;
+        Ok(AbortDrillReply {})
+    }
+}

@@ -1,0 +1,150 @@
+//! The newest drill of a probe: which ways to fail would wake somebody.
+
+use jiff::Timestamp;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use crate::game_days::GameDayResult;
+use crate::time::{OptionalTime, Time};
+use crate::words::words;
+
+/// The status of the newest drill of a probe. The object has the name of the probe.
+#[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct Drill {
+    /// Drills that were started together have the same number. Later drills have higher numbers.
+    pub number: u64,
+    /// The key of the target that was copied, if the probe has a list of targets.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub target: Option<String>,
+    /// The probers that ran the copies.
+    pub probers: Vec<String>,
+    /// Whether all times are computed from the rules.
+    pub quick: bool,
+    /// Where notifications went: `none`, `marked`, or the name of a receiver.
+    pub deliver: String,
+    /// The person who started or scheduled the drill.
+    pub actor: String,
+    /// When the drill began.
+    #[serde(with = "Time")]
+    pub started_at: Timestamp,
+    /// When the drill ended.
+    #[serde(default, with = "OptionalTime", skip_serializing_if = "Option::is_none")]
+    pub ended_at: Option<Timestamp>,
+    /// The result. Absent while the drill runs.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub result: Option<GameDayResult>,
+    /// Why the drill ended early.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub reason: Option<String>,
+    /// Whether the probe, its SLOs, or a route or receiver of its namespace has changed since.
+    pub outdated: bool,
+    /// When a schedule repeats the drill.
+    #[serde(default, with = "OptionalTime", skip_serializing_if = "Option::is_none")]
+    pub next_at: Option<Timestamp>,
+    /// The ways to fail.
+    pub modes: Vec<DrilledMode>,
+}
+
+impl Drill {
+    /// The number of modes with this outcome.
+    pub fn count(&self, outcome: &DrillOutcome) -> usize {
+        self.modes.iter().filter(|mode| mode.outcome == *outcome).count()
+    }
+
+    /// The number of modes that can be shown to the probe.
+    pub fn shown(&self) -> usize {
+        self.modes.len() - self.count(&DrillOutcome::NotShown)
+    }
+}
+
+/// One way to fail, and what came of it.
+#[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct DrilledMode {
+    /// The name for programs, such as `refused`.
+    pub mode: String,
+    /// The name for people, such as `connection refused`.
+    pub title: String,
+    /// Whether this failure would wake somebody.
+    pub outcome: DrillOutcome,
+    /// The time from the start of the failure to the first bad or slow run.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub seen_seconds: Option<f64>,
+    /// The time from the start of the failure until `alert` fired.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub fired_seconds: Option<f64>,
+    /// Whether the times are computed from a few runs and the rules, and not measured.
+    pub computed: bool,
+    /// The alert that fired: `PROBE/RULE` or `SLO/RULE`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub alert: Option<String>,
+    /// The receivers of the alert.
+    pub told: Vec<DrillReceiver>,
+    /// Why the mode is a gap, is unknown, or cannot be shown.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub why: Option<String>,
+    /// What closes the gap.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub fix: Option<DrillFix>,
+    /// Whether this gap paged in an earlier drill.
+    pub regressed: bool,
+}
+
+words! {
+    /// Whether a way to fail would wake somebody.
+    DrillOutcome {
+        /// The drill is still at it.
+        Running = "running",
+        /// An urgent alert fires, and a route leads to a receiver that is not known to be broken.
+        Paged = "paged",
+        /// Nobody would be woken.
+        Gap = "gap",
+        /// The evidence is missing.
+        Unknown = "unknown",
+        /// The failure cannot be shown to this probe. It does not count.
+        NotShown = "not_shown",
+    }
+}
+
+/// A receiver that a drill notified, or would notify.
+#[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct DrillReceiver {
+    /// The name of the receiver.
+    pub receiver: String,
+    /// What is known about the receiver.
+    pub state: DrillReceiverState,
+    /// The status code of its answer.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub status: Option<u32>,
+    /// Why it is broken.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub error: Option<String>,
+}
+
+words! {
+    /// What a drill knows about a receiver.
+    DrillReceiverState {
+        /// The drill sent nothing, and no earlier notification or test is on record.
+        Untested = "untested",
+        /// The drill sent nothing. The receiver accepted its last notification or test.
+        Worked = "worked",
+        /// The drill's notification is on its way.
+        Sending = "sending",
+        /// The receiver accepted the drill's notification.
+        Accepted = "accepted",
+        /// The receiver does not exist, cannot be reached, or refused a notification.
+        Broken = "broken",
+    }
+}
+
+/// A change that closes a gap.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct DrillFix {
+    /// What to do with `line`, such as `add to spec.http of the probe`.
+    pub action: String,
+    /// One line of YAML, or a command. Words in capitals stand for the user's own values.
+    pub line: String,
+}
