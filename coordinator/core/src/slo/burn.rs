@@ -165,17 +165,26 @@ pub(crate) struct Witnesses {
 }
 
 /// Returns the probers of a probe, and which of them had a bad run. Only runs that were due at or
-/// after `since` count.
-pub(crate) fn witnesses(state: &State, namespace: &str, probe: &str, since: i64) -> Witnesses {
+/// after `since` count. A run that is too slow for the SLO is bad.
+pub(crate) fn witnesses(state: &State, namespace: &str, slo: &SloSpec, since: i64) -> Witnesses {
     let mut found = Witnesses::default();
-    for check in checks::of_probe(state, namespace, probe) {
+    for check in checks::of_probe(state, namespace, &slo.probe) {
         for a in assign::of_check(state, &check).filter(|a| a.until_us == 0) {
             found.assigned.insert(a.prober.clone());
             let voter = state.voters.get(&crate::pair_key(&check, &a.prober));
-            if voter.is_some_and(|v| v.last_bad_at_us >= since) {
+            let was_slow = |v| state.has_version_2() && last_slow_us(a, v, slo) >= Some(since);
+            if voter.is_some_and(|v| v.last_bad_at_us >= since || was_slow(v)) {
                 found.bad.insert(a.prober.clone());
             }
         }
     }
     found
+}
+
+/// When the newest of a prober's kept runs was due that was too slow for the SLO.
+fn last_slow_us(a: &AssignmentRecord, voter: &VoterRecord, slo: &SloSpec) -> Option<i64> {
+    let limit = a.thresholds_us.iter().position(|limit| *limit == slo.max_duration_us)?;
+    let slow = voter.recent.iter().rposition(|run| run.slower_than as usize > limit)?;
+    let later: u64 = voter.recent[slow + 1..].iter().map(|run| u64::from(run.count)).sum();
+    Some(voter.last_at_us - (later * a.interval_us) as i64)
 }

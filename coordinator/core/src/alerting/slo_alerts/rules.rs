@@ -231,7 +231,7 @@ fn evaluate_burn_rate(state: &mut State, slo: &SloRules, rule: &BurnRateRule, da
 /// have seen a bad run.
 fn enough_evidence(state: &State, slo: &SloRules, long: &burn::Burn, since: i64) -> bool {
     let evidence = slo.policy.evidence.unwrap_or_default();
-    let found = burn::witnesses(state, &slo.namespace, &slo.spec.probe, since);
+    let found = burn::witnesses(state, &slo.namespace, &slo.spec, since);
     let wanted = (evidence.probers as usize).min(found.assigned.len());
     long.bad >= u64::from(evidence.bad_runs) && found.bad.len() >= wanted
 }
