@@ -34,6 +34,7 @@ const PATIENCE: Duration = Duration::from_secs(5);
 pub(crate) const WATCH_AGAIN: Duration = Duration::from_millis(200);
 
 /// A client for all coordinators of a cluster.
+#[derive(Clone)]
 pub(crate) struct Api {
     pub(crate) operator: Operator,
     pub(crate) namespace: String,

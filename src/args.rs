@@ -11,13 +11,14 @@ mod gameday;
 mod history;
 mod incident;
 mod maintenance;
+mod output;
 mod probe;
 mod proxy;
 mod server;
 
 use std::path::PathBuf;
 
-use clap::{Args, Parser, Subcommand, ValueEnum};
+use clap::{Args, Parser, Subcommand};
 
 pub(crate) use alert::{AlertCommand, SilenceArgs};
 pub(crate) use blackbox::{BlackboxArgs, BlackboxImportArgs, Level, LogFormat};
@@ -25,10 +26,14 @@ pub(crate) use ca::{CaCommand, CaEnrolArgs, CaInitArgs, CaRevokeArgs, CaSignArgs
 pub(crate) use cluster::ClusterCommand;
 pub(crate) use drill::{DrillArgs, Every};
 pub(crate) use fault::{FaultCommand, FaultRunArgs, InjectorArgs};
-pub(crate) use gameday::{ApproveArgs, GameDayCommand, GameDayRunArgs};
+pub(crate) use gameday::{
+    ApproveArgs, ChaosToolkitArgs, Expected, GameDayCommand, GameDayRunArgs, ObserveArgs,
+    named_values,
+};
 pub(crate) use history::HistoryArgs;
 pub(crate) use incident::IncidentCommand;
 pub(crate) use maintenance::{MaintenanceCommand, MaintenanceStartArgs};
+pub(crate) use output::{Format, Output};
 pub(crate) use probe::ProbeArgs;
 pub(crate) use proxy::ProxyArgs;
 pub(crate) use server::{ProberArgs, ServerArgs};
@@ -78,20 +83,8 @@ pub(crate) struct Global {
     #[arg(long, global = true)]
     pub(crate) stale: bool,
     /// Output format
-    #[arg(short, long, global = true, value_enum, default_value_t = Format::Table)]
-    pub(crate) output: Format,
-}
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
-pub(crate) enum Format {
-    /// Table
-    Table,
-    /// Table with more columns
-    Wide,
-    /// JSON of the read API (docs/reference/api.md)
-    Json,
-    /// Like `json`, but written as YAML
-    Yaml,
+    #[arg(short, long, global = true, value_enum, default_value_t = Output::Table)]
+    pub(crate) output: Output,
 }
 
 #[derive(Debug, Subcommand)]
@@ -263,6 +256,9 @@ pub(crate) struct UpArgs {
         value_parser = proxy::allowed_fault
     )]
     pub(crate) allow_faults: Vec<String>,
+    /// Command that steps can name in run and undoBy, such as 'kubectl drain node-*'; repeatable
+    #[arg(long, value_name = "COMMAND")]
+    pub(crate) allow_command: Vec<probity_proto::commands::AllowedCommand>,
     #[command(flatten)]
     pub(crate) records: fault::RecordsDir,
     /// Directory for all data
@@ -485,4 +481,6 @@ pub(crate) struct ContextAddArgs {
 pub(crate) enum ImportCommand {
     /// Create a Probe for each module of a blackbox.yml
     Blackbox(BlackboxImportArgs),
+    /// Create a Scenario and its Probes from an experiment of Chaos Toolkit
+    Chaostoolkit(ChaosToolkitArgs),
 }

@@ -168,7 +168,12 @@ pub(crate) fn print_error(line: impl Into<Line>) {
 
 /// Prints a question. The user types the answer on the same line.
 pub(crate) fn print_question(question: &str) {
-    let mut out = std::io::stdout().lock();
+    // A question must not vanish into the file that gets a report.
+    let mut out: Box<dyn Write> = if std::io::stdout().is_terminal() {
+        Box::new(std::io::stdout())
+    } else {
+        Box::new(std::io::stderr())
+    };
     let _ = write!(out, "{} ", printable(question)).and_then(|()| out.flush());
 }
 

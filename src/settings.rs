@@ -175,7 +175,7 @@ pub(crate) fn checked_namespace(text: &str) -> Result<String, Fail> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::args::Format;
+    use crate::args::Output;
 
     fn global() -> Global {
         Global {
@@ -184,7 +184,7 @@ mod tests {
             namespace: None,
             context: None,
             stale: false,
-            output: Format::Table,
+            output: Output::Table,
         }
     }
 

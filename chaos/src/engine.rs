@@ -5,6 +5,9 @@
 //! The engine ends each fault when its lease expires, without an order from the prober.
 
 mod announcement;
+mod command_fault;
+#[cfg(test)]
+mod command_tests;
 mod host_fault;
 mod interface;
 mod proxy_fault;
@@ -16,12 +19,13 @@ mod verify;
 use std::path::PathBuf;
 use std::time::Duration;
 
+use probity_proto::commands::is_command;
 use probity_proto::v1::{FaultState, ProxyInfo};
 use probity_scenario::{AnyKind, undo_class};
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::task::JoinHandle;
 
-use crate::journal::{Entry, Journal};
+use crate::journal::{Entry, Journal, Step};
 use crate::proxy::{Proxy, ProxyAddress};
 use crate::toxiproxy::{Api, Registry, Settings};
 pub use announcement::Announcement;
@@ -97,8 +101,11 @@ impl Engine {
         config: EngineConfig,
     ) -> Result<(Engine, mpsc::Receiver<FaultEvent>), EngineError> {
         let dir = config.journal_dir.clone();
-        let (mut journal, left, ago) = Journal::open(&dir)
-            .map_err(|source| EngineError::Journal { dir: dir.clone(), source })?;
+        let unusable = |source| EngineError::Journal { dir: dir.clone(), source };
+        let (mut journal, left, ago) = Journal::open(&dir).map_err(unusable)?;
+        let (commands, left): (Vec<_>, Vec<_>) =
+            left.into_iter().partition(|entry| is_command(&entry.kind));
+        let undos = command_fault::undo_leftovers(commands, &journal).await.map_err(unusable)?;
         let settings = Settings { seed: rand::random(), age_max: config.toxic_age_max };
         let mut proxies = Registry::new(settings);
         let mut infos = Vec::new();
@@ -131,7 +138,16 @@ impl Engine {
                 ago,
             });
         }
-        journal.clear().map_err(|source| EngineError::Journal { dir, source })?;
+        if undos.is_empty() {
+            journal.clear().map_err(unusable)?;
+        } else {
+            // An undo that still runs must stay in the journal.
+            let forget = |entry: &Entry| journal.write(&entry.fault, &entry.kind, Step::Undone);
+            left.iter().try_for_each(forget).map_err(unusable)?;
+        }
+        for event in undos {
+            let _ = events_tx.try_send(event);
+        }
         let (orders, inbox) = mpsc::channel(ORDERS);
         let (api, questions) = Api::new();
         let task = tokio::spawn(Task::run(config, journal, proxies, events_tx, inbox, questions));

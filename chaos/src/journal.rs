@@ -10,6 +10,7 @@ use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
 use std::time::{Duration, SystemTime};
 
+use probity_proto::commands::Commands;
 use probity_scenario::Process;
 use serde::{Deserialize, Serialize};
 
@@ -25,9 +26,12 @@ pub(crate) struct Entry {
     /// The kernel's boot id when the line was written. A different id shows that the host has
     /// rebooted, which ends every fault that lived in the kernel or in a process.
     pub(crate) boot: String,
-    /// The process that injected the fault, and holds it.
+    /// The process that injected the fault, and holds it. For a command, the command's process.
     #[serde(default)]
     pub(crate) process: Option<Process>,
+    /// The command that undoes the fault, if a command made it.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) undo_by: Vec<String>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -62,6 +66,8 @@ impl Journal {
             .append(true)
             .mode(0o600)
             .open(dir.join(JOURNAL_FILE))?;
+        // A new file survives a loss of power only with its directory.
+        File::open(dir)?.sync_all()?;
         let ago = file.metadata()?.modified()?.elapsed().unwrap_or_default();
         let mut bytes = Vec::new();
         file.read_to_end(&mut bytes)?;
@@ -106,8 +112,35 @@ impl Journal {
             step,
             boot: self.boot.clone(),
             process: find_process(std::process::id() as i32),
+            undo_by: Vec::new(),
         };
-        let mut line = serde_json::to_vec(&entry)?;
+        self.append(&entry)
+    }
+
+    /// Like `write`, for the intent to run a command. `pid` is known once the command runs.
+    pub(crate) fn write_command(
+        &mut self,
+        fault: &str,
+        commands: &Commands,
+        pid: Option<i32>,
+    ) -> io::Result<()> {
+        self.append(&Entry {
+            fault: fault.to_owned(),
+            kind: commands.kind().to_owned(),
+            step: Step::Intent,
+            boot: self.boot.clone(),
+            process: pid.and_then(find_process),
+            undo_by: commands.undo_by.clone(),
+        })
+    }
+
+    /// Returns a second handle that appends to the same file.
+    pub(crate) fn try_clone(&self) -> io::Result<Journal> {
+        Ok(Journal { file: self.file.try_clone()?, boot: self.boot.clone() })
+    }
+
+    fn append(&mut self, entry: &Entry) -> io::Result<()> {
+        let mut line = serde_json::to_vec(entry)?;
         line.push(b'\n');
         self.file.write_all(&line)?;
         self.file.sync_data()

@@ -8,6 +8,7 @@ use std::time::Duration;
 use probity_chaos::ProxyConfig;
 use probity_chaos::proxy::ProxyAddress;
 use probity_otel::Otel;
+use probity_proto::commands::{ALLOWED_MAX, AllowedCommand};
 use probity_proto::docs::FieldRow;
 use probity_proto::names;
 use probity_rpc::config::{
@@ -64,6 +65,8 @@ pub struct ProberConfig {
     pub self_check: SelfCheckConfig,
     /// The kinds of fault that the owner of the host allows.
     pub faults_allow: Vec<String>,
+    /// The commands that the owner of the host allows.
+    pub faults_commands: Vec<AllowedCommand>,
     /// The socket of the injector.
     pub injector: PathBuf,
     /// The fault proxies to run.
@@ -209,6 +212,9 @@ config_object! {
     struct Faults {
         /// Allowed kinds of faults, for example `[proxy.*, network.latency]`.
         allow: Vec<String> = "[]",
+        /// Commands that steps can name in `run` and `undoBy`, for example
+        /// `[kubectl drain node-*]`. A `*` at the end of an argument stands for one name.
+        commands: Vec<CommandLine> = "[]",
         /// Socket of the injector, which all faults except `proxy.*` need.
         injector: PathBuf = "/run/probity/injector.sock",
     }
@@ -224,6 +230,20 @@ config_object! {
         /// Address that the proxy forwards to.
         upstream: HostPort,
     }
+}
+
+/// An entry of `faults.commands`.
+#[derive(Debug, Clone)]
+struct CommandLine(AllowedCommand);
+
+impl<'de> Deserialize<'de> for CommandLine {
+    fn deserialize<D: Deserializer<'de>>(file: D) -> Result<Self, D::Error> {
+        String::deserialize(file)?.parse().map(CommandLine).map_err(D::Error::custom)
+    }
+}
+
+impl ConfigValue for CommandLine {
+    const TYPE: &'static str = "string";
 }
 
 /// The address that a fault proxy listens on.
@@ -354,6 +374,9 @@ impl ProberConfig {
             ));
         }
         found.extend(self.http_token_problem());
+        if self.faults_commands.len() > ALLOWED_MAX {
+            found.push(format!("faults.commands has more than {ALLOWED_MAX} entries"));
+        }
         if self.bodies_bytes_max < BODIES_BYTES_LEAST {
             found.push(
                 "bodies.maxBytes is below 1MiB: a body of the default maxBodyBytes would not fit"
@@ -409,6 +432,7 @@ impl File {
             bodies_bytes_max: self.bodies.max_bytes.0,
             self_check: self.self_check.into_config(),
             faults_allow: self.faults.allow,
+            faults_commands: self.faults.commands.into_iter().map(|line| line.0).collect(),
             injector: self.faults.injector,
             proxies: self
                 .proxies

@@ -218,6 +218,7 @@ impl Services {
             journal_dir: config.data_dir.clone(),
             proxies: config.proxies.clone(),
             allow: config.faults_allow.clone(),
+            commands: config.faults_commands.clone(),
             injector: config.injector.clone(),
             control_path: config.control_path(|name| std::env::var(name).ok()),
             toxic_age_max: config.toxiproxy.map_or(Duration::ZERO, |toxiproxy| toxiproxy.age_max),

@@ -11,6 +11,7 @@ pub mod v1 {
 
 pub mod bugs;
 pub mod check;
+pub mod commands;
 pub mod docs;
 pub mod drill_mode;
 pub mod footprint;

@@ -1,21 +1,37 @@
-//! Arguments of `probity gameday`.
+//! Arguments of `probity gameday`, and of the import of experiments.
 
-use clap::{Args, Subcommand};
+use std::collections::BTreeMap;
+
+use clap::{Args, Subcommand, ValueEnum};
+use probity_proto::units::parse_duration;
+
+use crate::Fail;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum GameDayCommand {
     /// Show which faults a game day would inject, and where
     Plan(GameDayRunArgs),
-    /// Run a scenario as a game day; Ctrl-C aborts it, and waits until all faults are undone
+    /// Run a scenario as a game day; Ctrl-C or SIGTERM aborts it, and waits for the undo
     #[command(after_help = "Examples:\n  probity gameday run shop-outage\n  probity gameday run \
             shop-slow --set delay=500ms --yes\n\nExit codes: 0 passed, 1 failed, 4 aborted, 5 \
             inconclusive")]
     Run(GameDayRunArgs),
     /// Start a game day that waits for a second person; `get scenarios` lists the requests
     Approve(ApproveArgs),
+    /// Run a command on this machine, and measure its fault, deploy or failover as a game day
+    #[command(after_help = "Examples:\n  probity gameday observe checkout --undo 'kubectl delete \
+            -f slow.yaml' -- kubectl apply -f slow.yaml\n  probity gameday observe checkout cart \
+            --for 2m -- ./deploy v42\n\nExit codes: 0 passed, 1 failed, 4 aborted, 5 inconclusive")]
+    Observe(ObserveArgs),
+    /// Compare the newest game day of a scenario with earlier ones
+    #[command(after_help = "Exit codes: 0 not slower, 1 detection or paging got slower, 5 unknown")]
+    Trend {
+        /// Name of the scenario, or observe-PROBE
+        scenario: String,
+    },
     /// List game days, newest first
     List,
-    /// Show the report of a game day
+    /// Show the report of a game day, also with -o junit or -o markdown
     Report {
         /// Name, such as shop-outage-1
         name: String,
@@ -46,6 +62,89 @@ pub(crate) enum GameDayCommand {
         #[arg(long, default_value = "requested by the operator")]
         reason: String,
     },
+}
+
+impl GameDayCommand {
+    pub(crate) fn prints_report(&self) -> bool {
+        matches!(
+            self,
+            Self::Run(GameDayRunArgs { detach: false, .. })
+                | Self::Observe(_)
+                | Self::Report { .. }
+        )
+    }
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct ObserveArgs {
+    /// Probes to watch; they must be up at the start and at the end
+    #[arg(required = true, value_name = "PROBE")]
+    pub(crate) probes: Vec<String>,
+    /// Command that undoes the fault; it also runs after a failure, an abort, Ctrl-C or SIGTERM
+    #[arg(long, value_name = "COMMAND")]
+    pub(crate) undo: Option<String>,
+    /// What the probes must do [default: down with --undo, otherwise up]
+    #[arg(long, value_enum)]
+    pub(crate) expect: Option<Expected>,
+    /// Alert that must page, or with --expect up must not fire; repeatable
+    #[arg(long = "alert", value_name = "SOURCE/RULE")]
+    pub(crate) alerts: Vec<String>,
+    /// Time from the command's exit to the undo [default: what the probes and their own alerts
+    /// need, at least 30s]
+    #[arg(long = "for", value_name = "DURATION", value_parser = positive_duration)]
+    pub(crate) hold: Option<u64>,
+    /// Limit for going down and paging, from the command's start [default: as --for]
+    #[arg(long, value_name = "DURATION", value_parser = positive_duration)]
+    pub(crate) within: Option<u64>,
+    /// Limit for being up again, from the start of the undo, or else of the command [default: 2m
+    /// more than the probes need]
+    #[arg(long, value_name = "DURATION", value_parser = positive_duration)]
+    pub(crate) recovers_within: Option<u64>,
+    /// Stop the command if it takes longer
+    #[arg(long, value_name = "DURATION", value_parser = positive_duration, default_value = "15m")]
+    pub(crate) timeout: u64,
+    /// Program and arguments, which run without a shell
+    #[arg(last = true, required = true, value_name = "COMMAND")]
+    pub(crate) command: Vec<String>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
+pub(crate) enum Expected {
+    /// Go down, and recover
+    Down,
+    /// Stay up
+    Up,
+}
+
+fn positive_duration(text: &str) -> Result<u64, String> {
+    match parse_duration(text)? {
+        0 => Err("expected a duration above 0".to_owned()),
+        us => Ok(us),
+    }
+}
+
+#[derive(Debug, Args)]
+#[command(after_help = "Example:\n  probity import chaostoolkit experiment.json > scenario.yaml")]
+pub(crate) struct ChaosToolkitArgs {
+    /// The experiment, in JSON or YAML; - for standard input
+    pub(crate) file: std::path::PathBuf,
+    /// Value of ${NAME}, instead of the one in the experiment's configuration; repeatable
+    #[arg(long = "set", value_name = "NAME=VALUE")]
+    pub(crate) values: Vec<String>,
+    /// Leave out the activity or control with this name; repeatable
+    #[arg(long, value_name = "NAME")]
+    pub(crate) skip: Vec<String>,
+}
+
+/// Reads the values of `--set`.
+pub(crate) fn named_values(texts: &[String]) -> Result<BTreeMap<String, String>, Fail> {
+    texts
+        .iter()
+        .map(|text| match text.split_once('=') {
+            Some((name, value)) if !name.is_empty() => Ok((name.to_owned(), value.to_owned())),
+            _ => Err(Fail::misuse(format!("invalid --set {text:?}: expected name=value"))),
+        })
+        .collect()
 }
 
 #[derive(Debug, Args)]

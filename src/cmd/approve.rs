@@ -3,20 +3,20 @@
 use std::process::ExitCode;
 
 use probity_api::{ApprovalRequest, PlannedStep};
+use probity_pages::gameday_words as words;
 
 use super::approval_request::{decide, status};
 use super::gameday::confirm;
 use crate::api::Api;
 use crate::args::{ApproveArgs, Format};
-use crate::cells::{cell, date_time, pairs, seconds};
+use crate::cells::{cell, date_time, seconds};
 use crate::kind::Kind;
 use crate::output::{Column, Table, print_json, print_lines, print_out};
 use crate::{Fail, Outcome};
 
 const STEP_COLUMNS: &[Column<PlannedStep>] = &[
-    ("STEP", |step| cell(&step.name)),
-    ("FAULT", |step| cell(&step.fault)),
-    ("WITH", |step| pairs(&step.params)),
+    ("STEP", words::step_name),
+    ("ACTION", words::action),
     ("FOR", |step| seconds(step.hold_seconds)),
     ("UNDO", |step| cell(&step.undo)),
     ("HOSTS", |step| cell(step.hosts.join(", "))),

@@ -37,7 +37,7 @@ fn list(global: &Global) -> Outcome {
             })
         })
         .collect();
-    if global.output == Format::Json {
+    if global.output.format() == Format::Json {
         print_json(&json!({"items": items}));
         return Ok(ExitCode::SUCCESS);
     }

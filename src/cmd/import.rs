@@ -1,6 +1,7 @@
 //! The command `import`: converts the configuration of another tool to resources. Options that
 //! cannot be converted are listed in the output and on standard error.
 
+mod chaostoolkit;
 mod http;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -15,11 +16,18 @@ use probity_resources::blackbox::{
 };
 use serde_json::{Map, Value, json};
 
-use crate::args::BlackboxImportArgs;
+use crate::args::{BlackboxImportArgs, ImportCommand};
 use crate::output::{print_err, print_lines, yaml_text};
 use crate::{Fail, Outcome};
 
-pub(super) fn blackbox(args: BlackboxImportArgs) -> Outcome {
+pub(super) fn run(command: ImportCommand) -> Outcome {
+    match command {
+        ImportCommand::Blackbox(args) => blackbox(args),
+        ImportCommand::Chaostoolkit(args) => chaostoolkit::run(args),
+    }
+}
+
+fn blackbox(args: BlackboxImportArgs) -> Outcome {
     let config = load(&args.file).map_err(Fail::no)?;
     if let Some((unknown, _)) =
         args.targets.iter().find(|(module, _)| !config.modules.contains_key(module))

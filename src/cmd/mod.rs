@@ -49,22 +49,23 @@ use std::process::ExitCode;
 
 use clap::CommandFactory;
 
-use crate::Outcome;
 use crate::api::Api;
 use crate::args::{
-    AlertCommand, CaCommand, Cli, Command, Format, GameDayCommand, ImportCommand, ReceiverCommand,
-    SloCommand, TargetsCommand,
+    AlertCommand, CaCommand, Cli, Command, GameDayCommand, Output, ReceiverCommand, SloCommand,
+    TargetsCommand,
 };
 use crate::kind::Kind;
 use crate::output::{print_out, print_text};
 use crate::renewal;
 use crate::settings::Settings;
 use crate::trace::CommandTrace;
+use crate::{Fail, Outcome};
 
 /// Runs the subcommand.
 pub(crate) async fn run(cli: Cli) -> Outcome {
     let global = cli.global;
-    let format = global.output;
+    check_output(&cli.command, global.output)?;
+    let format = global.output.format();
     // Commands that do not contact a coordinator do not need a context.
     let command = match cli.command {
         Command::Up(args) => return up::run(args).await,
@@ -82,7 +83,7 @@ pub(crate) async fn run(cli: Cli) -> Outcome {
         Command::Context(command) => return context::run(command, &global),
         Command::Blackbox(args) => return blackbox::run(args).await,
         Command::Proxy(args) => return proxy::run(args).await,
-        Command::Import(ImportCommand::Blackbox(args)) => return import::blackbox(args),
+        Command::Import(command) => return import::run(command),
         Command::Completions { shell } => {
             let mut script = Vec::new();
             clap_complete::generate(shell, &mut Cli::command(), "probity", &mut script);
@@ -99,10 +100,21 @@ pub(crate) async fn run(cli: Cli) -> Outcome {
     renewal::complete_renewal(&settings);
     let mut api = Api::new(&settings)?;
     let trace = CommandTrace::begin(&mut api);
-    let outcome = run_on_cluster(&mut api, &settings, command, format).await;
+    let outcome = run_on_cluster(&mut api, &settings, command, global.output).await;
     trace.end(&api, &outcome).await;
     renewal::renew_if_due(&settings, api.operator.address()).await;
     outcome
+}
+
+/// Refuses the formats of reports for a command that prints none.
+fn check_output(command: &Command, output: Output) -> Result<(), Fail> {
+    let prints_report = matches!(command, Command::GameDay(command) if command.prints_report());
+    if prints_report || ![Output::Junit, Output::Markdown].contains(&output) {
+        return Ok(());
+    }
+    Err(Fail::misuse(
+        "-o junit and -o markdown are for gameday report, observe, and run without --detach",
+    ))
 }
 
 /// Runs the commands that contact the coordinators.
@@ -110,8 +122,9 @@ async fn run_on_cluster(
     api: &mut Api,
     settings: &Settings,
     command: Command,
-    format: Format,
+    output: Output,
 ) -> Outcome {
+    let format = output.format();
     match command {
         Command::Apply(args) => apply::apply(api, args, format).await,
         Command::Diff(args) => apply::diff(api, args, format).await,
@@ -140,7 +153,7 @@ async fn run_on_cluster(
         Command::Alert(AlertCommand::Silences) => get::plain(api, Kind::Silence, format).await,
         Command::Alert(AlertCommand::Unsilence { ids }) => silence::end(api, ids).await,
         Command::Slo(SloCommand::Explain { name }) => slo::explain(api, &name, format).await,
-        Command::GameDay(command) => run_game_day(api, command, format).await,
+        Command::GameDay(command) => run_game_day(api, command, output).await,
         Command::Targets(TargetsCommand::Accept { probe, yes }) => {
             targets::accept(api, &probe, yes).await
         }
@@ -173,15 +186,18 @@ async fn run_on_cluster(
     }
 }
 
-async fn run_game_day(api: &mut Api, command: GameDayCommand, format: Format) -> Outcome {
+async fn run_game_day(api: &mut Api, command: GameDayCommand, output: Output) -> Outcome {
+    let format = output.format();
     match command {
         GameDayCommand::Approve(args) => approve::approve(api, args, format).await,
         GameDayCommand::Note { name, text } => gameday_notes::note(api, &name, text).await,
         GameDayCommand::Continue { name, note } => gameday_notes::open_gate(api, &name, note).await,
         GameDayCommand::Plan(args) => gameday::plan(api, args, format).await,
-        GameDayCommand::Run(args) => gameday::run(api, args, format).await,
+        GameDayCommand::Run(args) => gameday::run(api, args, output).await,
+        GameDayCommand::Observe(args) => gameday::observe(api, args, output).await,
+        GameDayCommand::Trend { scenario } => gameday::trend::show(api, &scenario, format).await,
         GameDayCommand::List => get::plain(api, Kind::GameDay, format).await,
-        GameDayCommand::Report { name, html } => gameday::report(api, &name, html, format).await,
+        GameDayCommand::Report { name, html } => gameday::report(api, &name, html, output).await,
         GameDayCommand::Abort { name, reason } => gameday::abort(api, &name, reason).await,
     }
 }

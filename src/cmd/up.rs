@@ -302,6 +302,11 @@ impl System {
             } else {
                 Vec::new()
             },
+            faults_commands: if zone == ZONES[0] {
+                self.args.allow_command.clone()
+            } else {
+                Vec::new()
+            },
             injector: match &self.injector {
                 Some(injector) => injector.socket.clone(),
                 None => probity_host_faults::SOCKET.into(),

@@ -30,6 +30,7 @@ mod membership;
 mod messages;
 mod names;
 mod nemesis;
+mod other_tools;
 mod pages;
 mod panics;
 mod probe;

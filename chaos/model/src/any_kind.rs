@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 
+use probity_proto::commands::{self, Commands};
 use probity_proto::v1::UndoClass;
 
 use crate::fault::{self, FaultKind};
@@ -16,17 +17,23 @@ pub enum AnyKind {
     /// A kind of fault that disturbs the host itself. The prober asks the injector to inject these
     /// faults.
     Host(&'static host::Kind),
+    /// The prober runs another tool. `faults.commands` allows it, and `faults.allow` never does.
+    Command {
+        /// Whether a second command undoes the first.
+        has_undo: bool,
+    },
 }
 
 impl AnyKind {
-    /// All kinds that this version supports.
+    /// All kinds that a step can name in `fault`, and an allow list can permit.
     pub fn all() -> impl Iterator<Item = AnyKind> {
         fault::KINDS.iter().map(AnyKind::Proxy).chain(host::KINDS.iter().map(AnyKind::Host))
     }
 
     /// Finds a kind by its name.
     pub fn find(name: &str) -> Option<AnyKind> {
-        AnyKind::all().find(|kind| kind.name() == name)
+        let commands = [true, false].map(|has_undo| AnyKind::Command { has_undo });
+        AnyKind::all().chain(commands).find(|kind| kind.name() == name)
     }
 
     /// The name in resources, such as `network.loss`.
@@ -34,6 +41,8 @@ impl AnyKind {
         match self {
             AnyKind::Proxy(kind) => kind.name,
             AnyKind::Host(kind) => kind.name,
+            AnyKind::Command { has_undo: true } => commands::KIND,
+            AnyKind::Command { has_undo: false } => commands::PERMANENT_KIND,
         }
     }
 
@@ -42,6 +51,8 @@ impl AnyKind {
         match self {
             AnyKind::Proxy(kind) => kind.undo,
             AnyKind::Host(kind) => kind.undo,
+            AnyKind::Command { has_undo: true } => UndoClass::Supervised,
+            AnyKind::Command { has_undo: false } => UndoClass::Permanent,
         }
     }
 
@@ -58,7 +69,7 @@ impl AnyKind {
 
     pub(crate) fn can_disturb_pods(self) -> bool {
         match self {
-            AnyKind::Proxy(_) => false,
+            AnyKind::Proxy(_) | AnyKind::Command { .. } => false,
             AnyKind::Host(kind) => kind.scope != Scope::Host,
         }
     }
@@ -70,6 +81,16 @@ impl AnyKind {
         let is_unresolved = |value: &str| value.contains("$(");
         match self {
             AnyKind::Proxy(kind) => fault::check_params(kind, given, is_unresolved),
+            AnyKind::Command { .. } => {
+                let commands = Commands::from_params(given);
+                if !commands.run.is_empty()
+                    && commands.kind() == self.name()
+                    && commands.to_params() == *given
+                {
+                    return Vec::new();
+                }
+                vec![("run".to_owned(), "write run and undoBy instead of fault".to_owned())]
+            }
             AnyKind::Host(kind) => {
                 let known = kind.parameters();
                 let is_known_later = |name: &String| {
@@ -85,6 +106,9 @@ impl AnyKind {
         }
     }
 }
+
+/// The name of the capabilities by which a prober announces its allowed commands, one in each.
+pub const COMMAND_CAPABILITY: &str = "fault/command";
 
 /// The undo class of a kind of fault. Unspecified if this version does not know the kind.
 pub fn undo_class(kind: &str) -> UndoClass {

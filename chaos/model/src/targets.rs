@@ -8,11 +8,12 @@ use std::collections::BTreeMap;
 use std::hash::Hasher;
 use std::sync::Arc;
 
+use probity_proto::commands::Commands;
 use probity_proto::units::format_duration;
 use probity_proto::v1::*;
 use siphasher::sip::SipHasher13;
 
-use crate::any_kind::AnyKind;
+use crate::any_kind::{AnyKind, COMMAND_CAPABILITY};
 use crate::host::PodSelector;
 
 /// The most refusals that one error message lists. A refusal says why one host or pod cannot get a
@@ -90,6 +91,12 @@ pub(crate) fn check_parameters(
 /// The mechanism by which the prober's host would inject the fault, or why the host would refuse
 /// the fault.
 fn find_mechanism(prober: &ProberRecord, need: &Need<'_>) -> Result<String, String> {
+    if let AnyKind::Command { .. } = need.kind {
+        let announced = prober.capabilities.iter().filter(|c| c.name == COMMAND_CAPABILITY);
+        let allowed: Vec<_> = announced.filter_map(|c| c.detail.parse().ok()).collect();
+        Commands::from_params(need.params).check_allowed(&allowed)?;
+        return Ok("an allowed command".to_owned());
+    }
     let name = need.kind.capability();
     let capability = prober.capabilities.iter().find(|capability| capability.name == name);
     let capability = capability.ok_or_else(|| need.kind.not_allowed())?;
@@ -108,7 +115,7 @@ fn find_mechanism(prober: &ProberRecord, need: &Need<'_>) -> Result<String, Stri
             "faults last at most {} on this host (maxDuration in injector.yaml)",
             format_duration(capability.duration_max_us)
         )),
-        AnyKind::Host(_) => Ok(capability.detail.clone()),
+        AnyKind::Host(_) | AnyKind::Command { .. } => Ok(capability.detail.clone()),
     }
 }
 

@@ -2,6 +2,7 @@
 //! known kind, with valid parameters. The scenario must define the target groups and parameters
 //! that it uses. Each fault must be undone at least as reliably as its step demands.
 
+use probity_proto::commands::is_command;
 use probity_proto::lower::references;
 use probity_proto::units;
 use probity_proto::v1::*;
@@ -119,7 +120,7 @@ fn check_references(
     let texts = step
         .with
         .iter()
-        .map(|(k, v)| (format!("with.{k}"), v))
+        .map(|(k, v)| (if is_command(&step.fault) { k.clone() } else { format!("with.{k}") }, v))
         .chain([("after".to_owned(), &step.after), ("for".to_owned(), &step.r#for)]);
     for (field, text) in texts {
         for name in references(text).into_iter().take(PROBLEMS_MAX) {
@@ -162,7 +163,11 @@ fn check_step(spec: &ScenarioSpec, step: &ScenarioStep, path: &str, found: &mut 
     for (field, message) in check_parameters(kind, group, &step.with) {
         add(&field, message, String::new());
     }
-    if (kind.undo() as i32) < step.undo {
+    if let AnyKind::Command { has_undo: false } = kind
+        && (kind.undo() as i32) < step.undo
+    {
+        add("run", "has no undo".to_owned(), "add undoBy, or undo: permanent".to_owned());
+    } else if (kind.undo() as i32) < step.undo {
         let message = format!(
             "the undo class of {} is {}, which is less reliable than the required {}",
             kind.name(),

@@ -4,8 +4,8 @@
 use std::time::Duration;
 
 use probity_host_faults::{Offer, OfferedPod, ask_offer};
-use probity_proto::v1::{Capability, Pod};
-use probity_scenario::{AnyKind, allows, allows_host_faults};
+use probity_proto::v1::{Capability, Pod, UndoClass};
+use probity_scenario::{AnyKind, COMMAND_CAPABILITY, allows, allows_host_faults};
 use tokio::sync::watch;
 
 use super::interface::EngineConfig;
@@ -43,7 +43,7 @@ fn announce(config: &EngineConfig, offer: Option<Result<Offer, String>>) -> Anno
                 Err("this host has no fault proxy (add `proxies` to its configuration)".into())
             }
             (AnyKind::Proxy(_), _) => Ok(String::new()),
-            (AnyKind::Host(_), None) => continue,
+            (AnyKind::Host(_), None) | (AnyKind::Command { .. }, _) => continue,
             (AnyKind::Host(_), Some(Err(why))) => Err(why.clone()),
             (AnyKind::Host(_), Some(Ok(offer))) => {
                 duration_max_us = offer.duration_max_us;
@@ -53,6 +53,10 @@ fn announce(config: &EngineConfig, offer: Option<Result<Offer, String>>) -> Anno
         };
         let (undo, named) = (kind.undo() as i32, capability(kind.capability(), detail));
         announcement.capabilities.push(Capability { undo, duration_max_us, ..named });
+    }
+    for command in &config.commands {
+        let named = capability(COMMAND_CAPABILITY.to_owned(), Ok(command.to_string()));
+        announcement.capabilities.push(Capability { undo: UndoClass::Supervised.into(), ..named });
     }
     if let Some(Ok(Offer { pods, .. })) = offer {
         let detail = pods.as_ref().map(|_| String::new()).map_err(String::clone);

@@ -39,6 +39,10 @@ pub(super) enum News {
     /// The attempt to undo the fault has finished. `Ok` means that nothing is left of the fault. An
     /// error says why that could not be confirmed.
     Undone(Result<(), String>),
+    /// The command of a step with `run` has exited. `Ok` if it succeeded.
+    CommandExited(Result<String, String>),
+    /// Like `Undone`, for such a step.
+    CommandUndone(Result<String, String>),
 }
 
 /// The engine's handle on one host fault, which runs in its own thread. Dropping the handle undoes

@@ -3,6 +3,7 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
+use probity_proto::commands::AllowedCommand;
 use probity_proto::v1::{FaultSpec, FaultState, UndoClass};
 use tokio::sync::oneshot;
 
@@ -18,6 +19,8 @@ pub struct EngineConfig {
     /// The kinds of fault that the owner of the host allows, such as `proxy.reset` or `proxy.*`. An
     /// empty list allows none.
     pub allow: Vec<String>,
+    /// The commands that the owner of the host allows.
+    pub commands: Vec<AllowedCommand>,
     /// The lifetime of a toxic that was added through Toxiproxy's API. Each change to the toxic
     /// restarts its timer.
     pub toxic_age_max: Duration,

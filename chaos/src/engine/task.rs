@@ -5,14 +5,17 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use probity_host_faults::{EffectSeen, LEASE, Wish};
+use probity_proto::commands::{Commands, join};
 use probity_proto::v1::{FaultState, UndoClass};
 use probity_scenario::{AnyKind, Claim, Fault, Lease, Lifecycle, Step, allows, undo_class};
 use tokio::sync::mpsc;
 use tokio::time::Instant;
 
+use super::command_fault::CommandFault;
 use super::host_fault::{HostFault, News};
 use super::interface::{EngineConfig, FaultEvent, FaultOrder, Order};
 use super::proxy_fault::ProxyFault;
+use crate::command::{Output, Started};
 use crate::journal::{self, Journal};
 use crate::toxiproxy::{Question, Registry, reached};
 
@@ -28,17 +31,27 @@ const FAULTS_MAX: usize = 256;
 /// How long a stopping engine waits for the injector to undo its faults. Any undo that is not
 /// confirmed by then is verified when the prober next starts.
 const STOP_TIMEOUT: Duration = Duration::from_secs(3);
+/// Like `STOP_TIMEOUT`, while a command must be undone. Kubernetes kills a pod after 30 s.
+const COMMAND_STOP_TIMEOUT: Duration = Duration::from_secs(20);
+
+/// How the engine makes a fault.
+enum Means {
+    Proxy(Fault),
+    /// The injector parses and injects the fault.
+    Host,
+    Command(Commands),
+}
 
 /// The handle of an applied fault, which the engine needs for the undo.
 enum Applied {
     Proxy(ProxyFault),
     Host(HostFault),
+    Command { _handle: CommandFault },
 }
 
 struct Active {
     order: FaultOrder,
-    /// The parsed fault if it is a proxy fault. `None` for a fault on the host.
-    on_proxy: Option<Fault>,
+    means: Means,
     applied: Option<Applied>,
     /// The last state that the fault reached: `Wanted` (not yet injected), `Active` (injected) or
     /// `Seen` (it has disturbed something). The value does not change when the fault ends.
@@ -60,7 +73,7 @@ impl Active {
     /// `confirmed_at` is the earliest possible time. It becomes `undo_at`, unless `undo_at` is
     /// already set.
     fn confirm(&mut self) {
-        if self.on_proxy.is_none() && self.confirmed_at.elapsed() > LEASE {
+        if matches!(self.means, Means::Host) && self.confirmed_at.elapsed() > LEASE {
             self.undo_at.get_or_insert(self.confirmed_at);
         }
         self.confirmed_at = Instant::now();
@@ -141,7 +154,9 @@ impl Task {
     async fn stop(&mut self, mut inbox: mpsc::Receiver<(String, News)>) {
         self.rules.end_all("the prober is stopping", self.now_us());
         let begin = Instant::now();
-        while !self.rules.is_empty() && begin.elapsed() < STOP_TIMEOUT {
+        let has_command = self.active.values().any(|a| matches!(a.means, Means::Command(_)));
+        let limit = if has_command { COMMAND_STOP_TIMEOUT } else { STOP_TIMEOUT };
+        while !self.rules.is_empty() && begin.elapsed() < limit {
             self.run_steps().await;
             if let Ok(Some((id, news))) = tokio::time::timeout(CHECK_INTERVAL, inbox.recv()).await {
                 self.on_news(&id, news).await;
@@ -159,11 +174,11 @@ impl Task {
             return;
         }
         match self.admit(&order) {
-            Ok(on_proxy) => {
+            Ok(means) => {
                 let (id, state) = (order.fault_id.clone(), FaultState::Wanted);
                 let active = Active {
                     order,
-                    on_proxy,
+                    means,
                     applied: None,
                     state,
                     effect: None,
@@ -178,25 +193,28 @@ impl Task {
         }
     }
 
-    /// Checks an order, and starts to track its fault. The result depends on the fault:
-    ///
-    /// - A proxy fault is parsed here, and returned in `Some`.
-    /// - A host fault gives `None`, because the injector parses host faults.
-    /// - A refused fault gives an error with the reason.
-    fn admit(&mut self, order: &FaultOrder) -> Result<Option<Fault>, String> {
-        let on_proxy = match AnyKind::find(&order.spec.kind) {
-            Some(AnyKind::Host(_)) => None,
+    /// Checks an order, and starts to track its fault. An error says why the fault is refused.
+    fn admit(&mut self, order: &FaultOrder) -> Result<Means, String> {
+        let mut claims = Vec::new();
+        let means = match AnyKind::find(&order.spec.kind) {
+            Some(AnyKind::Host(_)) => Means::Host,
+            Some(AnyKind::Command { .. }) => {
+                Means::Command(Commands::from_params(&order.spec.params))
+            }
             Some(AnyKind::Proxy(_)) | None => {
-                Some(Fault::parse(&order.spec).map_err(|e| e.to_string())?)
+                let fault = Fault::parse(&order.spec).map_err(|e| e.to_string())?;
+                claims.push(Claim::Proxy(fault.proxy().to_owned()));
+                Means::Proxy(fault)
             }
         };
-        if !allows(&self.config.allow, &order.spec.kind) {
+        if let Means::Command(commands) = &means {
+            commands.check_allowed(&self.config.commands)?;
+        } else if !allows(&self.config.allow, &order.spec.kind) {
             return Err(format!("{} is not allowed on this host", order.spec.kind));
         }
-        let claims = on_proxy.iter().map(|fault| Claim::Proxy(fault.proxy().to_owned())).collect();
         let lease = Lease::new(self.now_us(), us(order.lease), us(order.not_after));
         self.rules.admit(&order.fault_id, claims, lease)?;
-        Ok(on_proxy)
+        Ok(means)
     }
 
     async fn run_steps(&mut self) {
@@ -214,7 +232,13 @@ impl Task {
 
     fn write_journal(&mut self, id: &str, step: journal::Step) {
         let kind = self.active.get(id).map_or("", |active| &active.order.spec.kind);
-        let written = self.journal.write(id, kind, step);
+        let written = if step == journal::Step::Intent
+            && let Some(Active { means: Means::Command(commands), .. }) = self.active.get(id)
+        {
+            self.journal.write_command(id, commands, None)
+        } else {
+            self.journal.write(id, kind, step)
+        };
         let result = written.map_err(|e| format!("cannot write the fault journal: {e}"));
         self.rules.finish_step(id, result, self.now_us());
     }
@@ -223,7 +247,11 @@ impl Task {
         let now_us = self.now_us();
         let Some(active) = self.active.get_mut(id) else { return };
         let spec = &active.order.spec;
-        if let Some(fault) = &active.on_proxy {
+        if let Means::Command(commands) = &active.means {
+            let commands = commands.clone();
+            return self.start_command(id, commands).await;
+        }
+        if let Means::Proxy(fault) = &active.means {
             let detail = format!("{} on proxy {}", spec.kind, fault.proxy());
             let result = ProxyFault::apply(fault, &mut self.proxies, now_us).map(|applied| {
                 active.applied = Some(Applied::Proxy(applied));
@@ -246,6 +274,36 @@ impl Task {
         }
     }
 
+    async fn start_command(&mut self, id: &str, commands: Commands) {
+        let command = match Started::fault(&commands, Output::Log) {
+            Ok(command) => command,
+            Err(reason) => return self.on_applied(id, Err(reason)).await,
+        };
+        self.on_applied(id, Ok(format!("`{}`", join(&commands.run)))).await;
+        // The undo is on disk already. This entry lets the next process stop the command.
+        let _ = self.journal.write_command(id, &commands, command.pid());
+        let _handle =
+            CommandFault::follow(id.to_owned(), command, commands.undo_by, self.news.clone());
+        if let Some(active) = self.active.get_mut(id) {
+            active.applied = Some(Applied::Command { _handle });
+        }
+    }
+
+    /// Only a command that succeeds has injected its fault. Any other is undone at once.
+    async fn on_command_exited(&mut self, id: &str, result: Result<String, String>) {
+        let Some(active) = self.active.get_mut(id) else { return };
+        match result {
+            Ok(detail) => {
+                active.state = FaultState::Seen;
+                let _ = self.events.send(event(&active.order, active.state, detail)).await;
+            }
+            Err(reason) => {
+                active.state = FaultState::Wanted;
+                self.rules.end(id, &reason, self.now_us());
+            }
+        }
+    }
+
     async fn undo(&mut self, id: &str) {
         self.observe_proxy(id).await;
         let Some(active) = self.active.get_mut(id) else { return };
@@ -255,7 +313,7 @@ impl Task {
             None => Ok(String::new()),
             Some(Applied::Proxy(fault)) => fault.undo(&mut self.proxies).await,
             // Dropping the handle starts the undo. The fault's thread reports the result.
-            Some(Applied::Host(_)) => return,
+            Some(Applied::Host(_) | Applied::Command { .. }) => return,
         };
         self.on_undone(id, result).await;
     }
@@ -265,6 +323,8 @@ impl Task {
             News::Applied(result) => self.on_applied(id, result).await,
             News::Observed(seen) => self.on_observed(id, seen.effect(), seen.to_string()).await,
             News::Lost(reason) => self.rules.end(id, &reason, self.now_us()),
+            News::CommandExited(result) => self.on_command_exited(id, result).await,
+            News::CommandUndone(result) => self.on_undone(id, result).await,
             News::Undone(result) => {
                 let is_permanent =
                     |active: &Active| active.order.spec.undo() == UndoClass::Permanent;
@@ -305,7 +365,12 @@ impl Task {
         let Some(active) = self.active.get(id) else { return };
         let reason = self.rules.end_reason(id, self.now_us()).unwrap_or_default();
         let effect = active.effect.as_ref().map(|met| format!("; {met}")).unwrap_or_default();
+        let is_failed_command =
+            matches!(active.means, Means::Command(_)) && active.state == FaultState::Wanted;
         let (state, detail) = match &result {
+            Ok(finding) if is_failed_command && !finding.is_empty() => {
+                (FaultState::Refused, format!("{reason}; {finding}"))
+            }
             Ok(_) if active.state == FaultState::Wanted => (FaultState::Refused, reason.to_owned()),
             Ok(finding) => (FaultState::Undone, format!("{finding}{effect} ({reason})")),
             Err(finding) => (FaultState::Unknown, format!("{finding}{effect} ({reason})")),

@@ -16,6 +16,7 @@ mod drills;
 mod encoding;
 mod fleet;
 mod gameday;
+mod gameday_commands;
 mod gameday_evidence;
 mod history;
 mod holds;

@@ -1,21 +1,25 @@
 //! The page and the report of a game day. They show whether an alert reached its receivers in time.
 
 mod chart;
+mod tables;
 
 use std::collections::BTreeSet;
 
 use maud::{Markup, PreEscaped, html};
-use probity_api::HappeningKind::{Delivered, Down, EffectSeen, Firing, FirstBad, Injected};
+use probity_api::HappeningKind::{Delivered, Down, Firing, FirstBad, Injected};
 use probity_api::{
-    GameDay, GameDayPhase, GameDayResult, Happening, HappeningKind, List, Measured, Object,
+    Fault, FaultState, GameDay, GameDayPhase, GameDayResult, Happening, HappeningKind, List,
+    Object, UndoClass,
 };
 
 use crate::charts::bar;
 use crate::controls::end_faults_buttons;
-use crate::marks::{Mark, mark};
+use crate::gameday_words::{
+    Judgement, actors, beginning, is_alike, is_observed, seconds_to_page, sentence,
+};
 use crate::shell::{Head, Section, Site, Tone, document, game_day_path, skeleton};
 use crate::times::{Now, Zone, moment};
-use crate::words::{capitalized, count, duration, names, optional, text, thousands};
+use crate::words::{capitalized, count, duration, names, optional, text};
 
 /// When the first event of this kind happened, in seconds since the game day began.
 fn at(day: &GameDay, what: HappeningKind) -> Option<f64> {
@@ -27,31 +31,17 @@ pub(crate) fn result(day: &GameDay) -> &str {
     day.result.as_ref().map_or("running", GameDayResult::as_str)
 }
 
-/// Whether a game day passed or failed. Otherwise it says nothing about its expectations.
-pub(crate) fn is_judged(day: &GameDay) -> bool {
-    matches!(day.result, Some(GameDayResult::Passed | GameDayResult::Failed))
-}
-
-/// Returns the headline of a game day, such as `On-call was paged 40 s after the fault began.` If
-/// no notification has been sent, the headline says how far the game day got.
-pub(crate) fn sentence(day: &GameDay) -> String {
-    let injected = at(day, Injected).or(at(day, EffectSeen));
-    let notified = at(day, Delivered).or(at(day, "notified".into()));
-    match (injected, notified, day.phase == GameDayPhase::Ended) {
-        (Some(from), Some(to), _) => {
-            format!("On-call was paged {} after the fault began.", duration(to - from))
-        }
-        (Some(_), None, true) => "Nobody was paged for the fault.".to_owned(),
-        (Some(_), None, _) => "The fault is active. Nobody was paged yet.".to_owned(),
-        (None, _, true) => "No fault was injected.".to_owned(),
-        (None, ..) => "The game day is about to begin.".to_owned(),
-    }
-}
-
 /// Builds the page of a game day. `all` are the game days of its namespace, newest first.
 pub fn gameday(site: &Site, day: &Object<GameDay>, all: &List<GameDay>) -> String {
     let (Object { metadata, status, .. }, now) = (day, site.now());
     let mut head = head(day, now);
+    if let Some(step) = status.plan.steps.get(status.step as usize).filter(|_| status.at_gate) {
+        let (name, namespace) = (text(&metadata.name), text(&metadata.namespace));
+        head.more = html! {
+            (head.more) " " b { (optional(&step.gate)) } " Go on: "
+            code { "probity gameday continue " (name) " -n " (namespace) }
+        };
+    }
     if status.phase != GameDayPhase::Ended {
         head.more = html! {
             (head.more) " End it now: "
@@ -69,7 +59,7 @@ pub fn gameday(site: &Site, day: &Object<GameDay>, all: &List<GameDay>) -> Strin
     };
     let main = html! {
         (body(status, &trend(status, all, now), now))
-        @if status.phase == GameDayPhase::Ended { (again(day)) }
+        @if status.phase == GameDayPhase::Ended && !is_observed(status) { (again(day)) }
     };
     document(site, &head, &main)
 }
@@ -114,14 +104,18 @@ fn head(day: &Object<GameDay>, now: Now<'_>) -> Head {
     let (mut sentence, has_failed) =
         (sentence(status), status.result == Some(GameDayResult::Failed));
     if has_failed {
-        let failed = status.measured.iter().filter(|measured| !measured.ok).count();
+        let failed = status
+            .measured
+            .iter()
+            .filter(|m| Judgement::of(status, m) == Judgement::Missed)
+            .count();
         let all = count(status.measured.len() as u64, "expectation");
         sentence = format!("{sentence} {failed} of {all} failed.");
     }
     let mut head = Head::new(Section::GameDays, tone, &name, sentence);
     head.more = html! {
         "Game day " (name) ", " (now.format(status.started_at, "%-d %b, %R")) ", by "
-        (text(&status.actor)) ". "
+        (text(&actors(status))) ". "
         b { (capitalized(result(status))) } "."
         @if has_failed { " Expected, but not seen: " (optional(&status.reason)) "." }
         @else if let Some(reason) = &status.reason { " " (capitalized(&text(reason))) "." }
@@ -132,37 +126,48 @@ fn head(day: &Object<GameDay>, now: Now<'_>) -> Head {
 /// Renders the main content for a game day. The game day's web page and its downloadable report
 /// both show this content.
 fn body(day: &GameDay, trend: &Markup, now: Now<'_>) -> Markup {
-    let hosts: BTreeSet<&str> = day.faults.iter().map(|fault| fault.prober.as_str()).collect();
+    let hosts: BTreeSet<&str> =
+        day.faults.iter().filter(|f| f.active_at.is_some()).map(|f| f.prober.as_str()).collect();
+    let is_undone = |f: &Fault| f.state == FaultState::Undone && f.undo != UndoClass::Permanent;
     html! {
         (went(day))
         (chart::chart(day, now))
+        @if !day.measured.is_empty() { (tables::expected(day)) }
+        (tables::pages(day))
+        (tables::steps(day))
         div.half {
-            div { @if !day.measured.is_empty() { (expected(day)) } (trend) (runs(day)) }
-            (timeline(&day.timeline, at(day, Injected).unwrap_or(0.0)))
+            div { (trend) (tables::runs(day)) }
+            (timeline(&day.timeline, beginning(day).map_or(0.0, |event| event.offset_seconds)))
         }
         @if day.phase == GameDayPhase::Ended && day.first(Injected).is_some() {
             section {
                 h2 { "What it does not prove" }
                 p.prose {
-                    "Probity ended the fault, so no person had to find its cause. "
-                    @if day.first(Delivered).is_some() {
+                    @if day.faults.iter().all(is_undone) {
+                        "Probity ended the fault, so no person had to find its cause. "
+                    }
+                    @if seconds_to_page(day).is_some() {
                         "A receiver accepted the alert; whether it woke a person is not known. "
                     }
-                    "Only " (names(hosts)) " had the fault."
+                    @if day.plan.steps.iter().all(|step| step.run.is_empty()) {
+                        "Only " (names(hosts)) " had the fault."
+                    } @else {
+                        "Probity sees the exit code of a command, but not what the command did."
+                    }
                 }
             }
         }
     }
 }
 
-/// A table of the newest game days of the same scenario. For each one, it shows the time from the
+/// A table of the newest game days with the same faults. For each one, it shows the time from the
 /// fault to the notification.
 fn trend(day: &GameDay, all: &List<GameDay>, now: Now<'_>) -> Markup {
     const SHOWN: usize = 8;
-    let same = all.items.iter().filter(|other| other.status.plan.scenario == day.plan.scenario);
+    let same = all.items.iter().filter(|other| is_alike(&other.status, day));
     let same: Vec<_> =
         same.filter(|other| other.status.phase == GameDayPhase::Ended).take(SHOWN).collect();
-    let took = |day: &GameDay| Some(at(day, Delivered)? - at(day, Injected)?);
+    let took = seconds_to_page;
     let longest = same.iter().filter_map(|other| took(&other.status)).fold(1e-3, f64::max);
     html! {
         @if same.len() > 1 {
@@ -222,7 +227,8 @@ fn went(day: &GameDay) -> Markup {
         (Delivered, "to deliver the notification"),
     ];
     let mut parts: Vec<(f64, &str)> = Vec::new();
-    let mut from = at(day, Injected);
+    // The first events of each kind belong together only if there is one step.
+    let mut from = beginning(day).filter(|_| day.plan.steps.len() <= 1).map(|e| e.offset_seconds);
     for (end, name) in steps {
         if let (Some(begin), Some(end)) = (from, at(day, end))
             && end >= begin
@@ -280,66 +286,6 @@ fn how_to_page_sooner(day: &GameDay) -> Markup {
             p.note {
                 (duration(waited_s - DOWN_FOR_S)) " less if the probe pages too: "
                 code { "alerts: [{downFor: " (DOWN_FOR_S) "s}]" }
-            }
-        }
-    }
-}
-
-fn expected(day: &GameDay) -> Markup {
-    // In a game day that neither passed nor failed, an unmet expectation is shown as unknown.
-    let is_judged = is_judged(day);
-    let limit = |m: &Measured| m.within_seconds.map_or_else(|| optional(&m.limit), duration);
-    let value = |m: &Measured| m.measured_seconds.map_or_else(|| optional(&m.text), duration);
-    let mut failed_first: Vec<&Measured> = day.measured.iter().collect();
-    failed_first.sort_by_key(|measured| measured.ok);
-    html! {
-        section {
-            h2 { "Expected and measured" }
-            table.t {
-                thead { tr { th { "Expected" } th { "Measured" } th { "Within" } th {} } }
-                tbody {
-                    @for measured in failed_first {
-                        tr {
-                            td {
-                                (mark(match (measured.ok, is_judged) {
-                                    (true, _) => Mark::Up,
-                                    (false, true) => Mark::Down,
-                                    (false, false) => Mark::Unknown,
-                                }))
-                                (text(&measured.what))
-                            }
-                            td { b { (value(measured)) } }
-                            td data-l="within" { (limit(measured)) }
-                            td.dim { (optional(&measured.note)) }
-                        }
-                    }
-                }
-            }
-        }
-    }
-}
-
-fn runs(day: &GameDay) -> Markup {
-    html! {
-        @if !day.accounts.is_empty() {
-            section {
-                h2 { "Runs during the game day" }
-                table.t {
-                    thead { tr {
-                        th { "Probe" } th { "Planned" } th { "Good" } th { "Bad" } th { "Missed" }
-                    } }
-                    tbody {
-                        @for account in &day.accounts {
-                            tr {
-                                td { (text(&account.probe)) }
-                                td data-l="planned" { (thousands(account.planned)) }
-                                td data-l="good" { (thousands(account.good)) }
-                                td data-l="bad" { (thousands(account.bad)) }
-                                td data-l="missed" { (thousands(account.missed)) }
-                            }
-                        }
-                    }
-                }
             }
         }
     }

@@ -18,6 +18,7 @@ mod failures;
 mod findings;
 mod fleet;
 mod gameday;
+pub mod gameday_words;
 mod healthy;
 mod incident;
 mod lists;

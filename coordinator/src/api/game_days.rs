@@ -7,6 +7,7 @@ use std::collections::BTreeSet;
 
 use probity_api::{self as wire, Object};
 use probity_core::{State, gameday, lanes, path_key};
+use probity_proto::commands::{Commands, is_command};
 use probity_proto::v1::*;
 use probity_scenario::Candidate;
 use serde_json::Value;
@@ -31,7 +32,13 @@ fn target(candidate: &Candidate) -> wire::PlannedTarget {
 
 fn step(step: &PlannedStep, candidates: &[Candidate]) -> wire::PlannedStep {
     let mut spec = step.faults.first().and_then(|f| f.spec.clone()).unwrap_or_default();
-    if candidates.iter().any(|candidate| candidate.pod.is_some()) {
+    let Commands { run, undo_by } = Commands::from_params(&spec.params);
+    if is_command(&spec.kind) {
+        spec.params.clear();
+    }
+    let pod_of = |fault: &PlannedFault| fault.spec.as_ref()?.params.get("pod").cloned();
+    let has_several_pods = step.faults.iter().any(|f| pod_of(f).as_ref() != spec.params.get("pod"));
+    if has_several_pods || candidates.iter().any(|candidate| candidate.pod.is_some()) {
         // Each fault of the step has a different pod.
         spec.params.remove("pod");
     }
@@ -41,6 +48,11 @@ fn step(step: &PlannedStep, candidates: &[Candidate]) -> wire::PlannedStep {
     let hosts: BTreeSet<&String> = step.faults.iter().map(|f| &f.prober).collect();
     wire::PlannedStep {
         name: step.name.clone(),
+        group: text(&step.group),
+        level: Some(step.level).filter(|level| *level > 0),
+        gate: text(&step.gate),
+        run,
+        undo_by,
         undo: undo(spec.undo()),
         fault: spec.kind,
         object: OBJECTS.iter().find_map(|name| spec.params.get(*name)).cloned(),
@@ -63,6 +75,13 @@ pub(super) fn plan(cluster: &str, plan: &GameDayPlan, candidates: &[Vec<Candidat
         scenario: plan.scenario.clone(),
         parameters: plan.parameters.clone(),
         seed: plan.seed,
+        notifications: plan.notifications.as_ref().and_then(|n| match n.mode() {
+            NotificationMode::Deliver => None,
+            NotificationMode::Mark => Some(wire::GameDayNotifications::Mark),
+            NotificationMode::Divert => Some(wire::GameDayNotifications::Divert),
+            NotificationMode::Suppress => Some(wire::GameDayNotifications::Suppress),
+        }),
+        diverted_to: plan.notifications.as_ref().and_then(|n| text(&n.receiver)),
         max_duration_seconds: seconds_u(plan.max_duration_us),
         steps: plan.steps.iter().enumerate().map(explain).collect(),
         ..wire::Plan::default()
@@ -143,6 +162,9 @@ pub(super) fn game_day(state: &State, d: &GameDayRecord) -> Object<wire::GameDay
         bad: b.bad_end.saturating_sub(b.bad_start),
     });
     let faults = || state.faults.iter().filter(|f| f.game_day == key);
+    let by_command = |f: &FaultRecord| f.spec.as_ref().is_some_and(|spec| is_command(&spec.kind));
+    let is_injected = faults().any(|f| !by_command(f) || f.seen_at_us != 0);
+    let is_left = faults().any(|f| by_command(f) && f.state() == FaultState::Unknown);
     named("GameDay", &stored.namespace, &stored.name).with(wire::GameDay {
         plan: plan(&state.meta().cluster_name, &stored, &[]),
         phase: match d.phase() {
@@ -154,6 +176,7 @@ pub(super) fn game_day(state: &State, d: &GameDayRecord) -> Object<wire::GameDay
             GameDayPhase::Unspecified => "unspecified".into(),
         },
         step: d.step,
+        at_gate: d.at_gate,
         result: match d.result() {
             GameDayResult::None => None,
             GameDayResult::Passed => Some(wire::GameDayResult::Passed),
@@ -166,12 +189,17 @@ pub(super) fn game_day(state: &State, d: &GameDayRecord) -> Object<wire::GameDay
         scheduled: d.scheduled,
         approved_by: text(&d.approved_by),
         started_at: timestamp(d.started_at_us),
-        injected_at: time(d.injected_at_us),
-        undone_at: time(d.undone_at_us),
+        injected_at: time(d.injected_at_us).filter(|_| is_injected),
+        undone_at: time(d.undone_at_us).filter(|_| !is_left),
         ended_at: time(d.ended_at_us),
         trace_id: text(&d.trace_id),
         timeline: timeline.collect(),
         measured: d.measured.iter().map(measured).collect(),
+        pages: d
+            .evidence
+            .as_ref()
+            .map(|_| d.pages.iter().map(|p| page(state, &stored, p)).collect()),
+        pages_omitted: d.pages_dropped,
         accounts: d.accounts.iter().filter_map(account).collect(),
         budgets: budgets.collect(),
         faults: faults().map(fault_status).collect(),
@@ -180,10 +208,46 @@ pub(super) fn game_day(state: &State, d: &GameDayRecord) -> Object<wire::GameDay
     })
 }
 
+fn page(state: &State, plan: &GameDayPlan, page: &GameDayPage) -> wire::GameDayPage {
+    let is_its =
+        |s: &&PlannedStep| page.step == *if s.group.is_empty() { &s.name } else { &s.group };
+    let faults = plan.steps.iter().filter(is_its).flat_map(|step| &step.faults);
+    let starts = faults.filter_map(|f| Some(state.faults.get(&f.fault_id)?.active_at_us));
+    let injected_us = starts.filter(|at_us| (1..=page.fired_at_us).contains(at_us)).min();
+    let after = |at_us: i64| injected_us.filter(|_| at_us != 0).map(|from| seconds(at_us - from));
+    wire::GameDayPage {
+        alert: text(&page.alert),
+        severity: text(&page.severity),
+        expected: page.expected,
+        step: text(&page.step),
+        fired_at: timestamp(page.fired_at_us),
+        fired_after_seconds: after(page.fired_at_us),
+        told_at: time(page.told_at_us),
+        told_after_seconds: after(page.told_at_us),
+        receivers: page.receivers.clone(),
+    }
+}
+
 fn measured(m: &Measured) -> wire::Measured {
     wire::Measured {
         what: m.what.clone(),
         ok: m.ok,
+        unknown: m.unknown,
+        kind: match m.kind() {
+            MeasuredKind::Unspecified => None,
+            MeasuredKind::Detection => Some(wire::MeasuredKind::Detection),
+            MeasuredKind::Paged => Some(wire::MeasuredKind::Paged),
+            MeasuredKind::Recovery => Some(wire::MeasuredKind::Recovery),
+            MeasuredKind::Resolution => Some(wire::MeasuredKind::Resolution),
+            MeasuredKind::Undisturbed => Some(wire::MeasuredKind::Undisturbed),
+            MeasuredKind::Verdict => Some(wire::MeasuredKind::Verdict),
+            MeasuredKind::NeverFires => Some(wire::MeasuredKind::NeverFires),
+            MeasuredKind::Budget => Some(wire::MeasuredKind::Budget),
+            MeasuredKind::SteadyState => Some(wire::MeasuredKind::SteadyState),
+        },
+        step: text(&m.step),
+        subject: text(&m.subject),
+        interval_seconds: (m.interval_us > 0).then(|| seconds_u(m.interval_us)),
         within_seconds: (m.within_us > 0).then(|| seconds_u(m.within_us)),
         measured_seconds: m.text.is_empty().then(|| seconds(m.measured_us)),
         error_seconds: m.text.is_empty().then(|| seconds_u(m.error_us)),

@@ -28,7 +28,7 @@ impl OperatorService {
         )
         .await?;
         if asked.dry_run {
-            return Ok(StartGameDayReply { name: String::new(), plan_json, request: 0 });
+            return Ok(StartGameDayReply { name: String::new(), plan_json, ..Default::default() });
         }
         let op = Op::StartGameDay(StartGameDay {
             plan: Some(plan),
@@ -39,6 +39,11 @@ impl OperatorService {
             .propose(admitted.command(&asked.request_id, op))
             .await
             .map_err(Status::from)?;
-        Ok(StartGameDayReply { name: applied.name, plan_json, request: applied.request })
+        Ok(StartGameDayReply {
+            name: applied.name,
+            plan_json,
+            request: applied.request,
+            ..Default::default()
+        })
     }
 }

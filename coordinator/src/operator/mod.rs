@@ -17,6 +17,7 @@ mod game_day_notes;
 mod game_days;
 mod halt;
 mod members;
+mod observed;
 mod reads;
 mod receiver_test;
 pub(crate) mod review;
@@ -86,7 +87,19 @@ impl Operator for OperatorService {
         &self,
         request: Request<StartGameDayRequest>,
     ) -> Result<Response<StartGameDayReply>, Status> {
-        self.plan_and_start(request).await.map(Response::new)
+        let mut reply = match request.get_ref().observe.clone() {
+            Some(observation) => self.start_observed(request, observation).await?,
+            None => self.plan_and_start(request).await?,
+        };
+        reply.external_url.clone_from(&self.config.links.external_url);
+        Ok(Response::new(reply))
+    }
+
+    async fn report_observed(
+        &self,
+        request: Request<ReportObservedRequest>,
+    ) -> Result<Response<ReportObservedReply>, Status> {
+        self.take_observed(request).await.map(Response::new)
     }
 
     async fn note_game_day(

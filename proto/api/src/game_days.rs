@@ -4,6 +4,7 @@ use jiff::Timestamp;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use crate::game_day_results::{GameDayNotifications, GameDayPage, Measured};
 use crate::objects::Labels;
 use crate::probes::Outcome;
 use crate::time::{OptionalTime, Time};
@@ -20,6 +21,9 @@ pub struct GameDay {
     pub phase: GameDayPhase,
     /// The index of the current step in `steps`.
     pub step: u32,
+    /// Whether that step is a gate, and waits for its answer.
+    #[serde(default)]
+    pub at_gate: bool,
     /// The result, once it is known.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub result: Option<GameDayResult>,
@@ -53,6 +57,12 @@ pub struct GameDay {
     pub timeline: Vec<Happening>,
     /// The expectations of the scenario, with the measured values.
     pub measured: Vec<Measured>,
+    /// Up to 100 alerts that fired. Absent in game days of earlier releases, which kept no list.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub pages: Option<Vec<GameDayPage>>,
+    /// The number of alerts that `pages` leaves out.
+    #[serde(default)]
+    pub pages_omitted: u64,
     /// The counts of each probe's runs during the game day.
     pub accounts: Vec<Account>,
     /// The budget that each SLO spent.
@@ -126,6 +136,12 @@ pub struct Plan {
     /// The time after which the game day is aborted.
     #[serde(default)]
     pub max_duration_seconds: f64,
+    /// What happens to the notifications that the faults cause. Absent: they are delivered.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub notifications: Option<GameDayNotifications>,
+    /// The receiver that gets diverted notifications.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub diverted_to: Option<String>,
     /// The steps, in their order.
     #[serde(default)]
     pub steps: Vec<PlannedStep>,
@@ -157,8 +173,23 @@ pub struct PlannedCost {
 pub struct PlannedStep {
     /// The name of the step.
     pub name: String,
-    /// The kind of fault.
+    /// The parallel step that this step is a member of.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub group: Option<String>,
+    /// The level of a ramp, from 1. Each level is a step with the ramp's name.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub level: Option<u32>,
+    /// The question, if the step is a gate.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub gate: Option<String>,
+    /// The kind of fault. Empty for a gate.
     pub fault: String,
+    /// The command that makes the fault, if another tool does.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub run: Vec<String>,
+    /// The command that undoes it.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub undo_by: Vec<String>,
     /// The thing that the fault disturbs, such as a proxy or a process.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub object: Option<String>,
@@ -233,6 +264,12 @@ words! {
         Aborted = "aborted",
         /// The game day stops early, because a fault did not begin.
         Refused = "refused",
+        /// The command of a step has started. It counts as injected when it exits with 0.
+        CommandStarted = "started",
+        /// The command of a step did not start, or did not exit with 0.
+        CommandFailed = "failed",
+        /// The step of a command without an undo is over.
+        CommandEnded = "ended",
         /// A prober injected a fault.
         Injected = "injected",
         /// A fault had an effect for the first time.
@@ -266,34 +303,6 @@ words! {
         /// A person's note.
         Note = "note",
     }
-}
-
-/// One expectation of a scenario, with the result that the game day measured.
-#[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
-#[serde(rename_all = "camelCase")]
-pub struct Measured {
-    /// The expectation in words, such as `paged after injection`.
-    pub what: String,
-    /// Whether the expectation was met.
-    pub ok: bool,
-    /// The time limit.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub within_seconds: Option<f64>,
-    /// The measured duration. Absent if the result is in `text`.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub measured_seconds: Option<f64>,
-    /// How far the measured duration can be off, because clocks differ.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub error_seconds: Option<f64>,
-    /// The highest value that meets the expectation, such as `5%`.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub limit: Option<String>,
-    /// The result if it is not a duration, such as `up` or `3.5%`.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub text: Option<String>,
-    /// Further detail, such as why an expected alert reached no receiver.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub note: Option<String>,
 }
 
 /// The counts of one probe's runs during a game day.

@@ -10,6 +10,7 @@
 
 mod alerting;
 pub mod blackbox;
+pub mod chaostoolkit;
 mod credentials;
 mod define;
 pub mod discovery;

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use probity_proto::commands::{self, Commands, WORDS_MAX};
 use probity_proto::units;
 use probity_proto::v1::*;
 
@@ -37,6 +38,11 @@ fields! {
         name: String = name().required(),
         /// The kind of fault, such as network.loss.
         fault: String = text(),
+        /// Instead of fault: a program and its arguments, which run without a shell. The prober
+        /// must allow them in faults.commands.
+        run: Vec<String> = list_of(1..=WORDS_MAX, "words", text_like("kubectl")),
+        /// The command that undoes run. Without it, the step needs undo: permanent.
+        undo_by: Vec<String> = list_of(1..=WORDS_MAX, "words", text_like("kubectl")),
         /// One of the names in targets.
         target: String = text(),
         /// Parameters of the fault.
@@ -51,10 +57,35 @@ fields! {
         /// The least reliable undo class that the step accepts.
         undo: UndoClass = words_and_earlier(UNDO, EARLIER_UNDO).or("supervised"),
     }
-    rules [Rule::requires("fault", "target"), Rule::requires("fault", "for")]
+    rules [
+        Rule::requires("fault", "target"),
+        Rule::requires("fault", "for"),
+        Rule::requires("run", "target"),
+        Rule::requires("run", "for"),
+        Rule::need(&["undoBy"], "run"),
+        Rule::excludes("run", &["with", "ramp"]),
+    ]
 }
 
-fn fault(f: FaultFields, mistakes: &mut Mistakes) -> ScenarioStep {
+/// Turns `run` and `undoBy` into a kind of fault and its parameters.
+fn lower_commands(f: &mut FaultFields, mistakes: &mut Mistakes) {
+    for (key, words) in [("run", &f.run), ("undoBy", &f.undo_by)] {
+        let is_line =
+            f.here.written(key).and_then(|node| node.text()).is_some_and(|t| t.contains(' '));
+        if is_line || !words.is_empty() && commands::check(words).is_err() {
+            let hint = "expected for example [kubectl, drain, node-7]";
+            f.here.mistake(mistakes, key, "is not a list of a program and its arguments", hint);
+        }
+    }
+    let commands = Commands { run: f.run.clone(), undo_by: f.undo_by.clone() };
+    f.fault = commands.kind().to_owned();
+    f.with = commands.to_params();
+}
+
+fn fault(mut f: FaultFields, mistakes: &mut Mistakes) -> ScenarioStep {
+    if !f.run.is_empty() {
+        lower_commands(&mut f, mistakes);
+    }
     if let Some(name) = f.ramp.keys().find(|name| f.with.contains_key(*name)) {
         f.here.mistake(mistakes, "ramp", format!("{name} is also set in with"), "keep one");
     }
@@ -80,7 +111,7 @@ fields! {
     struct MemberFields {
         step: ScenarioStep = inline(fault),
     }
-    rules [Rule::one_of("action", &["fault"])]
+    rules [Rule::one_of("action", &["fault", "run"])]
 }
 
 fields! {
@@ -93,7 +124,7 @@ fields! {
             list_of(1..=PARTS_MAX, "steps", object(|f: MemberFields, _| f.step)),
     }
     rules [
-        Rule::one_of("action", &["fault", "gate", "parallel"]),
+        Rule::one_of("action", &["fault", "run", "gate", "parallel"]),
         Rule::excludes("gate", FAULT_KEYS),
         Rule::excludes("parallel", FAULT_KEYS),
     ]

@@ -2,6 +2,7 @@
 
 mod alert_mistakes;
 mod bounds;
+mod chaostoolkit;
 mod maintenance_mistakes;
 mod probe_mistakes;
 mod receiver_mistakes;

@@ -357,6 +357,7 @@ pub const RULES: &[Rule] = &[
     rule("Operator/Read", READ, Scope::Namespace),
     rule("Operator/Watch", READ, Scope::Namespace),
     write("Operator/DecideGameDay", START_FAULTS, Scope::Namespace),
+    write("Operator/ReportObserved", START_FAULTS, Scope::Namespace),
     write("Operator/StartGameDay", START_FAULTS, Scope::Namespace),
     write("Operator/NoteGameDay", END_FAULTS, Scope::Namespace),
     write("Operator/ContinueGameDay", START_FAULTS, Scope::Namespace),

@@ -22,7 +22,7 @@ use crate::{Fail, Outcome, exit};
 
 /// Runs the subcommand.
 pub(crate) fn run(command: FaultCommand, global: &Global) -> Outcome {
-    let format = global.output;
+    let format = global.output.format();
     match command {
         FaultCommand::Run(args) => {
             let (plan, place) = make_plan(&args, global)?;

@@ -127,6 +127,9 @@ entries! {
         budget = Budget::PATTERNS;
     blackbox_yml: "blackbox.yml, and Go's regular expressions in it: proto/resources/src/blackbox",
         entries::blackbox, entries::blackbox_seeds, budget = Budget::PATTERNS;
+    chaostoolkit: "experiments of Chaos Toolkit, and command lines: \
+        proto/resources/src/chaostoolkit, proto/src/commands.rs", entries::chaostoolkit,
+        entries::chaostoolkit_seeds, per_mille = 300, budget = Budget::PATTERNS;
     values: "durations, sizes, JSONPath, pins, resolvers, record types...: proto/src/units.rs, \
         proto/resources/src/probe", entries::values, entries::value_seeds,
         budget = Budget::PATTERNS;

@@ -3,6 +3,7 @@
 
 use probity_proto::v1::*;
 
+use super::commands::{self, OBSERVER_LEASE_US};
 use super::timeline::{Event, note};
 use super::{LEASE_US, key};
 use crate::state::facts::Moment;
@@ -35,7 +36,7 @@ pub(super) fn request(state: &mut State, day: &GameDayRecord, step: &PlannedStep
         (now + CONFIRM_US + step.hold_us as i64 + MARGIN_US).min(end_of_day + MARGIN_US);
     let fence = state.meta().fence;
     for fault in &step.faults {
-        state.faults.put(FaultRecord {
+        let mut record = FaultRecord {
             id: fault.fault_id.clone(),
             game_day: key(day),
             prober: fault.prober.clone(),
@@ -47,7 +48,13 @@ pub(super) fn request(state: &mut State, day: &GameDayRecord, step: &PlannedStep
             created_at_us: now,
             hold_us: step.hold_us,
             ..FaultRecord::default()
-        });
+        };
+        if commands::is_observed(&record) {
+            record.not_after_us = now + OBSERVER_LEASE_US;
+        } else if commands::is_command(&record) {
+            record.not_after_us = end_of_day + MARGIN_US;
+        }
+        state.faults.put(record);
     }
     desired_changes::mark_all_changed(state);
 }
@@ -67,7 +74,12 @@ pub(super) fn withdraw<'f>(state: &mut State, faults: impl IntoIterator<Item = &
 pub(super) fn end_unreported(state: &mut State, faults: &[FaultRecord]) {
     let now = state.now();
     for fault in faults.iter().filter(|f| f.ended_at_us == 0) {
-        if now < fault.not_after_us + LEASE_US + MARGIN_US {
+        let may_report = if commands::is_command(fault) {
+            commands::may_report(state, fault, LEASE_US + MARGIN_US)
+        } else {
+            now < fault.not_after_us + LEASE_US + MARGIN_US
+        };
+        if may_report {
             continue;
         }
         let heard_until_us = heard_until_us(state, &fault.prober);
@@ -80,6 +92,9 @@ pub(super) fn end_unreported(state: &mut State, faults: &[FaultRecord]) {
                 "the prober did not report how the fault ended; its lease has expired, but the \
                  undo was not verified"
                     .to_owned();
+            if commands::is_command(fault) {
+                fault.detail = commands::describe_unreported(fault);
+            }
         }
         desired_changes::mark_all_changed(state);
     }
@@ -98,21 +113,26 @@ fn heard_until_us(state: &State, prober: &str) -> i64 {
 
 /// How long a fault was in force, if it ended at `until_us`.
 fn in_force_us(fault: &FaultRecord, until_us: i64) -> u64 {
-    if fault.active_at_us == 0 {
+    let since_us = commands::in_force_since_us(fault);
+    if since_us == 0 {
         return 0;
     }
-    u64::try_from(until_us.saturating_sub(fault.active_at_us)).unwrap_or(0)
+    u64::try_from(until_us.saturating_sub(since_us)).unwrap_or(0)
 }
 
 /// Applies the fault reports of probers.
 pub(crate) fn on_reports(state: &mut State, reports: &[ProberFaultReport]) {
     for ProberFaultReport { prober, report } in reports {
         let Some(report) = report else { continue };
-        let known = state
+        let mut known = state
             .faults
             .get(&report.fault_id)
             .filter(|f| &f.prober == prober && f.ended_at_us == 0)
             .cloned();
+        if let Some(fault) = known.as_mut().filter(|fault| commands::is_observed(fault)) {
+            fault.not_after_us = state.now() + OBSERVER_LEASE_US;
+            state.faults.put(fault.clone());
+        }
         if let Some(mut fault) = known
             && let Some((event, detail)) = update(&mut fault, report)
         {
@@ -155,7 +175,7 @@ fn update(fault: &mut FaultRecord, report: &FaultReport) -> Option<(Event, Strin
         fault.wanted = false;
         fault.in_force_us = in_force_us(fault, fault.ended_at_us);
     }
-    Some(entry)
+    Some(if commands::is_command(fault) { commands::entry(fault, entry.0) } else { entry })
 }
 
 fn has_ended(state: FaultState) -> bool {

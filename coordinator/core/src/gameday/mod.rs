@@ -13,6 +13,7 @@
 //! `notAfter` or when its lease expires (rules R4, R5).
 
 mod clocks;
+mod commands;
 mod conditions;
 mod engine;
 mod faults;
@@ -37,11 +38,12 @@ mod traces;
 mod undo;
 mod version_1;
 
+pub use commands::OBSERVER_LEASE_US;
 pub(crate) use engine::{
     abort, abort_for_upgrade, advance, mark_cut_by_upgrade, next_deadline, on_halt,
 };
 pub(crate) use faults::on_reports;
-pub use names::unknown_alerts;
+pub use names::{probe_of_alert, unknown_alerts};
 pub(crate) use people::note;
 pub use report::tested_ppm;
 pub(crate) use traces::{trace_of_check, traceparent};

@@ -34,11 +34,7 @@ fn rules_of<'a>(
 }
 
 /// The probe whose runs make an alert fire. `None` if Probity has no such alert.
-pub(super) fn probe_of_alert<'a>(
-    state: &'a State,
-    namespace: &str,
-    alert: &str,
-) -> Option<&'a str> {
+pub fn probe_of_alert<'a>(state: &'a State, namespace: &str, alert: &str) -> Option<&'a str> {
     let (source, rule) = alert.split_once('/')?;
     let get = |kind: ResourceKind, name: &str| {
         state.resources.get(&crate::resource_key(kind.name(), namespace, name))

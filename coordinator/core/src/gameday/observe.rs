@@ -126,8 +126,9 @@ impl Observer<'_> {
     /// Adds a bad run to the timeline if it is the probe's first bad run after an injection.
     fn bad_run(&mut self, probe: &str, prober: &str, ended: Moment, reason: Reason) {
         let latest_us = ended.at_us + ended.clock_error_us as i64;
-        let since_injection =
-            timeline::entries(&self.day, Event::Injected).any(|t| latest_us >= t.at_us);
+        let since_injection = timeline::entries(&self.day, Event::Injected)
+            .chain(timeline::entries(&self.day, Event::CommandStarted))
+            .any(|t| latest_us >= t.at_us);
         if !since_injection || self.day.first_bad_seen.iter().any(|seen| seen == probe) {
             return;
         }

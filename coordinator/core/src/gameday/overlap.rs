@@ -3,6 +3,7 @@
 
 use std::collections::BTreeSet;
 
+use probity_proto::commands::{self, Commands};
 use probity_proto::v1::*;
 
 use super::judge;
@@ -35,6 +36,11 @@ fn objects(plan: &GameDayPlan) -> BTreeSet<String> {
     let mut found = BTreeSet::new();
     for fault in plan.steps.iter().flat_map(|step| &step.faults) {
         let Some(FaultSpec { kind, params, .. }) = &fault.spec else { continue };
+        if commands::is_command(kind) {
+            let line = commands::join(&Commands::from_params(params).run);
+            found.insert(format!("the object of `{line}` on {}", fault.prober));
+            continue;
+        }
         let inside = params.get("pod").or(params.get("container"));
         let inside = inside.map(|name| format!(" in {name}")).unwrap_or_default();
         let named = OBJECTS.iter().find_map(|name| params.get(*name)).unwrap_or(kind);

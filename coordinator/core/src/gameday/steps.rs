@@ -4,7 +4,7 @@
 use probity_proto::v1::*;
 
 use super::timeline::{Event, note};
-use super::{clocks, faults, readiness, undo};
+use super::{clocks, commands, faults, readiness, undo};
 use crate::state::State;
 use crate::state::facts::Moment;
 
@@ -30,9 +30,11 @@ enum Stage {
 
 impl Stage {
     fn of(step: &PlannedStep, faults: &[FaultRecord], now: i64) -> Stage {
-        let Some(active_at_us) = faults.iter().map(|f| f.active_at_us).max() else {
-            return Stage::Waiting;
-        };
+        let ends = faults.iter().map(|fault| commands::hold_ends_us(fault, step.hold_us));
+        let Some(until_us) = ends.max() else { return Stage::Waiting };
+        if let Some(reason) = faults.iter().find_map(commands::failure) {
+            return Stage::Refused { reason };
+        }
         if let Some(fault) = faults.iter().find(|f| f.state() == FaultState::Refused) {
             let (kind, prober) = (faults::kind_of(fault), &fault.prober);
             let reason = format!("fault {kind} refused by {prober}: {}", fault.detail);
@@ -41,7 +43,6 @@ impl Stage {
         if faults.iter().any(|f| f.active_at_us == 0) {
             return Stage::Confirming;
         }
-        let until_us = active_at_us + step.hold_us as i64;
         if faults.iter().all(|f| f.wanted) && now < until_us {
             Stage::Holding { until_us }
         } else if faults.iter().any(|f| f.wanted) {

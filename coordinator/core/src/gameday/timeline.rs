@@ -13,6 +13,12 @@ pub(super) enum Event {
     Aborted,
     /// The game day stops early, because a fault did not begin.
     FaultMissing,
+    /// The command of a step has started. It counts as injected when it exits with 0.
+    CommandStarted,
+    /// The command of a step did not start, or did not exit with 0.
+    CommandFailed,
+    /// The step of a command without an undo is over.
+    CommandEnded,
     /// A prober injected a fault.
     Injected,
     /// A fault had an effect for the first time.
@@ -54,6 +60,9 @@ impl Event {
             Event::SteadyStateMet => "steady",
             Event::Aborted => "aborted",
             Event::FaultMissing => "refused",
+            Event::CommandStarted => "started",
+            Event::CommandFailed => "failed",
+            Event::CommandEnded => "ended",
             Event::Injected => "injected",
             Event::EffectSeen => "effect_seen",
             Event::Undone => "undone",

@@ -100,6 +100,7 @@ impl Stage {
 
     fn follow_orders(&mut self) {
         let next = |fault: &FaultRecord| match (fault.wanted, fault.state()) {
+            _ if fault.prober != "injector" => None,
             (true, FaultState::Wanted) => Some((fault.id.clone(), FaultState::Active)),
             (true, FaultState::Active) => Some((fault.id.clone(), FaultState::Seen)),
             (false, _) if fault.ended_at_us == 0 => Some((fault.id.clone(), FaultState::Undone)),

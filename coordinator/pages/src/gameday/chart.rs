@@ -5,12 +5,16 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use maud::{Markup, html};
 use probity_api::HappeningKind::{
-    Delivered, Down, Firing, Injected, Recovered, Resolved, ToldResolved, Undone,
+    Delivered, Down, Firing, Recovered, Resolved, ToldResolved, Undone,
 };
-use probity_api::{BurnSample, Fault, FaultState, GameDay, Happening, HappeningKind, Lane};
+use probity_api::{
+    BurnSample, Fault, FaultState, GameDay, Happening, HappeningKind, Lane, UndoClass,
+};
+use probity_proto::commands::is_command;
 use probity_proto::reason::Class;
 
 use crate::charts::{Axis, Plot, lane, pc, readout, seconds};
+use crate::gameday_words::beginning;
 use crate::times::{Now, clock};
 use crate::words::{count, duration, text, thousands};
 
@@ -31,7 +35,7 @@ pub(super) fn chart(day: &GameDay, now: Now<'_>) -> Markup {
     let newest = day.timeline.iter().map(|event| event.at).max().unwrap_or_default();
     let end = day.ended_at.unwrap_or(now.at).max(newest);
     let mut axis = Axis::new(seconds(day.started_at), seconds(end));
-    let zero = day.first(Injected).map_or(day.started_at, |event| event.at);
+    let zero = beginning(day).map_or(day.started_at, |event| event.at);
     axis.zero = Some(seconds(zero));
     axis.add_mark(seconds(zero), "fault");
     for (what, word) in [(Delivered, "paged"), (Undone, "undone"), (Resolved, "resolved")] {
@@ -82,6 +86,9 @@ fn fault(axis: &Axis, fault: &Fault) -> Markup {
     let name =
         html! { b { "Fault" } " " small { (text(&fault.kind)) " on " (text(&fault.prober)) } };
     let state = match &fault.state {
+        FaultState::Undone if fault.undo == UndoClass::Permanent => "permanent".to_owned(),
+        FaultState::Undone if is_command(&fault.kind) => "undone".to_owned(),
+        FaultState::Refused if is_command(&fault.kind) => "failed".to_owned(),
         FaultState::Undone => "undone, verified".to_owned(),
         FaultState::Seen => "active".to_owned(),
         other => text(other.as_str()),

@@ -7,7 +7,8 @@ use maud::{Markup, html};
 use probity_api::{GameDay, GameDayPhase, GameDayResult, List, Object};
 
 use super::table::{Columns, contains_words, filter};
-use crate::gameday::{is_judged, result, sentence};
+use crate::gameday::result;
+use crate::gameday_words::{is_judged, sentence};
 use crate::marks::{Mark, mark};
 use crate::shell::{Head, Section, Site, Tone, document, game_day_path};
 use crate::times::{Now, moment};

@@ -51,6 +51,7 @@ fn access_by_method_and_role_is_as_documented() {
         ("Operator/Read", "        .     .    y    y    y     y       y   y   y   y    .   . "),
         ("Operator/Watch", "       .     .    y    y    y     y       y   y   y   y    .   . "),
         ("Operator/DecideGameDay", ".    .    .    .    y     y       .   .   y   y    .   . "),
+        ("Operator/ReportObserved", ".   .    .    .    y     y       .   .   y   y    .   . "),
         ("Operator/StartGameDay", ".     .    .    .    y     y       .   .   y   y    .   . "),
         ("Operator/NoteGameDay", ".     .    .    y    y     y       .   y   y   y    .   . "),
         ("Operator/ContinueGameDay", ".     .    .    .    y     y       .   .   y   y    .   . "),

@@ -18,8 +18,9 @@ pub(crate) use target::{
     ocsp_seeds, redirect_seeds,
 };
 pub(crate) use text::{
-    blackbox, blackbox_seeds, cel_seeds, discovery, discovery_seeds, exporter_text_seeds,
-    resource_seeds, resources, target, target_seeds, value_seeds, values,
+    blackbox, blackbox_seeds, cel_seeds, chaostoolkit, chaostoolkit_seeds, discovery,
+    discovery_seeds, exporter_text_seeds, resource_seeds, resources, target, target_seeds,
+    value_seeds, values,
 };
 
 pub(super) fn texts(all: &[&str]) -> Vec<Vec<u8>> {

@@ -227,3 +227,19 @@ pub(crate) fn discovery_seeds() -> Vec<Vec<u8>> {
         "[]",
     ])
 }
+
+pub(crate) fn chaostoolkit(bytes: &[u8]) {
+    let text = text(bytes);
+    let _ = probity_resources::chaostoolkit::import("fuzz", &text, &Default::default());
+    let _ = text.parse::<probity_proto::commands::AllowedCommand>();
+}
+
+pub(crate) fn chaostoolkit_seeds() -> Vec<Vec<u8>> {
+    let sample = include_str!("../../../../proto/resources/tests/experiment.yaml");
+    texts(&[
+        sample,
+        &sample.replace("[200, 204]", "{type: jsonpath, target: body, path: $.a, expect: [1]}"),
+        &sample.replace("rollbacks:", "  - ref: stop cache\ncontrols:"),
+        r#"kubectl drain node-* --reason "a \" b" 'c'"#,
+    ])
+}

@@ -3,6 +3,7 @@
 use probity_proto::bugs::{self, Bug};
 use probity_proto::v1::*;
 
+use crate::checks;
 use crate::gameday::clocks::Clock;
 use crate::gameday::sightings::reading_of;
 use crate::gameday::{readings, step_runs};
@@ -60,6 +61,8 @@ impl Case<'_> {
         let mut line = Line::new(kind, self.subject, what.into());
         line.measured.step = self.clock.name.to_owned();
         line.position = self.clock.entries.start;
+        let check = |name| checks::records_of_probe(self.state, &self.plan.namespace, name).next();
+        line.measured.interval_us = self.probe.and_then(check).map_or(0, |c| c.interval_us);
         line
     }
 

@@ -1,0 +1,87 @@
+//! Game days whose fault is a command. The tests play the prober or the observer that runs it.
+
+use probity_proto::commands::{KIND, OBSERVED_KIND};
+use probity_proto::v1::FaultState::{Active, Refused, Seen, Undone, Unknown, Unspecified};
+use probity_proto::v1::GameDayResult::{Inconclusive, Passed};
+use probity_proto::v1::command::Op;
+use probity_proto::v1::*;
+
+use crate::common::game_day::*;
+
+/// Starts a game day whose first step has started a command, and lasts for 10 s.
+fn started(kind: &str, prober: &str, later_steps: &[PlannedStep]) -> Stage {
+    let mut first = step("a", "other", 10);
+    first.faults[0].prober = prober.to_owned();
+    let spec = first.faults[0].spec.get_or_insert_default();
+    spec.kind = kind.to_owned();
+    spec.params.insert("undoBy[0]".to_owned(), "mend".to_owned());
+    let mut stage = Stage::new();
+    stage.start(plan([&[first], later_steps].concat(), vec![stays_up("shop")]));
+    report(&mut stage, Active);
+    stage
+}
+
+fn fault(stage: &Stage) -> FaultRecord {
+    stage.world.state.faults.iter().next().expect("a fault").clone()
+}
+
+fn report(stage: &mut Stage, state: FaultState) {
+    let FaultRecord { id: fault_id, prober, .. } = fault(stage);
+    let (state, at_us, detail) = (state.into(), stage.world.time_us, "detail".to_owned());
+    let report = Some(FaultReport { fault_id, state, at_us, detail, ..FaultReport::default() });
+    let reports = vec![ProberFaultReport { prober, report }];
+    stage.world.apply(Op::FaultReports(FaultReports { reports }));
+}
+
+fn play_with_renewals(stage: &mut Stage, seconds: u32) {
+    for _ in 0..seconds {
+        stage.play(1);
+        report(stage, Unspecified);
+    }
+}
+
+#[test]
+fn slow_commands_have_time_and_the_step_lasts_from_the_exit() {
+    for (kind, prober) in [(KIND, "p0"), (OBSERVED_KIND, "laptop (observe)")] {
+        let mut stage = started(kind, prober, &[]);
+        play_with_renewals(&mut stage, 50);
+        report(&mut stage, Seen);
+
+        play_with_renewals(&mut stage, 9);
+        assert!(fault(&stage).wanted, "{kind}");
+        play_with_renewals(&mut stage, 2);
+        assert!(!fault(&stage).wanted, "{kind}");
+
+        play_with_renewals(&mut stage, 50);
+        report(&mut stage, Undone);
+        assert_result(&stage.finish(), Passed, "");
+    }
+}
+
+#[test]
+fn no_step_follows_a_failed_command_or_undo() {
+    for (states, unsaid) in [(&[Refused][..], "injected"), (&[Seen, Unknown], "undone")] {
+        let mut stage = started(KIND, "p0", &[step("b", "cart", 5)]);
+        states.iter().for_each(|state| report(&mut stage, *state));
+
+        let day = stage.finish();
+
+        assert_result(&day, Inconclusive, "on p0: detail");
+        assert!(day.timeline.iter().all(|entry| entry.what != unsaid), "{:?}", day.timeline);
+        assert_eq!(stage.world.state.faults.len(), 1);
+    }
+}
+
+#[test]
+fn observer_that_vanishes_leaves_its_undo_in_the_report() {
+    for last in [Active, Seen] {
+        let mut stage = started(OBSERVED_KIND, "laptop (observe)", &[]);
+        report(&mut stage, last);
+
+        stage.play(22);
+
+        let reason = "on laptop (observe): gameday observe stopped reporting, so the fault may \
+            still be in force: run `mend`";
+        assert_result(&stage.day(), Inconclusive, reason);
+    }
+}

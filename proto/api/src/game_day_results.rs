@@ -1,0 +1,118 @@
+//! The results of a game day: what it measured, and which alerts fired.
+
+use jiff::Timestamp;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use crate::time::{OptionalTime, Time};
+use crate::words::words;
+
+/// An alert that fired during a game day, whether or not the scenario names it.
+#[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct GameDayPage {
+    /// The alert. Absent for alerts of other namespaces, whose receivers are not shown either.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub alert: Option<String>,
+    /// Its severity.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub severity: Option<String>,
+    /// Whether the scenario expects this alert to fire.
+    pub expected: bool,
+    /// The newest step at that time. Absent before the first fault.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub step: Option<String>,
+    /// When the alert fired.
+    #[serde(with = "Time")]
+    pub fired_at: Timestamp,
+    /// The same time, counted from the injection of `step`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub fired_after_seconds: Option<f64>,
+    /// When the first receiver accepted the alert. Absent if none did.
+    #[serde(default, with = "OptionalTime", skip_serializing_if = "Option::is_none")]
+    pub told_at: Option<Timestamp>,
+    /// The same time, counted from the injection of `step`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub told_after_seconds: Option<f64>,
+    /// Up to 10 receivers that accepted the alert.
+    pub receivers: Vec<String>,
+}
+
+words! {
+    /// How a game day changes the notifications that its faults cause.
+    GameDayNotifications {
+        /// They say that a game day caused them.
+        Mark = "mark",
+        /// They go to another receiver.
+        Divert = "divert",
+        /// They are not sent.
+        Suppress = "suppress",
+    }
+}
+
+words! {
+    /// What a line of a report measures.
+    MeasuredKind {
+        /// The time from the injection until the probe is down.
+        Detection = "detection",
+        /// The time from the injection until a receiver accepts the alert.
+        Paged = "paged",
+        /// The time from the undo until the probe is up.
+        Recovery = "recovery",
+        /// The time from the undo until the alert stops firing.
+        Resolution = "resolution",
+        /// The expectation names no step, and this step did not disturb its probe.
+        Undisturbed = "undisturbed",
+        /// A probe keeps or reaches a verdict.
+        Verdict = "verdict",
+        /// An alert does not fire.
+        NeverFires = "never_fires",
+        /// The budget that the game day spent.
+        Budget = "budget",
+        /// A condition of the steady state, after the last step.
+        SteadyState = "steady_state",
+    }
+}
+
+/// One expectation of a scenario, with the result that the game day measured.
+#[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct Measured {
+    /// The expectation in words, such as `paged after injection`.
+    pub what: String,
+    /// Whether the expectation was met.
+    pub ok: bool,
+    /// Whether evidence is missing. `ok` is then false, and `note` has the reason.
+    #[serde(default)]
+    pub unknown: bool,
+    /// What is measured. Absent in game days of earlier releases, as `subject` is.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub kind: Option<MeasuredKind>,
+    /// The step. Absent if the expectation is about the whole game day.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub step: Option<String>,
+    /// The name of the probe, the alert or the SLO.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub subject: Option<String>,
+    /// The interval that the probe had. A measured duration varies by this much.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub interval_seconds: Option<f64>,
+    /// The time limit.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub within_seconds: Option<f64>,
+    /// The measured duration. Absent if the result is in `text`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub measured_seconds: Option<f64>,
+    /// How far the measured duration can be off, because clocks differ.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub error_seconds: Option<f64>,
+    /// The highest value that meets the expectation, such as `5%`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub limit: Option<String>,
+    /// The result if it is not a duration, such as `up` or `3.5%`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub text: Option<String>,
+    /// Further detail, such as why an expected alert reached no receiver.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub note: Option<String>,
+}

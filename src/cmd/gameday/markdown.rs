@@ -1,0 +1,57 @@
+//! Writes the report of a game day as Markdown with GitHub's tables, for a pull request or a wiki.
+
+use probity_api::{GameDay, Happening, Object};
+use probity_pages::gameday_words as words;
+use probity_proto::text::printable;
+
+use super::tables;
+use crate::output::Column;
+
+const TIMELINE: &[Column<Happening>] = &[
+    ("TIME", |event| format!("+{:.1} s", event.offset_seconds)),
+    ("EVENT", |event| event.what.as_str().replace('_', " ")),
+    ("DETAIL", |event| event.detail.clone()),
+];
+
+pub(super) fn report(Object { metadata, status: day, .. }: &Object<GameDay>) -> String {
+    let result = day.result.as_ref().map_or("running", |result| result.as_str()).to_uppercase();
+    let mut out = format!("# Game day {}: {}\n\n", escape(&metadata.name), escape(&result));
+    out += &format!("{}\n\n", escape(&words::sentence(day)));
+    let reason = day.reason.clone().map(|reason| ("reason", reason));
+    let facts = reason.into_iter().chain(tables::facts(day));
+    for line in facts.map(|(name, value)| format!("{name}: {value}")).chain(tables::remarks(day)) {
+        out += &format!("- {}\n", escape(&line));
+    }
+    let mut timeline = day.timeline.clone();
+    timeline.sort_by_key(|event| event.at);
+    out += &table("Expected and measured", tables::EXPECTATIONS, &tables::rows(day));
+    out += &table("Alerts that fired", tables::PAGES, day.pages.as_deref().unwrap_or_default());
+    out += &table("Steps", tables::STEPS, &day.plan.steps);
+    out + &table("Timeline", TIMELINE, &timeline)
+}
+
+fn table<T>(title: &str, columns: &[Column<T>], items: &[T]) -> String {
+    if items.is_empty() {
+        return String::new();
+    }
+    let row = |cell: &dyn Fn(&Column<T>) -> String| {
+        format!("| {} |\n", columns.iter().map(cell).collect::<Vec<_>>().join(" | "))
+    };
+    let mut out = format!("\n## {title}\n\n");
+    out += &row(&|(header, _)| header.to_lowercase());
+    out += &row(&|_| "---".to_owned());
+    out.extend(items.iter().map(|item| row(&|(_, cell)| escape(&cell(item)))));
+    out
+}
+
+/// Keeps text from becoming markup inside a line.
+fn escape(text: &str) -> String {
+    let mut out = String::new();
+    for c in printable(text).chars() {
+        if "\\`*_[]<>|&~#$".contains(c) {
+            out.push('\\');
+        }
+        out.push(c);
+    }
+    out
+}

@@ -1,0 +1,93 @@
+//! The content of a game day's report, as facts and tables of plain text. The terminal, Markdown
+//! and JUnit all take it from here, so that they say the same.
+
+use probity_api::{FaultState, GameDay, GameDayPage, Measured, PlannedStep};
+use probity_pages::gameday_words::{self as words, Judgement};
+
+use crate::cells::{cell, date_time, duration, optional, pairs, seconds};
+use crate::output::Column;
+
+pub(super) const STEPS: &[Column<PlannedStep>] = &[
+    ("STEP", words::step_name),
+    ("FOR", |step| duration(Some(step.hold_seconds).filter(|_| step.gate.is_none()))),
+    ("HOSTS", |step| cell(step.hosts.join(", "))),
+    ("ACTION", words::action),
+];
+
+pub(super) const PAGES: &[Column<GameDayPage>] = &[
+    ("ALERT", words::alert),
+    ("STEP", |page| optional(&page.step)),
+    ("FIRED AFTER", |page| duration(page.fired_after_seconds)),
+    ("TOLD AFTER", |page| duration(page.told_after_seconds)),
+    ("TOLD", words::told),
+];
+
+/// An expectation with its result.
+pub(super) type Row = (Measured, Judgement);
+
+pub(super) const EXPECTATIONS: &[Column<Row>] = &[
+    ("STEP", |(m, _)| optional(&m.step)),
+    ("OF", |(m, _)| optional(&m.subject)),
+    ("EXPECTED", |(m, _)| cell(&m.what)),
+    ("WITHIN", |(m, _)| limit(m)),
+    ("MEASURED", |(m, _)| measured(m)),
+    ("", |(_, judgement)| judgement.word().to_owned()),
+    ("", |(m, _)| m.note.clone().unwrap_or_default()),
+];
+
+pub(super) fn rows(day: &GameDay) -> Vec<Row> {
+    day.measured.iter().map(|m| (m.clone(), Judgement::of(day, m))).collect()
+}
+
+pub(super) fn limit(m: &Measured) -> String {
+    m.within_seconds.map_or_else(|| optional(&m.limit), seconds)
+}
+
+/// A duration with its uncertainty, if that is at least 0.05 s, or a text such as "did not fire".
+pub(super) fn measured(m: &Measured) -> String {
+    let Some(time) = m.measured_seconds.map(seconds) else { return optional(&m.text) };
+    match m.error_seconds {
+        Some(error) if error >= 0.05 => format!("{time} \u{b1}{error:.1}"),
+        Some(_) | None => time,
+    }
+}
+
+/// What was run, when and by whom.
+pub(super) fn facts(day: &GameDay) -> Vec<(&'static str, String)> {
+    let probes: Vec<&str> = day.accounts.iter().map(|a| a.probe.as_str()).collect();
+    let mut facts = vec![
+        ("namespace", day.plan.namespace.clone()),
+        ("started", format!("{} UTC by {}", date_time(day.started_at), words::actors(day))),
+        ("probes", probes.join(", ")),
+    ];
+    if !day.plan.parameters.is_empty() {
+        facts.push(("parameters", pairs(&day.plan.parameters)));
+    }
+    if let Some(mode) = &day.plan.notifications {
+        let to = day.plan.diverted_to.as_ref().map(|to| format!(" to {to}")).unwrap_or_default();
+        facts.push(("notifications", format!("{mode}{to}")));
+    }
+    if !words::is_observed(day) {
+        facts.push(("seed", day.plan.seed.to_string()));
+    }
+    facts.retain(|(_, value)| !value.is_empty());
+    facts
+}
+
+/// The lines below the result: undos that need a person, and the runs of each probe.
+pub(super) fn remarks(day: &GameDay) -> Vec<String> {
+    let mut remarks = Vec::new();
+    for fault in day.faults.iter().filter(|fault| fault.state == FaultState::Unknown) {
+        remarks.push(format!("check {}: {}", fault.prober, optional(&fault.detail)));
+    }
+    if day.pages_omitted > 0 {
+        remarks.push(format!("{} more alerts fired", day.pages_omitted));
+    }
+    for probity_api::Account { probe, planned, good, bad, missed, pending } in &day.accounts {
+        let pending = if *pending > 0 { format!(" + {pending} pending") } else { String::new() };
+        remarks.push(format!(
+            "{probe}: {planned} planned = {good} good + {bad} bad + {missed} missed{pending}"
+        ));
+    }
+    remarks
+}
