@@ -30,8 +30,8 @@ fn suggested_lines_close_the_gaps_and_pages_are_marked() {
     let client = &group.client;
     let head = |kind| format!("---\napiVersion: probity/v1\nkind: {kind}\nmetadata: {{name: web}}");
     let mut file = format!(
-        "{}\nspec: {{webhook: {{url: 'http://{}/'}}}}\n{}\nspec: {{receivers: [web]}}\n{}\nspec:\n  \
-         target: http://{shop}/\n  interval: 4s\n",
+        "{}\nspec: {{webhook: {{url: 'http://{}/'}}}}\n{}\nspec: {{receivers: [web]}}\n{}\n\
+         spec:\n  target: http://{shop}/\n  interval: 4s\n",
         head("Receiver"),
         pager.address,
         head("Route"),

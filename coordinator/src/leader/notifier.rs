@@ -139,14 +139,10 @@ impl Notifier {
     }
 
     /// Sends one message, and returns the outcome for each of its alerts.
-    pub(super) async fn deliver(
-        &self,
-        node: &Node,
-        notification: &Notification,
-    ) -> Vec<EffectDone> {
-        let (lead, hidden) = (notification.lead(), Redactor::default());
-        let progress = self.reached.of(notification.alerts().map(|(row, _)| row));
-        let sent = self.send(node, notification, &progress, &hidden).await;
+    pub(super) async fn deliver(&self, node: &Node, message: &Notification) -> Vec<EffectDone> {
+        let (lead, hidden) = (message.lead(), Redactor::default());
+        let progress = self.reached.of(message.alerts().map(|(row, _)| row));
+        let sent = self.send(node, message, &progress, &hidden).await;
         let (kind, at_us) = (kind(&lead.receiver), node.now_us());
         let (status, error) = match &sent {
             Ok(accepted) => (accepted.status, accepted.partial_error.clone().unwrap_or_default()),
@@ -187,7 +183,7 @@ impl Notifier {
                 next_at_us: next_at_us.unwrap_or(0),
             }
         };
-        let done: Vec<EffectDone> = notification.alerts().map(outcome).collect();
+        let done: Vec<EffectDone> = message.alerts().map(outcome).collect();
         let (receiver, episode, alerts) = (&lead.row.receiver, &lead.row.episode, done.len());
         if let Err(failure) = &sent {
             self.in_progress.pause(&lead.row, retries::asked_pause(failure));

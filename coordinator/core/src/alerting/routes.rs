@@ -53,7 +53,7 @@ pub(super) fn with_timers(state: &State, namespace: &str) -> Vec<TimedRoute> {
 }
 
 /// The audience of a receiver. `None` if the receiver does not exist.
-pub(super) fn audience(state: &State, namespace: &str, receiver: &str) -> Option<Audience> {
+pub(crate) fn audience(state: &State, namespace: &str, receiver: &str) -> Option<Audience> {
     let key = resource_key(ResourceKind::Receiver.name(), namespace, receiver);
     let Some(Spec::Receiver(spec)) = &state.resources.get(&key)?.spec else { return None };
     Some(spec.receiver.as_ref()?.audience())

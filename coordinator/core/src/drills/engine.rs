@@ -19,6 +19,8 @@ use crate::table::{Key, Record, path_key};
 
 /// Maximum number of probes that are drilled at once. The others wait.
 const RUNNING_MAX: usize = 100;
+/// No drill begins while the copies ask this much of a prober, so that real runs keep their time.
+const RUNS_PER_SECOND_MAX: u64 = 48;
 /// Maximum number of probers of a drilled check. Each row loads a sandbox with all of them.
 const PROBERS_MAX: usize = 100;
 /// Limits the work on sandboxes in one command to a few milliseconds.
@@ -44,17 +46,31 @@ pub(crate) fn advance(state: &mut State) {
             advance_run(state, &key, &mut work);
         }
     }
-    if std::mem::take(&mut state.meta_mut().drills_may_begin) {
-        let waiting = state.drills.iter().filter(|d| d.run == 0 && d.ended_at_us == 0);
-        let room = RUNNING_MAX.saturating_sub(state.drill_runs.len());
-        for drill in waiting.take(room).cloned().collect::<Vec<_>>() {
-            begin(state, drill);
+    if state.meta().drills_may_begin && has_room(state) {
+        let waiting = state.drills.iter().find(|d| d.run == 0 && d.ended_at_us == 0).cloned();
+        match waiting {
+            Some(drill) => begin(state, drill),
+            None => state.meta_mut().drills_may_begin = false,
         }
     }
     let runs = state.drill_runs.iter().map(|run| run.due_at_us);
     let schedules = state.drill_schedules.iter().map(|schedule| schedule.next_at_us);
     let next = runs.chain(schedules).min().unwrap_or_default();
-    state.meta_mut().drills_due_at_us = if state.meta().drills_may_begin { now } else { next };
+    let goes_on = state.meta().drills_may_begin && has_room(state);
+    state.meta_mut().drills_due_at_us = if goes_on { now } else { next };
+}
+
+/// Whether another drill may begin. A copy keeps its share until its rows have arrived and are
+/// computed, so a slow cluster gets fewer copies.
+fn has_room(state: &State) -> bool {
+    let copies = state.drill_runs.iter().flat_map(|run| &run.copies);
+    let milli_runs = copies.map(|copy| match copy.stage() {
+        Stage::Baseline => 1_000 * DrillMode::FAULTS.len() as u64,
+        Stage::Sample | Stage::Compute => 1_000,
+        Stage::Measure => copy.assignments.first().map_or(0, |a| 1_000_000_000 / a.interval_us),
+        Stage::Deliver => 0,
+    });
+    state.drill_runs.len() < RUNNING_MAX && milli_runs.sum::<u64>() < 1_000 * RUNS_PER_SECOND_MAX
 }
 
 /// A halt aborts all drills, and a real page aborts those of its namespace.

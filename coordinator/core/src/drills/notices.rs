@@ -4,11 +4,14 @@
 //! and labels differ from those of every real alert, so their resolves end nothing real. Each one
 //! is resolved a minute after its delivery, even if its drill is gone by then.
 
+use probity_proto::ResourceKind;
+use probity_proto::receiver_kind::Audience;
 use probity_proto::v1::drill_told::Status;
 use probity_proto::v1::*;
 
 use super::records::{SECOND_US, mode_name};
-use crate::state::State;
+use crate::alerting::routes;
+use crate::state::{State, resource_key};
 use crate::table::{Key, Record, pair_key, path_key};
 
 /// A drill adds no notifications beyond this number.
@@ -93,7 +96,16 @@ pub(super) fn on_end(state: &mut State, drill: &DrillRecord) {
         drill.stop.is_some() || notice.row.as_ref().is_some_and(|row| !row.resolved)
     });
     for key in open.map(Record::key).collect::<Vec<Key>>() {
-        state.drill_notices.get_mut(&key).into_iter().for_each(|notice| resolve_at(notice, now));
+        let Some(mut notice) = state.drill_notices.remove(&key) else { continue };
+        // A pager may be getting the page just now. A chat would only fill with resolves.
+        let is_unread = notice.row.as_ref().is_some_and(|row| {
+            !row.resolved
+                && routes::audience(state, &row.namespace, &row.receiver) == Some(Audience::Readers)
+        });
+        if !is_unread {
+            resolve_at(&mut notice, now);
+            state.drill_notices.put(notice);
+        }
     }
 }
 
@@ -117,6 +129,16 @@ pub(crate) fn on_effects_done(state: &mut State, done: &[EffectDone]) {
             state.drill_notices.remove(&key);
         } else {
             row.delivered_revision = u32::from(effect.delivered);
+            // The page was also a test of its receiver.
+            let key = resource_key(ResourceKind::Receiver.name(), &row.namespace, &row.receiver);
+            if state.resources.holds(&key) {
+                let error = if effect.delivered { String::new() } else { effect.error.clone() };
+                state.receiver_tests.put(ReceiverTestRecord {
+                    namespace: row.namespace.clone(),
+                    receiver: row.receiver.clone(),
+                    answer: Some(ReceiverAnswer { at_us: now, status: effect.status, error }),
+                });
+            }
             let drill = state.drills.get_mut(&path_key([&row.namespace, &notice.probe]));
             let drill = drill.filter(|drill| drill.run == notice.run);
             let finding = drill.and_then(|drill| drill.findings.get_mut(notice.finding as usize));

@@ -23,7 +23,7 @@ use crate::state::State;
 
 /// The time in which a prober must hear of a copy.
 const LEAD_US: i64 = SECOND_US;
-/// The longest interval of the baseline and of a sample, and the number of their slots.
+/// The interval of the baseline and of a sample, and the number of their slots.
 const SAMPLE_INTERVAL_US: u64 = SECOND_US as u64;
 const SAMPLE_SLOTS: u64 = 15;
 /// How long a row may take, for example during a change of the leader.
@@ -55,7 +55,7 @@ impl Turn<'_> {
 
     /// Adds the baseline, or a copy that takes a sample.
     pub(super) fn add_copy(&mut self, stage: Stage, finding: u32) {
-        let interval_us = self.interval_us().min(SAMPLE_INTERVAL_US);
+        let interval_us = SAMPLE_INTERVAL_US;
         let since_us = self.state.now() + LEAD_US;
         let until_us = since_us + (SAMPLE_SLOTS * interval_us) as i64;
         let timeout_us = self.run.spec.as_ref().map_or(0, |spec| spec.timeout_us as i64);

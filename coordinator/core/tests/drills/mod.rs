@@ -98,6 +98,7 @@ fn drill_changes_no_record_of_the_originals() {
             DrillRecord::TABLE,
             DrillRunRecord::TABLE,
             DrillNoticeRecord::TABLE,
+            ReceiverTestRecord::TABLE,
             AuditRecord::TABLE,
         ];
         state.rows().filter(|(table, ..)| !own.contains(table)).collect::<Vec<_>>()
@@ -188,6 +189,7 @@ fn each_delivered_page_is_resolved_and_a_refusal_is_a_gap() {
         let resolves = bench.answer(true);
         assert_eq!(resolves.iter().filter(|row| row.resolved).count(), 2, "refused and hangs");
         assert!(bench.world.state.drill_notices.is_empty());
+        assert!(bench.world.state.receiver_tests.iter().any(|test| test.receiver == receiver));
     }
 }
 
@@ -211,4 +213,19 @@ fn schedule_alerts_while_a_mode_that_paged_no_longer_does() {
 
     assert!(bench.world.state.alerts.is_empty());
     assert!(bench.world.state.drills.is_empty());
+}
+
+#[test]
+fn many_probes_take_turns() {
+    let probe = |n| Resource { name: format!("web-{n}"), ..down_for(30) };
+    let mut bench = Bench::new((0..20).map(probe).collect());
+
+    bench.start(true, DrillDelivery::None, 0);
+
+    bench.until(|bench| {
+        let copies = desired_set(&bench.world.state, "a", 0).0.len() - 20;
+        assert!(copies <= 60, "{copies} copies at once");
+        bench.world.state.drills.iter().all(|drill| drill.ended_at_us != 0)
+    });
+    assert!(bench.world.state.drills.iter().all(|drill| drill.have_paged == ["hangs", "refused"]));
 }
