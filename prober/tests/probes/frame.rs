@@ -367,11 +367,22 @@ async fn resolvers_work_over_tcp_tls_and_https() {
             // A resolver with an untrusted certificate is not used, and the run reports a resolver
             // failure.
             let result = probe(&spec).await;
-            assert!(
-                matches!(result.reason, Reason::DnsError | Reason::DnsTimeout),
-                "{server}: {result:?}"
-            );
+            assert_reason(&result, Reason::DnsError);
+            assert!(result.message.contains("certificate: UnknownIssuer"), "{result:?}");
         }
+    }
+}
+
+#[tokio::test]
+async fn resolver_that_refuses_connections_is_reported_as_such() {
+    let unused = tokio::net::TcpSocket::new_v4().expect("a socket");
+    unused.bind(([127, 0, 0, 1], 0).into()).expect("a free port");
+    let address = unused.local_addr().expect("its address");
+    for scheme in ["tcp", "tls", "https"] {
+        let resolver = format!("resolver: {{servers: ['{scheme}://{address}']}}");
+        let result = probe(&format!("target: shop.test:1\ntcp: {{}}\n{resolver}")).await;
+        assert_reason(&result, Reason::DnsError);
+        assert!(result.message.contains("DNS server: Connection refused"), "{result:?}");
     }
 }
 

@@ -6,6 +6,7 @@
 //!
 //! The futures are boxed, so that only this crate compiles hickory's generic client.
 
+mod connections;
 mod error;
 mod exchange;
 mod host;

@@ -4,7 +4,7 @@
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use hickory_resolver::TokioResolver;
+use hickory_resolver::Resolver;
 use hickory_resolver::config::{
     ConnectionConfig, NameServerConfig, ProtocolConfig, ResolveHosts, ResolverConfig,
 };
@@ -13,12 +13,16 @@ use hickory_resolver::net::{DnsError, NetError};
 use hickory_resolver::proto::op::Query;
 use probity_proto::v1::{ResolverServer, ResolverTransport};
 
+use crate::connections::{LastError, Watched};
 use crate::error::Error;
 use crate::exchange::Answer;
 
 /// The client of one server.
 #[derive(Debug)]
-pub(crate) struct NamedServer(TokioResolver);
+pub(crate) struct NamedServer {
+    client: Resolver<Watched<TokioRuntimeProvider>>,
+    last_error: LastError,
+}
 
 impl NamedServer {
     pub(crate) fn new(
@@ -26,8 +30,9 @@ impl NamedServer {
         tls: Option<&rustls::ClientConfig>,
     ) -> Result<NamedServer, String> {
         let config = ResolverConfig::from_name_servers(vec![name_server(server)?]);
-        let mut builder =
-            TokioResolver::builder_with_config(config, TokioRuntimeProvider::default());
+        let connections = Watched::<TokioRuntimeProvider>::default();
+        let last_error = connections.last_error.clone();
+        let mut builder = Resolver::builder_with_config(config, connections);
         let settings = builder.options_mut();
         settings.cache_size = 0;
         // The caller retries, after it has tried the other servers.
@@ -36,12 +41,13 @@ impl NamedServer {
         if let Some(tls) = tls {
             builder = builder.with_tls_config(tls.clone());
         }
-        builder.build().map(NamedServer).map_err(|e| e.to_string())
+        Ok(NamedServer { client: builder.build().map_err(|e| e.to_string())?, last_error })
     }
 
     pub(crate) async fn ask(&self, question: &Query) -> Answer {
         let wanted = question.query_type();
-        let lookup = self.0.lookup(question.name().clone(), wanted).await.map_err(convert)?;
+        let lookup = self.client.lookup(question.name().clone(), wanted).await;
+        let lookup = lookup.map_err(|error| convert(self.last_error.restore(error)))?;
         let records = lookup.answers().iter().filter(|record| record.record_type() == wanted);
         let found: Vec<_> = records.map(|record| record.data.clone()).collect();
         if found.is_empty() { Err(Error::NoRecords) } else { Ok(found) }
