@@ -13,6 +13,10 @@ pub(super) struct Findings {
     pub(super) address: Address,
     /// The kind of rule that failed the probe, or that fails it if the run ends now.
     pub(super) failed_rule: Option<Rule>,
+    /// The kind of rule that waits for the body of an HTTP answer.
+    pub(super) body_rule: Option<Rule>,
+    /// Whether the last HTTP answer has chunks, so that its `Content-Length` does not count.
+    pub(super) is_chunked: bool,
     /// Whether a connection was ready for its dialogue.
     pub(super) is_connected: bool,
     /// The labels of `probe_expect_info`.
@@ -31,7 +35,7 @@ pub(super) enum Address {
     Peer,
     /// The target's address, where the peer is a proxy or the host of a redirect.
     Target(IpAddr),
-    /// Only a proxy has looked up the target.
+    /// Only a proxy has looked up the target, or the target has no host.
     Unknown,
 }
 

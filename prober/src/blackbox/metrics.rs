@@ -1,7 +1,8 @@
 //! Renders a run in Prometheus' text format, with the metric names, help texts and values of
 //! blackbox_exporter. As in blackbox_exporter, a phase that the run did not reach has the value 0.
 
-use std::fmt::Write;
+mod samples;
+
 use std::net::IpAddr;
 
 use probity_proto::v1::Reason;
@@ -10,29 +11,11 @@ use probity_session::Phase;
 
 use super::findings::{Address, Findings, Rule, fact, peer_address};
 use super::module::ProbeRequest;
+use crate::kinds::http::client::UNUSABLE_HEAD_AFTER_US;
 use crate::run::RunResult;
-
-/// One Prometheus metric: its name, its help text and its samples. A sample consists of formatted
-/// labels and a value.
-type Metric = (&'static str, &'static str, Vec<(String, f64)>);
-
-/// The samples of one run. They are written in the order of their names, as blackbox_exporter does.
-struct Samples(Vec<Metric>);
+use samples::{Samples, labels};
 
 impl Samples {
-    fn gauge(&mut self, name: &'static str, help: &'static str, value: f64) {
-        self.0.push((name, help, vec![(String::new(), value)]));
-    }
-
-    fn labelled(
-        &mut self,
-        name: &'static str,
-        help: &'static str,
-        samples: impl IntoIterator<Item = (String, f64)>,
-    ) {
-        self.0.push((name, help, samples.into_iter().collect()));
-    }
-
     fn blame(&mut self, name: &'static str, findings: &Findings, rule: Rule) {
         let help = match rule {
             Rule::Regex => "Indicates if probe failed due to regex",
@@ -41,27 +24,6 @@ impl Samples {
         };
         self.gauge(name, help, flag(findings.failed_rule == Some(rule)));
     }
-
-    fn text(mut self) -> String {
-        self.0.sort_unstable_by_key(|(name, ..)| *name);
-        let mut out = String::with_capacity(2_048);
-        for (name, help, samples) in self.0.into_iter().filter(|metric| !metric.2.is_empty()) {
-            let _ = writeln!(out, "# HELP {name} {help}\n# TYPE {name} gauge");
-            for (labels, value) in samples {
-                let _ = writeln!(out, "{name}{labels} {value}");
-            }
-        }
-        out
-    }
-}
-
-/// Renders labels as `{a="x",b="y"}`, with escaped values.
-fn labels(pairs: &[(&str, &str)]) -> String {
-    let escape =
-        |value: &str| value.replace('\\', "\\\\").replace('"', "\\\"").replace('\n', "\\n");
-    let inner: Vec<String> =
-        pairs.iter().map(|(name, value)| format!("{name}=\"{}\"", escape(value))).collect();
-    format!("{{{}}}", inner.join(","))
 }
 
 /// Total seconds of all phases with one of these names.
@@ -119,7 +81,7 @@ pub(super) fn render(
     result: &RunResult,
     findings: &Findings,
 ) -> String {
-    let mut out = Samples(Vec::with_capacity(20));
+    let mut out = Samples::new();
     out.gauge(
         "probe_success",
         "Displays whether or not the probe was a success",
@@ -242,9 +204,11 @@ fn http_phases(out: &mut Samples, result: &RunResult, findings: &Findings, looku
     let has_answer = fact(result, "http.response.status_code").is_some();
     let last_answer =
         if has_answer { &result.phases[before(result, "transfer").len()..] } else { &[] };
+    let waited = of(before(result, "transfer"), &["request", "first_byte"]);
+    let until_unusable_head = number(result, UNUSABLE_HEAD_AFTER_US).unwrap_or(0.0) / 1e6;
     let all = phases([
         ("connect", of(before(result, "request"), &["connect", "proxy"])),
-        ("processing", of(before(result, "transfer"), &["request", "first_byte"])),
+        ("processing", waited.map(|seconds| seconds + until_unusable_head)),
         ("resolve", has_resolve.then(|| seconds(&result.phases, &["resolve"]))),
         ("tls", of(before(result, "request"), &["tls"])),
         ("transfer", of(last_answer, &["transfer"])),
@@ -257,7 +221,8 @@ fn http(out: &mut Samples, result: &RunResult, findings: &Findings, module: &Htt
     let status = fact(result, "http.response.status_code");
     let length = match status {
         None => 0.0,
-        Some("204" | "304") if module.method != "HEAD" => 0.0,
+        Some("101" | "204" | "304") if module.method != "HEAD" => 0.0,
+        Some(_) if findings.is_chunked && module.method != "HEAD" => -1.0,
         // Go reports a length of -1 if the server does not send one.
         Some(_) => number(result, "http.response.header.content-length").unwrap_or(-1.0),
     };
@@ -361,24 +326,25 @@ fn dns(out: &mut Samples, result: &RunResult, lookup: Lookup, soa: bool) {
         ("resolve", lookup.found_after(result).or(Some(0.0))),
     ]);
     out.labelled("probe_dns_duration_seconds", "Duration of DNS request by phase", all);
-    for (name, help, of) in [
+    let count = |name| number(result, name).unwrap_or(0.0);
+    for (name, help, value) in [
         (
             "probe_dns_answer_rrs",
             "Returns number of entries in the answer resource record list",
-            "dns.answer_count",
+            count("dns.answer_count"),
         ),
         (
             "probe_dns_authority_rrs",
             "Returns number of entries in the authority resource record list",
-            "dns.authority_count",
+            count("dns.authority_count"),
         ),
         (
             "probe_dns_additional_rrs",
             "Returns number of entries in the additional resource record list",
-            "dns.additional_count",
+            count("dns.additional_count") + flag(fact(result, "dns.edns_version").is_some()),
         ),
     ] {
-        out.gauge(name, help, number(result, of).unwrap_or(0.0));
+        out.gauge(name, help, value);
     }
     let answered = fact(result, "dns.response_code").is_some();
     out.gauge(
@@ -428,16 +394,16 @@ fn grpc(out: &mut Samples, result: &RunResult, lookup: Lookup, secure: bool) {
         flag(secure && fact(result, "rpc.grpc.status_code") == Some("0")),
     );
     // Without an answer, report the code that a gRPC client would return: 4 (DEADLINE_EXCEEDED)
-    // after a timeout, otherwise 14 (UNAVAILABLE). gRPC defines a code for each HTTP status too.
-    let unanswered = match result.http_status {
-        0 if result.reason.label().ends_with("_timeout") => 4.0,
-        0 | 429 | 502..=504 => 14.0,
-        400 => 13.0,
-        401 => 16.0,
-        403 => 7.0,
-        404 => 12.0,
-        _ => 2.0,
-    };
+    // after a timeout, otherwise 14 (UNAVAILABLE).
+    let is_timeout = matches!(
+        result.reason,
+        Reason::ConnectTimeout
+            | Reason::TlsTimeout
+            | Reason::RequestTimeout
+            | Reason::ResponseTimeout
+            | Reason::TransferTimeout
+    );
+    let unanswered = if is_timeout { 4.0 } else { 14.0 };
     out.gauge(
         "probe_grpc_status_code",
         "Response gRPC status code",
@@ -447,7 +413,10 @@ fn grpc(out: &mut Samples, result: &RunResult, lookup: Lookup, secure: bool) {
         return;
     }
     let found = fact(result, "grpc.health.status");
+    let unnamed = found.filter(|found| !SERVING_STATUSES.contains(found));
     let each = SERVING_STATUSES
+        .into_iter()
+        .chain(unnamed)
         .map(|word| (labels(&[("serving_status", word)]), flag(found == Some(word))));
     out.labelled("probe_grpc_healthcheck_response", "Response HealthCheck response", each);
     tls(out, result);
@@ -459,7 +428,7 @@ pub(super) fn render_exporter(
     reload_success_at_s: f64,
     unknown_modules: u64,
 ) -> String {
-    let mut out = Samples(Vec::new());
+    let mut out = Samples::new();
     let version = labels(&[("version", env!("CARGO_PKG_VERSION"))]);
     out.labelled(
         "blackbox_exporter_build_info",

@@ -356,8 +356,14 @@ async fn dns(
         (_, true) => DnsTransport::Tcp,
         _ => DnsTransport::Udp,
     };
+    let server = target::with_port_number(asked.target).await;
+    if let Some((_, port)) = target::split_port(&server)
+        && port.parse::<u16>().is_err()
+    {
+        return Err(format!("invalid port {port:?}: expected a number up to 65535, or a service"));
+    }
     Ok(DnsCheck {
-        server: target::with_port_number(asked.target).await,
+        server,
         name: module.query_name.clone(),
         record_type: module.query_type.clone(),
         transport: transport as i32,
@@ -406,7 +412,7 @@ async fn grpc(
 
 fn icmp(module: &Icmp, asked: &ProbeRequest<'_>) -> IcmpCheck {
     IcmpCheck {
-        host: asked.target.trim_matches(['[', ']']).to_owned(),
+        host: target::without_brackets(asked.target).unwrap_or(asked.target).to_owned(),
         count: 1,
         packet_interval_us: 1_000_000,
         payload_bytes: module.payload_bytes,

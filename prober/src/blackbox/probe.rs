@@ -1,21 +1,76 @@
 //! Runs one probe of a module, with the procedure that its type needs.
 
+use std::time::Duration;
+
+use probity_dns::Family;
 use probity_proto::v1::check_kind::Kind;
-use probity_proto::v1::{CheckSpec, Reason};
+use probity_proto::v1::{CheckSpec, NetOptions, Reason};
 use probity_resources::Problem;
-use probity_resources::blackbox::Prober;
+use probity_resources::blackbox::{Ip, Prober};
+use tokio::time::{Instant, timeout_at};
 
 use super::config::Loaded;
-use super::findings::{Findings, Notes};
+use super::findings::{Address, Findings, Notes};
 use super::module::{self, ProbeRequest};
 use super::procedures::dialogue::{Dialogue, Socket};
 use super::procedures::http::{self, HttpProcedure};
 use super::procedures::websocket::WebsocketProcedure;
+use super::target;
 use crate::kinds;
+use crate::run::phases::Phases;
 use crate::run::{ProbeContext, Procedure, RunInfo, RunResult};
 
 /// Runs a probe. A module that cannot run gives a failed result.
 pub(super) async fn run(
+    context: &ProbeContext,
+    loaded: &Loaded,
+    asked: &ProbeRequest<'_>,
+    started_at_us: i64,
+) -> (RunResult, Findings) {
+    let (mut result, mut findings) = run_module(context, loaded, asked, started_at_us).await;
+    let prober = &asked.module.prober;
+    if result.phases.is_empty()
+        && let Some((host, ip)) = target::host(prober, asked.target)
+    {
+        Box::pin(add_lookup(context, host, ip, asked.timeout_us, &mut result)).await;
+    }
+    if matches!(prober, Prober::Tcp(_))
+        && result.peer.is_empty()
+        && target::split_port(asked.target).is_none()
+    {
+        findings.address = Address::Unknown;
+    }
+    (result, findings)
+}
+
+/// Looks up the target of a probe that could not begin because of its module or its port.
+/// blackbox_exporter finds such mistakes after the lookup, so its metrics have the address.
+async fn add_lookup(
+    context: &ProbeContext,
+    host: &str,
+    ip: Ip,
+    timeout_us: u64,
+    result: &mut RunResult,
+) {
+    let family = match (ip.fallback, ip.v4) {
+        (true, _) => Family::Any,
+        (false, true) => Family::V4,
+        (false, false) => Family::V6,
+    };
+    let (net, deadline) =
+        (NetOptions::default(), Instant::now() + Duration::from_micros(timeout_us));
+    let mut phases = Phases::start();
+    phases.begin("resolve");
+    let lookup = context.resolvers.lookup(host, family, &net, context.tls.roots(), deadline);
+    if let Ok(Ok(found)) = timeout_at(deadline, lookup).await
+        && let Some(preferred) = found.iter().min_by_key(|address| address.is_ipv4() != ip.v4)
+    {
+        result.peer = preferred.ip().to_string();
+    }
+    (result.duration, result.phases) = phases.finish();
+}
+
+async fn run_module(
     context: &ProbeContext,
     loaded: &Loaded,
     asked: &ProbeRequest<'_>,

@@ -2,6 +2,7 @@
 
 use std::net::Ipv6Addr;
 
+use probity_resources::blackbox::{Ip, Prober};
 use tokio::io::AsyncReadExt;
 
 /// Limit for the part of `/etc/services` that is read. The file of Red Hat has 700 kB.
@@ -34,10 +35,47 @@ pub fn http_url(target: &str, is_http3: bool) -> String {
     }
 }
 
+/// The host of a URL, with its port if it has one. The scheme can be missing.
+fn host_and_port(url: &str) -> &str {
+    let rest = without_scheme(url).unwrap_or(url);
+    let authority = rest.split(['/', '?', '#']).next().unwrap_or_default();
+    authority.rsplit('@').next().unwrap_or_default()
+}
+
+pub(super) fn without_brackets(host: &str) -> Option<&str> {
+    host.strip_prefix('[')?.strip_suffix(']')
+}
+
+/// Splits `host:port` as Go does: the port is any text, and a host with a colon needs brackets.
+pub(super) fn split_port(target: &str) -> Option<(&str, &str)> {
+    let (host, port) = target.rsplit_once(':')?;
+    (without_brackets(host).is_some() || !host.contains([':', '['])).then_some((host, port))
+}
+
+/// The host that blackbox_exporter looks up before it uses the port and the rest of the module.
+pub(super) fn host<'t>(prober: &Prober, target: &'t str) -> Option<(&'t str, Ip)> {
+    match prober {
+        Prober::Http(module) if module.skip_resolve_phase_with_proxy => None,
+        Prober::Http(module) => {
+            let both = host_and_port(target);
+            let split = both.rsplit_once(':').filter(|_| !both.ends_with(']'));
+            let (host, port) = split.unwrap_or((both, ""));
+            let is_valid = port.bytes().all(|byte| byte.is_ascii_digit())
+                && !without_brackets(host).unwrap_or(host).contains([' ', '[', '{']);
+            is_valid.then_some((host, module.ip))
+        }
+        Prober::Tcp(module) => Some((split_port(target)?.0, module.ip)),
+        Prober::Dns(module) => {
+            Some((split_port(target).map_or(target, |(host, _)| host), module.ip))
+        }
+        Prober::Icmp(module) => Some((target, module.ip)),
+        Prober::Grpc(_) | Prober::Unix(_) | Prober::Websocket(_) => None,
+    }
+}
+
 /// The `host:port` of a gRPC target, which can be a URL and can lack its port.
 pub fn grpc_address(target: &str, has_tls: bool) -> String {
-    let rest = without_scheme(target).unwrap_or(target);
-    let host = rest.split(['/', '?', '#']).next().unwrap_or_default();
+    let host = host_and_port(target);
     let port = if has_tls { 443 } else { 80 };
     match host.rsplit_once(':') {
         _ if host.parse::<Ipv6Addr>().is_ok() => format!("[{host}]:{port}"),
@@ -50,9 +88,7 @@ pub fn grpc_address(target: &str, has_tls: bool) -> String {
 /// Replaces the name of a service by its port, as in `mail:smtp`.
 pub(super) async fn with_port_number(target: &str) -> String {
     let is_name = |port: &str| port.starts_with(|c: char| c.is_ascii_alphabetic());
-    let split = target
-        .rsplit_once(':')
-        .filter(|(host, port)| is_name(port) && (host.ends_with(']') || !host.contains(':')));
+    let split = split_port(target).filter(|(_, port)| is_name(port));
     let Some((host, service)) = split else { return target.to_owned() };
     let mut services = Vec::new();
     if let Ok(file) = tokio::fs::File::open("/etc/services").await {

@@ -3,13 +3,15 @@
 
 use bytes::{Bytes, BytesMut};
 use http::header::{HeaderName, HeaderValue};
-use http::{HeaderMap, Request, Uri, header};
+use http::{HeaderMap, Request, Response, Uri, header};
 use http_body_util::{BodyExt, Full, Limited};
+use hyper::body::Incoming;
 use hyper::client::conn::http2;
 use hyper_util::rt::TokioIo;
 use probity_proto::v1::{GrpcCheck, Reason, SecretHeader};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::time::Instant;
+use tonic::Code;
 
 use crate::net;
 use crate::run::failure::check_header_count;
@@ -22,6 +24,8 @@ const ANSWER_BYTES_MAX: usize = 64 * 1024;
 /// Size of the prefix of each gRPC message. The prefix holds a compression flag and the length.
 const PREFIX_BYTES: usize = 5;
 const METHOD: &str = "/grpc.health.v1.Health/Check";
+const STATUS_CODE: &str = "rpc.grpc.status_code";
+const NO_STATUS: &str = "the answer has no grpc-status";
 const STATUSES: [&str; 4] = ["UNKNOWN", "SERVING", "NOT_SERVING", "SERVICE_UNKNOWN"];
 /// The names of the status codes, in order.
 pub(crate) const CODES: [&str; 17] = [
@@ -137,39 +141,92 @@ async fn call(
     let mut builder = http2::Builder::new(attempt.own_work.clock.clone());
     builder.max_header_list_size(super::http::HEAD_BYTES_MAX as u32);
     let (mut sender, connection) = builder.handshake(TokioIo::new(stream)).await.map_err(broken)?;
-    let (head, body, trailers) = {
+    let received = {
         let exchange = async {
-            let response = sender.send_request(request).await.map_err(broken)?;
-            attempt.phases.begin("transfer");
-            let (head, body) = response.into_parts();
-            let body =
-                Limited::new(body, ANSWER_BYTES_MAX).collect().await.map_err(|e| match e
-                    .downcast::<hyper::Error>(
-                ) {
-                    Ok(e) => broken(*e),
-                    Err(_) => Failure::new(
-                        Reason::BodyTooLarge,
-                        format!("the answer has more than {ANSWER_BYTES_MAX} bytes"),
-                    ),
-                })?;
-            let trailers = body.trailers().cloned().unwrap_or_default();
-            Ok::<_, Failure>((head, body.to_bytes(), trailers))
+            let response = sender.send_request(request).await.map_err(|e| ended(attempt, &e))?;
+            read_response(attempt, response).await
         };
         tokio::pin!(exchange);
         tokio::select! {
             biased;
-            done = &mut exchange => done?,
+            done = &mut exchange => done,
             // The connection was closed, but the response may have arrived before.
             // Dropping the connection ends a request that it has not taken.
-            ended = connection => exchange.await.map_err(|f| ended.err().map_or(f, broken))?,
+            closed = connection => exchange.await.map_err(|failure| {
+                closed.err().filter(|_| failure.http_status == 0).map_or(failure, broken)
+            }),
         }
     };
-    if head.status != http::StatusCode::OK {
-        return Err(Failure::wrong_status(head.status.as_u16(), "200: this is not a gRPC server"));
-    }
-    // A call that fails immediately has its status in the headers, not in trailers.
-    let trailers = if head.headers.contains_key("grpc-status") { head.headers } else { trailers };
+    let (body, trailers) = received?;
     check_response(attempt, check, &body, &trailers)
+}
+
+/// Notes the status code that a gRPC client gives to this failure of a call.
+fn with_code(attempt: &mut Attempt<'_>, code: Code, failure: Failure) -> Failure {
+    attempt.fact(STATUS_CODE, i32::from(code).to_string());
+    failure
+}
+
+fn invalid(attempt: &mut Attempt<'_>, code: Code, message: &str) -> Failure {
+    with_code(attempt, code, Failure::new(Reason::ProtocolError, message))
+}
+
+/// The failure of a call that HTTP/2 has ended. The codes for a reset are those of grpc-go.
+fn ended(attempt: &mut Attempt<'_>, error: &hyper::Error) -> Failure {
+    let failure = super::http::failure(error);
+    let cause = std::error::Error::source(error).and_then(|e| e.downcast_ref::<h2::Error>());
+    let code = match cause.filter(|cause| cause.is_reset()).and_then(h2::Error::reason) {
+        None => return failure,
+        Some(h2::Reason::REFUSED_STREAM) => Code::Unavailable,
+        Some(h2::Reason::CANCEL) => Code::Cancelled,
+        Some(h2::Reason::FLOW_CONTROL_ERROR | h2::Reason::ENHANCE_YOUR_CALM) => {
+            Code::ResourceExhausted
+        }
+        Some(h2::Reason::INADEQUATE_SECURITY) => Code::PermissionDenied,
+        Some(_) => Code::Internal,
+    };
+    with_code(attempt, code, failure)
+}
+
+/// Returns the body and the trailers.
+async fn read_response(
+    attempt: &mut Attempt<'_>,
+    response: Response<Incoming>,
+) -> Result<(Bytes, HeaderMap), Failure> {
+    attempt.phases.begin("transfer");
+    let (head, body) = response.into_parts();
+    let content_type = head.headers.get(header::CONTENT_TYPE);
+    let is_grpc = content_type.is_some_and(|t| t.as_bytes().starts_with(b"application/grpc"));
+    let early_code = head.headers.get("grpc-status").filter(|_| is_grpc);
+    let status = head.status.as_u16();
+    if status != 200 {
+        let code = match (early_code, status) {
+            (Some(code), _) if code != "0" => Code::from_bytes(code.as_bytes()),
+            (_, 400) => Code::Internal,
+            (_, 401) => Code::Unauthenticated,
+            (_, 403) => Code::PermissionDenied,
+            (_, 404) => Code::Unimplemented,
+            (_, 429 | 502..=504) => Code::Unavailable,
+            _ => Code::Unknown,
+        };
+        let failure = Failure::wrong_status(status, "200: this is not a gRPC server");
+        return Err(with_code(attempt, code, failure));
+    }
+    if !is_grpc {
+        let message = "the content-type of the answer is not application/grpc";
+        return Err(invalid(attempt, Code::Unknown, message));
+    }
+    let body = Limited::new(body, ANSWER_BYTES_MAX).collect().await.map_err(|error| {
+        if let Some(error) = error.downcast_ref() {
+            return ended(attempt, error);
+        }
+        let message = format!("the answer has more than {ANSWER_BYTES_MAX} bytes");
+        with_code(attempt, Code::ResourceExhausted, Failure::new(Reason::BodyTooLarge, message))
+    })?;
+    // A call that fails immediately has its status in the headers, not in trailers.
+    let trailers = if early_code.is_some() { Some(head.headers) } else { body.trailers().cloned() };
+    let trailers = trailers.ok_or_else(|| invalid(attempt, Code::Internal, NO_STATUS))?;
+    Ok((body.to_bytes(), trailers))
 }
 
 fn check_response(
@@ -181,9 +238,10 @@ fn check_response(
     let text =
         |name| trailers.get(name).and_then(|v: &HeaderValue| v.to_str().ok()).unwrap_or_default();
     let Ok(code) = text("grpc-status").parse::<usize>() else {
-        return Err(Failure::new(Reason::ProtocolError, "the answer has no grpc-status"));
+        let code = if text("grpc-status").is_empty() { Code::Unknown } else { Code::Internal };
+        return Err(invalid(attempt, code, NO_STATUS));
     };
-    attempt.fact("rpc.grpc.status_code", code.to_string());
+    attempt.fact(STATUS_CODE, code.to_string());
     if code != 0 {
         let word = CODES.get(code).copied().unwrap_or("an unknown code");
         // `Check` reports an unregistered service as NOT_FOUND. SERVICE_UNKNOWN is the name of that
@@ -197,9 +255,10 @@ fn check_response(
         ));
     }
     let status = decode_status(body).ok_or_else(|| {
-        Failure::new(Reason::ProtocolError, "the answer is not a HealthCheckResponse")
+        invalid(attempt, Code::Internal, "the answer is not a HealthCheckResponse")
     })?;
-    let word = STATUSES.get(status as usize).copied().unwrap_or("unknown");
+    let number = status.to_string();
+    let word = STATUSES.get(status as usize).copied().unwrap_or(&number);
     attempt.fact("grpc.health.status", word);
     let good = if check.statuses.is_empty() {
         word == "SERVING"
@@ -238,7 +297,7 @@ fn encode_request(service: &str) -> Bytes {
 fn decode_status(body: &[u8]) -> Option<u64> {
     let (prefix, rest) = body.split_at_checked(PREFIX_BYTES)?;
     let length = u32::from_be_bytes([prefix[1], prefix[2], prefix[3], prefix[4]]) as usize;
-    let mut message = rest.get(..length).filter(|_| prefix[0] == 0)?;
+    let mut message = Some(rest).filter(|_| prefix[0] == 0 && rest.len() == length)?;
     let mut status = 0;
     while !message.is_empty() {
         let key = varint(&mut message)?;

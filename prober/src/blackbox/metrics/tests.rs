@@ -222,3 +222,19 @@ fn labels_are_escaped() {
     // The value that Go's hash/fnv gives for 127.0.0.1.
     assert_eq!(fnv1a(&[127, 0, 0, 1]), 3_668_918_509);
 }
+
+#[test]
+fn grpc_call_without_an_answer_has_the_code_of_a_client() {
+    for (reason, code) in [
+        (Reason::ConnectTimeout, 4),
+        (Reason::TlsTimeout, 4),
+        (Reason::RequestTimeout, 4),
+        (Reason::ResponseTimeout, 4),
+        (Reason::TransferTimeout, 4),
+        (Reason::ConnectRefused, 14),
+    ] {
+        let failed = result(reason, &[("resolve", 1)], &[]);
+        let text = render_of(Prober::Grpc(Default::default()), &failed);
+        assert!(text.contains(&format!("probe_grpc_status_code {code}\n")), "{reason:?}: {text}");
+    }
+}

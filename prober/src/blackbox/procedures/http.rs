@@ -6,11 +6,12 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
+use http::header::LOCATION;
 use http::{HeaderName, HeaderValue, Uri};
 use probity_proto::v1::{Header, HttpCheck, Reason, TlsOptions};
 use probity_resources::blackbox::{Authorization, Http, Proxy};
 
-use super::http_rules::{Rules, body_rule, is_valid_status};
+use super::http_rules::Rules;
 use crate::blackbox::cel::Program;
 use crate::blackbox::findings::{Address, Findings, Notes, fact, peer_address};
 use crate::blackbox::proxy::{self, Destination};
@@ -20,8 +21,6 @@ use crate::kinds::http::url::{self, Endpoint};
 use crate::net::proxy::Tunnel;
 use crate::run::{Attempt, Failure, Procedure, RunResult};
 
-/// The redirect limit of blackbox_exporter.
-const REDIRECTS_MAX: u32 = 10;
 /// The facts that describe one answer begin with one of these.
 const FACTS_OF_ANSWER: [&str; 3] = ["http.response.", "network.protocol.", "tls."];
 
@@ -38,11 +37,15 @@ pub(in crate::blackbox) struct HttpProcedure<'p> {
 impl Procedure for HttpProcedure<'_> {
     fn run<'a>(&'a self, attempt: &'a mut Attempt<'_>) -> BoxFuture<'a, Result<(), Failure>> {
         Box::pin(async move {
-            // If reading the body fails, blackbox_exporter blames the rule that reads it.
-            self.notes.get().failed_rule = body_rule(self.module);
-            let (answer, is_secure) = self.fetch(attempt).await?;
-            self.notes.get().failed_rule = None;
-            let rules = Rules { module: self.module, programs: self.programs, notes: self.notes };
+            let mut rules = Rules {
+                module: self.module,
+                programs: self.programs,
+                notes: self.notes,
+                context: attempt.context,
+                hidden: attempt.hidden.clone(),
+                redirects: 0,
+            };
+            let (answer, is_secure) = self.fetch(attempt, &mut rules).await?;
             rules.check(attempt, answer, is_secure).await
         })
     }
@@ -50,35 +53,38 @@ impl Procedure for HttpProcedure<'_> {
 
 impl HttpProcedure<'_> {
     /// Returns the last answer, and whether it came over TLS.
-    async fn fetch(&self, attempt: &mut Attempt<'_>) -> Result<(Answer, bool), Failure> {
+    async fn fetch(
+        &self,
+        attempt: &mut Attempt<'_>,
+        rules: &mut Rules<'_>,
+    ) -> Result<(Answer, bool), Failure> {
         let uri = url::parse_http(&self.check.url)
             .map_err(|message| Failure::new(Reason::ProtocolError, message))?;
         let mut address = self.look_up(attempt, &uri).await?;
         let token = (&self.token_route(attempt)?, &self.token_tls);
         let mut client = Client::new(attempt, self.check, (uri, self.body.clone()), token).await?;
-        let mut redirects = 0;
         loop {
             let route = route(attempt, self.module.proxy.as_ref(), client.uri(), address.take())?;
-            let may_follow = self.module.follow_redirects && redirects < REDIRECTS_MAX;
-            let answer = client.send(attempt, &route, may_follow).await?;
-            let is_secure = Endpoint::of(client.uri()).secure;
-            if !answer.is_common_redirect() {
-                attempt.fact("http.redirects", redirects.to_string());
-                return Ok((answer, is_secure));
+            let answer = client.send(attempt, &route, rules).await?;
+            if !rules.follows(&answer) {
+                attempt.fact("http.redirects", rules.redirects.to_string());
+                return Ok((answer, Endpoint::of(client.uri()).secure));
             }
-            redirects += 1;
             let mut findings = self.notes.get();
-            findings.redirects = redirects;
-            if !may_follow {
-                findings.body_bytes = Some(0);
-                return Ok((answer, is_secure));
-            }
             if findings.address == Address::Peer {
                 findings.address =
                     peer_address(&attempt.peer).map_or(Address::Peer, Address::Target);
             }
             attempt.facts.retain(|(name, _)| !FACTS_OF_ANSWER.iter().any(|p| name.starts_with(p)));
-            client.follow(&answer)?;
+            if let Err(failure) = client.follow(&answer) {
+                // Go counts a redirect to another scheme, but not one to an invalid URL.
+                let location = answer.headers.get(LOCATION).and_then(|value| value.to_str().ok());
+                if location.is_none_or(|text| ::url::Url::parse(text).is_err()) {
+                    findings.redirects = rules.redirects;
+                }
+                return Err(failure);
+            }
+            rules.redirects += 1;
         }
     }
 
@@ -141,10 +147,7 @@ fn route(
 
 /// Completes the findings of a run, which may have ended before its answer was judged.
 pub(in crate::blackbox) fn conclude(module: &Http, result: &RunResult, findings: &mut Findings) {
-    let status = fact(result, "http.response.status_code").and_then(|code| code.parse().ok());
-    if !status.is_some_and(|status| is_valid_status(module, status)) {
-        findings.failed_rule = None;
-    }
+    findings.failed_rule = findings.failed_rule.or(findings.body_rule);
     if matches!(result.reason, Reason::BodyTooLarge | Reason::DecompressedTooLarge) {
         findings.body_bytes.get_or_insert(module.body_size_limit);
     } else if !module.compression.is_empty() && fact(result, "http.response.decoded.size").is_none()

@@ -1,30 +1,36 @@
-//! Judges the last answer of an HTTP module. The order is that of blackbox_exporter: status,
+//! Judges the answers of an HTTP module. The order is that of blackbox_exporter: status,
 //! headers, compression, patterns, CEL, version and TLS. The first rule that fails is blamed.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use http::header::TRANSFER_ENCODING;
 use probity_proto::v1::Reason;
 use probity_resources::blackbox::{Expression, Http};
+use probity_rpc::redact::Redactor;
 
 use crate::blackbox::cel::Program;
 use crate::blackbox::findings::{Notes, Rule};
 use crate::blackbox::module::BODY_BYTES_MAX;
 use crate::blackbox::pattern::as_text;
 use crate::kinds::http::assert::version_word;
+use crate::kinds::http::client::Observer;
 use crate::kinds::http::{Answer, client};
 use crate::run::body_budget::FREE_BYTES;
-use crate::run::{Attempt, Failure, Oddity};
+use crate::run::{Attempt, Failure, ProbeContext};
 
+/// The redirect limit of blackbox_exporter.
+const REDIRECTS_MAX: u32 = 10;
 const GZIP_MAGIC: &[u8] = &[0x1f, 0x8b];
+const GZIP_HEADER_BYTES: usize = 10;
 
-pub(super) fn is_valid_status(module: &Http, status: u16) -> bool {
+fn is_valid_status(module: &Http, status: u16) -> bool {
     let valid = &module.valid_status_codes;
     if valid.is_empty() { (200..300).contains(&status) } else { valid.contains(&status.into()) }
 }
 
 /// The first kind of rule that reads the body.
-pub(super) fn body_rule(module: &Http) -> Option<Rule> {
+fn body_rule(module: &Http) -> Option<Rule> {
     if module.has_body_patterns() {
         Some(Rule::Regex)
     } else {
@@ -36,9 +42,44 @@ pub(super) struct Rules<'r> {
     pub(super) module: &'r Http,
     pub(super) programs: &'r BTreeMap<String, Arc<Program>>,
     pub(super) notes: &'r Notes,
+    pub(super) context: &'r ProbeContext,
+    pub(super) hidden: Redactor,
+    /// How many redirects were followed before this answer.
+    pub(super) redirects: u32,
+}
+
+/// Notes which rule blackbox_exporter blames if the body fails: a rule for headers that has failed
+/// already, or else the first rule that reads the body.
+impl Observer for Rules<'_> {
+    fn on_head(&self, answer: &Answer) -> bool {
+        self.blame(None);
+        let is_judged = !self.follows(answer) && self.check_head(answer).is_ok();
+        let rule = body_rule(self.module);
+        let mut findings = self.notes.get();
+        findings.is_chunked = answer.headers.contains_key(TRANSFER_ENCODING);
+        findings.body_rule = rule.filter(|_| is_judged);
+        if !answer.is_common_redirect() {
+            return true;
+        }
+        findings.redirects = self.redirects + 1;
+        findings.body_bytes = (!self.follows(answer)).then_some(0);
+        is_judged && (rule.is_some() || !self.module.compression.is_empty())
+    }
+
+    fn on_body_start(&self, bytes: &[u8]) {
+        if self.module.compression == "gzip" && bytes.iter().zip(GZIP_MAGIC).any(|(a, b)| a != b) {
+            self.notes.get().body_rule = None;
+        }
+    }
 }
 
 impl Rules<'_> {
+    pub(super) fn follows(&self, answer: &Answer) -> bool {
+        self.module.follow_redirects
+            && self.redirects < REDIRECTS_MAX
+            && answer.is_common_redirect()
+    }
+
     pub(super) async fn check(
         &self,
         attempt: &mut Attempt<'_>,
@@ -46,7 +87,8 @@ impl Rules<'_> {
         is_secure: bool,
     ) -> Result<(), Failure> {
         let (module, version) = (self.module, version_word(answer.version));
-        let head = self.check_head(attempt, &answer);
+        self.notes.get().body_rule = None;
+        let head = self.check_head(&answer);
         // The metrics have the body's length even if its head is wrong.
         let decompressed = self.decompress(attempt, answer, head.is_ok()).await;
         let answer = head.and(decompressed)?;
@@ -71,7 +113,7 @@ impl Rules<'_> {
         self.notes.get().failed_rule = rule;
     }
 
-    fn check_head(&self, attempt: &Attempt<'_>, answer: &Answer) -> Result<(), Failure> {
+    fn check_head(&self, answer: &Answer) -> Result<(), Failure> {
         let (module, status) = (self.module, answer.status.as_u16());
         if !is_valid_status(module, status) {
             let codes: Vec<String> = module.valid_status_codes.iter().map(u32::to_string).collect();
@@ -81,7 +123,7 @@ impl Rules<'_> {
         let unwanted = module.fail_if_header_matches.iter().map(|rule| (rule, false));
         let wanted = module.fail_if_header_not_matches.iter().map(|rule| (rule, true));
         for (rule, is_wanted) in unwanted.chain(wanted) {
-            let regex = attempt.context.patterns.regex(&rule.pattern)?;
+            let regex = self.context.patterns.regex(&rule.pattern)?;
             let values = answer.headers.get_all(&rule.header);
             let matches = values.iter().any(|value| regex.is_match(&as_text(value.as_bytes())));
             let problem = match values.iter().next() {
@@ -90,7 +132,7 @@ impl Rules<'_> {
                 Some(_) if matches == is_wanted => continue,
                 Some(first) => {
                     let value = String::from_utf8_lossy(first.as_bytes()).into_owned();
-                    let value = probity_proto::text::shorten(&attempt.hidden.text(value), 200);
+                    let value = probity_proto::text::shorten(&self.hidden.text(value), 200);
                     format!("{}: {value:?}", mismatch(&rule.pattern, is_wanted))
                 }
             };
@@ -113,7 +155,7 @@ impl Rules<'_> {
             return Ok(answer);
         }
         let invalid = || Failure::new(Reason::ProtocolError, format!("the body is not {coding}"));
-        let is_gzip = answer.body.starts_with(GZIP_MAGIC);
+        let is_gzip = answer.body.starts_with(GZIP_MAGIC) && answer.body.len() >= GZIP_HEADER_BYTES;
         if coding == "gzip" && !is_gzip {
             return Err(invalid());
         }
@@ -125,12 +167,7 @@ impl Rules<'_> {
         }
         let limit = Some(self.module.body_size_limit).filter(|limit| *limit > 0);
         let limit = limit.unwrap_or(BODY_BYTES_MAX);
-        let answer = client::decompress(attempt, answer, coding, limit).await?;
-        // The decoder only notes it if gzip ends before its checksum.
-        if is_gzip && attempt.oddities.contains(&Oddity::HttpContentCoding) {
-            return Err(invalid());
-        }
-        Ok(answer)
+        client::decompress(attempt, answer, coding, limit).await
     }
 
     async fn check_patterns(

@@ -39,6 +39,10 @@ pub(super) fn read(bytes: &[u8], query: &Message) -> ReceivedMessage {
     if u16::from_be_bytes([header[0], header[1]]) != query.metadata.id || header[2] & 0x80 == 0 {
         return ReceivedMessage::Foreign;
     }
+    // Some servers refuse a query with a bare header that still has the counts of the query.
+    if bytes.len() == HEADER_BYTES && header[3] & 0x0f != 0 && header[4..] != [0; 8] {
+        return read(&[&header[..4], &[0; 8]].concat(), query);
+    }
     if counted_bytes(header) > bytes.len() {
         return ReceivedMessage::Malformed(
             "it announces more records than its length allows".to_owned(),

@@ -3,11 +3,11 @@
 use hickory_proto::rr::Record;
 use probity_resources::record_type_name;
 
-use super::record_text::record_text;
+use super::record_text::{generic_data, record_text};
 
 /// Whether `wanted` is the data of `record`.
 pub(super) fn is_data_of(record: &Record, wanted: &str) -> bool {
-    let line = record_text(record);
+    let line = if wanted.starts_with("\\# ") { generic_data(record) } else { record_text(record) };
     let found = line.splitn(5, '\t').last().unwrap_or_default();
     let words = |text: &str| text.split_whitespace().map(str::to_owned).collect::<Vec<_>>();
     // dig breaks a long last field into several words.
@@ -23,7 +23,7 @@ pub(super) fn is_data_of(record: &Record, wanted: &str) -> bool {
         "SSHFP" => is_same_hex(2),
         "DS" | "CDS" | "DLV" | "TA" | "TLSA" | "SMIMEA" | "ZONEMD" => is_same_hex(3),
         "DHCID" | "OPENPGPKEY" => is_same_base64(0),
-        "DNSKEY" | "CDNSKEY" | "KEY" => is_same_base64(3),
+        "DNSKEY" | "CDNSKEY" | "KEY" | "RKEY" | "CERT" => is_same_base64(3),
         "RRSIG" | "SIG" => is_same_base64(8),
         "SVCB" | "HTTPS" => {
             let plain = |text: &str| text.replace("=\"\"", "").replace('"', "");

@@ -31,7 +31,20 @@ enum Field {
     Base32,
     Eui,
     Location,
+    CertificateType,
+    Algorithm,
+    /// Four groups of hex digits. In a `Locator`, they are in upper case.
+    NodeId,
+    Locator,
+    /// The type of an IPSECKEY's gateway, the algorithm, and the gateway.
+    Gateway,
+    /// The flag of an AMTRELAY, the type of its relay, and the relay.
+    Relay,
+    /// The algorithm, the tag and the key of a HIP record.
+    HostIdentity,
     // The others take the rest of the data.
+    Domains,
+    Prefixes,
     Texts,
     LongText,
     Hex,
@@ -46,15 +59,17 @@ fn fields(record_type: &str) -> Option<&'static [Field]> {
     Some(match record_type {
         "A" => &[V4],
         "AAAA" => &[V6],
-        "NS" | "CNAME" | "PTR" | "DNAME" => &[Domain],
+        "NS" | "CNAME" | "PTR" | "DNAME" | "MD" | "MF" | "MB" | "MG" | "MR" | "NSAP-PTR" => {
+            &[Domain]
+        }
         "SOA" => &[Domain, Domain, U32, U32, U32, U32, U32],
         "MX" | "AFSDB" | "RT" | "KX" | "LP" => &[U16, Domain],
-        "RP" => &[Domain, Domain],
-        "TXT" | "SPF" | "HINFO" | "AVC" | "NINFO" | "RESINFO" => &[Texts],
+        "RP" | "MINFO" | "TALINK" => &[Domain, Domain],
+        "TXT" | "SPF" | "HINFO" | "AVC" | "NINFO" | "RESINFO" | "ISDN" | "UINFO" => &[Texts],
         "SRV" => &[U16, U16, U16, Domain],
         "NAPTR" => &[U16, U16, Text, Text, Text, Domain],
         "DS" | "CDS" | "DLV" | "TA" => &[U16, U8, U8, UpperHex],
-        "DNSKEY" | "CDNSKEY" | "KEY" => &[U16, U8, U8, Base64],
+        "DNSKEY" | "CDNSKEY" | "KEY" | "RKEY" => &[U16, U8, U8, Base64],
         "RRSIG" | "SIG" => &[Type, U8, U8, U32, Time, Time, U16, Domain, Base64],
         "NSEC" => &[Domain, Types],
         "NSEC3" => &[U8, U8, U16, Salt, Base32, Types],
@@ -69,6 +84,19 @@ fn fields(record_type: &str) -> Option<&'static [Field]> {
         "LOC" => &[Location],
         "URI" => &[U16, U16, LongText],
         "CAA" => &[U8, Word, LongText],
+        "CERT" => &[CertificateType, U16, Algorithm, Base64],
+        "APL" => &[Prefixes],
+        "IPSECKEY" => &[U8, Gateway, Base64],
+        "AMTRELAY" => &[U8, Relay],
+        "HIP" => &[HostIdentity, Domains],
+        "NID" => &[U16, NodeId],
+        "L32" => &[U16, V4],
+        "L64" => &[U16, Locator],
+        "X25" => &[Word],
+        "GPOS" => &[Word, Word, Word],
+        "PX" => &[U16, Domain, Domain],
+        "EID" | "NIMLOC" => &[UpperHex],
+        "UID" | "GID" => &[U32],
         _ => return None,
     })
 }
@@ -82,9 +110,7 @@ pub(super) fn record_text(record: &Record) -> String {
     let words = fields(&kind)
         .and_then(|all| all.iter().map(|field| reader.field(*field)).collect::<Option<Vec<_>>>());
     let Some(mut words) = words else {
-        // RFC 3597, section 5
-        let (length, data) = (data.len(), hex(&data));
-        return format!("{owner}\t{ttl}\tCLASS{class}\tTYPE{number}\t\\# {length} {data}");
+        return format!("{owner}\t{ttl}\tCLASS{class}\tTYPE{number}\t{}", generic_data(record));
     };
     words.retain(|word| !word.is_empty());
     let class = match class {
@@ -96,6 +122,24 @@ pub(super) fn record_text(record: &Record) -> String {
         other => format!("CLASS{other}"),
     };
     format!("{owner}\t{ttl}\t{class}\t{kind}\t{}", words.join(" "))
+}
+
+/// The data of a record in the form for unknown types (RFC 3597, section 5).
+pub(super) fn generic_data(record: &Record) -> String {
+    let data = record.data.to_bytes().unwrap_or_default();
+    format!("\\# {} {}", data.len(), hex(&data))
+}
+
+/// The mnemonics in a CERT record, with their numbers.
+const CERTIFICATE_TYPES: &str =
+    "1=PKIX 2=SPKI 3=PGP 4=IPIX 5=ISPKI 6=IPGP 7=ACPKIX 8=IACPKIX 253=URI 254=OID";
+const ALGORITHMS: &str = "1=RSAMD5 2=DH 3=DSA 5=RSASHA1 6=DSA-NSEC3-SHA1 7=RSASHA1-NSEC3-SHA1 \
+    8=RSASHA256 10=RSASHA512 12=ECC-GOST 13=ECDSAP256SHA256 14=ECDSAP384SHA384 15=ED25519 \
+    16=ED448 252=INDIRECT 253=PRIVATEDNS 254=PRIVATEOID";
+
+fn mnemonic(number: String, all: &str) -> String {
+    let found = all.split(' ').find_map(|pair| pair.strip_prefix(&number)?.strip_prefix('='));
+    found.map_or(number, str::to_owned)
 }
 
 fn hex(bytes: &[u8]) -> String {
@@ -125,7 +169,7 @@ fn name_text(name: &Name) -> String {
 }
 
 /// Base 32 with the extended hex alphabet, without padding (RFC 4648, section 7).
-fn base32(bytes: &[u8]) -> String {
+pub(super) fn base32(bytes: &[u8]) -> String {
     let bit = |at: usize| bytes.get(at / 8).map_or(0, |byte| u32::from(byte >> (7 - at % 8) & 1));
     let digit = |from: usize| (from..from + 5).fold(0, |value, at| value << 1 | bit(at));
     let digits = (0..bytes.len() * 8).step_by(5).filter_map(|at| char::from_digit(digit(at), 32));
@@ -201,6 +245,25 @@ impl<'r> Reader<'r> {
             Field::Base32 => base32(self.string()?),
             Field::Eui => self.list("-", |r| r.take(1).map(hex))?,
             Field::Location => self.location()?,
+            Field::CertificateType => mnemonic(self.field(Field::U16)?, CERTIFICATE_TYPES),
+            Field::Algorithm => mnemonic(self.field(Field::U8)?, ALGORITHMS),
+            Field::NodeId => self.list(":", |r| r.take(2).map(hex))?,
+            Field::Locator => self.field(Field::NodeId)?.to_uppercase(),
+            Field::Gateway => {
+                let [kind, algorithm] = self.array()?;
+                format!("{kind} {algorithm} {}", self.gateway(kind)?)
+            }
+            Field::Relay => {
+                let both = self.u8()?;
+                format!("{} {} {}", both >> 7, both & 0x7f, self.gateway(both & 0x7f)?)
+            }
+            Field::HostIdentity => {
+                let ([tag_bytes, algorithm], key_bytes) = (self.array()?, self.u16()?);
+                let (tag, key) = (self.take(tag_bytes.into())?, self.take(key_bytes.into())?);
+                format!("{algorithm} {} {}", hex(tag), BASE64_STANDARD.encode(key))
+            }
+            Field::Domains => self.list(" ", |r| r.field(Field::Domain))?,
+            Field::Prefixes => self.list(" ", Self::prefix)?,
             Field::Texts => self.list(" ", |r| r.field(Field::Text))?,
             Field::LongText => quoted(self.rest()?),
             Field::Hex => hex(self.rest()?),
@@ -209,6 +272,28 @@ impl<'r> Reader<'r> {
             Field::Types => self.list(" ", Self::window_of_types)?,
             Field::Parameters => self.list(" ", Self::parameter)?,
         })
+    }
+
+    fn gateway(&mut self, kind: u8) -> Option<String> {
+        match kind {
+            1 => self.field(Field::V4),
+            2 => self.field(Field::V6),
+            3 => self.field(Field::Domain),
+            _ => Some(".".to_owned()),
+        }
+    }
+
+    /// One network of an APL record. Its address lacks the zeros at its end.
+    fn prefix(&mut self) -> Option<String> {
+        let (family, [bits, length]) = (self.u16()?, self.array()?);
+        let padded = [self.take((length & 0x7f).into())?, &[0; 16]].concat();
+        let field = match family {
+            1 => Field::V4,
+            2 => Field::V6,
+            _ => return None,
+        };
+        let address = Reader(BinDecoder::new(&padded)).field(field)?;
+        Some(format!("{}{family}:{address}/{bits}", if length > 0x7f { "!" } else { "" }))
     }
 
     /// RFC 4034, section 4.1.2
@@ -227,7 +312,10 @@ impl<'r> Reader<'r> {
         let mut value = Reader(BinDecoder::new(self.take(length.into())?));
         let text = match name.as_str() {
             "mandatory" => value.list(",", |r| r.u16().map(parameter_name)),
-            "alpn" => value.list(",", |r| r.string().map(|id| escaped(id, SPECIAL))),
+            "alpn" => value.list(",", |r| {
+                let id = escaped(r.string()?, SPECIAL);
+                Some(id.replace(r"\\", r"\\\092").replace(',', r"\\\044"))
+            }),
             "port" => value.field(Field::U16),
             "ipv4hint" => value.list(",", |r| r.field(Field::V4)),
             "ech" => value.field(Field::Base64),

@@ -174,9 +174,13 @@ impl Attempt<'_> {
             .message
             .answers
             .iter()
+            .rev()
             .find_map(|r| if let RData::SOA(soa) = &r.data { Some(soa.serial) } else { None })
         {
             self.fact("dns.soa_serial", serial.to_string());
+        }
+        if let Some(edns) = &answer.message.edns {
+            self.fact("dns.edns_version", edns.version().to_string());
         }
         self.fact("dns.flags", super::expect::flags(metadata).join(" "));
         self.fact("dns.bytes", answer.bytes.to_string());

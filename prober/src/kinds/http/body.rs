@@ -11,7 +11,7 @@ use probity_resources::{BODY_BYTES_DEFAULT, BODY_BYTES_MAX, DECOMPRESSED_BYTES_D
 use super::error::failure;
 #[cfg(feature = "http3")]
 use super::http3;
-use super::step::content_length;
+use super::step::{Step, content_length};
 use super::{coding, http1};
 use crate::net::TcpConnection;
 use crate::run::body_budget::Reservation;
@@ -72,29 +72,33 @@ impl Received<'_> {
     }
 }
 
-/// Returns the decoded body, with the memory that is reserved for it. `is_read` says whether
-/// anything looks at the body.
+/// Returns the decoded body, with the memory that is reserved for it.
 ///
 /// The default limits only protect the prober's memory. So a body that is not read may exceed them,
 /// and is then returned empty. Any other limit is the user's choice, and always applies.
 pub(super) async fn read(
     attempt: &mut Attempt<'_>,
     check: &HttpCheck,
-    is_read: bool,
+    step: Option<Step<'_>>,
     headers: &HeaderMap,
     mut body: Received<'_>,
 ) -> Result<(Bytes, Reservation), Failure> {
+    let (is_read, observer) = (step.is_none_or(Step::reads_body), step.and_then(|s| s.observer));
     let kept_max = check.max_body_bytes;
     let max = if is_read || kept_max != BODY_BYTES_DEFAULT { kept_max } else { BODY_BYTES_MAX };
     let too_large =
         || Failure::new(Reason::BodyTooLarge, format!("the body has more than {max} bytes"));
     let announced = body.announced(headers).unwrap_or(0);
-    if announced > max {
+    // An observer reports how much of the body has really arrived.
+    if announced > max && observer.is_none() {
         return Err(too_large());
     }
     let mut held = attempt.context.bodies.new_reservation();
     let (mut first, mut rest, mut size) = (Bytes::new(), Vec::new(), 0);
     while let Some(data) = body.chunk(attempt).await? {
+        if let Some(observer) = observer.filter(|_| size == 0) {
+            observer.on_body_start(&data);
+        }
         size += data.len() as u64;
         if size > max {
             return Err(too_large());
@@ -134,6 +138,6 @@ pub(super) async fn read(
         {
             Ok((Bytes::new(), attempt.context.bodies.new_reservation()))
         }
-        decoded => decoded,
+        decoded => decoded.map(|(decoded, held)| (decoded.bytes, held)),
     }
 }

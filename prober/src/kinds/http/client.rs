@@ -8,7 +8,9 @@ use http::header::{AUTHORIZATION, LOCATION};
 use http::{HeaderValue, Method, StatusCode, Uri};
 use probity_proto::v1::{HttpCheck, HttpProxy, Reason, TlsOptions};
 
+pub(crate) use super::http1::UNUSABLE_HEAD_AFTER_US;
 use super::request::Draft;
+pub(crate) use super::step::Observer;
 use super::step::{Answer, Shared, Step, tls_for_another_host};
 use super::url::{self, Endpoint};
 use super::{coding, connect};
@@ -68,12 +70,12 @@ impl<'c> Client<'c> {
         &self.uri
     }
 
-    /// Sends the request. With `may_follow`, the body of a redirect is not read.
+    /// Sends the request.
     pub(crate) async fn send(
         &mut self,
         attempt: &mut Attempt<'_>,
         route: &Route,
-        may_follow: bool,
+        observer: &dyn Observer,
     ) -> Result<Answer, Failure> {
         let mut tls = self.check.tls.as_ref().map_or_else(Cow::default, Cow::Borrowed);
         if !self.is_first_host() {
@@ -81,11 +83,7 @@ impl<'c> Client<'c> {
         }
         let check = route.applied_to(self.check);
         let shared = Shared { tunnel: Some(&route.tunnel), ..Shared::of(&check, &tls) };
-        let step = Step {
-            follow_redirects: may_follow.into(),
-            follows_only_common: true,
-            ..self.check.into()
-        };
+        let step = Step { observer: Some(observer), ..self.check.into() };
         self.draft.proxy_authorization = None;
         connect::exchange(attempt, shared, &self.uri, &mut self.draft, Some(step)).await
     }
@@ -128,6 +126,9 @@ pub(crate) async fn decompress(
 ) -> Result<Answer, Failure> {
     let held = answer.held.unwrap_or_else(|| attempt.context.bodies.new_reservation());
     let codings = vec![coding.to_owned()];
-    let (body, held) = coding::decode(attempt, codings, bytes_max, answer.body, held).await?;
-    Ok(Answer { body, held: Some(held), ..answer })
+    let (decoded, held) = coding::decode(attempt, codings, bytes_max, answer.body, held).await?;
+    if decoded.lacks_checksum {
+        return Err(Failure::new(Reason::ProtocolError, "the body ends before its gzip checksum"));
+    }
+    Ok(Answer { body: decoded.bytes, held: Some(held), ..answer })
 }

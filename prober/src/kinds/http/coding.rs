@@ -23,8 +23,11 @@ const BROTLI_LARGE_WINDOW: u8 = 0x11;
 const GZIP_MAGIC: &[u8] = &[0x1f, 0x8b];
 
 /// A decoded body.
-struct Decoded {
-    bytes: Bytes,
+#[derive(Default)]
+pub(super) struct Decoded {
+    pub(super) bytes: Bytes,
+    /// Whether gzip data ends before the end of its checksum.
+    pub(super) lacks_checksum: bool,
     /// Whether the data does not quite fit its coding.
     is_odd: bool,
 }
@@ -54,9 +57,9 @@ pub(super) async fn decode(
     max: u64,
     bytes: Bytes,
     mut held: Reservation,
-) -> Result<(Bytes, Reservation), Failure> {
+) -> Result<(Decoded, Reservation), Failure> {
     if codings.is_empty() || bytes.is_empty() {
-        return Ok((bytes, held));
+        return Ok((Decoded { bytes, ..Decoded::default() }, held));
     }
     if codings.len() > CODINGS_MAX {
         return Err(Failure::new(
@@ -88,7 +91,7 @@ pub(super) async fn decode(
     if decoded.is_odd {
         attempt.note(Oddity::HttpContentCoding);
     }
-    Ok((decoded.bytes, held))
+    Ok((decoded, held))
 }
 
 /// Decompresses a small body on the current thread. A small body thus never waits in the queue of
@@ -114,7 +117,7 @@ fn decode_all(
     max: u64,
     mut held: Option<&mut Reservation>,
 ) -> Result<Decoded, Failure> {
-    let mut all = Decoded { bytes, is_odd: false };
+    let mut all = Decoded { bytes, ..Decoded::default() };
     for (i, coding) in codings.iter().enumerate().rev() {
         // A server and its proxy can both add the header, though only one of them compresses.
         let is_repeated = coding == "gzip" && codings.get(i + 1) == Some(coding);
@@ -248,7 +251,7 @@ fn decode_one(
     }
     let is_mislabelled = if coding == "deflate" { !is_zlib } else { is_zlib };
     let is_odd = out.is_unfinished || is_mislabelled || members > 1;
-    Ok(Decoded { bytes: Bytes::from(out.bytes), is_odd })
+    Ok(Decoded { bytes: Bytes::from(out.bytes), lacks_checksum: out.is_unfinished, is_odd })
 }
 
 fn is_zlib(bytes: &[u8]) -> bool {

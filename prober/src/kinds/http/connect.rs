@@ -22,7 +22,7 @@ use super::pool::{Driver, Opened, PooledConnection, Sender};
 #[cfg(feature = "http3")]
 use super::quic::QuicConnection;
 use super::request::{Draft, basic};
-use super::step::{Answer, Shared, Step};
+use super::step::{Answer, Shared, Step, unix_time};
 use super::url::Endpoint;
 use crate::net::TcpConnection;
 use crate::net::proxy::{self, Tunnel};
@@ -212,11 +212,8 @@ impl Exchange<'_> {
             attempt.fact("http.response.header.content-length", length);
         }
         // Report the date as Unix time, because metrics and comparisons need numbers.
-        if let Some(at) =
-            text(http::header::LAST_MODIFIED).and_then(|t| jiff::fmt::rfc2822::parse(t).ok())
-        {
-            attempt
-                .fact("http.response.header.last-modified", at.timestamp().as_second().to_string());
+        if let Some(at) = text(http::header::LAST_MODIFIED).and_then(unix_time) {
+            attempt.fact("http.response.header.last-modified", at.to_string());
         }
         let mut answer = Answer {
             status: parts.status,
@@ -225,7 +222,10 @@ impl Exchange<'_> {
             body: Bytes::new(),
             held: None,
         };
-        if self.step.is_some_and(|step| step.location_to_follow(&answer).is_some()) {
+        let observer = self.step.and_then(|step| step.observer);
+        if observer.is_some_and(|observer| !observer.on_head(&answer))
+            || self.step.is_some_and(|step| step.location_to_follow(&answer).is_some())
+        {
             return Ok((answer, None));
         }
         if parts.status == StatusCode::UNAUTHORIZED {
@@ -243,8 +243,7 @@ impl Exchange<'_> {
             let message = "the answer has status 204, but its content-length announces a body";
             return Err(Failure::new(Reason::ProtocolError, message).into());
         }
-        let is_read = self.step.is_none_or(Step::reads_body);
-        let (body, held) = body::read(attempt, check, is_read, &answer.headers, incoming).await?;
+        let (body, held) = body::read(attempt, check, self.step, &answer.headers, incoming).await?;
         (answer.body, answer.held) = (body, Some(held));
         Ok((answer, Some(sender)))
     }

@@ -3,10 +3,21 @@
 use bytes::Bytes;
 use http::header::{CONTENT_LENGTH, LOCATION};
 use http::{HeaderMap, HeaderValue, StatusCode, Version};
+use jiff::civil::DateTime;
+use jiff::tz::Offset;
 use probity_proto::v1::{Capture, Header, HttpAuth, HttpCheck, HttpExpect, HttpStep, TlsOptions};
 
 use crate::net::proxy::Tunnel;
 use crate::run::body_budget::Reservation;
+
+/// Sees an answer while it arrives, so also one whose body then fails.
+pub(crate) trait Observer: Sync {
+    /// Gets the answer without its body. Returns whether to read the body.
+    fn on_head(&self, answer: &Answer) -> bool;
+
+    /// Gets the first bytes of the body.
+    fn on_body_start(&self, bytes: &[u8]);
+}
 
 /// One request of a probe: either its only request, or one of its `steps`.
 #[derive(Clone, Copy, Default)]
@@ -21,8 +32,7 @@ pub(super) struct Step<'c> {
     pub(super) auth: Option<&'c HttpAuth>,
     pub(super) expect: Option<&'c HttpExpect>,
     pub(super) follow_redirects: u32,
-    /// Whether only the statuses 301 to 303, 307 and 308 are followed, as by Go's client.
-    pub(super) follows_only_common: bool,
+    pub(super) observer: Option<&'c dyn Observer>,
     pub(super) captures: &'c [Capture],
 }
 
@@ -37,9 +47,7 @@ impl Step<'_> {
 
     /// The header `Location`, if the answer is a redirect and this request follows redirects.
     pub(super) fn location_to_follow(self, answer: &Answer) -> Option<&HeaderValue> {
-        let follows = answer.status.is_redirection()
-            && self.follow_redirects > 0
-            && (!self.follows_only_common || answer.is_common_redirect());
+        let follows = answer.status.is_redirection() && self.follow_redirects > 0;
         answer.headers.get(LOCATION).filter(|location| follows && !location.is_empty())
     }
 }
@@ -58,7 +66,7 @@ macro_rules! step_of {
             auth: $request.auth.as_ref(),
             expect: $request.expect.as_ref(),
             follow_redirects: $request.follow_redirects,
-            follows_only_common: false,
+            observer: None,
             captures: $captures,
         }
     };
@@ -134,4 +142,16 @@ impl Answer {
 /// The value of the `Content-Length` header, if it is present and valid.
 pub(super) fn content_length(headers: &HeaderMap) -> Option<u64> {
     headers.get(CONTENT_LENGTH)?.to_str().ok()?.parse().ok()
+}
+
+/// Converts a date in one of HTTP's three formats to Unix time (RFC 9110, section 5.6.7). As in Go,
+/// the day of the week may be wrong.
+pub(super) fn unix_time(text: &str) -> Option<i64> {
+    let date = text.trim_start_matches(char::is_alphabetic).trim_start_matches([',', ' ']);
+    if let Ok(at) = jiff::fmt::rfc2822::parse(date) {
+        return Some(at.timestamp().as_second());
+    }
+    let obsolete = ["%d-%b-%y %H:%M:%S GMT", "%b %e %H:%M:%S %Y"];
+    let at = obsolete.iter().find_map(|format| DateTime::strptime(format, date).ok())?;
+    Some(Offset::UTC.to_timestamp(at).ok()?.as_second())
 }

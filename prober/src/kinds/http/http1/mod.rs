@@ -17,6 +17,7 @@ use std::future::poll_fn;
 use std::io;
 use std::pin::{Pin, pin};
 use std::task::{Context, Poll, Waker, ready};
+use std::time::Instant;
 
 use bytes::{Buf, Bytes};
 use http::header::CONNECTION;
@@ -35,6 +36,9 @@ use input::Input;
 /// The size of the first read buffer. Each further one is twice as large, up to the maximum.
 const BUFFER_BYTES_MIN: usize = 8 << 10;
 const BUFFER_BYTES_MAX: usize = 64 << 10;
+
+/// The fact with the time until the first byte of a head that is invalid or incomplete.
+pub(crate) const UNUSABLE_HEAD_AFTER_US: &str = "http.response.first_byte_us";
 
 /// A connection to an HTTP/1 server.
 pub(crate) struct Connection<S> {
@@ -91,17 +95,23 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
         self.stays_open = false;
         let mut memory = attempt.context.bodies.new_reservation();
         let mut parser = HeadParser::default();
+        let sent_at = Instant::now();
+        self.receive().await?;
+        if !self.input.bytes.is_empty() {
+            attempt.fact(UNUSABLE_HEAD_AFTER_US, sent_at.elapsed().as_micros().to_string());
+        }
         let head = loop {
-            self.receive().await?;
             let head = parser.parse(&mut self.input)?;
             memory.release_all();
             memory.reserve(parser.memory_bytes() + self.input.bytes.len())?;
             if let Some(head) = head {
                 break head;
             }
+            self.receive().await?;
         };
         self.head_memory = Some(memory);
         (self.framing, self.transfer_codings) = Framing::of(&head, is_head, &mut self.input)?;
+        attempt.facts.retain(|(name, _)| *name != UNUSABLE_HEAD_AFTER_US);
         // After a doubtful length, bytes of this answer could be taken for the next one.
         self.stays_open = !asks_to_close
             && !has_option(head.headers(), b"close")
