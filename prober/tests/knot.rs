@@ -1,6 +1,6 @@
 //! Tests DNSSEC validation against a real server, Knot DNS. The server has a signed parent zone
-//! with three child zones. One child is signed correctly, one is unsigned, and one has a broken
-//! chain of trust.
+//! with four child zones. One child is signed correctly, one is unsigned, one has a broken chain of
+//! trust, and one has NSEC3 records that opt out.
 
 use std::net::{SocketAddr, TcpStream};
 use std::path::Path;
@@ -30,7 +30,8 @@ impl Drop for Knot {
     }
 }
 
-const ZONES: [&str; 4] = ["example", "shop.example", "plain.example", "broken.example"];
+const ZONES: [&str; 5] =
+    ["example", "opt.example", "shop.example", "plain.example", "broken.example"];
 
 /// Further records of every zone.
 const RECORDS: &str = r#"*.apps A 192.0.2.2
@@ -62,11 +63,14 @@ fn configuration(dir: &Path, port: u16) -> String {
     );
     text.push_str(
         "policy:\n  - id: signed\n    algorithm: ecdsap256sha256\n    manual: on\n    \
-        nsec3: on\n  - id: nsec\n    algorithm: ecdsap256sha256\n    manual: on\nzone:\n",
+        nsec3: on\n  - id: nsec\n    algorithm: ecdsap256sha256\n    manual: on\n  \
+        - id: opt\n    manual: on\n    nsec3: on\n    nsec3-opt-out: on\nzone:\n",
     );
     for zone in ZONES {
         let signing = if zone == "plain.example" {
             ""
+        } else if zone == "opt.example" {
+            "    dnssec-signing: on\n    dnssec-policy: opt\n"
         } else if zone == "example" {
             "    dnssec-signing: on\n    dnssec-policy: nsec\n"
         } else {
@@ -80,18 +84,19 @@ fn configuration(dir: &Path, port: u16) -> String {
     text
 }
 
-/// Writes the files of the parent zone `example.` and its three child zones. The parent's DS record
+/// Writes the files of the parent zone `example.` and its four child zones. The parent's DS record
 /// for `broken.example.` deliberately names the wrong key, so that validation fails for that child.
 fn write_zones(dir: &Path, config: &Path) {
     // DS records with SHA-256 (digest type 2).
     let keys = keymgr(config, &["shop.example.", "ds"]);
     let ds = keys.lines().find(|l| l.contains(" 13 2 ")).expect("a DS");
     let broken = ds.replace("shop.example.", "broken.example.");
+    let opt = keymgr(config, &["opt.example.", "ds"]);
     let delegations: String =
         ZONES[1..].iter().map(|zone| format!("{zone}. NS ns.example.\n")).collect();
     for zone in ZONES {
         let more = if zone == "example" {
-            format!("{delegations}{ds}\n{broken}\nns.example. A 127.0.0.1\n")
+            format!("{delegations}{ds}\n{broken}\n{opt}ns.example. A 127.0.0.1\n")
         } else {
             String::new()
         };
@@ -116,7 +121,7 @@ impl Knot {
         let config = dir.path().join("knot.conf");
         std::fs::write(&config, configuration(dir.path(), address.port())).expect("a file");
         std::fs::create_dir(dir.path().join("db")).expect("a directory");
-        let signed = ["example.", "shop.example.", "broken.example."];
+        let signed = ["example.", "opt.example.", "shop.example.", "broken.example."];
         for zone in signed {
             for key in ["ksk=yes", "zsk=yes"] {
                 keymgr(&config, &[zone, "generate", "algorithm=ecdsap256sha256", key]);
@@ -238,6 +243,34 @@ async fn aliases_and_wildcards_are_validated() {
     }
     let ed448 = knot.anchor.replace(" 3 13 ", " 3 16 ");
     assert_reason(&probe(&spec("www.example", "A", &ed448)).await, Reason::Unsupported);
+}
+
+/// Unbound sets the flag AD for the same answers that are secure here.
+#[tokio::test]
+async fn answer_that_rests_on_opt_out_is_insecure() {
+    let Some(knot) = Knot::start() else { return };
+    knot.wait_until_ready().await;
+    for (name, kind, proof) in [
+        ("www", "A", "secure"),
+        ("www", "MX", "secure"),
+        ("apps", "A", "secure"),
+        ("second", "A", "secure"),
+        ("a.apps", "A", "insecure"),
+        ("a.b.apps", "A", "insecure"),
+        ("a.apps", "MX", "insecure"),
+        ("a.links", "A", "insecure"),
+        ("nobody", "A", "insecure"),
+        ("dangling", "A", "insecure"),
+    ] {
+        let spec = format!(
+            "target: {}\ntimeout: 20s\ndns:\n  name: {name}.opt.example\n  type: {kind}\n  \
+             dnssec: {{anchors: ['{}']}}\n  expect: {{rcodes: [NOERROR, NXDOMAIN]}}",
+            knot.address, knot.anchor
+        );
+        let result = probe(&spec).await;
+        assert_eq!(fact(&result, "dns.dnssec"), proof, "{name} {kind}: {}", result.message);
+        assert_eq!(result.reason == Reason::Good, proof == "secure", "{name} {kind}");
+    }
 }
 
 #[tokio::test]

@@ -139,18 +139,12 @@ pub(super) async fn validate(
         proofs.push(weakest_record(&handle, question).await?);
     }
     let weakest = proofs.into_iter().min_by_key(|(proof, _)| trust_rank(*proof));
-    let (proof, record_name) = weakest.unwrap_or((Proof::Indeterminate, String::new()));
+    let (proof, why) = weakest.unwrap_or((Proof::Indeterminate, String::new()));
     attempt.fact("dns.dnssec", proof.to_string().to_lowercase());
     match proof {
         Proof::Secure => Ok(()),
-        Proof::Bogus => Err(bogus(&format!("the signatures of {record_name} are invalid"))),
-        Proof::Insecure | Proof::Indeterminate => Err(Failure::new(
-            Reason::DnssecInsecure,
-            format!(
-                "{record_name} is not signed by a chain from the trust anchor, or only with an \
-                 algorithm that the prober lacks, such as Ed448"
-            ),
-        )),
+        Proof::Bogus => Err(bogus(&why)),
+        Proof::Insecure | Proof::Indeterminate => Err(Failure::new(Reason::DnssecInsecure, why)),
     }
 }
 
@@ -158,7 +152,7 @@ fn bogus(why: &str) -> Failure {
     Failure::new(Reason::DnssecBogus, format!("the answer cannot be validated: {why}"))
 }
 
-/// Validates the answer to one question. Returns the proof, name and type of its weakest record.
+/// Validates the answer to one question. Returns its weakest proof, and why that is not secure.
 async fn weakest_record(
     handle: &DnssecDnsHandle<Querier>,
     question: Query,
@@ -180,7 +174,7 @@ async fn weakest_record(
         Some(Err(NetError::Dns(DnsError::Nsec { proof: Proof::Insecure, .. }))) => {
             let message = "the NSEC3 records prove nothing: they have more than 100 iterations, or \
                            opt out (RFC 9276)";
-            return Err(Failure::new(Reason::DnssecInsecure, message));
+            return Ok((Proof::Insecure, message.to_owned()));
         }
         Some(Err(e)) => return Err(bogus(&e.to_string())),
         None => return Err(bogus("no answer")),
@@ -190,7 +184,24 @@ async fn weakest_record(
     let signed = records.iter().filter(|r| r.record_type() != RecordType::RRSIG);
     let name = |r: &Record| format!("{} {}", r.name, record_type_name(r.record_type().into()));
     let weakest = signed.min_by_key(|r| trust_rank(r.proof));
-    Ok(weakest.map_or((Proof::Indeterminate, question.name().to_string()), |r| (r.proof, name(r))))
+    let asked = question.name();
+    let (proof, record) =
+        weakest.map_or((Proof::Indeterminate, asked.to_string()), |r| (r.proof, name(r)));
+    Ok(match proof {
+        Proof::Secure if links::rests_on_opt_out(asked, &response) => (
+            Proof::Insecure,
+            format!("the NSEC3 record for {asked} opts out, so an unsigned zone may exist there"),
+        ),
+        Proof::Secure => (proof, String::new()),
+        Proof::Bogus => (proof, format!("the signatures of {record} are invalid")),
+        Proof::Insecure | Proof::Indeterminate => (
+            proof,
+            format!(
+                "{record} is not signed by a chain from the trust anchor, or only with an \
+                 algorithm that the prober lacks, such as Ed448"
+            ),
+        ),
+    })
 }
 
 fn trust_rank(proof: Proof) -> u8 {

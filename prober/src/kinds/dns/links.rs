@@ -1,11 +1,15 @@
-//! What the DNSSEC validator cannot judge by itself: chains of aliases, and answers from a wildcard
-//! in a zone with NSEC. This module is pure.
+//! What the DNSSEC validator cannot judge by itself: chains of aliases, answers from a wildcard in a
+//! zone with NSEC, and NSEC3 records that opt out. This module is pure.
 
 use hickory_proto::dnssec::rdata::{DNSSECRData, NSEC, RRSIG};
 use hickory_proto::op::{Message, Query, ResponseCode};
 use hickory_proto::rr::{Name, RData, Record, RecordType};
 use hickory_proto::serialize::binary::{BinDecodable, BinEncodable};
 
+use super::record_text::base32;
+
+/// The most NSEC3 iterations that the validator computes (RFC 9276, section 3.2).
+const ITERATIONS_MAX: u16 = 100;
 /// The most aliases that are validated. Resolvers give up earlier.
 pub(super) const ALIASES_MAX: usize = 32;
 
@@ -95,6 +99,35 @@ pub(super) fn is_proven_wildcard(question: &Query, answer: &Message) -> bool {
             }
             _ => false,
         })
+}
+
+/// Whether `answer` denies `name`, or a name above it, by an NSEC3 record that opts out. An unsigned
+/// zone may then exist at that name. So neither a denial nor an answer from a wildcard is secure
+/// (RFC 5155, section 9.2).
+pub(super) fn rests_on_opt_out(name: &Name, answer: &Message) -> bool {
+    let proven = answer.authorities.iter().filter(|record| record.proof.is_secure());
+    let spans = proven.filter_map(|record| match &record.data {
+        RData::DNSSEC(DNSSECRData::NSEC3(nsec3)) if record.name.base_name().zone_of(name) => {
+            Some((&record.name, nsec3))
+        }
+        _ => None,
+    });
+    let spans: Vec<_> = spans.filter(|(_, nsec3)| nsec3.iterations() <= ITERATIONS_MAX).collect();
+    // The validator requires that all records have the same zone and parameters.
+    let Some((owner, first)) = spans.first() else { return false };
+    // The shortest denied name decides: the "next closer name".
+    let denial = (owner.iter().len()..=name.iter().len()).find_map(|labels| {
+        let closer = name.trim_to(labels);
+        let hash = first.hash_algorithm().hash(first.salt(), &closer, first.iterations()).ok()?;
+        let hash = base32(hash.as_ref()).into_bytes();
+        spans.iter().find(|(owner, nsec3)| {
+            let from = owner.iter().next().unwrap_or_default().to_ascii_uppercase();
+            let to = base32(nsec3.next_hashed_owner_name()).into_bytes();
+            // The last record of a zone leads back to the first.
+            if from < to { from < hash && hash < to } else { from < hash || hash < to }
+        })
+    });
+    denial.is_some_and(|(_, nsec3)| nsec3.opt_out())
 }
 
 /// The signature by which the validator has proven a set of records.
