@@ -6,6 +6,10 @@ use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::path::Path;
 
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use ring::digest::{SHA1_FOR_LEGACY_USE_ONLY, digest};
+
 use crate::common;
 use crate::common::collector::Collector;
 use crate::common::group::Group;
@@ -41,10 +45,14 @@ fn send_back(mut stream: TcpStream) {
         }
     }
     let text = String::from_utf8_lossy(&request).into_owned();
-    let credentials = text
-        .lines()
-        .find_map(|l| l.split_once(": ").filter(|(n, _)| n.eq_ignore_ascii_case("authorization")))
-        .map_or("none", |(_, value)| value);
+    let header = |name: &str| {
+        let mut headers = text.lines().filter_map(|line| line.split_once(": "));
+        headers.find(|(found, _)| found.eq_ignore_ascii_case(name)).map(|(_, value)| value)
+    };
+    let credentials = header("authorization").unwrap_or("none");
+    if let Some(key) = header("sec-websocket-key").filter(|_| text.starts_with("GET /talk ")) {
+        return send_as_message(stream, key, credentials);
+    }
     let body = format!("{{\"you\":{credentials:?}}}");
     let _ = write!(
         stream,
@@ -54,12 +62,23 @@ fn send_back(mut stream: TcpStream) {
     );
 }
 
+/// Accepts a WebSocket, and sends one message, which tungstenite logs at the level `trace`.
+fn send_as_message(mut stream: TcpStream, key: &str, credentials: &str) {
+    let key = format!("{key}258EAFA5-E914-47DA-95CA-C5AB0DC85B11");
+    let accept = STANDARD.encode(digest(&SHA1_FOR_LEGACY_USE_ONLY, key.as_bytes()));
+    let head = format!(
+        "HTTP/1.1 101 Switching\r\nconnection: upgrade\r\nupgrade: websocket\r\n\
+         sec-websocket-accept: {accept}\r\n\r\n"
+    );
+    let message = format!("you sent {credentials}");
+    let frame = [0x81, message.len() as u8];
+    let _ = stream.write_all(&[head.as_bytes(), &frame, message.as_bytes()].concat());
+}
+
 /// Returns every fragment of the test's secrets that counts as a leak. A fragment is any
 /// `PART_BYTES` consecutive bytes. The base64 form of the HTTP Basic credentials counts as a secret
 /// too.
 fn parts() -> HashSet<Vec<u8>> {
-    use base64::Engine;
-    use base64::engine::general_purpose::STANDARD;
     let basic = STANDARD.encode(format!("me:{PASSWORD}"));
     [TOKEN, PASSWORD, WEBHOOK, &basic]
         .iter()
@@ -127,7 +146,7 @@ fn start_prober(
     )
 }
 
-/// Returns the YAML of the test's resources. They include four probes and a receiver, which all
+/// Returns the YAML of the test's resources. They include five probes and a receiver, which all
 /// send secrets to `target`.
 fn resources(target: SocketAddr) -> String {
     let probe = |name: &str, kind: &str| {
@@ -161,6 +180,13 @@ fn resources(target: SocketAddr) -> String {
             ),
         ),
         probe(
+            "talk",
+            &format!(
+                "websocket: {{url: \"ws://{target}/talk\", dialogue: [{{expect: nothing}}], \
+                 headers: {{authorization: {{secretRef: token, prefix: 'Bearer '}}}}}}"
+            ),
+        ),
+        probe(
             "call",
             &format!(
                 "target: {target}\n  grpc: {{metadata: {{authorization: \
@@ -181,7 +207,7 @@ fn resources(target: SocketAddr) -> String {
 
 /// Waits until each probe has failed, and checks that the output about it contains no secret.
 fn check_probes(client: &Client) {
-    for name in ["header", "body", "chat", "call"] {
+    for name in ["header", "body", "chat", "talk", "call"] {
         let told =
             client.wait_json(&format!("a bad run of {name}"), &["get", "probe", name], |p| {
                 p["status"]["runs"]["bad"].as_u64() > Some(0)
@@ -239,5 +265,9 @@ fn secrets_that_a_target_sends_back_never_appear() {
     collector.wait_for_span("attempt");
     assert_clean("the traces", &collector.bytes());
     let log = std::fs::read_to_string(dir.path().join("p1.log")).expect("read");
-    assert!(log.contains("TRACE"), "the checked log must have the lines of the libraries");
+    let mut of_library = log.lines().filter(|line| line.contains("TRACE"));
+    assert!(
+        of_library.any(|line| line.contains("Received message you sent Bearer [secret]")),
+        "the library logs each message, so the log's writer must have hidden the token"
+    );
 }

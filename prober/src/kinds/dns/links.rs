@@ -1,5 +1,5 @@
-//! What the DNSSEC validator cannot judge by itself: chains of aliases, answers from a wildcard in a
-//! zone with NSEC, and NSEC3 records that opt out. This module is pure.
+//! What the DNSSEC validator cannot judge by itself: chains of aliases, answers from a wildcard in
+//! a zone with NSEC, and NSEC3 records that opt out. This module is pure.
 
 use hickory_proto::dnssec::rdata::{DNSSECRData, NSEC, RRSIG};
 use hickory_proto::op::{Message, Query, ResponseCode};
@@ -101,9 +101,9 @@ pub(super) fn is_proven_wildcard(question: &Query, answer: &Message) -> bool {
         })
 }
 
-/// Whether `answer` denies `name`, or a name above it, by an NSEC3 record that opts out. An unsigned
-/// zone may then exist at that name. So neither a denial nor an answer from a wildcard is secure
-/// (RFC 5155, section 9.2).
+/// Whether `answer` denies `name`, or a name above it, by an NSEC3 record that opts out. An
+/// unsigned zone may then exist at that name. So neither a denial nor an answer from a wildcard is
+/// secure (RFC 5155, section 9.2).
 pub(super) fn rests_on_opt_out(name: &Name, answer: &Message) -> bool {
     let proven = answer.authorities.iter().filter(|record| record.proof.is_secure());
     let spans = proven.filter_map(|record| match &record.data {

@@ -211,7 +211,9 @@ pub(crate) fn discovery(bytes: &[u8]) {
         discovery: Some(discovery),
         ..ProbeSpec::default()
     };
+    let is_list_empty = found.is_empty();
     if let Ok((targets, _)) = targets_of(&spec, found) {
+        assert_eq!(targets.is_empty(), is_list_empty, "only an empty list removes all targets");
         assert!(
             targets.len() <= 100 && targets.windows(2).all(|pair| pair[0].key < pair[1].key),
             "a set that apply takes"
@@ -224,6 +226,8 @@ pub(crate) fn discovery_seeds() -> Vec<Vec<u8>> {
         "[{\"targets\": [\"a:1\", \"b:2\"], \"labels\": {\"store\": \"s\", \"__meta_x\": \"y\"}}, \
          {\"targets\": [\"c:3\"], \"labels\": {\"store\": \"\"}}]",
         "- targets: [a:1, 'b:2']\n  labels:\n    store: s\n- targets:\n  - c:3\n  labels: null\n",
+        // Without the label `store`, the only target has no key.
+        "[{\"targets\": [\"a:1\"]}]",
         "[]",
     ])
 }
