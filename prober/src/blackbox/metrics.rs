@@ -13,7 +13,7 @@ use super::findings::{Address, Findings, Rule, fact, peer_address};
 use super::module::ProbeRequest;
 use crate::kinds::http::client::UNUSABLE_HEAD_AFTER_US;
 use crate::run::RunResult;
-use samples::{Samples, labels};
+use samples::Samples;
 
 impl Samples {
     fn blame(&mut self, name: &'static str, findings: &Findings, rule: Rule) {
@@ -38,8 +38,10 @@ fn before<'r>(result: &'r RunResult, name: &str) -> &'r [Phase] {
 }
 
 /// One sample for each phase that has a value.
-fn phases<const N: usize>(all: [(&str, Option<f64>); N]) -> Vec<(String, f64)> {
-    all.iter().filter_map(|(word, value)| Some((labels(&[("phase", word)]), (*value)?))).collect()
+fn phases<const N: usize>(
+    all: [(&str, Option<f64>); N],
+) -> impl Iterator<Item = ([(&str, &str); 1], f64)> {
+    all.into_iter().filter_map(|(word, value)| Some(([("phase", word)], value?)))
 }
 
 /// How far the lookup of the target came. Without an address, most series are absent.
@@ -131,7 +133,7 @@ fn dialogue(out: &mut Samples, result: &RunResult, findings: &Findings) {
         out.blame("probe_failed_due_to_bytes", findings, Rule::Bytes);
     }
     let pairs: Vec<_> = findings.labels.iter().map(|(n, v)| (n.as_str(), v.as_str())).collect();
-    let info = (!pairs.is_empty()).then(|| (labels(&pairs), 1.0));
+    let info = (!pairs.is_empty()).then_some((pairs, 1.0));
     out.labelled("probe_expect_info", "Explicit content matched", info);
     tls(out, result);
 }
@@ -271,7 +273,7 @@ fn http(out: &mut Samples, result: &RunResult, findings: &Findings, module: &Htt
         out.labelled(
             "probe_tls_cipher_info",
             "Returns the TLS cipher negotiated during handshake",
-            [(labels(&[("cipher", &cipher)]), 1.0)],
+            [([("cipher", cipher.as_str())], 1.0)],
         );
     }
 }
@@ -296,13 +298,13 @@ fn tls(out: &mut Samples, result: &RunResult) {
     }
     if let Some(fingerprint) = fact(result, "tls.server.hash.sha256") {
         let text = |name| fact(result, name).unwrap_or_default();
-        let info = labels(&[
+        let info = [
             ("fingerprint_sha256", fingerprint),
             ("issuer", text("tls.server.issuer_rfc4514")),
             ("serialnumber", text("tls.server.serial_hex")),
             ("subject", text("tls.server.subject_rfc4514")),
             ("subjectalternative", text("tls.server.dns_names")),
-        ]);
+        ];
         out.labelled(
             "probe_ssl_last_chain_info",
             "Contains SSL leaf certificate information",
@@ -314,7 +316,7 @@ fn tls(out: &mut Samples, result: &RunResult) {
         out.labelled(
             "probe_tls_version_info",
             "Returns the TLS version used or NaN when unknown",
-            [(labels(&[("version", &version)]), 1.0)],
+            [([("version", version.as_str())], 1.0)],
         );
     }
 }
@@ -370,7 +372,7 @@ fn icmp(out: &mut Samples, result: &RunResult, lookup: Lookup) {
     out.labelled(
         "probe_icmp_duration_seconds",
         "Duration of icmp request by phase",
-        samples.map(|(word, value)| (labels(&[("phase", word)]), value)),
+        samples.map(|(word, value)| ([("phase", word)], value)),
     );
     if let Some(limit) = number(result, "icmp.reply_ttl") {
         out.gauge("probe_icmp_reply_hop_limit", "Replied packet hop limit (TTL for ipv4)", limit);
@@ -417,7 +419,7 @@ fn grpc(out: &mut Samples, result: &RunResult, lookup: Lookup, secure: bool) {
     let each = SERVING_STATUSES
         .into_iter()
         .chain(unnamed)
-        .map(|word| (labels(&[("serving_status", word)]), flag(found == Some(word))));
+        .map(|word| ([("serving_status", word)], flag(found == Some(word))));
     out.labelled("probe_grpc_healthcheck_response", "Response HealthCheck response", each);
     tls(out, result);
 }
@@ -429,7 +431,7 @@ pub(super) fn render_exporter(
     unknown_modules: u64,
 ) -> String {
     let mut out = Samples::new();
-    let version = labels(&[("version", env!("CARGO_PKG_VERSION"))]);
+    let version = [("version", env!("CARGO_PKG_VERSION"))];
     out.labelled(
         "blackbox_exporter_build_info",
         "The version of Probity that stands in for blackbox_exporter.",

@@ -46,10 +46,18 @@ pub(crate) fn probe_router(exporter: Arc<Exporter>) -> Router {
         .with_state(exporter)
 }
 
-/// The value of a query parameter, or the empty text. As in Go, the first of several counts.
-fn parameter<'q>(query: &'q Option<String>, name: &str) -> Cow<'q, str> {
-    let mut pairs = url::form_urlencoded::parse(query.as_deref().unwrap_or_default().as_bytes());
-    pairs.find(|(key, _)| key == name).map(|(_, value)| value).unwrap_or_default()
+/// The values of query parameters, or empty texts. As in Go, the first of several counts.
+fn parameters<'q, const N: usize>(
+    query: &'q Option<String>,
+    names: [&str; N],
+) -> [Cow<'q, str>; N] {
+    let mut values = [const { None }; N];
+    for (key, value) in url::form_urlencoded::parse(query.as_deref().unwrap_or("").as_bytes()) {
+        if let Some(at) = names.iter().position(|name| *name == key) {
+            values[at].get_or_insert(value);
+        }
+    }
+    values.map(Option::unwrap_or_default)
 }
 
 async fn probe(
@@ -57,8 +65,8 @@ async fn probe(
     RawQuery(query): RawQuery,
     headers: HeaderMap,
 ) -> Response {
-    let text = |name: &str| parameter(&query, name);
-    let (name, hostname) = (text("module"), text("hostname"));
+    let [name, target, hostname, debug] =
+        parameters(&query, ["module", "target", "hostname", "debug"]);
     let (name, hostname) = (if name.is_empty() { "http_2xx" } else { &name }, &*hostname);
     let loaded = exporter.config();
     let Some(module) = loaded.config.modules.get(name) else {
@@ -73,7 +81,7 @@ async fn probe(
         Ok(timeout_us) => timeout_us,
         Err(message) => return (StatusCode::INTERNAL_SERVER_ERROR, message).into_response(),
     };
-    let target = target::decoded(&text("target"));
+    let target = target::decoded(&target);
     if target.is_empty() {
         return (StatusCode::BAD_REQUEST, "Target parameter is missing\n").into_response();
     }
@@ -85,7 +93,7 @@ async fn probe(
     };
     let asked = ProbeRequest { name, module, target: &target, hostname, timeout_us };
     let record = exporter.remember(exporter.probe(&loaded, &asked).await);
-    if text("debug") == "true" {
+    if debug == "true" {
         return ([(header::CONTENT_TYPE, "text/plain")], record.report()).into_response();
     }
     ([(header::CONTENT_TYPE, METRICS_TYPE)], record.metrics.clone()).into_response()
@@ -135,7 +143,7 @@ async fn logs(State(exporter): State<Arc<Exporter>>, RawQuery(query): RawQuery) 
     let plain = [(header::CONTENT_TYPE, "text/plain")];
     let not_found = |what: &'static str| (StatusCode::NOT_FOUND, what).into_response();
     let Ok(history) = exporter.history.lock() else { return not_found("no history\n") };
-    let [id, target, module] = ["id", "target", "module"].map(|name| parameter(&query, name));
+    let [id, target, module] = parameters(&query, ["id", "target", "module"]);
     let found = match (id.parse(), target.is_empty()) {
         (Ok(id), true) if module.is_empty() => history.by_id(id),
         (Err(_), false) => history.newest(&module, &target),
@@ -233,8 +241,8 @@ pub(crate) fn fuzz(bytes: &[u8]) {
         .position(|b| *b == b'\n')
         .map_or((&b""[..], bytes), |at| (&bytes[..at], &bytes[at + 1..]));
     let query = Some(String::from_utf8_lossy(query).into_owned());
-    let target = target::decoded(&parameter(&query, "target"));
-    let hostname = &*parameter(&query, "hostname");
+    let [target, hostname] = parameters(&query, ["target", "hostname"]);
+    let (target, hostname) = (target::decoded(&target), &*hostname);
     let secrets = crate::secret::Secrets::new(None, false, std::collections::BTreeMap::new());
     RIG.with(|(config, runtime)| {
         for (name, module) in &config.modules {

@@ -218,7 +218,9 @@ fn icmp_hop_limit_is_reported_only_with_a_reply() {
 
 #[test]
 fn labels_are_escaped() {
-    assert_eq!(labels(&[("a", "b\"\\\n")]), "{a=\"b\\\"\\\\\\n\"}");
+    let mut out = Samples::new();
+    out.labelled("m", "", [([("a", "b\"\\\n"), ("c", "")], 1.0)]);
+    assert_eq!(samples(&out.text()), [r#"m{a="b\"\\\n",c=""} 1"#]);
     // The value that Go's hash/fnv gives for 127.0.0.1.
     assert_eq!(fnv1a(&[127, 0, 0, 1]), 3_668_918_509);
 }

@@ -59,11 +59,15 @@ impl Web {
         connections: Arc<Connections>,
         stop: CancellationToken,
     ) -> BoxFuture<'static, ()> {
-        // The outer router has no routes, so the prefix is removed before a route is chosen.
-        let router = Router::new()
-            .fallback_service(routes)
-            .layer(middleware::from_fn_with_state(self.prefix.clone(), prefix::remove))
-            .layer(middleware::from_fn_with_state(self.access.clone(), access::check));
+        // A layer costs time in each request, so an empty prefix gets none.
+        let mut router = routes;
+        if !self.prefix.is_empty() {
+            // The outer router has no routes, so the prefix is removed before a route is chosen.
+            let layer = middleware::from_fn_with_state(self.prefix.clone(), prefix::remove);
+            router = Router::new().fallback_service(router).layer(layer);
+        }
+        let router =
+            router.layer(middleware::from_fn_with_state(self.access.clone(), access::check));
         let tls = self.tls.clone().map(|tls| ServerTls::from_source(tls));
         probity_server::web::serve(incoming(listener, tls, connections, stop.clone()), router, stop)
     }

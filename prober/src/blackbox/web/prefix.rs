@@ -43,6 +43,10 @@ impl Prefix {
         Ok(Prefix { path, home })
     }
 
+    pub(super) fn is_empty(&self) -> bool {
+        self.path.is_empty()
+    }
+
     /// The part of a request's path after the prefix.
     fn rest<'p>(&self, path: &'p str) -> Option<&'p str> {
         let segments = self.path.matches('/').count();
@@ -57,9 +61,6 @@ pub(super) async fn remove(
     mut request: Request,
     next: Next,
 ) -> Response {
-    if prefix.path.is_empty() {
-        return next.run(request).await;
-    }
     let uri = request.uri();
     let inner = match prefix.rest(uri.path()) {
         Some("") => {
